@@ -10,7 +10,7 @@ const USAGE: &str = "usage: cargo xtask dist [--target TRIPLE]
   --target TRIPLE  x86_64-unknown-linux-musl (the default on such a machine) or aarch64-unknown-linux-musl;
                    with gnu in place of musl, a dynamically linked binary, which Kerberos needs";
 
-/// The program alone, in bytes: what is downloaded and copied a thousand times should stay small.
+/// The size limit of the binary, in bytes.
 const SIZE_MAX: u64 = 20 << 20;
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
@@ -26,23 +26,23 @@ pub fn run(options: &[String]) -> Result<(), String> {
         _ => return Err(format!("{target}: packages are made for x86_64 and aarch64\n{USAGE}")),
     };
     let out = crate::root().join("target/dist-files");
-    // What an earlier run left is none of this one.
+    // Removes the output of an earlier run.
     if out.exists() {
         fs::remove_dir_all(&out).map_err(|error| format!("{}: {error}", out.display()))?;
     }
-    let program = build(&target)?;
-    let size = fs::metadata(&program).map_err(|error| error.to_string())?.len();
+    let binary = build(&target)?;
+    let size = fs::metadata(&binary).map_err(|error| error.to_string())?.len();
     if size > SIZE_MAX {
         return Err(format!("the binary has {size} bytes, over the limit of {SIZE_MAX}"));
     }
-    let plain = out.join(format!("vltava-{VERSION}-{target}"));
-    copy(&program, &plain)?;
-    println!("{} ({:.1} MB)", plain.display(), size as f64 / 1e6);
-    image(&out, &program)?;
-    let package = package(&out, &program, arch)?;
+    let standalone = out.join(format!("vltava-{VERSION}-{target}"));
+    copy(&binary, &standalone)?;
+    println!("{} ({:.1} MB)", standalone.display(), size as f64 / 1e6);
+    image(&out, &binary)?;
+    let package = package(&out, &binary, arch)?;
     let runs_here = target.starts_with(std::env::consts::ARCH);
     if runs_here {
-        try_out(&plain)?;
+        smoke_test(&standalone)?;
     }
     match package {
         Some(package) => println!("{}", package.display()),
@@ -75,17 +75,17 @@ fn copy(from: &Path, to: &Path) -> Result<(), String> {
     copied.map(drop).map_err(|error| format!("{}: {error}", to.display()))
 }
 
-fn own(name: &str) -> PathBuf {
+fn packaging_file(name: &str) -> PathBuf {
     crate::root().join("packaging").join(name)
 }
 
-/// What `docker build` takes.
-fn image(out: &Path, program: &Path) -> Result<(), String> {
+/// Writes the context for `docker build`.
+fn image(out: &Path, binary: &Path) -> Result<(), String> {
     let directory = out.join("docker");
-    copy(program, &directory.join("vltava"))?;
-    copy(&own("Dockerfile"), &directory.join("Dockerfile"))?;
+    copy(binary, &directory.join("vltava"))?;
+    copy(&packaging_file("Dockerfile"), &directory.join("Dockerfile"))?;
     for name in ["cub", "install.sh", "kafka-server-start", "run"] {
-        copy(&own("image").join(name), &directory.join("image").join(name))?;
+        copy(&packaging_file("image").join(name), &directory.join("image").join(name))?;
     }
     let data = directory.join("data");
     fs::create_dir_all(&data).map_err(|error| format!("{}: {error}", data.display()))?;
@@ -93,19 +93,19 @@ fn image(out: &Path, program: &Path) -> Result<(), String> {
     Ok(())
 }
 
-fn package(out: &Path, program: &Path, arch: &str) -> Result<Option<PathBuf>, String> {
+fn package(out: &Path, binary: &Path, arch: &str) -> Result<Option<PathBuf>, String> {
     if Command::new("dpkg-deb").arg("--version").stdout(Stdio::null()).status().is_err() {
         return Ok(None);
     }
     let tree = out.join("package");
-    copy(program, &tree.join("usr/bin/vltava"))?;
-    copy(&own("vltava.service"), &tree.join("usr/lib/systemd/system/vltava.service"))?;
-    copy(&own("server.properties"), &tree.join("etc/vltava/server.properties"))?;
+    copy(binary, &tree.join("usr/bin/vltava"))?;
+    copy(&packaging_file("vltava.service"), &tree.join("usr/lib/systemd/system/vltava.service"))?;
+    copy(&packaging_file("server.properties"), &tree.join("etc/vltava/server.properties"))?;
     copy(&crate::root().join("LICENSE"), &tree.join("usr/share/doc/vltava/copyright"))?;
     for script in ["postinst", "prerm"] {
-        copy(&own(script), &tree.join("DEBIAN").join(script))?;
+        copy(&packaging_file(script), &tree.join("DEBIAN").join(script))?;
     }
-    // What an administrator has changed stays.
+    // An upgrade keeps the administrator's changes.
     write(&tree.join("DEBIAN/conffiles"), "/etc/vltava/server.properties\n")?;
     let control = format!(
         "Package: vltava\nVersion: {VERSION}\nArchitecture: {arch}\nSection: net\nPriority: optional\n\
@@ -124,13 +124,13 @@ fn package(out: &Path, program: &Path, arch: &str) -> Result<Option<PathBuf>, St
     Ok(Some(package))
 }
 
-/// Programs may be run by everybody, and other files read, whatever the umask of who builds.
+/// Makes executables runnable and other files readable by all users, regardless of the umask.
 fn set_modes(directory: &Path) -> Result<(), String> {
     use std::os::unix::fs::PermissionsExt;
     for entry in fs::read_dir(directory).map_err(|error| error.to_string())?.filter_map(Result::ok) {
         let path = entry.path();
-        let is_program = ["vltava", "postinst", "prerm"].iter().any(|name| path.ends_with(name)) && path.is_file();
-        let mode = if path.is_dir() || is_program { 0o755 } else { 0o644 };
+        let is_executable = ["vltava", "postinst", "prerm"].iter().any(|name| path.ends_with(name)) && path.is_file();
+        let mode = if path.is_dir() || is_executable { 0o755 } else { 0o644 };
         fs::set_permissions(&path, fs::Permissions::from_mode(mode)).map_err(|error| error.to_string())?;
         if path.is_dir() {
             set_modes(&path)?;
@@ -139,13 +139,13 @@ fn set_modes(directory: &Path) -> Result<(), String> {
     Ok(())
 }
 
-/// The program starts in an empty folder and says so.
-fn try_out(program: &Path) -> Result<(), String> {
+/// Checks that the binary starts in an empty directory and reports that it is ready.
+fn smoke_test(binary: &Path) -> Result<(), String> {
     let directory = std::env::temp_dir().join(format!("vltava-dist-{}", std::process::id()));
     let arguments = ["serve", "--listen", "127.0.0.1:0", "--set", "vltava.http.listen=none", "--data-dir"];
-    let mut broker = Command::new(program);
+    let mut broker = Command::new(binary);
     broker.args(arguments).arg(&directory).stdout(Stdio::piped()).stderr(Stdio::null());
-    let mut broker = broker.spawn().map_err(|error| format!("{}: {error}", program.display()))?;
+    let mut broker = broker.spawn().map_err(|error| format!("{}: {error}", binary.display()))?;
     let mut line = String::new();
     let read = broker.stdout.take().map(|out| BufReader::new(out).read_line(&mut line));
     let _ = broker.kill();
@@ -153,6 +153,6 @@ fn try_out(program: &Path) -> Result<(), String> {
     let _ = fs::remove_dir_all(&directory);
     match read {
         Some(Ok(_)) if line.starts_with("vltava is ready") => Ok(()),
-        _ => Err(format!("{} does not start: {line}", program.display())),
+        _ => Err(format!("{} does not start: {line}", binary.display())),
     }
 }

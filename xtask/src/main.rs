@@ -67,7 +67,7 @@ fn main() -> ExitCode {
 /// The root of the repository, whichever directory the command was started in.
 fn root() -> std::path::PathBuf {
     let own = std::path::Path::new(env!("CARGO_MANIFEST_DIR"));
-    own.parent().expect("xtask lies in the repository's root").to_path_buf()
+    own.parent().expect("xtask is in the repository's root").to_path_buf()
 }
 
 /// The directory of the dev profile's binaries, of which xtask is one.

@@ -38,7 +38,7 @@ impl FromStr for PartitionSelector {
 
 impl PartitionSelector {
     /// The selected partitions. Fails if one does not exist.
-    pub async fn spots(&self, session: &Session) -> Result<Vec<TopicPartition>, CliError> {
+    pub async fn selected_partitions(&self, session: &Session) -> Result<Vec<TopicPartition>, CliError> {
         self.within(&session.topic(&self.topic).await?)
     }
 
@@ -59,10 +59,13 @@ impl PartitionSelector {
 }
 
 /// The partitions of several selectors.
-pub async fn spots(session: &Session, scopes: &[PartitionSelector]) -> Result<Vec<TopicPartition>, CliError> {
+pub async fn selected_partitions(
+    session: &Session,
+    scopes: &[PartitionSelector],
+) -> Result<Vec<TopicPartition>, CliError> {
     let mut all = Vec::new();
     for scope in scopes {
-        all.extend(scope.spots(session).await?);
+        all.extend(scope.selected_partitions(session).await?);
     }
     Ok(all)
 }

@@ -123,8 +123,9 @@ impl Executor<'_> {
             return Ok(Vec::new());
         }
         let nodes = |known: &Move| Some(known.to.iter().copied().map(NodeId).collect::<Vec<_>>());
-        let targets: BTreeMap<TopicPartition, _> = moves.iter().map(|known| (spot(known), nodes(known))).collect();
-        in_flight.extend(moves.iter().map(|known| (spot(known), *known)));
+        let targets: BTreeMap<TopicPartition, _> =
+            moves.iter().map(|known| (topic_partition(known), nodes(known))).collect();
+        in_flight.extend(moves.iter().map(|known| (topic_partition(known), *known)));
         let refused = with_retries(async || self.session.client().reassign(targets.clone()).await).await;
         let refused = refused.map_err(self.session.context("moving replicas"))?;
         let messages = refused.into_iter().filter_map(|(partition, refused)| {
@@ -184,7 +185,12 @@ impl Executor<'_> {
                     actual == known.to.iter().copied().collect()
                 })
             };
-            missed = self.moves.iter().filter(|known| !matches_plan(known)).map(|known| name(&spot(known))).collect();
+            missed = self
+                .moves
+                .iter()
+                .filter(|known| !matches_plan(known))
+                .map(|known| name(&topic_partition(known)))
+                .collect();
             if missed.is_empty() {
                 break;
             }
@@ -195,7 +201,7 @@ impl Executor<'_> {
 
     async fn elect(&self, outcome: &mut Outcome) -> Result<(), OperationError> {
         let mut left: BTreeSet<TopicPartition> =
-            self.moves.iter().map(spot).chain(self.elect.iter().cloned()).collect();
+            self.moves.iter().map(topic_partition).chain(self.elect.iter().cloned()).collect();
         let mut failed: Vec<(TopicPartition, Refused)> = Vec::new();
         for _ in 0..10 {
             if left.is_empty() {
@@ -209,16 +215,16 @@ impl Executor<'_> {
                 done => done.map_err(self.session.context("electing preferred leaders"))?,
             }
             .into_iter()
-            .filter_map(|(spot, result)| Some((spot, result.err()?)))
+            .filter_map(|(topic_partition, result)| Some((topic_partition, result.err()?)))
             .collect();
             // The preferred leader may already lead, and a topic that was deleted meanwhile needs none.
             failed.retain(|(_, refused)| {
                 !matches!(refused.code, ErrorCode::ELECTION_NOT_NEEDED | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
             });
-            left = failed.iter().map(|(spot, _)| spot.clone()).collect();
+            left = failed.iter().map(|(topic_partition, _)| topic_partition.clone()).collect();
             tokio::time::sleep(POLL).await;
         }
-        let messages = failed.iter().map(|(spot, refused)| format!("{} ({refused})", name(spot)));
+        let messages = failed.iter().map(|(topic_partition, refused)| format!("{} ({refused})", name(topic_partition)));
         outcome.warnings.push(format!("preferred leader election failed: {}", some(messages)));
         Ok(())
     }
@@ -258,7 +264,7 @@ fn as_move(((topic, index), moving): (&TopicPartition, &Reassignment)) -> Move {
     Move { topic: topic.to_string(), index: index.0, from, to, bytes: 0 }
 }
 
-fn spot(known: &Move) -> TopicPartition {
+fn topic_partition(known: &Move) -> TopicPartition {
     (Text::from(known.topic.as_str()), PartitionIndex(known.index))
 }
 

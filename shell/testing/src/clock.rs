@@ -11,15 +11,15 @@ pub struct Clock {
     origin: Instant,
     wall_origin: Duration,
     state: Arc<Mutex<State>>,
-    /// Tells the brokers that the time was changed.
+    /// Notifies the brokers when the test changes the time.
     changes: watch::Sender<()>,
 }
 
 #[derive(Debug, Default)]
 struct State {
-    /// What the test has added to the machine's time.
+    /// The offset from real time that the test has added.
     added: Duration,
-    /// The time at which the clock stands, where it stands.
+    /// The current time, while the clock is paused.
     paused_at: Option<Duration>,
 }
 
@@ -80,20 +80,20 @@ impl Clock {
         self.changes.subscribe()
     }
 
-    fn passed(&self) -> Duration {
+    fn elapsed(&self) -> Duration {
         let state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         state.paused_at.unwrap_or_else(|| self.origin.elapsed() + state.added)
     }
 
     pub(crate) fn now(&self) -> Now {
-        let passed = self.passed();
-        let wall = i64::try_from((self.wall_origin + passed).as_millis()).unwrap_or(i64::MAX);
-        Now { at: types::Instant(u64::try_from(passed.as_micros()).unwrap_or(u64::MAX)), wall: Timestamp(wall) }
+        let elapsed = self.elapsed();
+        let wall = i64::try_from((self.wall_origin + elapsed).as_millis()).unwrap_or(i64::MAX);
+        Now { at: types::Instant(u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX)), wall: Timestamp(wall) }
     }
 
-    /// How long until then by the machine's time; none where the clock stands before it.
+    /// The real time until `at`; `None` if the clock is paused before it.
     pub(crate) fn until(&self, at: types::Instant) -> Option<Duration> {
-        let left = Duration::from_micros(at.0).saturating_sub(self.passed());
+        let left = Duration::from_micros(at.0).saturating_sub(self.elapsed());
         let is_paused = self.state.lock().unwrap_or_else(PoisonError::into_inner).paused_at.is_some();
         (!is_paused || left.is_zero()).then_some(left)
     }

@@ -17,60 +17,60 @@ use tokio::net::TcpStream;
 use tokio::runtime::{Builder, LocalOptions};
 use tokio::sync::{Notify, mpsc, watch};
 
-/// `socket.request.max.bytes` by default, and what a node of a cluster answers at most.
+/// The default of `socket.request.max.bytes`, which also limits responses from other nodes.
 const FRAME_BYTES_MAX: u64 = 100 << 20;
 /// Longer than any test runs.
-const FAR: Duration = Duration::from_secs(86_400);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(86_400);
 
 /// How a run ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum End {
-    /// As by SIGTERM: with all that makes the next start quick.
+    /// A clean shutdown, as by SIGTERM.
     Stop,
-    /// As by SIGKILL: at once.
+    /// An immediate exit, as by SIGKILL.
     Kill,
 }
 
-/// What the test wants of the thread.
+/// A command from the test to the broker's thread.
 enum Command {
     End(End),
     Observe(SyncSender<Box<MetricsSnapshot>>),
 }
 
-/// A broker's thread, seen from outside.
+/// A handle to a broker's thread.
 #[derive(Debug)]
 pub struct Run {
     thread: std::thread::JoinHandle<()>,
-    orders: mpsc::UnboundedSender<Command>,
+    commands: mpsc::UnboundedSender<Command>,
 }
 
 impl Run {
     pub fn begin(driver: Driver, listener: TcpListener, clock: Clock, network: Network) -> Result<Run, String> {
-        let (orders, ordered) = mpsc::unbounded_channel();
-        let named = std::thread::Builder::new().name("test-broker".into());
-        let thread = named.spawn(move || {
+        let (commands, receiver) = mpsc::unbounded_channel();
+        let builder = std::thread::Builder::new().name("test-broker".into());
+        let thread = builder.spawn(move || {
             let runtime = Builder::new_current_thread().enable_all().build_local(LocalOptions::default());
-            let runtime = runtime.expect("the system gives a runtime");
+            let runtime = runtime.expect("a runtime can be created");
             runtime.block_on(async {
-                listener.set_nonblocking(true).expect("a listener can");
-                let listener = tokio::net::TcpListener::from_std(listener).expect("a listener of this system");
-                Rc::new(Host::new(driver, clock, network)).run(listener, ordered).await;
+                listener.set_nonblocking(true).expect("a listener supports non-blocking mode");
+                let listener = tokio::net::TcpListener::from_std(listener).expect("the runtime accepts the listener");
+                Rc::new(Host::new(driver, clock, network)).run(listener, receiver).await;
             });
         });
-        Ok(Run { thread: thread.map_err(|error| format!("cannot start a thread: {error}"))?, orders })
+        Ok(Run { thread: thread.map_err(|error| format!("cannot start a thread: {error}"))?, commands })
     }
 
-    /// The broker's own figures; none where it is over.
+    /// The broker's metrics; `None` if it has exited.
     pub fn observe(&self) -> Option<Box<MetricsSnapshot>> {
-        let (tell, told) = std::sync::mpsc::sync_channel(1);
-        self.orders.send(Command::Observe(tell)).ok()?;
-        told.recv().ok()
+        let (reply, result) = std::sync::mpsc::sync_channel(1);
+        self.commands.send(Command::Observe(reply)).ok()?;
+        result.recv().ok()
     }
 
-    /// Ends it, and returns when no connection is left.
+    /// Stops the broker, and returns once all its connections are closed.
     pub fn end(self, how: End) {
-        // A thread that is over already ended by itself; its panic is told below.
-        let _ = self.orders.send(Command::End(how));
+        // Fails only if the thread has already exited. Its panic is propagated below.
+        let _ = self.commands.send(Command::End(how));
         if let Err(panic) = self.thread.join()
             && !std::thread::panicking()
         {
@@ -79,33 +79,33 @@ impl Run {
     }
 }
 
-/// What leaves on a connection or a link.
-type Leaving = mpsc::UnboundedSender<Bytes>;
+/// The send queue of a connection or a link.
+type SendQueue = mpsc::UnboundedSender<Bytes>;
 
-/// A link that is to be opened.
+/// A pending connection to another node.
 struct Dial {
     link: LinkId,
     host: String,
     port: u16,
-    left: mpsc::UnboundedReceiver<Bytes>,
+    queued: mpsc::UnboundedReceiver<Bytes>,
 }
 
 struct Connection {
-    leaving: Leaving,
+    send_queue: SendQueue,
     paused: watch::Sender<bool>,
 }
 
 struct Host {
     driver: RefCell<Driver>,
     connections: RefCell<HashMap<ConnId, Connection>>,
-    links: RefCell<HashMap<LinkId, Leaving>>,
+    links: RefCell<HashMap<LinkId, SendQueue>>,
     dials: RefCell<Vec<Dial>>,
-    /// Those who asked for figures, in the order of their asking.
+    /// The pending requests for metrics, in order.
     observers: RefCell<VecDeque<SyncSender<Box<MetricsSnapshot>>>>,
     clock: Clock,
     network: Network,
-    /// Something came in, so that the next wake may be another.
-    turned: Notify,
+    /// An input was handled, so the next wake-up time may have changed.
+    handled: Notify,
     stopped: Notify,
 }
 
@@ -119,12 +119,12 @@ impl Host {
             observers: RefCell::default(),
             clock,
             network,
-            turned: Notify::new(),
+            handled: Notify::new(),
             stopped: Notify::new(),
         }
     }
 
-    async fn run(self: Rc<Host>, listener: tokio::net::TcpListener, mut orders: mpsc::UnboundedReceiver<Command>) {
+    async fn run(self: Rc<Host>, listener: tokio::net::TcpListener, mut commands: mpsc::UnboundedReceiver<Command>) {
         self.input(Input::Started);
         tokio::task::spawn_local(self.clone().accept(listener));
         let mut changes = self.clock.watch();
@@ -133,18 +133,18 @@ impl Host {
                 tokio::task::spawn_local(self.clone().link(dial));
             }
             let wake = self.driver.borrow().next_wake();
-            let wait = wake.and_then(|(at, _)| self.clock.until(at)).unwrap_or(FAR);
+            let wait = wake.and_then(|(at, _)| self.clock.until(at)).unwrap_or(IDLE_TIMEOUT);
             tokio::select! {
-                order = orders.recv() => match order {
+                command = commands.recv() => match command {
                     Some(Command::End(End::Stop)) => self.input(Input::Stop),
                     Some(Command::End(End::Kill)) | None => return,
-                    Some(Command::Observe(tell)) => {
-                        self.observers.borrow_mut().push_back(tell);
+                    Some(Command::Observe(reply)) => {
+                        self.observers.borrow_mut().push_back(reply);
                         self.input(Input::Observe { ticket: Ticket(0) });
                     }
                 },
                 () = self.stopped.notified() => return,
-                () = self.turned.notified() => {}
+                () = self.handled.notified() => {}
                 _ = changes.changed() => {}
                 () = tokio::time::sleep(wait) => self.input(Input::Wake),
             }
@@ -158,7 +158,7 @@ impl Host {
         while let Some((_, events)) = driver.step(self.clock.now()) {
             events.into_iter().for_each(|event| self.on_event(event));
         }
-        self.turned.notify_one();
+        self.handled.notify_one();
     }
 
     fn on_event(&self, event: Event) {
@@ -166,7 +166,7 @@ impl Host {
             Event::Response { connection, frame: Ok(frame) } => {
                 if let Some(connection) = self.connections.borrow().get(&connection) {
                     // Fails only if the connection has ended, which its task reports.
-                    let _ = connection.leaving.send(frame);
+                    let _ = connection.send_queue.send(frame);
                 }
             }
             // As when sendfile fails in the server: a partial response is useless.
@@ -174,7 +174,7 @@ impl Host {
                 tracing::warn!("failed to read response data from disk: {error}");
                 self.connections.borrow_mut().remove(&connection);
             }
-            // What was sent before has its place in the queue: the writer ends with the queue, and the reader with it.
+            // Earlier responses are already queued. The writer drains the queue, and then the reader ends too.
             Event::Close { connection, reason } => {
                 if let Some(reason) = reason {
                     tracing::info!("closing connection: {reason}");
@@ -187,22 +187,22 @@ impl Host {
                 }
             }
             Event::Dial { link, host, port } => {
-                let (leaving, left) = mpsc::unbounded_channel();
-                self.links.borrow_mut().insert(link, leaving);
-                self.dials.borrow_mut().push(Dial { link, host: host.to_string(), port, left });
+                let (send_queue, queued) = mpsc::unbounded_channel();
+                self.links.borrow_mut().insert(link, send_queue);
+                self.dials.borrow_mut().push(Dial { link, host: host.to_string(), port, queued });
             }
             Event::Request { link, frame } => {
-                if let Some(leaving) = self.links.borrow().get(&link) {
-                    // Refused only where the link is over; that is being told.
-                    let _ = leaving.send(frame);
+                if let Some(send_queue) = self.links.borrow().get(&link) {
+                    // Fails only if the link has closed, which its task reports.
+                    let _ = send_queue.send(frame);
                 }
             }
             Event::Hangup { link } => drop(self.links.borrow_mut().remove(&link)),
             Event::Log { level, text } => log(level, &text),
             Event::Metrics(metrics) => {
-                if let Some(tell) = self.observers.borrow_mut().pop_front() {
-                    // Who asked may have gone away.
-                    let _ = tell.send(metrics);
+                if let Some(reply) = self.observers.borrow_mut().pop_front() {
+                    // The caller may have stopped waiting.
+                    let _ = reply.send(metrics);
                 }
             }
             Event::Audit(_) => {}
@@ -227,13 +227,13 @@ impl Host {
 
     async fn serve(self: Rc<Host>, id: ConnId, socket: TcpStream, peer: SocketAddr, local: SocketAddr) {
         let _ = socket.set_nodelay(true);
-        let (leaving, left) = mpsc::unbounded_channel();
+        let (send_queue, queued) = mpsc::unbounded_channel();
         let (paused, mut pauses) = watch::channel(false);
-        self.connections.borrow_mut().insert(id, Connection { leaving, paused });
+        self.connections.borrow_mut().insert(id, Connection { send_queue, paused });
         self.input(Input::Opened { connection: id, peer, local, entrance: Default::default() });
         let (mut from, to) = socket.into_split();
         let reading = async {
-            // An error: the shard has closed the connection, and what was sent before still leaves.
+            // An error means that the shard has closed the connection. Queued responses are still sent.
             while pauses.wait_for(|paused| !paused).await.is_ok() {
                 let Some(frame) = receive(&mut from).await else { return };
                 self.network.pass().await;
@@ -241,12 +241,12 @@ impl Host {
             }
             std::future::pending::<()>().await;
         };
-        self.until_over(reading, to, left).await;
+        self.transfer(reading, to, queued).await;
         self.connections.borrow_mut().remove(&id);
         self.input(Input::Closed { connection: id });
     }
 
-    async fn link(self: Rc<Host>, Dial { link, host, port, left }: Dial) {
+    async fn link(self: Rc<Host>, Dial { link, host, port, queued }: Dial) {
         let dialed = tokio::time::timeout(Duration::from_secs(2), TcpStream::connect((host.as_str(), port))).await;
         let reason = match dialed {
             Ok(Ok(socket)) => match socket.local_addr() {
@@ -262,7 +262,7 @@ impl Host {
                             }
                         }
                     };
-                    self.until_over(reading, to, left).await;
+                    self.transfer(reading, to, queued).await;
                     "the peer closed the connection".to_owned()
                 }
                 Err(error) => error.to_string(),
@@ -270,21 +270,21 @@ impl Host {
             Ok(Err(error)) => format!("{host}:{port}: {error}"),
             Err(_) => format!("timed out connecting to {host}:{port}"),
         };
-        // One that was hung up is not spoken of again.
+        // A link that the shard closed itself is not reported.
         if self.links.borrow_mut().remove(&link).is_some() {
             self.input(Input::LinkClosed { link, reason });
         }
     }
 
-    /// Sends what is to leave, until the other end, the shard or the test ends the connection.
-    async fn until_over(
+    /// Reads and writes until the peer, the shard or the test closes the connection.
+    async fn transfer(
         &self,
         reading: impl Future<Output = ()>,
         mut to: impl AsyncWrite + Unpin,
-        mut left: mpsc::UnboundedReceiver<Bytes>,
+        mut queued: mpsc::UnboundedReceiver<Bytes>,
     ) {
         let writing = async {
-            while let Some(bytes) = left.recv().await {
+            while let Some(bytes) = queued.recv().await {
                 self.network.pass().await;
                 if to.write_all(&bytes).await.is_err() {
                     return;
@@ -294,16 +294,16 @@ impl Host {
         tokio::select! {
             () = reading => {}
             () = writing => {}
-            () = self.network.hung_up() => {}
+            () = self.network.disconnected() => {}
         }
     }
 }
 
-/// One whole frame without its length; none where the connection has ended or says nonsense.
+/// Reads one frame, without its length prefix. `None` if the connection has ended or the length is invalid.
 async fn receive(from: &mut (impl AsyncRead + Unpin)) -> Option<Bytes> {
     let length = u64::try_from(from.read_i32().await.ok()?).ok().filter(|length| *length <= FRAME_BYTES_MAX)?;
     let mut frame = Vec::new();
-    // Grows with what arrives, not with what the length promises.
+    // Allocates for the bytes that arrive, not for the announced length.
     from.take(length).read_to_end(&mut frame).await.ok()?;
     (frame.len() as u64 == length).then(|| frame.into())
 }

@@ -31,8 +31,8 @@ use std::hash::{BuildHasher, RandomState};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::time::{Duration, Instant};
 
-/// How long a broker that starts again waits for its port.
-const PORT_MAX: Duration = Duration::from_secs(5);
+/// How long a restarting broker waits for its port.
+const REBIND_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A builder for a [`TestBroker`] or the brokers of a [`TestCluster`].
 #[derive(Clone, Debug, Default)]
@@ -91,7 +91,7 @@ pub struct TestBroker {
     /// Id and port of each node of a cluster.
     voters: Vec<(NodeId, u16)>,
     address: SocketAddr,
-    /// Bound until the broker first starts, so that nobody else takes the port.
+    /// Bound until the broker first starts, so that no other process takes the port.
     listener: Option<TcpListener>,
     disk: MemoryDisk,
     clock: Clock,
@@ -213,9 +213,9 @@ impl Drop for TestBroker {
     }
 }
 
-/// The system may hold a port for a moment after its last user.
+/// The kernel may hold a port briefly after it is closed.
 fn bind_again(address: SocketAddr) -> TcpListener {
-    let end = Instant::now() + PORT_MAX;
+    let end = Instant::now() + REBIND_TIMEOUT;
     loop {
         match TcpListener::bind(address) {
             Ok(listener) => return listener,

@@ -45,7 +45,7 @@ impl Network {
 
     /// Closes all current connections to clients and other brokers.
     pub fn disconnect_all(&self) {
-        self.changes.send_modify(|hang_ups| *hang_ups += 1);
+        self.changes.send_modify(|disconnects| *disconnects += 1);
     }
 
     /// An alias of [`Network::disconnect_all`].
@@ -81,11 +81,11 @@ impl Network {
         }
     }
 
-    /// Returns with the next `disconnect_all`.
-    pub(crate) async fn hung_up(&self) {
+    /// Completes at the next `disconnect_all`.
+    pub(crate) async fn disconnected(&self) {
         let mut changes = self.changes.subscribe();
         let before = *changes.borrow_and_update();
-        // A network that is gone hangs up.
-        let _ = changes.wait_for(|hang_ups| *hang_ups != before).await;
+        // A dropped network counts as disconnected.
+        let _ = changes.wait_for(|disconnects| *disconnects != before).await;
     }
 }

@@ -147,7 +147,7 @@ impl Batch {
 
     /// A summary of the batch for reports.
     #[must_use]
-    pub fn told(&self) -> String {
+    pub fn description(&self) -> String {
         let Batch { base_offset, magic, codec, flags, base_timestamp, max_timestamp, producer, .. } = self;
         let (last, count, records, damage) = (self.last_offset_delta, self.count, self.records.len(), self.damage);
         let (id, epoch, sequence) = producer;
@@ -361,7 +361,7 @@ mod tests {
             let batch = Batch::sound(&mut Dice::new(seed), 1_600_000_000_000);
             let rules = record::Rules { client: true, ..record::Rules::default() };
             let taken = record::validate(batch.bytes(), &rules);
-            assert!(taken.is_ok(), "seed {seed}: {} {:?}", batch.told(), taken.err());
+            assert!(taken.is_ok(), "seed {seed}: {} {:?}", batch.description(), taken.err());
         }
     }
 }

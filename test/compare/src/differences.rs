@@ -18,7 +18,7 @@ pub struct Difference {
 pub struct Accepted {
     patterns: [String; 4],
     /// The pattern that the request must match.
-    asked: String,
+    request_text: String,
     pub reason: String,
 }
 
@@ -28,8 +28,8 @@ pub fn accepted() -> Result<Vec<Accepted>, String> {
     rows.map(|line| {
         let cells: Vec<String> = line.split(" | ").map(|cell| cell.trim().to_owned()).collect();
         match <[String; 6]>::try_from(cells) {
-            Ok([key, path, kafka, vltava, asked, reason]) if !reason.is_empty() => {
-                Ok(Accepted { patterns: [key, path, kafka, vltava], asked, reason })
+            Ok([key, path, kafka, vltava, request_text, reason]) if !reason.is_empty() => {
+                Ok(Accepted { patterns: [key, path, kafka, vltava], request_text, reason })
             }
             _ => Err(format!("differences.txt: {line:?} is not `KEY | FIELD | KAFKA | VLTAVA | ASKED | REASON`")),
         }
@@ -42,10 +42,10 @@ pub fn accepted() -> Result<Vec<Accepted>, String> {
 pub fn between(kafka: &Exchange, vltava: &Exchange, accepted: &[Accepted]) -> Vec<Difference> {
     let absent = "absent";
     let value = |exchange: &Exchange, place: &str| {
-        exchange.answer.iter().find(|fact| fact.place == place).map_or(absent.to_owned(), |fact| fact.value.clone())
+        exchange.reply.iter().find(|fact| fact.place == place).map_or(absent.to_owned(), |fact| fact.value.clone())
     };
     let mut differences: Vec<Difference> = Vec::new();
-    for fact in kafka.answer.iter().chain(&vltava.answer) {
+    for fact in kafka.reply.iter().chain(&vltava.reply) {
         if differences.iter().any(|known| known.place == fact.place) {
             continue;
         }
@@ -60,7 +60,7 @@ pub fn between(kafka: &Exchange, vltava: &Exchange, accepted: &[Accepted]) -> Ve
             differences.push(difference);
         }
     }
-    differences.retain(|difference| !accepted.iter().any(|one| one.explains(difference, &kafka.asked)));
+    differences.retain(|difference| !accepted.iter().any(|one| one.explains(difference, &kafka.request_text)));
     differences
 }
 
@@ -72,9 +72,10 @@ impl Accepted {
             && patterns.iter().zip([name, kafka, vltava]).all(|(pattern, value)| matches(pattern, value))
     }
 
-    fn explains(&self, difference: &Difference, asked: &str) -> bool {
+    fn explains(&self, difference: &Difference, request_text: &str) -> bool {
         let values = [&difference.key, &difference.path, &difference.kafka, &difference.vltava];
-        self.patterns.iter().zip(values).all(|(pattern, value)| matches(pattern, value)) && matches(&self.asked, asked)
+        self.patterns.iter().zip(values).all(|(pattern, value)| matches(pattern, value))
+            && matches(&self.request_text, request_text)
     }
 }
 

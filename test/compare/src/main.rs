@@ -22,7 +22,7 @@ fn main() -> ExitCode {
     let result = match arguments.split_first() {
         Some((command, options)) if command == "directories" => directories::run(options),
         Some((command, options)) if command == "tiered" => run_tiered(options),
-        _ => run_stories(&arguments),
+        _ => run_scenarios(&arguments),
     };
     match result {
         Ok(passed) => {
@@ -36,27 +36,27 @@ fn main() -> ExitCode {
     }
 }
 
-fn run_stories(arguments: &[String]) -> Result<u64, String> {
+fn run_scenarios(arguments: &[String]) -> Result<u64, String> {
     let (options, kafka, vltava) = parse(arguments)?;
     let accepted = differences::accepted()?;
-    run::run(&options, &scenarios::STORIES, &mut Peers::start(kafka, vltava), &accepted)
+    run::run(&options, &scenarios::SCENARIOS, &mut Peers::start(kafka, vltava), &accepted)
 }
 
 fn run_tiered(arguments: &[String]) -> Result<u64, String> {
     let (options, None, None) = parse(arguments)? else { return Err(USAGE.to_owned()) };
     let accepted = differences::accepted()?;
-    run::run(&options, &scenarios::tiered::STORIES, &mut Peers::start_tiered()?, &accepted)
+    run::run(&options, &scenarios::tiered::SCENARIOS, &mut Peers::start_tiered()?, &accepted)
 }
 
 type Parsed = (Options, Option<String>, Option<String>);
 
 fn parse(arguments: &[String]) -> Result<Parsed, String> {
-    let mut options = Options { seconds: 60, from: 0, seeds: u64::MAX, story: None, go_on: false };
+    let mut options = Options { seconds: 60, from: 0, seeds: u64::MAX, scenario: None, keep_going: false };
     let (mut kafka, mut vltava) = (None, None);
     let mut words = arguments.iter();
     while let Some(word) = words.next() {
         if word == "--go-on" {
-            options.go_on = true;
+            options.keep_going = true;
             continue;
         }
         let value = words.next().ok_or(USAGE)?;
@@ -65,7 +65,7 @@ fn parse(arguments: &[String]) -> Result<Parsed, String> {
             "--seconds" => options.seconds = number()?,
             "--from" => options.from = number()?,
             "--seeds" => (options.seeds, options.seconds) = (number()?, u64::from(u32::MAX)),
-            "--story" => options.story = Some(value.clone()),
+            "--story" => options.scenario = Some(value.clone()),
             "--kafka" => kafka = Some(value.clone()),
             "--vltava" => vltava = Some(value.clone()),
             _ => return Err(USAGE.to_owned()),

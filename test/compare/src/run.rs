@@ -3,7 +3,7 @@
 use crate::differences::{Accepted, Difference, between};
 use crate::peers::Peers;
 use crate::random::Dice;
-use crate::scenarios::{RELOADS, Story};
+use crate::scenarios::{RELOADS, Scenario};
 use crate::side::{Exchange, Side};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -19,16 +19,21 @@ pub struct Options {
     /// The maximum number of seeds.
     pub seeds: u64,
     /// The scenario to run; `None` runs all.
-    pub story: Option<String>,
+    pub scenario: Option<String>,
     /// Continues after a difference and counts each kind.
-    pub go_on: bool,
+    pub keep_going: bool,
 }
 
-/// Runs scenarios until a limit is reached or, without `go_on`, until responses differ. Returns how many passed.
-pub fn run(options: &Options, all: &[(&str, Story)], peers: &mut Peers, accepted: &[Accepted]) -> Result<u64, String> {
-    let stories: Vec<&(&str, Story)> =
-        all.iter().filter(|(name, _)| options.story.as_ref().is_none_or(|wanted| wanted == name)).collect();
-    if stories.is_empty() {
+/// Runs scenarios until a limit is reached or, without `keep_going`, until responses differ. Returns how many passed.
+pub fn run(
+    options: &Options,
+    all: &[(&str, Scenario)],
+    peers: &mut Peers,
+    accepted: &[Accepted],
+) -> Result<u64, String> {
+    let scenarios: Vec<&(&str, Scenario)> =
+        all.iter().filter(|(name, _)| options.scenario.as_ref().is_none_or(|wanted| wanted == name)).collect();
+    if scenarios.is_empty() {
         let names: Vec<&str> = all.iter().map(|(name, _)| *name).collect();
         return Err(format!("there is no such story; there are {}", names.join(", ")));
     }
@@ -37,20 +42,20 @@ pub fn run(options: &Options, all: &[(&str, Story)], peers: &mut Peers, accepted
     let mut passed = 0;
     let mut kinds: BTreeMap<String, (u64, String)> = BTreeMap::new();
     for seed in options.from..options.from.saturating_add(options.seeds) {
-        for (name, story) in &stories {
+        for (name, scenario) in &scenarios {
             if Instant::now() > end {
                 return summary(passed, &kinds);
             }
-            let is_due = options.story.is_some() || seed % SEEDS_BETWEEN_RESTARTS == SEEDS_BETWEEN_RESTARTS - 1;
+            let is_due = options.scenario.is_some() || seed % SEEDS_BETWEEN_RESTARTS == SEEDS_BETWEEN_RESTARTS - 1;
             if *name == RELOADS && !(is_due && peers.can_restart()) {
                 continue;
             }
-            match run_scenario(*story, name, seed, peers, accepted) {
+            match run_scenario(*scenario, name, seed, peers, accepted) {
                 None => passed += 1,
                 Some((kind, report)) => {
                     let report =
                         format!("{report}\nreplay: cargo xtask {command} --story {name} --from {seed} --seeds 1");
-                    if !options.go_on {
+                    if !options.keep_going {
                         return Err(format!("{report}\n{passed} passed, 1 failed"));
                     }
                     let known = kinds.entry(kind).or_insert_with(|| {
@@ -77,7 +82,7 @@ fn summary(passed: u64, kinds: &BTreeMap<String, (u64, String)>) -> Result<u64, 
 
 /// Runs one scenario against both brokers concurrently. Returns the kind and the report of the first difference.
 fn run_scenario(
-    story: Story,
+    scenario: Scenario,
     name: &str,
     seed: u64,
     peers: &mut Peers,
@@ -89,7 +94,7 @@ fn run_scenario(
     let run_on_side = |address: String, bucket, restarts| {
         let mut side = Side::new(&address, &prefix, restarts);
         side.bucket = bucket;
-        story(&mut side, &mut Dice::new(seed));
+        scenario(&mut side, &mut Dice::new(seed));
         side.finish()
     };
     let [kafka, vltava] = std::thread::scope(|scope| {
@@ -129,10 +134,10 @@ fn report(name: &str, seed: u64, exchanges: &[Exchange], ours: &Exchange, differ
     let (last, before) = exchanges.split_last().expect("a difference is in an exchange");
     let mut lines = vec![format!("story {name}, seed {seed}: after {} answers that agree", before.len())];
     for exchange in &before[before.len().saturating_sub(SHOWN_BEFORE)..] {
-        lines.push(format!("  {} v{} {}", exchange.key, exchange.version, clip(&exchange.asked, 400)));
+        lines.push(format!("  {} v{} {}", exchange.key, exchange.version, clip(&exchange.request_text, 400)));
         lines.push(format!("    said {}", clip(&format_response(exchange), 600)));
     }
-    lines.push(format!("* {} v{} {}", last.key, last.version, clip(&last.asked, 1500)));
+    lines.push(format!("* {} v{} {}", last.key, last.version, clip(&last.request_text, 1500)));
     lines.push(format!("    Kafka said {}", clip(&format_response(last), 4000)));
     for difference in differences.iter().take(12) {
         let Difference { place, kafka, vltava, .. } = difference;
@@ -145,8 +150,8 @@ fn report(name: &str, seed: u64, exchanges: &[Exchange], ours: &Exchange, differ
 }
 
 fn format_response(exchange: &Exchange) -> String {
-    let answer: Vec<String> = exchange.answer.iter().map(|fact| format!("{}={}", fact.place, fact.value)).collect();
-    answer.join(" ")
+    let reply: Vec<String> = exchange.reply.iter().map(|fact| format!("{}={}", fact.place, fact.value)).collect();
+    reply.join(" ")
 }
 
 fn clip(text: &str, length: usize) -> String {

@@ -42,16 +42,16 @@ const NEWER_CONFIGS: &[&str] = &[
 pub struct Exchange {
     pub key: ApiKey,
     pub version: i16,
-    pub asked: String,
-    pub answer: Vec<Fact>,
+    pub request_text: String,
+    pub reply: Vec<Fact>,
 }
 
 /// An exchange before its ids are replaced by names, which may be learned only from its response.
 struct Raw {
     key: ApiKey,
     version: i16,
-    asked: String,
-    answer: Tree,
+    request_text: String,
+    reply: Tree,
     notes: Vec<Fact>,
 }
 
@@ -117,7 +117,7 @@ impl Side {
     }
 
     /// Replaces `id` with `name` in all responses.
-    pub fn call_it(&mut self, id: impl ToString, name: &str) {
+    pub fn set_name(&mut self, id: impl ToString, name: &str) {
         let id = id.to_string();
         if !id.is_empty() && id != "-1" {
             self.names.insert(id, name.to_owned());
@@ -127,7 +127,7 @@ impl Side {
     pub fn learn_topic(&mut self, name: &str, id: Uuid) {
         if !id.is_zero() {
             self.topics.insert(name.to_owned(), id);
-            self.call_it(id, &format!("id of {name}"));
+            self.set_name(id, &format!("id of {name}"));
         }
     }
 
@@ -138,20 +138,20 @@ impl Side {
     }
 
     /// Sends a request on connection 0 and waits for the response.
-    pub fn ask<C: Call + std::fmt::Debug>(&mut self, version: i16, request: &C) -> Option<C::Response> {
-        self.ask_on(0, version, request)
+    pub fn call<C: Call + std::fmt::Debug>(&mut self, version: i16, request: &C) -> Option<C::Response> {
+        self.call_on(0, version, request)
     }
 
     /// Sends a request on connection `on` and waits for the response.
-    pub fn ask_on<C: Call + std::fmt::Debug>(&mut self, on: usize, version: i16, request: &C) -> Option<C::Response> {
+    pub fn call_on<C: Call + std::fmt::Debug>(&mut self, on: usize, version: i16, request: &C) -> Option<C::Response> {
         self.send(on, version, request);
         self.receive::<C>(on)
     }
 
-    /// Like `ask`, but does not record the exchange. For a scenario's setup and cleanup.
-    pub fn ask_aside<C: Call + std::fmt::Debug>(&mut self, version: i16, request: &C) -> Option<C::Response> {
+    /// Like `call`, but does not record the exchange. For a scenario's setup and cleanup.
+    pub fn call_unrecorded<C: Call + std::fmt::Debug>(&mut self, version: i16, request: &C) -> Option<C::Response> {
         let before = self.exchanges.len();
-        let response = self.ask(version, request);
+        let response = self.call(version, request);
         self.exchanges.truncate(before);
         response
     }
@@ -161,11 +161,11 @@ impl Side {
         let id = self.correlation_id;
         let client = Text::from("compare");
         let frame = wire::encode_request(id, Some(&client), version, request);
-        let asked = format!("{}{request:?}", std::mem::take(&mut self.about));
+        let request_text = format!("{}{request:?}", std::mem::take(&mut self.about));
         if let Some(connection) = self.connect(on) {
             // A closed connection is reported when the response is read.
             let _ = connection.stream.write_all(&frame);
-            connection.open.push_back((id, version, asked));
+            connection.open.push_back((id, version, request_text));
         }
     }
 
@@ -181,16 +181,16 @@ impl Side {
 
     /// Receives the response to a connection's oldest pending request.
     pub fn receive<C: Call + std::fmt::Debug>(&mut self, on: usize) -> Option<C::Response> {
-        let (id, version, asked) = self.connections.get_mut(&on)?.open.pop_front()?;
-        let answer = self.read_frame(on);
-        let (answer, response) = match answer {
+        let (id, version, request_text) = self.connections.get_mut(&on)?.open.pop_front()?;
+        let reply = self.read_frame(on);
+        let (reply, response) = match reply {
             Ok(frame) => parse_response::<C>(id, version, &frame),
             Err(why) => {
                 self.connections.remove(&on);
                 (placeholder(why), None)
             }
         };
-        self.exchanges.push(Raw { key: C::KEY, version, asked, answer, notes: Vec::new() });
+        self.exchanges.push(Raw { key: C::KEY, version, request_text, reply, notes: Vec::new() });
         response
     }
 
@@ -200,15 +200,15 @@ impl Side {
         let now = now_ms();
         let exchanges = std::mem::take(&mut self.exchanges);
         let finish = |mut raw: Raw| {
-            raw.answer.rewrite("", &mut |name, value| self.normalize(now, name, value));
-            raw.answer.remove_named(NEWER_CONFIGS);
-            raw.answer.sort();
+            raw.reply.rewrite("", &mut |name, value| self.normalize(now, name, value));
+            raw.reply.remove_named(NEWER_CONFIGS);
+            raw.reply.sort();
             // A short id could match part of any number.
             for (id, name) in self.names.iter().filter(|(id, _)| id.len() > 6) {
-                raw.asked = raw.asked.replace(id, name);
+                raw.request_text = raw.request_text.replace(id, name);
             }
-            let answer = raw.answer.facts().into_iter().chain(raw.notes).collect();
-            Exchange { key: raw.key, version: raw.version, asked: raw.asked, answer }
+            let reply = raw.reply.facts().into_iter().chain(raw.notes).collect();
+            Exchange { key: raw.key, version: raw.version, request_text: raw.request_text, reply }
         };
         exchanges.into_iter().map(finish).collect()
     }
@@ -272,7 +272,7 @@ impl Side {
     ) -> bool {
         let deadline = Instant::now() + Duration::from_secs(10);
         while Instant::now() < deadline {
-            if self.ask_aside(version, request).is_some_and(|response| enough(&response)) {
+            if self.call_unrecorded(version, request).is_some_and(|response| enough(&response)) {
                 return true;
             }
             std::thread::sleep(Duration::from_millis(3));
@@ -282,7 +282,7 @@ impl Side {
 
     /// Repeats a request until `enough` accepts the response, for up to ten seconds, and records only the last
     /// exchange.
-    pub fn ask_until<C: Call + std::fmt::Debug>(
+    pub fn call_until<C: Call + std::fmt::Debug>(
         &mut self,
         version: i16,
         request: &C,
@@ -290,9 +290,9 @@ impl Side {
     ) -> Option<C::Response> {
         let (before, deadline) = (self.exchanges.len(), Instant::now() + Duration::from_secs(10));
         loop {
-            let answer = self.ask(version, request);
-            if Instant::now() > deadline || answer.as_ref().is_none_or(&enough) {
-                return answer;
+            let reply = self.call(version, request);
+            if Instant::now() > deadline || reply.as_ref().is_none_or(&enough) {
+                return reply;
             }
             self.exchanges.truncate(before);
             std::thread::sleep(Duration::from_millis(2));
@@ -307,7 +307,7 @@ impl Side {
     /// Replaces the last response with `what`, because its other fields differ between brokers.
     pub fn keep_only(&mut self, what: &dyn std::fmt::Debug) {
         if let Some(last) = self.exchanges.last_mut() {
-            last.answer = placeholder(&format!("{what:?}"));
+            last.reply = placeholder(&format!("{what:?}"));
         }
     }
 

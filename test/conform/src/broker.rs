@@ -8,30 +8,30 @@ use vltava_process::{Process, free_port, tail, vltava};
 const START_MAX: Duration = Duration::from_secs(20);
 const STOP_MAX: Duration = Duration::from_secs(10);
 
-/// Names an address to test instead of brokers of our own, such as that of an Apache Kafka.
+/// Names an external broker to test, such as Apache Kafka.
 const GIVEN: &str = "VLTAVA_CONFORM_BOOTSTRAP";
 
 pub struct Broker {
     process: Option<Process>,
-    folder: PathBuf,
+    directory: PathBuf,
     port: u16,
     settings: Vec<String>,
 }
 
 impl Broker {
-    /// A broker in an empty folder. `settings` are `key=value`.
+    /// Starts a broker in an empty directory. `settings` are `key=value`.
     #[must_use]
     pub fn start(settings: &[&str]) -> Broker {
         let port = free_port();
-        let folder = std::env::temp_dir().join(format!("vltava-conform-{}-{port}", std::process::id()));
-        std::fs::create_dir_all(&folder).expect("the folder for temporary files takes a folder");
+        let directory = std::env::temp_dir().join(format!("vltava-conform-{}-{port}", std::process::id()));
+        std::fs::create_dir_all(&directory).expect("the folder for temporary files takes a folder");
         let settings = settings.iter().map(|setting| (*setting).to_owned()).collect();
-        let mut broker = Broker { process: None, folder, port, settings };
+        let mut broker = Broker { process: None, directory, port, settings };
         broker.again();
         broker
     }
 
-    /// Starts the broker on its data once more and waits until it takes connections.
+    /// Restarts the broker on its data, and waits until it accepts connections.
     pub fn again(&mut self) {
         assert!(self.process.is_none(), "the broker runs already");
         let mut command = vltava();
@@ -49,7 +49,7 @@ impl Broker {
         self.process.take().expect("the broker runs").kill();
     }
 
-    /// SIGTERM, and a clean end within a bounded time.
+    /// Sends SIGTERM, and requires a clean exit within a time limit.
     pub fn stop(&mut self) {
         self.process.take().expect("the broker runs").stop(STOP_MAX).expect("the broker stops cleanly");
     }
@@ -61,18 +61,18 @@ impl Broker {
 
     #[must_use]
     pub fn data(&self) -> PathBuf {
-        self.folder.join("data")
+        self.directory.join("data")
     }
 
-    /// A folder beside the data, for what a case writes.
+    /// A scratch directory for a case's files.
     #[must_use]
-    pub fn folder(&self) -> &Path {
-        &self.folder
+    pub fn directory(&self) -> &Path {
+        &self.directory
     }
 
     #[must_use]
     pub fn log(&self) -> PathBuf {
-        self.folder.join("broker.log")
+        self.directory.join("broker.log")
     }
 
     /// The last lines that the broker logged, for the report of a failure.
@@ -86,14 +86,14 @@ impl Drop for Broker {
     fn drop(&mut self) {
         self.process = None;
         if thread::panicking() {
-            eprintln!("the broker's directory is kept: {}", self.folder.display());
+            eprintln!("the broker's directory is kept: {}", self.directory.display());
         } else {
-            let _ = std::fs::remove_dir_all(&self.folder);
+            let _ = std::fs::remove_dir_all(&self.directory);
         }
     }
 }
 
-/// The address that the environment gives to test, if any.
+/// The address of the external broker, if one is set.
 #[must_use]
 pub fn given() -> Option<String> {
     std::env::var(GIVEN).ok()

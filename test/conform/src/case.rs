@@ -40,7 +40,7 @@ pub fn check_on(broker: &Broker, case: &str, arguments: &[&str]) {
 #[track_caller]
 fn run_on(broker: &Broker, case: &str, program: Command) {
     let arguments = format!("{:?}", Vec::from_iter(program.get_args()));
-    if let Err(output) = run(case, program, &broker.bootstrap(), broker.folder()) {
+    if let Err(output) = run(case, program, &broker.bootstrap(), broker.directory()) {
         panic!("{case} {arguments} failed:\n{output}\n-- the broker's log ends with\n{}", broker.log_tail());
     }
 }

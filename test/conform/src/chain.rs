@@ -112,7 +112,7 @@ fn clients(bootstrap: &str, notes: &Path) -> Vec<Client> {
 pub fn run(seconds: u64, seed: u64) -> Result<(), String> {
     foreign::install()?;
     let mut nodes = Nodes::start(SETTINGS)?;
-    let (directory, bootstrap) = (nodes.folder().to_path_buf(), nodes.bootstrap());
+    let (directory, bootstrap) = (nodes.directory().to_path_buf(), nodes.bootstrap());
     let notes = directory.join("notes");
     fs::create_dir_all(&notes).map_err(|error| error.to_string())?;
     println!("seed {seed}, {seconds} s of faults, in {}", directory.display());

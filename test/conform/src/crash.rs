@@ -86,8 +86,8 @@ pub fn run(rounds: u64, seed: u64) -> Result<(), String> {
 
 /// Keeps the data directory for debugging, and returns the error message.
 fn report(broker: &Broker, round: u64, seed: u64, what: &str) -> String {
-    let kept = broker.folder().with_extension("kept");
-    let moved = std::fs::rename(broker.folder(), &kept).is_ok();
-    let place = if moved { kept } else { broker.folder().to_path_buf() };
+    let kept = broker.directory().with_extension("kept");
+    let moved = std::fs::rename(broker.directory(), &kept).is_ok();
+    let place = if moved { kept } else { broker.directory().to_path_buf() };
     format!("round {round} of seed {seed}: {what}\nthe broker's directory is {}", place.display())
 }

@@ -6,7 +6,7 @@ use crate::chaos::timing::{Timing, Window};
 use crate::chaos::{DEFAULT_RATE, judge, now, report};
 use crate::foreign;
 use crate::kafka::java;
-use crate::takeover::{START_MAX, ask, same};
+use crate::takeover::{START_MAX, run_java, same};
 use std::fs;
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
@@ -19,39 +19,40 @@ use vltava_process::{Process, free_port, stop_all, vltava};
 const COUNT: usize = 3;
 const PATH: &str = "/kafka";
 const SECURED: &str = "authorizer.class.name=kafka.security.authorizer.AclAuthorizer\nsuper.users=User:ANONYMOUS\n";
-/// How long the load goes on between two faults, and how long the groups may read on in the end.
+/// How long the load runs between two faults, and how long the groups may take to catch up at the end.
 const CALM: Duration = Duration::from_secs(10);
 const REST: Duration = Duration::from_secs(5);
 
 pub struct Options {
     pub records: u64,
-    /// How long all of ZooKeeper is away.
+    /// How long the whole ensemble is down.
     pub away: Duration,
-    /// The jars of a Kafka that still knows ZooKeeper: 3.9 is the last.
+    /// The jars of a Kafka release that supports ZooKeeper; 3.9 is the last.
     pub kafka: String,
 }
 
-/// The command that starts one of them, by its place and folder.
+/// Builds the command that starts one process, from its index and directory.
 type Start = dyn Fn(usize, &Path) -> Command;
 
-/// Processes with a folder each, of one program, that can be killed and started again.
+/// Processes of one binary, each with a directory, that can be killed and restarted.
 struct Group {
-    folder: PathBuf,
-    /// Where each takes clients.
+    directory: PathBuf,
+    /// The client address of each.
     ports: Vec<u16>,
     start: Box<Start>,
     processes: Vec<Option<Process>>,
 }
 
 impl Group {
-    fn start(folder: PathBuf, ports: Vec<u16>, start: impl Fn(usize, &Path) -> Command + 'static) -> Group {
-        let mut group = Group { folder, ports, start: Box::new(start), processes: (0..COUNT).map(|_| None).collect() };
+    fn start(directory: PathBuf, ports: Vec<u16>, start: impl Fn(usize, &Path) -> Command + 'static) -> Group {
+        let mut group =
+            Group { directory, ports, start: Box::new(start), processes: (0..COUNT).map(|_| None).collect() };
         (0..COUNT).for_each(|at| group.launch(at));
         group
     }
 
     fn launch(&mut self, at: usize) {
-        let home = self.folder.join(at.to_string());
+        let home = self.directory.join(at.to_string());
         let process = Process::spawn(&mut (self.start)(at, &home), home.join("log"));
         self.processes[at] = Some(process.expect("the program starts"));
     }
@@ -75,13 +76,13 @@ impl Group {
     }
 }
 
-fn zookeeper(folder: &Path) -> Group {
-    let folder = folder.join("zookeeper");
+fn zookeeper(directory: &Path) -> Group {
+    let directory = directory.join("zookeeper");
     let ports: Vec<u16> = (0..3 * COUNT).map(|_| free_port()).collect();
     let server = |at: usize| format!("server.{}=127.0.0.1:{}:{}\n", at + 1, ports[COUNT + at], ports[2 * COUNT + at]);
     let servers: String = (0..COUNT).map(server).collect();
     for (at, clients) in ports[..COUNT].iter().enumerate() {
-        let home = folder.join(at.to_string());
+        let home = directory.join(at.to_string());
         fs::create_dir_all(&home).expect("our own folder");
         fs::write(home.join("myid"), (at + 1).to_string()).expect("our own folder");
         let settings = format!(
@@ -91,7 +92,7 @@ fn zookeeper(folder: &Path) -> Group {
         );
         fs::write(home.join("zoo.cfg"), settings).expect("our own folder");
     }
-    Group::start(folder, ports[..COUNT].to_vec(), |_, home| {
+    Group::start(directory, ports[..COUNT].to_vec(), |_, home| {
         let mut server = java(&foreign::classpath(), "org.apache.zookeeper.server.quorum.QuorumPeerMain");
         server.arg(home.join("zoo.cfg"));
         server
@@ -101,12 +102,12 @@ fn zookeeper(folder: &Path) -> Group {
 /// Which server leads the ensemble, once one does.
 fn leader(zookeeper: &Group) -> usize {
     let mode = |port: &u16| {
-        let mut said = String::new();
+        let mut printed = String::new();
         let mut stream = TcpStream::connect(("127.0.0.1", *port)).ok()?;
         stream.write_all(b"srvr").ok()?;
         let _ = stream.shutdown(Shutdown::Write);
-        stream.read_to_string(&mut said).ok()?;
-        Some(said.contains("Mode: leader"))
+        stream.read_to_string(&mut printed).ok()?;
+        Some(printed.contains("Mode: leader"))
     };
     until("ZooKeeper has no leader", || zookeeper.ports.iter().position(|port| mode(port) == Some(true)))
 }
@@ -122,51 +123,52 @@ fn until<T>(otherwise: &str, mut look: impl FnMut() -> Option<T>) -> T {
     }
 }
 
-fn say(words: &[&str]) -> (bool, String) {
+fn run_vltava(words: &[&str]) -> (bool, String) {
     let output = vltava().args(words).output().expect("the binary is built");
-    let said = String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);
-    (output.status.success(), said)
+    let printed = String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);
+    (output.status.success(), printed)
 }
 
 fn must(words: &[&str], wanted: &str) {
-    let (is_well, said) = say(words);
-    assert!(is_well && said.contains(wanted), "{words:?}: {said}");
+    let (is_well, printed) = run_vltava(words);
+    assert!(is_well && printed.contains(wanted), "{words:?}: {printed}");
 }
 
-/// The place of the node that is controller.
+/// The index of the active controller.
 fn controller(bootstrap: &str) -> usize {
     until("the cluster has no controller", || {
-        let (_, told) = say(&["cluster", "describe", "--json", "--bootstrap", bootstrap]);
-        let told: serde_json::Value = serde_json::from_str(&told).ok()?;
-        usize::try_from(told["controller"].as_i64()?).ok()?.checked_sub(1)
+        let (_, description) = run_vltava(&["cluster", "describe", "--json", "--bootstrap", bootstrap]);
+        let description: serde_json::Value = serde_json::from_str(&description).ok()?;
+        usize::try_from(description["controller"].as_i64()?).ok()?.checked_sub(1)
     })
 }
 
-/// A topic can be made again, and every replica is in sync.
+/// Waits until a topic can be created, and every replica is in sync.
 fn is_whole(bootstrap: &str, topic: &str) {
     until(&format!("{topic} cannot be made"), || {
-        let (_, said) = say(&["topic", "create", topic, "--replication-factor", "3", "--bootstrap", bootstrap]);
-        (said.contains("created") || said.contains("exists")).then_some(())
+        let (_, printed) =
+            run_vltava(&["topic", "create", topic, "--replication-factor", "3", "--bootstrap", bootstrap]);
+        (printed.contains("created") || printed.contains("exists")).then_some(())
     });
     until("a replica is not in sync", || {
-        say(&["cluster", "describe", "--bootstrap", bootstrap]).1.contains("all in sync").then_some(())
+        run_vltava(&["cluster", "describe", "--bootstrap", bootstrap]).1.contains("all in sync").then_some(())
     });
 }
 
-/// Goes all the way; panics where something is lost.
+/// Runs the whole test. Panics if data is lost.
 pub fn run(options: &Options) -> Result<(), String> {
     foreign::install()?;
-    let folder = std::env::temp_dir().join(format!("vltava-ensemble-{}", std::process::id()));
-    fs::create_dir_all(&folder).map_err(|error| error.to_string())?;
-    println!("in {}", folder.display());
-    go(options, &folder)?;
-    fs::remove_dir_all(&folder).map_err(|error| error.to_string())
+    let directory = std::env::temp_dir().join(format!("vltava-ensemble-{}", std::process::id()));
+    fs::create_dir_all(&directory).map_err(|error| error.to_string())?;
+    println!("in {}", directory.display());
+    go(options, &directory)?;
+    fs::remove_dir_all(&directory).map_err(|error| error.to_string())
 }
 
-/// Puts records into a cluster of Kafka's and ends it; what there is, and where its brokers' settings are.
-fn fill(options: &Options, folder: &Path, zookeeper: &Group) -> (Vec<u16>, String) {
+/// Fills a Kafka cluster and stops it. Returns its contents and the location of its configuration.
+fn fill(options: &Options, directory: &Path, zookeeper: &Group) -> (Vec<u16>, String) {
     let ports: Vec<u16> = (0..COUNT).map(|_| free_port()).collect();
-    let brokers = folder.join("brokers");
+    let brokers = directory.join("brokers");
     for (at, port) in ports.iter().enumerate() {
         let home = brokers.join(at.to_string());
         fs::create_dir_all(&home).expect("our own folder");
@@ -189,35 +191,35 @@ fn fill(options: &Options, folder: &Path, zookeeper: &Group) -> (Vec<u16>, Strin
     });
     let bootstrap = kafka.addresses();
     kafka.wait_listening();
-    ask(&bootstrap, "java/Fill.java", &["old", &options.records.to_string(), "3", "security"]);
-    let old = ask(&bootstrap, "java/Digest.java", &[]);
+    run_java(&bootstrap, "java/Fill.java", &["old", &options.records.to_string(), "3", "security"]);
+    let old = run_java(&bootstrap, "java/Digest.java", &[]);
     kafka.stop();
     (ports, old)
 }
 
-fn go(options: &Options, folder: &Path) -> Result<(), String> {
+fn go(options: &Options, directory: &Path) -> Result<(), String> {
     let start = Instant::now();
     let step = |what: &str| println!("[{:4} s] {what}", start.elapsed().as_secs());
-    let mut zookeeper = zookeeper(folder);
+    let mut zookeeper = zookeeper(directory);
     leader(&zookeeper);
-    let (ports, old) = fill(options, folder, &zookeeper);
+    let (ports, old) = fill(options, directory, &zookeeper);
     step(&format!("Kafka has {} records, its metadata is in ZooKeeper", options.records));
 
     for at in 0..COUNT {
-        let file = folder.join("brokers").join(at.to_string()).join("server.properties").display().to_string();
+        let file = directory.join("brokers").join(at.to_string()).join("server.properties").display().to_string();
         must(&["takeover", "--apply", "--in-zookeeper", &file], "To start Vltava");
     }
-    let mut nodes = Group::start(folder.join("brokers"), ports, |_, home| {
+    let mut nodes = Group::start(directory.join("brokers"), ports, |_, home| {
         let mut serve = vltava();
         serve.args(["serve", "--set", "vltava.http.listen=none", "--config"]).arg(home.join("server.properties"));
         serve
     });
     let bootstrap = nodes.addresses();
     nodes.wait_listening();
-    same(&old, &ask(&bootstrap, "java/Digest.java", &[]), "the contents changed in the takeover");
+    same(&old, &run_java(&bootstrap, "java/Digest.java", &[]), "the contents changed in the takeover");
     step("taken over with ZooKeeper: the contents are unchanged");
 
-    let mut load = Load::start(bootstrap.clone(), COUNT, DEFAULT_RATE, folder, |program| Command::new(program))?;
+    let mut load = Load::start(bootstrap.clone(), COUNT, DEFAULT_RATE, directory, |program| Command::new(program))?;
     let mut windows = Vec::new();
     let mut strike = |name: &'static str, fault: &mut dyn FnMut()| {
         thread::sleep(CALM);
@@ -273,20 +275,20 @@ fn go(options: &Options, folder: &Path) -> Result<(), String> {
     thread::sleep(CALM);
     findings.extend(load.finish(REST));
     let mut timing = Timing::new(healed);
-    let figures = judge(&load, &mut timing, &mut findings)?;
+    let counts = judge(&load, &mut timing, &mut findings)?;
     report(&windows, &mut timing, &mut findings);
-    println!("{} records sent, {} acknowledged, {} polled", figures.sent, figures.acked, figures.polled);
-    let digest = ask(&bootstrap, "java/Digest.java", &[]);
+    println!("{} records sent, {} acknowledged, {} polled", counts.sent, counts.acked, counts.polled);
+    let digest = run_java(&bootstrap, "java/Digest.java", &[]);
     let kept: String = digest.split_inclusive('\n').filter(|line| old.contains(*line)).collect();
     same(&old, &kept, "the contents changed in the takeover");
     for at in 0..COUNT {
-        let log = zookeeper.folder.join(at.to_string()).join("version-2").display().to_string();
-        println!("ZooKeeper {}: {}", at + 1, ask(&bootstrap, "java/Writers.java", &[&log, PATH]).trim_end());
+        let log = zookeeper.directory.join(at.to_string()).join("version-2").display().to_string();
+        println!("ZooKeeper {}: {}", at + 1, run_java(&bootstrap, "java/Writers.java", &[&log, PATH]).trim_end());
     }
     nodes.stop();
     if findings.is_empty() {
         step("no records lost, duplicated or reordered");
         return Ok(());
     }
-    Err(format!("{}\nall is kept in {}", findings.join("\n"), folder.display()))
+    Err(format!("{}\nall is kept in {}", findings.join("\n"), directory.display()))
 }

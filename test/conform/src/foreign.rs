@@ -13,7 +13,7 @@ const KAFKA44_VERSION: &str = "4.4.0";
 const MINIO_PACKAGE: &str = "clients/minio.txt";
 const SLF4J_VERSION: &str = "1.7.36";
 
-/// The folder of all that is installed.
+/// The directory of the installed clients.
 fn cache() -> PathBuf {
     vltava_process::build_directory().with_file_name("foreign")
 }
@@ -35,7 +35,7 @@ pub fn classpath_with(jars: &str) -> String {
     format!("{}:{jars}", cache().join("java/classes").display())
 }
 
-/// Installs what is not installed yet; the error says what is missing and what to do.
+/// Installs the missing clients. The error names the missing prerequisite and how to install it.
 pub fn install() -> Result<(), String> {
     let _lock = lock()?;
     kcat()?;
@@ -110,7 +110,7 @@ pub fn install_python_clients() -> Result<(), String> {
     once("python", &["clients/requirements.txt"], install_python)
 }
 
-/// Clients of other languages that try listeners with TLS, each a program: those of Go and of Node.js, where these are there.
+/// The commands of the Go and Node.js clients for TLS listeners, if those languages are installed.
 pub fn secured() -> Result<Vec<(&'static str, Command)>, String> {
     let _lock = lock()?;
     let mut programs = Vec::new();
@@ -122,21 +122,21 @@ pub fn secured() -> Result<Vec<(&'static str, Command)>, String> {
         }
     }
     if Command::new("npm").arg("--version").output().is_ok() {
-        let folder = cache().join("node");
+        let directory = cache().join("node");
         once(
             "node",
             &["clients/node/package.json", "clients/node/package-lock.json", "clients/node/secured.js"],
             || {
-                fs::create_dir_all(&folder).map_err(|error| format!("{}: {error}", folder.display()))?;
+                fs::create_dir_all(&directory).map_err(|error| format!("{}: {error}", directory.display()))?;
                 for name in ["package.json", "package-lock.json", "secured.js"] {
                     let from = crate::home().join("clients/node").join(name);
-                    fs::copy(&from, folder.join(name)).map_err(|error| format!("{}: {error}", from.display()))?;
+                    fs::copy(&from, directory.join(name)).map_err(|error| format!("{}: {error}", from.display()))?;
                 }
-                run(Command::new("npm").args(["ci", "--silent", "--no-audit", "--no-fund"]).current_dir(&folder))
+                run(Command::new("npm").args(["ci", "--silent", "--no-audit", "--no-fund"]).current_dir(&directory))
             },
         )?;
         let mut command = Command::new("node");
-        command.arg(folder.join("secured.js"));
+        command.arg(directory.join("secured.js"));
         programs.push(("kafkajs", command));
     }
     Ok(programs)
@@ -159,7 +159,7 @@ fn build_go(name: &str, package: &str) -> Result<Option<PathBuf>, String> {
     Ok(Some(program))
 }
 
-/// Several test binaries may come here at once.
+/// Several test binaries may install concurrently.
 fn lock() -> Result<File, String> {
     fs::create_dir_all(cache()).map_err(|error| format!("{}: {error}", cache().display()))?;
     let lock = File::create(cache().join("lock")).map_err(|error| format!("the cache's lock: {error}"))?;
@@ -194,8 +194,8 @@ fn copy_jars(pom: &str, jars: &Path, properties: &[String]) -> Result<(), String
 }
 
 fn java_sources() -> Result<Vec<String>, String> {
-    let folder = crate::home().join("cases/java");
-    let entries = fs::read_dir(&folder).map_err(|error| format!("{}: {error}", folder.display()))?;
+    let directory = crate::home().join("cases/java");
+    let entries = fs::read_dir(&directory).map_err(|error| format!("{}: {error}", directory.display()))?;
     let names = entries.filter_map(Result::ok).map(|entry| entry.file_name().to_string_lossy().into_owned());
     let mut sources: Vec<String> =
         names.filter(|name| name.ends_with(".java")).map(|name| format!("cases/java/{name}")).collect();
@@ -211,7 +211,7 @@ fn compile(sources: &[String]) -> Result<(), String> {
     run(javac.args(sources))
 }
 
-/// Calls `make` unless it was done for these very files.
+/// Calls `make`, unless it has already run for these input files.
 fn once(name: &str, inputs: &[&str], make: impl FnOnce() -> Result<(), String>) -> Result<(), String> {
     let mut wanted = String::new();
     for input in inputs {
@@ -236,6 +236,6 @@ pub(crate) fn run(command: &mut Command) -> Result<(), String> {
     if output.status.success() {
         return Ok(());
     }
-    let said = [output.stdout, output.stderr].concat();
-    Err(format!("{command:?} exited with {}:\n{}", output.status, String::from_utf8_lossy(&said)))
+    let printed = [output.stdout, output.stderr].concat();
+    Err(format!("{command:?} exited with {}:\n{}", output.status, String::from_utf8_lossy(&printed)))
 }

@@ -8,31 +8,31 @@ use vltava_process::{DEADLINE, Process, free_port, is_listening, poll, stop_all}
 pub struct Kafka {
     nodes: Vec<Process>,
     classpath: String,
-    pub folder: PathBuf,
+    pub directory: PathBuf,
     pub bootstrap: String,
 }
 
 impl Kafka {
-    /// A cluster of `count` nodes in empty folders. `settings` are `key=value`, beside those that it needs.
+    /// Starts `count` nodes in empty directories. `settings` are additional `key=value` pairs.
     #[must_use]
     pub fn start(count: usize, settings: &[&str]) -> Kafka {
         Kafka::start_of(None, count, settings)
     }
 
-    /// As `start`, from the jars of another version, as `java -cp` wants them.
+    /// As `start`, with the classpath of another version.
     #[must_use]
     pub fn start_of(jars: Option<&str>, count: usize, settings: &[&str]) -> Kafka {
         foreign::install_kafka().expect("Kafka can be installed");
         let classpath = jars.map_or_else(foreign::classpath, str::to_owned);
         let ports: Vec<(u16, u16)> = (0..count).map(|_| (free_port(), free_port())).collect();
         // The port distinguishes the clusters of tests that share a process.
-        let folder = std::env::temp_dir().join(format!("vltava-kafka-{}-{}", std::process::id(), ports[0].0));
+        let directory = std::env::temp_dir().join(format!("vltava-kafka-{}-{}", std::process::id(), ports[0].0));
         let voters: Vec<String> =
             ports.iter().enumerate().map(|(at, (_, controller))| format!("{at}@127.0.0.1:{controller}")).collect();
         let bootstrap: Vec<String> = ports.iter().map(|(client, _)| format!("127.0.0.1:{client}")).collect();
-        let mut kafka = Kafka { nodes: Vec::new(), classpath, folder, bootstrap: bootstrap.join(",") };
+        let mut kafka = Kafka { nodes: Vec::new(), classpath, directory, bootstrap: bootstrap.join(",") };
         for (at, (client, controller)) in ports.into_iter().enumerate() {
-            let home = kafka.folder.join(at.to_string());
+            let home = kafka.directory.join(at.to_string());
             std::fs::create_dir_all(&home).expect("a folder for the node");
             let own = format!(
                 "process.roles=broker,controller\nnode.id={at}\ncontroller.quorum.voters={}\n\
@@ -55,13 +55,13 @@ impl Kafka {
         kafka
     }
 
-    /// A cluster of which no node runs yet.
+    /// A cluster without running nodes.
     #[must_use]
-    pub fn without_nodes(folder: PathBuf, bootstrap: String) -> Kafka {
-        Kafka { nodes: Vec::new(), classpath: foreign::classpath(), folder, bootstrap }
+    pub fn without_nodes(directory: PathBuf, bootstrap: String) -> Kafka {
+        Kafka { nodes: Vec::new(), classpath: foreign::classpath(), directory, bootstrap }
     }
 
-    /// Starts a node of these settings; `format` are further words for the tool that makes its folder.
+    /// Starts a node with these settings. `format` has extra arguments for `kafka-storage format`.
     pub fn launch(&mut self, settings: &Path, format: &[&str]) {
         let mut tool = java(&self.classpath, "kafka.tools.StorageTool");
         tool.args(["format", "--cluster-id", "4L6g3nShT-eMCtK--X86sw"]).args(format).arg("--config").arg(settings);
@@ -74,13 +74,13 @@ impl Kafka {
         self.nodes.push(node.expect("java is there"));
     }
 
-    /// Ends a cluster and starts it on its data once more.
+    /// Stops the cluster and restarts it on its data.
     pub fn restart(&mut self) {
         self.stop();
         self.again();
     }
 
-    /// Ends all nodes as an operator does.
+    /// Stops all nodes gracefully.
     pub fn stop(&mut self) {
         stop_all(std::mem::take(&mut self.nodes)).expect("Kafka stops");
     }
@@ -88,12 +88,12 @@ impl Kafka {
     /// Starts all nodes on their data.
     pub fn again(&mut self) {
         for node in 0..self.bootstrap.split(',').count() {
-            self.spawn(&self.folder.join(node.to_string()).join("server.properties"));
+            self.spawn(&self.directory.join(node.to_string()).join("server.properties"));
         }
         self.wait();
     }
 
-    /// Waits until each node takes connections, which it does once the cluster knows it.
+    /// Waits until each node accepts connections, which it does once it is registered.
     pub fn wait(&mut self) {
         let is_up = poll(DEADLINE, || {
             self.nodes.iter_mut().try_for_each(Process::check_running).expect("every node runs");
@@ -106,11 +106,11 @@ impl Kafka {
 impl Drop for Kafka {
     fn drop(&mut self) {
         self.nodes.clear();
-        let _ = std::fs::remove_dir_all(&self.folder);
+        let _ = std::fs::remove_dir_all(&self.directory);
     }
 }
 
-/// A Java program of Kafka's, silent.
+/// The command for one of Kafka's Java classes, without logging.
 pub fn java(classpath: &str, main: &str) -> Command {
     let mut java = Command::new("java");
     // These JVMs are short-lived and lightly loaded, so the optimizing compiler costs more than it saves.

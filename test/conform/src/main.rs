@@ -124,8 +124,8 @@ fn run(arguments: &[String]) -> Result<(), String> {
 
 fn judge(directory: &str) -> Result<(), String> {
     let mut history = History::default();
-    history.read_folder(Path::new(directory), |_| {})?;
-    println!("{:?}", history.figures);
+    history.read_directory(Path::new(directory), |_| {})?;
+    println!("{:?}", history.counts);
     let findings = history.judge();
     if findings.is_empty() { Ok(()) } else { Err(findings.to_string()) }
 }

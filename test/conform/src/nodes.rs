@@ -19,44 +19,44 @@ const MIXED_MAX: Duration = Duration::from_secs(180);
 const KAFKA_VERSION: &str = "4.3";
 const STOP_MAX: Duration = Duration::from_secs(30);
 
-/// A folder with the nodes' data, logs, ports and process ids.
+/// A directory with the nodes' data, logs, ports and process ids.
 pub struct Nodes {
-    folder: PathBuf,
+    directory: PathBuf,
     is_kept: bool,
 }
 
 impl Nodes {
-    /// Starts three nodes in an empty folder. `settings` are `key=value`.
+    /// Starts three nodes in an empty directory. `settings` are `key=value`.
     pub fn start(settings: &[&str]) -> Result<Nodes, String> {
         let nodes = Nodes::create(settings)?;
-        (1..=COUNT).try_for_each(|id| ctl(&nodes.folder, "start", id))?;
+        (1..=COUNT).try_for_each(|id| ctl(&nodes.directory, "start", id))?;
         Ok(nodes)
     }
 
     /// Starts three Kafka nodes and migrates some of them, so that two run `majority`.
     pub fn start_mixed(settings: &[&str], majority: Implementation) -> Result<Nodes, String> {
         let nodes = Nodes::create(settings)?;
-        let (folder, release) = (&nodes.folder, Release::install(KAFKA_VERSION)?);
+        let (directory, release) = (&nodes.directory, Release::install(KAFKA_VERSION)?);
         for id in 1..=COUNT {
-            let (client, controller) = (port(folder, id), port(folder, COUNT + id));
+            let (client, controller) = (port(directory, id), port(directory, COUNT + id));
             let text = format!(
                 "process.roles=broker,controller\nnode.id={id}\nlog.dirs={}\ncontroller.quorum.voters={}\n\
                  listeners=PLAINTEXT://127.0.0.1:{client},CONTROLLER://127.0.0.1:{controller}\n\
                  controller.listener.names=CONTROLLER\n{KAFKA_SETTINGS}{}\n",
-                folder.join(id.to_string()).display(),
-                voters(folder),
+                directory.join(id.to_string()).display(),
+                voters(directory),
                 settings.join("\n")
             );
-            fs::write(config(folder, id), text).map_err(|error| error.to_string())?;
-            fs::write(kafka_marker(folder, id), "").map_err(|error| error.to_string())?;
-            release.format(&config(folder, id), &[])?;
+            fs::write(config(directory, id), text).map_err(|error| error.to_string())?;
+            fs::write(kafka_marker(directory, id), "").map_err(|error| error.to_string())?;
+            release.format(&config(directory, id), &[])?;
         }
-        (1..=COUNT).try_for_each(|id| spawn(folder, id))?;
-        (1..=COUNT).try_for_each(|id| wait_until_open(folder, id))?;
+        (1..=COUNT).try_for_each(|id| spawn(directory, id))?;
+        (1..=COUNT).try_for_each(|id| wait_until_open(directory, id))?;
         for id in 1..=if majority == Implementation::Vltava { 2 } else { 1 } {
-            ctl(folder, "stop", id)?;
-            fs::remove_file(kafka_marker(folder, id)).map_err(|error| error.to_string())?;
-            ctl(folder, "start", id)?;
+            ctl(directory, "stop", id)?;
+            fs::remove_file(kafka_marker(directory, id)).map_err(|error| error.to_string())?;
+            ctl(directory, "start", id)?;
         }
         Ok(nodes)
     }
@@ -66,11 +66,11 @@ impl Nodes {
         // In a mixed cluster the first restart suffices, unless that node returns before the others have elected a leader.
         for _ in 0..3 {
             let (id, epoch) = self.wait_in_sync()?;
-            if kafka_marker(&self.folder, id).exists() == (wanted == Implementation::Kafka) {
+            if kafka_marker(&self.directory, id).exists() == (wanted == Implementation::Kafka) {
                 return Ok(epoch);
             }
-            ctl(&self.folder, "stop", id)?;
-            ctl(&self.folder, "start", id)?;
+            ctl(&self.directory, "stop", id)?;
+            ctl(&self.directory, "start", id)?;
         }
         Err(format!("no {wanted} node becomes the active controller"))
     }
@@ -102,130 +102,130 @@ impl Nodes {
     /// Fails if a node has logged a panic or a fault.
     pub fn check_logs(&self) -> Result<(), String> {
         (1..=COUNT).try_for_each(|id| {
-            let log = fs::read(self.folder.join(format!("{id}.log"))).map_err(|error| error.to_string())?;
+            let log = fs::read(self.directory.join(format!("{id}.log"))).map_err(|error| error.to_string())?;
             check_log(id, &String::from_utf8_lossy(&log))
         })
     }
 
     fn create(settings: &[&str]) -> Result<Nodes, String> {
-        let folder = std::env::temp_dir().join(format!("vltava-nodes-{}", std::process::id()));
-        fs::create_dir_all(&folder).map_err(|error| error.to_string())?;
+        let directory = std::env::temp_dir().join(format!("vltava-nodes-{}", std::process::id()));
+        fs::create_dir_all(&directory).map_err(|error| error.to_string())?;
         let ports: Vec<String> = (0..2 * COUNT).map(|_| free_port().to_string()).collect();
-        fs::write(folder.join("ports"), ports.join("\n")).map_err(|error| error.to_string())?;
-        fs::write(folder.join("settings"), settings.join("\n")).map_err(|error| error.to_string())?;
-        Ok(Nodes { folder, is_kept: false })
+        fs::write(directory.join("ports"), ports.join("\n")).map_err(|error| error.to_string())?;
+        fs::write(directory.join("settings"), settings.join("\n")).map_err(|error| error.to_string())?;
+        Ok(Nodes { directory, is_kept: false })
     }
 
     #[must_use]
     pub fn bootstrap(&self) -> String {
-        let address = |id| format!("127.0.0.1:{}", port(&self.folder, id));
+        let address = |id| format!("127.0.0.1:{}", port(&self.directory, id));
         (1..=COUNT).map(address).collect::<Vec<_>>().join(",")
     }
 
     /// `ID@HOST:PORT` of each.
     #[must_use]
     pub fn names(&self) -> String {
-        let name = |id| format!("{id}@127.0.0.1:{}", port(&self.folder, id));
+        let name = |id| format!("{id}@127.0.0.1:{}", port(&self.directory, id));
         (1..=COUNT).map(name).collect::<Vec<_>>().join(",")
     }
 
-    /// Leaves the folder for whoever looks into it.
+    /// Keeps the directory for debugging.
     pub fn keep(&mut self) {
         self.is_kept = true;
     }
 
     #[must_use]
-    pub fn folder(&self) -> &Path {
-        &self.folder
+    pub fn directory(&self) -> &Path {
+        &self.directory
     }
 }
 
 impl Drop for Nodes {
     fn drop(&mut self) {
         for id in 1..=COUNT {
-            let _ = ctl(&self.folder, "kill", id);
+            let _ = ctl(&self.directory, "kill", id);
         }
         if !self.is_kept && !thread::panicking() {
-            let _ = fs::remove_dir_all(&self.folder);
+            let _ = fs::remove_dir_all(&self.directory);
         }
     }
 }
 
-/// Does something to a node: `kill`, `stop`, `start`, `pause` or `resume`. What is so already is left so.
-pub fn ctl(folder: &Path, verb: &str, id: u16) -> Result<(), String> {
-    let pid = running(folder, id);
+/// Applies `kill`, `stop`, `start`, `pause` or `resume` to a node. Each is idempotent.
+pub fn ctl(directory: &Path, verb: &str, id: u16) -> Result<(), String> {
+    let pid = running(directory, id);
     match (verb, pid) {
-        ("start", None) => spawn(folder, id).and_then(|()| wait_until_open(folder, id)),
+        ("start", None) => spawn(directory, id).and_then(|()| wait_until_open(directory, id)),
         ("start", Some(_)) | ("kill" | "stop" | "pause" | "resume", None) => Ok(()),
-        ("kill", Some(pid)) => end(folder, id, pid, "KILL"),
-        ("stop", Some(pid)) => end(folder, id, pid, "TERM"),
+        ("kill", Some(pid)) => end(directory, id, pid, "KILL"),
+        ("stop", Some(pid)) => end(directory, id, pid, "TERM"),
         ("pause", Some(pid)) => Ok(signal(pid, "STOP")?),
         ("resume", Some(pid)) => Ok(signal(pid, "CONT")?),
         (other, _) => Err(format!("`{other}` is not kill, stop, start, pause or resume")),
     }
 }
 
-fn port(folder: &Path, id: u16) -> String {
-    let ports = fs::read_to_string(folder.join("ports")).unwrap_or_default();
+fn port(directory: &Path, id: u16) -> String {
+    let ports = fs::read_to_string(directory.join("ports")).unwrap_or_default();
     ports.lines().nth(usize::from(id) - 1).unwrap_or_default().to_owned()
 }
 
-/// The process of a node, where it lives. One that is dead and not waited for yet does not.
-fn running(folder: &Path, id: u16) -> Option<u32> {
-    let pid = fs::read_to_string(folder.join(format!("{id}.pid"))).ok()?.trim().parse().ok()?;
+/// The process of a node, if it is running. A zombie does not count.
+fn running(directory: &Path, id: u16) -> Option<u32> {
+    let pid = fs::read_to_string(directory.join(format!("{id}.pid"))).ok()?.trim().parse().ok()?;
     let state = Command::new("ps").args(["-o", "stat=", "-p", &format!("{pid}")]).output().ok()?;
     let state = String::from_utf8_lossy(&state.stdout).trim().to_owned();
     (!state.is_empty() && !state.starts_with('Z')).then_some(pid)
 }
 
-fn end(folder: &Path, id: u16, pid: u32, signal_name: &str) -> Result<(), String> {
+fn end(directory: &Path, id: u16, pid: u32, signal_name: &str) -> Result<(), String> {
     signal(pid, signal_name)?;
-    poll(STOP_MAX, || running(folder, id).is_none().then_some(())).ok_or_else(|| format!("node {id} does not end"))
+    poll(STOP_MAX, || running(directory, id).is_none().then_some(())).ok_or_else(|| format!("node {id} does not end"))
 }
 
 /// The configuration file of a node in a mixed cluster.
-fn config(folder: &Path, id: u16) -> PathBuf {
-    folder.join(format!("{id}.properties"))
+fn config(directory: &Path, id: u16) -> PathBuf {
+    directory.join(format!("{id}.properties"))
 }
 
 /// A file that exists while the node runs Kafka.
-fn kafka_marker(folder: &Path, id: u16) -> PathBuf {
-    folder.join(format!("{id}.kafka"))
+fn kafka_marker(directory: &Path, id: u16) -> PathBuf {
+    directory.join(format!("{id}.kafka"))
 }
 
-fn voters(folder: &Path) -> String {
-    (1..=COUNT).map(|id| format!("{id}@127.0.0.1:{}", port(folder, COUNT + id))).collect::<Vec<_>>().join(",")
+fn voters(directory: &Path) -> String {
+    (1..=COUNT).map(|id| format!("{id}@127.0.0.1:{}", port(directory, COUNT + id))).collect::<Vec<_>>().join(",")
 }
 
-fn command(folder: &Path, id: u16) -> Result<Command, String> {
-    if kafka_marker(folder, id).exists() {
+fn command(directory: &Path, id: u16) -> Result<Command, String> {
+    if kafka_marker(directory, id).exists() {
         let mut java = Command::new("java");
-        java.args(Release::install(KAFKA_VERSION)?.arguments("kafka.Kafka")).arg(config(folder, id));
+        java.args(Release::install(KAFKA_VERSION)?.arguments("kafka.Kafka")).arg(config(directory, id));
         return Ok(java);
     }
     let mut command = vltava();
-    if config(folder, id).exists() {
-        command.args(["serve", "--config"]).arg(config(folder, id));
+    if config(directory, id).exists() {
+        command.args(["serve", "--config"]).arg(config(directory, id));
         return Ok(command);
     }
-    command.args(["serve", "--node-id", &id.to_string(), "--voters", &voters(folder)]);
-    command.args(["--listen", &format!("127.0.0.1:{}", port(folder, id))]);
-    command.args(["--peer-listen", &format!("127.0.0.1:{}", port(folder, COUNT + id))]);
-    command.arg("--data-dir").arg(folder.join(format!("{id}")));
-    for setting in fs::read_to_string(folder.join("settings")).unwrap_or_default().lines() {
+    command.args(["serve", "--node-id", &id.to_string(), "--voters", &voters(directory)]);
+    command.args(["--listen", &format!("127.0.0.1:{}", port(directory, id))]);
+    command.args(["--peer-listen", &format!("127.0.0.1:{}", port(directory, COUNT + id))]);
+    command.arg("--data-dir").arg(directory.join(format!("{id}")));
+    for setting in fs::read_to_string(directory.join("settings")).unwrap_or_default().lines() {
         command.args(["--set", setting]);
     }
     Ok(command)
 }
 
-fn spawn(folder: &Path, id: u16) -> Result<(), String> {
-    // A suite ends its cases by their groups, and a node that a case has started outlives it.
-    let process = Process::spawn(command(folder, id)?.process_group(0), folder.join(format!("{id}.log")))?;
-    fs::write(folder.join(format!("{id}.pid")), process.detach().to_string()).map_err(|error| error.to_string())
+fn spawn(directory: &Path, id: u16) -> Result<(), String> {
+    // A suite kills each case's process group, and a node that a case has started must survive that.
+    let process = Process::spawn(command(directory, id)?.process_group(0), directory.join(format!("{id}.log")))?;
+    fs::write(directory.join(format!("{id}.pid")), process.detach().to_string()).map_err(|error| error.to_string())
 }
 
-fn wait_until_open(folder: &Path, id: u16) -> Result<(), String> {
-    let limit = if config(folder, id).exists() { MIXED_MAX } else { OPEN_MAX };
-    let address = format!("127.0.0.1:{}", port(folder, id));
+fn wait_until_open(directory: &Path, id: u16) -> Result<(), String> {
+    let limit = if config(directory, id).exists() { MIXED_MAX } else { OPEN_MAX };
+    let address = format!("127.0.0.1:{}", port(directory, id));
     poll(limit, || is_listening(&address).then_some(())).ok_or_else(|| format!("node {id} does not open its port"))
 }

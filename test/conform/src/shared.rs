@@ -63,7 +63,7 @@ pub fn run(suite: &str, options: &[String]) -> Result<(), String> {
         let outcome = on_mixed(&nodes, controller, &batches, || suite_on(&nodes, suite, options));
         return outcome.map_err(|why| {
             nodes.keep();
-            format!("{why}\nthe nodes' logs are kept in {}", nodes.folder().display())
+            format!("{why}\nthe nodes' logs are kept in {}", nodes.directory().display())
         });
     }
     let broker = Broker::start(SETTINGS);
@@ -104,7 +104,7 @@ fn on_mixed(
 
 fn suite_on(nodes: &Nodes, suite: &str, options: &[String]) -> Result<Command, String> {
     let own = std::env::current_exe().map_err(|error| error.to_string())?;
-    let ctl = format!("{} ctl {}", own.display(), nodes.folder().display());
+    let ctl = format!("{} ctl {}", own.display(), nodes.directory().display());
     let mut command = Command::new(suite);
     command.args(["--bootstrap", &nodes.bootstrap(), "--nodes", &nodes.names(), "--ctl", &ctl]).args(options);
     Ok(command)

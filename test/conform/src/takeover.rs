@@ -29,16 +29,16 @@ pub(crate) const START_MAX: Duration = Duration::from_secs(60);
 
 pub struct Options {
     pub nodes: usize,
-    /// How many records Kafka has before.
+    /// The number of records in Kafka before the migration.
     pub records: u64,
-    /// How long clients work on the cluster once it is taken over.
+    /// How long the workload runs after the migration.
     pub seconds: u64,
-    /// The jars of the Kafka that is taken over and goes on afterwards, where it is not the newest.
+    /// The jars of the Kafka release to migrate from and roll back to, unless it is the default one.
     pub kafka: Option<String>,
 }
 
-/// What a program of `cases/java` prints.
-pub fn ask(bootstrap: &str, case: &str, arguments: &[&str]) -> String {
+/// Runs a program of `cases/java`, and returns its output.
+pub fn run_java(bootstrap: &str, case: &str, arguments: &[&str]) -> String {
     let output = command(case).args(arguments).env("BOOTSTRAP", bootstrap).output().expect("java is there");
     let errors = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{case} {arguments:?}: {errors}");
@@ -46,13 +46,13 @@ pub fn ask(bootstrap: &str, case: &str, arguments: &[&str]) -> String {
 }
 
 fn settings(kafka: &Kafka, node: usize) -> String {
-    kafka.folder.join(node.to_string()).join("server.properties").display().to_string()
+    kafka.directory.join(node.to_string()).join("server.properties").display().to_string()
 }
 
-/// Runs Vltava in the place of each node.
+/// Starts Vltava in place of each node.
 fn serve(kafka: &Kafka) -> Vec<Process> {
     let start = |(node, _)| {
-        let log = kafka.folder.join(format!("{node}.log"));
+        let log = kafka.directory.join(format!("{node}.log"));
         Process::spawn(vltava().args(["serve", "--config", &settings(kafka, node)]), log).expect("the binary starts")
     };
     let mut nodes: Vec<Process> = kafka.bootstrap.split(',').enumerate().map(start).collect();
@@ -62,12 +62,12 @@ fn serve(kafka: &Kafka) -> Vec<Process> {
     nodes
 }
 
-/// What is said of each node, and whether all is well with it.
+/// The `takeover` report of each node, and whether it succeeded.
 fn takeover(kafka: &Kafka, node: usize, words: &[&str]) -> (bool, String) {
     let output = vltava().arg("takeover").args(words).arg(settings(kafka, node)).output();
     let output = output.expect("the binary is built");
-    let said = String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);
-    (output.status.success(), said)
+    let printed = String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);
+    (output.status.success(), printed)
 }
 
 /// The lines of a text, shortened: a compacted partition is one line.
@@ -91,39 +91,40 @@ pub fn migrate_and_roll_back(options: &Options) {
     foreign::install().expect("the clients can be installed");
     let mut kafka = Kafka::start_of(options.kafka.as_deref(), count, SECURED);
     let bootstrap = kafka.bootstrap.clone();
-    ask(&bootstrap, "java/Fill.java", &["old", &records, &replicas, "security"]);
-    let (old, secured) = (ask(&bootstrap, "java/Digest.java", &[]), ask(&bootstrap, "java/Digest.java", &["security"]));
+    run_java(&bootstrap, "java/Fill.java", &["old", &records, &replicas, "security"]);
+    let (old, secured) =
+        (run_java(&bootstrap, "java/Digest.java", &[]), run_java(&bootstrap, "java/Digest.java", &["security"]));
     step(&format!("Kafka has {records} records in {count} nodes"));
-    let (is_well, said) = takeover(&kafka, 0, &[]);
-    assert!(!is_well && said.contains("Apache Kafka uses the data directory"), "{said}");
+    let (is_well, printed) = takeover(&kafka, 0, &[]);
+    assert!(!is_well && printed.contains("Apache Kafka uses the data directory"), "{printed}");
     kafka.stop();
     for node in 0..count {
-        let (is_well, said) = takeover(&kafka, node, &[]);
-        assert!(is_well, "{said}");
+        let (is_well, printed) = takeover(&kafka, node, &[]);
+        assert!(is_well, "{printed}");
         for part in ["SCRAM credentials (1)", "vltava serve --config"] {
-            assert!(said.contains(part), "{said}");
+            assert!(printed.contains(part), "{printed}");
         }
     }
 
     let nodes = serve(&kafka);
-    same(&old, &ask(&bootstrap, "java/Digest.java", &[]), "the contents changed in the takeover");
+    same(&old, &run_java(&bootstrap, "java/Digest.java", &[]), "the contents changed in the takeover");
     step("taken over: the contents are unchanged");
-    ask(&bootstrap, "java/Fill.java", &["new", &records, &replicas]);
-    let worked = ask(&bootstrap, "java/Work.java", &[&options.seconds.to_string(), &replicas]);
+    run_java(&bootstrap, "java/Fill.java", &["new", &records, &replicas]);
+    let worked = run_java(&bootstrap, "java/Work.java", &[&options.seconds.to_string(), &replicas]);
     step(&format!("{} s of work: {}", options.seconds, worked.trim_end()));
-    let new = ask(&bootstrap, "java/Digest.java", &[]);
+    let new = run_java(&bootstrap, "java/Digest.java", &[]);
     stop_all(nodes).expect("the nodes stop");
     for node in 0..count {
-        let (is_well, said) = takeover(&kafka, node, &["--back"]);
-        assert!(is_well && said.contains("ready for rollback. Start Kafka"), "{said}");
+        let (is_well, printed) = takeover(&kafka, node, &["--back"]);
+        assert!(is_well && printed.contains("ready for rollback. Start Kafka"), "{printed}");
     }
 
     kafka.again();
-    let back = ask(&bootstrap, "java/Digest.java", &["security"]);
+    let back = run_java(&bootstrap, "java/Digest.java", &["security"]);
     let (data, security) = back.split_at_checked(new.len()).unwrap_or((&back, ""));
     same(&new, data, "the contents changed in the rollback");
     assert_eq!(security, &secured[old.len()..], "ACLs, quotas or users changed");
-    ask(&bootstrap, "java/Fill.java", &["newest", "100", &replicas]);
+    run_java(&bootstrap, "java/Fill.java", &["newest", "100", &replicas]);
     step("rolled back to Kafka: the contents are unchanged");
 }
 
@@ -133,7 +134,7 @@ pub fn migrate_live_groups(version: &str, jars: Option<&str>) {
     foreign::install().expect("the clients can be installed");
     let mut kafka = Kafka::start_of(jars, 1, FAST_GROUPS);
     let mut program = java(&jars.map_or_else(foreign::classpath, foreign::classpath_with), "LiveGroups");
-    program.arg(version).env("BOOTSTRAP", &kafka.bootstrap).current_dir(&kafka.folder);
+    program.arg(version).env("BOOTSTRAP", &kafka.bootstrap).current_dir(&kafka.directory);
     let mut clients = program.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("java starts");
     let mut input = clients.stdin.take().expect("it is piped");
     let mut output = BufReader::new(clients.stdout.take().expect("it is piped")).lines();

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::process::Command;
 
-/// `VLTAVA_BIN`, or the binary that was built beside the running program.
+/// `VLTAVA_BIN`, or the binary that was built beside the running executable.
 #[must_use]
 pub fn binary() -> PathBuf {
     let binary = std::env::var_os("VLTAVA_BIN").map_or_else(|| build_directory().join("vltava"), PathBuf::from);
@@ -11,10 +11,10 @@ pub fn binary() -> PathBuf {
     std::path::absolute(binary).expect("the working directory exists")
 }
 
-/// The directory that the running program was built into, such as `target/debug`.
+/// The directory that the running executable was built into, such as `target/debug`.
 #[must_use]
 pub fn build_directory() -> PathBuf {
-    let mut path = std::env::current_exe().expect("a running program has a path");
+    let mut path = std::env::current_exe().expect("a running executable has a path");
     path.pop();
     // Test executables are one level deeper.
     if path.ends_with("deps") {

@@ -17,7 +17,7 @@ use types::codec::Reader;
 use types::{Instant, NodeId, Now, Rng, Text};
 use wire::{Records, Request, RequestHeader};
 
-/// Gives what the broker hands to itself a name in the trace, which is all that the simulator may know of it.
+/// Wraps one of the broker's internal values, which the simulator may only name in the trace.
 macro_rules! sealed {
     ($name:ident($inner:ty)) => {
         pub struct $name($inner);
@@ -33,11 +33,11 @@ macro_rules! sealed {
 sealed!(Work(Job<MemoryDisk>));
 sealed!(Done(JobDone<MemoryDisk>));
 sealed!(Note(Message<MemoryDisk>));
-sealed!(Answer(broker::Frame<MemoryFile>));
+sealed!(ResponseFrame(broker::Frame<MemoryFile>));
 
 pub struct BrokerShard {
     shard: Shard<MemoryDisk>,
-    /// Where clients find this process.
+    /// The address that clients connect to.
     local: SocketAddr,
     kerberos: FakeKerberos,
     bucket: Option<Arc<FaultyBucket>>,
@@ -47,7 +47,7 @@ impl Node for BrokerShard {
     type Job = Work;
     type Done = Done;
     type Message = Note;
-    type Frame = Answer;
+    type Frame = ResponseFrame;
 
     fn handle(&mut self, now: Now, input: InputOf<Self>, out: &mut Vec<OutputOf<Self>>) {
         let mut outbox = Outbox::default();
@@ -77,7 +77,7 @@ impl Node for BrokerShard {
         request(frame).unwrap_or_else(|| format!("{frame:?}"))
     }
 
-    fn read(frame: &Answer) -> Option<Bytes> {
+    fn read(frame: &ResponseFrame) -> Option<Bytes> {
         in_memory::read_frame(&frame.0).ok()
     }
 }
@@ -89,7 +89,7 @@ impl BrokerShard {
         match input {
             From::Started => To::Started,
             From::Opened { connection, peer } => {
-                // Nodes and clients are told apart, as by certificates.
+                // Nodes and clients get different principals, as with certificates.
                 let is_node = peer.octets()[2] == 0;
                 let certified = Some(Text::from_static(if is_node { NODE } else { CLIENT }));
                 let entrance = match peer {
@@ -110,13 +110,13 @@ impl BrokerShard {
             From::Wake => To::Wake,
             From::JobDone { ticket, done } => To::JobDone { ticket, done: done.0 },
             From::FromShard { from, message } => To::FromShard { from, message: message.0 },
-            From::ZooKeeper(heard) => To::ZooKeeper(heard),
+            From::ZooKeeper(event) => To::ZooKeeper(event),
             From::Stop => To::Stop,
         }
     }
 }
 
-/// A request as its fields, with the headers of its batches.
+/// Formats a request's fields and batch headers.
 fn request(frame: &Bytes) -> Option<String> {
     let mut reader = Reader::new(frame.clone());
     let (key, header) = RequestHeader::read(&mut reader).ok()?;
@@ -132,8 +132,8 @@ fn request(frame: &Bytes) -> Option<String> {
             let Some(Records::Bytes(records)) = &partition.records else { continue };
             for (batch, _) in Batches::new(records).flatten() {
                 let (id, epoch, sequence) = (batch.producer_id, batch.producer_epoch, batch.base_sequence);
-                let spot = (&topic.name, topic.topic_id, partition.index);
-                let _ = write!(text, " {spot:?} {} by {id}/{epoch} from {sequence};", batch.record_count);
+                let topic_partition = (&topic.name, topic.topic_id, partition.index);
+                let _ = write!(text, " {topic_partition:?} {} by {id}/{epoch} from {sequence};", batch.record_count);
             }
         }
     }
@@ -144,7 +144,7 @@ fn output(output: broker::Output<MemoryDisk>) -> Option<OutputOf<BrokerShard>> {
     use broker::Output as From;
     use node::Output as To;
     Some(match output {
-        From::Send { connection, frame } => To::Send { connection, frame: Answer(frame) },
+        From::Send { connection, frame } => To::Send { connection, frame: ResponseFrame(frame) },
         From::Close { connection, reason } => To::Close { connection, reason: reason.unwrap_or_default() },
         From::Pause { connection } => To::Pause { connection },
         From::Resume { connection } => To::Resume { connection },
@@ -164,16 +164,16 @@ fn output(output: broker::Output<MemoryDisk>) -> Option<OutputOf<BrokerShard>> {
 
 /// A broker's settings and disks.
 pub struct BrokerProgram {
-    /// One for each log directory; the first is the home.
+    /// One for each log directory; the first holds the metadata log.
     pub disks: Vec<MemoryDisk>,
-    /// A directory that is not there when the broker starts.
+    /// A directory that is missing when the broker starts.
     pub unmounted: Option<usize>,
     pub settings: Settings,
     pub shards: u16,
     pub host: String,
-    /// Who votes in the cluster; none for a node that is alone.
+    /// The quorum's voters; empty for a standalone node.
     pub voters: Vec<(NodeId, Text, u16)>,
-    /// What a node of the ZooKeeper holds that has the metadata.
+    /// Reads a znode of the ZooKeeper that stores the metadata.
     pub in_zookeeper: Option<usize>,
     pub kerberos: FakeKerberos,
     pub bucket: Option<(Arc<FaultyBucket>, Layout)>,
@@ -185,13 +185,13 @@ pub const PORT: u16 = 9092;
 pub const NODE: &str = "node";
 const CALLER_PORT: u16 = 40_000;
 
-/// Where log directories are, by their number.
+/// The paths of the log directories, by index.
 pub const ROOTS: [&str; 3] = ["/memory", "/memory1", "/memory2"];
 
 impl BrokerProgram {
     fn mounted(&self, number: usize) -> Result<MemoryDisk, Missing> {
         let path = Text::from(self.disks[number].describe(""));
-        // Where the home is not known to be it, the missing one may be, and the operator is asked for it.
+        // If the metadata directory is not identified, the missing one may be it, and the operator must restore it.
         match self.unmounted.filter(|_| self.disks[0].exists("__cluster_metadata-0")) {
             Some(gone) if gone == number => Err(Missing { reason: format!("{path} is not mounted"), path }),
             Some(_) | None => Ok(self.disks[number].clone()),

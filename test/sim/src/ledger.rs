@@ -49,7 +49,7 @@ pub struct Ledger {
     /// By partition: the request time, the last stable offset and the high watermark.
     pub ends: BTreeMap<TopicPartition, (Instant, Offset, Offset)>,
     /// The partitions of both topics.
-    pub spots: Vec<TopicPartition>,
+    pub topic_partitions: Vec<TopicPartition>,
     /// The records that the final reader has seen, and its positions.
     pub last: (BTreeSet<u64>, BTreeMap<TopicPartition, Offset>),
 }
@@ -88,7 +88,7 @@ impl Ledger {
     }
 
     /// Records a commit request. A fenced producer's commit must not succeed.
-    pub fn ask(&mut self, transaction: usize, actor: usize) {
+    pub fn request_commit(&mut self, transaction: usize, actor: usize) {
         let is_fenced = self.is_fenced(&self.transactions[transaction].producer, actor);
         let it = &mut self.transactions[transaction];
         if it.fate == Fate::Open && !is_fenced {
@@ -150,7 +150,7 @@ impl Ledger {
         let is_stable = |topic_partition: &&TopicPartition| {
             self.ends.get(*topic_partition).is_some_and(|(at, stable, end)| *at >= since && stable == end)
         };
-        self.spots.iter().filter(|topic_partition| !is_stable(topic_partition)).cloned().collect()
+        self.topic_partitions.iter().filter(|topic_partition| !is_stable(topic_partition)).cloned().collect()
     }
 
     /// Checks the final read: transactions are atomic, and each record has exactly one copy.
@@ -193,7 +193,7 @@ impl Ledger {
             let (at, _, end) = self.ends.get(topic_partition)?;
             Some(*at >= since && self.last.1.get(topic_partition)? >= end)
         };
-        self.spots.iter().all(|topic_partition| is_read(topic_partition).unwrap_or(false))
+        self.topic_partitions.iter().all(|topic_partition| is_read(topic_partition).unwrap_or(false))
     }
 
     /// How many transactions there were, and how many of them were committed.

@@ -29,6 +29,6 @@ mod echo;
 #[cfg(test)]
 mod relay;
 
-pub use oracle::Figures;
+pub use oracle::Counts;
 pub use runner::{Failed, attempt, known_seeds};
 pub use scenario::{Kind, Outcome};

@@ -9,7 +9,7 @@ use types::{Instant, ShardId};
 
 /// A connection endpoint: one shard of one run of a process. It does not survive a restart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Door {
+pub struct Endpoint {
     pub process: usize,
     pub run: u64,
     pub shard: ShardId,
@@ -19,7 +19,7 @@ pub struct Door {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Caller {
     Client(usize),
-    Shard(Door),
+    Shard(Endpoint),
 }
 
 /// A network location that can be partitioned from another.
@@ -34,7 +34,7 @@ impl Caller {
     pub fn place(self) -> Place {
         match self {
             Caller::Client(actor) => Place::Client(actor),
-            Caller::Shard(door) => Place::Process(door.process),
+            Caller::Shard(endpoint) => Place::Process(endpoint.process),
         }
     }
 }
@@ -61,7 +61,7 @@ pub struct Connection {
     pub caller: Caller,
     /// The caller's id for the connection.
     pub link: LinkId,
-    pub door: Door,
+    pub endpoint: Endpoint,
     /// Whether each end is still open.
     pub caller_open: bool,
     pub called_open: bool,
@@ -92,7 +92,7 @@ pub struct Orphan {
     /// The surviving end has sent data that will never be acknowledged.
     pub has_sent: bool,
     /// A reset is on its way.
-    pub is_told: bool,
+    pub is_notified: bool,
 }
 
 impl Connection {
@@ -114,7 +114,7 @@ impl Connection {
     /// The source and destination of traffic to an end.
     #[must_use]
     pub fn way(&self, to: End) -> (Place, Place) {
-        let (caller, called) = (self.caller.place(), Place::Process(self.door.process));
+        let (caller, called) = (self.caller.place(), Place::Process(self.endpoint.process));
         match to {
             End::Caller => (called, caller),
             End::Called => (caller, called),
@@ -184,13 +184,13 @@ pub struct Network {
 }
 
 impl Network {
-    pub fn open(&mut self, caller: Caller, link: LinkId, door: Door, now: Instant) -> ConnId {
+    pub fn open(&mut self, caller: Caller, link: LinkId, endpoint: Endpoint, now: Instant) -> ConnId {
         let id = ConnId(self.opened);
         self.opened += 1;
         let connection = Connection {
             caller,
             link,
-            door,
+            endpoint,
             caller_open: true,
             called_open: true,
             stands: false,
@@ -234,7 +234,7 @@ impl Network {
     /// The connections to a process.
     #[must_use]
     pub fn to_process(&self, process: usize) -> Vec<ConnId> {
-        self.ids(|connection| connection.door.process == process)
+        self.ids(|connection| connection.endpoint.process == process)
     }
 
     /// The open connections that a process's shards initiated.

@@ -24,7 +24,7 @@ pub enum Input<Done, Message> {
     Closed {
         connection: ConnId,
     },
-    /// A link that this shard dialed stands.
+    /// A link that this shard dialed is connected.
     LinkOpened {
         link: LinkId,
     },
@@ -45,7 +45,7 @@ pub enum Input<Done, Message> {
         from: ShardId,
         message: Message,
     },
-    /// What a ZooKeeper says.
+    /// An event from ZooKeeper.
     ZooKeeper(zookeeper_log::Input),
     Stop,
 }
@@ -71,7 +71,7 @@ pub enum Output<Frame, Job, Message> {
         link: LinkId,
         host: String,
     },
-    /// A whole request with its length prefix.
+    /// A complete request with its length prefix.
     SendLink {
         link: LinkId,
         frame: Bytes,
@@ -87,11 +87,11 @@ pub enum Output<Frame, Job, Message> {
         to: ShardId,
         message: Message,
     },
-    /// Have sessions with it, or no more.
+    /// Starts or stops keeping a ZooKeeper session.
     ZooKeeperSession {
         is_wanted: bool,
     },
-    /// A question to it.
+    /// A ZooKeeper request.
     ZooKeeper {
         token: u64,
         operation: zookeeper_log::Operation,
@@ -99,7 +99,7 @@ pub enum Output<Frame, Job, Message> {
     Log {
         text: String,
     },
-    /// The process ends itself rather than risk what it promised.
+    /// The process exits rather than risk acknowledged data.
     Fatal {
         reason: String,
     },
@@ -118,37 +118,37 @@ pub trait Node {
 
     fn handle(&mut self, now: Now, input: InputOf<Self>, out: &mut Vec<OutputOf<Self>>);
     fn next_wake(&self) -> Option<Instant>;
-    /// Does the work of a job, on whatever it holds, and never on the shard.
+    /// Runs a job, without access to the shard.
     fn run(job: Self::Job) -> Self::Done;
     /// Whether a job waits for a bucket.
     fn is_remote(_: &Self::Job) -> bool {
         false
     }
-    /// What a request says, for people.
+    /// Describes a request for the trace.
     fn describe(frame: &Bytes) -> String {
         format!("{frame:?}")
     }
-    /// The bytes of a response with its length prefix, read when the network has room; none where that fails.
+    /// The bytes of a response with its length prefix, read when the network can take them; `None` if the read fails.
     fn read(frame: &Self::Frame) -> Option<Bytes>;
 }
 
 /// How a process ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Crash {
-    /// It stopped by itself; all that it wrote is there.
+    /// A clean shutdown. All writes are kept.
     Stopped,
-    /// The process was killed; all that it wrote is there, cut at any write call.
+    /// The process was killed. Completed writes are kept, and it may stop at any write call.
     Kill,
     /// The machine lost power; what was not synced may be gone or torn.
     PowerLoss,
 }
 
-/// What a process is started from, and what outlives it.
+/// The configuration and disks of a process, which survive its restarts.
 pub trait Program {
     type Shard: Node;
 
     /// The shards, or why the process cannot start.
     fn boot(&mut self, now: Now, seed: u64) -> Result<Vec<Self::Shard>, String>;
-    /// The shards are gone: do to the disk what this end does to it.
+    /// Applies the effect of this kind of exit to the disk, after the shards are dropped.
     fn ended(&mut self, crash: Crash, rng: &mut Rng);
 }

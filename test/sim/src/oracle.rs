@@ -106,7 +106,7 @@ pub struct Oracle {
     pub group_positions: BTreeMap<(Text, usize), BTreeMap<TopicPartition, Offset>>,
     /// What each group reads.
     pub group_topics: BTreeMap<Text, Reading>,
-    pub figures: Figures,
+    pub counts: Counts,
     /// The leader of each partition in each epoch. The next field has the quorum's.
     leaders: BTreeMap<(TopicId, PartitionIndex, LeaderEpoch), NodeId>,
     quorum_leaders: BTreeMap<LeaderEpoch, NodeId>,
@@ -122,7 +122,7 @@ pub struct Oracle {
     /// The probes keep sending.
     pub is_probing: bool,
     /// How often a broker was seen to apply an acknowledged ACL, user or quota.
-    pub rights_seen: usize,
+    pub security_changes_seen: usize,
 }
 
 /// A broker with a failed log directory. It must serve only the replicas in its other directories.
@@ -150,7 +150,7 @@ pub struct Reading {
 
 /// Activity counters, which show that a simulation makes progress.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Figures {
+pub struct Counts {
     pub sent: u64,
     pub acknowledged: u64,
     pub failed: u64,
@@ -177,14 +177,14 @@ impl Oracle {
             facts: BTreeMap::new(),
             groups: BTreeMap::new(),
             is_healing: false,
-            rights_seen: 0,
+            security_changes_seen: 0,
             open: BTreeMap::new(),
             ends: BTreeMap::new(),
             is_audited: false,
             last: BTreeMap::new(),
             group_positions: BTreeMap::new(),
             group_topics: BTreeMap::new(),
-            figures: Figures::default(),
+            counts: Counts::default(),
             leaders: BTreeMap::new(),
             quorum_leaders: BTreeMap::new(),
             views: BTreeMap::new(),
@@ -224,19 +224,19 @@ impl Oracle {
 
     /// The problems in the brokers' reports requested after `since`. A missing report is a problem too.
     #[must_use]
-    pub fn ailments(&self, nodes: &[NodeId], since: Instant) -> Vec<String> {
-        let mut ailments = Vec::new();
+    pub fn problems(&self, nodes: &[NodeId], since: Instant) -> Vec<String> {
+        let mut problems = Vec::new();
         for node in nodes {
             for subject in &self.subjects {
                 match self.views.get(&(*node, *subject)).filter(|(requested_at, _)| *requested_at >= since) {
-                    Some((_, problems)) => {
-                        ailments.extend(problems.iter().map(|problem| format!("by {node}: {problem}")))
+                    Some((_, reported)) => {
+                        problems.extend(reported.iter().map(|problem| format!("by {node}: {problem}")))
                     }
-                    None => ailments.push(format!("{node} does not tell its {subject}")),
+                    None => problems.push(format!("{node} does not tell its {subject}")),
                 }
             }
         }
-        ailments
+        problems
     }
 
     /// Checks that a replica ends up with the committed records of a partition.
@@ -267,7 +267,7 @@ impl Oracle {
     pub fn send(&mut self, sent: Sent) -> Id {
         let id = Id(self.sent.len() as u64 + 1);
         self.sent.insert(id, sent);
-        self.figures.sent += 1;
+        self.counts.sent += 1;
         id
     }
 
@@ -307,7 +307,7 @@ impl Oracle {
 
     /// Records a producer's acknowledgement.
     pub fn acknowledged(&mut self, topic_partition: &TopicPartition, offset: Option<Offset>, id: Id, by_all: bool) {
-        self.figures.acknowledged += 1;
+        self.counts.acknowledged += 1;
         let Some(offset) = offset else { return };
         if self.nature(&topic_partition.0).fleeting || !by_all && !self.promise.leader_acks_last {
             return;
@@ -322,7 +322,7 @@ impl Oracle {
         let first = consumed.records.first().map_or(consumed.position, |record| record.offset);
         // If old records are deleted, a consumer may be reset to the log start offset, which a crash may lower again.
         let from = from.filter(|from| !nature.trimmed && *from >= consumed.log_start_offset).unwrap_or(first);
-        self.figures.consumed += consumed.records.len() as u64;
+        self.counts.consumed += consumed.records.len() as u64;
         if nature.fleeting {
             return;
         }
@@ -383,7 +383,7 @@ impl Oracle {
 
     /// Records a member's assignment. A partition has one owner in each generation.
     pub fn assigned(&mut self, group: &Text, member: usize, generation: i32, all: &[TopicPartition]) {
-        self.figures.assigned += 1;
+        self.counts.assigned += 1;
         let facts = self.groups.entry(group.clone()).or_default();
         for topic_partition in all {
             let owner = *facts.owners.entry((generation, topic_partition.clone())).or_insert(member);
@@ -398,7 +398,7 @@ impl Oracle {
         for (topic_partition, offset) in offsets {
             match fate {
                 Fate::Done => {
-                    self.figures.committed += 1;
+                    self.counts.committed += 1;
                     let history = facts.committed.entry(topic_partition.clone()).or_default();
                     if history.last().is_none_or(|(_, last)| *last < *offset) {
                         history.push((now, *offset));
@@ -542,7 +542,7 @@ impl Oracle {
                 hasher.write_u64(id.0);
             }
         }
-        hasher.write(format!("{:?}", self.figures).as_bytes());
+        hasher.write(format!("{:?}", self.counts).as_bytes());
         hasher.finish()
     }
 }

@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use std::panic::{self, AssertUnwindSafe};
 use std::sync::Once;
 
-/// Seeds that ever failed, each with a word why; lines of `SEED[:KIND] why`.
+/// Regression seeds, as lines of `SEED[:KIND] CAUSE`.
 const KNOWN: &str = include_str!("../seeds.txt");
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -16,7 +16,7 @@ pub struct Failed {
 }
 
 impl Failed {
-    /// The line that replays it.
+    /// The command that replays it.
     #[must_use]
     pub fn line(&self) -> String {
         let kind = self.kind.map_or("", |kind| kind.flag());
@@ -31,7 +31,7 @@ thread_local! {
     static CAPTURED: RefCell<Option<String>> = const { RefCell::new(None) };
 }
 
-/// Runs one seed; twice where asked to, for the same seed must come to the same end.
+/// Runs one seed, optionally twice to check that the run is deterministic.
 pub fn attempt(seed: u64, kind: Option<Kind>, twice: bool, print: bool) -> Result<Outcome, Failed> {
     HOOK.call_once(capture_panics);
     let failed = |reason: String| Failed { seed, kind, reason };
@@ -58,7 +58,7 @@ fn capture_panics() {
     }));
 }
 
-/// The seeds that ever failed.
+/// The regression seeds.
 #[must_use]
 pub fn known_seeds() -> Vec<(u64, Option<Kind>)> {
     let lines = KNOWN.lines().filter(|line| !line.starts_with('#'));

@@ -12,7 +12,7 @@ struct Stored {
 }
 
 /// A watch: the session to notify, and its token.
-pub type Told = (u64, u64);
+pub type Watch = (u64, u64);
 
 /// The znodes and sessions at one moment.
 pub struct Backup {
@@ -24,7 +24,7 @@ pub struct Ensemble {
     nodes: BTreeMap<String, Stored>,
     sessions: BTreeSet<u64>,
     last_session: u64,
-    watches: BTreeMap<String, BTreeSet<Told>>,
+    watches: BTreeMap<String, BTreeSet<Watch>>,
     /// The session that has written to the log in each epoch, which must be unique.
     writers: BTreeMap<i32, u64>,
 }
@@ -79,7 +79,7 @@ impl Ensemble {
     }
 
     /// Expires a session, and returns the watches that fire.
-    pub fn expire(&mut self, session: u64) -> Vec<Told> {
+    pub fn expire(&mut self, session: u64) -> Vec<Watch> {
         self.sessions.remove(&session);
         self.watches.values_mut().for_each(|watches| watches.retain(|(owner, _)| *owner != session));
         let gone: Vec<String> =
@@ -87,12 +87,17 @@ impl Ensemble {
         gone.iter().flat_map(|path| self.fire(path)).collect()
     }
 
-    fn fire(&mut self, path: &str) -> BTreeSet<Told> {
+    fn fire(&mut self, path: &str) -> BTreeSet<Watch> {
         self.watches.remove(path).unwrap_or_default()
     }
 
     /// Executes a request, and returns its result and the watches that fire.
-    pub fn ask(&mut self, session: u64, token: u64, operation: &Operation) -> (Result<Response, Failure>, Vec<Told>) {
+    pub fn execute(
+        &mut self,
+        session: u64,
+        token: u64,
+        operation: &Operation,
+    ) -> (Result<Response, Failure>, Vec<Watch>) {
         if !self.is_open(session) {
             return (Err(Failure::Expired), Vec::new());
         }
@@ -115,7 +120,7 @@ impl Ensemble {
         (response, Vec::new())
     }
 
-    fn write(&mut self, session: u64, changes: &[Change]) -> (Result<Response, Failure>, Vec<Told>) {
+    fn write(&mut self, session: u64, changes: &[Change]) -> (Result<Response, Failure>, Vec<Watch>) {
         // No multi-operation here touches a znode twice, so each change can be checked against the current state.
         let fits = |change: &Change| match change {
             Change::Check { path, version } => self.nodes.get(path).is_some_and(|at| at.node.version == *version),

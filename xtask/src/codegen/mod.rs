@@ -77,7 +77,7 @@ fn format(root: &Path, files: Files) -> Result<Files, String> {
         .status()
         .map_err(|why| format!("rustfmt: {why}"))?;
     if !status.success() {
-        return Err(format!("rustfmt cannot read what is in {}", scratch.display()));
+        return Err(format!("rustfmt cannot parse the files in {}", scratch.display()));
     }
     let read = |name: String| fs::read_to_string(scratch.join(&name)).map(|text| (name, text)).map_err(world);
     files.into_keys().map(read).collect()

@@ -6,7 +6,7 @@ mod mask;
 pub mod source;
 mod style;
 
-/// What one check found wrong, each as `path: what to do`.
+/// The findings of one check, each as `path: what to do`.
 type Findings = Vec<String>;
 
 pub fn run(options: &[String]) -> Result<(), String> {
@@ -25,7 +25,7 @@ pub fn run(options: &[String]) -> Result<(), String> {
     Err(format!("{}\ntidy: {} findings", findings.join("\n"), findings.len()))
 }
 
-/// The names of the folders in `path`, in order.
+/// The names of the directories in `path`, in order.
 fn directories(path: &std::path::Path) -> Result<Vec<String>, String> {
     let entries = std::fs::read_dir(path).map_err(|error| format!("{}: {error}", path.display()))?;
     let mut names: Vec<String> = entries

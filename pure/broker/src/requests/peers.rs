@@ -48,9 +48,9 @@ struct Link<S> {
 /// Whether a link can carry requests.
 enum LinkState {
     Authenticating(Option<PeerAuthentication>),
-    /// ApiVersions was sent after `unanswered` other requests.
+    /// ApiVersions was sent after `pending` other requests.
     Negotiating {
-        unanswered: usize,
+        pending: usize,
     },
     Ready,
 }
@@ -66,7 +66,7 @@ impl<S> Link<S> {
                 None if rpc.oldest_version.is_none() => Ok(rpc),
                 None => {
                     self.held.push_front((correlation_id, rpc));
-                    self.state = LinkState::Negotiating { unanswered: self.in_flight.len() - self.held.len() };
+                    self.state = LinkState::Negotiating { pending: self.in_flight.len() - self.held.len() };
                     let frame = PeerVersions::request(&context.node.peer_name);
                     return context.out.push(Output::SendLink { link: id, frame });
                 }
@@ -199,7 +199,7 @@ impl<S> Peers<S> {
             return Vec::new();
         }
         match &mut link.state {
-            LinkState::Negotiating { unanswered: 0 } => {
+            LinkState::Negotiating { pending: 0 } => {
                 return match PeerVersions::decode(frame) {
                     Ok(versions) => {
                         (link.versions, link.state) = (Some(versions), LinkState::Ready);
@@ -209,7 +209,7 @@ impl<S> Peers<S> {
                     Err(error) => self.drop_link(context, id, &error, true),
                 };
             }
-            LinkState::Negotiating { unanswered } => *unanswered -= 1,
+            LinkState::Negotiating { pending } => *pending -= 1,
             LinkState::Authenticating(_) | LinkState::Ready => {}
         }
         let correlation_id = frame.first_chunk::<4>().map(|head| i32::from_be_bytes(*head));

@@ -2,7 +2,7 @@
 
 use crate::error::{CliError, nearest};
 use crate::output::{name, some};
-use crate::selectors::{PartitionSelector, span, spots};
+use crate::selectors::{PartitionSelector, selected_partitions, span};
 use crate::session::{DryRun, Session};
 use crate::table::Table;
 use clap::Args;
@@ -74,7 +74,7 @@ struct FindHanging {
 
 /// A transaction that is open in a partition but unknown to its coordinator.
 pub struct Hanging {
-    pub spot: TopicPartition,
+    pub topic_partition: TopicPartition,
     pub producer: ActiveProducer,
 }
 
@@ -194,7 +194,7 @@ impl Abort {
     }
 
     async fn abort_in(&self, session: &Session, scope: &PartitionSelector, id: i64) -> Result<(), CliError> {
-        let [partition] = &scope.spots(session).await?[..] else {
+        let [partition] = &scope.selected_partitions(session).await?[..] else {
             return Err(CliError::usage("--partition must select exactly one partition: TOPIC:PARTITION".to_owned()));
         };
         let producers = producers(session, vec![partition.clone()]).await?;
@@ -220,17 +220,20 @@ impl Abort {
 
 impl FindHanging {
     async fn run(&self, session: &Session) -> Result<(), CliError> {
-        let partitions =
-            if self.scopes.is_empty() { all_partitions(session).await? } else { spots(session, &self.scopes).await? };
+        let partitions = if self.scopes.is_empty() {
+            all_partitions(session).await?
+        } else {
+            selected_partitions(session, &self.scopes).await?
+        };
         let mut table = Table::new(
             "partition, >producer_id=PRODUCER, >producer_epoch=EPOCH, >first_offset=BEGINS_AT, -age_ms, +LAST WRITE",
         );
         let hanging = find_hanging(session, partitions, self.longer_than).await?;
-        for Hanging { spot, producer } in &hanging {
+        for Hanging { topic_partition, producer } in &hanging {
             let age = age_ms(producer.last_timestamp);
             let begin = producer.transaction_start.map(|offset| offset.0);
             let cells: [Value; 6] = [
-                name(spot).into(),
+                name(topic_partition).into(),
                 producer.id.into(),
                 producer.epoch.into(),
                 begin.into(),
@@ -240,8 +243,8 @@ impl FindHanging {
             table.row(json!(cells));
         }
         session.show(&table, "no hanging transactions found")?;
-        if let (Some(Hanging { spot, producer }), false) = (hanging.first(), session.connection.json) {
-            let (topic, partition) = spot;
+        if let (Some(Hanging { topic_partition, producer }), false) = (hanging.first(), session.connection.json) {
+            let (topic, partition) = topic_partition;
             let how = format!("vltava transaction abort --partition {topic}:{partition} --producer {}", producer.id);
             crate::output::write_out(format!("\nto abort the first one, run `{how}`\n"))?;
         }
@@ -304,8 +307,10 @@ pub async fn hanging_among(
         let partitions = known(session, &one.id).await?.map(|known| known.partitions).unwrap_or_default();
         ended_later.entry(one.producer_id).or_default().extend(partitions);
     }
-    open.retain(|(spot, producer)| !ended_later.get(&producer.id).is_some_and(|tracked| tracked.contains(spot)));
-    Ok(open.into_iter().map(|(spot, producer)| Hanging { spot, producer }).collect())
+    open.retain(|(topic_partition, producer)| {
+        !ended_later.get(&producer.id).is_some_and(|tracked| tracked.contains(topic_partition))
+    });
+    Ok(open.into_iter().map(|(topic_partition, producer)| Hanging { topic_partition, producer }).collect())
 }
 
 #[cfg(test)]

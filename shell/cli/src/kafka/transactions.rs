@@ -90,7 +90,7 @@ async fn describe(given: &Arguments, session: &Session) -> Result<(), CliError> 
     write_out(tabbed(titles, vec![row]))
 }
 
-fn spot(given: &Arguments) -> Result<TopicPartition, CliError> {
+fn topic_partition(given: &Arguments) -> Result<TopicPartition, CliError> {
     Ok((Text::from(given.need("topic")?), PartitionIndex(given.need_number("partition")?)))
 }
 
@@ -111,7 +111,7 @@ async fn producer_states(
 }
 
 async fn describe_producers(given: &Arguments, session: &Session) -> Result<(), CliError> {
-    let found = producer_states(given, session, vec![spot(given)?]).await?;
+    let found = producer_states(given, session, vec![topic_partition(given)?]).await?;
     let row = |(_, producer): (TopicPartition, ActiveProducer)| {
         vec![
             producer.id.to_string(),
@@ -129,7 +129,7 @@ async fn describe_producers(given: &Arguments, session: &Session) -> Result<(), 
 
 /// Selects the transaction by its start offset or its producer id.
 async fn abort(given: &Arguments, session: &Session) -> Result<(), CliError> {
-    let partition = spot(given)?;
+    let partition = topic_partition(given)?;
     let (start, id) = (given.number::<i64>("start-offset")?, given.number::<i64>("producer-id")?);
     let is_selected = |producer: &ActiveProducer| {
         producer.transaction_start.is_some_and(|at| start.is_none_or(|start| at.0 == start))
@@ -162,15 +162,15 @@ async fn find(given: &Arguments, session: &Session) -> Result<(), CliError> {
         partitions.extend(held.map(|one| (known.name.clone(), one.index)));
     }
     if given.has("partition") {
-        partitions = vec![spot(given)?];
+        partitions = vec![topic_partition(given)?];
     }
     let minutes = given.number::<i64>("max-transaction-timeout")?.unwrap_or(15);
     let states = producer_states(given, session, partitions).await?;
     let hanging = hanging_among(session, states, minutes.saturating_mul(60_000)).await?;
-    let row = |Hanging { spot, producer }: Hanging| {
+    let row = |Hanging { topic_partition, producer }: Hanging| {
         vec![
-            spot.0.to_string(),
-            spot.1.to_string(),
+            topic_partition.0.to_string(),
+            topic_partition.1.to_string(),
             producer.id.to_string(),
             producer.epoch.to_string(),
             producer.coordinator_epoch.to_string(),

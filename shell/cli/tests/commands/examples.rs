@@ -5,7 +5,7 @@ use crate::world::World;
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Output, Stdio};
 
-/// They speak of other machines or disks, or of more brokers than there are here: their words are understood, no more.
+/// These need other hosts, other disks or more brokers, so only their arguments are checked.
 const ELSEWHERE: [&str; 11] = [
     "/mnt/first",
     "/opt/kafka",
@@ -19,7 +19,7 @@ const ELSEWHERE: [&str; 11] = [
     "example.com",
     "10.0.0.",
 ];
-/// They read on until they are stopped.
+/// These run until they are stopped.
 const ENDLESS: [&str; 2] = ["--group readers --from-beginning --json", "--matching"];
 
 /// The examples of all commands, with their line continuations.
@@ -38,8 +38,8 @@ fn examples() -> Vec<String> {
 
 fn shell(world: &World, line: &str) -> Command {
     let binary = std::path::Path::new(env!("CARGO_BIN_EXE_vltava"));
-    let folder = binary.parent().expect("it lies in a folder").display().to_string();
-    let path = format!("{folder}:{}", std::env::var("PATH").unwrap_or_default());
+    let directory = binary.parent().expect("it lies in a folder").display().to_string();
+    let path = format!("{directory}:{}", std::env::var("PATH").unwrap_or_default());
     let mut shell = Command::new("bash");
     vltava_process::without_settings(&mut shell);
     shell.args(["-c", line]).current_dir(world.file("")).env("PATH", path).env("VLTAVA_BOOTSTRAP", world.bootstrap());
@@ -71,14 +71,14 @@ fn every_example_works() {
     let all = examples();
     assert!(all.len() > 50, "{all:?}");
     for example in all {
-        // What comes before may have deleted everything.
+        // An earlier example may have deleted everything.
         for (part, partition) in [("--before 1000", 0), ("--partition 3 --offset 1000", 3)] {
             if example.contains(part) {
                 let lines: Vec<String> = (0..1100).map(|number| number.to_string()).collect();
                 world.run(&format!("produce rivers -p {partition} < {}", lines.join("|")));
             }
         }
-        // The same, but not for a minute.
+        // The same command with a shorter duration.
         let line = example.replace("--num-records 60000", "--num-records 600").replace("1000000", "10000");
         if ENDLESS.iter().any(|part| line.contains(part)) {
             let mut child = shell(&world, &format!("exec {line}")).spawn().expect("there is a shell");
@@ -95,24 +95,24 @@ fn every_example_works() {
             ["cluster recover", "cluster repair-zookeeper", "vltava restore"].iter().any(|it| line.contains(it));
         let line = if is_offline { format!("{line} --help") } else { line };
         let output = run(&world, &line);
-        let said = format!(
+        let printed = format!(
             "{line}: {}\n{}{}",
             output.status,
             String::from_utf8_lossy(&output.stdout),
             String::from_utf8_lossy(&output.stderr)
         );
         if line.ends_with("user add alice") {
-            assert!(said.contains("cannot prompt for a password"), "{said}");
+            assert!(printed.contains("cannot prompt for a password"), "{printed}");
             continue;
         }
         match ELSEWHERE.iter().any(|part| line.contains(part)) {
-            true => assert_ne!(output.status.code(), Some(2), "{said}"),
-            false => assert!(output.status.success(), "{said}"),
+            true => assert_ne!(output.status.code(), Some(2), "{printed}"),
+            false => assert!(output.status.success(), "{printed}"),
         }
     }
 }
 
-/// The commands in the fenced parts of a page, with whether they are marked as such that can be run one after the other.
+/// The commands in a page's fenced blocks, and whether each is marked as runnable in sequence.
 fn commands(page: &str) -> Vec<(bool, String)> {
     let (mut found, mut fence) = (Vec::new(), None);
     for line in page.lines() {
@@ -137,7 +137,7 @@ fn every_command_of_the_manual_works() {
         let text = std::fs::read_to_string(&page).expect("it is text");
         let found = commands(&text);
         let world = World::with_rules();
-        // A page may show what comes after the first steps.
+        // A page may assume that the first steps were done.
         for topic in
             ["copy", "payments", "rivers"].iter().filter(|name| !text.contains(&format!("topic create {name}")))
         {
@@ -149,12 +149,12 @@ fn every_command_of_the_manual_works() {
             let names_cloud = ["s3://", "gs://", "az://"].iter().any(|scheme| line.contains(scheme));
             let output = match runs && !names_cloud {
                 true => run(&world, &line),
-                // It starts a broker, or needs a real bucket or more brokers than there are: its words must be understood.
+                // It starts a broker, or needs a real bucket or more brokers, so only its arguments are checked.
                 false if line.starts_with("vltava ") => run(&world, &format!("{line} --help")),
                 false => continue,
             };
-            let said = String::from_utf8_lossy(&output.stderr);
-            assert!(output.status.success(), "{}: {line}: {said}", page.display());
+            let printed = String::from_utf8_lossy(&output.stderr);
+            assert!(output.status.success(), "{}: {line}: {printed}", page.display());
         }
     }
     assert!(count > 15, "{count} commands");

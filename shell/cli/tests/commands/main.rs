@@ -30,9 +30,9 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 use vltava_process::{Process, vltava};
-use world::{PATIENCE, World};
+use world::{TIMEOUT_MAX, World};
 
-/// Runs lines of commands, each `< input` that it is to read, and compares what they print and how they end.
+/// Runs one command per line, with optional `< input`, and compares output and exit codes.
 fn check(world: &World, script: &str, expected: Expect) {
     let lines = script.lines().map(str::trim).filter(|line| !line.is_empty());
     expected.assert_eq(&lines.map(|line| world.run(line)).collect::<String>());
@@ -296,7 +296,7 @@ fn records_in_other_shapes() {
             {"headers":[{"name":"a","value":"b"}],"key":"k","offset":3,"partition":1,"timestamp":TIME,"topic":"rivers","value_base64":"//4="}
         "#]],
     );
-    // What one prints the other reads.
+    // The consumer's output is valid input for the producer.
     let lines = world.feed("consume rivers -p 1 -o beginning -e --json", b"").stdout;
     world.run("topic create copy --partitions 2");
     world.feed("produce copy --from-json", &lines);
@@ -370,15 +370,15 @@ fn a_broker_does_not_start_that_would_delete_all_records() {
     let world = World::start();
     let serve = "serve --listen 127.0.0.1:0 --set vltava.http.listen=127.0.0.1:0";
     for setting in ["log.retention.hours=0", "log.retention.ms=0"] {
-        let folder = world.file("other");
+        let directory = world.file("other");
         let [stdout, stderr] = ["other.out", "other.log"].map(|name| world.file(name));
         let mut command = vltava();
-        command.args(serve.split(' ')).args(["--data-dir", &folder, "--set", setting]);
+        command.args(serve.split(' ')).args(["--data-dir", &directory, "--set", setting]);
         let mut broker = Process::spawn_split(&mut command, [stdout.as_ref(), stderr.as_ref()]).expect("it starts");
-        broker.wait_for(PATIENCE).expect(setting);
+        broker.wait_for(TIMEOUT_MAX).expect(setting);
         assert_eq!(broker.stdout(), "", "{setting} is taken");
-        let said = broker.output();
-        assert!(said.contains(setting.split('=').next().unwrap_or_default()), "{said}");
+        let printed = broker.output();
+        assert!(printed.contains(setting.split('=').next().unwrap_or_default()), "{printed}");
     }
 }
 
@@ -393,7 +393,7 @@ fn every_codec_and_acknowledgement_delivers() {
         sent.extend(lines.clone());
     }
     let total = sent.len();
-    // Nobody says when records that nobody acknowledges have arrived: as many are awaited as were sent.
+    // With acks=0 nothing confirms delivery, so wait for as many records as were sent.
     let out = world.run(&format!("consume rivers --from-beginning --max-messages {total}"));
     let received: Vec<&str> = out.lines().skip(1).collect();
     assert_eq!(received, sent);
@@ -482,7 +482,7 @@ fn groups() {
     );
     let mut member = world.spawn("consume rivers --group readers");
     let mut lines = BufReader::new(member.stdout.take().expect("it is a pipe")).lines();
-    // It begins where the group ended: what is produced now is what it prints first.
+    // It resumes at the group's committed offset, so it prints the next produced record first.
     world.run("produce rivers < 5");
     assert_eq!(lines.next().expect("it prints").expect("a pipe can be read"), "5");
     while !world.run("group describe readers").contains("lag          0\n") {
@@ -559,10 +559,10 @@ fn a_group_shares_a_large_file() {
             member
         })
         .collect();
-    // Who reads what changes as members come: a record may be printed again, but none is left out.
+    // Assignments change as members join: a record may be printed twice, but none is skipped.
     let mut received = BTreeMap::new();
     while received.len() < lines.len() {
-        let line = printed.recv_timeout(PATIENCE).unwrap_or_else(|_| panic!("{} records came", received.len()));
+        let line = printed.recv_timeout(TIMEOUT_MAX).unwrap_or_else(|_| panic!("{} records came", received.len()));
         let line = line.expect("a pipe can be read");
         let mut parts = line.splitn(3, ' ').map(str::to_owned);
         received.insert((parts.next(), parts.next()), parts.next().expect("three parts"));
@@ -770,7 +770,7 @@ fn shells_complete_names() {
     let script = world.file("completion.bash");
     std::fs::write(&script, world.feed("completion bash", b"").stdout).expect("the folder is there");
     let binary = std::path::Path::new(env!("CARGO_BIN_EXE_vltava")).parent().expect("it lies in a folder");
-    let ask = |line: &str, place: usize| {
+    let complete = |line: &str, place: usize| {
         let words: Vec<&str> = line.split(' ').collect();
         let words = words.iter().map(|word| format!("'{word}'")).collect::<Vec<_>>().join(" ");
         let tail =
@@ -783,7 +783,7 @@ fn shells_complete_names() {
             .env("VLTAVA_BOOTSTRAP", world.bootstrap());
         String::from_utf8(shell.output().expect("there is bash").stdout).expect("it is text")
     };
-    assert!(ask("vltava topic describe ri", 3).contains("rivers"));
-    assert!(ask("vltava group describe r", 3).contains("readers"));
-    assert!(ask("vltava top", 1).contains("topic"));
+    assert!(complete("vltava topic describe ri", 3).contains("rivers"));
+    assert!(complete("vltava group describe r", 3).contains("readers"));
+    assert!(complete("vltava top", 1).contains("topic"));
 }

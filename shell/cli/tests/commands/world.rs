@@ -8,13 +8,13 @@ use std::time::{Duration, Instant};
 use vltava_process::{Process, READY, binary, free_address, free_port, is_listening, poll, vltava, without_settings};
 
 /// Long enough for any machine, short enough to fail a test.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const TIMEOUT_MAX: Duration = Duration::from_secs(60);
 
 pub struct World {
     broker: Option<Process>,
-    /// Those of `of_files`.
+    /// The nodes that `of_files` started.
     nodes: Vec<Process>,
-    folder: PathBuf,
+    directory: PathBuf,
     bootstrap: String,
     started: Instant,
 }
@@ -24,18 +24,18 @@ impl World {
         World::with(&[])
     }
 
-    /// A broker with further words on its command line.
+    /// A broker with extra command-line arguments.
     pub fn with(words: &[&str]) -> World {
         World::launch(vltava(), words)
     }
 
-    /// A broker with rules of access, where whoever has not logged in may do everything.
+    /// A broker with an authorizer, whose unauthenticated clients may do everything.
     pub fn with_rules() -> World {
         let class = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
         World::with(&["--set", class, "--set", "super.users=User:ANONYMOUS"])
     }
 
-    /// A broker that may have no more than so many files open.
+    /// A broker with a limit on open files.
     pub fn with_open_files(count: u32) -> World {
         let mut shell = Command::new("sh");
         let limited = format!("ulimit -n {count}; exec \"$0\" \"$@\"");
@@ -56,10 +56,10 @@ impl World {
     fn launch(mut command: Command, words: &[&str]) -> World {
         let mut world = World::empty(String::new());
         command.args(["serve", "--listen", "127.0.0.1:0", "--set", "vltava.http.listen=127.0.0.1:0", "--data-dir"]);
-        let [stdout, stderr] = ["out", "log"].map(|extension| world.folder.with_extension(extension));
-        let broker = Process::spawn_split(command.arg(&world.folder).args(words), [&stdout, &stderr]);
+        let [stdout, stderr] = ["out", "log"].map(|extension| world.directory.with_extension(extension));
+        let broker = Process::spawn_split(command.arg(&world.directory).args(words), [&stdout, &stderr]);
         let broker = world.broker.insert(broker.expect("the binary starts"));
-        world.bootstrap = broker.wait_ready(PATIENCE).expect("the broker starts");
+        world.bootstrap = broker.wait_ready(TIMEOUT_MAX).expect("the broker starts");
         assert!(broker.stdout().starts_with(READY), "the first line announces readiness: {}", broker.stdout());
         world.started = Instant::now();
         world
@@ -69,12 +69,12 @@ impl World {
     fn empty(bootstrap: String) -> World {
         static NEXT: AtomicU32 = AtomicU32::new(0);
         let name = format!("cli-{}-{}", std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed));
-        let folder = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(name);
-        World { broker: None, nodes: Vec::new(), folder, bootstrap, started: Instant::now() }
+        let directory = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(name);
+        World { broker: None, nodes: Vec::new(), directory, bootstrap, started: Instant::now() }
     }
 
-    /// A world in which nodes run with these files of settings; `FOLDER` and `PORT0` to `PORT9` in them are filled in. Clients
-    /// are served at the first port.
+    /// Starts one node for each configuration, with `FOLDER` and `PORT0` to `PORT9` substituted. Clients
+    /// connect to the first port.
     pub fn of_files(files: &[&str]) -> World {
         World::of_prepared_files(files, |_| {})
     }
@@ -83,7 +83,7 @@ impl World {
     pub fn of_prepared_files(files: &[&str], prepare: impl Fn(&str)) -> World {
         let ports = [(); 10].map(|()| free_port().to_string());
         let mut world = World::empty(format!("127.0.0.1:{}", ports[0]));
-        std::fs::create_dir_all(&world.folder).expect("the folder for temporary files takes a folder");
+        std::fs::create_dir_all(&world.directory).expect("the folder for temporary files takes a folder");
         let nodes = files.iter().enumerate().map(|(node, text)| {
             let text = text.replace("FOLDER", &world.file(&node.to_string()));
             let text = (0..10).fold(text, |text, port| text.replace(&format!("PORT{port}"), &ports[port]));
@@ -93,7 +93,7 @@ impl World {
             world.serve(node, &file)
         });
         world.nodes = nodes.collect();
-        let is_up = poll(PATIENCE, || is_listening(&world.bootstrap).then_some(()));
+        let is_up = poll(TIMEOUT_MAX, || is_listening(&world.bootstrap).then_some(()));
         assert!(is_up.is_some(), "no node listens at {}", world.bootstrap);
         world
     }
@@ -105,7 +105,7 @@ impl World {
 
     /// Stops a node of `of_files` with SIGTERM.
     pub fn stop_node(&mut self, node: usize) {
-        self.nodes[node].stop(PATIENCE).expect("the node stops cleanly");
+        self.nodes[node].stop(TIMEOUT_MAX).expect("the node stops cleanly");
     }
 
     /// Starts a stopped node of `of_files` again.
@@ -113,27 +113,27 @@ impl World {
         self.nodes[node] = self.serve(node, &self.file(&format!("{node}.properties")));
     }
 
-    /// Stops a node of `of_files`, and starts it with another file of settings.
+    /// Stops a node of `of_files`, and starts it with another configuration.
     pub fn restart(&mut self, node: usize, file: &str) {
         self.stop_node(node);
         self.nodes[node] = self.serve(node, file);
     }
 
-    /// A world at whose address nobody listens.
+    /// A fixture whose address has no listener.
     pub fn without_broker() -> World {
         World::empty(free_address())
     }
 
-    /// A path in the broker's own folder, which goes with it.
+    /// A path in the broker's directory, which is removed with the fixture.
     pub fn file(&self, name: &str) -> String {
-        self.folder.join(name).display().to_string()
+        self.directory.join(name).display().to_string()
     }
 
     pub fn bootstrap(&self) -> &str {
         &self.bootstrap
     }
 
-    /// Runs `COMMAND < INPUT`, where `|` in the input ends a line: the command, what it printed, and how it ended.
+    /// Runs `COMMAND < INPUT`, where `|` in the input ends a line. Returns the command, its output and its exit code.
     pub fn run(&self, line: &str) -> String {
         let (command, input) = line.split_once(" < ").unwrap_or((line, ""));
         let input = if input.is_empty() { String::new() } else { input.replace('|', "\n") + "\n" };
@@ -144,7 +144,7 @@ impl World {
         format!("$ {command}\n{}{}{code}", self.plain(&out), self.plain(&err))
     }
 
-    /// Runs a command and lets it read these bytes.
+    /// Runs a command with these bytes as standard input.
     pub fn feed(&self, command: &str, input: &[u8]) -> Output {
         let mut child = self.spawn(command);
         let mut pipe = child.stdin.take().expect("it is a pipe");
@@ -165,19 +165,19 @@ impl World {
         child.spawn().expect("the binary is built")
     }
 
-    /// Asks a command to end, and waits until it has.
+    /// Stops a command, and waits for it to exit.
     pub fn stop(&self, mut child: Child) {
         signal(&child, "TERM");
         let status = child.wait().expect("our own child can be waited for");
         assert!(status.success(), "a command that is stopped has done what it could: {status}");
     }
 
-    /// False where a test has taken too long.
+    /// False once the test has exceeded its timeout.
     pub fn is_patient(&self) -> bool {
-        self.started.elapsed() < PATIENCE
+        self.started.elapsed() < TIMEOUT_MAX
     }
 
-    /// Without what differs from one run to the next.
+    /// Masks the values that differ between runs.
     pub fn plain(&self, text: &str) -> String {
         let mut plain = String::new();
         for line in text.replace(&self.bootstrap, "BROKER").lines() {
@@ -205,9 +205,9 @@ impl Drop for World {
     fn drop(&mut self) {
         self.nodes.clear();
         self.broker = None;
-        let _ = std::fs::remove_dir_all(&self.folder);
+        let _ = std::fs::remove_dir_all(&self.directory);
         for extension in ["out", "log"] {
-            let _ = std::fs::remove_file(self.folder.with_extension(extension));
+            let _ = std::fs::remove_file(self.directory.with_extension(extension));
         }
     }
 }
@@ -216,7 +216,7 @@ pub fn signal(child: &Child, name: &str) {
     vltava_process::signal(child.id(), name).expect("the command runs");
 }
 
-/// Words between spaces; single quotes hold some together.
+/// Splits a line at spaces, except within single quotes.
 pub fn words(line: &str) -> Vec<String> {
     let parts = line.split('\'').enumerate();
     let words = parts.flat_map(|(place, part)| match place % 2 {

@@ -51,9 +51,9 @@ impl Consumer {
         partitions: impl IntoIterator<Item = TopicPartition>,
         act: impl Fn(&mut client::Consumer, Now, &TopicPartition) -> bool,
     ) -> Result<(), Error> {
-        for spot in partitions {
-            if !self.shared.with(|state, now| act(&mut state.engine, now, &spot))? {
-                return Err(Error::NotAssigned { spot });
+        for topic_partition in partitions {
+            if !self.shared.with(|state, now| act(&mut state.engine, now, &topic_partition))? {
+                return Err(Error::NotAssigned { spot: topic_partition });
             }
         }
         Ok(())

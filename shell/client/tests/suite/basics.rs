@@ -20,21 +20,21 @@ fn list_offsets_by_timestamp_and_seek() {
             (OffsetAt::Time(Timestamp(9000)), None),
             (OffsetAt::MaxTimestamp, Some(1)),
         ] {
-            let Some(found) = if_known(client.list_offsets([spot(0)], place).await)? else {
+            let Some(found) = if_known(client.list_offsets([topic_partition(0)], place).await)? else {
                 assert_eq!(place, OffsetAt::MaxTimestamp, "Kafka before 3.0 knows the others");
                 continue;
             };
-            assert_eq!(found, BTreeMap::from([(spot(0), offset.map(Offset))]), "{place:?}");
+            assert_eq!(found, BTreeMap::from([(topic_partition(0), offset.map(Offset))]), "{place:?}");
         }
-        let nowhere = client.list_offsets([spot(7)], OffsetAt::Latest).await;
+        let nowhere = client.list_offsets([topic_partition(7)], OffsetAt::Latest).await;
         assert_eq!(
             nowhere.expect_err("there is no such partition").code(),
             Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
         );
         let consumer = client.consumer(ConsumerOptions::default());
-        consumer.assign([(spot(0), Some(Offset(1)))]).await?;
+        consumer.assign([(topic_partition(0), Some(Offset(1)))]).await?;
         assert_eq!(read(&consumer, 2).await?[0].timestamp, Timestamp(3000));
-        consumer.seek(spot(0), Offset(0)).await?;
+        consumer.seek(topic_partition(0), Offset(0)).await?;
         assert_eq!(read(&consumer, 3).await?[0].timestamp, Timestamp(1000));
         Ok(())
     });
@@ -44,8 +44,8 @@ fn list_offsets_by_timestamp_and_seek() {
 fn a_group_resumes_from_altered_offsets() {
     with_client(async |client| {
         produce(&client, vec![record(0, "a"), record(0, "b"), record(1, "c")]).await?;
-        client.alter_offsets(readers(), BTreeMap::from([(spot(0), Offset(1))])).await?;
-        assert_eq!(client.committed_offsets(readers()).await?, BTreeMap::from([(spot(0), Offset(1))]));
+        client.alter_offsets(readers(), BTreeMap::from([(topic_partition(0), Offset(1))])).await?;
+        assert_eq!(client.committed_offsets(readers()).await?, BTreeMap::from([(topic_partition(0), Offset(1))]));
         for assignor in [Assignor::Range, Assignor::CooperativeSticky] {
             let group = GroupOptions {
                 id: readers(),
@@ -60,7 +60,7 @@ fn a_group_resumes_from_altered_offsets() {
             values.sort();
             assert_eq!(values, [Some("b".into()), Some("c".into())]);
             assert_eq!(client.group(readers()).await?.members.len(), 1);
-            let taken = client.alter_offsets(readers(), BTreeMap::from([(spot(0), Offset(0))])).await;
+            let taken = client.alter_offsets(readers(), BTreeMap::from([(topic_partition(0), Offset(0))])).await;
             assert_eq!(taken.expect_err("it has a member").code(), Some(ErrorCode::UNKNOWN_MEMBER_ID));
             consumer.close().await;
         }
@@ -79,11 +79,11 @@ fn commit_succeeds_only_after_joining_the_group() {
         let options = ConsumerOptions { group: Some(group), reset: Reset::Earliest, ..ConsumerOptions::default() };
         let consumer = client.consumer(options);
         consumer.subscribe([topic()]).await?;
-        let early = consumer.commit(BTreeMap::from([(spot(0), Offset(1))])).await;
+        let early = consumer.commit(BTreeMap::from([(topic_partition(0), Offset(1))])).await;
         assert_eq!(early.expect_err("it is not in the group").code(), Some(ErrorCode::UNKNOWN_MEMBER_ID));
         read(&consumer, 2).await?;
-        assert_eq!(consumer.assignment()?, [spot(0), spot(1)].into());
-        let offsets = BTreeMap::from([(spot(0), Offset(1)), (spot(1), Offset(1))]);
+        assert_eq!(consumer.assignment()?, [topic_partition(0), topic_partition(1)].into());
+        let offsets = BTreeMap::from([(topic_partition(0), Offset(1)), (topic_partition(1), Offset(1))]);
         assert_eq!(consumer.positions().await?, offsets);
         consumer.commit(offsets.clone()).await?;
         assert_eq!(client.committed_offsets(readers()).await?, offsets);
@@ -101,7 +101,7 @@ fn errors_include_the_brokers_message() {
         }
         let long = Box::leak("x".repeat(200).into_boxed_str());
         // Apache Kafka responds before the config reaches its logs.
-        let end = Instant::now() + PATIENCE;
+        let end = Instant::now() + TIMEOUT_MAX;
         let refused = loop {
             match produce(&client, vec![record(0, long)]).await {
                 Err(refused) => break refused,

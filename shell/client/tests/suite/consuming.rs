@@ -57,9 +57,9 @@ fn with_each_protocol(assignor: &Assignor, test: impl AsyncFn(Client, ConsumerOp
 async fn places(consumer: &Consumer, count: usize) -> Result<Vec<(i32, i64)>, Error> {
     let mut places = Vec::new();
     while places.len() < count {
-        let polled = consumer.poll(PATIENCE).await?;
+        let polled = consumer.poll(TIMEOUT_MAX).await?;
         assert!(!polled.partitions().is_empty(), "nothing comes after {places:?}");
-        places.extend(polled.iter().map(|(spot, record)| (spot.1.0, record.offset.0)));
+        places.extend(polled.iter().map(|(topic_partition, record)| (topic_partition.1.0, record.offset.0)));
     }
     places.sort_unstable();
     Ok(places)
@@ -71,33 +71,37 @@ fn poll_returns_several_partitions_up_to_max_poll_records() {
         write(&client, 20).await?;
         let options = ConsumerOptions { poll_records_max: 7, reset: Reset::Earliest, ..ConsumerOptions::default() };
         let consumer = client.consumer(options);
-        let spots = [spot(0), spot(1)];
-        consumer.assign(spots.clone().map(|spot| (spot, None))).await?;
+        let topic_partitions = [topic_partition(0), topic_partition(1)];
+        consumer.assign(topic_partitions.clone().map(|topic_partition| (topic_partition, None))).await?;
         let mut all = Vec::new();
         while all.len() < 20 {
-            let polled = consumer.poll(PATIENCE).await?;
+            let polled = consumer.poll(TIMEOUT_MAX).await?;
             assert!(polled.count() <= 7, "{} at once", polled.count());
-            all.extend(polled.iter().map(|(spot, record)| (spot.1.0, record.offset.0)));
+            all.extend(polled.iter().map(|(topic_partition, record)| (topic_partition.1.0, record.offset.0)));
         }
         all.sort_unstable();
         assert_eq!(all, (0..2).flat_map(|partition| (0..10).map(move |at| (partition, at))).collect::<Vec<_>>());
-        assert_eq!(consumer.current_lag(&spots[0])?, Some(0));
-        assert_eq!(consumer.end_offsets(spots.to_vec()).await?, consumer.positions().await?);
+        assert_eq!(consumer.current_lag(&topic_partitions[0])?, Some(0));
+        assert_eq!(consumer.end_offsets(topic_partitions.to_vec()).await?, consumer.positions().await?);
         let time = |ms: i64| Timestamp(1_700_000_000_000 + ms);
-        let times = BTreeMap::from([(spots[0].clone(), time(3)), (spots[1].clone(), time(1_000_000))]);
+        let times =
+            BTreeMap::from([(topic_partitions[0].clone(), time(3)), (topic_partitions[1].clone(), time(1_000_000))]);
         let found = consumer.offsets_for_times(times).await?;
-        assert_eq!(found, BTreeMap::from([(spots[0].clone(), Some(Offset(2))), (spots[1].clone(), None)]));
-        consumer.pause([spots[0].clone()])?;
-        consumer.seek_to_beginning(spots.clone()).await?;
+        assert_eq!(
+            found,
+            BTreeMap::from([(topic_partitions[0].clone(), Some(Offset(2))), (topic_partitions[1].clone(), None)])
+        );
+        consumer.pause([topic_partitions[0].clone()])?;
+        consumer.seek_to_beginning(topic_partitions.clone()).await?;
         assert_eq!(places(&consumer, 10).await?, (0..10).map(|at| (1, at)).collect::<Vec<_>>());
-        assert_eq!(consumer.paused()?, [spots[0].clone()].into());
-        consumer.resume([spots[0].clone()])?;
+        assert_eq!(consumer.paused()?, [topic_partitions[0].clone()].into());
+        consumer.resume([topic_partitions[0].clone()])?;
         assert_eq!(places(&consumer, 10).await?, (0..10).map(|at| (0, at)).collect::<Vec<_>>());
-        consumer.seek_to_end([spots[0].clone()]).await?;
-        while consumer.position(&spots[0])?.is_none() {
+        consumer.seek_to_end([topic_partitions[0].clone()]).await?;
+        while consumer.position(&topic_partitions[0])?.is_none() {
             assert!(consumer.poll(Duration::from_millis(100)).await?.is_empty());
         }
-        assert_eq!(consumer.position(&spots[0])?, Some(Offset(10)));
+        assert_eq!(consumer.position(&topic_partitions[0])?, Some(Offset(10)));
         let nowhere: TopicPartition = ("nowhere".into(), PartitionIndex(0));
         assert_eq!(consumer.pause([nowhere.clone()]), Err(Error::NotAssigned { spot: nowhere }));
         Ok(())
@@ -109,14 +113,14 @@ fn poll_fails_without_an_offset_reset_policy() {
     with_client(async |client| {
         write(&client, 4).await?;
         let consumer = client.consumer(ConsumerOptions { reset: Reset::None, ..ConsumerOptions::default() });
-        let spot = spot(0);
-        consumer.assign([(spot.clone(), None)]).await?;
-        let error = consumer.poll(PATIENCE).await.expect_err("nothing says where to begin");
-        assert_eq!(error, Error::NoOffset { spot: spot.clone() });
-        consumer.seek(spot.clone(), Offset(9)).await?;
-        let error = consumer.poll(PATIENCE).await.expect_err("there is no such offset");
-        assert_eq!(error, Error::OutOfRange { spot: spot.clone(), position: Offset(9) });
-        consumer.seek(spot, Offset(1)).await?;
+        let topic_partition = topic_partition(0);
+        consumer.assign([(topic_partition.clone(), None)]).await?;
+        let error = consumer.poll(TIMEOUT_MAX).await.expect_err("nothing says where to begin");
+        assert_eq!(error, Error::NoOffset { spot: topic_partition.clone() });
+        consumer.seek(topic_partition.clone(), Offset(9)).await?;
+        let error = consumer.poll(TIMEOUT_MAX).await.expect_err("there is no such offset");
+        assert_eq!(error, Error::OutOfRange { spot: topic_partition.clone(), position: Offset(9) });
+        consumer.seek(topic_partition, Offset(1)).await?;
         assert_eq!(places(&consumer, 1).await?, [(0, 1)]);
         let refused = consumer.subscribe([topic()]).await.expect_err("it has no group");
         assert_eq!(refused.code(), Some(ErrorCode::INVALID_GROUP_ID));
@@ -129,7 +133,7 @@ fn a_consumer_is_a_stream() {
     with_client(async |client| {
         write(&client, 6).await?;
         let consumer = client.consumer(ConsumerOptions { reset: Reset::Earliest, ..ConsumerOptions::default() });
-        consumer.assign([(spot(0), None), (spot(1), None)]).await?;
+        consumer.assign([(topic_partition(0), None), (topic_partition(1), None)]).await?;
         let mut stream = pin!(consumer.stream());
         let mut values = Vec::new();
         for _ in 0..6 {
@@ -148,8 +152,8 @@ async fn take(stream: &mut Pin<&mut RecordStream<'_>>, count: usize) -> Result<V
     let mut places = Vec::new();
     while places.len() < count {
         let next = std::future::poll_fn(|context| stream.as_mut().poll_next(context)).await;
-        let (spot, record) = next.expect("it does not end")?;
-        places.push((spot.1.0, record.offset.0));
+        let (topic_partition, record) = next.expect("it does not end")?;
+        places.push((topic_partition.1.0, record.offset.0));
     }
     Ok(places)
 }
@@ -174,17 +178,17 @@ fn records_buffered_in_a_stream_are_neither_committed_nor_lost() {
         {
             let mut stream = pin!(consumer.stream());
             given.extend(take(&mut stream, 1).await?);
-            consumer.pause([spot(0), spot(1)])?;
+            consumer.pause([topic_partition(0), topic_partition(1)])?;
             let waited = tokio::time::timeout(Duration::from_millis(300), take(&mut stream, 1)).await;
             assert!(waited.is_err(), "{waited:?} is of a partition that is paused");
-            consumer.resume([spot(0), spot(1)])?;
-            consumer.seek(spot(0), Offset(9)).await?;
-            consumer.pause([spot(1)])?;
+            consumer.resume([topic_partition(0), topic_partition(1)])?;
+            consumer.seek(topic_partition(0), Offset(9)).await?;
+            consumer.pause([topic_partition(1)])?;
             assert_eq!(take(&mut stream, 1).await?, [(0, 9)]);
-            consumer.resume([spot(1)])?;
+            consumer.resume([topic_partition(1)])?;
         }
         let next = given.iter().filter(|(partition, _)| *partition == 0).count();
-        consumer.seek(spot(0), Offset(i64::try_from(next).expect("there are few"))).await?;
+        consumer.seek(topic_partition(0), Offset(i64::try_from(next).expect("there are few"))).await?;
         consumer.close().await;
         assert_eq!(committed().await?, 4, "after {given:?}");
 
@@ -194,7 +198,7 @@ fn records_buffered_in_a_stream_are_neither_committed_nor_lost() {
         drop(consumer);
         let start = Instant::now();
         while !client.group(readers()).await?.members.is_empty() {
-            assert!(start.elapsed() < PATIENCE, "who is dropped does not leave");
+            assert!(start.elapsed() < TIMEOUT_MAX, "who is dropped does not leave");
         }
         assert_eq!(committed().await?, 4, "a drop commits {dropped:?}");
 
@@ -214,9 +218,10 @@ fn records_buffered_in_a_stream_are_neither_committed_nor_lost() {
 struct RecordingListener(Arc<Mutex<Vec<String>>>);
 
 impl RecordingListener {
-    fn note(&self, what: &str, spots: &[TopicPartition]) {
-        let spots: Vec<String> = spots.iter().map(|(_, partition)| partition.to_string()).collect();
-        self.0.lock().expect("nobody panics").push(format!("{what} {}", spots.join(" ")));
+    fn note(&self, what: &str, topic_partitions: &[TopicPartition]) {
+        let topic_partitions: Vec<String> =
+            topic_partitions.iter().map(|(_, partition)| partition.to_string()).collect();
+        self.0.lock().expect("nobody panics").push(format!("{what} {}", topic_partitions.join(" ")));
     }
 
     fn all(&self) -> Vec<String> {
@@ -229,18 +234,26 @@ impl RecordingListener {
 }
 
 impl RebalanceListener for RecordingListener {
-    fn assigned<'a>(&'a mut self, _consumer: &'a Consumer, spots: &'a [TopicPartition]) -> RebalanceFuture<'a> {
-        self.note("assigned", spots);
+    fn assigned<'a>(
+        &'a mut self,
+        _consumer: &'a Consumer,
+        topic_partitions: &'a [TopicPartition],
+    ) -> RebalanceFuture<'a> {
+        self.note("assigned", topic_partitions);
         Box::pin(std::future::ready(()))
     }
 
-    fn revoked<'a>(&'a mut self, consumer: &'a Consumer, spots: &'a [TopicPartition]) -> RebalanceFuture<'a> {
-        self.note("revoked", spots);
+    fn revoked<'a>(
+        &'a mut self,
+        consumer: &'a Consumer,
+        topic_partitions: &'a [TopicPartition],
+    ) -> RebalanceFuture<'a> {
+        self.note("revoked", topic_partitions);
         Box::pin(async { consumer.commit_sync().await.expect("it is its own still") })
     }
 
-    fn lost<'a>(&'a mut self, _consumer: &'a Consumer, spots: &'a [TopicPartition]) -> RebalanceFuture<'a> {
-        self.note("lost", spots);
+    fn lost<'a>(&'a mut self, _consumer: &'a Consumer, topic_partitions: &'a [TopicPartition]) -> RebalanceFuture<'a> {
+        self.note("lost", topic_partitions);
         Box::pin(std::future::ready(()))
     }
 }
@@ -266,7 +279,7 @@ fn listeners_commit_revoked_partitions() {
             // Listeners are called in the next poll.
             let is_notified = || notes.all().len() >= 2 && others.all().last().is_some_and(|last| last != "assigned ");
             while one.assignment()?.len() != 1 || other.assignment()?.len() != 1 || !is_notified() {
-                assert!(start.elapsed() < PATIENCE, "{:?} {:?}", one.assignment(), other.assignment());
+                assert!(start.elapsed() < TIMEOUT_MAX, "{:?} {:?}", one.assignment(), other.assignment());
                 // What was committed is not read again.
                 assert!(one.poll(Duration::from_millis(50)).await?.is_empty());
                 assert!(other.poll(Duration::from_millis(50)).await?.is_empty());
@@ -276,8 +289,11 @@ fn listeners_commit_revoked_partitions() {
             // Which member gets which partition depends on the member ids.
             let kept = one.assignment()?.into_iter().map(|(_, partition)| partition.0).sum::<i32>();
             assert_eq!(others.take().pop(), Some(format!("assigned {}", 1 - kept)));
-            let spots = [spot(0), spot(1)];
-            assert_eq!(other.committed(spots).await?.into_values().collect::<Vec<_>>(), [Offset(5), Offset(5)]);
+            let topic_partitions = [topic_partition(0), topic_partition(1)];
+            assert_eq!(
+                other.committed(topic_partitions).await?.into_values().collect::<Vec<_>>(),
+                [Offset(5), Offset(5)]
+            );
             one.close().await;
             other.close().await;
             assert_eq!(notes.take().pop(), Some(format!("revoked {kept}")));
@@ -297,7 +313,7 @@ fn exceeding_max_poll_interval_loses_partitions_and_rejoins() {
         consumer.subscribe([topic()]).await?;
         places(&consumer, 4).await?;
         tokio::time::sleep(Duration::from_millis(1500)).await;
-        let late = consumer.commit(BTreeMap::from([(spot(0), Offset(2))])).await.expect_err("it has left");
+        let late = consumer.commit(BTreeMap::from([(topic_partition(0), Offset(2))])).await.expect_err("it has left");
         assert_eq!(late.code(), Some(ErrorCode::UNKNOWN_MEMBER_ID));
         assert!(late.to_string().contains("max.poll.interval.ms"), "{late}");
         assert_eq!(places(&consumer, 4).await?.len(), 4, "nothing was committed");
@@ -369,21 +385,23 @@ fn manually_assigned_partitions_are_auto_committed() {
         let client = Client::connect(&bootstrap).await?;
         write(&client, 6).await?;
         let consumer = configured(&bootstrap, &[("auto.commit.interval.ms", "100")])?;
-        consumer.assign([(spot(0), None), (spot(1), None)]).await?;
+        consumer.assign([(topic_partition(0), None), (topic_partition(1), None)]).await?;
         places(&consumer, 6).await?;
-        let all = BTreeMap::from([(spot(0), Offset(3)), (spot(1), Offset(3))]);
+        let all = BTreeMap::from([(topic_partition(0), Offset(3)), (topic_partition(1), Offset(3))]);
         // The first group of a cluster has to wait for the offsets topic to be created.
         let started = Instant::now();
         // `committed` uses another connection, so its response may arrive before the commit's.
-        while consumer.committed([spot(0), spot(1)]).await? != all || consumer.metrics().commits == 0 {
-            assert!(started.elapsed() < PATIENCE, "nothing is committed: {:?}", consumer.metrics());
+        while consumer.committed([topic_partition(0), topic_partition(1)]).await? != all
+            || consumer.metrics().commits == 0
+        {
+            assert!(started.elapsed() < TIMEOUT_MAX, "nothing is committed: {:?}", consumer.metrics());
             assert!(consumer.poll(Duration::from_millis(100)).await?.is_empty());
         }
         let metrics = consumer.metrics();
         assert_eq!((metrics.records, metrics.partitions, metrics.lag_max), (6, 2, Some(0)));
         write(&client, 2).await?;
         places(&consumer, 2).await?;
-        assert!(consumer.close_within(PATIENCE).await);
+        assert!(consumer.close_within(TIMEOUT_MAX).await);
         assert_eq!(client.committed_offsets(readers()).await?.into_values().collect::<Vec<_>>(), [Offset(4); 2]);
         Ok(())
     });
@@ -396,7 +414,7 @@ fn by_duration_reset_skips_older_records() {
         write(&client, 4).await?;
         produce(&client, vec![record(0, "new")]).await?;
         let consumer = configured(&bootstrap, &[("auto.offset.reset", "by_duration:PT1H")])?;
-        consumer.assign([(spot(0), None), (spot(1), None)]).await?;
+        consumer.assign([(topic_partition(0), None), (topic_partition(1), None)]).await?;
         assert_eq!(places(&consumer, 1).await?, [(0, 2)]);
         Ok(())
     });
@@ -406,7 +424,7 @@ fn by_duration_reset_skips_older_records() {
 async fn share(one: &Consumer, other: &Consumer) -> Result<(), Error> {
     let start = Instant::now();
     while one.assignment()?.len() != 1 || other.assignment()?.len() != 1 {
-        assert!(start.elapsed() < PATIENCE, "{:?} {:?}", one.assignment(), other.assignment());
+        assert!(start.elapsed() < TIMEOUT_MAX, "{:?} {:?}", one.assignment(), other.assignment());
         assert!(one.poll(Duration::from_millis(50)).await?.is_empty(), "it is read again");
         assert!(other.poll(Duration::from_millis(50)).await?.is_empty(), "it is read again");
     }
@@ -422,7 +440,7 @@ fn consumer_protocol_distributes_partitions() {
         let one = configured(&bootstrap, &[newer, ("group.remote.assignor", "uniform")])?;
         one.subscribe([topic()]).await?;
         if !has_consumer_protocol(&client).await? {
-            let refused = one.poll(PATIENCE).await.expect_err("these brokers do not know it");
+            let refused = one.poll(TIMEOUT_MAX).await.expect_err("these brokers do not know it");
             assert_eq!(refused.code(), Some(ErrorCode::UNSUPPORTED_VERSION));
             assert!(refused.to_string().contains("group.protocol=classic"), "{refused}");
             return Ok(());
@@ -436,7 +454,7 @@ fn consumer_protocol_distributes_partitions() {
         assert_eq!(places(&one, 1).await?.len() + places(&other, 1).await?.len(), 2);
         let twin = configured(&bootstrap, &[newer, ("group.instance.id", "other")])?;
         twin.subscribe([topic()]).await?;
-        let refused = twin.poll(PATIENCE).await.expect_err("its name is taken");
+        let refused = twin.poll(TIMEOUT_MAX).await.expect_err("its name is taken");
         assert_eq!(refused.code(), Some(ErrorCode::UNRELEASED_INSTANCE_ID));
         one.close().await;
         other.close().await;
@@ -445,12 +463,12 @@ fn consumer_protocol_distributes_partitions() {
         again.subscribe([topic()]).await?;
         let start = Instant::now();
         while again.assignment()?.len() != 2 {
-            assert!(start.elapsed() < PATIENCE, "{:?}", again.assignment());
+            assert!(start.elapsed() < TIMEOUT_MAX, "{:?}", again.assignment());
             assert!(again.poll(Duration::from_millis(50)).await?.is_empty(), "it is read again");
         }
         let bad = configured(&bootstrap, &[newer, ("group.remote.assignor", "nobody's")])?;
         bad.subscribe([topic()]).await?;
-        assert_eq!(bad.poll(PATIENCE).await.expect_err("no such").code(), Some(ErrorCode::UNSUPPORTED_ASSIGNOR));
+        assert_eq!(bad.poll(TIMEOUT_MAX).await.expect_err("no such").code(), Some(ErrorCode::UNSUPPORTED_ASSIGNOR));
         again.close().await;
         Ok(())
     });
@@ -461,6 +479,6 @@ fn an_empty_commit_completes_before_the_coordinator_is_known() {
     with_cluster(async |bootstrap| {
         let options = [("bootstrap.servers", bootstrap), ("group.id", readers().to_string())];
         let consumer = Consumer::new(vltava_client::ConsumerConfig::from_map(options)?)?;
-        tokio::time::timeout(PATIENCE, consumer.commit_sync()).await.expect("the commit completes")
+        tokio::time::timeout(TIMEOUT_MAX, consumer.commit_sync()).await.expect("the commit completes")
     });
 }

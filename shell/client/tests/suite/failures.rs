@@ -28,7 +28,7 @@ fn unresponsive_bootstrap_servers_are_skipped() {
         let client = Client::connect(&servers.join(",")).await?;
         produce(&client, vec![record(0, "x")]).await?;
         let consumer = client.consumer(ConsumerOptions { reset: Reset::Earliest, ..ConsumerOptions::default() });
-        consumer.assign([(spot(0), None)]).await?;
+        consumer.assign([(topic_partition(0), None)]).await?;
         read(&consumer, 1).await?;
         // Each of the three clients may have tried all other servers first.
         assert!(started.elapsed() < Duration::from_secs(10), "{:?}", started.elapsed());
@@ -108,8 +108,8 @@ fn admin_client_retries_retriable_errors() {
         .await;
         let client = Client::connect(&bootstrap).await?;
         client.create_topic(NewTopic { name: "rivers".into(), partitions: Some(1), ..NewTopic::default() }).await?;
-        let spot = ("rivers".into(), PartitionIndex(0));
-        let found = client.list_offsets([spot], OffsetAt::Latest).await?;
+        let topic_partition = ("rivers".into(), PartitionIndex(0));
+        let found = client.list_offsets([topic_partition], OffsetAt::Latest).await?;
         assert_eq!(found.into_values().collect::<Vec<_>>(), [Some(Offset(7))]);
         client.delete_group("readers").await
     });
@@ -162,7 +162,7 @@ fn poll_reports_unauthorized_and_invalid_topics() {
             .await;
             let consumer = Client::connect(&bootstrap).await?.consumer(ConsumerOptions::default());
             consumer.assign([(("rivers".into(), PartitionIndex(0)), None)]).await?;
-            let refused = consumer.poll(PATIENCE).await.expect_err("it cannot be read");
+            let refused = consumer.poll(TIMEOUT_MAX).await.expect_err("it cannot be read");
             assert_eq!(refused.code(), Some(expected), "{refused}");
             assert!(refused.to_string().contains("topic `rivers`"), "{refused}");
             Ok(())
@@ -177,8 +177,8 @@ fn consumer_waits_for_a_topic_to_be_created() {
         let consumer = client.consumer(ConsumerOptions { reset: Reset::Earliest, ..ConsumerOptions::default() });
         consumer.assign([((later.as_str().into(), PartitionIndex(0)), None)]).await?;
         assert!(consumer.poll(Duration::from_millis(500)).await?.is_empty());
-        let trouble = consumer.last_error().expect("there is a reason");
-        assert!(trouble.contains(&format!("topic `{later}` does not exist yet")), "{trouble}");
+        let error = consumer.last_error().expect("there is a reason");
+        assert!(error.contains(&format!("topic `{later}` does not exist yet")), "{error}");
         let new = NewTopic {
             name: later.as_str().into(),
             partitions: Some(1),

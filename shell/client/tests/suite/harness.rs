@@ -12,7 +12,7 @@ use vltava_client::{
     TopicPartition,
 };
 
-pub const PATIENCE: Duration = Duration::from_secs(30);
+pub const TIMEOUT_MAX: Duration = Duration::from_secs(30);
 
 thread_local! {
     static NAME: RefCell<Text> = RefCell::default();
@@ -28,7 +28,7 @@ pub fn readers() -> Text {
     format!("{}-readers", topic()).into()
 }
 
-pub fn spot(partition: i32) -> TopicPartition {
+pub fn topic_partition(partition: i32) -> TopicPartition {
     (topic(), PartitionIndex(partition))
 }
 
@@ -142,7 +142,7 @@ pub async fn produce(client: &Client, records: Vec<ProducerRecord>) -> Result<Ve
 pub async fn read(consumer: &Consumer, count: usize) -> Result<Vec<ConsumedRecord>, Error> {
     let mut records = Vec::new();
     while records.len() < count {
-        let polled = consumer.poll(PATIENCE).await?;
+        let polled = consumer.poll(TIMEOUT_MAX).await?;
         assert!(!polled.partitions().is_empty(), "nothing comes");
         records.extend(polled.into_iter().flat_map(|consumed| consumed.records));
     }

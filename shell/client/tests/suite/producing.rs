@@ -37,7 +37,7 @@ fn records_round_trip_with_every_codec() {
         }
         let client = Client::connect(&bootstrap).await?;
         let consumer = client.consumer(ConsumerOptions::default());
-        consumer.assign([(spot(1), Some(Offset(0)))]).await?;
+        consumer.assign([(topic_partition(1), Some(Offset(0)))]).await?;
         let read = read(&consumer, codecs.len()).await?;
         let headers_read: Vec<_> = read.iter().map(|record| record.headers[0].1.clone().expect("a value")).collect();
         assert_eq!(headers_read, codecs);
@@ -168,18 +168,18 @@ fn typed_records_round_trip() {
         producer.send(record, Some(&7_i64), Some(&vec!["Vltava", "Labe"])).await?.await?;
         let client = Client::connect(&bootstrap).await?;
         let consumer = client.consumer(ConsumerOptions::default());
-        consumer.assign([(spot(0), Some(Offset(0)))]).await?;
+        consumer.assign([(topic_partition(0), Some(Offset(0)))]).await?;
         let read = read(&consumer, 1).await?;
         assert_eq!(read[0].key.as_deref(), Some(&7_i64.to_be_bytes()[..]));
         assert_eq!(read[0].value.as_deref(), Some(&br#"["Vltava","Labe"]"#[..]));
-        consumer.seek(spot(0), Offset(0)).await?;
+        consumer.seek(topic_partition(0), Offset(0)).await?;
         let typed = TypedConsumer::new(consumer, read_number::<i64>, read_json::<Vec<String>>);
-        let read = typed.poll(PATIENCE).await?;
+        let read = typed.poll(TIMEOUT_MAX).await?;
         assert_eq!((read[0].key, &read[0].value[..]), (Some(7), &["Vltava".to_owned(), "Labe".to_owned()][..]));
         produce(&client, vec![ProducerRecord::new(topic(), "no JSON").partition(0)]).await?;
-        let bad = typed.poll(PATIENCE).await.expect_err("it is no JSON");
+        let bad = typed.poll(TIMEOUT_MAX).await.expect_err("it is no JSON");
         assert!(bad.to_string().starts_with("partition 0, offset 1: "), "{bad}");
-        assert_eq!(typed.poll(PATIENCE).await.expect_err("nobody has gone on"), bad);
+        assert_eq!(typed.poll(TIMEOUT_MAX).await.expect_err("nobody has gone on"), bad);
         Ok(())
     });
 }

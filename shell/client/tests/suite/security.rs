@@ -25,13 +25,13 @@ const BROKER_KEY: &str = include_str!("../guide/broker-key.pem");
 const STORE: &str = include_str!("../guide/store.p12.base64");
 
 /// A temporary directory, removed on drop.
-pub struct Folder(pub PathBuf);
+pub struct TempDir(pub PathBuf);
 
-impl Folder {
-    pub fn new(name: &str) -> Folder {
+impl TempDir {
+    pub fn new(name: &str) -> TempDir {
         let directory = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(format!("{name}-{}", std::process::id()));
         std::fs::create_dir_all(&directory).expect("the build's folder can be written to");
-        Folder(directory)
+        TempDir(directory)
     }
 
     pub fn write(&self, name: &str, bytes: &[u8]) -> String {
@@ -41,7 +41,7 @@ impl Folder {
     }
 }
 
-impl Drop for Folder {
+impl Drop for TempDir {
     fn drop(&mut self) {
         let _ = std::fs::remove_dir_all(&self.0);
     }
@@ -86,7 +86,7 @@ pub fn signed(names: &[&str]) -> [String; 3] {
 #[test]
 fn certificates_from_kafkas_documentation_are_accepted() {
     run(async {
-        let directory = Folder::new("guide");
+        let directory = TempDir::new("guide");
         let trusted = directory.write("authority.pem", CA.as_bytes());
         let bootstrap = broker(BROKER, BROKER_KEY).await;
         describe_topic(&bootstrap, &[("security.protocol", "SSL"), ("ssl.truststore.location", &trusted)]).await
@@ -97,7 +97,7 @@ fn certificates_from_kafkas_documentation_are_accepted() {
 fn a_key_store_may_also_contain_the_ca() {
     run(async {
         let [ca, certificate, key] = signed(&["localhost"]);
-        let directory = Folder::new("store");
+        let directory = TempDir::new("store");
         let letters: String = STORE.split_whitespace().collect();
         let options = [
             ("security.protocol", "SSL"),
@@ -116,7 +116,7 @@ fn a_key_store_may_also_contain_the_ca() {
 fn a_broker_may_have_its_host_in_the_common_name_alone() {
     run(async {
         let [ca, certificate, key] = signed(&[]);
-        let directory = Folder::new("name");
+        let directory = TempDir::new("name");
         let trusted = directory.write("authority.pem", ca.as_bytes());
         let options = [("security.protocol", "SSL"), ("ssl.truststore.location", trusted.as_str())];
         describe_topic(&broker(&certificate, &key).await, &options).await
@@ -132,7 +132,7 @@ fn a_self_signed_certificate_can_be_its_own_trust_store() {
         params.distinguished_name.push(DnType::CommonName, "localhost");
         let key = KeyPair::generate().expect("a key");
         let certificate = params.self_signed(&key).expect("it signs itself").pem();
-        let directory = Folder::new("itself");
+        let directory = TempDir::new("itself");
         let trusted = directory.write("trusted.pem", certificate.as_bytes());
         let bootstrap = broker(&certificate, &key.serialize_pem()).await;
         describe_topic(&bootstrap, &[("security.protocol", "SSL"), ("ssl.truststore.location", &trusted)]).await

@@ -47,7 +47,7 @@ fn summary(records: &[ShareRecord]) -> String {
 
 async fn commit(consumer: &ShareConsumer) -> Result<(), Error> {
     let results = consumer.commit_sync().await?;
-    assert_eq!(results, CommitResults::from([(spot(0), Ok(()))]));
+    assert_eq!(results, CommitResults::from([(topic_partition(0), Ok(()))]));
     Ok(())
 }
 
@@ -60,20 +60,21 @@ fn polls_and_commits_accept_implicitly_and_closing_releases() {
         first.set_acknowledgement_callback(move |outcome| {
             seen.lock().expect("no panic").push((outcome.partition, outcome.offsets, outcome.result));
         })?;
-        let records = first.poll(PATIENCE).await?;
+        let records = first.poll(TIMEOUT_MAX).await?;
         assert_eq!(summary(&records), "a:1 b:1");
         assert!(matches!(first.acknowledge(&records[0], Reject), Err(Error::BadOption(_))));
         assert_eq!(first.acquisition_lock_timeout(), Some(Duration::from_secs(30)));
         assert_eq!(first.subscription()?, BTreeSet::from([topic()]));
-        assert!(first.assignment()?.contains(&spot(0)));
-        assert_eq!(summary(&first.poll_up_to(1, PATIENCE).await?), "c:1");
+        assert!(first.assignment()?.contains(&topic_partition(0)));
+        assert_eq!(summary(&first.poll_up_to(1, TIMEOUT_MAX).await?), "c:1");
         commit(&first).await?;
-        assert_eq!(summary(&first.poll(PATIENCE).await?), "d:1 e:1");
+        assert_eq!(summary(&first.poll(TIMEOUT_MAX).await?), "d:1 e:1");
         first.close().await?;
-        let expected = [vec![Offset(0), Offset(1)], vec![Offset(2)]].map(|offsets| (spot(0), offsets, Ok(())));
+        let expected =
+            [vec![Offset(0), Offset(1)], vec![Offset(2)]].map(|offsets| (topic_partition(0), offsets, Ok(())));
         assert_eq!(*outcomes.lock().expect("no panic"), expected);
         let second = member(bootstrap, &[])?;
-        assert_eq!(summary(&second.poll(PATIENCE).await?), "d:2 e:2");
+        assert_eq!(summary(&second.poll(TIMEOUT_MAX).await?), "d:2 e:2");
         assert_eq!(second.poll(QUIET).await?, []);
         assert_eq!(second.metrics().acknowledgements, 2);
         second.close().await
@@ -84,9 +85,9 @@ fn polls_and_commits_accept_implicitly_and_closing_releases() {
 fn records_are_accepted_released_rejected_and_renewed() {
     with_queue(&["a", "b", "c", "d"], async |bootstrap, _| {
         let consumer = member(bootstrap, &[EXPLICIT])?;
-        let records = consumer.poll(PATIENCE).await?;
+        let records = consumer.poll(TIMEOUT_MAX).await?;
         assert_eq!(summary(&records), "a:1 b:1 c:1 d:1");
-        let error = consumer.poll(PATIENCE).await.expect_err("nothing is acknowledged");
+        let error = consumer.poll(TIMEOUT_MAX).await.expect_err("nothing is acknowledged");
         assert!(error.to_string().contains("unacknowledged: 4"), "{error}");
         for (record, kind) in records.iter().zip([Accept, Release, Reject, Renew]) {
             consumer.acknowledge(record, kind)?;
@@ -94,11 +95,11 @@ fn records_are_accepted_released_rejected_and_renewed() {
         commit(&consumer).await?;
         let again = consumer.acknowledge(&records[0], Release).expect_err("it was sent");
         assert_eq!(again.code(), Some(ErrorCode::INVALID_RECORD_STATE));
-        let renewed = consumer.poll(PATIENCE).await?;
+        let renewed = consumer.poll(TIMEOUT_MAX).await?;
         assert_eq!(summary(&renewed), "d:1");
         consumer.acknowledge(&renewed[0], Accept)?;
         for count in 2..=5 {
-            let released = consumer.poll(PATIENCE).await?;
+            let released = consumer.poll(TIMEOUT_MAX).await?;
             assert_eq!(summary(&released), format!("b:{count}"));
             consumer.acknowledge(&released[0], Release)?;
         }
@@ -112,18 +113,18 @@ fn members_share_one_batch_in_record_limit_mode() {
     with_queue(&["a", "b", "c", "d", "e"], async |bootstrap, _| {
         let options = [EXPLICIT, RECORD_LIMIT, ("max.poll.records", "2")];
         let (first, second) = (member(bootstrap, &options)?, member(bootstrap, &options)?);
-        let held = first.poll(PATIENCE).await?;
+        let held = first.poll(TIMEOUT_MAX).await?;
         assert_eq!((summary(&held), first.metrics().records_prefetched), ("a:1 b:1".to_owned(), 0));
         // With both in the group, the assignor would decide which one has partition 0.
         first.unsubscribe()?;
-        let others = second.poll(PATIENCE).await?;
+        let others = second.poll(TIMEOUT_MAX).await?;
         assert_eq!(summary(&others), "c:1 d:1");
         others.iter().try_for_each(|record| second.acknowledge(record, Accept))?;
         first.acknowledge(&held[0], Accept)?;
         first.close().await?;
         let mut rest = Vec::new();
         while rest.len() < 2 {
-            let records = second.poll(PATIENCE).await?;
+            let records = second.poll(TIMEOUT_MAX).await?;
             assert!(!records.is_empty(), "only {}", summary(&rest));
             records.iter().try_for_each(|record| second.acknowledge(record, Accept))?;
             rest.extend(records);
@@ -140,12 +141,12 @@ fn a_commit_does_not_wait_for_a_long_poll() {
         let consumer = member(bootstrap, &[("fetch.max.wait.ms", "20000")])?;
         let (sender, mut confirmed) = tokio::sync::mpsc::unbounded_channel();
         consumer.set_acknowledgement_callback(move |outcome| drop(sender.send(outcome.result)))?;
-        assert_eq!(summary(&consumer.poll(PATIENCE).await?), "a:1");
+        assert_eq!(summary(&consumer.poll(TIMEOUT_MAX).await?), "a:1");
         let start = Instant::now();
         assert_eq!(consumer.poll(Duration::from_millis(100)).await?, []);
         assert_eq!(confirmed.recv().await, Some(Ok(())));
         produce(&client, vec![record(0, "b")]).await?;
-        assert_eq!(summary(&consumer.poll(PATIENCE).await?), "b:1");
+        assert_eq!(summary(&consumer.poll(TIMEOUT_MAX).await?), "b:1");
         commit(&consumer).await?;
         assert_eq!(consumer.poll(Duration::from_millis(100)).await?, []);
         consumer.close().await?;
@@ -167,9 +168,9 @@ fn markers_and_aborted_records_are_skipped() {
             if commits { producer.commit_transaction().await? } else { producer.abort_transaction().await? }
         }
         let consumer = member(bootstrap, &[])?;
-        let mut records = consumer.poll(PATIENCE).await?;
+        let mut records = consumer.poll(TIMEOUT_MAX).await?;
         if records.len() < 2 {
-            records.extend(consumer.poll(PATIENCE).await?);
+            records.extend(consumer.poll(TIMEOUT_MAX).await?);
         }
         assert_eq!(summary(&records), "a:1 b:1");
         commit(&consumer).await?;
@@ -182,11 +183,11 @@ fn markers_and_aborted_records_are_skipped() {
 fn a_dropped_consumer_commits_explicit_acknowledgements() {
     with_queue(&["a", "b"], async |bootstrap, _| {
         let first = member(bootstrap, &[EXPLICIT])?;
-        let records = first.poll(PATIENCE).await?;
+        let records = first.poll(TIMEOUT_MAX).await?;
         first.acknowledge(&records[0], Accept)?;
         drop(first);
         let second = member(bootstrap, &[])?;
-        assert_eq!(summary(&second.poll(PATIENCE).await?), "b:2");
+        assert_eq!(summary(&second.poll(TIMEOUT_MAX).await?), "b:2");
         second.close().await
     });
 }
@@ -196,11 +197,14 @@ fn a_failed_renewal_does_not_undo_other_acknowledgements() {
     with_queue(&["a", "b"], async |bootstrap, client| {
         configure_group(&client, &[("share.renew.acknowledge.enable", "false")]).await?;
         let consumer = member(bootstrap, &[EXPLICIT])?;
-        let records = consumer.poll(PATIENCE).await?;
+        let records = consumer.poll(TIMEOUT_MAX).await?;
         consumer.acknowledge(&records[0], Accept)?;
         consumer.acknowledge(&records[1], Renew)?;
         let results = consumer.commit_sync().await?;
-        assert_eq!(results[&spot(0)].as_ref().map_err(Error::code), Err(Some(ErrorCode::INVALID_RECORD_STATE)));
+        assert_eq!(
+            results[&topic_partition(0)].as_ref().map_err(Error::code),
+            Err(Some(ErrorCode::INVALID_RECORD_STATE))
+        );
         let metrics = consumer.metrics();
         assert_eq!((metrics.acknowledgements, metrics.acknowledgements_failed), (1, 1));
         consumer.close().await
@@ -215,11 +219,11 @@ fn a_group_of_another_type_cannot_be_joined() {
         classic.subscribe([topic()]).await?;
         read(&classic, 1).await?;
         let consumer = member(bootstrap, &[])?;
-        let error = consumer.poll(PATIENCE).await.expect_err("it is a classic group");
+        let error = consumer.poll(TIMEOUT_MAX).await.expect_err("it is a classic group");
         assert_eq!(error.code(), Some(ErrorCode::GROUP_ID_NOT_FOUND));
         assert!(error.to_string().contains("failed to join share group"), "{error}");
         consumer.unsubscribe()?;
-        assert!(consumer.poll(PATIENCE).await.is_err_and(|error| error.to_string().contains("no subscription")));
+        assert!(consumer.poll(TIMEOUT_MAX).await.is_err_and(|error| error.to_string().contains("no subscription")));
         consumer.close().await
     });
 }

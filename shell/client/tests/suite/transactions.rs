@@ -18,13 +18,13 @@ fn producer(bootstrap: &str, id: &str) -> Result<Producer, Error> {
 
 /// Whether a transaction is open in a partition.
 async fn is_open(client: &Client, partition: i32) -> Result<bool, Error> {
-    let each = client.producers([spot(partition)]).await?.remove(0).1?;
+    let each = client.producers([topic_partition(partition)]).await?.remove(0).1?;
     Ok(each.iter().any(|producer| producer.transaction_start.is_some()))
 }
 
 /// Waits until a partition has no open transaction: the coordinator responds before the markers are written.
 async fn closes(client: &Client, partition: i32) -> Result<(), Error> {
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT_MAX;
     while is_open(client, partition).await? {
         assert!(Instant::now() < end, "the transaction in {partition} does not end");
     }
@@ -44,7 +44,7 @@ async fn commits_and_aborts(client: &Client, bootstrap: &str) -> Result<(), Erro
         producer.begin_transaction()?;
         let stored = producer.send(record(0, "a")).await?;
         let _stored_with_the_rest = producer.send(record(1, "b")).await?;
-        let offsets = BTreeMap::from([(spot(0), Offset(offset).into())]);
+        let offsets = BTreeMap::from([(topic_partition(0), Offset(offset).into())]);
         producer.send_offsets_to_transaction(offsets, group.clone()).await?;
         producer.flush().await;
         assert!(stored.await?.offset.is_some());
@@ -57,8 +57,8 @@ async fn commits_and_aborts(client: &Client, bootstrap: &str) -> Result<(), Erro
     producer.begin_transaction()?;
     producer.commit_transaction().await?;
     producer.close().await;
-    let end = Instant::now() + PATIENCE;
-    while client.committed_offsets(readers()).await? != BTreeMap::from([(spot(0), Offset(7))]) {
+    let end = Instant::now() + TIMEOUT_MAX;
+    while client.committed_offsets(readers()).await? != BTreeMap::from([(topic_partition(0), Offset(7))]) {
         assert!(Instant::now() < end, "{:?}", client.committed_offsets(readers()).await?);
     }
     Ok(())
@@ -66,9 +66,9 @@ async fn commits_and_aborts(client: &Client, bootstrap: &str) -> Result<(), Erro
 
 /// A `read_committed` consumer waits for open transactions and skips aborted ones.
 async fn isolates(client: &Client, bootstrap: &str) -> Result<(), Error> {
-    let end = client.list_offsets([spot(0)], OffsetAt::Latest).await?[&spot(0)];
+    let end = client.list_offsets([topic_partition(0)], OffsetAt::Latest).await?[&topic_partition(0)];
     let consumer = client.consumer(ConsumerOptions { read_committed: true, ..ConsumerOptions::default() });
-    consumer.assign([(spot(0), end)]).await?;
+    consumer.assign([(topic_partition(0), end)]).await?;
     let producer = producer(bootstrap, "three")?;
     producer.init_transactions().await?;
     for (value, commits) in [("aborted", false), ("kept", true)] {
@@ -156,7 +156,7 @@ fn transactions_are_atomic_at_every_transaction_version() {
         }
         isolates(&client, &bootstrap).await?;
         let consumer = client.consumer(ConsumerOptions::default());
-        consumer.assign([(spot(0), Some(Offset(0)))]).await?;
+        consumer.assign([(topic_partition(0), Some(Offset(0)))]).await?;
         let values: Vec<_> = read(&consumer, 4).await?.into_iter().filter_map(|record| record.value).collect();
         assert_eq!(values[..4], ["a", "a", "a", "e"]);
         Ok(())

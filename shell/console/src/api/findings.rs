@@ -158,12 +158,14 @@ impl Findings {
             ),
             (under_replicated, Severity::Warning, "under-replicated", "A replica is down or lagging"),
         ];
-        for (spots, severity, state, cause) in checks.into_iter().filter(|(spots, ..)| !spots.is_empty()) {
+        for (topic_partitions, severity, state, cause) in
+            checks.into_iter().filter(|(topic_partitions, ..)| !topic_partitions.is_empty())
+        {
             let remedy = format!("Start {lagging} if down; otherwise check the log, disks and network there.");
             self.add(
                 severity,
-                format!("{} {state}", count(spots.len(), "partition")),
-                format!("{cause}: {}.", some(spots.iter().map(name))),
+                format!("{} {state}", count(topic_partitions.len(), "partition")),
+                format!("{cause}: {}.", some(topic_partitions.iter().map(name))),
                 &remedy,
             );
         }

@@ -22,29 +22,37 @@ pub async fn describe(call: &Call) -> Outcome {
     let group = find(call).await?;
     let offsets = GroupOffsets::new(&group.id, group.group_type);
     let positions = offsets.read(call).await?;
-    let mut owners: BTreeMap<&TopicPartition, Vec<&str>> = positions.keys().map(|spot| (spot, Vec::new())).collect();
+    let mut owners: BTreeMap<&TopicPartition, Vec<&str>> =
+        positions.keys().map(|topic_partition| (topic_partition, Vec::new())).collect();
     for member in &group.members {
-        member.assignment.iter().for_each(|spot| owners.entry(spot).or_default().push(&member.client_id));
+        member
+            .assignment
+            .iter()
+            .for_each(|topic_partition| owners.entry(topic_partition).or_default().push(&member.client_id));
     }
     let names = BTreeSet::from_iter(owners.keys().map(|(topic, _)| topic.clone()));
     let topics =
         call.client().overview_of(names.iter().cloned().collect()).await.doing("describing the group's topics")?.topics;
     let ends = lookup::offsets(call, &topics, OffsetAt::Latest).await;
-    let lag = |spot: &TopicPartition| groups::lag(offsets.is_share, positions.get(spot)?, ends.get(spot).copied());
-    let mut lagging: Vec<&TopicPartition> = positions.keys().filter(|spot| lag(spot) > Some(0)).collect();
-    lagging.sort_by_key(|spot| std::cmp::Reverse(lag(spot)));
-    let unread = lagging
-        .iter()
-        .take(TIMED_PARTITIONS_MAX)
-        .filter_map(|spot| Some(((*spot).clone(), positions[*spot].offset?.0..*ends.get(*spot)?)));
+    let lag = |topic_partition: &TopicPartition| {
+        groups::lag(offsets.is_share, positions.get(topic_partition)?, ends.get(topic_partition).copied())
+    };
+    let mut lagging: Vec<&TopicPartition> =
+        positions.keys().filter(|topic_partition| lag(topic_partition) > Some(0)).collect();
+    lagging.sort_by_key(|topic_partition| std::cmp::Reverse(lag(topic_partition)));
+    let unread = lagging.iter().take(TIMED_PARTITIONS_MAX).filter_map(|topic_partition| {
+        Some(((*topic_partition).clone(), positions[*topic_partition].offset?.0..*ends.get(*topic_partition)?))
+    });
     let ages = ages(call, &group.id, unread.collect()).await;
-    let seconds = |spot: &TopicPartition| if lag(spot) == Some(0) { Some(0) } else { ages.get(spot).copied() };
+    let seconds = |topic_partition: &TopicPartition| {
+        if lag(topic_partition) == Some(0) { Some(0) } else { ages.get(topic_partition).copied() }
+    };
     let partitions = Vec::from_iter(&owners);
-    let rows = call.params.page(&partitions)?.iter().map(|(spot, clients)| {
-        let offset = positions.get(*spot).and_then(|position| position.offset).map(|offset| offset.0);
+    let rows = call.params.page(&partitions)?.iter().map(|(topic_partition, clients)| {
+        let offset = positions.get(*topic_partition).and_then(|position| position.offset).map(|offset| offset.0);
         json!({
-            "topic": spot.0.as_str(), "partition": spot.1.0, "offset": offset, "end_offset": ends.get(*spot),
-            "lag": lag(spot), "lag_seconds": seconds(spot), "clients": clients,
+            "topic": topic_partition.0.as_str(), "partition": topic_partition.1.0, "offset": offset, "end_offset": ends.get(*topic_partition),
+            "lag": lag(topic_partition), "lag_seconds": seconds(topic_partition), "clients": clients,
         })
     });
     let lags: Vec<i64> = positions.keys().filter_map(lag).collect();
@@ -88,9 +96,9 @@ async fn ages(call: &Call, group: &str, ranges: Ranges) -> BTreeMap<TopicPartiti
     let Ok(_slot) = call.console.slots.take(call.session.owner()) else { return ages };
     let mut reader = call.connection.lag_consumer.take().map_or_else(|| Reader::new(call, usize::MAX, 10), Reader::of);
     let now = call.client().wall().0;
-    let note = |spot, record: vltava_client::ConsumedRecord| {
+    let note = |topic_partition, record: vltava_client::ConsumedRecord| {
         if record.timestamp.0 >= 0 {
-            ages.insert(spot, now.saturating_sub(record.timestamp.0).max(0) / 1000);
+            ages.insert(topic_partition, now.saturating_sub(record.timestamp.0).max(0) / 1000);
         }
     };
     let result = tokio::time::timeout(SHORT_TIMEOUT, reader.first_records(ranges, note)).await;

@@ -87,7 +87,7 @@ async fn positions(call: &Call, groups: &[Listed], topic: Option<&Text>) -> BTre
                 id,
                 offsets
                     .into_iter()
-                    .map(|(spot, offset)| (spot, Position { offset: Some(offset), lag: None }))
+                    .map(|(topic_partition, offset)| (topic_partition, Position { offset: Some(offset), lag: None }))
                     .collect(),
             );
         }
@@ -99,7 +99,10 @@ async fn summaries(call: &Call, topics: &[Topic], rows: &[(&ListedGroup, Option<
     let ends = lookup::offsets(call, topics, OffsetAt::Latest).await;
     let summary = |(group, positions): &(&ListedGroup, Option<Positions>)| {
         let is_share = GroupOffsets::of_listed(group).is_share;
-        let lags = positions.iter().flatten().map(|(spot, position)| lag(is_share, position, ends.get(spot).copied()));
+        let lags = positions
+            .iter()
+            .flatten()
+            .map(|(topic_partition, position)| lag(is_share, position, ends.get(topic_partition).copied()));
         let lags: Option<Vec<i64>> = lags.collect();
         let topics: BTreeSet<&str> = positions.iter().flatten().map(|((topic, _), _)| topic.as_str()).collect();
         json!({

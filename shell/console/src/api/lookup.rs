@@ -48,7 +48,11 @@ pub async fn offsets<'a>(
     topics: impl IntoIterator<Item = &'a Topic>,
     at: OffsetAt,
 ) -> BTreeMap<TopicPartition, i64> {
-    optional_offsets(call, topics, at).await.into_iter().filter_map(|(spot, offset)| Some((spot, offset?))).collect()
+    optional_offsets(call, topics, at)
+        .await
+        .into_iter()
+        .filter_map(|(topic_partition, offset)| Some((topic_partition, offset?)))
+        .collect()
 }
 
 /// As `offsets`, with `None` where the leader reports that there is no such offset.
@@ -65,11 +69,13 @@ pub async fn optional_offsets<'a>(
             }
         }
     }
-    let requests = by_leader
-        .into_iter()
-        .map(|(leader, spots)| call.with_short_timeout(call.client().offsets_on(leader, spots, at)));
+    let requests = by_leader.into_iter().map(|(leader, topic_partitions)| {
+        call.with_short_timeout(call.client().offsets_on(leader, topic_partitions, at))
+    });
     let results = all(requests).await.into_iter().flatten().flatten();
-    results.filter_map(|(spot, offset)| Some((spot, offset.ok()?.map(|offset| offset.0)))).collect()
+    results
+        .filter_map(|(topic_partition, offset)| Some((topic_partition, offset.ok()?.map(|offset| offset.0))))
+        .collect()
 }
 
 /// Sends an optional request that needs `Describe` on the cluster.

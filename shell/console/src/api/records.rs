@@ -63,7 +63,7 @@ pub async fn tail(call: &Call) -> Outcome {
     let mut follow = async move |sink: &Sink| {
         let (started, mut interval_at, mut matched) = (Instant::now(), Instant::now(), 0);
         let position = |reader: &Reader| {
-            let positions = reader.ranges.iter().map(|(spot, range)| (spot.1.0, range.start));
+            let positions = reader.ranges.iter().map(|(topic_partition, range)| (topic_partition.1.0, range.start));
             cursor::format(&positions.chain(postponed.clone()).collect())
         };
         sink.event(json!({ "type": "start", "cursor": position(&reader) })).await;
@@ -161,8 +161,8 @@ pub async fn export(call: &Call) -> Outcome {
             while let Some(batches) = polled.take().filter(|_| room > 0) {
                 let records =
                     batches.iter().flat_map(|consumed| consumed.records.iter().map(|record| (&consumed.spot, record)));
-                for (spot, record) in records.filter(|(_, record)| filter.matches(record)).take(room) {
-                    format(spot, record, &mut chunk);
+                for (topic_partition, record) in records.filter(|(_, record)| filter.matches(record)).take(room) {
+                    format(topic_partition, record, &mut chunk);
                     room -= 1;
                     if sent + chunk.len() > EXPORT_BYTES_MAX {
                         return Err(ApiError::conflict("the export is too large"));
@@ -187,8 +187,8 @@ pub async fn export(call: &Call) -> Outcome {
 }
 
 pub async fn describe(call: &Call) -> Outcome {
-    let (spot, record) = find(call).await?;
-    Ok(Reply::Json(view::record(spot.1, &record, &view::DETAIL)))
+    let (topic_partition, record) = find(call).await?;
+    Ok(Reply::Json(view::record(topic_partition.1, &record, &view::DETAIL)))
 }
 
 pub async fn download(call: &Call) -> Outcome {
@@ -203,9 +203,11 @@ async fn find(call: &Call) -> Result<(TopicPartition, ConsumedRecord), ApiError>
     let partition = PartitionIndex(call.params.integer("partition", 0..=i32::MAX.into())?);
     let offset: i64 = call.params.integer("offset", 0..=i64::MAX - 1)?;
     let ranges = selection::ranges(call, "offset").await?.into_iter().filter(|(_, range)| range.contains(&offset));
-    let ranges: Ranges = ranges.map(|(spot, _)| (spot, offset..offset + 1)).collect();
+    let ranges: Ranges = ranges.map(|(topic_partition, _)| (topic_partition, offset..offset + 1)).collect();
     let mut found = None;
-    Reader::new(call, usize::MAX, 10).first_records(ranges, |spot, record| found = Some((spot, record))).await?;
+    Reader::new(call, usize::MAX, 10)
+        .first_records(ranges, |topic_partition, record| found = Some((topic_partition, record)))
+        .await?;
     found.ok_or_else(|| ApiError::missing(format!("partition {partition} has no record at offset {offset}: it is not written yet, was deleted, or is a transaction marker")))
 }
 

@@ -38,7 +38,8 @@ pub async fn list(call: &Call) -> Outcome {
 
 /// `None` unless it is known for every partition.
 pub fn upload_lag(topic: &Topic, states: &BTreeMap<TopicPartition, Tiered>) -> Option<i64> {
-    lookup::partitions(topic).try_fold(0_i64, |sum, spot| Some(sum.saturating_add(states.get(&spot)?.upload_lag)))
+    lookup::partitions(topic)
+        .try_fold(0_i64, |sum, topic_partition| Some(sum.saturating_add(states.get(&topic_partition)?.upload_lag)))
 }
 
 /// The tiered ones of these topics, among those whose configuration the user may describe.
@@ -72,11 +73,11 @@ pub async fn states(call: &Call, topics: &[&Topic]) -> BTreeMap<TopicPartition, 
         list(OffsetAt::Latest),
         lookup::optional_offsets(call, topics.iter().copied(), OffsetAt::LatestTiered)
     );
-    let state = |(spot, last_tiered): (TopicPartition, Option<i64>)| {
-        let local_start = local_starts.get(&spot).copied();
+    let state = |(topic_partition, last_tiered): (TopicPartition, Option<i64>)| {
+        let local_start = local_starts.get(&topic_partition).copied();
         let uploaded = last_tiered.map_or(0, |offset| offset.saturating_add(1)).max(local_start.unwrap_or(0));
-        let upload_lag = ends.get(&spot)?.saturating_sub(uploaded).max(0);
-        Some((spot, Tiered { local_start, last_tiered, upload_lag }))
+        let upload_lag = ends.get(&topic_partition)?.saturating_sub(uploaded).max(0);
+        Some((topic_partition, Tiered { local_start, last_tiered, upload_lag }))
     };
     tiered.into_iter().filter_map(state).collect()
 }

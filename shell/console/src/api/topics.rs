@@ -32,7 +32,9 @@ pub async fn list(call: &Call) -> Outcome {
     if sort == "size" {
         let sizes = lookup::sizes(call, &metadata.brokers, None).await;
         topics.sort_by_cached_key(|topic| {
-            std::cmp::Reverse(lookup::partitions(topic).filter_map(|spot| sizes.get(&spot)).sum::<u64>())
+            std::cmp::Reverse(
+                lookup::partitions(topic).filter_map(|topic_partition| sizes.get(&topic_partition)).sum::<u64>(),
+            )
         });
     } else if sort == "partitions" {
         topics.sort_by_key(|topic| std::cmp::Reverse(topic.partitions.len()));
@@ -52,11 +54,11 @@ pub async fn describe(call: &Call) -> Outcome {
     let tiered = tiered.unwrap_or_default();
     let tiers = tiering::states(call, &tiered).await;
     let rows = call.params.page(&topic.partitions)?.iter().map(|known| {
-        let (mut row, spot) = (partition(known), (topic.name.clone(), known.index));
-        row["start_offset"] = json!(logs.starts.get(&spot));
-        row["end_offset"] = json!(logs.ends.get(&spot));
-        row["size_bytes"] = json!(logs.sizes.get(&spot));
-        if let Some(tier) = tiers.get(&spot) {
+        let (mut row, topic_partition) = (partition(known), (topic.name.clone(), known.index));
+        row["start_offset"] = json!(logs.starts.get(&topic_partition));
+        row["end_offset"] = json!(logs.ends.get(&topic_partition));
+        row["size_bytes"] = json!(logs.sizes.get(&topic_partition));
+        if let Some(tier) = tiers.get(&topic_partition) {
             row["tiering"] = json!({ "local_start_offset": tier.local_start, "last_tiered_offset": tier.last_tiered, "upload_lag": tier.upload_lag });
         }
         row
@@ -103,19 +105,24 @@ pub fn partition(partition: &Partition) -> Value {
 
 impl Logs {
     async fn read(call: &Call, brokers: &[Broker], topics: &[&Topic]) -> Logs {
-        let spots = topics.iter().flat_map(|topic| lookup::partitions(topic)).collect();
+        let topic_partitions = topics.iter().flat_map(|topic| lookup::partitions(topic)).collect();
         let list = |at| lookup::offsets(call, topics.iter().copied(), at);
-        let (starts, ends, sizes) =
-            tokio::join!(list(OffsetAt::Earliest), list(OffsetAt::Latest), lookup::sizes(call, brokers, Some(spots)));
+        let (starts, ends, sizes) = tokio::join!(
+            list(OffsetAt::Earliest),
+            list(OffsetAt::Latest),
+            lookup::sizes(call, brokers, Some(topic_partitions))
+        );
         Logs { starts, ends, sizes }
     }
 
     /// A total is null unless it is known for every partition.
     fn summary(&self, topic: &Topic) -> Value {
-        let records =
-            lookup::partitions(topic).map(|spot| u64::try_from(self.ends.get(&spot)? - self.starts.get(&spot)?).ok());
+        let records = lookup::partitions(topic).map(|topic_partition| {
+            u64::try_from(self.ends.get(&topic_partition)? - self.starts.get(&topic_partition)?).ok()
+        });
         let records: Option<Vec<u64>> = records.collect();
-        let sizes: Option<Vec<u64>> = lookup::partitions(topic).map(|spot| self.sizes.get(&spot).copied()).collect();
+        let sizes: Option<Vec<u64>> =
+            lookup::partitions(topic).map(|topic_partition| self.sizes.get(&topic_partition).copied()).collect();
         let count = |test: fn(&Partition) -> bool| topic.partitions.iter().filter(|partition| test(partition)).count();
         json!({
             "topic": topic.name.as_str(), "internal": topic.is_internal, "partition_count": topic.partitions.len(),

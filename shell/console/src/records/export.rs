@@ -7,12 +7,14 @@ use vltava_client::{ConsumedRecord, TopicPartition};
 
 pub const CSV_HEADER: &str = "partition,offset,timestamp,key,value,headers,key_base64,value_base64\r\n";
 
-pub fn csv_line(spot: &TopicPartition, record: &ConsumedRecord, out: &mut Vec<u8>) {
-    let json = record_json::json(spot, record);
+pub fn csv_line(topic_partition: &TopicPartition, record: &ConsumedRecord, out: &mut Vec<u8>) {
+    let json = record_json::json(topic_partition, record);
     let text = |name: &str| json.get(name).and_then(Value::as_str).map(cell).unwrap_or_default();
     let cells =
         [text("key"), text("value"), cell(&json["headers"].to_string()), text("key_base64"), text("value_base64")];
-    out.extend(format!("{},{},{},{}\r\n", spot.1.0, record.offset.0, record.timestamp.0, cells.join(",")).bytes());
+    out.extend(
+        format!("{},{},{},{}\r\n", topic_partition.1.0, record.offset.0, record.timestamp.0, cells.join(",")).bytes(),
+    );
 }
 
 /// A quoted cell. An apostrophe keeps a spreadsheet from running it as a formula. A spreadsheet whose separator is the

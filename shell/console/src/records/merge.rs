@@ -58,7 +58,9 @@ impl Merge {
         let window = i64::try_from((2 * limit / ranges.len().max(1)).max(4).min(limit)).unwrap_or(1);
         let partitions = ranges
             .into_iter()
-            .map(|(spot, unread)| (spot, Partition { unread, candidates: VecDeque::new(), window, reached: None }))
+            .map(|(topic_partition, unread)| {
+                (topic_partition, Partition { unread, candidates: VecDeque::new(), window, reached: None })
+            })
             .collect();
         Merge { partitions, is_backward, filter, room: limit, scanned: Scanned::default() }
     }
@@ -68,8 +70,8 @@ impl Merge {
         sink.event(self.progress(0)).await;
         while self.room > 0 && !self.cursor().is_empty() {
             self.read_round(reader, sink).await?;
-            while let Some(spot) = self.next_partition() {
-                let partition = self.partitions.get_mut(&spot).expect("it was just found");
+            while let Some(topic_partition) = self.next_partition() {
+                let partition = self.partitions.get_mut(&topic_partition).expect("it was just found");
                 sink.bytes(partition.candidates[0].line.clone()).await;
                 partition.candidates.pop_front();
                 self.room -= 1;
@@ -86,7 +88,10 @@ impl Merge {
             (None, true) => Some(partition.unread.end),
             (None, false) => Some(partition.unread.start),
         };
-        self.partitions.iter().filter_map(|(spot, partition)| Some((spot.1.0, position(partition)?))).collect()
+        self.partitions
+            .iter()
+            .filter_map(|(topic_partition, partition)| Some((topic_partition.1.0, position(partition)?)))
+            .collect()
     }
 
     /// `in_round` is the number of offsets that the current round has covered.
@@ -100,21 +105,23 @@ impl Merge {
         if self.room == 0 {
             return None;
         }
-        let heads = self
-            .partitions
-            .iter()
-            .filter_map(|(spot, partition)| Some((partition.candidates.front()?.timestamp, spot)));
-        let (timestamp, spot) = if self.is_backward { heads.max() } else { heads.min() }?;
+        let heads = self.partitions.iter().filter_map(|(topic_partition, partition)| {
+            Some((partition.candidates.front()?.timestamp, topic_partition))
+        });
+        let (timestamp, topic_partition) = if self.is_backward { heads.max() } else { heads.min() }?;
         let is_past = |reached| if self.is_backward { reached <= timestamp } else { reached >= timestamp };
         let mut drained = self.partitions.values().filter(|partition| partition.is_drained());
-        drained.all(|partition| !self.filter.is_empty() && partition.reached.is_some_and(is_past)).then(|| spot.clone())
+        drained
+            .all(|partition| !self.filter.is_empty() && partition.reached.is_some_and(is_past))
+            .then(|| topic_partition.clone())
     }
 
     /// Reads the next window of each partition that has no candidates.
     async fn read_round(&mut self, reader: &mut Reader, sink: &Sink) -> Result<(), ApiError> {
         let drained = self.partitions.iter().filter(|(_, partition)| partition.is_drained());
-        let windows: Ranges =
-            drained.map(|(spot, partition)| (spot.clone(), partition.next_window(self.is_backward))).collect();
+        let windows: Ranges = drained
+            .map(|(topic_partition, partition)| (topic_partition.clone(), partition.next_window(self.is_backward)))
+            .collect();
         let keep = self.room.min(CANDIDATES_MAX / self.partitions.len()).max(1);
         let mut found: BTreeMap<TopicPartition, VecDeque<Candidate>> = BTreeMap::new();
         let mut reached: BTreeMap<TopicPartition, i64> = BTreeMap::new();
@@ -146,13 +153,13 @@ impl Merge {
         }
         let record_bytes = (self.scanned.bytes / self.scanned.records.max(1)).max(64);
         let window_max = i64::try_from(ROUND_BYTES / record_bytes / windows.len().max(1) as u64).unwrap_or(1).max(1);
-        for (spot, window) in windows {
-            let found = found.remove(&spot).unwrap_or_default();
-            let partition = self.partitions.get_mut(&spot).expect("the windows are of these partitions");
+        for (topic_partition, window) in windows {
+            let found = found.remove(&topic_partition).unwrap_or_default();
+            let partition = self.partitions.get_mut(&topic_partition).expect("the windows are of these partitions");
             if found.len() < keep {
                 partition.window = partition.window.saturating_mul(4).min(window_max);
             }
-            partition.reached = reached.remove(&spot).or(partition.reached);
+            partition.reached = reached.remove(&topic_partition).or(partition.reached);
             partition.take(window, found, keep, self.is_backward);
         }
         Ok(())
@@ -186,14 +193,14 @@ impl Partition {
 }
 
 impl Candidate {
-    fn new(spot: &TopicPartition, record: &ConsumedRecord) -> Candidate {
-        Candidate { offset: record.offset.0, timestamp: record.timestamp.0, line: line(spot, record) }
+    fn new(topic_partition: &TopicPartition, record: &ConsumedRecord) -> Candidate {
+        Candidate { offset: record.offset.0, timestamp: record.timestamp.0, line: line(topic_partition, record) }
     }
 }
 
 /// A record's event in a stream.
-pub fn line(spot: &TopicPartition, record: &ConsumedRecord) -> String {
-    let mut event = view::record(spot.1, record, &view::PREVIEW);
+pub fn line(topic_partition: &TopicPartition, record: &ConsumedRecord) -> String {
+    let mut event = view::record(topic_partition.1, record, &view::PREVIEW);
     event["type"] = "record".into();
     format!("{event}\n")
 }

@@ -51,12 +51,17 @@ impl Reader {
 
     /// Reads all partitions at once from the start of their ranges, without an end.
     pub async fn follow(&mut self, ranges: Ranges) -> Result<(), ApiError> {
-        self.ranges = ranges.into_iter().map(|(spot, range)| (spot, range.start..i64::MAX)).collect();
+        self.ranges =
+            ranges.into_iter().map(|(topic_partition, range)| (topic_partition, range.start..i64::MAX)).collect();
         self.assign_first(usize::MAX).await
     }
 
     async fn assign_first(&mut self, count: usize) -> Result<(), ApiError> {
-        let starts = self.ranges.iter().take(count).map(|(spot, range)| (spot.clone(), Some(Offset(range.start))));
+        let starts = self
+            .ranges
+            .iter()
+            .take(count)
+            .map(|(topic_partition, range)| (topic_partition.clone(), Some(Offset(range.start))));
         self.consumer.assign(starts).await.doing("reading records")?;
         (self.assigned, self.progress_at) = (self.ranges.len().min(count), Instant::now());
         Ok(())
@@ -95,22 +100,22 @@ impl Reader {
             true => self.consumer.positions().await.doing("reading records")?,
             false => polled.iter().map(|consumed| (consumed.spot.clone(), consumed.position)).collect(),
         };
-        positions.into_iter().try_for_each(|(spot, position)| self.advance(spot, position))?;
+        positions.into_iter().try_for_each(|(topic_partition, position)| self.advance(topic_partition, position))?;
         Ok(polled)
     }
 
-    fn advance(&mut self, spot: TopicPartition, position: Offset) -> Result<(), ApiError> {
-        let Some(range) = self.ranges.get_mut(&spot) else { return Ok(()) };
+    fn advance(&mut self, topic_partition: TopicPartition, position: Offset) -> Result<(), ApiError> {
+        let Some(range) = self.ranges.get_mut(&topic_partition) else { return Ok(()) };
         if position.0 > range.start {
             (range.start, self.progress_at) = (position.0, Instant::now());
         }
-        if range.is_empty() { self.finish(spot) } else { Ok(()) }
+        if range.is_empty() { self.finish(topic_partition) } else { Ok(()) }
     }
 
-    fn finish(&mut self, spot: TopicPartition) -> Result<(), ApiError> {
-        if self.ranges.remove(&spot).is_some() {
+    fn finish(&mut self, topic_partition: TopicPartition) -> Result<(), ApiError> {
+        if self.ranges.remove(&topic_partition).is_some() {
             self.assigned -= 1;
-            self.consumer.pause([spot]).doing("reading records")?;
+            self.consumer.pause([topic_partition]).doing("reading records")?;
         }
         Ok(())
     }
@@ -124,10 +129,12 @@ impl Reader {
         self.assign(ranges).await?;
         let mut seen = std::collections::BTreeSet::new();
         while let Some(polled) = self.next().await? {
-            for Consumed { spot, records, .. } in polled {
-                let Some(record) = records.into_iter().next().filter(|_| seen.insert(spot.clone())) else { continue };
-                self.finish(spot.clone())?;
-                found(spot, record);
+            for Consumed { spot: topic_partition, records, .. } in polled {
+                let Some(record) = records.into_iter().next().filter(|_| seen.insert(topic_partition.clone())) else {
+                    continue;
+                };
+                self.finish(topic_partition.clone())?;
+                found(topic_partition, record);
             }
         }
         Ok(())

@@ -53,8 +53,8 @@ pub async fn select(call: &Call, from: &str) -> Result<Selection, ApiError> {
         lookup::offsets(call, [&topic], OffsetAt::Earliest),
         lookup::offsets(call, [&topic], OffsetAt::Latest)
     );
-    let (available, offline): (Vec<TopicPartition>, Vec<TopicPartition>) =
-        lookup::partitions(&topic).partition(|spot| starts.contains_key(spot) && ends.contains_key(spot));
+    let (available, offline): (Vec<TopicPartition>, Vec<TopicPartition>) = lookup::partitions(&topic)
+        .partition(|topic_partition| starts.contains_key(topic_partition) && ends.contains_key(topic_partition));
     if !offline.is_empty() {
         let warning = format!(
             "these partitions are unavailable, so their records are missing: {}",
@@ -71,15 +71,15 @@ pub async fn select(call: &Call, from: &str) -> Result<Selection, ApiError> {
         }
         None => BTreeMap::new(),
     };
-    let range = |spot: TopicPartition| {
-        let (start, end) = (starts[&spot], ends[&spot].max(starts[&spot]));
-        let resumed = cursor.as_ref().and_then(|cursor| cursor.get(&spot.1.0)).copied();
+    let range = |topic_partition: TopicPartition| {
+        let (start, end) = (starts[&topic_partition], ends[&topic_partition].max(starts[&topic_partition]));
+        let resumed = cursor.as_ref().and_then(|cursor| cursor.get(&topic_partition.1.0)).copied();
         let first = match from {
             "oldest" => start,
-            _ => offset.or(at_time.get(&spot).copied().flatten().map(|offset| offset.0)).unwrap_or(end),
+            _ => offset.or(at_time.get(&topic_partition).copied().flatten().map(|offset| offset.0)).unwrap_or(end),
         };
         let position = resumed.unwrap_or(first).clamp(start, end);
-        (spot, if from == "newest" { start..position } else { position..end })
+        (topic_partition, if from == "newest" { start..position } else { position..end })
     };
     let postponed = offline.iter().filter_map(|(_, index)| Some((index.0, *cursor.as_ref()?.get(&index.0)?))).collect();
     Ok(Selection { topic_id: topic.id, ranges: available.into_iter().map(range).collect(), postponed })

@@ -23,7 +23,7 @@ pub struct Entry {
 
 impl Entry {
     pub(super) async fn read(
-        spot: TopicPartition,
+        topic_partition: TopicPartition,
         letter: ConsumedRecord,
         originals: &mut Originals<'_>,
     ) -> Result<Entry, OperationError> {
@@ -32,7 +32,7 @@ impl Entry {
             Some(failure) => originals.of(&letter, failure).await?,
             None => None,
         };
-        Ok(Entry { spot, letter, failure, original })
+        Ok(Entry { spot: topic_partition, letter, failure, original })
     }
 
     /// `processed`, `invalid`, `gone` or `pending`.

@@ -22,7 +22,7 @@ async fn send(client: &Client, topic: &str, value: &'static str) -> Result<i64, 
     let message = ProducerRecord { topic: topic.into(), value: Some(value.into()), ..ProducerRecord::default() };
     let place = producer.send(message).await?.await?;
     producer.close().await;
-    Ok(place.offset.expect("acks of all tell the offset").0)
+    Ok(place.offset.expect("acks=all reports the offset").0)
 }
 
 #[test]
@@ -64,7 +64,7 @@ fn synced_records_survive_a_power_loss() {
 #[test]
 fn an_unknown_setting_panics_with_a_suggestion() {
     let refused = std::panic::catch_unwind(|| Options::new().set("num.partition", "3").start());
-    let message = refused.expect_err("it must not start").downcast::<String>().expect("words");
+    let message = refused.expect_err("it must not start").downcast::<String>().expect("the panic has a message");
     assert!(message.contains("num.partitions"), "{message}");
 }
 
@@ -85,7 +85,7 @@ fn advancing_the_clock_triggers_retention() {
         while client.list_offsets([topic_partition.clone()], OffsetAt::Earliest).await?[&topic_partition]
             != Some(Offset(1))
         {
-            assert!(Instant::now() < end, "retention does not see the time pass");
+            assert!(Instant::now() < end, "retention ignores the advanced clock");
             broker.clock().advance(Duration::from_secs(60));
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
@@ -103,7 +103,7 @@ fn faults_of_disk_and_network_reach_the_client() {
         assert_eq!(send(&client, "rivers", "Vltava").await?, 0);
         broker.network().cut();
         let sent = tokio::time::timeout(Duration::from_millis(300), send(&client, "rivers", "Elbe")).await;
-        assert!(sent.is_err(), "nothing comes through: {sent:?}");
+        assert!(sent.is_err(), "the partition blocks all traffic: {sent:?}");
         broker.network().heal();
         broker.disk().inject(Fault {
             operation: Operation::Write,

@@ -1,4 +1,4 @@
-//! `confluent-kafka` for Rust, by the path that its documentation names for bytes at hand: nothing is serialized.
+//! `confluent-kafka` for Rust, through its documented API for raw bytes, without serialization.
 
 use crate::{Load, Reader};
 use confluent_kafka::common::serialization::{ByteArrayDeserializer, ByteArraySerializer};
@@ -39,7 +39,7 @@ pub fn produce(load: &Load) {
 impl Reader for KafkaConsumer<Vec<u8>, Vec<u8>> {
     async fn open(load: &Load) -> Self {
         let mut options: HashMap<String, String> = load.consumer_options().into_iter().collect();
-        // The only protocol that it has; it is not spoken, because partitions are assigned by hand.
+        // Its only group protocol. It is unused, because partitions are assigned manually.
         options.insert("group.protocol".into(), "consumer".into());
         let config = ConsumerConfig::new(&options).expect("options");
         let (keys, values) = (ByteArrayDeserializer::default(), ByteArrayDeserializer::default());

@@ -1,4 +1,4 @@
-//! One client, one load, one process: what it sent or read in a second, and what that cost in processor time and memory.
+//! Runs one workload with one client, and reports throughput, CPU time and memory.
 //!
 //! `compare.py` runs it for each client in turn against the same broker.
 
@@ -10,7 +10,7 @@ use confluent_kafka::consumer::KafkaConsumer;
 use std::process::ExitCode;
 use std::time::Instant;
 
-/// What to do, the same for each client.
+/// The workload, which is the same for each client.
 pub struct Load {
     pub bootstrap: String,
     pub topic: String,
@@ -18,12 +18,12 @@ pub struct Load {
     pub records: u64,
     pub record_bytes: usize,
     pub codec: String,
-    /// How many consumers are made where memory is measured.
+    /// The number of consumers in the memory measurement.
     pub consumers: usize,
 }
 
 impl Load {
-    /// Kafka's names, which all three understand.
+    /// Kafka's setting names, which all three clients accept.
     pub fn producer_options(&self) -> Vec<(String, String)> {
         let named = [
             ("bootstrap.servers", self.bootstrap.as_str()),
@@ -46,7 +46,7 @@ impl Load {
         named.map(|(name, value)| (name.to_owned(), value.to_owned())).to_vec()
     }
 
-    /// Varied text with numbers in it: what compresses to about a half.
+    /// Varied text with numbers, which compresses to about half its size.
     pub fn values(&self) -> Vec<Vec<u8>> {
         const WORDS: [&str; 16] = [
             "river", "bridge", "castle", "stone", "charles", "water", "mill", "island", "order", "payment", "customer",
@@ -94,7 +94,7 @@ fn resident_bytes() -> u64 {
 trait Reader: Sized {
     /// Reads all partitions of the topic from their beginnings.
     async fn open(load: &Load) -> Self;
-    /// Reads so many records, and says how many bytes their values have.
+    /// Reads this many records, and returns the size of their values.
     async fn read(&mut self, records: u64) -> u64;
 }
 
@@ -102,7 +102,7 @@ fn run(work: impl Future<Output = ()>) {
     tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime").block_on(work);
 }
 
-/// Says what the load's records cost.
+/// Reports the cost of the workload's records.
 async fn measured(load: &Load, work: impl Future<Output = ()>) {
     let (cpu, at) = (cpu_seconds(), Instant::now());
     work.await;
@@ -124,7 +124,7 @@ fn consume<R: Reader>(load: &Load) {
     }));
 }
 
-/// Says what a consumer holds in memory that has read a little of much.
+/// Reports the memory of a consumer that has read the start of a large topic.
 fn hold<R: Reader>(load: &Load) {
     let before = resident_bytes();
     run(async {

@@ -1,4 +1,4 @@
-//! librdkafka by its most used binding.
+//! librdkafka, through its most popular Rust binding.
 
 use crate::{Load, Reader};
 use rdkafka::ClientConfig;

@@ -8,7 +8,7 @@ use wire::{
     ListConfigResourcesRequest,
 };
 
-pub fn tell(side: &mut Side, dice: &mut Dice) {
+pub fn run(side: &mut Side, dice: &mut Dice) {
     for _ in 0..dice.count(1, 4) {
         match dice.range(0, 4) {
             0 => {
@@ -17,7 +17,7 @@ pub fn tell(side: &mut Side, dice: &mut Dice) {
                     client_software_version: Text::from("1.0"),
                     ..ApiVersionsRequest::default()
                 };
-                if let Some(response) = side.ask_aside(dice.version(0..=4), &request) {
+                if let Some(response) = side.call_unrecorded(dice.version(0..=4), &request) {
                     side.note("versions say", response.error_code);
                 }
             }
@@ -28,21 +28,21 @@ pub fn tell(side: &mut Side, dice: &mut Dice) {
                     include_fenced_brokers: dice.one_in(2),
                     ..DescribeClusterRequest::default()
                 };
-                side.ask(dice.version(0..=2), &request);
+                side.call(dice.version(0..=2), &request);
             }
             2 => {
-                side.ask(
+                side.call(
                     dice.version(1..=5),
                     &DescribeLogDirsRequest { topics: Some(Vec::new()), ..Default::default() },
                 );
             }
             3 => {
-                side.ask(dice.version(0..=2), &DescribeQuorumRequest::default());
+                side.call(dice.version(0..=2), &DescribeQuorumRequest::default());
             }
             _ => {
                 let resource_types = dice.pick(&[vec![16], vec![32], vec![99]]);
                 let request = ListConfigResourcesRequest { resource_types, ..ListConfigResourcesRequest::default() };
-                side.ask(dice.version(0..=1), &request);
+                side.call(dice.version(0..=1), &request);
             }
         }
     }

@@ -64,14 +64,14 @@ const BROKER_CONFIGS: [(&str, &[&str]); 12] = [
 /// A harmless broker config, used as a marker.
 const MARK: &str = "log.cleaner.backoff.ms";
 
-pub fn tell(side: &mut Side, dice: &mut Dice) {
+pub fn run(side: &mut Side, dice: &mut Dice) {
     let topic = side.name("t");
     make_topic(side, &topic, 1, &[]);
     let resources =
         [(TOPIC, topic.clone()), (TOPIC, topic.clone()), (BROKER, Text::from("0")), (BROKER, Text::from(""))];
     // Only validated, because Kafka would store it and Vltava would not.
     let unknown = operation("no.such.setting", Some("1"), 0);
-    side.ask(1, &incremental_request(BROKER, &Text::from("0"), vec![unknown], true));
+    side.call(1, &incremental_request(BROKER, &Text::from("0"), vec![unknown], true));
     for _ in 0..dice.count(2, 10) {
         let (kind, name) = dice.pick(&resources);
         let name = match dice.range(0, 20) {
@@ -91,7 +91,7 @@ pub fn tell(side: &mut Side, dice: &mut Dice) {
         for setting in BROKER_CONFIGS.iter().map(|(name, _)| *name).chain([MARK]) {
             let config = operation(setting, None, 1);
             let request = incremental_request(BROKER, &Text::from(name), vec![config], false);
-            side.ask_aside(1, &request);
+            side.call_unrecorded(1, &request);
         }
     }
     drop_topic(side, &topic);
@@ -136,7 +136,7 @@ fn change(side: &mut Side, dice: &mut Dice, kind: i8, resource: &Text) {
         operation(name, value, if kind == BROKER && dice.one_in(9) { 4 } else { dice.pick(&known) })
     });
     let request = incremental_request(kind, resource, configs.collect(), dice.one_in(5));
-    side.ask(dice.version(0..=1), &request);
+    side.call(dice.version(0..=1), &request);
 }
 
 fn replace(side: &mut Side, dice: &mut Dice, kind: i8, resource: &Text) {
@@ -152,14 +152,14 @@ fn replace(side: &mut Side, dice: &mut Dice, kind: i8, resource: &Text) {
     };
     let validate_only = dice.one_in(5);
     let request = AlterConfigsRequest { resources: vec![resource], validate_only, ..AlterConfigsRequest::default() };
-    side.ask(dice.version(0..=2), &request);
+    side.call(dice.version(0..=2), &request);
 }
 
 /// Waits until earlier changes are visible: they apply asynchronously but in order, so it waits for a marker.
 fn settle(side: &mut Side, broker: &Text) {
     let last = side.number();
     let value = Text::from((3_600_000 + last).to_string());
-    side.ask_aside(1, &incremental_request(BROKER, broker, vec![operation(MARK, Some(&value), 0)], false));
+    side.call_unrecorded(1, &incremental_request(BROKER, broker, vec![operation(MARK, Some(&value), 0)], false));
     let resource = DescribeConfigsResource {
         resource_type: BROKER,
         resource_name: broker.clone(),
@@ -188,7 +188,7 @@ fn describe(side: &mut Side, dice: &mut Dice, kind: i8, resource: &Text) {
         include_documentation: false,
         ..DescribeConfigsRequest::default()
     };
-    side.ask(dice.version(1..=4), &request);
+    side.call(dice.version(1..=4), &request);
 }
 
 fn broker_keys() -> Vec<Text> {

@@ -35,7 +35,7 @@ struct Group {
     members: Vec<Member>,
 }
 
-pub fn tell(side: &mut Side, dice: &mut Dice) {
+pub fn run(side: &mut Side, dice: &mut Dice) {
     let topic = side.name("t");
     make_topic(side, &topic, 2, &[]);
     let name = side.name("g");
@@ -137,7 +137,7 @@ fn join(side: &mut Side, dice: &mut Dice, group: &mut Group, version: i16, at: u
             2 => wrong.protocols.clear(),
             _ => wrong.member_id = Text::from("nobody"),
         }
-        side.ask_on(member.on, version, &wrong);
+        side.call_on(member.on, version, &wrong);
     }
     if member.id.is_empty() && member.instance.is_none() && version >= 4 {
         side.send(member.on, version, &request);
@@ -164,7 +164,7 @@ fn wait_for_pending_join(side: &mut Side, group: &Group, count: usize) {
 fn receive(side: &mut Side, group: &mut Group, at: usize) {
     let member = &mut group.members[at];
     let Some(response) = side.receive::<JoinGroupRequest>(member.on) else { return };
-    side.call_it(&response.member_id, &format!("member {at}"));
+    side.set_name(&response.member_id, &format!("member {at}"));
     if !response.member_id.is_empty() {
         member.id = response.member_id.clone();
     }
@@ -214,7 +214,7 @@ fn sync(side: &mut Side, dice: &mut Dice, group: &Group) {
             group_instance_id: member.instance.clone(),
             ..HeartbeatRequest::default()
         };
-        side.ask(3, &request);
+        side.call(3, &request);
     }
 }
 
@@ -242,7 +242,7 @@ fn heartbeat(side: &mut Side, dice: &mut Dice, group: &Group) {
         group_instance_id: member.instance,
         ..HeartbeatRequest::default()
     };
-    side.ask(dice.version(0..=4), &request);
+    side.call(dice.version(0..=4), &request);
 }
 
 fn commit(side: &mut Side, dice: &mut Dice, group: &Group) {
@@ -286,7 +286,7 @@ fn commit(side: &mut Side, dice: &mut Dice, group: &Group) {
         topics: vec![topic],
         ..OffsetCommitRequest::default()
     };
-    side.ask(dice.version(2..=10), &request);
+    side.call(dice.version(2..=10), &request);
 }
 
 fn fetch(side: &mut Side, dice: &mut Dice, group: &Group) {
@@ -318,7 +318,7 @@ fn fetch(side: &mut Side, dice: &mut Dice, group: &Group) {
         require_stable: dice.one_in(3),
         ..OffsetFetchRequest::default()
     };
-    side.ask(dice.version(if all { 2 } else { 1 }..=10), &request);
+    side.call(dice.version(if all { 2 } else { 1 }..=10), &request);
 }
 
 fn describe(side: &mut Side, dice: &mut Dice, group: &Group) {
@@ -327,7 +327,7 @@ fn describe(side: &mut Side, dice: &mut Dice, group: &Group) {
         include_authorized_operations: dice.one_in(3),
         ..DescribeGroupsRequest::default()
     };
-    side.ask(dice.version(0..=6), &request);
+    side.call(dice.version(0..=6), &request);
 }
 
 /// ListGroups returns all groups of the broker, so only this scenario's is compared.
@@ -336,7 +336,7 @@ pub(super) fn list(side: &mut Side, dice: &mut Dice, group: &Text) {
     let types = [Vec::new(), vec![Text::from("classic")], vec![Text::from("consumer")], vec![Text::from("CLASSIC")]];
     let request =
         ListGroupsRequest { states_filter: dice.pick(&filters), types_filter: dice.pick(&types), ..Default::default() };
-    let Some(response) = side.ask_aside(dice.version(0..=5), &request) else { return };
+    let Some(response) = side.call_unrecorded(dice.version(0..=5), &request) else { return };
     let mine = response.groups.iter().filter(|one| one.group_id == *group);
     let listed = mine.map(|one| format!("{:?} {:?} {:?}", one.protocol_type, one.group_state, one.group_type));
     let listed = format!("{:?} {:?}", response.error_code, listed.collect::<Vec<_>>());
@@ -350,7 +350,7 @@ fn delete_offsets(side: &mut Side, dice: &mut Dice, group: &Group) {
         partitions: vec![partition(0), partition(9)],
     };
     let group_id = if dice.one_in(6) { side.name("no group") } else { group.name.clone() };
-    side.ask(0, &OffsetDeleteRequest { group_id, topics: vec![topic] });
+    side.call(0, &OffsetDeleteRequest { group_id, topics: vec![topic] });
 }
 
 fn find(side: &mut Side, dice: &mut Dice, group: &Group) {
@@ -360,7 +360,7 @@ fn find(side: &mut Side, dice: &mut Dice, group: &Group) {
         coordinator_keys: vec![group.name.clone(), side.name("other")],
         ..FindCoordinatorRequest::default()
     };
-    side.ask(dice.version(0..=6), &request);
+    side.call(dice.version(0..=6), &request);
 }
 
 fn leave(side: &mut Side, dice: &mut Dice, group: &mut Group) {
@@ -376,11 +376,11 @@ fn leave(side: &mut Side, dice: &mut Dice, group: &mut Group) {
             }],
             ..LeaveGroupRequest::default()
         };
-        side.ask(if member.instance.is_some() { version.max(3) } else { version }, &request);
+        side.call(if member.instance.is_some() { version.max(3) } else { version }, &request);
     }
 }
 
 fn delete(side: &mut Side, dice: &mut Dice, group: &Group) {
     let groups_names = vec![group.name.clone(), side.name("no group")];
-    side.ask(dice.version(0..=2), &DeleteGroupsRequest { groups_names, ..DeleteGroupsRequest::default() });
+    side.call(dice.version(0..=2), &DeleteGroupsRequest { groups_names, ..DeleteGroupsRequest::default() });
 }

@@ -25,26 +25,26 @@ use wire::{
     OffsetFetchRequest,
 };
 
-pub type Story = fn(&mut Side, &mut Dice);
+pub type Scenario = fn(&mut Side, &mut Dice);
 
 /// The scenario that restarts the brokers.
 pub const RELOADS: &str = "reloads";
 
-pub const STORIES: [(&str, Story); 14] = [
-    ("records", records::tell),
-    ("offsets", offsets::tell),
-    ("producers", producers::tell),
-    ("groups", groups::tell),
-    ("transactions", transactions::tell),
-    ("timeouts", transactions::tell_timeout),
-    ("topics", topics::tell),
-    ("configs", configs::tell),
-    ("operators", operators::tell),
-    ("any", any::tell),
-    ("consumer-groups", protocols::consumer::tell),
-    ("share-groups", protocols::share::tell),
-    ("streams-groups", protocols::streams::tell),
-    (RELOADS, protocols::reload::tell),
+pub const SCENARIOS: [(&str, Scenario); 14] = [
+    ("records", records::run),
+    ("offsets", offsets::run),
+    ("producers", producers::run),
+    ("groups", groups::run),
+    ("transactions", transactions::run),
+    ("timeouts", transactions::run_timeout),
+    ("topics", topics::run),
+    ("configs", configs::run),
+    ("operators", operators::run),
+    ("any", any::run),
+    ("consumer-groups", protocols::consumer::run),
+    ("share-groups", protocols::share::run),
+    ("streams-groups", protocols::streams::run),
+    (RELOADS, protocols::reload::run),
 ];
 
 /// A past timestamp, which cannot be mistaken for the current time in a response.
@@ -66,7 +66,7 @@ fn make_topic(side: &mut Side, name: &Text, partitions: i32, configs: &[(&str, &
         ..CreatableTopic::default()
     };
     let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..CreateTopicsRequest::default() };
-    side.ask_aside(7, &request);
+    side.call_unrecorded(7, &request);
     wait_for_topic(side, name, partitions);
 }
 
@@ -91,7 +91,7 @@ fn wait_for_topic(side: &mut Side, name: &Text, partitions: i32) {
     side.wait_until(7, &offsets, |response| {
         response.topics.iter().flat_map(|topic| &topic.partitions).all(|partition| partition.error_code.is_ok())
     });
-    if let Some(response) = side.ask_aside(12, &request) {
+    if let Some(response) = side.call_unrecorded(12, &request) {
         response.topics.iter().for_each(|topic| side.learn_topic(name, topic.topic_id));
     }
 }
@@ -100,7 +100,7 @@ fn wait_for_topic(side: &mut Side, name: &Text, partitions: i32) {
 fn drop_topic(side: &mut Side, name: &Text) {
     let topic = DeleteTopicState { name: Some(name.clone()), ..DeleteTopicState::default() };
     let request = DeleteTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..DeleteTopicsRequest::default() };
-    side.ask_aside(6, &request);
+    side.call_unrecorded(6, &request);
 }
 
 /// Waits until a group's coordinator has loaded.

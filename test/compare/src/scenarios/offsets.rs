@@ -8,7 +8,7 @@ use wire::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use wire::offset_for_leader_epoch_request::{OffsetForLeaderPartition, OffsetForLeaderTopic};
 use wire::{ListOffsetsRequest, OffsetForLeaderEpochRequest};
 
-pub fn tell(side: &mut Side, dice: &mut Dice) {
+pub fn run(side: &mut Side, dice: &mut Dice) {
     let topic = side.name("t");
     let configs = records::settings(dice);
     make_topic(side, &topic, 3, &configs);
@@ -47,7 +47,7 @@ fn list(side: &mut Side, dice: &mut Dice, topic: &Text) {
         timeout_ms: 5000,
         ..ListOffsetsRequest::default()
     };
-    side.ask(dice.version(1..=11), &request);
+    side.call(dice.version(1..=11), &request);
 }
 
 fn by_epoch(side: &mut Side, dice: &mut Dice, topic: &Text) {
@@ -63,5 +63,5 @@ fn by_epoch(side: &mut Side, dice: &mut Dice, topic: &Text) {
         ..OffsetForLeaderTopic::default()
     };
     let request = OffsetForLeaderEpochRequest { replica_id: -1, topics: vec![topic], ..Default::default() };
-    side.ask(dice.version(2..=4), &request);
+    side.call(dice.version(2..=4), &request);
 }

@@ -20,7 +20,7 @@ use wire::{
 /// An id that does not exist.
 const UNKNOWN_ID: Uuid = Uuid([9; 16]);
 
-pub fn tell(side: &mut Side, dice: &mut Dice) {
+pub fn run(side: &mut Side, dice: &mut Dice) {
     let topic = side.name("t");
     make_topic(side, &topic, 2, &[]);
     for _ in 0..dice.count(0, 3) {
@@ -38,7 +38,7 @@ pub fn tell(side: &mut Side, dice: &mut Dice) {
             _ => {
                 // Only unknown ids, because all scenarios share the broker.
                 let request = UnregisterBrokerRequest { broker_id: dice.pick(&[77, -1]), ..Default::default() };
-                side.ask(0, &request);
+                side.call(0, &request);
             }
         }
     }
@@ -62,14 +62,14 @@ fn reassign(side: &mut Side, dice: &mut Dice, topic: &Text) {
         topics,
         ..AlterPartitionReassignmentsRequest::default()
     };
-    side.ask(dice.version(0..=1), &request);
+    side.call(dice.version(0..=1), &request);
     let wanted = ListPartitionReassignmentsTopics {
         name: topic.clone(),
         partition_indexes: vec![0, 1, 9],
         ..ListPartitionReassignmentsTopics::default()
     };
     let topics = (!dice.one_in(3)).then(|| vec![wanted]);
-    side.ask(0, &ListPartitionReassignmentsRequest { timeout_ms: 5000, topics, ..Default::default() });
+    side.call(0, &ListPartitionReassignmentsRequest { timeout_ms: 5000, topics, ..Default::default() });
 }
 
 fn move_replica(side: &mut Side, dice: &mut Dice, topic: &Text) {
@@ -83,7 +83,7 @@ fn move_replica(side: &mut Side, dice: &mut Dice, topic: &Text) {
         ..AlterReplicaLogDir::default()
     };
     let request = AlterReplicaLogDirsRequest { dirs: vec![dir], ..AlterReplicaLogDirsRequest::default() };
-    side.ask(dice.version(1..=2), &request);
+    side.call(dice.version(1..=2), &request);
 }
 
 fn directories(side: &mut Side, dice: &mut Dice, topic: &Text) {
@@ -93,7 +93,7 @@ fn directories(side: &mut Side, dice: &mut Dice, topic: &Text) {
         ..DescribableLogDirTopic::default()
     };
     let request = DescribeLogDirsRequest { topics: Some(vec![topic]), ..DescribeLogDirsRequest::default() };
-    side.ask(dice.version(1..=5), &request);
+    side.call(dice.version(1..=5), &request);
 }
 
 fn features(side: &mut Side, dice: &mut Dice) {
@@ -111,7 +111,7 @@ fn features(side: &mut Side, dice: &mut Dice) {
         validate_only: true,
         ..UpdateFeaturesRequest::default()
     };
-    side.ask(dice.version(1..=2), &request);
+    side.call(dice.version(1..=2), &request);
 }
 
 /// Valid and invalid DescribeQuorum requests, and voter changes that are rejected for a wrong cluster id.
@@ -123,7 +123,7 @@ fn voters(side: &mut Side, dice: &mut Dice) {
     };
     let request = DescribeQuorumRequest { topics: vec![topic], ..DescribeQuorumRequest::default() };
     // The offsets of the two metadata logs differ.
-    if let Some(response) = side.ask(dice.version(0..=2), &request) {
+    if let Some(response) = side.call(dice.version(0..=2), &request) {
         let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
         let summary = partitions.map(|one| (one.error_code, one.leader_id, one.current_voters.len()));
         side.keep_only(&(response.error_code, summary.collect::<Vec<_>>()));
@@ -137,19 +137,19 @@ fn voters(side: &mut Side, dice: &mut Dice) {
             voter_directory_id: UNKNOWN_ID,
             ..AddRaftVoterRequest::default()
         };
-        side.ask(dice.version(0..=1), &request);
+        side.call(dice.version(0..=1), &request);
     } else {
         let request =
             RemoveRaftVoterRequest { cluster_id, voter_id: 7, voter_directory_id: UNKNOWN_ID, ..Default::default() };
-        side.ask(0, &request);
+        side.call(0, &request);
     }
 }
 
 fn telemetry(side: &mut Side, dice: &mut Dice) {
     // A new client each time: Kafka remembers a client's pushes and throttles it, while Vltava keeps no state.
-    let Some(response) = side.ask(0, &GetTelemetrySubscriptionsRequest::default()) else { return };
-    side.call_it(response.client_instance_id, "the client");
-    side.call_it(response.subscription_id, "the subscription");
+    let Some(response) = side.call(0, &GetTelemetrySubscriptionsRequest::default()) else { return };
+    side.set_name(response.client_instance_id, "the client");
+    side.set_name(response.subscription_id, "the subscription");
     let request = PushTelemetryRequest {
         client_instance_id: dice.pick(&[response.client_instance_id, response.client_instance_id, Uuid::ZERO]),
         subscription_id: response.subscription_id.wrapping_add(dice.pick(&[0, 0, 1])),
@@ -158,5 +158,5 @@ fn telemetry(side: &mut Side, dice: &mut Dice) {
         metrics: Bytes::from_static(dice.pick(&[b"", b"no metrics"])),
         ..PushTelemetryRequest::default()
     };
-    side.ask(0, &request);
+    side.call(0, &request);
 }

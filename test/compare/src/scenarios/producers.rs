@@ -8,13 +8,13 @@ use wire::describe_producers_request::TopicRequest;
 use wire::produce_request::{PartitionProduceData, TopicProduceData};
 use wire::{DescribeProducersRequest, InitProducerIdRequest, ProduceRequest, Records};
 
-pub fn tell(side: &mut Side, dice: &mut Dice) {
+pub fn run(side: &mut Side, dice: &mut Dice) {
     let topic = side.name("t");
     make_topic(side, &topic, 1, &[]);
     let request = InitProducerIdRequest { transactional_id: None, transaction_timeout_ms: 1000, ..Default::default() };
     side.wait_until(4, &request, |response| response.error_code.is_ok());
-    let Some(initialized) = side.ask(dice.version(0..=5), &request) else { return };
-    side.call_it(initialized.producer_id, "the producer");
+    let Some(initialized) = side.call(dice.version(0..=5), &request) else { return };
+    side.set_name(initialized.producer_id, "the producer");
     let (id, mut epoch, mut next) = (initialized.producer_id, initialized.producer_epoch, 0);
     if dice.one_in(6) {
         next = dice.pick(&[1, 5, i32::MAX - 2]);
@@ -48,7 +48,7 @@ pub fn tell(side: &mut Side, dice: &mut Dice) {
             ..TopicProduceData::default()
         };
         let request = ProduceRequest { acks: -1, timeout_ms: 5000, topic_data: vec![data], ..Default::default() };
-        let response = side.ask(dice.version(3..=13), &request);
+        let response = side.call(dice.version(3..=13), &request);
         let stored = response.is_some_and(|response| {
             response.responses.iter().flat_map(|topic| &topic.partition_responses).all(|one| one.error_code.is_ok())
         });
@@ -57,6 +57,6 @@ pub fn tell(side: &mut Side, dice: &mut Dice) {
         }
     }
     let wanted = TopicRequest { name: topic.clone(), partition_indexes: vec![0, 5], ..TopicRequest::default() };
-    side.ask(0, &DescribeProducersRequest { topics: vec![wanted], ..DescribeProducersRequest::default() });
+    side.call(0, &DescribeProducersRequest { topics: vec![wanted], ..DescribeProducersRequest::default() });
     drop_topic(side, &topic);
 }

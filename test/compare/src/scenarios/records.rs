@@ -14,7 +14,7 @@ use wire::{DeleteRecordsRequest, FetchRequest, ProduceRequest, Records};
 
 const PARTITIONS: i32 = 3;
 
-pub fn tell(side: &mut Side, dice: &mut Dice) {
+pub fn run(side: &mut Side, dice: &mut Dice) {
     let topic = side.name("t");
     let configs = settings(dice);
     make_topic(side, &topic, PARTITIONS, &configs);
@@ -83,7 +83,7 @@ pub(super) fn produce(side: &mut Side, dice: &mut Dice, to: &To) {
             3 => ("the beginning of", batch.bytes().slice(..40)),
             _ => ("", batch.bytes()),
         };
-        side.about(&format!("{index}: {what}{}", batch.told()));
+        side.about(&format!("{index}: {what}{}", batch.description()));
         let data = PartitionProduceData { index, records: Some(Records::Bytes(bytes)), ..Default::default() };
         (batch.magic == 3, data)
     };
@@ -105,7 +105,7 @@ pub(super) fn produce(side: &mut Side, dice: &mut Dice, to: &To) {
         topic_data: vec![data],
         ..ProduceRequest::default()
     };
-    side.ask(version, &request);
+    side.call(version, &request);
     // With LogAppendTime, this gives each batch a different timestamp.
     std::thread::sleep(Duration::from_millis(2));
 }
@@ -122,7 +122,7 @@ fn delete_records(side: &mut Side, dice: &mut Dice, topic: &Text) {
         ..DeleteRecordsTopic::default()
     };
     let request = DeleteRecordsRequest { topics: vec![topic], timeout_ms: 5000, ..DeleteRecordsRequest::default() };
-    side.ask(dice.version(0..=2), &request);
+    side.call(dice.version(0..=2), &request);
 }
 
 fn partition(dice: &mut Dice, partition: i32, limits: &[i32]) -> FetchPartition {
@@ -167,7 +167,7 @@ fn fetch(side: &mut Side, dice: &mut Dice, to: &To) {
         topics: vec![topic],
         ..FetchRequest::default()
     };
-    side.ask(dice.version(4..=18), &request);
+    side.call(dice.version(4..=18), &request);
 }
 
 /// An incremental fetch session, as consumers use it: a full fetch, then only changes.
@@ -191,9 +191,9 @@ fn sessions(side: &mut Side, dice: &mut Dice, to: &To) {
         ..FetchRequest::default()
     };
     let topics = [topic(vec![partition(dice, 0)]), topic(vec![partition(dice, 1), partition(dice, 2)])];
-    let Some(first) = side.ask(version, &request) else { return };
+    let Some(first) = side.call(version, &request) else { return };
     side.note("has a session", first.session_id != 0);
-    side.call_it(first.session_id, "the session");
+    side.set_name(first.session_id, "the session");
     request.session_id = first.session_id;
     for epoch in 1..dice.range(2, 6) {
         request.session_epoch = i32::try_from(epoch).expect("few fetches");
@@ -214,7 +214,7 @@ fn sessions(side: &mut Side, dice: &mut Dice, to: &To) {
         } else {
             Vec::new()
         };
-        side.ask(version, &request);
+        side.call(version, &request);
         if dice.one_in(3) {
             produce(side, dice, to);
         }

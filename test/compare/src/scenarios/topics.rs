@@ -16,7 +16,7 @@ use wire::{
     ElectLeadersRequest, ListPartitionReassignmentsRequest, MetadataRequest,
 };
 
-pub fn tell(side: &mut Side, dice: &mut Dice) {
+pub fn run(side: &mut Side, dice: &mut Dice) {
     let names = [side.name("a"), side.name("b"), side.name("c.d"), side.name("c_d")];
     let mut created: Vec<Text> = Vec::new();
     for _ in 0..dice.count(3, 9) {
@@ -97,10 +97,10 @@ fn create(side: &mut Side, dice: &mut Dice, names: &[Text], created: &mut Vec<Te
     let request = CreateTopicsRequest { topics, timeout_ms: 10_000, validate_only, ..CreateTopicsRequest::default() };
     let version = dice.version(2..=7);
     // Topic ids are assigned by the broker, and are recorded from a response version that has them.
-    let Some(response) = side.ask(version, &request) else { return };
+    let Some(response) = side.call(version, &request) else { return };
     if validate_only {
         // Each broker generates an id that no topic gets.
-        response.topics.iter().for_each(|topic| side.call_it(topic.topic_id, "no topic's id"));
+        response.topics.iter().for_each(|topic| side.set_name(topic.topic_id, "no topic's id"));
         return;
     }
     for topic in response.topics.iter().filter(|topic| topic.error_code.is_ok()) {
@@ -126,7 +126,7 @@ fn grow(side: &mut Side, dice: &mut Dice, names: &[Text]) {
     let (name, count, validate_only) = (topic.name.clone(), topic.count, dice.one_in(5));
     let topics = if dice.one_in(10) { vec![topic.clone(), topic] } else { vec![topic] };
     let request = CreatePartitionsRequest { topics, timeout_ms: 10_000, validate_only, ..Default::default() };
-    let response = side.ask(dice.version(0..=3), &request);
+    let response = side.call(dice.version(0..=3), &request);
     if !validate_only && response.is_some_and(|response| response.results.iter().all(|one| one.error_code.is_ok())) {
         wait_for_topic(side, &name, count);
     }
@@ -148,7 +148,7 @@ fn delete(side: &mut Side, dice: &mut Dice, names: &[Text], created: &mut Vec<Te
         timeout_ms: 10_000,
         ..DeleteTopicsRequest::default()
     };
-    let response = side.ask(version, &request);
+    let response = side.call(version, &request);
     if response.is_some_and(|response| response.responses.iter().all(|one| one.error_code.is_ok())) {
         created.retain(|one| *one != name);
         let request = of_names(&[name]);
@@ -176,7 +176,7 @@ fn metadata(side: &mut Side, dice: &mut Dice, names: &[Text]) {
             topic.name = None;
         }
     }
-    side.ask(version, &request);
+    side.call(version, &request);
 }
 
 fn describe(side: &mut Side, dice: &mut Dice, names: &[Text]) {
@@ -192,7 +192,7 @@ fn describe(side: &mut Side, dice: &mut Dice, names: &[Text]) {
         cursor,
         ..DescribeTopicPartitionsRequest::default()
     };
-    side.ask(0, &request);
+    side.call(0, &request);
 }
 
 fn elect(side: &mut Side, dice: &mut Dice, names: &[Text]) {
@@ -204,7 +204,7 @@ fn elect(side: &mut Side, dice: &mut Dice, names: &[Text]) {
         timeout_ms: 5000,
         ..ElectLeadersRequest::default()
     };
-    side.ask(dice.version(0..=2), &request);
+    side.call(dice.version(0..=2), &request);
     let topic = ListPartitionReassignmentsTopics {
         name: dice.pick(names),
         partition_indexes: partitions,
@@ -212,5 +212,5 @@ fn elect(side: &mut Side, dice: &mut Dice, names: &[Text]) {
     };
     let request =
         ListPartitionReassignmentsRequest { topics: Some(vec![topic]), timeout_ms: 5000, ..Default::default() };
-    side.ask(0, &request);
+    side.call(0, &request);
 }

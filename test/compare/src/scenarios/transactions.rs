@@ -46,7 +46,7 @@ struct Scenario {
     former: Option<Producer>,
 }
 
-pub fn tell(side: &mut Side, dice: &mut Dice) {
+pub fn run(side: &mut Side, dice: &mut Dice) {
     let mut scenario = prepare(side, dice);
     if !dice.one_in(12) {
         init(side, dice, &mut scenario, false);
@@ -55,7 +55,7 @@ pub fn tell(side: &mut Side, dice: &mut Dice) {
 }
 
 /// A transaction exceeds `transaction.timeout.ms`, and its producer tries to continue.
-pub fn tell_timeout(side: &mut Side, dice: &mut Dice) {
+pub fn run_timeout(side: &mut Side, dice: &mut Dice) {
     let mut scenario = prepare(side, dice);
     let request = InitProducerIdRequest {
         transactional_id: Some(scenario.id.clone()),
@@ -63,7 +63,7 @@ pub fn tell_timeout(side: &mut Side, dice: &mut Dice) {
         ..Default::default()
     };
     let Some(response) = call_with_retries(side, 4, &request, |response| response.error_code) else { return };
-    side.call_it(response.producer_id, "the producer");
+    side.set_name(response.producer_id, "the producer");
     scenario.current = Producer::new(response.producer_id, response.producer_epoch);
     // Only requests whose result does not depend on when the next timeout strikes.
     for _ in 0..dice.count(1, 3) {
@@ -117,7 +117,7 @@ fn run_steps(side: &mut Side, dice: &mut Dice, mut scenario: Scenario) {
         producer_epoch: last.current.epoch,
         ..EndTxnRequest::default()
     };
-    side.ask_aside(if last.is_new { 5 } else { 4 }, &request);
+    side.call_unrecorded(if last.is_new { 5 } else { 4 }, &request);
     settle(side, &last);
     drop_topic(side, &last.topic);
 }
@@ -148,7 +148,7 @@ fn call_with_retries<C: Call + std::fmt::Debug>(
     request: &C,
     code: impl Fn(&C::Response) -> ErrorCode,
 ) -> Option<C::Response> {
-    side.ask_until(version, request, |response| {
+    side.call_until(version, request, |response| {
         !matches!(
             code(response),
             ErrorCode::CONCURRENT_TRANSACTIONS
@@ -210,7 +210,7 @@ fn init(side: &mut Side, dice: &mut Dice, scenario: &mut Scenario, any: bool) {
     }
     let Some(response) = call_with_retries(side, version, &request, |response| response.error_code) else { return };
     if response.error_code.is_ok() {
-        side.call_it(response.producer_id, "the producer");
+        side.set_name(response.producer_id, "the producer");
         scenario.former = Some(scenario.current);
         scenario.current = Producer::new(response.producer_id, response.producer_epoch);
     } else if request.producer_epoch >= 0 && request.producer_epoch < scenario.current.epoch {
@@ -260,7 +260,7 @@ fn verify(side: &mut Side, dice: &mut Dice, scenario: &Scenario) {
     };
     settle(side, scenario);
     let request = AddPartitionsToTxnRequest { transactions: vec![transaction], ..Default::default() };
-    side.ask(dice.version(4..=5), &request);
+    side.call(dice.version(4..=5), &request);
 }
 
 fn produce(side: &mut Side, dice: &mut Dice, scenario: &mut Scenario) {
@@ -374,7 +374,7 @@ fn end(side: &mut Side, dice: &mut Dice, scenario: &mut Scenario) {
         let Some(response) = response.filter(|response| response.error_code.is_ok() && scenario.is_new) else {
             continue;
         };
-        side.call_it(response.producer_id, "the producer");
+        side.set_name(response.producer_id, "the producer");
         if (response.producer_id, response.producer_epoch) != (scenario.current.id, scenario.current.epoch) {
             scenario.former = Some(scenario.current);
             scenario.current = Producer::new(response.producer_id, response.producer_epoch);
@@ -387,7 +387,7 @@ fn describe(side: &mut Side, dice: &mut Dice, scenario: &Scenario) {
     if dice.one_in(3) {
         transactional_ids.push(dice.pick(&[Text::from(""), side.name("unknown")]));
     }
-    side.ask(0, &DescribeTransactionsRequest { transactional_ids, ..Default::default() });
+    side.call(0, &DescribeTransactionsRequest { transactional_ids, ..Default::default() });
 }
 
 fn list(side: &mut Side, dice: &mut Dice, scenario: &Scenario) {
@@ -405,7 +405,7 @@ fn list(side: &mut Side, dice: &mut Dice, scenario: &Scenario) {
         transactional_id_pattern: dice.one_in(2).then(|| Text::from(dice.pick(&patterns))),
         ..ListTransactionsRequest::default()
     };
-    side.ask(dice.version(0..=2), &request);
+    side.call(dice.version(0..=2), &request);
 }
 
 fn fetch(side: &mut Side, dice: &mut Dice, scenario: &Scenario) {
@@ -431,7 +431,7 @@ fn fetch(side: &mut Side, dice: &mut Dice, scenario: &Scenario) {
         topics: vec![topic],
         ..FetchRequest::default()
     };
-    side.ask(dice.version(4..=18), &request);
+    side.call(dice.version(4..=18), &request);
 }
 
 fn list_offsets(side: &mut Side, dice: &mut Dice, scenario: &Scenario) {
@@ -453,7 +453,7 @@ fn list_offsets(side: &mut Side, dice: &mut Dice, scenario: &Scenario) {
         topics: vec![topic],
         ..ListOffsetsRequest::default()
     };
-    side.ask(dice.version(2..=11), &request);
+    side.call(dice.version(2..=11), &request);
 }
 
 fn fetch_offsets(side: &mut Side, dice: &mut Dice, scenario: &Scenario) {
@@ -470,11 +470,11 @@ fn fetch_offsets(side: &mut Side, dice: &mut Dice, scenario: &Scenario) {
     };
     let request =
         OffsetFetchRequest { groups: vec![group], require_stable: dice.one_in(2), ..OffsetFetchRequest::default() };
-    side.ask(dice.version(8..=9), &request);
+    side.call(dice.version(8..=9), &request);
 }
 
 fn describe_producers(side: &mut Side, scenario: &Scenario) {
     settle(side, scenario);
     let topic = TopicRequest { name: scenario.topic.clone(), partition_indexes: vec![0, 1], ..TopicRequest::default() };
-    side.ask(0, &DescribeProducersRequest { topics: vec![topic], ..DescribeProducersRequest::default() });
+    side.call(0, &DescribeProducersRequest { topics: vec![topic], ..DescribeProducersRequest::default() });
 }

@@ -42,7 +42,7 @@ impl Client {
 pub struct Load {
     /// Builds a command that runs in the clients' network namespace.
     command: fn(&str) -> Command,
-    folder: PathBuf,
+    directory: PathBuf,
     bootstrap: String,
     clients: Vec<Client>,
     /// How many clients were stopped or killed during the run.
@@ -55,17 +55,17 @@ impl Load {
         bootstrap: String,
         nodes: usize,
         rate: u64,
-        folder: &Path,
+        directory: &Path,
         command: fn(&str) -> Command,
     ) -> Result<Load, String> {
-        let folder = folder.join("clients");
-        fs::create_dir_all(&folder).map_err(|error| format!("{}: {error}", folder.display()))?;
+        let directory = directory.join("clients");
+        fs::create_dir_all(&directory).map_err(|error| format!("{}: {error}", directory.display()))?;
         let producers = (1..=PRODUCERS).map(|index| Client::new(format!("p{index}"), &["produce", &rate.to_string()]));
         let members = GROUPS.iter().flat_map(|(group, strategy)| {
             (1..=MEMBERS).map(move |index| Client::new(format!("{group}{index}"), &["consume", group, strategy]))
         });
         let clients = producers.chain(members).collect();
-        let mut load = Load { command, folder, bootstrap, clients, lives_ended: 0 };
+        let mut load = Load { command, directory, bootstrap, clients, lives_ended: 0 };
         let (replicas, min_insync) = if nodes < 3 { (nodes, 1) } else { (3, 2) };
         load.once("topic", &["topic", &replicas.to_string(), &min_insync.to_string()])?;
         for index in 0..load.clients.len() {
@@ -82,12 +82,12 @@ impl Load {
     }
 
     fn spawn(&self, client_id: &str, arguments: &[String]) -> Result<Child, String> {
-        let errors = File::create(self.folder.join(format!("{client_id}.err")))
+        let errors = File::create(self.directory.join(format!("{client_id}.err")))
             .map_err(|error| format!("{client_id}: {error}"))?;
         let mut command = (self.command)(&foreign::python().display().to_string());
         command.arg(crate::home().join("cases/librdkafka/chaos.py")).args(arguments);
         command.env("BOOTSTRAP", &self.bootstrap).env("TOPIC", TOPIC).env("PARTITIONS", PARTITIONS.to_string());
-        command.env("WHO", client_id).env("HISTORY", self.folder.join(format!("{client_id}.jsonl")));
+        command.env("WHO", client_id).env("HISTORY", self.directory.join(format!("{client_id}.jsonl")));
         command.env("PYTHONDONTWRITEBYTECODE", "1");
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(errors);
         command.spawn().map_err(|error| format!("cannot start {command:?}: {error}"))
@@ -176,13 +176,13 @@ impl Load {
 
     /// The directory of the histories.
     #[must_use]
-    pub fn folder(&self) -> &Path {
-        &self.folder
+    pub fn directory(&self) -> &Path {
+        &self.directory
     }
 
     /// The last lines that a client wrote to its standard error.
     fn stderr_tail(&self, client_id: &str) -> String {
-        let text = fs::read_to_string(self.folder.join(format!("{client_id}.err"))).unwrap_or_default();
+        let text = fs::read_to_string(self.directory.join(format!("{client_id}.err"))).unwrap_or_default();
         let lines: Vec<&str> = text.lines().collect();
         lines[lines.len().saturating_sub(10)..].join("\n")
     }

@@ -13,7 +13,7 @@ pub(crate) mod replicas;
 pub(crate) mod timing;
 
 use crate::foreign;
-use crate::history::{Figures, History};
+use crate::history::{Counts, History};
 use crate::mixed::Release;
 use cluster::Cluster;
 use fault::Fault;
@@ -31,13 +31,13 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use timing::{Timing, Window};
 use types::Rng;
 
-/// How fast all must be well after the last fault.
+/// The time limit for recovery after the last fault.
 const CAUGHT_UP_MAX: Duration = Duration::from_secs(10);
-/// How long the load goes on after the last fault.
+/// How long the load continues after the last fault.
 const AFTER: Duration = Duration::from_secs(12);
-/// How long groups may read on when nothing more is written.
+/// How long groups may take to catch up after the producers stop.
 const REST: Duration = Duration::from_secs(5);
-/// A fault that begins sooner after another one meets what that one left, and no service is owed.
+/// A fault that follows another sooner than this overlaps its recovery, so availability is not required.
 const APART_US: u64 = 5_000_000;
 
 #[derive(Clone, Debug)]
@@ -46,7 +46,7 @@ pub struct Options {
     pub seed: u64,
     pub nodes: usize,
     pub binary: Option<PathBuf>,
-    /// The jars of an Apache Kafka to drive instead of a broker of ours.
+    /// The jars of an Apache Kafka release to test instead of Vltava.
     pub kafka: Option<String>,
     /// How many nodes of a Kafka cluster are migrated to Vltava before the faults start.
     pub migrated: Option<usize>,
@@ -69,7 +69,7 @@ impl Options {
     }
 }
 
-/// The outer half: starts this program inside namespaces of its own.
+/// The outer process: re-executes this binary in private namespaces.
 pub fn run(options: &Options, arguments: &[String]) -> Result<(), String> {
     let is_root = fs::metadata("/proc/self").is_ok_and(|own| own.uid() == 0);
     if !is_root {
@@ -87,57 +87,58 @@ pub fn run(options: &Options, arguments: &[String]) -> Result<(), String> {
     inner.args(["--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]).arg(own);
     inner.arg("chaos-inside").args(arguments).args(["--seed", &options.seed.to_string()]).stdin(Stdio::piped());
     let mut inner = inner.spawn().map_err(|error| format!("cannot start unshare: {error}"))?;
-    // Held until the inner half has ended; closing it is how that half learns of our end.
+    // Held until the inner process exits. Closing it signals that this process has exited.
     let pipe = inner.stdin.take();
     let status = inner.wait().map_err(|error| format!("cannot wait for the run: {error}"))?;
     drop(pipe);
     if status.success() { Ok(()) } else { Err(format!("chaos failed (seed {})", options.seed)) }
 }
 
-/// The inner half: the run itself.
+/// The inner process, which runs the test.
 pub fn run_inside(options: &Options) -> Result<(), String> {
-    let folder = std::env::temp_dir().join(format!("vltava-chaos-{}-{}", options.seed, now()));
-    fs::create_dir_all(&folder).map_err(|error| format!("{}: {error}", folder.display()))?;
-    watch_outer(&folder);
+    let directory = std::env::temp_dir().join(format!("vltava-chaos-{}-{}", options.seed, now()));
+    fs::create_dir_all(&directory).map_err(|error| format!("{}: {error}", directory.display()))?;
+    watch_outer(&directory);
     println!(
         "seed {}, {} nodes, {} s of faults, in {}",
         options.seed,
         options.nodes,
         options.seconds,
-        folder.display()
+        directory.display()
     );
     let mut findings = Vec::new();
-    let outcome = go(options, &folder, &mut findings);
+    let outcome = go(options, &directory, &mut findings);
     findings.extend(outcome.err());
     if findings.is_empty() {
-        let _ = fs::remove_dir_all(&folder);
+        let _ = fs::remove_dir_all(&directory);
         return Ok(());
     }
-    Err(format!("{}\nthe histories and the nodes' logs are kept in {}", findings.join("\n"), folder.display()))
+    Err(format!("{}\nthe histories and the nodes' logs are kept in {}", findings.join("\n"), directory.display()))
 }
 
-/// Ends the run when the outer half is gone. With this process, the first of its namespace, all others end.
-fn watch_outer(folder: &Path) {
-    let folder = folder.to_path_buf();
+/// Ends the run when the outer process exits. This is the namespace's init, so all other processes end with it.
+fn watch_outer(directory: &Path) {
+    let directory = directory.to_path_buf();
     thread::spawn(move || {
         let _ = stdin().read_to_end(&mut Vec::new());
         eprintln!("interrupted");
-        // What still writes may put a file back once.
-        while fs::remove_dir_all(&folder).is_err() && folder.exists() {}
+        // A process that is still writing may recreate a file once.
+        while fs::remove_dir_all(&directory).is_err() && directory.exists() {}
         std::process::exit(130);
     });
 }
 
-fn go(options: &Options, folder: &Path, findings: &mut Vec<String>) -> Result<(), String> {
-    let mut cluster = Cluster::start(options.nodes, &options.product()?, folder)?;
+fn go(options: &Options, directory: &Path, findings: &mut Vec<String>) -> Result<(), String> {
+    let mut cluster = Cluster::start(options.nodes, &options.product()?, directory)?;
     if let Some(count) = options.migrated {
         cluster.replace(count, &options.vltava())?;
         println!("{count} of the {} Kafka nodes now run Vltava", options.nodes);
     }
-    let mut load =
-        Load::start(cluster.bootstrap(), options.nodes, options.rate, folder, |program| End::Clients.command(program))?;
+    let mut load = Load::start(cluster.bootstrap(), options.nodes, options.rate, directory, |program| {
+        End::Clients.command(program)
+    })?;
     let (windows, struck) = faults(options, &mut cluster, &mut load);
-    // What went wrong does not hide what the histories say.
+    // A failure must not hide the anomalies in the histories.
     findings.extend(struck.err());
     let healed = now();
     println!("all is healed");
@@ -148,7 +149,7 @@ fn go(options: &Options, folder: &Path, findings: &mut Vec<String>) -> Result<()
     findings.extend(cluster.stop().err());
     findings.extend(compare(&cluster));
     let mut timing = Timing::new(healed);
-    let figures = judge(&load, &mut timing, findings)?;
+    let counts = judge(&load, &mut timing, findings)?;
     report(&windows, &mut timing, findings);
     let verdict = if findings.is_empty() { "no records lost, duplicated or reordered" } else { "FAILED" };
     println!(
@@ -156,17 +157,17 @@ fn go(options: &Options, folder: &Path, findings: &mut Vec<String>) -> Result<()
          {verdict} (seed {})",
         windows.len(),
         load.lives_ended,
-        figures.sent,
-        figures.acked,
-        figures.polled,
-        figures.committed,
-        figures.assigned,
+        counts.sent,
+        counts.acked,
+        counts.polled,
+        counts.committed,
+        counts.assigned,
         options.seed
     );
     Ok(())
 }
 
-/// One fault after the other until the time is up. Everything is healed in the end, if it can be.
+/// Injects faults one at a time until the time is up, then heals them if possible.
 fn faults(options: &Options, cluster: &mut Cluster, load: &mut Load) -> (Vec<Window>, Result<(), String>) {
     let mut rng = Rng::new(options.seed);
     let start = Instant::now();
@@ -192,14 +193,14 @@ fn faults(options: &Options, cluster: &mut Cluster, load: &mut Load) -> (Vec<Win
 fn strike(fault: &Fault, cluster: &mut Cluster, load: &mut Load, rng: &mut Rng) -> Result<(), String> {
     let start = Instant::now();
     let struck = cluster.strike(fault);
-    // A client comes and goes in the middle of it.
+    // A client joins and leaves during the fault.
     let churned = if rng.one_in(3) { load.churn(rng, !fault.takes_majority(cluster.count())) } else { Ok(()) };
     thread::sleep(fault.lasts.saturating_sub(start.elapsed()));
     cluster.heal(fault)?;
     struck.and(churned).and_then(|()| cluster.check()).and_then(|()| load.check())
 }
 
-/// Whether all nodes hold the same.
+/// Checks that all replicas are identical.
 fn compare(cluster: &Cluster) -> Vec<String> {
     let mut bytes = 0;
     let mut differences = Vec::new();
@@ -215,24 +216,24 @@ fn compare(cluster: &Cluster) -> Vec<String> {
     differences
 }
 
-pub(crate) fn judge(load: &Load, timing: &mut Timing, findings: &mut Vec<String>) -> Result<Figures, String> {
+pub(crate) fn judge(load: &Load, timing: &mut Timing, findings: &mut Vec<String>) -> Result<Counts, String> {
     let mut history = History::default();
-    history.read_folder(load.folder(), |event| timing.add(event))?;
-    let figures = history.figures;
+    history.read_directory(load.directory(), |event| timing.add(event))?;
+    let counts = history.counts;
     let judged = history.judge();
     if !judged.is_empty() {
         findings.push(judged.to_string());
     }
-    if figures.failed > 0 {
-        findings.push(format!("{} records were refused to producers that never give up", figures.failed));
+    if counts.failed > 0 {
+        findings.push(format!("{} records were refused to producers that never give up", counts.failed));
     }
-    if figures.acked == 0 {
+    if counts.acked == 0 {
         findings.push("nothing was acknowledged".to_owned());
     }
-    Ok(figures)
+    Ok(counts)
 }
 
-/// Prints how long service stood still, and how fast all was well.
+/// Prints the duration of outages and of the recovery.
 pub(crate) fn report(windows: &[Window], timing: &mut Timing, findings: &mut Vec<String>) {
     println!("longest time between two acknowledgements of a partition, while it should be available:");
     println!("  {:14} {:>6} {:>9} {:>9}", "fault", "times", "median s", "longest s");
@@ -241,7 +242,7 @@ pub(crate) fn report(windows: &[Window], timing: &mut Timing, findings: &mut Vec
         let (median, longest) = (median.as_secs_f64(), longest.as_secs_f64());
         println!("  {name:14} {:>6} {median:>9.2} {longest:>9.2}", gaps.len());
     }
-    println!("after the last fault: all answered after {:.1} s", timing.answered_after().as_secs_f64());
+    println!("after the last fault: all answered after {:.1} s", timing.responsive_after().as_secs_f64());
     for (group, after) in timing.caught_up_after() {
         match after {
             Some(after) => println!("after the last fault: group {group} caught up after {:.1} s", after.as_secs_f64()),

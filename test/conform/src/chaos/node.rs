@@ -21,26 +21,26 @@ pub enum Product {
 pub struct Node {
     number: usize,
     product: Product,
-    folder: PathBuf,
+    directory: PathBuf,
     voters: String,
     nodes: usize,
     process: Option<Process>,
 }
 
 impl Node {
-    /// Starts a node on an empty folder.
-    pub fn new(number: usize, nodes: usize, product: &Product, folder: &Path) -> Result<Node, String> {
-        let folder = folder.join(format!("n{number}"));
-        fs::create_dir_all(&folder).map_err(|error| format!("{}: {error}", folder.display()))?;
+    /// Starts a node on an empty directory.
+    pub fn new(number: usize, nodes: usize, product: &Product, directory: &Path) -> Result<Node, String> {
+        let directory = directory.join(format!("n{number}"));
+        fs::create_dir_all(&directory).map_err(|error| format!("{}: {error}", directory.display()))?;
         let voter = |number| format!("{number}@{}:{PEER_PORT}", End::Node(number).address());
         let voters = (1..=nodes).map(voter).collect::<Vec<_>>().join(",");
-        let mut node = Node { number, product: product.clone(), folder, voters, nodes, process: None };
+        let mut node = Node { number, product: product.clone(), directory, voters, nodes, process: None };
         node.prepare()?;
         node.spawn()?;
         Ok(node)
     }
 
-    /// The same for both products, as far as both have a word for it.
+    /// The same for both products, where both have the setting.
     fn settings(&self) -> Vec<String> {
         let replicas = self.nodes.min(3);
         vec![
@@ -75,7 +75,7 @@ impl Node {
 
     /// Exists if the node was created as a Kafka node.
     fn config(&self) -> PathBuf {
-        self.folder.join("server.properties")
+        self.directory.join("server.properties")
     }
 
     /// Stops the node, and starts another product on its configuration and data.
@@ -121,14 +121,14 @@ impl Node {
         Ok(())
     }
 
-    /// Waits until the node takes connections.
+    /// Waits until the node accepts connections.
     pub fn wait_until_open(&mut self) -> Result<(), String> {
         let address = format!("{}:{PORT}", self.address());
         let process = self.process.as_mut().ok_or_else(|| format!("n{} is not running", self.number))?;
         process.wait_listening(&address, DEADLINE).map_err(|error| format!("n{} does not start: {error}", self.number))
     }
 
-    /// A node that ends by itself is a finding.
+    /// An unexpected exit is a finding.
     pub fn check(&mut self) -> Result<(), String> {
         let Some(Err(error)) = self.process.as_mut().map(Process::check_running) else { return Ok(()) };
         self.process = None;
@@ -143,7 +143,7 @@ impl Node {
         Ok(self.process.as_mut().map_or(Ok(()), |process| process.signal(name))?)
     }
 
-    /// Waits for a node that was told to stop. Where nobody is left to hand its leaderships to, it may take too long.
+    /// Waits for a stopping node. Its controlled shutdown may time out if no other node can take its leaderships.
     pub fn wait_stopped(&mut self) -> Result<(), String> {
         let Some(mut process) = self.process.take() else { return Ok(()) };
         process.wait_for(STOP_MAX).map(drop).map_err(|error| format!("n{} after SIGTERM: {error}", self.number))
@@ -151,11 +151,11 @@ impl Node {
 
     #[must_use]
     pub fn data(&self) -> PathBuf {
-        self.folder.join("data")
+        self.directory.join("data")
     }
 
     fn log(&self) -> PathBuf {
-        self.folder.join("log")
+        self.directory.join("log")
     }
 
     /// Fails if the node has logged a panic or a fault.

@@ -75,7 +75,7 @@ impl Timing {
 
     /// How long after the last fault all earlier sends were acknowledged.
     #[must_use]
-    pub fn answered_after(&self) -> Duration {
+    pub fn responsive_after(&self) -> Duration {
         let last = self.due.values().map(|(_, at)| *at).max().unwrap_or(self.healed);
         Duration::from_micros(last.saturating_sub(self.healed))
     }
@@ -146,7 +146,7 @@ mod tests {
         add(100, "c", r#""event":"assigned","group":"g""#);
         add(1_400_000, "c", r#""event":"polled","records":[[6,"p",0]]"#);
         add(2_000_000, "c", r#""event":"polled","records":[[7,"p",0]]"#);
-        assert_eq!(timing.answered_after(), Duration::from_millis(500));
+        assert_eq!(timing.responsive_after(), Duration::from_millis(500));
         assert_eq!(timing.caught_up_after()["g"], Some(Duration::from_millis(1000)));
         let window = Window { name: "kill", from: 2_000_000, healed: 3_000_000, is_owed: true };
         assert_eq!(timing.stood_still(&[window])["kill"], [Duration::from_millis(2500)]);

@@ -111,7 +111,7 @@ pub struct History {
     readers: BTreeMap<(Name, PartitionKey), Reader>,
     bounds: Vec<(Name, PartitionKey, i64, i64)>,
     findings: Findings,
-    pub figures: Figures,
+    pub counts: Counts,
 }
 
 #[derive(Default)]
@@ -125,7 +125,7 @@ struct Reader {
 
 /// The number of events of each kind.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Figures {
+pub struct Counts {
     pub sent: u64,
     pub acked: u64,
     pub failed: u64,
@@ -136,7 +136,7 @@ pub struct Figures {
 
 impl History {
     /// Adds all `.jsonl` histories in a directory.
-    pub fn read_folder(&mut self, directory: &Path, mut each: impl FnMut(&Event)) -> Result<(), String> {
+    pub fn read_directory(&mut self, directory: &Path, mut each: impl FnMut(&Event)) -> Result<(), String> {
         let entries = fs::read_dir(directory).map_err(|error| format!("{}: {error}", directory.display()))?;
         let mut paths: Vec<PathBuf> = entries.filter_map(Result::ok).map(|entry| entry.path()).collect();
         paths.retain(|path| path.extension().is_some_and(|ending| ending == "jsonl"));
@@ -166,12 +166,12 @@ impl History {
         let at = event.at;
         match &event.what {
             What::Send { place, number, transaction } => {
-                self.figures.sent += 1;
+                self.counts.sent += 1;
                 let transaction = transaction.as_ref().map(|name| self.names.of(name));
                 self.partition(place).send(Value { who, number: *number }, at, transaction);
             }
             What::Acked { place, number, offset } => {
-                self.figures.acked += 1;
+                self.counts.acked += 1;
                 let value = Value { who, number: *number };
                 self.partition(place).fate(value, Fate::Acked { at });
                 if let Some(offset) = offset {
@@ -179,11 +179,11 @@ impl History {
                 }
             }
             What::Failed { place, number } => {
-                self.figures.failed += 1;
+                self.counts.failed += 1;
                 self.partition(place).fate(Value { who, number: *number }, Fate::Failed);
             }
             What::Unknown { place, number } => {
-                self.figures.failed += 1;
+                self.counts.failed += 1;
                 self.partition(place).fate(Value { who, number: *number }, Fate::Unknown);
             }
             What::Ended { transaction, committed } => {
@@ -191,7 +191,7 @@ impl History {
                 self.outcomes.insert(transaction, *committed);
             }
             What::Assigned { place, group } => {
-                self.figures.assigned += 1;
+                self.counts.assigned += 1;
                 let group = group.as_ref().map(|group| self.names.of(group));
                 let key = (who, self.partition_key(place));
                 // A group that receives nothing is checked too.
@@ -208,7 +208,7 @@ impl History {
             What::Polled { place, records } => self.polled(who, place, records),
             What::Committing { place, group, offset } => self.group(group, place).committing(who, *offset, at),
             What::Committed { place, group, offset } => {
-                self.figures.committed += 1;
+                self.counts.committed += 1;
                 self.group(group, place).committed(who, *offset, at);
             }
             What::Bounds { place, start, end } => {
@@ -251,7 +251,7 @@ impl History {
     fn polled(&mut self, who: Name, place: &Place, records: &[event::Record]) {
         let partition_key = self.partition_key(place);
         for record in records {
-            self.figures.polled += 1;
+            self.counts.polled += 1;
             let value = Value { who: self.names.of(&record.who), number: record.number };
             self.saw(who, place, record.offset, value);
             let reader = self.readers.entry((who, partition_key)).or_default();

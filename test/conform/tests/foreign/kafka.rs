@@ -36,16 +36,16 @@ fn the_web_console_works_against_one_node() {
 #[ignore = "needs third-party clients"]
 fn the_clients_security_tests_pass() {
     foreign::install().expect("the clients can be installed");
-    let folder = std::env::temp_dir().join(format!("vltava-kafka-{}-secured", std::process::id()));
-    std::fs::create_dir_all(&folder).expect("the temporary folder can be written to");
+    let directory = std::env::temp_dir().join(format!("vltava-kafka-{}-secured", std::process::id()));
+    std::fs::create_dir_all(&directory).expect("the temporary folder can be written to");
     let (plain, ports) = free();
-    certificates(&folder);
-    write(&folder, "server.settings", &settings(&folder, plain, &ports));
-    clients(&folder, &ports);
+    certificates(&directory);
+    write(&directory, "server.settings", &settings(&directory, plain, &ports));
+    clients(&directory, &ports);
     let bootstrap = format!("127.0.0.1:{}", plain[0]);
-    let mut kafka = Kafka::without_nodes(folder.clone(), bootstrap);
+    let mut kafka = Kafka::without_nodes(directory.clone(), bootstrap);
     let users = ["256", "512"].map(|digest| format!("SCRAM-SHA-{digest}=[name=alice,password=alice-secret]"));
-    kafka.launch(&folder.join("server.settings"), &["--add-scram", &users[0], "--add-scram", &users[1]]);
+    kafka.launch(&directory.join("server.settings"), &["--add-scram", &users[0], "--add-scram", &users[1]]);
     kafka.wait();
-    suite(&folder);
+    suite(&directory);
 }

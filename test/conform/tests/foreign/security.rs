@@ -11,7 +11,7 @@ const START_MAX: Duration = Duration::from_secs(20);
 
 struct Broker {
     process: Process,
-    folder: PathBuf,
+    directory: PathBuf,
     ports: Ports,
 }
 
@@ -19,37 +19,39 @@ impl Drop for Broker {
     fn drop(&mut self) {
         self.process.kill();
         if !std::thread::panicking() {
-            let _ = std::fs::remove_dir_all(&self.folder);
+            let _ = std::fs::remove_dir_all(&self.directory);
         }
     }
 }
 
-/// With Kafka's own file of settings, and alice among its users.
+/// Uses Kafka's configuration file, with alice as a user.
 fn start(name: &str) -> Broker {
     foreign::install().expect("the clients can be installed");
-    let folder = std::env::temp_dir().join(format!("vltava-secured-{name}-{}", std::process::id()));
-    std::fs::create_dir_all(&folder).expect("the temporary folder can be written to");
+    let directory = std::env::temp_dir().join(format!("vltava-secured-{name}-{}", std::process::id()));
+    std::fs::create_dir_all(&directory).expect("the temporary folder can be written to");
     let (plain, ports) = free();
-    certificates(&folder);
-    // Kafka would take a token that nobody has signed.
-    let text = settings(&folder, plain, &ports).replace(",OAUTHBEARER", "");
+    certificates(&directory);
+    // Kafka would accept an unsigned token.
+    let text = settings(&directory, plain, &ports).replace(",OAUTHBEARER", "");
     let text: Vec<&str> = text.lines().filter(|line| !line.contains("oauthbearer")).collect();
-    write(&folder, "server.settings", &text.join("\n"));
-    clients(&folder, &ports);
+    write(&directory, "server.settings", &text.join("\n"));
+    clients(&directory, &ports);
     for way in ["good-OAUTHBEARER", "good-OAUTHBEARER-ssl", "bad-token"] {
-        std::fs::remove_file(folder.join(format!("{way}.properties"))).expect("it was just written");
+        std::fs::remove_file(directory.join(format!("{way}.properties"))).expect("it was just written");
     }
-    let process =
-        Process::spawn(vltava().args(["serve", "--config"]).arg(folder.join("server.settings")), folder.join("log"));
-    let mut broker = Broker { process: process.expect("the binary starts"), folder, ports };
+    let process = Process::spawn(
+        vltava().args(["serve", "--config"]).arg(directory.join("server.settings")),
+        directory.join("log"),
+    );
+    let mut broker = Broker { process: process.expect("the binary starts"), directory, ports };
     broker
         .process
         .wait_listening(&format!("127.0.0.1:{}", broker.ports.sasl_ssl), START_MAX)
         .expect("the broker starts");
-    write(&broker.folder, "password", "alice-secret");
+    write(&broker.directory, "password", "alice-secret");
     let mut user = vltava();
     user.args(["user", "add", "alice", "--bootstrap", &format!("127.0.0.1:{}", plain[0]), "--password-file"]);
-    let added = user.arg(broker.folder.join("password")).output().expect("it starts");
+    let added = user.arg(broker.directory.join("password")).output().expect("it starts");
     assert!(added.status.success(), "{}", String::from_utf8_lossy(&added.stderr));
     broker
 }
@@ -57,18 +59,18 @@ fn start(name: &str) -> Broker {
 #[test]
 #[ignore = "needs third-party clients"]
 fn the_clients_security_tests_pass() {
-    suite(&start("own").folder);
+    suite(&start("own").directory);
 }
 
 /// Runs a client with a password or a client certificate.
 fn authenticate(broker: &Broker, mut client: Command, name: &str, is_by_certificate: bool) -> Result<(), String> {
-    let at = |name: &str| broker.folder.join(name).display().to_string();
+    let at = |name: &str| broker.directory.join(name).display().to_string();
     let Ports { ssl, sasl_ssl, .. } = broker.ports;
     let (port, protocol) = if is_by_certificate { (ssl, "SSL") } else { (sasl_ssl, "SASL_SSL") };
-    // sarama brings no SCRAM of its own.
+    // sarama has no built-in SCRAM implementation.
     let mechanism = if name == "sarama" { "PLAIN" } else { "SCRAM-SHA-512" };
     let way = if is_by_certificate { "good-ssl" } else { "good-SCRAM-SHA-512-ssl" };
-    let options = std::fs::read_to_string(broker.folder.join(format!("{way}.properties"))).expect("it was written");
+    let options = std::fs::read_to_string(broker.directory.join(format!("{way}.properties"))).expect("it was written");
     client.env("BOOTSTRAP", format!("127.0.0.1:{port}")).env("PREFIX", format!("{name}-{protocol}-"));
     client.env("PROTOCOL", protocol).env("MECHANISM", mechanism).env("OPTIONS", options);
     client.env("USERNAME", "alice").env("PASSWORD", "alice-secret").env("CA", at("ca.pem"));
@@ -77,8 +79,8 @@ fn authenticate(broker: &Broker, mut client: Command, name: &str, is_by_certific
     if output.status.success() {
         return Ok(());
     }
-    let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    Err(format!("{name} over {protocol}: {}\n{said}", output.status))
+    let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    Err(format!("{name} over {protocol}: {}\n{printed}", output.status))
 }
 
 #[test]
@@ -106,7 +108,7 @@ fn every_client_authenticates_by_password_and_by_certificate() {
 fn java_and_kcat_connect_with_the_settings_of_the_guide() {
     let broker = start("guide");
     let page = include_str!("../../../../docs/client-security.md");
-    let page = page.replace("/etc/kafka", &broker.folder.to_string_lossy());
+    let page = page.replace("/etc/kafka", &broker.directory.to_string_lossy());
     let blocks: Vec<&str> = page.split("```").filter_map(|block| block.strip_prefix("properties")).collect();
     let [tls, mtls, sasl, kcat_tls, kcat_mtls, kcat_sasl] = blocks[..] else { panic!("the guide has other examples") };
     let Ports { ssl, sasl_ssl, .. } = broker.ports;
@@ -120,9 +122,9 @@ fn java_and_kcat_connect_with_the_settings_of_the_guide() {
         let mut java = case::command("java/Secured.java");
         java.env("BOOTSTRAP", &address).env("PREFIX", format!("guide-{port}-"));
         java.env("OPTIONS", localize([tls, for_java]));
-        write(&broker.folder, "kcat.conf", &localize([kcat_tls, for_kcat]));
+        write(&broker.directory, "kcat.conf", &localize([kcat_tls, for_kcat]));
         let mut kcat = Command::new("kcat");
-        kcat.arg("-F").arg(broker.folder.join("kcat.conf")).arg("-L");
+        kcat.arg("-F").arg(broker.directory.join("kcat.conf")).arg("-L");
         for mut client in [java, kcat] {
             let output = client.stdin(Stdio::null()).output().expect("the client is installed");
             assert!(output.status.success(), "{client:?}: {}", String::from_utf8_lossy(&output.stderr));

@@ -19,8 +19,8 @@ pub struct Ports {
     pub sasl_ssl: u16,
 }
 
-/// An authority's certificate, the broker's key and certificate, a client's, and a stranger's.
-pub fn certificates(folder: &Path) {
+/// A CA certificate, and the keys and certificates of the broker, a trusted client and an untrusted one.
+pub fn certificates(directory: &Path) {
     let authority = |name| {
         let mut params = CertificateParams::default();
         params.distinguished_name.push(DnType::CommonName, name);
@@ -34,23 +34,23 @@ pub fn certificates(folder: &Path) {
         let (params, key) =
             (CertificateParams::new([host.to_owned()]).expect("a name"), KeyPair::generate().expect("a key"));
         let certificate = params.signed_by(&key, issuer).expect("it is signed");
-        write(folder, &format!("{name}.pem"), &format!("{}{}", key.serialize_pem(), certificate.pem()));
+        write(directory, &format!("{name}.pem"), &format!("{}{}", key.serialize_pem(), certificate.pem()));
     }
-    write(folder, "ca.pem", &ours.pem());
-    write(folder, "theirs.pem", &theirs.pem());
+    write(directory, "ca.pem", &ours.pem());
+    write(directory, "theirs.pem", &theirs.pem());
     let mut keytool = Command::new("keytool");
     keytool.args(["-importcert", "-noprompt", "-alias", "ca", "-storetype", "PKCS12", "-storepass", "pencil", "-file"]);
-    keytool.arg(folder.join("ca.pem")).arg("-keystore").arg(folder.join("ca.p12"));
+    keytool.arg(directory.join("ca.pem")).arg("-keystore").arg(directory.join("ca.p12"));
     assert!(keytool.status().expect("java is there").success(), "keytool makes no truststore");
 }
 
-pub fn write(folder: &Path, name: &str, text: &str) {
-    std::fs::write(folder.join(name), text).expect("the folder can be written to");
+pub fn write(directory: &Path, name: &str, text: &str) {
+    std::fs::write(directory.join(name), text).expect("the folder can be written to");
 }
 
-pub fn settings(folder: &Path, [plain, controller]: [u16; 2], ports: &Ports) -> String {
+pub fn settings(directory: &Path, [plain, controller]: [u16; 2], ports: &Ports) -> String {
     let Ports { ssl, sasl, sasl_ssl } = ports;
-    let at = |name: &str| folder.join(name).display().to_string();
+    let at = |name: &str| directory.join(name).display().to_string();
     let clients = format!(
         "PLAINTEXT://127.0.0.1:{plain},SSL://127.0.0.1:{ssl},SASLP://127.0.0.1:{sasl},SASLS://127.0.0.1:{sasl_ssl}"
     );
@@ -77,10 +77,10 @@ pub fn settings(folder: &Path, [plain, controller]: [u16; 2], ports: &Ports) -> 
     text
 }
 
-/// How clients come in, and how they do not: then with what is to be said about it.
-pub fn clients(folder: &Path, ports: &Ports) {
+/// The client configurations that must succeed, and those that must fail, with the expected error.
+pub fn clients(directory: &Path, ports: &Ports) {
     let Ports { ssl, sasl, sasl_ssl } = ports;
-    let at = |name: &str| folder.join(name).display().to_string();
+    let at = |name: &str| directory.join(name).display().to_string();
     let trust = format!("ssl.truststore.type=PEM\nssl.truststore.location={}\n", at("ca.pem"));
     let show = |name: &str| format!("ssl.keystore.type=PEM\nssl.keystore.location={}\n", at(name));
     let over =
@@ -91,7 +91,7 @@ pub fn clients(folder: &Path, ports: &Ports) {
     };
     let token =
         format!("sasl.mechanism=OAUTHBEARER\nsasl.jaas.config={OAUTH} unsecuredLoginStringClaim_sub=\"alice\";\n");
-    let put = |name: &str, parts: &[&str]| write(folder, &format!("{name}.properties"), &parts.concat());
+    let put = |name: &str, parts: &[&str]| write(directory, &format!("{name}.properties"), &parts.concat());
 
     put("good-ssl", &[&over(ssl, "SSL"), &trust, &show("client.pem")]);
     let java = format!(
@@ -136,13 +136,13 @@ pub fn clients(folder: &Path, ports: &Ports) {
     put("bad-sasl-to-none", &[no_sasl_there, &over(ssl, "SASL_SSL"), &trust, &show("client.pem"), &user]);
 }
 
-/// Free ports: for everybody, for controllers, and for each way of security.
+/// Free ports: for plaintext clients, for controllers, and for each security protocol.
 pub fn free() -> ([u16; 2], Ports) {
     ([free_port(), free_port()], Ports { ssl: free_port(), sasl: free_port(), sasl_ssl: free_port() })
 }
 
-/// The client's own suite: who comes in, who does not, and what they are told.
-pub fn suite(folder: &Path) {
-    let status = client_suite().args(["--ignored", "secured::"]).env("VLTAVA_CLIENT_SECURED", folder).status();
+/// Runs the client's security suite: accepted and rejected credentials, and the error messages.
+pub fn suite(directory: &Path) {
+    let status = client_suite().args(["--ignored", "secured::"]).env("VLTAVA_CLIENT_SECURED", directory).status();
     assert!(status.expect("the test starts").success(), "the client's security tests failed");
 }

@@ -24,20 +24,20 @@ fn a_streams_group_counts_exactly_once_through_kills() {
     foreign::install().expect("the clients can be installed");
     let nodes = Nodes::start(SETTINGS).expect("the nodes start");
     let mut command = case::command("java/StreamsGroup.java");
-    command.env("BOOTSTRAP", nodes.bootstrap()).current_dir(nodes.folder());
+    command.env("BOOTSTRAP", nodes.bootstrap()).current_dir(nodes.directory());
     let mut driver = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("Java starts");
     let mut input = driver.stdin.take().expect("its input is piped");
     let mut restarts = 0;
     for line in BufReader::new(driver.stdout.take().expect("its output is piped")).lines().map_while(Result::ok) {
         println!("{line}");
         if let Some(id) = line.strip_prefix("restart ").and_then(|id| id.parse().ok()) {
-            let restarted = ctl(nodes.folder(), "kill", id).and_then(|()| ctl(nodes.folder(), "start", id));
+            let restarted = ctl(nodes.directory(), "kill", id).and_then(|()| ctl(nodes.directory(), "start", id));
             // Anything but an empty line makes the driver fail.
             writeln!(input, "{}", restarted.err().unwrap_or_default()).expect("the driver is waiting");
             restarts += 1;
         }
     }
     let status = driver.wait().expect("the driver was started");
-    assert!(status.success(), "{status}; the nodes' logs are in {}", nodes.folder().display());
+    assert!(status.success(), "{status}; the nodes' logs are in {}", nodes.directory().display());
     assert_eq!(restarts, 2);
 }

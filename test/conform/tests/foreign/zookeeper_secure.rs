@@ -13,7 +13,7 @@ const START_MAX: Duration = Duration::from_secs(60);
 const JAAS: &str = "vltava.zookeeper.sasl.jaas.config=org.apache.zookeeper.server.auth.DigestLoginModule required";
 
 /// An authority, a key and certificate by it for this machine, and another authority.
-fn certificates(folder: &Path) {
+fn certificates(directory: &Path) {
     let authority = || {
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -28,12 +28,12 @@ fn certificates(folder: &Path) {
         ("ours.pem", ours.pem()),
         ("theirs.pem", theirs.pem()),
     ];
-    files.iter().for_each(|(name, text)| write(folder.join(name), text).expect("our own folder"));
+    files.iter().for_each(|(name, text)| write(directory.join(name), text).expect("our own folder"));
 }
 
 struct ZooKeeper {
     process: Process,
-    folder: PathBuf,
+    directory: PathBuf,
     plain: u16,
     secure: u16,
 }
@@ -41,10 +41,10 @@ struct ZooKeeper {
 impl ZooKeeper {
     fn start() -> ZooKeeper {
         foreign::install_kafka().expect("Kafka's jars can be installed");
-        let folder = std::env::temp_dir().join(format!("vltava-secure-{}", std::process::id()));
-        std::fs::create_dir_all(&folder).expect("our own folder");
-        certificates(&folder);
-        let (plain, secure, at) = (free_port(), free_port(), folder.display());
+        let directory = std::env::temp_dir().join(format!("vltava-secure-{}", std::process::id()));
+        std::fs::create_dir_all(&directory).expect("our own folder");
+        certificates(&directory);
+        let (plain, secure, at) = (free_port(), free_port(), directory.display());
         let settings = format!(
             "tickTime=1000\nadmin.enableServer=false\ndataDir={at}/data\n\
              clientPort={plain}\nclientPortAddress=127.0.0.1\nsecureClientPort={secure}\nsecureClientPortAddress=127.0.0.1\n\
@@ -53,20 +53,22 @@ impl ZooKeeper {
              authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider\n"
         );
         let users = "Server { org.apache.zookeeper.server.auth.DigestLoginModule required user_vltava=\"river\"; };";
-        write(folder.join("zoo.cfg"), settings).and_then(|()| write(folder.join("jaas"), users)).expect("our folder");
+        write(directory.join("zoo.cfg"), settings)
+            .and_then(|()| write(directory.join("jaas"), users))
+            .expect("our folder");
         let mut java = Command::new("java");
         java.arg(format!("-Djava.security.auth.login.config={at}/jaas")).args(["-cp", &foreign::classpath()]);
-        java.arg("org.apache.zookeeper.server.ZooKeeperServerMain").arg(folder.join("zoo.cfg"));
-        let mut process = Process::spawn(&mut java, folder.join("zookeeper.log")).expect("java is there");
+        java.arg("org.apache.zookeeper.server.ZooKeeperServerMain").arg(directory.join("zoo.cfg"));
+        let mut process = Process::spawn(&mut java, directory.join("zookeeper.log")).expect("java is there");
         process.wait_listening(&format!("127.0.0.1:{secure}"), START_MAX).expect("ZooKeeper starts");
-        ZooKeeper { process, folder, plain, secure }
+        ZooKeeper { process, directory, plain, secure }
     }
 
     /// A broker whose metadata is there, with these settings beside.
     fn broker(&self, listen: &str, settings: &[&str]) -> Command {
         let mut broker = vltava();
         broker.args(["serve", "--listen", listen, "--set", "vltava.http.listen=none", "--data-dir"]);
-        broker.arg(self.folder.join("broker"));
+        broker.arg(self.directory.join("broker"));
         let connect = format!("zookeeper.connect=127.0.0.1:{}/rivers", self.secure);
         for setting in [&[connect.as_str(), "zookeeper.ssl.client.enable=true"], settings].concat() {
             broker.args(["--set", setting]);
@@ -78,7 +80,7 @@ impl ZooKeeper {
 impl Drop for ZooKeeper {
     fn drop(&mut self) {
         self.process.kill();
-        let _ = std::fs::remove_dir_all(&self.folder);
+        let _ = std::fs::remove_dir_all(&self.directory);
     }
 }
 
@@ -89,7 +91,7 @@ fn example(zookeeper: &ZooKeeper) -> String {
     let localize = |line: &str| match line.split_once('=') {
         Some((name @ "zookeeper.connect", _)) => format!("{name}=127.0.0.1:{}/rivers\n", zookeeper.secure),
         Some((name @ "zookeeper.ssl.truststore.location", _)) => {
-            format!("{name}={}/ours.pem\n", zookeeper.folder.display())
+            format!("{name}={}/ours.pem\n", zookeeper.directory.display())
         }
         _ => line.replace("\"..\"", "\"river\"") + "\n",
     };
@@ -100,7 +102,7 @@ fn example(zookeeper: &ZooKeeper) -> String {
 #[ignore = "needs a ZooKeeper"]
 fn a_broker_uses_tls_and_authenticates() {
     let zookeeper = ZooKeeper::start();
-    let trust = |name: &str| format!("zookeeper.ssl.truststore.location={}", zookeeper.folder.join(name).display());
+    let trust = |name: &str| format!("zookeeper.ssl.truststore.location={}", zookeeper.directory.join(name).display());
     let (ours, login) = (trust("ours.pem"), format!("{JAAS} username=\"vltava\" password=\"river\";"));
     let wrong = login.replace("river", "lake");
     for (settings, expected) in [
@@ -109,15 +111,15 @@ fn a_broker_uses_tls_and_authenticates() {
         ([&ours, &wrong], "authentication failed for user vltava"),
     ] {
         let output = zookeeper.broker("127.0.0.1:0", &settings.map(String::as_str)).output().expect("it is built");
-        let said = String::from_utf8_lossy(&output.stderr);
-        assert!(!output.status.success() && said.contains(expected), "{settings:?}: {said}");
+        let printed = String::from_utf8_lossy(&output.stderr);
+        assert!(!output.status.success() && printed.contains(expected), "{settings:?}: {printed}");
     }
 
     let address = free_address();
     let example = example(&zookeeper);
     let serve = || {
         let mut broker = zookeeper.broker(&address, &example.lines().collect::<Vec<_>>());
-        let mut node = Process::spawn(&mut broker, zookeeper.folder.join("broker.log")).expect("the binary starts");
+        let mut node = Process::spawn(&mut broker, zookeeper.directory.join("broker.log")).expect("the binary starts");
         node.wait_listening(&address, START_MAX).expect("the broker starts");
         node
     };

@@ -71,7 +71,7 @@ impl Administrator {
             return;
         }
         if let Some(topic) = self.missing.first().cloned() {
-            return self.ask(now, create(&topic), Operation::Create(topic));
+            return self.send_request(now, create(&topic), Operation::Create(topic));
         }
         if self.oracle.borrow().is_healing {
             return;
@@ -86,7 +86,7 @@ impl Administrator {
         }
     }
 
-    fn ask(&mut self, now: Now, request: impl Into<Request>, pending: Operation) {
+    fn send_request(&mut self, now: Now, request: impl Into<Request>, pending: Operation) {
         let number = self.host.engine.send(now.at, Target::Controller, request, TIMEOUT_MS);
         self.pending.insert(number, pending);
     }
@@ -109,7 +109,7 @@ impl Administrator {
         let Some(name) = self.pick(&names) else { return };
         let partitions = 1 + i32::try_from(self.rng.below(3)).expect("small");
         let topic = NewTopic { name, partitions, replicas: self.replicas, configs: Vec::new() };
-        self.ask(now, create(&topic), Operation::CreateTemporary);
+        self.send_request(now, create(&topic), Operation::CreateTemporary);
     }
 
     fn delete(&mut self, now: Now) {
@@ -122,7 +122,7 @@ impl Administrator {
             timeout_ms: 3000,
             ..Default::default()
         };
-        self.ask(now, request, Operation::Delete);
+        self.send_request(now, request, Operation::Delete);
     }
 
     fn grow(&mut self, now: Now) {
@@ -133,7 +133,7 @@ impl Administrator {
         }
         let topic = CreatePartitionsTopic { name: name.clone(), count, assignments: None, ..Default::default() };
         let request = CreatePartitionsRequest { topics: vec![topic], timeout_ms: 3000, ..Default::default() };
-        self.ask(now, request, Operation::Grow(name, count));
+        self.send_request(now, request, Operation::Grow(name, count));
     }
 
     /// Changes a topic config that no invariant depends on.
@@ -156,7 +156,7 @@ impl Administrator {
         let resource =
             AlterConfigsResource { resource_type: 2, resource_name: name, configs: vec![config], ..Default::default() };
         let request = IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() };
-        self.ask(now, request, Operation::Alter);
+        self.send_request(now, request, Operation::Alter);
     }
 
     fn trim(&mut self, now: Now) {
@@ -173,7 +173,7 @@ impl Administrator {
         let partition = DeleteRecordsPartition { partition_index, offset, ..Default::default() };
         let topic = DeleteRecordsTopic { name, partitions: vec![partition], ..Default::default() };
         let request = DeleteRecordsRequest { topics: vec![topic], timeout_ms: 3000, ..Default::default() };
-        self.ask(now, request, Operation::Trim);
+        self.send_request(now, request, Operation::Trim);
     }
 
     fn describe(&mut self, now: Now) {
@@ -215,13 +215,13 @@ impl Administrator {
                 AlterConfigsRequest { resources: vec![resource], validate_only: true, ..Default::default() }.into()
             }
         };
-        self.ask(now, request, Operation::Describe);
+        self.send_request(now, request, Operation::Describe);
     }
 
-    fn answers(&mut self) {
+    fn handle_responses(&mut self) {
         while let Some((number, result)) = self.host.engine.poll() {
             let Some(pending) = self.pending.remove(&number) else { continue };
-            self.oracle.borrow_mut().figures.admin += 1;
+            self.oracle.borrow_mut().counts.admin += 1;
             match result {
                 Ok(response) => self.on_response(&pending, &response),
                 Err(failure @ (Failure::Unsupported | Failure::Denied)) => panic!("{pending:?}: {failure:?}"),
@@ -322,4 +322,4 @@ pub fn create(topic: &NewTopic) -> CreateTopicsRequest {
     CreateTopicsRequest { topics: vec![topic], timeout_ms: 3000, ..Default::default() }
 }
 
-asks!(Administrator);
+admin_actor!(Administrator);

@@ -74,24 +74,25 @@ impl Auditor {
     }
 
     /// Requests the offsets that are still unknown.
-    fn ask(&mut self, now: Now) {
+    fn request_offsets(&mut self, now: Now) {
         let Some(topic_partitions) = self.topic_partitions(now) else { return };
-        for spot in &topic_partitions {
+        for topic_partition in &topic_partitions {
             for (which, known) in [(EARLIEST, &self.starts), (LATEST, &self.ends)] {
-                let is_in_flight = self.in_flight.values().any(|sent| sent.0 == *spot && sent.1 == which);
-                if known.contains_key(spot) || is_in_flight {
+                let is_in_flight = self.in_flight.values().any(|sent| sent.0 == *topic_partition && sent.1 == which);
+                if known.contains_key(topic_partition) || is_in_flight {
                     continue;
                 }
-                let topic = self.admin.engine.cluster.topic(&spot.0);
-                let leader = topic.and_then(|topic| topic.partition(spot.1)?.leader);
+                let topic = self.admin.engine.cluster.topic(&topic_partition.0);
+                let leader = topic.and_then(|topic| topic.partition(topic_partition.1)?.leader);
                 let Some(leader) = leader else { continue };
-                let request = list_offsets(spot, which);
+                let request = list_offsets(topic_partition, which);
                 let number = self.admin.engine.send(now.at, Target::Node(leader), request, 2000);
-                self.in_flight.insert(number, (spot.clone(), which, now.at));
+                self.in_flight.insert(number, (topic_partition.clone(), which, now.at));
             }
         }
-        let is_known =
-            topic_partitions.iter().all(|spot| self.starts.contains_key(spot) && self.ends.contains_key(spot));
+        let is_known = topic_partitions.iter().all(|topic_partition| {
+            self.starts.contains_key(topic_partition) && self.ends.contains_key(topic_partition)
+        });
         if is_known && self.in_flight.is_empty() {
             self.advance(now, topic_partitions);
         }
@@ -102,13 +103,17 @@ impl Auditor {
         let mut oracle = self.oracle.borrow_mut();
         if self.stage == Stage::Listing {
             self.stage = Stage::Reading;
-            oracle.ends =
-                topic_partitions.iter().map(|spot| (spot.clone(), (self.starts[spot], self.ends[spot]))).collect();
-            self.reader.engine.assign(now, topic_partitions.into_iter().map(|spot| (spot, None)));
+            oracle.ends = topic_partitions
+                .iter()
+                .map(|topic_partition| {
+                    (topic_partition.clone(), (self.starts[topic_partition], self.ends[topic_partition]))
+                })
+                .collect();
+            self.reader.engine.assign(now, topic_partitions.into_iter().map(|topic_partition| (topic_partition, None)));
             return;
         }
-        for (spot, begin) in &mut oracle.ends {
-            begin.0 = begin.0.max(self.starts[spot]);
+        for (topic_partition, begin) in &mut oracle.ends {
+            begin.0 = begin.0.max(self.starts[topic_partition]);
         }
         oracle.is_audited = true;
         self.stage = Stage::Done;
@@ -116,15 +121,15 @@ impl Auditor {
 
     fn poll_responses(&mut self, now: Now) {
         while let Some((number, result)) = self.admin.engine.poll() {
-            let Some((spot, which, sent_at)) = self.in_flight.remove(&number) else { continue };
+            let Some((topic_partition, which, sent_at)) = self.in_flight.remove(&number) else { continue };
             let Ok(Response::ListOffsets(response)) = result else { continue };
             for partition in response.topics.iter().flat_map(|topic| &topic.partitions) {
                 if partition.error_code.is_ok() {
                     if which == LATEST {
-                        self.oracle.borrow_mut().ended(now.at, &spot, Offset(partition.offset), sent_at);
+                        self.oracle.borrow_mut().ended(now.at, &topic_partition, Offset(partition.offset), sent_at);
                     }
                     let known = if which == EARLIEST { &mut self.starts } else { &mut self.ends };
-                    known.insert(spot.clone(), Offset(partition.offset));
+                    known.insert(topic_partition.clone(), Offset(partition.offset));
                 }
             }
         }
@@ -145,12 +150,14 @@ impl Auditor {
             self.positions.insert(consumed.spot.clone(), consumed.position);
         }
         while let Some(event) = self.reader.engine.poll_event() {
-            if let ConsumerEvent::Stuck { spot, position, code } = event {
-                panic!("{}-{} cannot be read at {position}: {code}", spot.0, spot.1);
+            if let ConsumerEvent::Stuck { spot: topic_partition, position, code } = event {
+                panic!("{}-{} cannot be read at {position}: {code}", topic_partition.0, topic_partition.1);
             }
         }
         let engine = &self.reader.engine;
-        let is_read = |(spot, end): (&TopicPartition, &Offset)| engine.position(spot).is_some_and(|at| at >= *end);
+        let is_read = |(topic_partition, end): (&TopicPartition, &Offset)| {
+            engine.position(topic_partition).is_some_and(|at| at >= *end)
+        };
         if self.stage == Stage::Reading && self.ends.iter().all(is_read) {
             self.stage = Stage::ListingAgain;
             self.starts.clear();
@@ -162,14 +169,14 @@ impl Auditor {
     }
 }
 
-fn list_offsets(spot: &TopicPartition, which: i64) -> ListOffsetsRequest {
+fn list_offsets(topic_partition: &TopicPartition, which: i64) -> ListOffsetsRequest {
     let partition = ListOffsetsPartition {
-        partition_index: spot.1.0,
+        partition_index: topic_partition.1.0,
         current_leader_epoch: -1,
         timestamp: which,
         ..Default::default()
     };
-    let topic = ListOffsetsTopic { name: spot.0.clone(), partitions: vec![partition], ..Default::default() };
+    let topic = ListOffsetsTopic { name: topic_partition.0.clone(), partitions: vec![partition], ..Default::default() };
     ListOffsetsRequest { replica_id: -1, topics: vec![topic], timeout_ms: 2000, ..Default::default() }
 }
 
@@ -188,7 +195,7 @@ impl Actor for Auditor {
         self.poll_responses(now);
         if self.is_listing() && now.at >= self.next_try {
             self.next_try = now.at.plus_ms(20);
-            self.ask(now);
+            self.request_offsets(now);
         }
         self.read(now);
         self.admin.output(out);

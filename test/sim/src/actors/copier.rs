@@ -77,8 +77,9 @@ impl Copier {
                     return;
                 }
                 let positions = self.reader.engine.positions().into_iter();
-                let moved = positions.filter(|(spot, position)| before.get(spot) != Some(position));
-                let moved = moved.map(|(spot, position)| (spot, position.into())).collect();
+                let moved =
+                    positions.filter(|(topic_partition, position)| before.get(topic_partition) != Some(position));
+                let moved = moved.map(|(topic_partition, position)| (topic_partition, position.into())).collect();
                 self.read = self.reader.engine.group_metadata().map(|group| (moved, group));
                 self.before = before;
                 if self.transactor.begin(now) {
@@ -105,8 +106,8 @@ impl Copier {
 
     /// Seeks back to the start of the transaction.
     fn rewind(&mut self, now: Now) {
-        for (spot, offset) in std::mem::take(&mut self.before) {
-            self.reader.engine.seek(now, &spot, Ok(offset.into()));
+        for (topic_partition, offset) in std::mem::take(&mut self.before) {
+            self.reader.engine.seek(now, &topic_partition, Ok(offset.into()));
         }
     }
 
@@ -127,12 +128,13 @@ impl Copier {
     fn events(&mut self, now: Now) {
         while let Some(event) = self.reader.engine.poll_event() {
             match event {
-                ConsumerEvent::Revoked { spots } | ConsumerEvent::Lost { spots } => {
-                    self.before.retain(|spot, _| !spots.contains(spot));
+                ConsumerEvent::Revoked { spots: topic_partitions }
+                | ConsumerEvent::Lost { spots: topic_partitions } => {
+                    self.before.retain(|topic_partition, _| !topic_partitions.contains(topic_partition));
                     self.reader.engine.release(now);
                 }
-                ConsumerEvent::Stuck { spot, position, code } => {
-                    panic!("{}-{} cannot be read at {position}: {code}", spot.0, spot.1)
+                ConsumerEvent::Stuck { spot: topic_partition, position, code } => {
+                    panic!("{}-{} cannot be read at {position}: {code}", topic_partition.0, topic_partition.1)
                 }
                 ConsumerEvent::Refused { code, .. } => panic!("a copier is refused: {code}"),
                 _ => {}

@@ -85,7 +85,7 @@ impl Inspector {
         }
     }
 
-    fn answers(&mut self) {
+    fn handle_responses(&mut self) {
         while let Some((number, result)) = self.host.engine.poll() {
             let Some((node, sent_at)) = self.in_flight.remove(&number) else { continue };
             match result {
@@ -157,4 +157,4 @@ impl Inspector {
     }
 }
 
-asks!(Inspector);
+admin_actor!(Inspector);

@@ -120,8 +120,9 @@ impl GroupMember {
                     let incarnation = if self.is_static { 0 } else { self.restarts };
                     oracle.assigned(&self.group, self.number + 1000 * incarnation, generation, &all);
                 }
-                ConsumerEvent::Revoked { spots } | ConsumerEvent::Lost { spots } => {
-                    self.positions.retain(|spot, _| !spots.contains(spot));
+                ConsumerEvent::Revoked { spots: topic_partitions }
+                | ConsumerEvent::Lost { spots: topic_partitions } => {
+                    self.positions.retain(|topic_partition, _| !topic_partitions.contains(topic_partition));
                     self.host.engine.release(now);
                 }
                 ConsumerEvent::PollOverdue { .. } | ConsumerEvent::Missing { .. } => {}
@@ -130,15 +131,16 @@ impl GroupMember {
                     Err(CommitError::Failed(Failure::NotSent) | CommitError::NoMember) => {}
                     Err(_) => oracle.committed(now.at, &self.group, &offsets, Fate::Open),
                 },
-                ConsumerEvent::Found { spot, committed, asked_at } => {
-                    oracle.found(&self.group, &spot, committed, asked_at);
-                    self.positions.remove(&spot);
+                ConsumerEvent::Found { spot: topic_partition, committed, asked_at } => {
+                    oracle.found(&self.group, &topic_partition, committed, asked_at);
+                    self.positions.remove(&topic_partition);
                 }
-                ConsumerEvent::Stuck { spot, position, code } => {
-                    panic!("{}-{} cannot be read at {position}: {code}", spot.0, spot.1)
+                ConsumerEvent::Stuck { spot: topic_partition, position, code } => {
+                    panic!("{}-{} cannot be read at {position}: {code}", topic_partition.0, topic_partition.1)
                 }
-                ConsumerEvent::NoOffset { spot } | ConsumerEvent::Truncated { spot, .. } => {
-                    panic!("{}-{} is read by nobody who has no reset policy", spot.0, spot.1)
+                ConsumerEvent::NoOffset { spot: topic_partition }
+                | ConsumerEvent::Truncated { spot: topic_partition, .. } => {
+                    panic!("{}-{} is read by nobody who has no reset policy", topic_partition.0, topic_partition.1)
                 }
                 ConsumerEvent::TopicRefused { topic, code } => panic!("{topic} is refused: {code}"),
                 // A broker crash may restore the member that this one replaced. The fenced member is then restarted.

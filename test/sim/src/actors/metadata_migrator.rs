@@ -11,19 +11,19 @@ const TIMEOUT_MS: u64 = 1000;
 /// The config resource type of brokers.
 const BROKER: i8 = 4;
 
-pub struct Migrant {
+pub struct MetadataMigrator {
     host: Host<Admin>,
     oracle: SharedOracle,
     rng: Rng,
     next_act: Instant,
 }
 
-impl Migrant {
+impl MetadataMigrator {
     #[must_use]
-    pub fn new(options: Options, oracle: SharedOracle, seed: u64) -> Migrant {
+    pub fn new(options: Options, oracle: SharedOracle, seed: u64) -> MetadataMigrator {
         let mut rng = Rng::new(seed);
         let next_act = Instant(1000 * rng.below(3000));
-        Migrant { host: Host::new(Admin::new(options)), oracle, rng, next_act }
+        MetadataMigrator { host: Host::new(Admin::new(options)), oracle, rng, next_act }
     }
 
     fn act(&mut self, now: Now) {
@@ -46,7 +46,7 @@ impl Migrant {
         self.host.engine.send(now.at, Target::Controller, request, TIMEOUT_MS);
     }
 
-    fn answers(&mut self) {
+    fn handle_responses(&mut self) {
         while let Some((_, result)) = self.host.engine.poll() {
             let Ok(Response::IncrementalAlterConfigs(response)) = result else { continue };
             for resource_result in response.responses {
@@ -61,4 +61,4 @@ impl Migrant {
     }
 }
 
-asks!(Migrant);
+admin_actor!(MetadataMigrator);

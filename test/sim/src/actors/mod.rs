@@ -1,7 +1,7 @@
 //! The workloads: real client state machines that report their results to the oracle.
 
-/// Implements `Actor` for a type with a `host`: calls `answers` after each input, and `act` when `next_act` is due.
-macro_rules! asks {
+/// Implements `Actor` for a type with a `host`: calls `handle_responses` after each input, and `act` when `next_act` is due.
+macro_rules! admin_actor {
     ($name:ty) => {
         impl crate::actor::Actor for $name {
             fn handle(
@@ -11,7 +11,7 @@ macro_rules! asks {
                 out: &mut Vec<crate::actor::ActorOutput>,
             ) {
                 self.host.input(now, input);
-                self.answers();
+                self.handle_responses();
                 if now.at >= self.next_act {
                     self.act(now);
                 }
@@ -48,11 +48,11 @@ pub use auditor::Auditor;
 pub use copier::Copier;
 pub use inspector::Inspector;
 pub use member::{GroupMember, Recipe};
-pub use metadata_migrator::Migrant;
+pub use metadata_migrator::MetadataMigrator;
 pub use mover::Mover;
-pub use offset_monitor::Gauge;
+pub use offset_monitor::OffsetMonitor;
 pub use reader::Reader;
-pub use security_admin::{CLIENT, Warden};
+pub use security_admin::{CLIENT, SecurityAdmin};
 pub use sender::Sender;
 pub use tiered_client::TieredClient;
 pub use transactor::ProducerRecipe;

@@ -67,7 +67,7 @@ impl Mover {
         self.host.engine.send(now.at, Target::Node(node), request, TIMEOUT_MS);
     }
 
-    fn answers(&mut self) {
+    fn handle_responses(&mut self) {
         while let Some((number, result)) = self.host.engine.poll() {
             match (self.in_flight.remove(&number), result) {
                 (Some((node, sent_at)), Ok(Response::DescribeLogDirs(response))) => {
@@ -123,4 +123,4 @@ fn check_response(response: &AlterReplicaLogDirsResponse) {
     assert!(results.all(|result| known.contains(&result.error_code)), "a move is refused: {response:?}");
 }
 
-asks!(Mover);
+admin_actor!(Mover);

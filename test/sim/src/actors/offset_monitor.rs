@@ -15,7 +15,7 @@ const TIMEOUT_MS: u64 = 1000;
 const SAFE_DOWNGRADE: i8 = 2;
 const UPGRADE: i8 = 1;
 
-pub struct Gauge {
+pub struct OffsetMonitor {
     host: Host<Admin>,
     ledger: SharedLedger,
     rng: Rng,
@@ -26,9 +26,9 @@ pub struct Gauge {
     changes_version: bool,
 }
 
-impl Gauge {
-    pub fn new(options: Options, ledger: SharedLedger, seed: u64, changes_version: bool) -> Gauge {
-        Gauge {
+impl OffsetMonitor {
+    pub fn new(options: Options, ledger: SharedLedger, seed: u64, changes_version: bool) -> OffsetMonitor {
+        OffsetMonitor {
             host: Host::new(Admin::new(options)),
             ledger,
             rng: Rng::new(seed),
@@ -41,8 +41,8 @@ impl Gauge {
 
     fn act(&mut self, now: Now) {
         self.next_act = now.at.plus_ms(50 + self.rng.below(200));
-        let spots = self.ledger.borrow().spots.clone();
-        for topic_partition in &spots {
+        let topic_partitions = self.ledger.borrow().topic_partitions.clone();
+        for topic_partition in &topic_partitions {
             self.host.engine.cluster.want(now.at, &topic_partition.0);
             let topic = self.host.engine.cluster.topic(&topic_partition.0);
             let Some(leader) = topic.and_then(|topic| topic.partition(topic_partition.1)?.leader) else { continue };
@@ -72,7 +72,7 @@ impl Gauge {
         }
     }
 
-    fn answers(&mut self) {
+    fn handle_responses(&mut self) {
         while let Some((number, result)) = self.host.engine.poll() {
             let Some((topic_partition, is_stable, sent_at)) = self.in_flight.remove(&number) else { continue };
             let Ok(Response::ListOffsets(response)) = result else { continue };
@@ -108,4 +108,4 @@ fn list_offsets(topic_partition: &TopicPartition, is_stable: bool) -> ListOffset
     }
 }
 
-asks!(Gauge);
+admin_actor!(OffsetMonitor);

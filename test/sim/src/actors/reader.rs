@@ -40,8 +40,8 @@ impl Reader {
         self.next_act = now.at.plus_ms(1 + self.rng.below(200));
         if !self.is_assigned {
             self.is_assigned = true;
-            let spots = self.ledger.borrow().spots.clone();
-            self.host.engine.assign(now, spots.into_iter().map(|spot| (spot, None)));
+            let topic_partitions = self.ledger.borrow().topic_partitions.clone();
+            self.host.engine.assign(now, topic_partitions.into_iter().map(|topic_partition| (topic_partition, None)));
         } else if !self.is_last && self.rng.one_in(30) {
             self.host.replace(Consumer::new((self.recipe)(&mut self.rng)), out);
             self.next.clear();
@@ -73,8 +73,8 @@ impl Reader {
             ledger.last.1 = self.host.engine.positions();
         }
         while let Some(event) = self.host.engine.poll_event() {
-            if let ConsumerEvent::Stuck { spot, position, code } = event {
-                panic!("{}-{} cannot be read at {position}: {code}", spot.0, spot.1);
+            if let ConsumerEvent::Stuck { spot: topic_partition, position, code } = event {
+                panic!("{}-{} cannot be read at {position}: {code}", topic_partition.0, topic_partition.1);
             }
         }
     }

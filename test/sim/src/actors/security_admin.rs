@@ -40,7 +40,7 @@ enum Operation {
     Verify { subject: u32, value: i32, node: NodeId },
 }
 
-pub struct Warden {
+pub struct SecurityAdmin {
     host: Host<Admin>,
     oracle: SharedOracle,
     rng: Rng,
@@ -63,10 +63,10 @@ fn name(subject: u32) -> Text {
     Text::from(format!("subject-{subject}"))
 }
 
-impl Warden {
+impl SecurityAdmin {
     #[must_use]
-    pub fn new(options: Options, oracle: SharedOracle, nodes: Vec<NodeId>, seed: u64) -> Warden {
-        Warden {
+    pub fn new(options: Options, oracle: SharedOracle, nodes: Vec<NodeId>, seed: u64) -> SecurityAdmin {
+        SecurityAdmin {
             host: Host::new(Admin::new(options)),
             oracle,
             rng: Rng::new(seed),
@@ -99,7 +99,7 @@ impl Warden {
         if is_calm && !old.is_empty() && !self.rng.one_in(3) {
             let (subject, value) = old[usize::try_from(self.rng.below(old.len() as u64)).expect("few")];
             let node = self.nodes[usize::try_from(self.rng.below(self.nodes.len() as u64)).expect("few")];
-            return self.ask(
+            return self.send_request(
                 now,
                 Target::Node(node),
                 describe_request(subject),
@@ -115,16 +115,16 @@ impl Warden {
             (false, Kind::Acl) => 1,
             (false, _) => 4096 + i32::try_from(self.rng.below(1000)).expect("small"),
         };
-        self.ask(now, Target::Controller, change(self.subject, value), Operation::Change(value));
+        self.send_request(now, Target::Controller, change(self.subject, value), Operation::Change(value));
     }
 
-    fn ask(&mut self, now: Now, to: Target, request: Request, pending: Operation) {
+    fn send_request(&mut self, now: Now, to: Target, request: Request, pending: Operation) {
         let number = self.host.engine.send(now.at, to, request, TIMEOUT_MS);
         self.pending.insert(number, pending);
         self.sent_at = now.at;
     }
 
-    fn answers(&mut self) {
+    fn handle_responses(&mut self) {
         while let Some((number, result)) = self.host.engine.poll() {
             let Some(pending) = self.pending.remove(&number) else { continue };
             match (pending, result) {
@@ -143,7 +143,7 @@ impl Warden {
                         "{:?} {subject} is {value}, which was acknowledged, and broker {node} goes by {seen}",
                         kind(subject)
                     );
-                    self.oracle.borrow_mut().rights_seen += 1;
+                    self.oracle.borrow_mut().security_changes_seen += 1;
                 }
                 (Operation::Verify { .. }, Err(_)) => {}
             }
@@ -254,4 +254,4 @@ fn seen(response: &Response) -> i32 {
     }
 }
 
-asks!(Warden);
+admin_actor!(SecurityAdmin);

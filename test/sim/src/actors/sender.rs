@@ -212,7 +212,7 @@ impl Sender {
                 }
             }
             Err(error) => {
-                oracle.figures.failed += 1;
+                oracle.counts.failed += 1;
                 assert!(!self.is_proof, "{topic}: a record is refused by a cluster that is well: {error:?}");
                 let fleeting = oracle.natures.get(&topic).is_none_or(|nature| nature.fleeting);
                 assert!(fleeting || is_expected(&error), "{topic}: a record is refused: {error:?}");

@@ -72,7 +72,7 @@ impl TieredClient {
         (self.now, self.next_act) = (now, now.at.plus_ms(1 + self.rng.below(history.plan.pace_ms)));
         let places = self.places(history);
         if let Some(topic) = self.missing.first().filter(|_| self.pending.is_empty()) {
-            self.ask(Target::Controller, create(topic), Pending::Create);
+            self.send_request(Target::Controller, create(topic), Pending::Create);
         }
         history.is_set_up |= self.missing.is_empty();
         if history.is_healing {
@@ -97,18 +97,18 @@ impl TieredClient {
             3 => self.rotate_replicas(&place),
             4 => {
                 let request = ElectLeadersRequest { topic_partitions: None, ..Default::default() };
-                self.ask(Target::Controller, request, Pending::Other);
+                self.send_request(Target::Controller, request, Pending::Other);
             }
             5 | 6 => self.commit(history, &places),
             7..15 => {
                 let request = self.fetch(&place, offset);
-                self.ask(Target::Node(place.leader), request, Pending::Fetch(place, offset));
+                self.send_request(Target::Node(place.leader), request, Pending::Fetch(place, offset));
             }
             _ => self.produce(history, place),
         }
     }
 
-    fn ask(&mut self, target: Target, request: impl Into<Request>, pending: Pending) {
+    fn send_request(&mut self, target: Target, request: impl Into<Request>, pending: Pending) {
         self.pending.insert(self.host.engine.send_once(self.now.at, target, request, TIMEOUT_MS), pending);
     }
 
@@ -149,7 +149,7 @@ impl TieredClient {
         let topic_data =
             vec![produce_request::TopicProduceData { name, topic_id, partition_data, ..Default::default() }];
         let request = ProduceRequest { acks: -1, timeout_ms: 300, topic_data, ..Default::default() };
-        self.ask(Target::Node(place.leader), request, Pending::Produce(place, sent));
+        self.send_request(Target::Node(place.leader), request, Pending::Produce(place, sent));
     }
 
     fn fetch(&mut self, place: &Place, offset: Offset) -> FetchRequest {
@@ -172,7 +172,7 @@ impl TieredClient {
         let partitions = vec![DeleteRecordsPartition { partition_index, offset: offset.0, ..Default::default() }];
         let topics = vec![DeleteRecordsTopic { name: place.topic.clone(), partitions, ..Default::default() }];
         let request = DeleteRecordsRequest { topics, timeout_ms: 100, ..Default::default() };
-        self.ask(Target::Node(place.leader), request, Pending::Other);
+        self.send_request(Target::Node(place.leader), request, Pending::Other);
     }
 
     fn set_tiered(&mut self, history: &mut History, is_tiered: bool) {
@@ -186,16 +186,16 @@ impl TieredClient {
             (Text::from_static(TIERED), vec![AlterableConfig { name, value, ..Default::default() }]);
         let resources = vec![AlterConfigsResource { resource_type: 2, resource_name, configs, ..Default::default() }];
         let request = IncrementalAlterConfigsRequest { resources, ..Default::default() };
-        self.ask(Target::Controller, request, Pending::SetTiered(is_tiered));
+        self.send_request(Target::Controller, request, Pending::SetTiered(is_tiered));
     }
 
     fn replace_temporary_topic(&mut self) {
         if self.host.engine.cluster.topic(TEMPORARY).is_none_or(|topic| !topic.error.is_ok()) {
-            return self.ask(Target::Controller, create(&self.temporary), Pending::Other);
+            return self.send_request(Target::Controller, create(&self.temporary), Pending::Other);
         }
         let name = Some(Text::from_static(TEMPORARY));
         let topics = vec![delete_topics_request::DeleteTopicState { name, ..Default::default() }];
-        self.ask(
+        self.send_request(
             Target::Controller,
             DeleteTopicsRequest { topics, timeout_ms: 500, ..Default::default() },
             Pending::Other,
@@ -213,7 +213,7 @@ impl TieredClient {
             Some(known.replicas.iter().cycle().skip(1).take(known.replicas.len()).map(|node| node.0).collect());
         let partitions = vec![ReassignablePartition { partition_index: index.0, replicas, ..Default::default() }];
         let topics = vec![ReassignableTopic { name: place.topic.clone(), partitions, ..Default::default() }];
-        self.ask(
+        self.send_request(
             Target::Controller,
             AlterPartitionReassignmentsRequest { topics, ..Default::default() },
             Pending::Other,
@@ -226,14 +226,14 @@ impl TieredClient {
         let find = |topic: &str| places.iter().find(|place| place.topic == topic && place.partition.partition.0 == 0);
         let Some((coordinator, place)) = find(OFFSETS).zip(find(TIERED)) else {
             let request = FindCoordinatorRequest { coordinator_keys: vec![GROUP], ..Default::default() };
-            return self.ask(Target::Any, request, Pending::Other);
+            return self.send_request(Target::Any, request, Pending::Other);
         };
         let committed_offset = history.partitions.get(&place.partition).map_or(0, |known| known.high_watermark.0);
         let partitions = vec![OffsetCommitRequestPartition { committed_offset, ..Default::default() }];
         let (name, topic_id) = (place.topic.clone(), place.partition.topic);
         let topics = vec![OffsetCommitRequestTopic { name, topic_id, partitions, ..Default::default() }];
         let request = OffsetCommitRequest { group_id: GROUP, topics, ..Default::default() };
-        self.ask(Target::Node(coordinator.leader), request, Pending::Commit);
+        self.send_request(Target::Node(coordinator.leader), request, Pending::Commit);
     }
 
     /// Starts the scans that the audit lacks. A failed scan restarts.
@@ -254,7 +254,7 @@ impl TieredClient {
                     ..Default::default()
                 };
                 let request = OffsetFetchRequest { groups: vec![group], ..Default::default() };
-                self.ask(Target::Node(place.leader), request, Pending::Committed);
+                self.send_request(Target::Node(place.leader), request, Pending::Committed);
             }
         }
     }
@@ -265,15 +265,15 @@ impl TieredClient {
         let partitions = vec![ListOffsetsPartition { partition_index, timestamp, ..Default::default() }];
         let topics = vec![ListOffsetsTopic { name: place.topic.clone(), partitions, ..Default::default() }];
         let request = ListOffsetsRequest { replica_id: -1, topics, timeout_ms: 1000, ..Default::default() };
-        self.ask(Target::Node(place.leader), request, pending);
+        self.send_request(Target::Node(place.leader), request, pending);
     }
 
     fn scan(&mut self, place: Place, offset: Offset) {
         let request = self.fetch(&place, offset);
-        self.ask(Target::Node(place.leader), request, Pending::Scan(place, offset));
+        self.send_request(Target::Node(place.leader), request, Pending::Scan(place, offset));
     }
 
-    fn answers(&mut self) {
+    fn handle_responses(&mut self) {
         while let Some((number, result)) = self.host.engine.poll() {
             if let Some((pending, response)) = self.pending.remove(&number).zip(result.ok()) {
                 self.on_response(&mut self.history.clone().borrow_mut(), pending, &response);
@@ -386,4 +386,4 @@ fn listed(response: &ListOffsetsResponse) -> Option<Offset> {
     response.topics.first()?.partitions.first().filter(|it| it.error_code.is_ok()).map(|it| Offset(it.offset))
 }
 
-asks!(TieredClient);
+admin_actor!(TieredClient);

@@ -2,7 +2,7 @@
 //!
 //! Uses its own random stream, so that other scenarios do not change.
 
-use super::{Cluster, OFFSETS, WELL_MS, Weather, node};
+use super::{Cluster, Faults, OFFSETS, RECOVERY_MS, node};
 use crate::actors::{Mover, options};
 use crate::broker::ROOTS;
 use crate::node::Crash;
@@ -32,7 +32,7 @@ pub struct Directories {
 }
 
 impl Directories {
-    pub fn draw(seed: u64, processes: usize, weather: &mut Weather) -> Directories {
+    pub fn draw(seed: u64, processes: usize, faults: &mut Faults) -> Directories {
         let mut rng = Rng::new(seed ^ SALT);
         let mut counts = vec![1; processes];
         let mut victim = None;
@@ -41,10 +41,10 @@ impl Directories {
             counts = (0..processes).map(|_| some(&mut rng)).collect();
             victim = (0..processes).rfind(|process| counts[*process] > 1 && rng.one_in(2));
         }
-        let victim = victim.filter(|_| weather.wipe.is_none());
-        let is_lost = processes >= 3 && weather.full.is_none() && rng.one_in(2) && victim.is_some();
+        let victim = victim.filter(|_| faults.wipe.is_none());
+        let is_lost = processes >= 3 && faults.full.is_none() && rng.one_in(2) && victim.is_some();
         if let Some(victim) = victim.filter(|_| is_lost) {
-            weather.save_what_is_at(victim);
+            faults.save_what_is_at(victim);
         }
         let congestion = Some(Rng::new(!seed ^ SALT)).filter(|rng| rng.clone().one_in(2));
         Directories { rng, congestion, counts, victim, is_lost, failed: None }
@@ -123,7 +123,7 @@ impl Cluster {
     fn fail_directory(&mut self, world: &mut Sim, victim: usize) {
         let recently = Instant(world.now().at.0.saturating_sub(1_000_000));
         // The data to be lost must be replicated elsewhere.
-        if self.directories.is_lost && !self.scenario.oracle.borrow().ailments(&self.nodes(), recently).is_empty() {
+        if self.directories.is_lost && !self.scenario.oracle.borrow().problems(&self.nodes(), recently).is_empty() {
             return;
         }
         let rng = &mut self.directories.rng;
@@ -170,10 +170,10 @@ impl Cluster {
                 self.boot_all(world);
                 self.excuse_failed(world);
                 world.run(world.now().at.plus_ms(200));
-                let ailments = self.ailments(world);
-                let late = world.now().at >= since.plus_ms(WELL_MS);
-                assert!(!late, "{WELL_MS} ms after the last fault but a directory's not all is well: {ailments:?}");
-                if ailments.is_empty() {
+                let problems = self.problems(world);
+                let late = world.now().at >= since.plus_ms(RECOVERY_MS);
+                assert!(!late, "{RECOVERY_MS} ms after the last fault but a directory's not all is well: {problems:?}");
+                if problems.is_empty() {
                     break;
                 }
             }

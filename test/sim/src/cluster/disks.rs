@@ -32,15 +32,15 @@ impl Cluster {
         self.settle(world);
         self.scenario.oracle.borrow_mut().is_probing = false;
         world.pace = pace;
-        self.wait_until_well(world);
+        self.wait_until_healthy(world);
     }
 
     fn settle(&self, world: &mut Sim) {
         // Reports from just before a disk was replaced would pass for the new node having caught up.
         self.scenario.oracle.borrow_mut().views.clear();
-        self.wait_until_well(world);
+        self.wait_until_healthy(world);
         world.run(world.now().at.plus_ms(VOTE_RESTORED_MS));
-        self.wait_until_well(world);
+        self.wait_until_healthy(world);
     }
 
     pub(super) fn replace_disk(&mut self, world: &mut Sim, victim: usize) {

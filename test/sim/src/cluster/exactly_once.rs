@@ -1,7 +1,7 @@
 //! Exactly-once semantics under all faults: transactional producers, stream processors and `read_committed` consumers.
 
-use super::{Cluster, SESSION_MS, WELL_MS};
-use crate::actors::{Copier, Gauge, NewTopic, ProducerRecipe, Reader, Recipe, Writer, options};
+use super::{Cluster, RECOVERY_MS, SESSION_MS};
+use crate::actors::{Copier, NewTopic, OffsetMonitor, ProducerRecipe, Reader, Recipe, Writer, options};
 use crate::ledger::SharedLedger;
 use crate::oracle::Nature;
 use crate::scenario::{Outcome, Scenario, Sim};
@@ -96,19 +96,19 @@ impl Cluster {
         self.add_clients(&mut world, &ledger);
         self.inspect(&mut world);
         self.move_replicas(&mut world);
-        self.faults(&mut world);
+        self.inject_faults(&mut world);
         self.heal(&mut world);
         self.finish(&mut world, &ledger);
         // A broker that crashed last stays in the ISR until its session expires.
         world.run(world.now().at.plus_ms(SESSION_MS));
-        self.wait_until_well(&mut world);
+        self.wait_until_healthy(&mut world);
         self.compare(&world, &[WRITTEN, COPIED]);
-        let counts = ledger.borrow().counts();
-        world.trace.say(world.now().at, format_args!("{} transactions, {} committed", counts.0, counts.1));
+        let totals = ledger.borrow().counts();
+        world.trace.say(world.now().at, format_args!("{} transactions, {} committed", totals.0, totals.1));
         let mut outcome = self.scenario.outcome(&world);
-        let (all, committed) = (counts.0 as u64, counts.1 as u64);
-        let figures = &mut outcome.figures;
-        (figures.sent, figures.acknowledged, figures.failed) = (all, committed, all - committed);
+        let (all, committed) = (totals.0 as u64, totals.1 as u64);
+        let counts = &mut outcome.counts;
+        (counts.sent, counts.acknowledged, counts.failed) = (all, committed, all - committed);
         outcome
     }
 
@@ -119,12 +119,12 @@ impl Cluster {
         let partitions = scenario.topics[0].partitions;
         let (from, to) = (Text::from_static(WRITTEN), Text::from_static(COPIED));
         let (rng, hosts) = (&mut scenario.rng, &scenario.hosts);
-        ledger.borrow_mut().spots = [&from, &to]
+        ledger.borrow_mut().topic_partitions = [&from, &to]
             .iter()
             .flat_map(|topic| (0..partitions).map(|at| ((*topic).clone(), PartitionIndex(at))))
             .collect();
         let changes_version = rng.one_in(3);
-        let gauge = Gauge::new(client(rng, hosts, false), ledger.clone(), rng.next_u64(), changes_version);
+        let gauge = OffsetMonitor::new(client(rng, hosts, false), ledger.clone(), rng.next_u64(), changes_version);
         world.add_actor(Box::new(gauge));
         let ids = 1 + rng.below(3);
         let writers = 1 + usize::try_from(rng.below(4)).expect("small");
@@ -152,7 +152,7 @@ impl Cluster {
         ledger.borrow_mut().is_over = true;
         let since = world.now().at;
         // The writers' last transactions may have begun just now.
-        let bound = since.plus_ms(2 * (TIMEOUT_MS_MAX + END_MS) + WELL_MS);
+        let bound = since.plus_ms(2 * (TIMEOUT_MS_MAX + END_MS) + RECOVERY_MS);
         loop {
             let requested_at = world.now().at;
             world.run(world.now().at.plus_ms(700));
@@ -169,7 +169,7 @@ impl Cluster {
         let recipe = reader(&self.scenario.hosts, None);
         let last = Reader::new(recipe, ledger.clone(), self.scenario.rng.next_u64(), true);
         world.add_actor(Box::new(last));
-        let bound = world.now().at.plus_ms(WELL_MS);
+        let bound = world.now().at.plus_ms(RECOVERY_MS);
         loop {
             // The end offsets cover only records written before they were requested.
             let (requested_at, seen) = (world.now().at, ledger.borrow().seen());

@@ -31,17 +31,17 @@ impl Cluster {
             // cannot tolerate a failure.
             world.run(world.now().at.plus_ms(3_000));
         }
-        self.wait_until_well(world);
+        self.wait_until_healthy(world);
         let led = self.partitions_of_one_leader();
         let leads = |process: &usize| led.values().next() == Some(&node(*process));
         let victim = (0..self.count()).find(leads).expect("brokers lead");
         self.crash_one(world, victim, Crash::Kill);
         self.wait_until_writable(world, &led, "was killed");
-        self.wait_until_well(world);
+        self.wait_until_healthy(world);
         self.lose_log(world);
         self.scenario.oracle.borrow_mut().is_probing = false;
         world.pace = pace;
-        self.wait_until_well(world);
+        self.wait_until_healthy(world);
     }
 
     /// Fails writes to one log of a leader. Another replica must lead the partition until the broker restarts.

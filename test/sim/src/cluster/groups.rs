@@ -2,7 +2,7 @@
 //!
 //! Timeouts are short and histories small, so that a seed is cheap.
 
-use super::{Cluster, Directories, Power, WELL_MS, Weather};
+use super::{Cluster, Directories, Faults, Power, RECOVERY_MS};
 use crate::actors::groups::{GroupOperator, Member, MemberPlan};
 use crate::actors::{NewTopic, Sender, Writer, create, options};
 use crate::groups::{
@@ -34,7 +34,7 @@ struct Plan {
 pub fn run(mut scenario: Scenario, print: bool) -> Outcome {
     let rng = &mut scenario.rng;
     let count = if rng.one_in(3) { 1 } else { 3 };
-    let weather = Weather {
+    let faults = Faults {
         kills: rng.below(4) > 0,
         stops: rng.one_in(2),
         power: match rng.below(4) {
@@ -52,9 +52,9 @@ pub fn run(mut scenario: Scenario, print: bool) -> Outcome {
     let settings = plan.settings(rng, count);
     scenario.hosts = (0..count).map(Sim::host).collect();
     let (directories, booked) = (Directories::single(count), vec![u64::MAX; count]);
-    let mut cluster = Cluster { scenario, weather, directories, wipes: false, voters: count, booked, clients: 0 };
+    let mut cluster = Cluster { scenario, faults, directories, wipes: false, voters: count, booked, clients: 0 };
     let world = &mut cluster.world_with(print, &settings);
-    world.trace.say(world.now().at, format_args!("{count} brokers: {weather:?}, {plan:?}, {settings:?}"));
+    world.trace.say(world.now().at, format_args!("{count} brokers: {faults:?}, {plan:?}, {settings:?}"));
     cluster.boot_all(world);
 
     let (history, ledger) = (SharedHistory::default(), SharedLedger::default());
@@ -73,10 +73,10 @@ pub fn run(mut scenario: Scenario, print: bool) -> Outcome {
     cluster.compare(world, &[]);
 
     let (mut outcome, history) = (cluster.scenario.outcome(world), history.borrow());
-    let figures = &mut outcome.figures;
-    (figures.assigned, figures.committed) = (history.ownership.assigned, history.ownership.commits);
-    figures.consumed = history.delivered();
-    count_records(&disks(world)[0], figures);
+    let counts = &mut outcome.counts;
+    (counts.assigned, counts.committed) = (history.ownership.assigned, history.ownership.commits);
+    counts.consumed = history.delivered();
+    count_records(&disks(world)[0], counts);
     outcome
 }
 
@@ -182,14 +182,14 @@ impl Cluster {
         }
         let shared = (self.scenario.oracle.clone(), history.clone());
         world.add_actor(Box::new(GroupOperator::new(self.client_options(), shared, (setup, replicas))));
-        let deadline = world.now().at.plus_ms(WELL_MS);
+        let deadline = world.now().at.plus_ms(RECOVERY_MS);
         while !history.borrow().is_set_up {
-            assert!(world.now().at < deadline, "the topics and group configs do not exist after {WELL_MS} ms");
+            assert!(world.now().at < deadline, "the topics and group configs do not exist after {RECOVERY_MS} ms");
             world.run(world.now().at.plus_ms(50));
         }
         if !history.borrow().shares.is_empty() {
             // A machine that loses its page cache can lose its copy of a committed record before the monitor sees it.
-            let copies_min = if matches!(self.weather.power, Power::GoesAt(_)) { 1 } else { self.count().min(2) };
+            let copies_min = if matches!(self.faults.power, Power::GoesAt(_)) { 1 } else { self.count().min(2) };
             world.add_actor(Box::new(LogMonitor::new(disks(world), history.clone(), copies_min, STATE_PARTITIONS)));
         }
     }
@@ -260,10 +260,10 @@ impl Cluster {
             world.run(world.now().at.plus_ms(250));
             let (now, history) = (world.now().at, history.borrow());
             let mut problems = history.unconverged(Instant(now.0 - 1000 * plan.session_timeout_ms));
-            problems.extend(self.ailments(world));
-            let is_late = now >= since.plus_ms(WELL_MS);
+            problems.extend(self.problems(world));
+            let is_late = now >= since.plus_ms(RECOVERY_MS);
             if !problems.is_empty() {
-                assert!(!is_late, "the groups have not converged {WELL_MS} ms after the last fault: {problems:?}");
+                assert!(!is_late, "the groups have not converged {RECOVERY_MS} ms after the last fault: {problems:?}");
                 continue;
             }
             let logs = SourceLogs::read(&disks, &history);
@@ -271,7 +271,10 @@ impl Cluster {
             if incomplete.is_empty() || is_late {
                 history.check_deliveries(&self.scenario.oracle.borrow(), since);
                 history.check_outcomes(&logs);
-                assert!(incomplete.is_empty(), "neither acknowledged nor archived after {WELL_MS} ms: {incomplete:?}");
+                assert!(
+                    incomplete.is_empty(),
+                    "neither acknowledged nor archived after {RECOVERY_MS} ms: {incomplete:?}"
+                );
                 return;
             }
         }

@@ -34,6 +34,6 @@ impl Cluster {
         self.boot_all(world);
         // Reports from before the fault would pass for a recovery.
         self.scenario.oracle.borrow_mut().views.clear();
-        self.wait_until_well(world);
+        self.wait_until_healthy(world);
     }
 }

@@ -14,7 +14,7 @@ pub mod tiered;
 #[cfg(test)]
 mod upgrade;
 
-use crate::actors::{Inspector, Migrant, Sender, Warden, options};
+use crate::actors::{Inspector, MetadataMigrator, SecurityAdmin, Sender, options};
 use crate::broker::{BrokerProgram, NODE};
 use crate::network::Place::{self, Client, Process};
 use crate::node::Crash;
@@ -32,13 +32,13 @@ use types::{Instant, NodeId, Offset, Rng, Text};
 /// The longest that a broker stays unfenced after its last heartbeat.
 const SESSION_MS: u64 = 9000;
 /// How long a cluster may take to become healthy after the last fault, in simulated time.
-const WELL_MS: u64 = 30_000;
+const RECOVERY_MS: u64 = 30_000;
 /// How long a healthy cluster may take to acknowledge new records.
 const PROOF_MS: u64 = 10_000;
 /// How long all brokers may take to stop.
 const STOP_MS: u64 = 10_000;
 /// The time limit for verifying that the brokers apply the acknowledged ACLs, users and quotas.
-const RIGHTS_MS: u64 = 20_000;
+const SECURITY_CHANGES_MS: u64 = 20_000;
 /// The number of the sender that verifies recovery.
 const PROOF: usize = 1000;
 const OFFSETS: &str = "__consumer_offsets";
@@ -46,7 +46,7 @@ const TRANSACTIONS: &str = "__transaction_state";
 
 /// The faults that a scenario injects.
 #[derive(Clone, Copy, Debug)]
-struct Weather {
+struct Faults {
     kills: bool,
     stops: bool,
     /// Which machines lose power.
@@ -60,7 +60,7 @@ struct Weather {
     wipe: Option<usize>,
 }
 
-impl Weather {
+impl Faults {
     /// Restricts the faults so that other replicas keep the data of a process that will lose it.
     fn save_what_is_at(&mut self, process: usize) {
         self.full = None;
@@ -79,7 +79,7 @@ enum Power {
 
 struct Cluster {
     scenario: Scenario,
-    weather: Weather,
+    faults: Faults,
     directories: Directories,
     /// A voter comes back with an empty disk.
     wipes: bool,
@@ -99,7 +99,7 @@ pub fn run(scenario: Scenario, seed: u64, print: bool) -> Outcome {
         2 | 3 => (4, 3),
         _ => (3, 3),
     };
-    let mut weather = Weather {
+    let mut faults = Faults {
         kills: rng.below(4) > 0,
         stops: rng.one_in(2),
         power: match rng.below(4) {
@@ -114,19 +114,19 @@ pub fn run(scenario: Scenario, seed: u64, print: bool) -> Outcome {
         full: rng.one_in(6).then(|| usize::try_from(rng.below(count as u64)).expect("few")),
         wipe: (count >= 3 && rng.one_in(5)).then(|| usize::try_from(rng.below(3)).expect("few")),
     };
-    if let Some(victim) = weather.wipe {
-        weather.save_what_is_at(victim);
+    if let Some(victim) = faults.wipe {
+        faults.save_what_is_at(victim);
     }
-    let directories = Directories::draw(seed, count, &mut weather);
+    let directories = Directories::draw(seed, count, &mut faults);
     scenario.hosts = (0..count).map(Sim::host).collect();
     let booked = vec![u64::MAX; count];
-    let wipes = weather.wipe.is_some();
-    let mut cluster = Cluster { scenario, weather, directories, wipes, voters, booked, clients: 0 };
+    let wipes = faults.wipe.is_some();
+    let mut cluster = Cluster { scenario, faults, directories, wipes, voters, booked, clients: 0 };
     cluster.shape_topics();
     let mut world = cluster.world(print);
     world
         .trace
-        .say(world.now().at, format_args!("{count} brokers, {voters} vote: {weather:?}, {:?}", cluster.directories));
+        .say(world.now().at, format_args!("{count} brokers, {voters} vote: {faults:?}, {:?}", cluster.directories));
     for process in 0..count {
         let later_us = cluster.scenario.rng.below(500_000);
         world.boot_later(process, later_us);
@@ -139,16 +139,16 @@ pub fn run(scenario: Scenario, seed: u64, print: bool) -> Outcome {
     cluster.restore_zookeeper(&mut world, seed);
     cluster.move_replicas(&mut world);
     cluster.move_metadata(&mut world);
-    cluster.change_rights(&mut world);
-    cluster.faults(&mut world);
+    cluster.add_security_admin(&mut world);
+    cluster.inject_faults(&mut world);
     cluster.heal(&mut world);
     cluster.prove(&mut world);
-    cluster.see_rights(&mut world);
+    cluster.await_security_changes(&mut world);
     cluster.fail_over(&mut world);
     cluster.wake_during_fault(&mut world);
     cluster.lose_disks(&mut world);
     cluster.scenario.audit(&mut world);
-    cluster.wait_until_well(&mut world);
+    cluster.wait_until_healthy(&mut world);
     cluster.compare(&world, &[]);
     if cluster.scenario.kind == Kind::ZooKeeper {
         cluster.leave_to_kafka(&mut world);
@@ -171,7 +171,7 @@ impl Cluster {
 
     /// Gives every topic up to three replicas. Most topics keep `min.insync.replicas=2`.
     fn shape_topics(&mut self) {
-        let (replicas, power) = (self.replicas(), self.weather.power);
+        let (replicas, power) = (self.replicas(), self.faults.power);
         for topic in &mut self.scenario.topics {
             let rng = &mut self.scenario.rng;
             topic.replicas = replicas;
@@ -235,7 +235,7 @@ impl Cluster {
         if self.scenario.kind == Kind::Exact {
             common.extend(exactly_once::settings(rng, count));
         }
-        if self.weather.power == Power::GoesAnywhere {
+        if self.faults.power == Power::GoesAnywhere {
             common.push(("log.flush.interval.messages", "1".to_owned()));
         }
         // Derived without a draw, so that the other settings of a seed stay the same.
@@ -275,7 +275,7 @@ impl Cluster {
             });
         }
         let mut world = World::new(rng.next_u64(), programs, print);
-        world.may_fail = self.weather.full.is_some();
+        world.may_fail = self.faults.full.is_some();
         world.power_loss_is_silent = rng.one_in(2);
         if rng.one_in(4) {
             world.pace.network_us = (100, 10_000);
@@ -298,34 +298,34 @@ impl Cluster {
     /// Sometimes migrates the metadata out of ZooKeeper, but not if a disk will be lost: that requires three voters.
     fn move_metadata(&mut self, world: &mut Sim) {
         let scenario = &mut self.scenario;
-        if scenario.kind == Kind::ZooKeeper && scenario.rng.one_in(2) && self.weather.wipe.is_none() {
+        if scenario.kind == Kind::ZooKeeper && scenario.rng.one_in(2) && self.faults.wipe.is_none() {
             let options = Options { version_caps: BTreeMap::new(), ..options(&mut scenario.rng, &scenario.hosts) };
-            world.add_actor(Box::new(Migrant::new(options, scenario.oracle.clone(), scenario.rng.next_u64())));
+            world.add_actor(Box::new(MetadataMigrator::new(options, scenario.oracle.clone(), scenario.rng.next_u64())));
         }
     }
 
     /// Adds the actor that changes ACLs, users and quotas.
-    fn change_rights(&mut self, world: &mut Sim) {
+    fn add_security_admin(&mut self, world: &mut Sim) {
         if self.scenario.kind != Kind::Rights {
             return;
         }
         let nodes = self.nodes();
         let scenario = &mut self.scenario;
         let options = Options { version_caps: BTreeMap::new(), ..options(&mut scenario.rng, &scenario.hosts) };
-        world.add_actor(Box::new(Warden::new(options, scenario.oracle.clone(), nodes, scenario.rng.next_u64())));
+        world.add_actor(Box::new(SecurityAdmin::new(options, scenario.oracle.clone(), nodes, scenario.rng.next_u64())));
     }
 
     /// Waits until the brokers were seen to apply the acknowledged ACLs, users and quotas.
-    fn see_rights(&mut self, world: &mut Sim) {
+    fn await_security_changes(&mut self, world: &mut Sim) {
         let since = world.now().at;
-        while self.scenario.kind == Kind::Rights && self.scenario.oracle.borrow().rights_seen < 10 {
+        while self.scenario.kind == Kind::Rights && self.scenario.oracle.borrow().security_changes_seen < 10 {
             world.run(world.now().at.plus_ms(200));
-            let late = world.now().at >= since.plus_ms(RIGHTS_MS);
-            assert!(!late, "{RIGHTS_MS} ms are not enough to see who may do what where all is well");
+            let late = world.now().at >= since.plus_ms(SECURITY_CHANGES_MS);
+            assert!(!late, "{SECURITY_CHANGES_MS} ms are not enough to see who may do what where all is well");
         }
     }
 
-    fn faults(&mut self, world: &mut Sim) {
+    fn inject_faults(&mut self, world: &mut Sim) {
         self.faults_for(world, 12_000);
     }
 
@@ -353,7 +353,7 @@ impl Cluster {
         let count = self.count();
         let rng = &mut self.scenario.rng;
         let victim = usize::try_from(rng.below(count as u64)).expect("few");
-        let weather = self.weather;
+        let faults = self.faults;
         match rng.below(20) {
             0..3 => world.reset(),
             3..5 => world.hold_up(1000 * rng.below(1500)),
@@ -361,12 +361,12 @@ impl Cluster {
                 let shard = usize::try_from(rng.below(3)).expect("small");
                 world.stall(victim, shard, 1000 * rng.below(800));
             }
-            7 | 8 if weather.kills => self.crash(world, victim, Crash::Kill),
-            9 if weather.kills && rng.one_in(4) => {
+            7 | 8 if faults.kills => self.crash(world, victim, Crash::Kill),
+            9 if faults.kills && rng.one_in(4) => {
                 (0..count).for_each(|victim| self.crash_one(world, victim, Crash::Kill));
             }
-            10 if weather.stops => self.stop(world, victim),
-            11 | 12 => match weather.power {
+            10 if faults.stops => self.stop(world, victim),
+            11 | 12 => match faults.power {
                 Power::Stays => {}
                 Power::GoesAt(victim) => self.crash_one(world, victim, Crash::PowerLoss),
                 Power::GoesAnywhere if rng.one_in(4) => {
@@ -374,15 +374,15 @@ impl Cluster {
                 }
                 Power::GoesAnywhere => self.crash(world, victim, Crash::PowerLoss),
             },
-            13 | 14 if weather.cuts => self.cut(world, victim),
-            15 if weather.cuts => world.heal_all(),
-            16 if weather.clocks => {
+            13 | 14 if faults.cuts => self.cut(world, victim),
+            15 if faults.cuts => world.heal_all(),
+            16 if faults.clocks => {
                 world.set_clock_rate(victim, 900 + rng.below(200));
                 world.set_wall_skew(victim, i64::try_from(rng.below(4000)).expect("small") - 2000);
             }
-            17 if weather.pauses => world.pause(victim, 1000 * rng.below(4000)),
-            18 | 19 if weather.full.is_some() => self.fill_disk(world),
-            18 | 19 if weather.wipe.is_some() => self.wipe(world),
+            17 if faults.pauses => world.pause(victim, 1000 * rng.below(4000)),
+            18 | 19 if faults.full.is_some() => self.fill_disk(world),
+            18 | 19 if faults.wipe.is_some() => self.wipe(world),
             _ => {}
         }
     }
@@ -439,10 +439,10 @@ impl Cluster {
     fn wipe(&mut self, world: &mut Sim) {
         // If it is the only in-sync replica, its data exists nowhere else.
         let recently = Instant(world.now().at.0.saturating_sub(1_000_000));
-        if !self.scenario.oracle.borrow().ailments(&self.nodes(), recently).is_empty() {
+        if !self.scenario.oracle.borrow().problems(&self.nodes(), recently).is_empty() {
             return;
         }
-        let Some(victim) = self.weather.wipe.take() else { return };
+        let Some(victim) = self.faults.wipe.take() else { return };
         let (laggard, third) = if self.scenario.rng.one_in(2) { (1, 2) } else { (2, 1) };
         let (laggard, third) = ((victim + laggard) % 3, (victim + third) % 3);
         let is_tempted = self.scenario.rng.below(4) > 0;
@@ -466,7 +466,7 @@ impl Cluster {
     }
 
     fn fill_disk(&mut self, world: &mut Sim) {
-        let Some(victim) = self.weather.full else { return };
+        let Some(victim) = self.faults.full else { return };
         let disk = &world.processes[victim].program.disks[self.directories.one_of(victim)];
         let used: u64 = disk.files().iter().map(|(_, bytes)| bytes.len() as u64).sum();
         let is_full = self.scenario.rng.one_in(2);
@@ -503,7 +503,7 @@ impl Cluster {
         let since = world.now().at;
         world.trace.say(since, format_args!("all faults end"));
         self.end_directory_faults(world);
-        self.wait_until_well(world);
+        self.wait_until_healthy(world);
     }
 
     fn boot_all(&self, world: &mut Sim) {
@@ -514,36 +514,36 @@ impl Cluster {
         }
     }
 
-    fn wait_until_well(&self, world: &mut Sim) {
+    fn wait_until_healthy(&self, world: &mut Sim) {
         let since = world.now().at;
         loop {
             world.run(world.now().at.plus_ms(200));
             self.accept_losses(world);
             // A controlled shutdown may have just completed.
             self.boot_all(world);
-            let ailments = self.ailments(world);
-            if ailments.is_empty() {
+            let problems = self.problems(world);
+            if problems.is_empty() {
                 break;
             }
-            let late = world.now().at >= since.plus_ms(WELL_MS);
-            assert!(!late, "{WELL_MS} ms after the last fault not all is well: {ailments:?}");
+            let late = world.now().at >= since.plus_ms(RECOVERY_MS);
+            assert!(!late, "{RECOVERY_MS} ms after the last fault not all is well: {problems:?}");
         }
     }
 
-    fn ailments(&self, world: &Sim) -> Vec<String> {
+    fn problems(&self, world: &Sim) -> Vec<String> {
         let oracle = self.scenario.oracle.borrow();
         let recently = Instant(world.now().at.0.saturating_sub(1_500_000));
-        let mut ailments = oracle.ailments(&self.nodes(), recently);
+        let mut problems = oracle.problems(&self.nodes(), recently);
         let open: usize = oracle.open.values().sum();
         if open > 0 && !oracle.is_probing {
-            ailments.push(format!("{open} records have no answer"));
+            problems.push(format!("{open} records have no answer"));
         }
         // A shutdown that a fault delayed is not an error: wait for it, and the process is restarted.
         let stopping = (0..self.count()).filter(|process| world.processes[*process].is_stopping());
-        ailments.extend(stopping.map(|process| format!("process {process} is stopping")));
+        problems.extend(stopping.map(|process| format!("process {process} is stopping")));
         let missing = self.scenario.topics.iter().filter(|topic| !oracle.partitions.contains_key(&topic.name));
-        ailments.extend(missing.map(|topic| format!("{} has not been created", topic.name)));
-        ailments
+        problems.extend(missing.map(|topic| format!("{} has not been created", topic.name)));
+        problems
     }
 
     /// Checks that a new producer can write to every topic without errors.

@@ -2,7 +2,7 @@
 //!
 //! Timeouts are short and objects tiny, so that a seed is cheap.
 
-use super::{Cluster, Directories, Power, TRANSACTIONS, WELL_MS, Weather, node};
+use super::{Cluster, Directories, Faults, Power, RECOVERY_MS, TRANSACTIONS, node};
 use crate::actors::{Inspector, NewTopic, TieredClient, Writer};
 use crate::network::Place::Process;
 use crate::node::Crash;
@@ -22,12 +22,12 @@ pub fn run(mut scenario: Scenario, seed: u64, print: bool) -> Outcome {
     let rng = &mut scenario.rng;
     let count = pick(rng, &[1, 1, 3, 3, 3]);
     let plan = draw_plan(rng, count);
-    let mut weather = draw_weather(rng, count, &plan);
-    let directories = Directories::draw(seed, count, &mut weather);
+    let mut faults = draw_faults(rng, count, &plan);
+    let directories = Directories::draw(seed, count, &mut faults);
     let (settings, bucket) = (settings(rng, count), Arc::new(FaultyBucket::new(rng.next_u64())));
     scenario.hosts = (0..count).map(Sim::host).collect();
-    let (wipes, booked) = (weather.wipe.is_some(), vec![u64::MAX; count]);
-    let mut cluster = Cluster { scenario, weather, directories, wipes, voters: count, booked, clients: 0 };
+    let (wipes, booked) = (faults.wipe.is_some(), vec![u64::MAX; count]);
+    let mut cluster = Cluster { scenario, faults, directories, wipes, voters: count, booked, clients: 0 };
     let world = &mut cluster.world_with(print, &settings);
     let rng = &mut cluster.scenario.rng;
     let layout = Layout {
@@ -41,10 +41,10 @@ pub fn run(mut scenario: Scenario, seed: u64, print: bool) -> Outcome {
         (program.bucket, program.shards) = (Some((bucket.clone(), layout)), pick(rng, &[1, 1, 1, 2]));
     }
     let line =
-        format_args!("{count} brokers: {weather:?}, {plan:?}, {layout:?}, {settings:?}, {:?}", cluster.directories);
+        format_args!("{count} brokers: {faults:?}, {plan:?}, {layout:?}, {settings:?}, {:?}", cluster.directories);
     world.trace.say(world.now().at, line);
     cluster.boot_all(world);
-    bucket.state().refusals = (plan.is_lossy && matches!(weather.power, Power::GoesAt(_))).then(Vec::new);
+    bucket.state().refusals = (plan.is_lossy && matches!(faults.power, Power::GoesAt(_))).then(Vec::new);
 
     let history = &Rc::new(RefCell::new(History::new(plan, bucket.clone())));
     cluster.plan_tiered_topics(world, &plan);
@@ -67,9 +67,9 @@ pub fn run(mut scenario: Scenario, seed: u64, print: bool) -> Outcome {
     }
 
     let (mut outcome, history) = (cluster.scenario.outcome(world), history.borrow());
-    let figures = &mut outcome.figures;
-    (figures.sent, figures.acknowledged, figures.consumed) = (history.sent, history.acknowledged, history.consumed);
-    (figures.failed, figures.remote) = (history.sent - history.acknowledged, bucket.state().paths);
+    let counts = &mut outcome.counts;
+    (counts.sent, counts.acknowledged, counts.consumed) = (history.sent, history.acknowledged, history.consumed);
+    (counts.failed, counts.remote) = (history.sent - history.acknowledged, bucket.state().paths);
     outcome
 }
 
@@ -95,9 +95,9 @@ fn draw_plan(rng: &mut Rng, count: usize) -> Plan {
     }
 }
 
-fn draw_weather(rng: &mut Rng, count: usize, plan: &Plan) -> Weather {
+fn draw_faults(rng: &mut Rng, count: usize, plan: &Plan) -> Faults {
     let victim = usize::try_from(rng.below(count as u64)).expect("few");
-    let mut weather = Weather {
+    let mut faults = Faults {
         kills: rng.below(4) > 0,
         stops: rng.one_in(2),
         power: match rng.below(4) {
@@ -111,8 +111,8 @@ fn draw_weather(rng: &mut Rng, count: usize, plan: &Plan) -> Weather {
         full: None,
         wipe: (count > 1 && rng.one_in(4)).then_some(victim),
     };
-    weather.wipe.into_iter().for_each(|victim| weather.save_what_is_at(victim));
-    weather
+    faults.wipe.into_iter().for_each(|victim| faults.save_what_is_at(victim));
+    faults
 }
 
 fn settings(rng: &mut Rng, count: usize) -> Vec<(String, String)> {
@@ -194,9 +194,9 @@ impl Cluster {
         let inspector = inspector.losing_disks(self.wipes || self.directories.is_lost).paced(700);
         self.clients = world.add_actor(Box::new(inspector)) + 1;
         self.move_replicas(world);
-        let deadline = world.now().at.plus_ms(WELL_MS);
+        let deadline = world.now().at.plus_ms(RECOVERY_MS);
         while !history.borrow().is_set_up {
-            assert!(world.now().at < deadline, "the topics do not exist after {WELL_MS} ms");
+            assert!(world.now().at < deadline, "the topics do not exist after {RECOVERY_MS} ms");
             world.run(world.now().at.plus_ms(100));
         }
         let History { plan, ledger, is_healing, .. } = &*history.borrow();
@@ -243,15 +243,15 @@ impl Cluster {
     pub(super) fn accept_losses(&self, world: &mut Sim) {
         let Some((bucket, _)) = world.processes[0].program.bucket.clone() else { return };
         let refusals = bucket.state().refusals.as_mut().map(std::mem::take).unwrap_or_default();
-        for (address, folder) in refusals {
+        for (address, directory) in refusals {
             let is_host = |process: &usize| Sim::host(*process) == address.ip().to_string();
             let process = (0..self.count()).find(is_host).expect("a broker has logged it");
             if world.processes[process].is_up() {
                 world.crash(process, Crash::Kill);
             }
-            world.trace.say(world.now().at, format_args!("an operator deletes {folder} of process {process}"));
-            for disk in world.processes[process].program.disks.iter().filter(|disk| disk.exists(&folder)) {
-                disk.remove_folder(&folder).expect("the disk works");
+            world.trace.say(world.now().at, format_args!("an operator deletes {directory} of process {process}"));
+            for disk in world.processes[process].program.disks.iter().filter(|disk| disk.exists(&directory)) {
+                disk.remove_folder(&directory).expect("the disk works");
             }
         }
     }
@@ -294,7 +294,7 @@ impl Cluster {
         bucket.state().paths.restores += 1;
         self.scenario.oracle.borrow_mut().forget_cluster();
         // The nodes that join become voters only after a while.
-        self.weather.wipe = None;
+        self.faults.wipe = None;
         if history.borrow().plan.recalls {
             history.borrow_mut().is_tiered = None;
         }
@@ -305,16 +305,16 @@ impl Cluster {
         world.run(world.now().at.plus_ms(200));
         self.boot_all(world);
         self.add_tiered_clients(world, history);
-        self.wait_until_well(world);
+        self.wait_until_healthy(world);
         true
     }
 
     /// Audits the partitions until the bucket and the disks agree with them.
     fn converge(&mut self, world: &mut Sim, history: &SharedHistory) {
-        let deadline = world.now().at.plus_ms(WELL_MS);
+        let deadline = world.now().at.plus_ms(RECOVERY_MS);
         loop {
             world.run(world.now().at.plus_ms(1000));
-            self.wait_until_well(world);
+            self.wait_until_healthy(world);
             let audit = audit(world, history);
             let mut history = history.borrow_mut();
             let mut problems = history.bucket_problems(&audit);
@@ -328,16 +328,16 @@ impl Cluster {
             }
             world.trace.say(world.now().at, format_args!("not converged: {problems:?}"));
             // A change that timed out may have overtaken the confirmed one.
-            history.repeats_change = history.plan.recalls && world.now().at.plus_ms(WELL_MS / 2) >= deadline;
+            history.repeats_change = history.plan.recalls && world.now().at.plus_ms(RECOVERY_MS / 2) >= deadline;
             problems.truncate(3);
-            assert!(world.now().at < deadline, "not converged {WELL_MS} ms after the last fault: {problems:?}");
+            assert!(world.now().at < deadline, "not converged {RECOVERY_MS} ms after the last fault: {problems:?}");
         }
     }
 }
 
 fn audit(world: &mut Sim, history: &SharedHistory) -> Audit {
     history.borrow_mut().audit = Some(Audit::default());
-    let deadline = world.now().at.plus_ms(WELL_MS);
+    let deadline = world.now().at.plus_ms(RECOVERY_MS);
     loop {
         world.run(world.now().at.plus_ms(100));
         let history = &mut *history.borrow_mut();
@@ -350,7 +350,7 @@ fn audit(world: &mut Sim, history: &SharedHistory) -> Audit {
         if unread.is_empty() && history.live.values().any(|topic| topic == TIERED) {
             return history.audit.take().expect("it is running");
         }
-        assert!(world.now().at < deadline, "unreadable for {WELL_MS} ms: {unread:?}");
+        assert!(world.now().at < deadline, "unreadable for {RECOVERY_MS} ms: {unread:?}");
     }
 }
 
@@ -368,7 +368,7 @@ fn check_audit(history: &History, audit: &Audit) {
 }
 
 fn has_remote_records(world: &Sim) -> bool {
-    let folder = format!("{TIERED}-0");
+    let directory = format!("{TIERED}-0");
     let mut disks = world.processes.iter().flat_map(|process| &process.program.disks);
-    disks.any(|disk| disk.exists(&folder) && log::has_remote_records(disk, &folder).unwrap_or(false))
+    disks.any(|disk| disk.exists(&directory) && log::has_remote_records(disk, &directory).unwrap_or(false))
 }

@@ -3,7 +3,7 @@
 //! An old node is this build with `vltava.version.max`. What the old release can read is stated here, independently of the
 //! gate, and checked against responses and against the metadata on disk or in ZooKeeper.
 
-use super::{Cluster, Directories, Power, TRANSACTIONS, Weather};
+use super::{Cluster, Directories, Faults, Power, TRANSACTIONS};
 use crate::actor::{Actor, ActorInput, ActorOutput};
 use crate::actors::{NewTopic, options};
 use crate::host::Host;
@@ -66,7 +66,7 @@ fn run(seed: u64) {
     for process in [1, 2, 1] {
         let level = if cluster.scenario.rng.one_in(3) { old } else { NEW };
         cluster.install(world, process, level);
-        cluster.faults(world);
+        cluster.inject_faults(world);
     }
     let mixed = progress.replace(Progress::default());
     assert!(!mixed.finalized, "finalized while a node was old");
@@ -82,7 +82,7 @@ fn run(seed: u64) {
     assert!(upgraded.finalized && upgraded.quota_set && upgraded.coordinator_found, "{upgraded:?}");
     assert!(!first_release_can_read(world), "the check of the stored metadata detects nothing");
     cluster.scenario.audit(world);
-    cluster.wait_until_well(world);
+    cluster.wait_until_healthy(world);
     cluster.compare(world, &[]);
 }
 
@@ -99,7 +99,7 @@ fn cluster(seed: u64, kind: Kind) -> Cluster {
         fleeting: Vec::new(),
         hosts: (0..NODES).map(Sim::host).collect(),
     };
-    let mut weather = Weather {
+    let mut faults = Faults {
         kills: true,
         stops: true,
         power: Power::Stays,
@@ -109,8 +109,8 @@ fn cluster(seed: u64, kind: Kind) -> Cluster {
         full: None,
         wipe: None,
     };
-    let directories = Directories::draw(seed, NODES, &mut weather);
-    Cluster { scenario, weather, directories, wipes: false, voters: NODES, booked: vec![u64::MAX; NODES], clients: 0 }
+    let directories = Directories::draw(seed, NODES, &mut faults);
+    Cluster { scenario, faults, directories, wipes: false, voters: NODES, booked: vec![u64::MAX; NODES], clients: 0 }
 }
 
 impl Cluster {

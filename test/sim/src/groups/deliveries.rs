@@ -152,7 +152,7 @@ impl History {
                 for (offset, record) in records.range(self.deleted(topic_partition)..) {
                     let subject = Subject::new(id, group, topic_partition, *offset);
                     let is_own = |letter: &&super::logs::DeadLetter| {
-                        letter.offset == *offset && letter.spot == *topic_partition && letter.group == *id
+                        letter.offset == *offset && letter.topic_partition == *topic_partition && letter.group == *id
                     };
                     let letters: Vec<_> = logs.dead_letters.iter().filter(is_own).map(|one| &one.value).collect();
                     subject.check_contents(record, &letters);

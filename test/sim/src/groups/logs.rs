@@ -2,7 +2,7 @@
 
 use super::{History, SharedHistory, TOPICS, label};
 use crate::actor::{Actor, ActorInput, ActorOutput};
-use crate::oracle::Figures;
+use crate::oracle::Counts;
 use bytes::Bytes;
 use client::TopicPartition;
 use coordinator::generated::{ShareSnapshotKey, ShareSnapshotValue, ShareUpdateKey, ShareUpdateValue};
@@ -34,7 +34,7 @@ pub(super) struct StoredState {
 /// A snapshot or an update.
 struct StateRecord {
     group: Text,
-    spot: TopicPartition,
+    topic_partition: TopicPartition,
     leader_epoch: i32,
     start_offset: i64,
     /// First offset, last offset and state.
@@ -44,7 +44,7 @@ struct StateRecord {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct DeadLetter {
     pub group: Text,
-    pub spot: TopicPartition,
+    pub topic_partition: TopicPartition,
     pub offset: i64,
     pub value: Option<Vec<u8>>,
 }
@@ -86,12 +86,12 @@ impl LogMonitor {
                 }
                 match (directory, copies.len()) {
                     (0, copies) if copies == self.copies_min => for_each_record(batch, |record| {
-                        let DeadLetter { group, spot, offset, .. } = dead_letter(record);
-                        history.share(&group).partition(&spot).dead_letter_at.entry(offset).or_insert(now);
+                        let DeadLetter { group, topic_partition, offset, .. } = dead_letter(record);
+                        history.share(&group).partition(&topic_partition).dead_letter_at.entry(offset).or_insert(now);
                     }),
                     (1.., 1) => for_each_record(batch, |record| {
                         if let Some(record) = state_record(history, record) {
-                            history.share(&record.group).partition(&record.spot).stored.apply(now, &record);
+                            history.share(&record.group).partition(&record.topic_partition).stored.apply(now, &record);
                         }
                     }),
                     _ => {}
@@ -154,12 +154,12 @@ pub struct SourceLogs {
 impl SourceLogs {
     pub fn read(disks: &[MemoryDisk], history: &History) -> SourceLogs {
         let mut logs = SourceLogs::default();
-        for spot in TOPICS.into_iter().flat_map(|topic| history.partitions(&Text::from_static(topic))) {
-            let mut common = source_records(&disks[0], &label(&spot));
-            for other in disks[1..].iter().map(|disk| source_records(disk, &label(&spot))) {
+        for topic_partition in TOPICS.into_iter().flat_map(|topic| history.partitions(&Text::from_static(topic))) {
+            let mut common = source_records(&disks[0], &label(&topic_partition));
+            for other in disks[1..].iter().map(|disk| source_records(disk, &label(&topic_partition))) {
                 common.retain(|offset, _| other.contains_key(offset));
             }
-            logs.records.insert(spot, common);
+            logs.records.insert(topic_partition, common);
         }
         logs.dead_letters = dead_letters(&disks[0]);
         for other in disks[1..].iter().map(dead_letters) {
@@ -172,7 +172,7 @@ impl SourceLogs {
         {
             for_each_in_log(&disks[0], directory, |_, record| {
                 if let Some(record) = state_record(history, record) {
-                    let key = (record.group.clone(), record.spot.clone());
+                    let key = (record.group.clone(), record.topic_partition.clone());
                     logs.stored.entry(key).or_default().apply(Instant(0), &record);
                 }
             });
@@ -182,12 +182,12 @@ impl SourceLogs {
 }
 
 /// Counts dead letters and removed records, which show that a run reached these paths.
-pub fn count_records(disk: &MemoryDisk, figures: &mut Figures) {
-    figures.dead_letters = dead_letters(disk).len() as u64;
+pub fn count_records(disk: &MemoryDisk, counts: &mut Counts) {
+    counts.dead_letters = dead_letters(disk).len() as u64;
     for directory in disk.list("").expect("the root exists") {
         let removed = match directory.rsplit_once('-') {
-            Some((CONSUMER_OFFSETS, _)) => &mut figures.compacted,
-            Some((SHARE_GROUP_STATE, _)) => &mut figures.pruned,
+            Some((CONSUMER_OFFSETS, _)) => &mut counts.compacted,
+            Some((SHARE_GROUP_STATE, _)) => &mut counts.pruned,
             _ => continue,
         };
         let mut next = Offset::ZERO;
@@ -234,7 +234,10 @@ fn dead_letter(record: &Record) -> DeadLetter {
     };
     DeadLetter {
         group: header("group").into(),
-        spot: (header("topic").into(), PartitionIndex(header("partition").parse().expect("a partition index"))),
+        topic_partition: (
+            header("topic").into(),
+            PartitionIndex(header("partition").parse().expect("a partition index")),
+        ),
         offset: header("offset").parse().expect("an offset"),
         value: record.value.map(<[u8]>::to_vec),
     }
@@ -247,13 +250,13 @@ fn state_record(history: &History, record: &Record) -> Option<StateRecord> {
     let (record_type, version) = (key.i16().expect(VALID), value.i16().expect(VALID));
     // Both types have the same key.
     let key = ShareSnapshotKey::decode(&mut key, 0).expect(VALID);
-    let spot = (history.topic_name(key.topic_id)?.clone(), PartitionIndex(key.partition));
+    let topic_partition = (history.topic_name(key.topic_id)?.clone(), PartitionIndex(key.partition));
     macro_rules! decode {
         ($type:ty) => {{
             let value = <$type>::decode(&mut value, version).expect(VALID);
             let batches = value.state_batches.iter().map(|one| (one.first_offset, one.last_offset, one.delivery_state));
             let (leader_epoch, start_offset, batches) = (value.leader_epoch, value.start_offset, batches.collect());
-            Some(StateRecord { group: key.group_id, spot, leader_epoch, start_offset, batches })
+            Some(StateRecord { group: key.group_id, topic_partition, leader_epoch, start_offset, batches })
         }};
     }
     match record_type {

@@ -8,7 +8,7 @@ use crate::actors::{Administrator, Auditor, GroupMember, NewTopic, Sender, Share
 use crate::broker::BrokerProgram;
 use crate::cluster;
 use crate::node::Crash;
-use crate::oracle::{Figures, Nature, Oracle, Promise, Reading};
+use crate::oracle::{Counts, Nature, Oracle, Promise, Reading};
 use crate::world::World;
 use broker::Settings;
 use client::{Acks, Assignor, ConsumerOptions, GroupOptions, Options, ProducerOptions, Reset};
@@ -103,7 +103,7 @@ impl Kind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Outcome {
     pub kind: Kind,
-    pub figures: Figures,
+    pub counts: Counts,
     pub hash: u64,
 }
 
@@ -170,7 +170,7 @@ pub fn run(seed: u64, kind: Option<Kind>, print: bool) -> Outcome {
 impl Scenario {
     pub fn outcome(&self, world: &Sim) -> Outcome {
         let oracle = self.oracle.borrow();
-        Outcome { kind: self.kind, figures: oracle.figures, hash: oracle.hash() ^ world.trace.hash() }
+        Outcome { kind: self.kind, counts: oracle.counts, hash: oracle.hash() ^ world.trace.hash() }
     }
 
     fn plan_topics(&mut self) {

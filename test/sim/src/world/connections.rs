@@ -2,7 +2,7 @@
 
 use super::{Event, Frame, Happening, World, shard_id};
 use crate::actor::{Actor, ActorInput, LinkId};
-use crate::network::{Arrival, Caller, Connection, Door, End, Place};
+use crate::network::{Arrival, Caller, Connection, End, Endpoint, Place};
 use crate::node::{ConnId, Crash, Input, Node, Program};
 use bytes::Bytes;
 use types::{Instant, ShardId};
@@ -18,8 +18,8 @@ impl<P: Program, A: Actor> World<P, A> {
         let Some(id) = self.network.connections.keys().nth(pick).copied() else { return };
         self.trace.say(self.at, format_args!("connection {} is reset", id.0));
         let lossy = self.rng.one_in(2);
-        self.tell(id, End::Called, lossy);
-        self.tell(id, End::Caller, lossy);
+        self.notify_closed(id, End::Called, lossy);
+        self.notify_closed(id, End::Caller, lossy);
     }
 
     /// Delays new traffic on a random connection, in both directions.
@@ -39,7 +39,7 @@ impl<P: Program, A: Actor> World<P, A> {
         if let Some(process) = process
             && self.is_unreachable(caller, process)
         {
-            return self.wait_for_answer(caller, link, process);
+            return self.await_response(caller, link, process);
         }
         let Some(process) = process.filter(|process| self.processes[*process].is_up()) else {
             return self.refuse(caller, link, at);
@@ -47,10 +47,10 @@ impl<P: Program, A: Actor> World<P, A> {
         let server = &self.processes[process];
         let (run, count) = (server.run, server.shards.len());
         let shard = shard_id(usize::try_from(self.rng.below(count as u64)).expect("below a usize"));
-        let id = self.network.open(caller, link, Door { process, run, shard }, self.at);
+        let id = self.network.open(caller, link, Endpoint { process, run, shard }, self.at);
         let peer = match caller {
             Caller::Client(actor) => self.actors[actor].actor.address(),
-            Caller::Shard(door) => Self::host(door.process).parse().expect("hosts are addresses here"),
+            Caller::Shard(endpoint) => Self::host(endpoint.process).parse().expect("hosts are addresses here"),
         };
         self.plan_shard((process, run, shard), at, Happening::Input(Input::Opened { connection: id, peer }));
         let back = Instant(at.0 + self.network_delay());
@@ -68,7 +68,7 @@ impl<P: Program, A: Actor> World<P, A> {
     /// Times out a connection that is not established yet.
     pub(super) fn dial_ends(&mut self, id: ConnId) {
         if self.network.get(id).is_some_and(|known| known.caller_open && !known.stands) {
-            self.tell(id, End::Called, true);
+            self.notify_closed(id, End::Called, true);
             self.land(id, End::Caller, Arrival::Gone("it did not answer in time"));
         }
     }
@@ -113,7 +113,7 @@ impl<P: Program, A: Actor> World<P, A> {
             let event = Event::Arrives { connection: id, at: End::Called, what: Arrival::Bytes(piece) };
             self.schedule.plan(known.up, event);
         }
-        self.speaks_to_nobody(id);
+        self.send_on_half_open(id);
     }
 
     fn send_down(&mut self, id: ConnId, bytes: &Bytes) {
@@ -125,19 +125,19 @@ impl<P: Program, A: Actor> World<P, A> {
             let event = Event::Arrives { connection: id, at: End::Caller, what: Arrival::Bytes(piece) };
             self.schedule.plan(known.down, event);
         }
-        self.speaks_to_nobody(id);
+        self.send_on_half_open(id);
     }
 
     /// Delivers an arrival to one end of a connection, if that end still exists.
     pub(super) fn land(&mut self, id: ConnId, end: End, what: Arrival) {
         let Some(known) = self.network.get(id) else { return };
-        let door = match (end, known.caller) {
+        let endpoint = match (end, known.caller) {
             (End::Caller, Caller::Client(actor)) => return self.deliver_to_client(actor, id, what),
-            (End::Caller, Caller::Shard(door)) => door,
-            (End::Called, _) => known.door,
+            (End::Caller, Caller::Shard(endpoint)) => endpoint,
+            (End::Called, _) => known.endpoint,
         };
-        if self.is_running(door) {
-            self.shard_happens(door.process, door.shard, Happening::Arrived(id, end, what));
+        if self.is_running(endpoint) {
+            self.shard_happens(endpoint.process, endpoint.shard, Happening::Arrived(id, end, what));
         }
     }
 
@@ -163,7 +163,7 @@ impl<P: Program, A: Actor> World<P, A> {
         }
     }
 
-    pub(super) fn shard_hears(&mut self, (process, shard): (usize, ShardId), id: ConnId, end: End, what: Arrival) {
+    pub(super) fn deliver_to_shard(&mut self, (process, shard): (usize, ShardId), id: ConnId, end: End, what: Arrival) {
         match (end, what) {
             (End::Called, Arrival::Bytes(bytes)) => self.requests_arrive(id, &bytes),
             (End::Caller, Arrival::Bytes(bytes)) => self.responses_arrive(id, &bytes),
@@ -199,7 +199,7 @@ impl<P: Program, A: Actor> World<P, A> {
 
     fn requests_arrive(&mut self, id: ConnId, bytes: &Bytes) {
         let Some(known) = self.network.get(id).filter(|known| known.called_open) else { return };
-        let Door { process, run, shard } = known.door;
+        let Endpoint { process, run, shard } = known.endpoint;
         if !known.requests.arrived(bytes) {
             self.shard_input(process, shard, Input::Closed { connection: id });
             return self.leaves(id, End::Called, true);
@@ -214,7 +214,7 @@ impl<P: Program, A: Actor> World<P, A> {
 
     fn responses_arrive(&mut self, id: ConnId, bytes: &Bytes) {
         let Some(known) = self.network.get(id).filter(|known| known.caller_open) else { return };
-        let (Caller::Shard(Door { process, run, shard }), link) = (known.caller, known.link) else { return };
+        let (Caller::Shard(Endpoint { process, run, shard }), link) = (known.caller, known.link) else { return };
         if !known.responses.arrived(bytes) {
             self.leaves(id, End::Caller, true);
             let reason = "it sent a response with a bad length";
@@ -236,12 +236,12 @@ impl<P: Program, A: Actor> World<P, A> {
                 End::Caller => End::Called,
                 End::Called => End::Caller,
             };
-            self.tell(id, other, lossy);
+            self.notify_closed(id, other, lossy);
         }
     }
 
     /// Notifies an end that the connection is closed, after the data in flight unless `lossy`.
-    pub(super) fn tell(&mut self, id: ConnId, end: End, lossy: bool) {
+    pub(super) fn notify_closed(&mut self, id: ConnId, end: End, lossy: bool) {
         let soon = Instant(self.at.0 + self.network_delay());
         let Some(known) = self.network.get(id) else { return };
         let at = match end {

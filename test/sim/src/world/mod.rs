@@ -89,7 +89,7 @@ enum Event<N: Node> {
         what: Arrival,
     },
     /// Delivers what a network partition held back from this end.
-    GoOn {
+    ReleaseHeld {
         connection: ConnId,
         at: End,
     },
@@ -292,7 +292,7 @@ impl<P: Program, A: Actor> World<P, A> {
                 }
             }
             Event::Arrives { connection, at, what } => self.arrives(connection, at, what),
-            Event::GoOn { connection, at } => self.go_on(connection, at),
+            Event::ReleaseHeld { connection, at } => self.release_held(connection, at),
             Event::DialEnds { connection } => self.dial_ends(connection),
             Event::Redial { caller, link } => self.redial(caller, link),
             Event::Silence { connection, at } => self.silence(connection, at),

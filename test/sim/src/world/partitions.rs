@@ -43,7 +43,7 @@ impl<P: Program, A: Actor> World<P, A> {
             for end in [End::Caller, End::Called] {
                 for connection in self.network.ids(|known| known.way(end) == (from, to)) {
                     let at = Instant(self.at.0 + self.network_delay() + self.rng.below(attempt_us + 1));
-                    self.schedule.plan(at, Event::GoOn { connection, at: end });
+                    self.schedule.plan(at, Event::ReleaseHeld { connection, at: end });
                 }
             }
         }
@@ -67,7 +67,7 @@ impl<P: Program, A: Actor> World<P, A> {
         self.land(id, end, what);
     }
 
-    pub(super) fn go_on(&mut self, id: ConnId, end: End) {
+    pub(super) fn release_held(&mut self, id: ConnId, end: End) {
         let Some(known) = self.network.connections.get_mut(&id) else { return };
         if self.network.cuts.contains_key(&known.way(end)) {
             return;
@@ -87,7 +87,7 @@ impl<P: Program, A: Actor> World<P, A> {
             matches!(known.caller, Caller::Shard(_)) && known.caller_open && is_across(known.way(End::Called))
         });
         for id in links {
-            self.tell(id, End::Called, true);
+            self.notify_closed(id, End::Called, true);
             self.land(id, End::Caller, Arrival::Gone(SILENT));
         }
     }
@@ -97,7 +97,7 @@ impl<P: Program, A: Actor> World<P, A> {
         self.processes[process].is_dark || self.network.is_parted(caller.place(), Place::Process(process))
     }
 
-    pub(super) fn wait_for_answer(&mut self, caller: Caller, link: LinkId, process: usize) {
+    pub(super) fn await_response(&mut self, caller: Caller, link: LinkId, process: usize) {
         let dial = Dial { process, since: self.at, is_refused: false, unsent: Vec::new() };
         self.network.dials.insert((caller, link), dial);
         for after_us in [REDIAL_US, DIAL_US] {
@@ -109,8 +109,8 @@ impl<P: Program, A: Actor> World<P, A> {
     pub(super) fn refuse(&mut self, caller: Caller, link: LinkId, at: Instant) {
         match caller {
             Caller::Client(actor) => self.schedule.plan(at, Event::Actor { actor, input: ActorInput::Closed(link) }),
-            Caller::Shard(door) => {
-                let dial = Dial { process: door.process, since: self.at, is_refused: true, unsent: Vec::new() };
+            Caller::Shard(endpoint) => {
+                let dial = Dial { process: endpoint.process, since: self.at, is_refused: true, unsent: Vec::new() };
                 self.network.dials.insert((caller, link), dial);
                 self.schedule.plan(at, Event::Redial { caller, link });
             }
@@ -137,9 +137,9 @@ impl<P: Program, A: Actor> World<P, A> {
     fn dial_fails(&mut self, caller: Caller, link: LinkId, reason: &'static str) {
         match caller {
             Caller::Client(actor) => self.actor_input(actor, ActorInput::Closed(link)),
-            Caller::Shard(door) if self.is_running(door) => {
+            Caller::Shard(endpoint) if self.is_running(endpoint) => {
                 let input = Input::LinkClosed { link, reason };
-                self.shard_happens(door.process, door.shard, Happening::Input(input));
+                self.shard_happens(endpoint.process, endpoint.shard, Happening::Input(input));
             }
             Caller::Shard(_) => {}
         }
@@ -171,15 +171,15 @@ impl<P: Program, A: Actor> World<P, A> {
     }
 
     /// Handles a send on a half-open connection: the sender gets a reset if the peer's machine is back.
-    pub(super) fn speaks_to_nobody(&mut self, id: ConnId) {
+    pub(super) fn send_on_half_open(&mut self, id: ConnId) {
         let Some(known) = self.network.get(id) else { return };
         let (gone, left) = if known.called_open { (End::Caller, End::Called) } else { (End::Called, End::Caller) };
         let (_, Place::Process(process)) = known.way(gone) else { return };
         let Some(orphan) = &mut known.orphan else { return };
         orphan.has_sent = true;
-        if !orphan.is_told && !self.processes[process].is_dark {
-            orphan.is_told = true;
-            self.tell(id, left, true);
+        if !orphan.is_notified && !self.processes[process].is_dark {
+            orphan.is_notified = true;
+            self.notify_closed(id, left, true);
         }
     }
 
@@ -195,7 +195,7 @@ impl<P: Program, A: Actor> World<P, A> {
             let left =
                 self.network.ids(|known| known.is_open(end) && known.way(end).0 == place && has_sent(&known.orphan));
             for id in left {
-                self.speaks_to_nobody(id);
+                self.send_on_half_open(id);
             }
         }
     }

@@ -2,7 +2,7 @@
 
 use super::{Brief, Event, Happening, ShardRoom, World, shard_id};
 use crate::actor::Actor;
-use crate::network::{Arrival, Caller, Door, End};
+use crate::network::{Arrival, Caller, End, Endpoint};
 use crate::node::{Crash, Input, InputOf, Node, Output, OutputOf, Program};
 use bytes::Bytes;
 use std::collections::VecDeque;
@@ -56,7 +56,7 @@ impl<P: Program, A: Actor> World<P, A> {
         server.is_stopping = false;
         server.program.ended(crash, &mut self.rng);
         self.connections_end(process, crash);
-        self.keeper_left(process, crash);
+        self.leave_zookeeper(process, crash);
     }
 
     /// Begins a clean shutdown, which completes when all shards have stopped.
@@ -126,9 +126,9 @@ impl<P: Program, A: Actor> World<P, A> {
         self.shown(clock.here(self.at), clock.wall_skew_ms)
     }
 
-    pub(super) fn is_running(&self, door: Door) -> bool {
-        let server = &self.processes[door.process];
-        server.run == door.run && server.is_up()
+    pub(super) fn is_running(&self, endpoint: Endpoint) -> bool {
+        let server = &self.processes[endpoint.process];
+        server.run == endpoint.run && server.is_up()
     }
 
     pub(super) fn go(&mut self, process: usize, run: u64, shard: ShardId) {
@@ -180,7 +180,7 @@ impl<P: Program, A: Actor> World<P, A> {
                     self.shard_input(process, shard, Input::Wake);
                 }
             }
-            Happening::Arrived(connection, end, what) => self.shard_hears((process, shard), connection, end, what),
+            Happening::Arrived(connection, end, what) => self.deliver_to_shard((process, shard), connection, end, what),
             Happening::Write(connection, frame) => {
                 if let Some(known) = self.network.get(connection) {
                     known.writes -= 1;
@@ -245,7 +245,7 @@ impl<P: Program, A: Actor> World<P, A> {
 
     fn shard_output(&mut self, process: usize, shard: ShardId, output: OutputOf<P::Shard>) {
         let run = self.processes[process].run;
-        let door = Door { process, run, shard };
+        let endpoint = Endpoint { process, run, shard };
         match &output {
             Output::Log { text } => self.trace.say(self.at, format_args!("{process}/{shard} says {text}")),
             Output::Close { connection, reason } => {
@@ -273,9 +273,9 @@ impl<P: Program, A: Actor> World<P, A> {
                 let nothing = Arrival::Bytes(Bytes::new());
                 self.plan_shard((process, run, shard), at, Happening::Arrived(connection, End::Called, nothing));
             }
-            Output::Dial { link, host } => self.connect(Caller::Shard(door), link, &host),
-            Output::SendLink { link, frame } => self.send(Caller::Shard(door), link, &frame),
-            Output::Hangup { link } => self.hang_up(Caller::Shard(door), link),
+            Output::Dial { link, host } => self.connect(Caller::Shard(endpoint), link, &host),
+            Output::SendLink { link, frame } => self.send(Caller::Shard(endpoint), link, &frame),
+            Output::Hangup { link } => self.hang_up(Caller::Shard(endpoint), link),
             Output::Job { ticket, job } => {
                 let at =
                     if P::Shard::is_remote(&job) { self.after_remote_delay() } else { self.later(self.pace.job_us) };
@@ -288,9 +288,9 @@ impl<P: Program, A: Actor> World<P, A> {
                 let at = *lane;
                 self.plan_shard((process, run, to), at, Happening::Input(Input::FromShard { from: shard, message }));
             }
-            Output::ZooKeeper { token, operation } => self.ask_keeper(process, token, operation),
-            Output::ZooKeeperSession { is_wanted: true } => self.connect_keeper(process),
-            Output::ZooKeeperSession { is_wanted: false } => self.keeper_left(process, Crash::Stopped),
+            Output::ZooKeeper { token, operation } => self.request_zookeeper(process, token, operation),
+            Output::ZooKeeperSession { is_wanted: true } => self.connect_zookeeper(process),
+            Output::ZooKeeperSession { is_wanted: false } => self.leave_zookeeper(process, Crash::Stopped),
             Output::Log { .. } => {}
             Output::Fatal { reason } => {
                 assert!(self.may_fail, "process {process} ends itself: {reason}");

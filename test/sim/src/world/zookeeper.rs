@@ -3,7 +3,7 @@
 use super::{Event, Happening, World};
 use crate::actor::Actor;
 use crate::node::{Crash, Input, Program};
-use crate::zookeeper::{Backup, Ensemble, Told};
+use crate::zookeeper::{Backup, Ensemble, Watch};
 use broker::zookeeper_log::{self, Failure, Operation, session_of};
 use std::collections::BTreeMap;
 use types::{Instant, ShardId};
@@ -45,13 +45,13 @@ pub(super) enum Knock {
 
 impl<P: Program, A: Actor> World<P, A> {
     /// Schedules a new session for a process.
-    pub(super) fn connect_keeper(&mut self, process: usize) {
+    pub(super) fn connect_zookeeper(&mut self, process: usize) {
         let at = self.later((500, 20_000)).max(self.keepers.down_until);
         let run = self.processes[process].run;
         self.schedule.plan(at, Event::Knock(Knock::Open { process, run }));
     }
 
-    pub(super) fn ask_keeper(&mut self, process: usize, token: u64, operation: Operation) {
+    pub(super) fn request_zookeeper(&mut self, process: usize, token: u64, operation: Operation) {
         let Some((_, session)) = self.keepers.sessions.get(&process).copied() else { return };
         if u64::from(session_of(token)) != session {
             return;
@@ -73,7 +73,7 @@ impl<P: Program, A: Actor> World<P, A> {
         self.plan_shard((process, run, ShardId(0)), at, Happening::Input(Input::ZooKeeper(input)));
     }
 
-    fn notify_watchers(&mut self, watches: Vec<Told>) {
+    fn notify_watchers(&mut self, watches: Vec<Watch>) {
         for (session, token) in watches {
             let owner = self.keepers.sessions.iter().find(|(_, (_, known))| *known == session);
             if let Some(process) = owner.map(|(process, _)| *process) {
@@ -90,7 +90,7 @@ impl<P: Program, A: Actor> World<P, A> {
                     return;
                 }
                 if is_down {
-                    return self.connect_keeper(process);
+                    return self.connect_zookeeper(process);
                 }
                 let session = self.keepers.ensemble.open();
                 self.keepers.sessions.insert(process, (run, session));
@@ -102,7 +102,7 @@ impl<P: Program, A: Actor> World<P, A> {
                 let (result, watches) = if is_down || (is_lost && self.rng.one_in(2)) {
                     (Err(Failure::Lost), Vec::new())
                 } else {
-                    self.keepers.ensemble.ask(session, token, &operation)
+                    self.keepers.ensemble.execute(session, token, &operation)
                 };
                 self.notify_watchers(watches);
                 let result = if is_lost { Err(Failure::Lost) } else { result };
@@ -129,7 +129,7 @@ impl<P: Program, A: Actor> World<P, A> {
     }
 
     /// The session of a process that has exited lasts until its timeout, unless it was closed.
-    pub(super) fn keeper_left(&mut self, process: usize, crash: Crash) {
+    pub(super) fn leave_zookeeper(&mut self, process: usize, crash: Crash) {
         if let Some((_, session)) = self.keepers.sessions.remove(&process) {
             let after_us = if crash == Crash::Stopped { 1_000 } else { SESSION_US };
             self.schedule.plan(Instant(self.at.0 + after_us), Event::Knock(Knock::Ends { session }));
@@ -190,7 +190,7 @@ impl<P: Program, A: Actor> World<P, A> {
         self.trace.say(self.at, format_args!("ZooKeeper is repaired"));
         let session = self.keepers.ensemble.open();
         for changes in [&rewrite.prepare, &rewrite.commit, &rewrite.cleanup] {
-            let (result, watches) = self.keepers.ensemble.ask(session, 0, &Operation::Write(changes.clone()));
+            let (result, watches) = self.keepers.ensemble.execute(session, 0, &Operation::Write(changes.clone()));
             result.expect("nothing has changed since the repair was planned");
             self.notify_watchers(watches);
         }

@@ -1,18 +1,18 @@
 //! A few seeds of each kind, every one twice; `vltava-sim` runs more of them.
 
-use sim_suite::{Figures, Kind, attempt, known_seeds};
+use sim_suite::{Counts, Kind, attempt, known_seeds};
 
 fn check(kind: Option<Kind>, seed: u64) {
     run(kind, seed);
 }
 
-fn run(kind: Option<Kind>, seed: u64) -> Figures {
+fn run(kind: Option<Kind>, seed: u64) -> Counts {
     let outcome = attempt(seed, kind, true, false).unwrap_or_else(|failed| panic!("{}", failed.line()));
-    let figures = outcome.figures;
+    let counts = outcome.counts;
     // Only share groups need records.
-    let is_active = figures.sent > 0 || kind == Some(Kind::Groups) && figures.assigned > 0;
-    assert!(is_active && figures.acknowledged + figures.failed == figures.sent, "seed {seed}: {figures:?}");
-    figures
+    let is_active = counts.sent > 0 || kind == Some(Kind::Groups) && counts.assigned > 0;
+    assert!(is_active && counts.acknowledged + counts.failed == counts.sent, "seed {seed}: {counts:?}");
+    counts
 }
 
 #[test]
@@ -37,10 +37,10 @@ fn invariants_hold_with_zookeeper_and_with_acl_changes() {
 
 #[test]
 fn group_invariants_hold_under_faults() {
-    let figures: Vec<_> = (0..12).map(|seed| run(Some(Kind::Groups), seed)).collect();
-    let counts = |one: &Figures| [one.committed, one.consumed, one.dead_letters, one.compacted, one.pruned];
-    let is_reached = |path: usize| figures.iter().any(|one| counts(one)[path] > 0);
-    assert!((0..5).all(is_reached), "{figures:?}");
+    let counts: Vec<_> = (0..12).map(|seed| run(Some(Kind::Groups), seed)).collect();
+    let reached = |one: &Counts| [one.committed, one.consumed, one.dead_letters, one.compacted, one.pruned];
+    let is_reached = |path: usize| counts.iter().any(|one| reached(one)[path] > 0);
+    assert!((0..5).all(is_reached), "{counts:?}");
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use types::{Instant, LeaderEpoch, Offset, TopicPartition};
 
 /// A cluster whose brokers are driven by a text script.
-pub(super) struct Scene {
+pub(super) struct Scenario {
     pub cluster: Cluster,
     /// The next offset of the metadata log.
     pub offset: i64,
@@ -13,18 +13,18 @@ pub(super) struct Scene {
     racks: BTreeMap<i32, &'static str>,
 }
 
-impl Scene {
-    pub fn new() -> Scene {
-        Scene { cluster: Cluster::new(&[], &[]), offset: 0, runs: 0, racks: BTreeMap::new() }
+impl Scenario {
+    pub fn new() -> Scenario {
+        Scenario { cluster: Cluster::new(&[], &[]), offset: 0, runs: 0, racks: BTreeMap::new() }
     }
 
     /// A cluster with this many unfenced brokers.
-    pub fn of(brokers: i32) -> Scene {
-        let mut scene = Scene::new();
+    pub fn of(brokers: i32) -> Scenario {
+        let mut scenario = Scenario::new();
         for id in 1..=brokers {
-            scene.play(&format!("register {id}; beat {id}"));
+            scenario.play(&format!("register {id}; beat {id}"));
         }
-        scene
+        scenario
     }
 
     pub fn decide(&mut self, command: Command) -> Reply {
@@ -265,14 +265,14 @@ fn state(it: &crate::Partition) -> String {
     text
 }
 
-fn check(mut scene: Scene, script: &str, expected: Expect) {
-    expected.assert_eq(&scene.play(script));
+fn check(mut scenario: Scenario, script: &str, expected: Expect) {
+    expected.assert_eq(&scenario.play(script));
 }
 
 #[test]
 fn a_broker_starts_fenced_and_is_unfenced_by_a_heartbeat() {
     check(
-        Scene::new(),
+        Scenario::new(),
         "register 1; beat 1 behind; beat 1 fence; create t 1; beat 1; create t 1; show t; beat 1",
         expect![[r#"
             behind fenced
@@ -285,35 +285,35 @@ fn a_broker_starts_fenced_and_is_unfenced_by_a_heartbeat() {
 #[test]
 fn registrations_are_checked() {
     check(
-        Scene::of(2),
+        Scenario::of(2),
         "register 1 twice; register 3 wiped; register 4 wiped; beat 9",
         expect![[r#"
             DUPLICATE_BROKER_REGISTRATION: Another broker is registered with that broker id: 1.
             INVALID_REGISTRATION: Broker 4 has the log directory TU1NTU1NTU1NTU1NTU1NTQ of broker 3: a data directory must not be copied to another node.
             BROKER_ID_NOT_REGISTERED: Broker 9 is not registered."#]],
     );
-    let mut scene = Scene::of(1);
-    let mut stale = scene.beat(1);
+    let mut scenario = Scenario::of(1);
+    let mut stale = scenario.beat(1);
     stale.epoch -= 1;
-    let Reply::Heartbeat(Err(refused)) = scene.decide(Command::Heartbeat(stale)) else { panic!() };
+    let Reply::Heartbeat(Err(refused)) = scenario.decide(Command::Heartbeat(stale)) else { panic!() };
     assert_eq!(refused.code, ErrorCode::STALE_BROKER_EPOCH);
-    let mut old = scene.registration(2, LastStop::Clean);
+    let mut old = scenario.registration(2, LastStop::Clean);
     old.broker.features.retain(|(name, _, _)| name != "eligible.leader.replicas.version");
-    let Reply::RegisterBroker(Err(refused)) = scene.decide(Command::RegisterBroker(Box::new(old))) else { panic!() };
+    let Reply::RegisterBroker(Err(refused)) = scenario.decide(Command::RegisterBroker(Box::new(old))) else { panic!() };
     assert_eq!(refused.code, ErrorCode::UNSUPPORTED_VERSION);
     // The same incarnation may register again, and keeps its epoch.
-    let same = scene.cluster.committed.broker(NodeId(1)).cloned().expect("registered");
+    let same = scenario.cluster.committed.broker(NodeId(1)).cloned().expect("registered");
     let again = Registration { broker: same.clone(), last_stop: LastStop::Clean, replaces_living: true };
     let again = Registration { broker: Broker { epoch: 99, fenced: true, ..again.broker }, ..again };
-    let Reply::RegisterBroker(Ok(epoch)) = scene.decide(Command::RegisterBroker(Box::new(again))) else { panic!() };
+    let Reply::RegisterBroker(Ok(epoch)) = scenario.decide(Command::RegisterBroker(Box::new(again))) else { panic!() };
     assert_eq!(epoch, same.epoch);
-    assert_eq!(scene.cluster.committed.broker(NodeId(1)), Some(&same));
+    assert_eq!(scenario.cluster.committed.broker(NodeId(1)), Some(&same));
 }
 
 #[test]
 fn leadership_moves_to_unfenced_brokers_and_back() {
     check(
-        Scene::of(3),
+        Scenario::of(3),
         "create t 1,2,3 2,3,1; set t min.insync.replicas 2; fence 1; show t; fence 2; show t; fence 3; show t;
          register 1; beat 1; show t; register 3; beat 3; show t; isr t-0 3,1; show t; isr t-1 3,1;
          register 2; beat 2; isr t-0 1,2,3; isr t-1 1,2,3; elect preferred all; show t",
@@ -336,7 +336,7 @@ fn leadership_moves_to_unfenced_brokers_and_back() {
 #[test]
 fn a_power_loss_removes_a_broker_from_shared_isrs_and_elrs() {
     check(
-        Scene::of(3),
+        Scenario::of(3),
         "create t 1,2,3; create alone 1; set t min.insync.replicas 2; register 1 power; show t; show alone; beat 1; show alone;
          fence 2; fence 3; show t; register 3 power; beat 3; show t; register 2 power; show t; beat 2; show t",
         expect![[r#"
@@ -353,7 +353,7 @@ fn a_power_loss_removes_a_broker_from_shared_isrs_and_elrs() {
 #[test]
 fn a_broker_with_an_empty_disk_is_not_electable() {
     check(
-        Scene::of(2),
+        Scenario::of(2),
         "create t 1,2; create alone 1; register 1 wiped; show t; show alone; beat 1; show alone; elect preferred alone-0;
          elect unclean alone-0; show alone",
         expect![[r#"
@@ -369,7 +369,7 @@ fn a_broker_with_an_empty_disk_is_not_electable() {
 #[test]
 fn a_single_node_leads_as_soon_as_it_registers() {
     check(
-        Scene::new(),
+        Scenario::new(),
         "register 1 alone; create t 1 1; register 1 alone; show t; register 1 alone killed; show t; register 1 alone power; show t",
         expect![[r#"
             1@0 [1] isr [1]; 1@0 [1] isr [1]
@@ -381,7 +381,7 @@ fn a_single_node_leads_as_soon_as_it_registers() {
 #[test]
 fn controlled_shutdown_moves_leaderships_first() {
     check(
-        Scene::of(3),
+        Scenario::of(3),
         "create t 1,2,3 2,1,3; create alone 1; beat 1 shutdown; show t; show alone; create u 1,2; show u; beat 1 shutdown;
          beat 1 shutdown known; show t; show alone; beat 1; register 1; beat 1; show alone; isr t-0 1,2,3; show t",
         expect![[r#"
@@ -398,7 +398,7 @@ fn controlled_shutdown_moves_leaderships_first() {
     );
     // A broker without leaderships may shut down immediately.
     check(
-        Scene::of(3),
+        Scenario::of(3),
         "create t 1,2; beat 2 shutdown; show t",
         expect![[r#"
         fenced stop
@@ -406,7 +406,7 @@ fn controlled_shutdown_moves_leaderships_first() {
     );
     // A leader in controlled shutdown that is alone in its ISR may still add a follower, which then takes over.
     check(
-        Scene::of(2),
+        Scenario::of(2),
         "create t 1,2; isr t-0 1; beat 1 shutdown; show t; isr t-0 1,2; show t; beat 1 shutdown known; show t",
         expect![[r#"
             ok
@@ -421,7 +421,7 @@ fn controlled_shutdown_moves_leaderships_first() {
 #[test]
 fn a_failed_directory_takes_its_replicas_down() {
     check(
-        Scene::of(2),
+        Scenario::of(2),
         "create t 1,2 2,1; beat 1 broken; show t; fence 2; show t",
         expect![[r#"
         2@1 [1,2] isr [2]; 2@0 [2,1] isr [2]
@@ -431,35 +431,35 @@ fn a_failed_directory_takes_its_replicas_down() {
 
 #[test]
 fn alter_partition_is_validated() {
-    let mut scene = Scene::of(4);
-    scene.play("create t 1,2,3; fence 3");
-    let (leader, proposal) = scene.proposal("t-0", &[1, 2]);
+    let mut scenario = Scenario::of(4);
+    scenario.play("create t 1,2,3; fence 3");
+    let (leader, proposal) = scenario.proposal("t-0", &[1, 2]);
     let mut outcomes = Vec::new();
     let mut propose =
-        |scene: &mut Scene, leader: NodeId, change: IsrChange| outcomes.push(scene.alter_isr(leader, change));
-    let with = |isr: &[i32], scene: &Scene| scene.proposal("t-0", isr).1;
-    propose(&mut scene, leader, IsrChange { leader_epoch: LeaderEpoch(9), ..proposal.clone() });
-    propose(&mut scene, leader, IsrChange { leader_epoch: LeaderEpoch(-1), ..proposal.clone() });
-    propose(&mut scene, leader, IsrChange { partition_epoch: 99, ..proposal.clone() });
-    propose(&mut scene, leader, IsrChange { partition_epoch: 0, ..proposal.clone() });
-    propose(&mut scene, NodeId(2), proposal.clone());
-    let change = with(&[1, 4], &scene);
-    propose(&mut scene, leader, change);
-    let change = with(&[], &scene);
-    propose(&mut scene, leader, change);
-    let change = with(&[1, 2, 3], &scene);
-    propose(&mut scene, leader, change);
+        |scenario: &mut Scenario, leader: NodeId, change: IsrChange| outcomes.push(scenario.alter_isr(leader, change));
+    let with = |isr: &[i32], scenario: &Scenario| scenario.proposal("t-0", isr).1;
+    propose(&mut scenario, leader, IsrChange { leader_epoch: LeaderEpoch(9), ..proposal.clone() });
+    propose(&mut scenario, leader, IsrChange { leader_epoch: LeaderEpoch(-1), ..proposal.clone() });
+    propose(&mut scenario, leader, IsrChange { partition_epoch: 99, ..proposal.clone() });
+    propose(&mut scenario, leader, IsrChange { partition_epoch: 0, ..proposal.clone() });
+    propose(&mut scenario, NodeId(2), proposal.clone());
+    let change = with(&[1, 4], &scenario);
+    propose(&mut scenario, leader, change);
+    let change = with(&[], &scenario);
+    propose(&mut scenario, leader, change);
+    let change = with(&[1, 2, 3], &scenario);
+    propose(&mut scenario, leader, change);
     let isr = vec![(NodeId(1), None), (NodeId(2), Some(1))];
-    propose(&mut scene, leader, IsrChange { isr, ..proposal.clone() });
-    propose(&mut scene, leader, IsrChange { recovering: true, ..proposal.clone() });
+    propose(&mut scenario, leader, IsrChange { isr, ..proposal.clone() });
+    propose(&mut scenario, leader, IsrChange { recovering: true, ..proposal.clone() });
     let unknown = TopicPartition { topic: Uuid([3; 16]), ..proposal.partition };
-    propose(&mut scene, leader, IsrChange { partition: unknown, ..proposal.clone() });
+    propose(&mut scenario, leader, IsrChange { partition: unknown, ..proposal.clone() });
     let unknown = TopicPartition { partition: PartitionIndex(5), ..proposal.partition };
-    propose(&mut scene, leader, IsrChange { partition: unknown, ..proposal.clone() });
-    propose(&mut scene, leader, proposal.clone());
-    let epoch = scene.epoch(1) - 1;
+    propose(&mut scenario, leader, IsrChange { partition: unknown, ..proposal.clone() });
+    propose(&mut scenario, leader, proposal.clone());
+    let epoch = scenario.epoch(1) - 1;
     let stale = Command::AlterPartition { broker: leader, epoch, partitions: vec![proposal] };
-    let Reply::AlterPartition(Err(refused)) = scene.decide(stale) else { panic!() };
+    let Reply::AlterPartition(Err(refused)) = scenario.decide(stale) else { panic!() };
     assert_eq!(refused.code, ErrorCode::STALE_BROKER_EPOCH);
     expect![[r#"
         NOT_CONTROLLER
@@ -481,21 +481,21 @@ fn alter_partition_is_validated() {
 /// As it does when its disk is full.
 #[test]
 fn a_leader_may_hand_over_to_an_in_sync_replica() {
-    let mut scene = Scene::of(3);
-    scene.play("create t 1,2,3; create u 1,2; fence 2");
-    let (leader, proposal) = scene.proposal("t-0", &[3]);
-    assert_eq!(scene.alter_isr(leader, proposal), "NEW_LEADER_ELECTED");
-    let (leader, proposal) = scene.proposal("t-0", &[1, 3]);
-    assert_eq!((leader, scene.alter_isr(leader, proposal)), (NodeId(3), "ok".to_owned()));
+    let mut scenario = Scenario::of(3);
+    scenario.play("create t 1,2,3; create u 1,2; fence 2");
+    let (leader, proposal) = scenario.proposal("t-0", &[3]);
+    assert_eq!(scenario.alter_isr(leader, proposal), "NEW_LEADER_ELECTED");
+    let (leader, proposal) = scenario.proposal("t-0", &[1, 3]);
+    assert_eq!((leader, scenario.alter_isr(leader, proposal)), (NodeId(3), "ok".to_owned()));
     // A fenced broker cannot take over.
-    let (leader, proposal) = scene.proposal("u-0", &[2]);
-    assert_eq!((leader, scene.alter_isr(leader, proposal)), (NodeId(1), "INELIGIBLE_REPLICA".to_owned()));
+    let (leader, proposal) = scenario.proposal("u-0", &[2]);
+    assert_eq!((leader, scenario.alter_isr(leader, proposal)), (NodeId(1), "INELIGIBLE_REPLICA".to_owned()));
 }
 
 #[test]
 fn leaders_are_elected_on_request() {
     check(
-        Scene::of(3),
+        Scenario::of(3),
         "create t 1,2; elect preferred t-0 t-7 u-0; isr t-0 1; fence 1; show t; elect preferred t-0; elect unclean t-0; show t;
          isr t-0 2 recovered; show t; elect unclean t-0; elect unclean all; register 1; beat 1; elect preferred t-0",
         expect![[r#"
@@ -512,7 +512,7 @@ fn leaders_are_elected_on_request() {
     );
     // With `unclean.leader.election.enable`, the election is automatic.
     check(
-        Scene::of(2),
+        Scenario::of(2),
         "create t 1,2; isr t-0 1; fence 1; show t; set t unclean.leader.election.enable true; show t",
         expect![[r#"
             ok
@@ -524,7 +524,7 @@ fn leaders_are_elected_on_request() {
 #[test]
 fn leadership_returns_to_preferred_replicas() {
     check(
-        Scene::of(2),
+        Scenario::of(2),
         "create t 1,2 2,1 1,2; fence 1; register 1; beat 1; isr t-0 1,2; show t; balance; show t; balance",
         expect![[r#"
             ok
@@ -538,7 +538,7 @@ fn leadership_returns_to_preferred_replicas() {
 #[test]
 fn replicas_move_once_the_new_ones_are_in_sync() {
     check(
-        Scene::of(5),
+        Scenario::of(5),
         "create t 1,2; reassign t-0 3,4; show t; isr t-0 1,2,3; show t; isr t-0 1,2,3,4; show t",
         expect![[r#"
             t-0 ok
@@ -549,7 +549,7 @@ fn replicas_move_once_the_new_ones_are_in_sync() {
             3@1 [3,4] isr [3,4]"#]],
     );
     check(
-        Scene::of(5),
+        Scenario::of(5),
         "create t 1,2; cancel t-0; reassign t-0 3,4; isr t-0 1,2,3; cancel t-0; show t; reassign t-0 2,1; show t;
          reassign t-0 1,2,3; reassign t-0 1,2,3 any-factor; show t; isr t-0 2,1,3; show t; reassign t-0 3 any-factor; show t",
         expect![[r#"
@@ -569,7 +569,7 @@ fn replicas_move_once_the_new_ones_are_in_sync() {
             3@2 [3] isr [3]"#]],
     );
     check(
-        Scene::of(5),
+        Scenario::of(5),
         "create t 1,2; reassign t-0; reassign t-0 1,1; reassign t-0 1,9; reassign u-0 1; reassign t-0 3,4; reassign t-0 3,5; show t;
          isr t-0 1,2,3,5; show t",
         expect![[r#"
@@ -588,7 +588,7 @@ fn replicas_move_once_the_new_ones_are_in_sync() {
 #[test]
 fn lowering_min_isr_clears_the_elr() {
     check(
-        Scene::of(3),
+        Scenario::of(3),
         "create t 1,2,3; set t min.insync.replicas 2; fence 2; fence 3; show t; set t min.insync.replicas 1; show t",
         expect![[r#"
             1@0 [1,2,3] isr [1] elr [3]
@@ -600,7 +600,7 @@ fn lowering_min_isr_clears_the_elr() {
 #[test]
 fn lowering_the_replication_factor_waits_for_all_target_replicas() {
     check(
-        Scene::of(5),
+        Scenario::of(5),
         "create t 1,2,3; fence 3; reassign t-0 1,3 any-factor; show t; fence 1; show t; register 3; beat 3; isr t-0 2,3; show t;
          register 1; beat 1; isr t-0 2,3,1; show t",
         expect![[r#"
@@ -614,7 +614,7 @@ fn lowering_the_replication_factor_waits_for_all_target_replicas() {
     );
     // All target replicas are in sync.
     check(
-        Scene::of(3),
+        Scenario::of(3),
         "create t 1,2,3; fence 3; reassign t-0 2,1 any-factor; show t",
         expect![[r#"
         t-0 ok
@@ -622,7 +622,7 @@ fn lowering_the_replication_factor_waits_for_all_target_replicas() {
     );
     // A smaller replica set with one broker down, and the cancellation of that reassignment.
     check(
-        Scene::of(5),
+        Scenario::of(5),
         "create t 1,2,3; fence 3; reassign t-0 4,3 any-factor; isr t-0 1,2,4; show t; cancel t-0; show t; reassign t-0 4,3 any-factor;
          register 3; beat 3; isr t-0 1,2,4; isr t-0 1,2,3,4; show t",
         expect![[r#"
@@ -638,7 +638,7 @@ fn lowering_the_replication_factor_waits_for_all_target_replicas() {
     );
     // The replication factor is unchanged, so the replica that is down does not block completion.
     check(
-        Scene::of(5),
+        Scenario::of(5),
         "create t 1,2,3; fence 3; reassign t-0 1,4,3; isr t-0 1,2,4; show t",
         expect![[r#"
         t-0 ok
@@ -711,7 +711,7 @@ fn per_broker_min_isr_overrides_become_one_cluster_wide_value() {
 #[test]
 fn feature_updates_are_limited_to_supported_levels() {
     check(
-        Scene::of(2),
+        Scenario::of(2),
         "create t 1,2; create u 1,2; fence 2; fence 1; show t; feature eligible.leader.replicas.version 0 1; feature eligible.leader.replicas.version 0 2;
          show t; register 1; beat 1; show t; fence 1; show t; feature eligible.leader.replicas.version 1 1; show t; feature eligible.leader.replicas.version 2 1;
          feature kraft.version 0 3; feature metadata.version 29 2; feature nope 1 1; feature kraft.version 1 1; feature metadata.version 30 2",
@@ -736,7 +736,7 @@ fn feature_updates_are_limited_to_supported_levels() {
 #[test]
 fn fenced_brokers_leave_the_isr_when_a_leader_is_elected() {
     check(
-        Scene::of(3),
+        Scenario::of(3),
         "create t 1,2,3; set t min.insync.replicas 2; fence 1; fence 2; fence 3;
          feature eligible.leader.replicas.version 0 2; show t; register 2; beat 2; show t",
         expect![[r#"
@@ -749,7 +749,7 @@ fn fenced_brokers_leave_the_isr_when_a_leader_is_elected() {
 #[test]
 fn a_broker_is_unregistered() {
     check(
-        Scene::of(2),
+        Scenario::of(2),
         "create t 1,2; unregister 1; show t; unregister 1; beat 1; create u 1",
         expect![[r#"
             2@1 [1,2] isr [2]
@@ -761,12 +761,12 @@ fn a_broker_is_unregistered() {
 
 #[test]
 fn replicas_are_assigned_to_directories() {
-    let mut scene = Scene::of(2);
-    scene.play("create t 1,2");
-    let (_, partition, _) = scene.find("t-0");
+    let mut scenario = Scenario::of(2);
+    scenario.play("create t 1,2");
+    let (_, partition, _) = scenario.find("t-0");
     let (own, lost) = (Uuid([1; 16]), Uuid([50; 16]));
     let unknown = TopicPartition { topic: Uuid([3; 16]), ..partition };
-    let mut assign = |broker: i32, epoch: i64, assignments: Vec<(TopicPartition, Uuid)>| match scene
+    let mut assign = |broker: i32, epoch: i64, assignments: Vec<(TopicPartition, Uuid)>| match scenario
         .decide(Command::AssignReplicasToDirs { broker: NodeId(broker), epoch, assignments })
     {
         Reply::AssignReplicasToDirs(result) => result
@@ -781,95 +781,97 @@ fn replicas_are_assigned_to_directories() {
         Ok(vec![ErrorCode::NONE, ErrorCode::UNKNOWN_TOPIC_ID])
     );
     assert_eq!(assign(1, epoch, vec![(partition, lost)]), Ok(vec![ErrorCode::NONE]));
-    assert_eq!(scene.play("show t"), "2@1 [1,2] isr [2]");
+    assert_eq!(scenario.play("show t"), "2@1 [1,2] isr [2]");
 }
 
 #[test]
 fn internal_topics_wait_for_the_brokers_of_the_quorum() {
-    let mut scene = Scene::of(1);
+    let mut scenario = Scenario::of(1);
     let name = Text::from(CONSUMER_OFFSETS);
-    let make = |scene: &mut Scene, voters: usize| {
-        let topic = scene.cluster.controller.auto_topic(&name, voters);
-        scene.cluster.create(vec![topic])
+    let make = |scenario: &mut Scenario, voters: usize| {
+        let topic = scenario.cluster.controller.auto_topic(&name, voters);
+        scenario.cluster.create(vec![topic])
     };
     let refused = "__consumer_offsets: INVALID_REPLICATION_FACTOR: Unable to replicate the partition 3 time(s): Only";
-    assert_eq!(make(&mut scene, 3), format!("{refused} 1 broker(s) are alive."));
-    scene.play("register 2; beat 2; register 3");
-    assert_eq!(make(&mut scene, 1), format!("{refused} 2 broker(s) are alive."));
-    scene.play("beat 3");
-    assert_eq!(make(&mut scene, 1), "__consumer_offsets: 50 partitions, 3 replicas");
+    assert_eq!(make(&mut scenario, 3), format!("{refused} 1 broker(s) are alive."));
+    scenario.play("register 2; beat 2; register 3");
+    assert_eq!(make(&mut scenario, 1), format!("{refused} 2 broker(s) are alive."));
+    scenario.play("beat 3");
+    assert_eq!(make(&mut scenario, 1), "__consumer_offsets: 50 partitions, 3 replicas");
 }
 
 #[test]
 fn leaderships_are_balanced_also_after_a_broker_fails() {
-    let mut scene = Scene::of(3);
+    let mut scenario = Scenario::of(3);
     for name in ["a", "b", "c", "d", "e", "f"] {
-        scene.cluster.create(vec![topic(name, 1, 3)]);
+        scenario.cluster.create(vec![topic(name, 1, 3)]);
     }
-    scene.cluster.create(vec![topic("t", 12, 3)]);
-    let leads = |scene: &Scene| [1, 2, 3].map(|id| scene.cluster.committed.leaderships(NodeId(id)));
-    assert_eq!(leads(&scene), [6, 6, 6]);
-    scene.play("fence 1");
-    let [dead, two, three] = leads(&scene);
+    scenario.cluster.create(vec![topic("t", 12, 3)]);
+    let leads = |scenario: &Scenario| [1, 2, 3].map(|id| scenario.cluster.committed.leaderships(NodeId(id)));
+    assert_eq!(leads(&scenario), [6, 6, 6]);
+    scenario.play("fence 1");
+    let [dead, two, three] = leads(&scenario);
     assert_eq!((dead, two + three), (0, 18));
     assert!(two.abs_diff(three) <= 6, "{two} and {three}");
     // A topic may be created while a broker is down: its replica catches up later.
-    assert_eq!(scene.cluster.create(vec![topic("u", 1, 3)]), "u: 1 partitions, 3 replicas");
-    assert_eq!(scene.cluster.create(vec![topic("v", 1, 4)]).split(':').nth(1), Some(" INVALID_REPLICATION_FACTOR"));
+    assert_eq!(scenario.cluster.create(vec![topic("u", 1, 3)]), "u: 1 partitions, 3 replicas");
+    assert_eq!(scenario.cluster.create(vec![topic("v", 1, 4)]).split(':').nth(1), Some(" INVALID_REPLICATION_FACTOR"));
 }
 
 #[test]
 fn uneven_racks_are_all_used() {
-    let mut scene = Scene::new();
-    scene.play("racks a a a b; register 1; register 2; register 3; register 4; beat 1; beat 2; beat 3; beat 4");
-    scene.cluster.create(vec![topic("t", 8, 2)]);
-    let topic = scene.cluster.committed.topic_by_name("t").expect("created");
+    let mut scenario = Scenario::new();
+    scenario.play("racks a a a b; register 1; register 2; register 3; register 4; beat 1; beat 2; beat 3; beat 4");
+    scenario.cluster.create(vec![topic("t", 8, 2)]);
+    let topic = scenario.cluster.committed.topic_by_name("t").expect("created");
     assert!(topic.partitions.iter().all(|partition| partition.replicas.contains(&NodeId(4))));
 }
 
 #[test]
 fn broker_sessions_expire_and_restart_with_a_new_controller() {
-    let mut scene = Scene::of(3);
+    let mut scenario = Scenario::of(3);
     let at = |ms: u64| Instant(0).plus_ms(ms);
-    let mut liveness = Liveness::new(&scene.cluster.committed, Offset(scene.offset), 9000, at(0));
-    assert_eq!(liveness.next_wake(&scene.cluster.committed), Some(at(9000)));
-    let mut beat = scene.beat(1);
-    liveness.record_heartbeat(&scene.cluster.committed, &mut beat, at(5000));
-    let mut stale = Heartbeat { epoch: 99, ..scene.beat(2) };
-    liveness.record_heartbeat(&scene.cluster.committed, &mut stale, at(5000));
-    let expired: Vec<i32> = liveness.expired(&scene.cluster.committed, at(9000)).iter().map(|(id, _)| id.0).collect();
+    let mut liveness = Liveness::new(&scenario.cluster.committed, Offset(scenario.offset), 9000, at(0));
+    assert_eq!(liveness.next_wake(&scenario.cluster.committed), Some(at(9000)));
+    let mut beat = scenario.beat(1);
+    liveness.record_heartbeat(&scenario.cluster.committed, &mut beat, at(5000));
+    let mut stale = Heartbeat { epoch: 99, ..scenario.beat(2) };
+    liveness.record_heartbeat(&scenario.cluster.committed, &mut stale, at(5000));
+    let expired: Vec<i32> =
+        liveness.expired(&scenario.cluster.committed, at(9000)).iter().map(|(id, _)| id.0).collect();
     assert_eq!(expired, [2, 3]);
     assert!(liveness.is_alive(NodeId(1), at(13_999)) && !liveness.is_alive(NodeId(1), at(14_000)));
-    let (broker, epoch) = (NodeId(2), scene.epoch(2));
+    let (broker, epoch) = (NodeId(2), scenario.epoch(2));
     let records =
-        scene.cluster.controller.clone().decide(&Command::FenceBroker { broker, epoch }, &mut Rng::new(1)).records;
-    scene.play("fence 2");
-    liveness.decided(&records, Offset(scene.offset), at(9000));
+        scenario.cluster.controller.clone().decide(&Command::FenceBroker { broker, epoch }, &mut Rng::new(1)).records;
+    scenario.play("fence 2");
+    liveness.decided(&records, Offset(scenario.offset), at(9000));
     assert!(!liveness.is_alive(NodeId(2), at(9000)));
-    assert_eq!(liveness.expired(&scene.cluster.committed, at(9000)), [(NodeId(3), scene.epoch(3))]);
+    assert_eq!(liveness.expired(&scenario.cluster.committed, at(9000)), [(NodeId(3), scenario.epoch(3))]);
 }
 
 #[test]
 fn controlled_shutdown_waits_for_other_brokers_to_catch_up() {
-    let mut scene = Scene::of(3);
-    scene.play("create t 1,2,3; fence 3");
+    let mut scenario = Scenario::of(3);
+    scenario.play("create t 1,2,3; fence 3");
     let at = Instant(0);
-    let mut liveness = Liveness::new(&scene.cluster.committed, Offset(scene.offset), 9000, at);
-    let beat = |scene: &Scene, liveness: &mut Liveness, id: i32, offset: i64| {
-        let mut beat = Heartbeat { metadata_offset: Offset(offset), want_shutdown: id == 1, ..scene.beat(id) };
-        liveness.record_heartbeat(&scene.cluster.committed, &mut beat, at);
+    let mut liveness = Liveness::new(&scenario.cluster.committed, Offset(scenario.offset), 9000, at);
+    let beat = |scenario: &Scenario, liveness: &mut Liveness, id: i32, offset: i64| {
+        let mut beat = Heartbeat { metadata_offset: Offset(offset), want_shutdown: id == 1, ..scenario.beat(id) };
+        liveness.record_heartbeat(&scenario.cluster.committed, &mut beat, at);
         beat
     };
-    let start = scene.offset;
-    let first = beat(&scene, &mut liveness, 1, start - 1);
-    let records = scene.cluster.controller.clone().decide(&Command::Heartbeat(first.clone()), &mut Rng::new(1)).records;
-    scene.decide(Command::Heartbeat(first));
-    liveness.decided(&records, Offset(scene.offset), at);
-    beat(&scene, &mut liveness, 2, start - 1);
-    assert!(!beat(&scene, &mut liveness, 1, scene.offset - 1).others_know);
-    beat(&scene, &mut liveness, 2, scene.offset - 1);
-    let last = beat(&scene, &mut liveness, 1, scene.offset - 1);
+    let start = scenario.offset;
+    let first = beat(&scenario, &mut liveness, 1, start - 1);
+    let records =
+        scenario.cluster.controller.clone().decide(&Command::Heartbeat(first.clone()), &mut Rng::new(1)).records;
+    scenario.decide(Command::Heartbeat(first));
+    liveness.decided(&records, Offset(scenario.offset), at);
+    beat(&scenario, &mut liveness, 2, start - 1);
+    assert!(!beat(&scenario, &mut liveness, 1, scenario.offset - 1).others_know);
+    beat(&scenario, &mut liveness, 2, scenario.offset - 1);
+    let last = beat(&scenario, &mut liveness, 1, scenario.offset - 1);
     assert!(last.others_know);
-    let Reply::Heartbeat(Ok(reply)) = scene.decide(Command::Heartbeat(last)) else { panic!() };
+    let Reply::Heartbeat(Ok(reply)) = scenario.decide(Command::Heartbeat(last)) else { panic!() };
     assert!(reply.should_shut_down && reply.is_fenced);
 }

@@ -1,6 +1,6 @@
 //! Clusters that Kafka created, and in which some nodes may still run it.
 
-use super::cluster::Scene;
+use super::cluster::Scenario;
 use super::*;
 use crate::generated::register_controller_record::{ControllerEndpoint, ControllerFeature};
 use crate::generated::{BeginTransactionRecord, ConfigRecord, RegisterControllerRecord};
@@ -90,11 +90,11 @@ impl Cluster {
     }
 }
 
-fn scene_at(metadata_version: i16) -> Scene {
-    let mut scene = Scene::new();
-    scene.cluster = Cluster::continuing(image(metadata_version, &[], &[]));
-    scene.play("register 1; beat 1; register 2; beat 2; register 3; beat 3; create t 1,2");
-    scene
+fn scenario_at(metadata_version: i16) -> Scenario {
+    let mut scenario = Scenario::new();
+    scenario.cluster = Cluster::continuing(image(metadata_version, &[], &[]));
+    scenario.play("register 1; beat 1; register 2; beat 2; register 3; beat 3; create t 1,2");
+    scenario
 }
 
 #[test]
@@ -164,13 +164,13 @@ fn a_kafka_broker_must_support_every_finalized_feature() {
 #[test]
 fn records_follow_the_metadata_version() {
     for level in 7..=33 {
-        let mut scene = scene_at(level);
-        let cordoned = Heartbeat { cordoned_directories: Some(vec![Uuid([1; 16])]), ..scene.beat(1) };
-        scene.decide(Command::Heartbeat(cordoned));
-        let elr = scene.play("feature eligible.leader.replicas.version 1 1");
+        let mut scenario = scenario_at(level);
+        let cordoned = Heartbeat { cordoned_directories: Some(vec![Uuid([1; 16])]), ..scenario.beat(1) };
+        scenario.decide(Command::Heartbeat(cordoned));
+        let elr = scenario.play("feature eligible.leader.replicas.version 1 1");
         assert_eq!(elr == "ok", level >= 23, "{elr}");
-        scene.play("set t min.insync.replicas 2; reassign t-0 3,2; isr t-0 1,2,3; beat 2 shutdown; fence 3");
-        let cluster = &mut scene.cluster;
+        scenario.play("set t min.insync.replicas 2; reassign t-0 3,2; isr t-0 1,2,3; beat 2 shutdown; fence 3");
+        let cluster = &mut scenario.cluster;
         assert_eq!(cluster.assign(2, Uuid([2; 16])), (level < 17).then_some(ErrorCode::UNSUPPORTED_VERSION));
         let image = &cluster.committed;
         check_versions(image, &image.snapshot());
@@ -183,8 +183,8 @@ fn records_follow_the_metadata_version() {
 #[test]
 fn an_isr_shrink_starts_a_leader_epoch_before_metadata_version_3_6() {
     let script = "isr t-0 1; show t; isr t-0 1,2; show t";
-    assert_eq!(scene_at(11).play(script), "ok\n1@1 [1,2] isr [1]\nok\n1@1 [1,2] isr [1,2]");
-    assert_eq!(scene_at(12).play(script), "ok\n1@0 [1,2] isr [1]\nok\n1@0 [1,2] isr [1,2]");
+    assert_eq!(scenario_at(11).play(script), "ok\n1@1 [1,2] isr [1]\nok\n1@1 [1,2] isr [1,2]");
+    assert_eq!(scenario_at(12).play(script), "ok\n1@0 [1,2] isr [1]\nok\n1@0 [1,2] isr [1,2]");
 }
 
 #[test]

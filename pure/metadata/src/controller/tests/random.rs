@@ -1,7 +1,7 @@
 //! Random commands against a model of the replicas' logs. An elected leader must have every committed record, unless
 //! the election was unclean or all replicas that had it lost power.
 
-use super::cluster::Scene;
+use super::cluster::Scenario;
 use super::invariants::effective_min_isr;
 use super::*;
 use crate::{Partition, Topic};
@@ -115,9 +115,9 @@ impl Logs {
 }
 
 /// A random ISR change that a real leader could propose.
-fn proposal(scene: &mut Scene, logs: &mut Logs) -> Option<Command> {
-    let all = partitions(&scene.cluster.committed);
-    let rng = &mut scene.cluster.rng;
+fn proposal(scenario: &mut Scenario, logs: &mut Logs) -> Option<Command> {
+    let all = partitions(&scenario.cluster.committed);
+    let rng = &mut scenario.cluster.rng;
     let (topic, of, partition) = all.get(usize::try_from(rng.below(all.len() as u64)).ok()?)?;
     let leader = partition.leader?;
     let mut isr = Vec::new();
@@ -129,66 +129,66 @@ fn proposal(scene: &mut Scene, logs: &mut Logs) -> Option<Command> {
         }
     }
     let name = format!("{}-{}", topic.name, of.partition);
-    let (leader, mut change) = scene.proposal(&name, &isr);
-    change.recovering = partition.recovering && scene.cluster.rng.one_in(2);
+    let (leader, mut change) = scenario.proposal(&name, &isr);
+    change.recovering = partition.recovering && scenario.cluster.rng.one_in(2);
     let joined = change.isr.iter().map(|(node, _)| *node).filter(|node| !partition.isr.contains(node));
-    let eligible = |node: &NodeId| scene.cluster.committed.broker(*node).is_some_and(Broker::is_alive);
+    let eligible = |node: &NodeId| scenario.cluster.committed.broker(*node).is_some_and(Broker::is_alive);
     if joined.clone().all(|node| eligible(&node)) {
         for node in joined {
             logs.damaged.remove(&(*of, node));
         }
     }
-    let epoch = scene.epoch(leader.0);
+    let epoch = scenario.epoch(leader.0);
     Some(Command::AlterPartition { broker: leader, epoch, partitions: vec![change] })
 }
 
-fn random_partition(scene: &mut Scene) -> Option<(Text, PartitionIndex)> {
-    let all = partitions(&scene.cluster.committed);
-    let chosen = usize::try_from(scene.cluster.rng.below(all.len() as u64)).ok()?;
+fn random_partition(scenario: &mut Scenario) -> Option<(Text, PartitionIndex)> {
+    let all = partitions(&scenario.cluster.committed);
+    let chosen = usize::try_from(scenario.cluster.rng.below(all.len() as u64)).ok()?;
     all.get(chosen).map(|(topic, of, _)| (topic.name.clone(), of.partition))
 }
 
-fn random_command(scene: &mut Scene, logs: &mut Logs) -> Option<Command> {
-    let id = 1 + i32::try_from(scene.cluster.rng.below(5)).expect("small");
-    let roll = scene.cluster.rng.below(40);
+fn random_command(scenario: &mut Scenario, logs: &mut Logs) -> Option<Command> {
+    let id = 1 + i32::try_from(scenario.cluster.rng.below(5)).expect("small");
+    let roll = scenario.cluster.rng.below(40);
     Some(match roll {
         0..4 => {
             let last_stop = [LastStop::Clean, LastStop::Killed, LastStop::Killed, LastStop::PowerLost]
                 [usize::try_from(roll).expect("small")];
             if last_stop == LastStop::PowerLost {
-                logs.lose_power(NodeId(id), &mut scene.cluster.rng);
+                logs.lose_power(NodeId(id), &mut scenario.cluster.rng);
             }
-            Command::RegisterBroker(Box::new(scene.registration(id, last_stop)))
+            Command::RegisterBroker(Box::new(scenario.registration(id, last_stop)))
         }
         4..14 => {
-            let mut beat = scene.beat(id);
-            beat.want_shutdown = scene.cluster.rng.one_in(8);
-            beat.want_fence = scene.cluster.rng.one_in(20);
-            beat.others_know = scene.cluster.rng.one_in(2);
+            let mut beat = scenario.beat(id);
+            beat.want_shutdown = scenario.cluster.rng.one_in(8);
+            beat.want_fence = scenario.cluster.rng.one_in(20);
+            beat.others_know = scenario.cluster.rng.one_in(2);
             Command::Heartbeat(beat)
         }
-        14..18 => Command::FenceBroker { broker: NodeId(id), epoch: scene.epoch(id) },
-        18..28 => proposal(scene, logs)?,
+        14..18 => Command::FenceBroker { broker: NodeId(id), epoch: scenario.epoch(id) },
+        18..28 => proposal(scenario, logs)?,
         28 => Command::BalanceLeaders,
         29..32 => {
-            let kind = if scene.cluster.rng.one_in(6) { ElectionKind::Unclean } else { ElectionKind::Preferred };
-            Command::ElectLeaders { kind, partitions: Some(vec![random_partition(scene)?]) }
+            let kind = if scenario.cluster.rng.one_in(6) { ElectionKind::Unclean } else { ElectionKind::Preferred };
+            Command::ElectLeaders { kind, partitions: Some(vec![random_partition(scenario)?]) }
         }
         32..35 => {
-            let (topic, partition) = random_partition(scene)?;
-            let rng = &mut scene.cluster.rng;
+            let (topic, partition) = random_partition(scenario)?;
+            let rng = &mut scenario.cluster.rng;
             let mut left: Vec<i32> = (1..=BROKERS).collect();
             let wanted = 1 + rng.below(3);
             let mut take = |_| NodeId(left.remove(usize::try_from(rng.below(left.len() as u64)).expect("small")));
             let target: Vec<NodeId> = (0..wanted).map(&mut take).collect();
-            let replicas = (!scene.cluster.rng.one_in(4)).then_some(target);
+            let replicas = (!scenario.cluster.rng.one_in(4)).then_some(target);
             let partitions = vec![Reassignment { topic, partition, replicas }];
             Command::AlterPartitionReassignments { partitions, allow_replication_factor_change: true }
         }
         35 => {
-            let (topic, _) = random_partition(scene)?;
-            let minimum = (1 + scene.cluster.rng.below(3)).to_string();
-            let resource = match scene.cluster.rng.below(4) {
+            let (topic, _) = random_partition(scenario)?;
+            let minimum = (1 + scenario.cluster.rng.below(3)).to_string();
+            let resource = match scenario.cluster.rng.below(4) {
                 0 => Resource::new(ResourceKind::Broker, ""),
                 1 => Resource::new(ResourceKind::Broker, id.to_string()),
                 _ => Resource::topic(topic),
@@ -197,18 +197,18 @@ fn random_command(scene: &mut Scene, logs: &mut Logs) -> Option<Command> {
             Command::AlterConfigs { changes, validate_only: false }
         }
         36 => {
-            let name = format!("t{}", scene.cluster.rng.below(6));
+            let name = format!("t{}", scenario.cluster.rng.below(6));
             Command::CreateTopics { topics: vec![topic(&name, 2, 3)], validate_only: false }
         }
-        37 if scene.cluster.rng.one_in(4) => {
+        37 if scenario.cluster.rng.one_in(4) => {
             let name = Text::from("eligible.leader.replicas.version");
-            let (level, upgrade_type) = match scene.cluster.rng.one_in(3) {
+            let (level, upgrade_type) = match scenario.cluster.rng.one_in(3) {
                 true => (0, UpgradeType::SafeDowngrade),
                 false => (1, UpgradeType::Upgrade),
             };
             Command::UpdateFeatures { updates: vec![FeatureUpdate { name, level, upgrade_type }], validate_only: false }
         }
-        38 if scene.cluster.rng.one_in(4) => Command::UnregisterBroker { broker: NodeId(id) },
+        38 if scenario.cluster.rng.one_in(4) => Command::UnregisterBroker { broker: NodeId(id) },
         _ => Command::RetryElections,
     })
 }
@@ -216,19 +216,19 @@ fn random_command(scene: &mut Scene, logs: &mut Logs) -> Option<Command> {
 #[test]
 fn an_elected_leader_has_all_committed_records() {
     for seed in 0..SEEDS {
-        let mut scene = Scene::of(BROKERS);
-        scene.cluster.rng = Rng::new(seed);
+        let mut scenario = Scenario::of(BROKERS);
+        scenario.cluster.rng = Rng::new(seed);
         let minimum = set("min.insync.replicas", "2");
-        scene.play("create r 1,2,3 2,3,4 5,4,3; create s 1,2 3,1; create a 1");
-        scene.cluster.alter(Resource::topic("r"), minimum);
+        scenario.play("create r 1,2,3 2,3,4 5,4,3; create s 1,2 3,1; create a 1");
+        scenario.cluster.alter(Resource::topic("r"), minimum);
         let mut logs = Logs::default();
         for _ in 0..250 {
-            let before = scene.cluster.committed.clone();
-            let Some(command) = random_command(&mut scene, &mut logs) else { continue };
-            scene.decide(command.clone());
-            let after = scene.cluster.committed.clone();
+            let before = scenario.cluster.committed.clone();
+            let Some(command) = random_command(&mut scenario, &mut logs) else { continue };
+            scenario.decide(command.clone());
+            let after = scenario.cluster.committed.clone();
             logs.check(&before, &after, seed, &command);
-            logs.run(&after, &mut scene.cluster.rng);
+            logs.run(&after, &mut scenario.cluster.rng);
         }
     }
 }

@@ -3,7 +3,7 @@
 use crate::cluster_snapshot::ClusterSnapshot;
 use crate::error::{CliError, all_done};
 use crate::output::{name, some};
-use crate::selectors::{PartitionSelector, spots};
+use crate::selectors::{PartitionSelector, selected_partitions};
 use crate::session::{DryRun, Session};
 use crate::table::{Table, count};
 use clap::Args;
@@ -85,7 +85,7 @@ impl MoveReplicas {
         let snapshot = ClusterSnapshot::take(session).await?;
         let node = NodeId(self.broker);
         check_known(&snapshot, node)?;
-        let partitions = spots(session, &self.scopes).await?;
+        let partitions = selected_partitions(session, &self.scopes).await?;
         let hosted = snapshot.partitions().filter(|(_, _, known)| known.replicas.contains(&node));
         let hosted: BTreeSet<TopicPartition> = hosted.map(|(partition, _, _)| partition).collect();
         if let Some(absent) = partitions.iter().find(|partition| !hosted.contains(*partition)) {

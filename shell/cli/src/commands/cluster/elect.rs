@@ -3,7 +3,7 @@
 use crate::cluster_snapshot::ClusterSnapshot;
 use crate::error::{CliError, all_done};
 use crate::output::{name, some};
-use crate::selectors::{PartitionSelector, spots};
+use crate::selectors::{PartitionSelector, selected_partitions};
 use crate::session::{DryRun, Session};
 use crate::table::count;
 use clap::Args;
@@ -30,7 +30,8 @@ pub struct ElectLeaders {
 impl ElectLeaders {
     pub async fn run(&self, session: &Session) -> Result<(), CliError> {
         let snapshot = ClusterSnapshot::take(session).await?;
-        let selected: BTreeSet<TopicPartition> = spots(session, &self.scopes).await?.into_iter().collect();
+        let selected: BTreeSet<TopicPartition> =
+            selected_partitions(session, &self.scopes).await?.into_iter().collect();
         let is_due = |known: &vltava_client::Partition| match self.unclean {
             true => known.leader.is_none(),
             false => known.leader != known.replicas.first().copied(),

@@ -7,7 +7,7 @@ pub mod reset;
 use super::topic::known_offsets;
 use crate::error::{CliError, nearest};
 use crate::output::{name, some};
-use crate::selectors::{PartitionSelector, spots};
+use crate::selectors::{PartitionSelector, selected_partitions};
 use crate::session::{DryRun, Session};
 use crate::table::{Table, count};
 use clap::Args;
@@ -178,7 +178,7 @@ impl DeleteOffsets {
             return Err(CliError::usage("the offsets of a share group can be deleted only for whole topics"));
         }
         let positions = group.read(session).await?;
-        let mut partitions = spots(session, &self.scopes).await?;
+        let mut partitions = selected_partitions(session, &self.scopes).await?;
         partitions.retain(|partition| positions.contains_key(partition));
         let names: Vec<String> = partitions.iter().map(name).collect();
         if !self.mode.dry_run && !partitions.is_empty() {

@@ -4,7 +4,7 @@ use super::occupied;
 use super::offsets::GroupOffsets;
 use crate::error::{CliError, nearest};
 use crate::offsets_csv;
-use crate::selectors::{PartitionSelector, moment, span, spots};
+use crate::selectors::{PartitionSelector, moment, selected_partitions, span};
 use crate::session::Session;
 use crate::table::{Table, count};
 use clap::Args;
@@ -179,7 +179,7 @@ pub async fn selected(
     session: &Session,
     scopes: &[PartitionSelector],
 ) -> Result<Option<Vec<TopicPartition>>, CliError> {
-    if scopes.is_empty() { Ok(None) } else { spots(session, scopes).await.map(Some) }
+    if scopes.is_empty() { Ok(None) } else { selected_partitions(session, scopes).await.map(Some) }
 }
 
 /// Plans the reset of the selected partitions, or else of all in which the group has a position.

@@ -1,6 +1,6 @@
 //! `vltava topic describe`: shows partitions, offsets, sizes and configuration.
 
-use super::{known_offsets, replication_factor, spot};
+use super::{known_offsets, replication_factor, topic_partition};
 use crate::commands::config::{shown, source};
 use crate::error::CliError;
 use crate::session::{Session, all};
@@ -64,7 +64,7 @@ impl Describe {
 /// The replica sizes from the brokers that respond in time.
 async fn replica_sizes(session: &Session, topic: &Known) -> Vec<(NodeId, ReplicaSize)> {
     let holders: BTreeSet<NodeId> = topic.partitions.iter().flat_map(|known| known.replicas.iter().copied()).collect();
-    let partitions: Vec<TopicPartition> = topic.partitions.iter().map(|known| spot(topic, known)).collect();
+    let partitions: Vec<TopicPartition> = topic.partitions.iter().map(|known| topic_partition(topic, known)).collect();
     let requests =
         holders.iter().map(|node| session.with_short_timeout(session.client.log_dirs(*node, Some(partitions.clone()))));
     let responses = holders.iter().zip(all(requests).await);
@@ -92,7 +92,7 @@ impl Detail<'_> {
 
     fn offsets(&self, partition: &Partition) -> (Option<i64>, Option<i64>) {
         let at = |offsets: &BTreeMap<TopicPartition, Option<Offset>>| {
-            offsets.get(&spot(self.topic, partition)).copied().flatten().map(|offset| offset.0)
+            offsets.get(&topic_partition(self.topic, partition)).copied().flatten().map(|offset| offset.0)
         };
         (at(&self.starts), at(&self.ends))
     }

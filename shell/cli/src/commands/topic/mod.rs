@@ -181,7 +181,7 @@ pub async fn known_offsets(session: &Session, topic: &Known, at: OffsetAt) -> BT
     let mut led: BTreeMap<NodeId, Vec<TopicPartition>> = BTreeMap::new();
     for known in &topic.partitions {
         if let Some(leader) = known.leader {
-            led.entry(leader).or_default().push(spot(topic, known));
+            led.entry(leader).or_default().push(topic_partition(topic, known));
         }
     }
     let requests =
@@ -269,7 +269,7 @@ fn internal_state(topic: &str) -> &'static str {
     }
 }
 
-fn spot(topic: &Known, partition: &Partition) -> TopicPartition {
+fn topic_partition(topic: &Known, partition: &Partition) -> TopicPartition {
     (topic.name.clone(), partition.index)
 }
 

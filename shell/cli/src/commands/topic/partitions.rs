@@ -1,7 +1,7 @@
 //! The `vltava topic` subcommands that act on partition logs: `offsets`, `delete-records` and `producers`.
 
 use crate::error::CliError;
-use crate::selectors::{PartitionSelector, moment, spots};
+use crate::selectors::{PartitionSelector, moment, selected_partitions};
 use crate::session::{DryRun, Session};
 use crate::table::Table;
 use clap::Args;
@@ -65,7 +65,7 @@ pub fn offset_at(text: &str) -> Result<OffsetAt, String> {
 
 impl Offsets {
     pub async fn run(&self, session: &Session) -> Result<(), CliError> {
-        let partitions = spots(session, &self.scopes).await?;
+        let partitions = selected_partitions(session, &self.scopes).await?;
         let found = session.request("listing offsets", session.client.list_offsets(partitions, self.time)).await?;
         let mut table = Table::new("topic, >partition, >offset");
         for ((topic, partition), offset) in &found {
@@ -77,7 +77,7 @@ impl Offsets {
 
 impl DeleteRecords {
     pub async fn run(&self, session: &Session) -> Result<(), CliError> {
-        let partitions = spots(session, &self.scopes).await?;
+        let partitions = selected_partitions(session, &self.scopes).await?;
         let doing = || session.context("deleting records");
         let starts = session.client.list_offsets(partitions.clone(), OffsetAt::Earliest).await.map_err(doing())?;
         let mut after = session.client.list_offsets(partitions, OffsetAt::Latest).await.map_err(doing())?;
@@ -115,7 +115,7 @@ impl DeleteRecords {
 
 impl Producers {
     pub async fn run(&self, session: &Session) -> Result<(), CliError> {
-        let partitions = spots(session, &self.scopes).await?;
+        let partitions = selected_partitions(session, &self.scopes).await?;
         let results = session.request("describing producers", session.client.producers(partitions)).await?;
         let results = crate::error::all_done("failed to describe producers", results)?;
         let mut table = Table::new(

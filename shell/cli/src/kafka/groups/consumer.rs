@@ -10,7 +10,7 @@ use crate::kafka::arguments::Rule::*;
 use crate::kafka::arguments::{Arguments, Syntax, Tool};
 use crate::kafka::output::{columns, row, say};
 use crate::output::write_out;
-use crate::selectors::spots;
+use crate::selectors::selected_partitions;
 use crate::session::Session;
 use crate::table::printable;
 use std::collections::{BTreeMap, BTreeSet};
@@ -63,7 +63,9 @@ fn run(given: &Arguments) -> Result<(), CliError> {
                 }
                 CONSUMER.report_deletions(&results)
             }
-            _ => delete_offsets(session, only_group(given)?, spots(session, &scopes(given)?).await?).await,
+            _ => {
+                delete_offsets(session, only_group(given)?, selected_partitions(session, &scopes(given)?).await?).await
+            }
         }
     })
 }

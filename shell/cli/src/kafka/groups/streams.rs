@@ -9,7 +9,7 @@ use crate::kafka::arguments::Rule::*;
 use crate::kafka::arguments::{Arguments, Syntax, Tool};
 use crate::kafka::output::{columns, joined, row, say};
 use crate::output::{name, write_out};
-use crate::selectors::spots;
+use crate::selectors::selected_partitions;
 use crate::session::Session;
 use crate::table::printable;
 use std::collections::BTreeSet;
@@ -62,7 +62,7 @@ async fn run(given: &Arguments, session: &Session) -> Result<(), CliError> {
             let name = only_group(given)?;
             let partitions = match given.has("all-input-topics") {
                 true => committed_inputs(session, name).await?,
-                false => spots(session, &scopes(given)?).await?,
+                false => selected_partitions(session, &scopes(given)?).await?,
             };
             delete_offsets(session, name, partitions).await
         }
@@ -223,7 +223,7 @@ pub(super) async fn reset_scope(
     if given.has("all-input-topics") {
         return committed_inputs(session, group).await;
     }
-    let named = spots(session, &scopes(given)?).await?;
+    let named = selected_partitions(session, &scopes(given)?).await?;
     let committed = GroupOffsets { id: group, is_share: false }.read(session).await?;
     match named.iter().find(|partition| !committed.contains_key(partition)) {
         Some(partition) => {

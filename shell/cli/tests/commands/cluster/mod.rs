@@ -67,16 +67,16 @@ fn a_doctor_finds_nothing_wrong_with_what_is_well() {
     let world = World::start();
     let report = json(&world, "doctor --json");
     assert_eq!(report["healthy"], true, "{report}");
-    // The disk of whoever runs many tests at a time may be slow.
-    let is_news = |finding: &&Value| !finding["what"].as_str().is_some_and(|what| what.contains(" is slow: "));
-    assert_eq!(report["findings"].as_array().expect("a list").iter().find(is_news), None);
+    // The disk may be slow while many tests run.
+    let is_unexpected = |finding: &&Value| !finding["what"].as_str().is_some_and(|what| what.contains(" is slow: "));
+    assert_eq!(report["findings"].as_array().expect("a list").iter().find(is_unexpected), None);
     assert_eq!(report["brokers"][0]["result"], "ok");
     assert_eq!(report["brokers"][0]["cluster"], report["cluster"]);
     let text = world.run("doctor");
     assert!(text.ends_with("\nno problems found\n") || text.contains(" is slow: "), "{text}");
 }
 
-/// What a doctor says first of a broker that tells its clients this address.
+/// The first finding of `doctor` for a broker that advertises this address.
 fn diagnose(advertised: &str) -> [String; 3] {
     let world = World::with(&["--set", &format!("advertised.listeners=PLAINTEXT://{advertised}")]);
     first_finding(&world)
@@ -133,7 +133,7 @@ fn a_doctor_needs_no_broker() {
     assert!(what.contains("nothing is listening on this port"), "{what}");
 }
 
-/// Two of three nodes are gone: nobody can change anything, and every command says so soon.
+/// With two of three nodes down, no change is possible, and every command fails promptly.
 #[test]
 fn the_worst_night_is_described_within_ten_seconds() {
     let ports = [(); 3].map(|()| vltava_process::free_address());
@@ -154,17 +154,17 @@ fn the_worst_night_is_described_within_ten_seconds() {
     world.run("produce rivers < a|b|c");
     world.run("consume rivers --group readers --from-beginning --max-messages 3");
     drop((second, third));
-    // Who leads the quorum needs a moment to see that nobody follows.
+    // The quorum's leader needs a moment to notice that it has no followers.
     while !world.run("cluster describe").contains("controller  none") {
         assert!(world.is_patient(), "a controller without a majority stays");
     }
-    let check = |(command, said, code): (&str, &str, &str)| {
+    let check = |(command, printed, code): (&str, &str, &str)| {
         let begun = Instant::now();
         let text = world.run(command);
         let taken = begun.elapsed();
-        // Machines that test are busy: what is asked for is ten seconds.
+        // The target is ten seconds; the limit allows for a busy machine.
         assert!(taken < Duration::from_secs(15), "{command} took {taken:?}: {text}");
-        assert!(text.contains(said) && text.trim_end().ends_with(code), "{text}");
+        assert!(text.contains(printed) && text.trim_end().ends_with(code), "{text}");
     };
     let (no_controller, silent) = ("the cluster has no active controller", "cannot connect to broker");
     let commands = [
@@ -195,8 +195,8 @@ fn json(world: &World, command: &str) -> Value {
     })
 }
 
-/// As many people run Kafka: one node votes on the metadata and is no broker, one is a broker and does not vote, and its
-/// metadata log is apart from its replicas.
+/// A common Kafka deployment: one dedicated controller, and one broker whose metadata log is in a different
+/// directory from its replicas.
 #[test]
 fn a_controller_may_stand_apart_from_brokers() {
     let common = "controller.listener.names=CONTROLLER\ncontroller.quorum.voters=100@127.0.0.1:PORT1\n\

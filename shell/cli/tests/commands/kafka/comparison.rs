@@ -5,7 +5,7 @@ use super::java::{CLASSES, Jvm};
 use super::script::{Step, parse};
 use super::state::{Observer, State, batches};
 use crate::streams_member::StreamsMember;
-use crate::world::{PATIENCE, World, words};
+use crate::world::{TIMEOUT_MAX, World, words};
 use regex_lite::Regex;
 use std::collections::BTreeSet;
 use std::io::Write;
@@ -274,7 +274,7 @@ impl Cluster {
                 while let Some(outcome) =
                     Some(run_ours(&self.command(second).0, "")).filter(|ran| !pattern.is_match(&ran.stdout))
                 {
-                    assert!(started.elapsed() < PATIENCE, "{directive}: {}{}", outcome.stdout, outcome.stderr);
+                    assert!(started.elapsed() < TIMEOUT_MAX, "{directive}: {}{}", outcome.stdout, outcome.stderr);
                     std::thread::sleep(Duration::from_millis(50));
                 }
             }
@@ -311,7 +311,7 @@ impl Cluster {
         let (started, mut last) = (Instant::now(), None);
         loop {
             let state = self.runtime.block_on(self.observer.state());
-            assert!(started.elapsed() < PATIENCE, "the cluster does not settle: {state:?}");
+            assert!(started.elapsed() < TIMEOUT_MAX, "the cluster does not settle: {state:?}");
             let has_caught_up = || {
                 let quorum = self.runtime.block_on(self.observer.client.quorum()).expect("there is a quorum");
                 let brokers = self.runtime.block_on(self.observer.client.overview()).expect("a broker is up").brokers;

@@ -1,6 +1,6 @@
 //! Everything in a cluster that a tool can change, as a set of lines. The effect of a command is the difference of two sets.
 
-use crate::world::PATIENCE;
+use crate::world::TIMEOUT_MAX;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use vltava_client::{
@@ -121,7 +121,7 @@ impl Observer {
         };
         let started = std::time::Instant::now();
         while consumer.position(&topic_partition)? < Some(offsets.end) {
-            assert!(started.elapsed() < PATIENCE, "{topic_partition:?} cannot be read");
+            assert!(started.elapsed() < TIMEOUT_MAX, "{topic_partition:?} cannot be read");
             for ((topic, index), record) in consumer.poll(std::time::Duration::from_millis(20)).await?.iter() {
                 let headers: String =
                     record.headers.iter().map(|(key, value)| format!(" {key}:{}", text(value))).collect();

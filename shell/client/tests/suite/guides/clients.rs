@@ -168,7 +168,7 @@ async fn values(consumer: &Consumer, count: usize) -> Result<Vec<Bytes>, Error> 
 
 /// Repeats a step until it has processed `count` records.
 async fn process(count: usize, step: impl AsyncFn() -> Result<usize, Error>) -> Result<(), Error> {
-    let (mut processed, deadline) = (0, Instant::now() + PATIENCE);
+    let (mut processed, deadline) = (0, Instant::now() + TIMEOUT_MAX);
     while processed < count {
         assert!(Instant::now() < deadline, "processed {processed} of {count} records");
         processed += step().await?;
@@ -207,15 +207,15 @@ fn the_consumer_examples_commit_and_replay() {
         produce(&client, vec![record(0, "a").timestamp(Timestamp(1000))]).await?;
         let consumer = join_group(&bootstrap, &readers(), &topic()).await?;
         process(1, async || process_and_commit(&consumer).await).await?;
-        assert_eq!(client.committed_offsets(readers()).await?[&spot(0)], Offset(1));
+        assert_eq!(client.committed_offsets(readers()).await?[&topic_partition(0)], Offset(1));
 
         consumer.set_listener(CommitOnRevoke).await;
         produce(&client, vec![record(0, "b")]).await?;
         assert_eq!(values(&consumer, 1).await?, ["b"]);
         consumer.close().await;
-        assert_eq!(client.committed_offsets(readers()).await?[&spot(0)], Offset(2));
+        assert_eq!(client.committed_offsets(readers()).await?[&topic_partition(0)], Offset(2));
 
-        assert_eq!(values(&replay(&bootstrap, spot(0), Timestamp(2000)).await?, 1).await?, ["b"]);
+        assert_eq!(values(&replay(&bootstrap, topic_partition(0), Timestamp(2000)).await?, 1).await?, ["b"]);
         Ok(())
     });
 }
@@ -240,7 +240,7 @@ fn the_transaction_examples_process_each_record_once_despite_failures() {
 
         let consumer = join_group(&bootstrap, &readers(), &topic()).await?;
         process(2, async || transform(&consumer, &successor, &output).await).await?;
-        assert_eq!(consumer.committed([spot(1)]).await?[&spot(1)], Offset(1));
+        assert_eq!(consumer.committed([topic_partition(1)]).await?[&topic_partition(1)], Offset(1));
         assert_eq!(values(&join_group(&bootstrap, &output, &output).await?, 2).await?, ["A", "B"]);
         Ok(())
     });

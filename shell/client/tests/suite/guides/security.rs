@@ -1,8 +1,8 @@
 //! Connects to TLS, mTLS and SASL listeners with the settings and the code of the client security guide.
 
 use super::blocks;
-use crate::harness::{PATIENCE, run};
-use crate::security::{Folder, signed};
+use crate::harness::{TIMEOUT_MAX, run};
+use crate::security::{TempDir, signed};
 use server::Server;
 use server::config::{Config, Options};
 use std::time::Instant;
@@ -16,13 +16,13 @@ async fn send_securely(properties: &str, topic: &str) -> Result<RecordMetadata, 
     Ok(producer.deliver(ProducerRecord::new(topic, "hello")).await?)
 }
 
-fn start(folder: &Folder) -> Server {
+fn start(directory: &TempDir) -> Server {
     let [ca, certificate, key] = signed(&["127.0.0.1"]);
-    folder.write("ca.pem", ca.as_bytes());
-    let key_store = folder.write("broker.pem", (key + &certificate).as_bytes());
+    directory.write("ca.pem", ca.as_bytes());
+    let key_store = directory.write("broker.pem", (key + &certificate).as_bytes());
     let [client_ca, certificate, key] = signed(&["client"]);
-    folder.write("client.pem", (key + &certificate).as_bytes());
-    let trust_store = folder.write("client-ca.pem", client_ca.as_bytes());
+    directory.write("client.pem", (key + &certificate).as_bytes());
+    let trust_store = directory.write("client-ca.pem", client_ca.as_bytes());
     let settings = format!(
         "listeners=PLAINTEXT://127.0.0.1:0,TLS://127.0.0.1:0,MTLS://127.0.0.1:0,SASL://127.0.0.1:0
          listener.security.protocol.map=PLAINTEXT:PLAINTEXT,TLS:SSL,MTLS:SSL,SASL:SASL_SSL
@@ -35,26 +35,26 @@ fn start(folder: &Folder) -> Server {
          vltava.http.listen=127.0.0.1:0"
     );
     let set = settings.lines().map(|line| line.trim().to_owned()).collect();
-    let options = Options { data_dir: Some(folder.0.join("data")), set, ..Options::default() };
+    let options = Options { data_dir: Some(directory.0.join("data")), set, ..Options::default() };
     Server::start(Config::read(&options, &[]).expect("the settings are valid")).expect("the broker starts")
 }
 
 #[test]
 fn the_security_examples_connect() {
-    let folder = Folder::new("client-security");
-    let server = start(&folder);
+    let directory = TempDir::new("client-security");
+    let server = start(&directory);
     let [tls, mtls, sasl, ..] = blocks(PAGE, "properties")[..] else { panic!("the guide lacks an example") };
     let send = async |listener: usize, extra: &str| {
         let address = server.addresses()[listener].to_string();
         let text = [tls, extra].concat().replace("kafka.example.com:9093", &address);
         assert!(text.contains(&address), "the guide names another host");
-        let text = text.replace("/etc/kafka", &folder.0.to_string_lossy());
-        send_securely(&folder.write("client.properties", text.as_bytes()), "orders").await
+        let text = text.replace("/etc/kafka", &directory.0.to_string_lossy());
+        send_securely(&directory.write("client.properties", text.as_bytes()), "orders").await
     };
     run(async {
         let admin = Client::connect(&server.addresses()[0].to_string()).await?;
         admin.set_password("alice", "SCRAM-SHA-512", "alice-secret", None).await?;
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT_MAX;
         while admin.users().await?.is_empty() {
             assert!(Instant::now() < deadline, "the user was not created");
         }

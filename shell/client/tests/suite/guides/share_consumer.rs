@@ -89,7 +89,7 @@ fn a_queue_is_drained() {
     with_cluster(async |bootstrap| {
         let consumer = queue(&bootstrap, "implicit", &["job"; 25]).await?;
         report_failures(&consumer)?;
-        assert_eq!(consumer.poll(PATIENCE).await?.len(), 10);
+        assert_eq!(consumer.poll(TIMEOUT_MAX).await?.len(), 10);
         assert_eq!(drain(consumer, Duration::from_secs(3)).await?, 15);
         Ok(())
     });
@@ -106,7 +106,7 @@ fn a_failing_record_is_retried_and_then_rejected() {
         };
         let start = Instant::now();
         while attempts.borrow().len() < 4 {
-            assert!(start.elapsed() < PATIENCE, "{attempts:?}");
+            assert!(start.elapsed() < TIMEOUT_MAX, "{attempts:?}");
             work(&consumer, handle).await?;
         }
         work(&consumer, handle).await?;
@@ -119,7 +119,7 @@ fn a_failing_record_is_retried_and_then_rejected() {
 fn a_long_job_renews_its_lock() {
     with_cluster(async |bootstrap| {
         let consumer = queue(&bootstrap, "explicit", &["slow"]).await?;
-        let records = consumer.poll_up_to(1, PATIENCE).await?;
+        let records = consumer.poll_up_to(1, TIMEOUT_MAX).await?;
         let job = async {
             while consumer.metrics().acknowledgements < 2 {
                 tokio::task::yield_now().await;

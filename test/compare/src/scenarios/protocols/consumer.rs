@@ -28,7 +28,7 @@ pub(super) struct Group {
     members: Vec<Member>,
 }
 
-pub fn tell(side: &mut Side, dice: &mut Dice) {
+pub fn run(side: &mut Side, dice: &mut Dice) {
     let mut group = Group::start(side, dice, "consumer");
     if dice.one_in(6) {
         group.convert_from_classic(side, dice);
@@ -92,7 +92,7 @@ impl Group {
     pub(super) fn finish(&mut self, side: &mut Side, dice: &mut Dice) {
         self.describe(side);
         for member in &self.members {
-            side.ask(1, &ConsumerGroupHeartbeatRequest { member_epoch: -1, ..self.minimal(member) });
+            side.call(1, &ConsumerGroupHeartbeatRequest { member_epoch: -1, ..self.minimal(member) });
         }
         use_offsets(side, dice, &Committer { group: &self.name, member: &Text::default(), epoch: -1 }, &self.topics[0]);
         delete_group(side, &self.name);
@@ -128,9 +128,9 @@ impl Group {
     fn send(&mut self, side: &mut Side, at: usize, request: &ConsumerGroupHeartbeatRequest) {
         // Kafka rejects a static member that rejoins under its own id without having left, and Vltava accepts it.
         if request.member_epoch == 0 && request.instance_id.is_some() && request.member_id == self.members[at].id {
-            side.ask(1, &ConsumerGroupHeartbeatRequest { member_epoch: -2, ..request.clone() });
+            side.call(1, &ConsumerGroupHeartbeatRequest { member_epoch: -2, ..request.clone() });
         }
-        let (Some(response), member) = (side.ask(1, request), &mut self.members[at]) else { return };
+        let (Some(response), member) = (side.call(1, request), &mut self.members[at]) else { return };
         if [ErrorCode::FENCED_MEMBER_EPOCH, ErrorCode::UNKNOWN_MEMBER_ID].contains(&response.error_code)
             || response.error_code.is_ok() && response.member_epoch < 0
         {
@@ -190,7 +190,7 @@ impl Group {
 
     fn describe(&self, side: &mut Side) {
         let group_ids = vec![self.name.clone()];
-        side.ask(1, &message!(ConsumerGroupDescribeRequest { group_ids, include_authorized_operations: true }));
+        side.call(1, &message!(ConsumerGroupDescribeRequest { group_ids, include_authorized_operations: true }));
     }
 
     fn converge(&mut self, side: &mut Side) {
@@ -199,7 +199,7 @@ impl Group {
 
     fn wait_for_members(&self, side: &mut Side, count: usize) {
         let request = message!(ConsumerGroupDescribeRequest { group_ids: vec![self.name.clone()] });
-        side.ask_until(1, &request, |response| response.groups.iter().all(|group| group.members.len() == count));
+        side.call_until(1, &request, |response| response.groups.iter().all(|group| group.members.len() == count));
     }
 
     fn expire_session(&mut self, side: &mut Side) {
@@ -229,7 +229,7 @@ impl Group {
         let name = self.topics[0].clone();
         let topics =
             vec![message!(create_partitions_request::CreatePartitionsTopic { name, count: 5, assignments: None })];
-        side.ask(3, &message!(CreatePartitionsRequest { topics, timeout_ms: 10_000 }));
+        side.call(3, &message!(CreatePartitionsRequest { topics, timeout_ms: 10_000 }));
         wait_for_topic(side, &self.topics[0], 5);
         publish_to_coordinators(side);
         self.converge(side);
@@ -246,7 +246,7 @@ impl Group {
             topic_partitions: Some(Vec::new()),
         });
         wait_for_coordinator(side, &request.group_id);
-        let response = side.ask_until(1, &request, |response| {
+        let response = side.call_until(1, &request, |response| {
             response.assignment.as_ref().is_some_and(|assignment| assignment.topic_partitions.len() == matches)
         });
         let topics = response.and_then(|response| response.assignment).unwrap_or_default().topic_partitions;
@@ -254,7 +254,7 @@ impl Group {
         let counts = self.topics.each_ref().map(|name| assigned(name).map(|topic| topic.partitions.len()));
         side.keep_only(&counts);
         request.member_epoch = -1;
-        side.ask(1, &request);
+        side.call(1, &request);
         delete_group(side, &request.group_id);
     }
 
@@ -287,7 +287,7 @@ impl Group {
             }
         }
         let members = vec![message!(leave_group_request::MemberIdentity { member_id: classic.id })];
-        side.ask(5, &message!(LeaveGroupRequest { group_id: classic.group, members }));
+        side.call(5, &message!(LeaveGroupRequest { group_id: classic.group, members }));
     }
 }
 
@@ -318,8 +318,8 @@ impl ClassicMember {
             })],
         });
         // Version 3 needs no second request for the member id.
-        if let Some(response) = side.ask(3, &request) {
-            side.call_it(&response.member_id, "classic member");
+        if let Some(response) = side.call(3, &request) {
+            side.set_name(&response.member_id, "classic member");
             (self.id, self.generation) = (response.member_id, response.generation_id);
         }
     }
@@ -333,12 +333,12 @@ impl ClassicMember {
             assignment: versioned(|writer| assignment.encode(writer, 1)),
         })];
         let (group_id, member_id, generation_id) = (self.group.clone(), self.id.clone(), self.generation);
-        side.ask(3, &message!(SyncGroupRequest { group_id, member_id, generation_id, assignments }));
+        side.call(3, &message!(SyncGroupRequest { group_id, member_id, generation_id, assignments }));
     }
 
     fn heartbeat(&self, side: &mut Side) {
         let (group_id, member_id, generation_id) = (self.group.clone(), self.id.clone(), self.generation);
-        side.ask(4, &message!(HeartbeatRequest { group_id, member_id, generation_id }));
+        side.call(4, &message!(HeartbeatRequest { group_id, member_id, generation_id }));
     }
 }
 

@@ -42,7 +42,7 @@ fn configure(side: &mut Side, resource_type: i8, resource: &Text, configs: &[(&s
         resource_name: resource.clone(),
         configs: configs.iter().map(change).collect(),
     })];
-    side.ask(1, &message!(IncrementalAlterConfigsRequest { resources }));
+    side.call(1, &message!(IncrementalAlterConfigsRequest { resources }));
     let resources = vec![message!(describe_configs_request::DescribeConfigsResource {
         resource_type,
         resource_name: resource.clone(),
@@ -106,14 +106,14 @@ fn use_offsets(side: &mut Side, dice: &mut Dice, committer: &Committer, topic: &
             member_epoch: epoch,
             topics,
         })];
-        side.ask(dice.version(8..=10), &message!(OffsetFetchRequest { groups }));
+        side.call(dice.version(8..=10), &message!(OffsetFetchRequest { groups }));
         return;
     }
     let partitions =
         vec![message!(offset_commit_request::OffsetCommitRequestPartition { partition_index, committed_offset })];
     let topics = vec![message!(offset_commit_request::OffsetCommitRequestTopic { name, topic_id, partitions })];
     let request = message!(OffsetCommitRequest { group_id, member_id, generation_id_or_member_epoch: epoch, topics });
-    side.ask(dice.version(8..=10), &request);
+    side.call(dice.version(8..=10), &request);
 }
 
 /// A request that any type of group may get, including those of the other protocols.
@@ -121,17 +121,17 @@ fn administer(side: &mut Side, dice: &mut Dice, group: &Text, topic: &Text) {
     let (group_id, group_ids) = (group.clone(), vec![group.clone(), side.name("no group")]);
     match dice.range(0, 3) {
         0 => groups::list(side, dice, group),
-        1 => drop(side.ask(dice.version(0..=6), &message!(DescribeGroupsRequest { groups: group_ids }))),
+        1 => drop(side.call(dice.version(0..=6), &message!(DescribeGroupsRequest { groups: group_ids }))),
         2 => {
             let partitions = vec![wire::offset_delete_request::OffsetDeleteRequestPartition { partition_index: 0 }];
             let topics =
                 vec![wire::offset_delete_request::OffsetDeleteRequestTopic { name: topic.clone(), partitions }];
-            side.ask(0, &wire::OffsetDeleteRequest { group_id, topics });
+            side.call(0, &wire::OffsetDeleteRequest { group_id, topics });
         }
         _ => {
             macro_rules! compare_errors {
                 ($version:literal, $request:ident) => {
-                    let response = side.ask($version, &message!($request { group_ids: group_ids.clone() }));
+                    let response = side.call($version, &message!($request { group_ids: group_ids.clone() }));
                     let groups = response.into_iter().flat_map(|response| response.groups);
                     side.keep_only(&groups.map(|it| (it.group_id, it.error_code)).collect::<BTreeMap<_, _>>());
                 };
@@ -144,5 +144,5 @@ fn administer(side: &mut Side, dice: &mut Dice, group: &Text, topic: &Text) {
 }
 
 fn delete_group(side: &mut Side, group: &Text) {
-    side.ask(2, &message!(DeleteGroupsRequest { groups_names: vec![group.clone()] }));
+    side.call(2, &message!(DeleteGroupsRequest { groups_names: vec![group.clone()] }));
 }

@@ -15,7 +15,7 @@ const CLEANER: [(&str, &str); 1] = [("log.cleaner.backoff.ms", "100")];
 const COMPACT_SOON: [(&str, &str); 3] =
     [("segment.ms", "1"), ("min.cleanable.dirty.ratio", "0"), ("delete.retention.ms", "1")];
 
-pub fn tell(side: &mut Side, dice: &mut Dice) {
+pub fn run(side: &mut Side, dice: &mut Dice) {
     let mut groups = Vec::new();
     for at in 0..GROUPS {
         let mut consumer = consumer::Group::start(side, dice, &format!("consumer{at}"));
@@ -57,7 +57,7 @@ fn compact(side: &mut Side) {
             member_id: Text::from("member"),
             subscribed_topic_names: Some(vec![side.name("no topic")]),
         });
-        side.ask_aside(1, &request);
+        side.call_unrecorded(1, &request);
     }
     let shrank = (0..300).any(|_| {
         std::thread::sleep(std::time::Duration::from_millis(100));
@@ -78,7 +78,7 @@ fn restart(side: &mut Side) {
 fn size_bytes(side: &mut Side) -> Vec<i64> {
     let (topic, partitions) = (Text::from(CONSUMER_OFFSETS), (0..PARTITIONS).collect());
     let topics = Some(vec![message!(describe_log_dirs_request::DescribableLogDirTopic { topic, partitions })]);
-    let response = side.ask_aside(4, &message!(DescribeLogDirsRequest { topics })).unwrap_or_default();
+    let response = side.call_unrecorded(4, &message!(DescribeLogDirsRequest { topics })).unwrap_or_default();
     let topics = response.results.into_iter().flat_map(|directory| directory.topics);
     let mut partitions: Vec<_> = topics.flat_map(|topic| topic.partitions).collect();
     partitions.sort_by_key(|partition| partition.partition_index);

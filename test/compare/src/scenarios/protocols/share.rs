@@ -34,7 +34,7 @@ pub(super) struct Group {
     has_redeliveries: bool,
 }
 
-pub fn tell(side: &mut Side, dice: &mut Dice) {
+pub fn run(side: &mut Side, dice: &mut Dice) {
     let mut group = Group::start(side, dice, "share");
     group.run(side, dice);
     match dice.range(0, 7) {
@@ -95,7 +95,7 @@ impl Group {
         delete_group(side, &self.name);
         for at in 0..2 {
             self.close(side, at);
-            side.ask(1, &ShareGroupHeartbeatRequest { member_epoch: -1, ..self.heartbeat_request(at) });
+            side.call(1, &ShareGroupHeartbeatRequest { member_epoch: -1, ..self.heartbeat_request(at) });
         }
         self.describe_offsets(side);
         if dice.one_in(2) {
@@ -107,7 +107,7 @@ impl Group {
                 message!(delete_share_group_offsets_request::DeleteShareGroupOffsetsRequestTopic { topic_name })
             };
             let topics = vec![topic(self.topic.clone()), topic(side.name("unknown"))];
-            side.ask(0, &message!(DeleteShareGroupOffsetsRequest { group_id: self.name.clone(), topics }));
+            side.call(0, &message!(DeleteShareGroupOffsetsRequest { group_id: self.name.clone(), topics }));
             self.describe_offsets(side);
         }
         delete_group(side, &self.name);
@@ -125,7 +125,7 @@ impl Group {
 
     /// The number of epochs before the first assignment depends on when the share state is initialized.
     fn join(&mut self, side: &mut Side, at: usize) {
-        let response = side.ask_until(1, &self.heartbeat_request(at), |response| {
+        let response = side.call_until(1, &self.heartbeat_request(at), |response| {
             response.assignment.as_ref().is_some_and(|assignment| !assignment.topic_partitions.is_empty())
         });
         let Some(response) = response else { return };
@@ -140,7 +140,7 @@ impl Group {
         let records = Some(Records::Bytes(Batch::of(dice.pick(&Codec::ALL), PAST_MS, records).bytes()));
         let partition_data = vec![message!(produce_request::PartitionProduceData { records })];
         let topic_data = vec![message!(produce_request::TopicProduceData { name: self.topic.clone(), partition_data })];
-        side.ask(9, &message!(ProduceRequest { acks: -1, timeout_ms: 9_000, topic_data }));
+        side.call(9, &message!(ProduceRequest { acks: -1, timeout_ms: 9_000, topic_data }));
     }
 
     fn fetch_request(&self, side: &Side, at: usize) -> ShareFetchRequest {
@@ -184,7 +184,7 @@ impl Group {
 
     /// Compares the delivery count of each offset. How ranges are split, and surplus batches, mean nothing to a client.
     fn fetch(&mut self, side: &mut Side, at: usize, version: i16, request: ShareFetchRequest) {
-        let Some(response) = side.ask_on(self.first_connection + at, version, &request) else { return };
+        let Some(response) = side.call_on(self.first_connection + at, version, &request) else { return };
         self.follow_session(at, response.error_code);
         let partitions: Vec<_> = response.responses.iter().flat_map(|topic| &topic.partitions).collect();
         let mut ranges: Vec<(i64, i64, i16)> = Vec::new();
@@ -256,7 +256,7 @@ impl Group {
             is_renew_ack,
             topics: vec![message!(share_acknowledge_request::AcknowledgeTopic { topic_id, partitions })],
         });
-        if let Some(response) = side.ask_on(self.first_connection + at, dice.version(1..=2), &request) {
+        if let Some(response) = side.call_on(self.first_connection + at, dice.version(1..=2), &request) {
             self.follow_session(at, response.error_code);
         }
     }
@@ -270,12 +270,12 @@ impl Group {
             3 => request.is_renew_ack = true,
             4 => {
                 let member_epoch = dice.pick(&[-2, 1_000]);
-                return drop(side.ask(1, &ShareGroupHeartbeatRequest { member_epoch, ..self.heartbeat_request(at) }));
+                return drop(side.call(1, &ShareGroupHeartbeatRequest { member_epoch, ..self.heartbeat_request(at) }));
             }
             _ => {
                 let (member_id, member_epoch) = (Text::from(dice.pick(&["", "unknown"])), 1);
                 let request = ShareGroupHeartbeatRequest { member_id, member_epoch, ..self.heartbeat_request(at) };
-                return drop(side.ask(1, &request));
+                return drop(side.call(1, &request));
             }
         }
         self.fetch(side, at, 2, request);
@@ -284,7 +284,7 @@ impl Group {
     fn close(&mut self, side: &mut Side, at: usize) {
         let (group_id, member_id) = (Some(self.name.clone()), Some(self.members[at].id.clone()));
         let request = message!(ShareAcknowledgeRequest { group_id, member_id, share_session_epoch: -1 });
-        side.ask_on(self.first_connection + at, 2, &request);
+        side.call_on(self.first_connection + at, 2, &request);
         (self.members[at].session_epoch, self.members[at].acquired) = (0, Vec::new());
         self.has_redeliveries = true;
         // Kafka releases the member's records after responding.
@@ -303,13 +303,13 @@ impl Group {
     }
 
     fn expire_session(&mut self, side: &mut Side) {
-        with_short_session(side, &self.name, "share", |side| drop(side.ask_aside(1, &self.heartbeat_request(1))));
+        with_short_session(side, &self.name, "share", |side| drop(side.call_unrecorded(1, &self.heartbeat_request(1))));
         let request = message!(ShareGroupDescribeRequest { group_ids: vec![self.name.clone()] });
-        let response = side.ask_until(1, &request, |it| it.groups.iter().all(|group| group.members.len() == 1));
+        let response = side.call_until(1, &request, |it| it.groups.iter().all(|group| group.members.len() == 1));
         let group = response.and_then(|mut response| response.groups.pop()).unwrap_or_default();
         let members: Vec<_> = group.members.iter().map(|it| (&it.member_id, &it.subscribed_topic_names)).collect();
         side.keep_only(&(&group.group_state, &group.assignor_name, members));
-        side.ask(1, &self.heartbeat_request(1));
+        side.call(1, &self.heartbeat_request(1));
     }
 
     pub(super) fn describe_offsets(&self, side: &mut Side) {
@@ -317,7 +317,7 @@ impl Group {
             group_id: self.name.clone(),
             topics: None
         })];
-        side.ask(1, &message!(DescribeShareGroupOffsetsRequest { groups }));
+        side.call(1, &message!(DescribeShareGroupOffsetsRequest { groups }));
     }
 
     fn alter_offsets(&self, side: &mut Side, start_offset: i64) {
@@ -331,6 +331,6 @@ impl Group {
             topic_name: self.topic.clone(),
             partitions: vec![partition(0), partition(7)],
         })];
-        side.ask(0, &message!(AlterShareGroupOffsetsRequest { group_id: self.name.clone(), topics }));
+        side.call(0, &message!(AlterShareGroupOffsetsRequest { group_id: self.name.clone(), topics }));
     }
 }

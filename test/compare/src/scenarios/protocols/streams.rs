@@ -30,7 +30,7 @@ pub(super) struct Group {
     members: [Member; 3],
 }
 
-pub fn tell(side: &mut Side, dice: &mut Dice) {
+pub fn run(side: &mut Side, dice: &mut Dice) {
     let mut group = Group::start(side, dice, "streams");
     group.run(side, dice);
     match dice.range(0, 5) {
@@ -117,7 +117,7 @@ impl Group {
     }
 
     fn send(&mut self, side: &mut Side, at: usize, request: &StreamsGroupHeartbeatRequest) {
-        let (Some(response), member) = (side.ask(0, request), &mut self.members[at]) else { return };
+        let (Some(response), member) = (side.call(0, request), &mut self.members[at]) else { return };
         let statuses: Vec<i8> = response.status.iter().flatten().map(|status| status.status_code).collect();
         side.keep_only(&(response.error_code, response.heartbeat_interval_ms, statuses));
         if [ErrorCode::FENCED_MEMBER_EPOCH, ErrorCode::UNKNOWN_MEMBER_ID].contains(&response.error_code)
@@ -180,7 +180,7 @@ impl Group {
     /// Waits for `members` members if given, and compares the description without the task ids.
     fn describe(&self, side: &mut Side, group: &Text, members: Option<usize>) {
         let request = message!(StreamsGroupDescribeRequest { group_ids: vec![group.clone()] });
-        let response = side.ask_until(0, &request, |response| {
+        let response = side.call_until(0, &request, |response| {
             response.groups.iter().all(|group| members.is_none_or(|count| group.members.len() == count))
         });
         let mut group = response.and_then(|mut response| response.groups.pop()).unwrap_or_default();

@@ -2,14 +2,14 @@
 
 mod topic;
 
-use super::{PAST_MS, Story, drop_topic};
+use super::{PAST_MS, Scenario, drop_topic};
 use crate::random::Dice;
 use crate::side::Side;
 use topic::{EARLIEST, EARLIEST_LOCAL, LATEST_TIERED, Topic, alter};
 use wire::CreateTopicsRequest;
 use wire::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 
-pub const STORIES: [(&str, Story); 5] = [
+pub const SCENARIOS: [(&str, Scenario); 5] = [
     ("configs", configs),
     ("reads", reads),
     ("transactions", transactions),
@@ -57,7 +57,7 @@ fn configs(side: &mut Side, dice: &mut Dice) {
         let name = side.name("new");
         let topic = CreatableTopic { name, num_partitions: 1, replication_factor: 1, configs, ..Default::default() };
         let response =
-            side.ask(4, &CreateTopicsRequest { topics: vec![topic], validate_only: true, ..Default::default() });
+            side.call(4, &CreateTopicsRequest { topics: vec![topic], validate_only: true, ..Default::default() });
         accepted += u32::from(response.is_some_and(|response| response.topics[0].error_code.is_ok()));
     }
     assert!((1..60).contains(&accepted), "{accepted} of 60 topics were accepted");

@@ -48,8 +48,8 @@ impl Producer {
         side.wait_until(4, &find, |response| response.coordinators[0].error_code.is_ok());
         let transactional_id = Some(name.clone());
         let request = InitProducerIdRequest { transactional_id, transaction_timeout_ms: 600_000, ..Default::default() };
-        let response = side.ask_until(4, &request, |response| response.error_code.is_ok()).expect("a response");
-        side.call_it(response.producer_id, &name);
+        let response = side.call_until(4, &request, |response| response.error_code.is_ok()).expect("a response");
+        side.set_name(response.producer_id, &name);
         Producer { name, id: (response.producer_id, response.producer_epoch, 0) }
     }
 }
@@ -88,7 +88,7 @@ impl Topic {
         let data = PartitionProduceData { records: Some(Records::Bytes(batch.bytes())), ..Default::default() };
         request.topic_data =
             vec![TopicProduceData { name: self.name.clone(), partition_data: vec![data], ..Default::default() }];
-        side.ask_until(12, &request, |response| response.responses[0].partition_responses[0].error_code.is_ok());
+        side.call_until(12, &request, |response| response.responses[0].partition_responses[0].error_code.is_ok());
         self.end += i64::from(batch.count);
         base
     }
@@ -96,7 +96,7 @@ impl Topic {
     pub fn end_transaction(&mut self, side: &mut Side, producer: &mut Producer, committed: bool) {
         let (transactional_id, (producer_id, producer_epoch, _)) = (producer.name.clone(), producer.id);
         let request = EndTxnRequest { transactional_id, producer_id, producer_epoch, committed, ..Default::default() };
-        let response = side.ask_until(5, &request, |response| response.error_code.is_ok()).expect("a response");
+        let response = side.call_until(5, &request, |response| response.error_code.is_ok()).expect("a response");
         producer.id = (response.producer_id, response.producer_epoch, 0);
         self.end += 1;
         self.wait_for(side, LATEST, self.end);
@@ -105,14 +105,14 @@ impl Topic {
     pub fn delete_records(&self, side: &mut Side, offset: i64) {
         let partitions = vec![DeleteRecordsPartition { offset, ..Default::default() }];
         let topics = vec![DeleteRecordsTopic { name: self.name.clone(), partitions, ..Default::default() }];
-        side.ask(2, &DeleteRecordsRequest { topics, timeout_ms: 5000, ..Default::default() });
+        side.call(2, &DeleteRecordsRequest { topics, timeout_ms: 5000, ..Default::default() });
     }
 
     /// Waits until ListOffsets returns `offset`.
     pub fn wait_for(&self, side: &mut Side, timestamp: i64, offset: i64) {
         let request = self.list_request(timestamp);
         wait(&format!("offset {offset} for {timestamp}"), side, |side| {
-            side.ask_aside(11, &request).is_some_and(|response| response.topics[0].partitions[0].offset == offset)
+            side.call_unrecorded(11, &request).is_some_and(|response| response.topics[0].partitions[0].offset == offset)
         });
     }
 
@@ -126,14 +126,14 @@ impl Topic {
         self.list_offsets(side);
         for offset in 0..=self.end + 1 {
             // One batch, because the brokers' units of remote reads differ.
-            side.ask(12, &self.fetch_request(offset, 1));
+            side.call(12, &self.fetch_request(offset, 1));
         }
     }
 
     pub fn list_offsets(&self, side: &mut Side) {
         for timestamp in (-6..=0).chain((0..=2 * self.end).map(|step| PAST_MS + 500 * step)) {
             // Kafka's lookup fails until it has loaded the partition's remote metadata, and now and then times out.
-            side.ask_until(11, &self.list_request(timestamp), |response| {
+            side.call_until(11, &self.list_request(timestamp), |response| {
                 response.topics[0].partitions[0].error_code.is_ok()
             });
         }
@@ -145,7 +145,7 @@ impl Topic {
         let (mut position, mut visible) = (from, Vec::new());
         wait("the end of the partition", side, |side| {
             let request = FetchRequest { isolation_level: 1, ..self.fetch_request(position, 1 << 20) };
-            let data = side.ask_aside(12, &request).expect("a response").responses.remove(0).partitions.remove(0);
+            let data = side.call_unrecorded(12, &request).expect("a response").responses.remove(0).partitions.remove(0);
             let (mut aborted, mut aborting) = (data.aborted_transactions.unwrap_or_default(), BTreeSet::new());
             let Some(Records::Bytes(bytes)) = &data.records else { return false };
             for (header, _) in Batches::new(bytes).map_while(Result::ok) {
@@ -160,7 +160,7 @@ impl Topic {
             position >= self.end
         });
         side.about(&format!("read_committed from {from}"));
-        side.ask(11, &self.list_request(LATEST));
+        side.call(11, &self.list_request(LATEST));
         side.note("visible batches", format!("{visible:?}"));
     }
 
@@ -189,7 +189,7 @@ pub fn alter(side: &mut Side, topic: &Text, configs: &[(&str, &str)]) {
         configs: configs.iter().map(config).collect(),
         ..Default::default()
     };
-    side.ask(1, &IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() });
+    side.call(1, &IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() });
 }
 
 /// Gives a broker the time to apply a change, or to do what it must not. No response shows that it has.

@@ -111,15 +111,12 @@ impl Clients {
         let status = self.process.wait()?;
         ensure(status.success(), self.failure(&status.to_string()))?;
         let mut history = History::default();
-        history.read_folder(&self.directory, |_| {})?;
-        let figures = history.figures;
+        history.read_directory(&self.directory, |_| {})?;
+        let counts = history.counts;
         let findings = history.judge();
         ensure(findings.is_empty(), findings.to_string())?;
-        ensure(
-            figures.acked == figures.sent && figures.committed > 0,
-            format!("the history is incomplete: {figures:?}"),
-        )?;
-        Ok(figures.acked)
+        ensure(counts.acked == counts.sent && counts.committed > 0, format!("the history is incomplete: {counts:?}"))?;
+        Ok(counts.acked)
     }
 
     fn failure(&self, status: &str) -> String {

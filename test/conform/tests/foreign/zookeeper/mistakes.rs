@@ -1,6 +1,6 @@
 //! Operator mistakes and unusual metadata, against a real ZooKeeper.
 
-use super::{START_MAX, ZooKeeper, launch, say, say_until, serve, stop};
+use super::{START_MAX, ZooKeeper, launch, run_vltava, say_until, serve, stop};
 use std::fs;
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -10,7 +10,7 @@ const SEAS: &str = r#"{"version":3,"topic_id":"R4AYIRt4TJ-3Myh-uDwpCQ","partitio
 
 #[track_caller]
 pub(super) fn expect(words: &[&str], wanted: &str) -> String {
-    let output = say(words);
+    let output = run_vltava(words);
     assert!(output.contains(wanted), "expected \"{wanted}\" in: {output}");
     output
 }
@@ -44,7 +44,7 @@ pub(super) fn serve_with(file: &str, flags: &[&str], message: &str) -> Process {
 impl ZooKeeper {
     /// The configuration file and the address of a broker with id 1 in a new cluster.
     pub(super) fn new_broker(&self, name: &str) -> (String, String) {
-        let (data, address) = (self.folder.join(name).display().to_string(), free_address());
+        let (data, address) = (self.directory.join(name).display().to_string(), free_address());
         let settings = format!(
             "node.id=1\nlisteners=PLAINTEXT://{address}\nlog.dirs={data}\nzookeeper.connect=127.0.0.1:{}/rivers\n\
              zookeeper.session.timeout.ms=4000\nvltava.http.listen=none\nsuper.users=User:ANONYMOUS\n\
@@ -65,7 +65,7 @@ impl ZooKeeper {
     }
 
     pub(super) fn shell(&self, line: &str) {
-        let status = Command::new("sh").args(["-c", line]).current_dir(&self.folder).status();
+        let status = Command::new("sh").args(["-c", line]).current_dir(&self.directory).status();
         assert!(status.is_ok_and(|status| status.success()), "{line}");
     }
 }
@@ -118,8 +118,8 @@ fn a_restored_zookeeper_is_detected_and_repaired() {
     say_until(&["topic", "create", "between", "-b", &address], "created");
     zookeeper.stop();
     zookeeper.shell("rm -r zookeeper && mv backup zookeeper");
-    (zookeeper.process, zookeeper.says) = ZooKeeper::serve(&zookeeper.folder, zookeeper.port);
-    let output = say(&["topic", "create", "early", "-b", &address]);
+    (zookeeper.process, zookeeper.stdout) = ZooKeeper::serve(&zookeeper.directory, zookeeper.port);
+    let output = run_vltava(&["topic", "create", "early", "-b", &address]);
     assert!(!output.contains("created topic"), "{output}");
     stop(node);
 
@@ -158,7 +158,7 @@ fn znodes_that_cannot_be_written_do_not_stop_the_mirror() {
         vec!["kafka-acls", "--bootstrap-server", &address, "--add", "--operation", "Read", "--topic", "before"];
     add.extend(principals.iter().flat_map(|principal| ["--allow-principal", principal]));
     assert!(vltava().args(add).output().expect("the binary is built").status.success());
-    say(&["acl", "allow", "alice", "--group", "..", "-b", &address]);
+    run_vltava(&["acl", "allow", "alice", "--group", "..", "-b", &address]);
     say_until(&["topic", "create", "after", "-b", &address], "created");
     wait_for("partitions", || zookeeper.get("/rivers/brokers/topics/after"));
     wait_for("failed to mirror /kafka-acl/Topic/before", || node.output());
@@ -175,7 +175,7 @@ fn passwords_are_not_copied_verbatim() {
     let (name, ciphertext) =
         ("listener.name.ssl.ssl.key.password", "cipherAlgorithm:AES/CBC/PKCS5Padding,encryptedPassword:AAAA");
     zookeeper.change("/config/brokers/2", Some(&format!(r#"{{"version":1,"config":{{"{name}":"{ciphertext}"}}}}"#)));
-    let report = say(&["takeover", "--apply", &file]);
+    let report = run_vltava(&["takeover", "--apply", &file]);
     zookeeper.shell("! grep -r encryptedPassword data");
     assert!(report.contains(name), "{report}");
 
@@ -183,7 +183,7 @@ fn passwords_are_not_copied_verbatim() {
     let node = serve_until(&file, "is ready");
     let alter =
         ["config", "alter", "--broker", "1", "sasl.jaas.config=secret", "log.retention.ms=7654321", "-b", &address];
-    println!("{}", say(&alter));
+    println!("{}", run_vltava(&alter));
     let znode = wait_for("7654321", || zookeeper.get("/kafka/config/brokers/1"));
     assert!(zookeeper.get("/kafka/config/brokers/2").contains(ciphertext));
     assert!(!znode.contains("secret"), "{znode}");
@@ -254,7 +254,7 @@ fn an_empty_zookeeper_is_not_repaired_from_a_stale_broker() {
     say_until(&["topic", "create", "newer", "-b", &address], "created");
     zookeeper.stop();
     zookeeper.shell("rm -r zookeeper/*");
-    (zookeeper.process, zookeeper.says) = ZooKeeper::serve(&zookeeper.folder, zookeeper.port);
+    (zookeeper.process, zookeeper.stdout) = ZooKeeper::serve(&zookeeper.directory, zookeeper.port);
     let repair = |file| ["cluster", "repair-zookeeper", "--apply", "--force", "--config", file];
     expect(&repair(&stale), "broker 1 has newer metadata");
     expect(&repair(&file), "is repaired");

@@ -16,41 +16,41 @@ const START_MAX: Duration = Duration::from_secs(60);
 /// A ZooKeeper that has the tree of a Kafka cluster below `/kafka`.
 struct ZooKeeper {
     process: Child,
-    says: BufReader<ChildStdout>,
+    stdout: BufReader<ChildStdout>,
     port: u16,
-    folder: PathBuf,
+    directory: PathBuf,
 }
 
 impl ZooKeeper {
     fn start(name: &str) -> ZooKeeper {
         foreign::install().expect("the clients can be installed");
-        let folder = std::env::temp_dir().join(format!("vltava-{name}-{}", std::process::id()));
-        std::fs::create_dir_all(folder.join("zookeeper")).expect("our own folder");
+        let directory = std::env::temp_dir().join(format!("vltava-{name}-{}", std::process::id()));
+        std::fs::create_dir_all(directory.join("zookeeper")).expect("our own folder");
         let port = free_port();
-        let (process, says) = ZooKeeper::serve(&folder, port);
-        ZooKeeper { process, says, port, folder }
+        let (process, stdout) = ZooKeeper::serve(&directory, port);
+        ZooKeeper { process, stdout, port, directory }
     }
 
-    fn serve(folder: &std::path::Path, port: u16) -> (Child, BufReader<ChildStdout>) {
+    fn serve(directory: &std::path::Path, port: u16) -> (Child, BufReader<ChildStdout>) {
         let fixture = conform_suite::home().join("../../pure/metadata/src/zookeeper_tree.txt");
         let mut program = command("java/Tree.java");
-        program.arg(folder.join("zookeeper")).arg(port.to_string()).arg(fixture);
+        program.arg(directory.join("zookeeper")).arg(port.to_string()).arg(fixture);
         let mut process = program.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("java is there");
         let mut ready = String::new();
-        let mut says = BufReader::new(process.stdout.take().expect("it is a pipe"));
-        says.read_line(&mut ready).expect("a pipe can be read");
+        let mut stdout = BufReader::new(process.stdout.take().expect("it is a pipe"));
+        stdout.read_line(&mut ready).expect("a pipe can be read");
         assert_eq!(ready, "ready\n", "ZooKeeper does not start");
-        (process, says)
+        (process, stdout)
     }
 
-    /// A node of the cluster's as somebody else writes it, or removes it.
+    /// Writes or removes one of the cluster's znodes, as an external client.
     fn change(&mut self, path: &str, data: Option<&str>) {
         let line = data.map_or(format!("{path}\n"), |data| format!("{path}\t{data}\n"));
         let input = self.process.stdin.as_mut().expect("it is a pipe");
         input.write_all(line.as_bytes()).and_then(|()| input.flush()).expect("it reads");
-        let mut said = String::new();
-        self.says.read_line(&mut said).expect("a pipe can be read");
-        assert_eq!(said, "done\n", "{line}");
+        let mut printed = String::new();
+        self.stdout.read_line(&mut printed).expect("a pipe can be read");
+        assert_eq!(printed, "done\n", "{line}");
     }
 
     fn stop(&mut self) {
@@ -58,13 +58,13 @@ impl ZooKeeper {
         self.process.wait().expect("our own child can be waited for");
     }
 
-    /// The file of settings of the cluster's only broker, which is stopped, and where clients find it.
+    /// The configuration file of the cluster's only broker, which is stopped, and its client address.
     fn node_of_kafka(&self) -> (String, String) {
-        let data = self.folder.join("data");
+        let data = self.directory.join("data");
         std::fs::create_dir_all(&data).expect("our own folder");
         let identity = "version=0\nbroker.id=1\ncluster.id=dAY3GnjcQVGVt1m7Wc5I3g\n";
         std::fs::write(data.join("meta.properties"), identity).expect("our own folder");
-        let file = self.folder.join("server.properties");
+        let file = self.directory.join("server.properties");
         let (clients, zookeeper) = (free_address(), self.port);
         let settings = format!(
             "broker.id=1\nlisteners=PLAINTEXT://{clients}\nlog.dirs={}\nzookeeper.connect=127.0.0.1:{zookeeper}/kafka\n\
@@ -79,25 +79,25 @@ impl ZooKeeper {
 impl Drop for ZooKeeper {
     fn drop(&mut self) {
         self.stop();
-        let _ = std::fs::remove_dir_all(&self.folder);
+        let _ = std::fs::remove_dir_all(&self.directory);
     }
 }
 
-/// What a command says, on both ways.
-fn say(words: &[&str]) -> String {
+/// A command's standard output and standard error.
+fn run_vltava(words: &[&str]) -> String {
     let output = vltava().args(words).output().expect("the binary is built");
     String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr)
 }
 
-/// As `say`, until it says what is wanted.
+/// Repeats a command until it prints the expected text.
 fn say_until(words: &[&str], wanted: &str) {
     let give_up = Instant::now() + START_MAX;
     loop {
-        let said = say(words);
-        if said.contains(wanted) {
+        let printed = run_vltava(words);
+        if printed.contains(wanted) {
             return;
         }
-        assert!(Instant::now() < give_up, "{words:?}: {said}");
+        assert!(Instant::now() < give_up, "{words:?}: {printed}");
         std::thread::sleep(Duration::from_millis(200));
     }
 }
@@ -117,52 +117,52 @@ fn stop(node: Process) {
     stop_all(vec![node]).expect("the broker stops");
 }
 
-/// The metadata of a cluster of Kafka's before 4 comes from ZooKeeper; its folders are as that has left them.
+/// The metadata of a pre-4.0 Kafka cluster is imported from ZooKeeper, with its directories as Kafka left them.
 #[test]
 #[ignore = "needs a ZooKeeper"]
 fn metadata_comes_from_zookeeper() {
     let mut zookeeper = ZooKeeper::start("from-zookeeper");
     let (file, clients) = zookeeper.node_of_kafka();
-    let refused = say(&["serve", "--config", &file]);
+    let refused = run_vltava(&["serve", "--config", &file]);
     assert!(refused.contains("holds an Apache Kafka cluster. Run `vltava takeover` to preview"), "{refused}");
-    let looked = say(&["takeover", &file]);
+    let looked = run_vltava(&["takeover", &file]);
     assert!(looked.contains("4 topics in the cluster") && looked.contains("the metadata is in ZooKeeper"), "{looked}");
-    let brought = say(&["takeover", "--apply", &file]);
+    let brought = run_vltava(&["takeover", "--apply", &file]);
     assert!(brought.contains("To start Vltava"), "{brought}");
     zookeeper.stop();
     let node = serve(&file, &clients);
     say_until(&["topic", "list", "--bootstrap", &clients], "compact");
-    let described = say(&["config", "describe", "--topic", "plain", "--bootstrap", &clients]);
+    let described = run_vltava(&["config", "describe", "--topic", "plain", "--bootstrap", &clients]);
     assert!(described.contains("86400000"), "{described}");
     stop(node);
 }
 
-/// It may stay there: then Kafka's tools see what becomes of the cluster, and another broker finds it.
+/// Metadata may stay in ZooKeeper: Kafka's tools then see the changes, and another broker can load it.
 #[test]
 #[ignore = "needs a ZooKeeper"]
 fn metadata_stays_in_zookeeper() {
     let zookeeper = ZooKeeper::start("in-zookeeper");
     let (file, clients) = zookeeper.node_of_kafka();
-    let brought = say(&["takeover", "--apply", "--in-zookeeper", &file]);
+    let brought = run_vltava(&["takeover", "--apply", "--in-zookeeper", &file]);
     assert!(brought.contains("To start Vltava"), "{brought}");
     let node = serve(&file, &clients);
     say_until(&["topic", "list", "--bootstrap", &clients], "compact");
-    // It has no settings of its own, so that not all is there that goes with it.
-    say(&["topic", "create", "short", "--bootstrap", &clients]);
-    let gone = say(&["topic", "delete", "short", "--bootstrap", &clients]);
+    // It has no configs, so some of its znodes are absent.
+    run_vltava(&["topic", "create", "short", "--bootstrap", &clients]);
+    let gone = run_vltava(&["topic", "delete", "short", "--bootstrap", &clients]);
     assert!(gone.contains("deleted"), "{gone}");
     for topic in ["rivers", "lakes"] {
-        let made = say(&["topic", "create", topic, "--partitions", "2", "--bootstrap", &clients]);
+        let made = run_vltava(&["topic", "create", topic, "--partitions", "2", "--bootstrap", &clients]);
         assert!(made.contains("created"), "{made}");
     }
-    let deleted = say(&["topic", "delete", "compact", "--bootstrap", &clients]);
+    let deleted = run_vltava(&["topic", "delete", "compact", "--bootstrap", &clients]);
     assert!(deleted.contains("deleted"), "{deleted}");
-    let described = say(&["cluster", "describe", "--bootstrap", &clients]);
+    let described = run_vltava(&["cluster", "describe", "--bootstrap", &clients]);
     assert!(described.contains("dAY3GnjcQVGVt1m7Wc5I3g"), "{described}");
     std::thread::sleep(Duration::from_secs(1));
     stop(node);
-    // The layout that Kafka reads is what this reads, too.
-    let looked = say(&["takeover", "--json", &file]);
+    // Vltava reads the same layout as Kafka.
+    let looked = run_vltava(&["takeover", "--json", &file]);
     assert!(looked.contains("\"topics\": 5") || looked.contains("\"topics\":5"), "{looked}");
 
     let node = serve(&file, &clients);
@@ -170,14 +170,14 @@ fn metadata_stays_in_zookeeper() {
     stop(node);
 }
 
-/// Kafka finds all that was decided, whether the last broker stopped or died. Once it has gone on, what Vltava had there is old.
+/// Kafka finds every committed change after a clean stop or a crash. Once it has run, Vltava's log there is stale.
 #[test]
 #[ignore = "needs a ZooKeeper"]
 fn kafka_and_vltava_take_turns_in_zookeeper() {
     let mut zookeeper = ZooKeeper::start("turns");
     let (file, clients) = zookeeper.node_of_kafka();
     let take = ["takeover", "--apply", "--in-zookeeper", &file];
-    let brought = say(&take);
+    let brought = run_vltava(&take);
     assert!(brought.contains("To start Vltava"), "{brought}");
     let node = serve(&file, &clients);
     let create = |name: &str, partitions: &str| {
@@ -186,7 +186,7 @@ fn kafka_and_vltava_take_turns_in_zookeeper() {
     create("rivers", "500");
     stop(node);
     let back = ["takeover", "--back", &file];
-    let looked = say(&back);
+    let looked = run_vltava(&back);
     assert!(looked.contains("ready for rollback. Start Kafka") && looked.contains("5 topics"), "{looked}");
 
     let mut node = serve(&file, &clients);
@@ -196,39 +196,39 @@ fn kafka_and_vltava_take_turns_in_zookeeper() {
     zookeeper.change(state, Some(r#"{"version":1,"controller_epoch":2,"leader":3,"leader_epoch":0,"isr":[1,3]}"#));
     // Its session outlives it.
     say_until(&back, "older than Vltava's metadata");
-    let mended = say(&["takeover", "--back", "--apply", &file]);
+    let mended = run_vltava(&["takeover", "--back", "--apply", &file]);
     assert!(mended.contains("ready for rollback. Start Kafka") && mended.contains("6 topics"), "{mended}");
 
     zookeeper.change("/controller_epoch", Some("99"));
     zookeeper.change("/brokers/topics/rivers", None);
     let seas = r#"{"version":3,"topic_id":"R4AYIRt4TJ-3Myh-uDwpCQ","partitions":{"0":[1]}}"#;
     zookeeper.change("/brokers/topics/seas", Some(seas));
-    let refused = say(&["serve", "--config", &file]);
+    let refused = run_vltava(&["serve", "--config", &file]);
     assert!(refused.contains("Apache Kafka has run on this cluster since Vltava"), "{refused}");
-    let looked = say(&back);
+    let looked = run_vltava(&back);
     assert!(looked.contains("ready for rollback. Start Kafka") && looked.contains("6 topics"), "{looked}");
     for _ in 0..2 {
-        let brought = say(&take);
+        let brought = run_vltava(&take);
         assert!(brought.contains("To start Vltava"), "{brought}");
     }
     let node = serve(&file, &clients);
     say_until(&["topic", "list", "--bootstrap", &clients], "seas");
-    let topics = say(&["topic", "list", "--bootstrap", &clients]);
+    let topics = run_vltava(&["topic", "list", "--bootstrap", &clients]);
     assert!(topics.contains("lakes") && !topics.contains("rivers"), "{topics}");
     stop(node);
 }
 
-/// Brokers that name one path are one cluster, which outlives its controller and does not stop for a ZooKeeper that is away. Its
-/// metadata can leave ZooKeeper, come back, and leave it for good.
+/// Brokers with the same chroot form one cluster, which survives its controller and a ZooKeeper outage. Its metadata
+/// can migrate to a quorum, back, and to a quorum again.
 #[test]
 #[ignore = "needs a ZooKeeper"]
 fn brokers_of_one_path_are_a_cluster() {
     let mut zookeeper = ZooKeeper::start("path");
     let addresses: Vec<String> = (0..3).map(|_| free_address()).collect();
     let bootstrap = addresses.join(",");
-    let (folder, port) = (zookeeper.folder.clone(), zookeeper.port);
+    let (directory, port) = (zookeeper.directory.clone(), zookeeper.port);
     let start = |node: usize| {
-        let (id, data) = ((node + 1).to_string(), folder.join(format!("node{node}")).display().to_string());
+        let (id, data) = ((node + 1).to_string(), directory.join(format!("node{node}")).display().to_string());
         let connect = format!("zookeeper.connect=127.0.0.1:{port}/rivers");
         let words = ["--node-id", &id, "--listen", &addresses[node], "--data-dir", &data, "--set", &connect];
         let mut process = launch(&data, &[&words[..], &["--set", "vltava.http.listen=none"]].concat());
@@ -250,11 +250,12 @@ fn brokers_of_one_path_are_a_cluster() {
         producer.stdin.take().expect("it is a pipe").write_all(text.as_bytes()).expect("it reads");
         assert!(producer.wait().expect("our own child can be waited for").success(), "{text}");
     };
-    // Who registers while the topic is made is not in sync yet.
+    // A broker that registers while the topic is created is not in sync yet.
     say_until(&["cluster", "describe", "--bootstrap", &bootstrap], "all in sync");
     produce("before\n");
-    let told = say(&["cluster", "describe", "--json", "--bootstrap", &bootstrap]);
-    let controller: serde_json::Value = serde_json::from_str(&told).unwrap_or_else(|error| panic!("{error}: {told}"));
+    let description = run_vltava(&["cluster", "describe", "--json", "--bootstrap", &bootstrap]);
+    let controller: serde_json::Value =
+        serde_json::from_str(&description).unwrap_or_else(|error| panic!("{error}: {description}"));
     let holder = usize::try_from(controller["controller"].as_i64().expect("there is one")).expect("a node") - 1;
     nodes[holder].kill();
     produce("without the controller\n");
@@ -263,21 +264,21 @@ fn brokers_of_one_path_are_a_cluster() {
 
     zookeeper.stop();
     produce("without ZooKeeper\n");
-    (zookeeper.process, zookeeper.says) = ZooKeeper::serve(&zookeeper.folder, zookeeper.port);
+    (zookeeper.process, zookeeper.stdout) = ZooKeeper::serve(&zookeeper.directory, zookeeper.port);
     say_until(&["topic", "create", "later", "--bootstrap", &bootstrap], "created");
 
     let move_metadata = |way: &[&str]| {
-        let said = say(&[&["cluster", "move-metadata", "--bootstrap", &bootstrap], way].concat());
-        say(&["topic", "create", &format!("after{}", way.concat()), "--bootstrap", &bootstrap]);
+        let printed = run_vltava(&[&["cluster", "move-metadata", "--bootstrap", &bootstrap], way].concat());
+        run_vltava(&["topic", "create", &format!("after{}", way.concat()), "--bootstrap", &bootstrap]);
         produce("moved\n");
-        said
+        printed
     };
     let moved = move_metadata(&[]);
     assert!(moved.contains("KRaft quorum; voters: 1, 2, 3"), "{moved}");
     nodes[0].kill();
     let returned = move_metadata(&["--back"]);
     assert!(returned.contains("in ZooKeeper again"), "{returned}");
-    // It was away, and finds the metadata where it is by now.
+    // It was down during the migration, and finds the metadata in its new store.
     nodes[0] = start(0);
     say_until(&["cluster", "describe", "--bootstrap", &bootstrap], "all in sync");
     move_metadata(&[]);
@@ -287,13 +288,13 @@ fn brokers_of_one_path_are_a_cluster() {
     nodes[1].kill();
     nodes[1] = start(1);
     say_until(&["cluster", "describe", "--bootstrap", &bootstrap], "all in sync");
-    let topics = say(&["topic", "list", "--bootstrap", &bootstrap]);
+    let topics = run_vltava(&["topic", "list", "--bootstrap", &bootstrap]);
     assert!(["after--back", "after--final", "later", "rivers"].iter().all(|name| topics.contains(name)), "{topics}");
 
-    let read = say(&["consume", "rivers", "--from-beginning", "--exit-at-end", "--bootstrap", &bootstrap]);
+    let read = run_vltava(&["consume", "rivers", "--from-beginning", "--exit-at-end", "--bootstrap", &bootstrap]);
     let mut lines: Vec<&str> = read.lines().collect();
     lines.sort_unstable();
     assert_eq!(lines, ["before", "moved", "moved", "moved", "moved", "without ZooKeeper", "without the controller"]);
     nodes.into_iter().for_each(stop);
-    assert!(!folder.join("node0/.vltava_zookeeper_metadata").exists());
+    assert!(!directory.join("node0/.vltava_zookeeper_metadata").exists());
 }

@@ -135,7 +135,7 @@ impl GroupOperator {
         Some((Target::Controller, AlterPartitionReassignmentsRequest { topics, ..Default::default() }.into()))
     }
 
-    fn answers(&mut self) {
+    fn handle_responses(&mut self) {
         while let Some((_, result)) = self.host.engine.poll() {
             let code = match &result {
                 Ok(Response::CreateTopics(response)) => response.topics[0].error_code,
@@ -173,4 +173,4 @@ fn allow_dead_letters(is_allowed: bool) -> (Target, Request) {
     (Target::Controller, IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() }.into())
 }
 
-asks!(GroupOperator);
+admin_actor!(GroupOperator);
