@@ -91,7 +91,7 @@ fn batch(batch_bytes: usize, value_bytes: usize, codec: Codec) -> Bytes {
 /// Compresses an uncompressed batch with zstd, without a content size in the frame.
 fn streamed(plain: &Bytes) -> Bytes {
     let mut batch = plain[..HEADER_BYTES].to_vec();
-    zstd::stream::copy_encode(&plain[HEADER_BYTES..], &mut batch, 3).expect("it is memory");
+    zstd::stream::copy_encode(&plain[HEADER_BYTES..], &mut batch, 3).expect("writing to memory does not fail");
     let length = u32::try_from(batch.len() - 12).expect("a short batch");
     batch[8..12].copy_from_slice(&length.to_be_bytes());
     batch[22] = 4;

@@ -162,7 +162,7 @@ mod tests {
     #[test]
     fn decompression_stops_at_the_size_limit() {
         let zeros = std::io::Read::take(std::io::repeat(0), PLAIN_BATCH_BYTES_MAX + (1 << 20));
-        let body = ::zstd::stream::encode_all(zeros, 1).expect("memory takes it");
+        let body = ::zstd::stream::encode_all(zeros, 1).expect("writing to memory does not fail");
         assert!(body.len() < 1 << 20, "an ordinary producer may send as much");
         let mut pieces = Decompressor::new(Codec::Zstd, &body, usize::MAX).expect("a frame");
         let end = loop {

@@ -73,7 +73,7 @@ impl Writer {
         let level = level.clamp(*range.start(), *range.end());
         let mut encoder = Encoder::new(out, level).expect("zstd finds the memory it needs");
         // A known size keeps the encoder's tables and the reader's window as small as the batch.
-        encoder.set_pledged_src_size(plain_bytes).expect("the size is told before the first byte");
+        encoder.set_pledged_src_size(plain_bytes).expect("the size is set before the first write");
         Writer(encoder)
     }
 

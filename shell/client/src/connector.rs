@@ -120,10 +120,10 @@ mod tests {
             assert!(waiting.len() < 100, "the queue is not full");
         }
         let (dialer, started) = (Dialer::default(), Instant::now());
-        let stream = dialer.connect(vec![unresponsive, refusing, good]).await.expect("one of them takes it");
+        let stream = dialer.connect(vec![unresponsive, refusing, good]).await.expect("one of them accepts it");
         assert_eq!(stream.peer_addr().expect("it is connected"), good);
         assert!(started.elapsed() < Duration::from_secs(2), "{:?}", started.elapsed());
-        let refused = dialer.connect(vec![refusing]).await.expect_err("nobody is there");
+        let refused = dialer.connect(vec![refusing]).await.expect_err("nothing listens at the address");
         assert_eq!(refused.kind(), ErrorKind::ConnectionRefused);
     }
 }

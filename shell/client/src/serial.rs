@@ -214,7 +214,7 @@ mod tests {
 
     #[test]
     fn serializers_match_kafkas_format_and_round_trip() {
-        let written = |bytes: Result<Option<Bytes>, Error>| bytes.expect("it is right").expect("it is no null");
+        let written = |bytes: Result<Option<Bytes>, Error>| bytes.expect("it is right").expect("it is not null");
         assert_eq!(written(number("t", &1_i32))[..], [0, 0, 0, 1]);
         assert_eq!(written(number("t", &1.5_f64))[..], [0x3f, 0xf8, 0, 0, 0, 0, 0, 0]);
         let long = written(number("t", &-2_i64));

@@ -146,7 +146,7 @@ mod tests {
             [("50MB/s", 50_000_000), ("1MiB/s", 1 << 20), ("64kib", 64 << 10), ("2G", 2_000_000_000), ("1000", 1000)]
         {
             assert_eq!(rate(given), Ok(Rate(wanted)), "{given}");
-            assert_eq!(rate(&Rate(wanted).to_string()), Ok(Rate(wanted)), "what is printed is read");
+            assert_eq!(rate(&Rate(wanted).to_string()), Ok(Rate(wanted)), "the printed form can be parsed");
         }
         for bad in ["", "0", "MB/s", "5 parsecs", "-5MB/s", "99999999999G"] {
             assert!(rate(bad).is_err(), "{bad}");

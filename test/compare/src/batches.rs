@@ -301,7 +301,7 @@ fn describe(bytes: &Bytes) -> String {
             // A partial batch after complete ones is irrelevant.
             Err(Invalid::Truncated { .. }) if !text.is_empty() => {}
             Err(Invalid::Truncated { .. }) => text += "the beginning of a batch",
-            Err(other) => write!(text, "and no batch: {other}").expect("a String takes every write"),
+            Err(other) => write!(text, "and no batch: {other}").expect("writing to a string does not fail"),
         }
     }
     text
@@ -324,7 +324,7 @@ fn describe_batch(header: &Header, batch: &[u8]) -> String {
         Ok(content) => write!(text, "crc {:x}, content {content:x}]", u8::from(record::crc_matches(batch))),
         Err(why) => write!(text, "unreadable: {why}]"),
     }
-    .expect("a String takes every write");
+    .expect("writing to a string does not fail");
     text
 }
 
@@ -336,11 +336,12 @@ fn content(batch: &[u8], is_control: bool) -> Result<u32, Invalid> {
         let timestamp = moment(record.timestamp.0);
         if is_control {
             // A marker's value has the coordinator epoch, which differs between clusters.
-            write!(all, "{} {timestamp} {:?};", record.offset, record.key).expect("memory takes it");
+            write!(all, "{} {timestamp} {:?};", record.offset, record.key).expect("writing to memory does not fail");
             continue;
         }
-        write!(all, "{} {timestamp} {:?} {:?} ", record.offset, record.key, record.value).expect("memory takes it");
-        write!(all, "{:?};", record.headers).expect("memory takes it");
+        write!(all, "{} {timestamp} {:?} {:?} ", record.offset, record.key, record.value)
+            .expect("writing to memory does not fail");
+        write!(all, "{:?};", record.headers).expect("writing to memory does not fail");
     }
     Ok(record::crc32c(&all))
 }

@@ -64,8 +64,8 @@ pub fn has_records(directory: &Path, topic_id: &str) -> bool {
 /// Installs the jar with LocalTieredStorage into `target/foreign`, outside Kafka's classpath.
 fn install_plugin() -> Result<PathBuf, String> {
     conform::foreign::install_kafka()?;
-    let program = std::env::current_exe().map_err(|error| format!("cannot locate this program: {error}"))?;
-    let cache = program.parent().expect("a program is in a build directory").with_file_name("foreign");
+    let program = std::env::current_exe().map_err(|error| format!("cannot locate this executable: {error}"))?;
+    let cache = program.parent().expect("the executable is in a build directory").with_file_name("foreign");
     let jar = cache.join(format!("kafka-storage-{KAFKA_VERSION}-test.jar"));
     if jar.exists() {
         return Ok(jar);

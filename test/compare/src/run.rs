@@ -35,7 +35,7 @@ pub fn run(
         all.iter().filter(|(name, _)| options.scenario.as_ref().is_none_or(|wanted| wanted == name)).collect();
     if scenarios.is_empty() {
         let names: Vec<&str> = all.iter().map(|(name, _)| *name).collect();
-        return Err(format!("there is no such story; there are {}", names.join(", ")));
+        return Err(format!("unknown scenario; choose from {}", names.join(", ")));
     }
     let end = Instant::now() + Duration::from_secs(options.seconds);
     let command = if peers.buckets.is_some() { "compare tiered" } else { "compare" };
@@ -110,7 +110,7 @@ fn run_scenario(
             let _second = requested.recv_timeout(Duration::from_secs(300));
             peers.restart();
         }
-        exchanges.map(|one| one.join().expect("a story does not panic"))
+        exchanges.map(|one| one.join().expect("a scenario does not panic"))
     });
     let at = kafka.iter().zip(&vltava).position(|(one, other)| {
         one.key != other.key || one.version != other.version || !between(one, other, accepted).is_empty()
@@ -120,31 +120,31 @@ fn run_scenario(
         return Some((kind(&kafka[at], &differences), report(name, seed, &kafka[..=at], &vltava[at], &differences)));
     }
     let (one, other) = (kafka.len(), vltava.len());
-    (one != other).then(|| ("length".to_owned(), format!("{name} {seed}: {one} answers and {other}")))
+    (one != other).then(|| ("length".to_owned(), format!("{name} {seed}: {one} responses and {other}")))
 }
 
 /// Classifies a difference by its API key and its first field with both values.
 fn kind(exchange: &Exchange, differences: &[Difference]) -> String {
-    let Some(first) = differences.first() else { return format!("{} another question", exchange.key) };
+    let Some(first) = differences.first() else { return format!("{} another request", exchange.key) };
     let short = |value: &str| value.chars().take(60).collect::<String>();
     format!("{} {} kafka {} vltava {}", exchange.key, first.path, short(&first.kafka), short(&first.vltava))
 }
 
 fn report(name: &str, seed: u64, exchanges: &[Exchange], ours: &Exchange, differences: &[Difference]) -> String {
     let (last, before) = exchanges.split_last().expect("a difference is in an exchange");
-    let mut lines = vec![format!("story {name}, seed {seed}: after {} answers that agree", before.len())];
+    let mut lines = vec![format!("scenario {name}, seed {seed}: after {} matching responses", before.len())];
     for exchange in &before[before.len().saturating_sub(SHOWN_BEFORE)..] {
         lines.push(format!("  {} v{} {}", exchange.key, exchange.version, clip(&exchange.request_text, 400)));
-        lines.push(format!("    said {}", clip(&format_response(exchange), 600)));
+        lines.push(format!("    Vltava returned {}", clip(&format_response(exchange), 600)));
     }
     lines.push(format!("* {} v{} {}", last.key, last.version, clip(&last.request_text, 1500)));
-    lines.push(format!("    Kafka said {}", clip(&format_response(last), 4000)));
+    lines.push(format!("    Kafka returned {}", clip(&format_response(last), 4000)));
     for difference in differences.iter().take(12) {
         let Difference { place, kafka, vltava, .. } = difference;
         lines.push(format!("    {place}\n      kafka  {}\n      vltava {}", clip(kafka, 600), clip(vltava, 600)));
     }
     if differences.is_empty() {
-        lines.push(format!("    the stories part: to Vltava it asked {} v{}", ours.key, ours.version));
+        lines.push(format!("    the runs diverge: Vltava was sent {} v{}", ours.key, ours.version));
     }
     lines.join("\n")
 }

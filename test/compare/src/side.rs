@@ -256,7 +256,7 @@ impl Side {
         };
         let mut length = [0; 4];
         connection.stream.read_exact(&mut length).map_err(fail)?;
-        let length = wire::announced_length(&length, RESPONSE_BYTES_MAX).map_err(|_| "an answer without end")?;
+        let length = wire::announced_length(&length, RESPONSE_BYTES_MAX).map_err(|_| "an oversized response")?;
         let mut frame = BytesMut::zeroed(length.unwrap_or_default());
         connection.stream.read_exact(&mut frame).map_err(fail)?;
         Ok(frame.freeze())

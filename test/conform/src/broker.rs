@@ -24,7 +24,7 @@ impl Broker {
     pub fn start(settings: &[&str]) -> Broker {
         let port = free_port();
         let directory = std::env::temp_dir().join(format!("vltava-conform-{}-{port}", std::process::id()));
-        std::fs::create_dir_all(&directory).expect("the folder for temporary files takes a folder");
+        std::fs::create_dir_all(&directory).expect("the temporary directory is writable");
         let settings = settings.iter().map(|setting| (*setting).to_owned()).collect();
         let mut broker = Broker { process: None, directory, port, settings };
         broker.again();

@@ -23,7 +23,7 @@ pub fn check_program(case: &str, mut program: Command, arguments: &[&str]) {
     program.args(arguments);
     if let Some(bootstrap) = given() {
         let directory = std::env::temp_dir().join(format!("vltava-case-{}", std::process::id()));
-        std::fs::create_dir_all(&directory).expect("the folder for temporary files takes a folder");
+        std::fs::create_dir_all(&directory).expect("the temporary directory is writable");
         return run(case, program, &bootstrap, &directory).unwrap_or_else(|output| panic!("{case} failed:\n{output}"));
     }
     run_on(&Broker::start(&[]), case, program);

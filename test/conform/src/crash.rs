@@ -33,14 +33,14 @@ impl Load {
     }
 
     fn verify(&mut self, request: &str) -> Result<String, String> {
-        writeln!(self.requests, "{request}").map_err(|error| format!("the load is gone: {error}"))?;
+        writeln!(self.requests, "{request}").map_err(|error| format!("the load generator has exited: {error}"))?;
         let response = self.response()?;
         response.strip_prefix("ok ").map(str::to_owned).ok_or(response)
     }
 
     fn response(&mut self) -> Result<String, String> {
         let mut line = String::new();
-        self.responses.read_line(&mut line).map_err(|error| format!("the load is gone: {error}"))?;
+        self.responses.read_line(&mut line).map_err(|error| format!("the load generator has exited: {error}"))?;
         Ok(line.trim_end().to_owned())
     }
 }

@@ -83,14 +83,14 @@ fn zookeeper(directory: &Path) -> Group {
     let servers: String = (0..COUNT).map(server).collect();
     for (at, clients) in ports[..COUNT].iter().enumerate() {
         let home = directory.join(at.to_string());
-        fs::create_dir_all(&home).expect("our own folder");
-        fs::write(home.join("myid"), (at + 1).to_string()).expect("our own folder");
+        fs::create_dir_all(&home).expect("the directory is writable");
+        fs::write(home.join("myid"), (at + 1).to_string()).expect("the directory is writable");
         let settings = format!(
             "tickTime=1000\ninitLimit=10\nsyncLimit=5\ndataDir={}\nclientPort={clients}\nclientPortAddress=127.0.0.1\n\
              admin.enableServer=false\n4lw.commands.whitelist=srvr\n{servers}",
             home.display()
         );
-        fs::write(home.join("zoo.cfg"), settings).expect("our own folder");
+        fs::write(home.join("zoo.cfg"), settings).expect("the directory is writable");
     }
     Group::start(directory, ports[..COUNT].to_vec(), |_, home| {
         let mut server = java(&foreign::classpath(), "org.apache.zookeeper.server.quorum.QuorumPeerMain");
@@ -171,7 +171,7 @@ fn fill(options: &Options, directory: &Path, zookeeper: &Group) -> (Vec<u16>, St
     let brokers = directory.join("brokers");
     for (at, port) in ports.iter().enumerate() {
         let home = brokers.join(at.to_string());
-        fs::create_dir_all(&home).expect("our own folder");
+        fs::create_dir_all(&home).expect("the directory is writable");
         let settings = format!(
             "broker.id={}\nlisteners=PLAINTEXT://127.0.0.1:{port}\nlog.dirs={}\nzookeeper.connect={}{PATH}\n\
              zookeeper.session.timeout.ms=6000\ndefault.replication.factor=3\noffsets.topic.replication.factor=3\n\
@@ -181,7 +181,7 @@ fn fill(options: &Options, directory: &Path, zookeeper: &Group) -> (Vec<u16>, St
             home.join("data").display(),
             zookeeper.addresses(),
         );
-        fs::write(home.join("server.properties"), settings).expect("our own folder");
+        fs::write(home.join("server.properties"), settings).expect("the directory is writable");
     }
     let classpath = options.kafka.clone();
     let mut kafka = Group::start(brokers, ports.clone(), move |_, home| {

@@ -33,7 +33,7 @@ impl Kafka {
         let mut kafka = Kafka { nodes: Vec::new(), classpath, directory, bootstrap: bootstrap.join(",") };
         for (at, (client, controller)) in ports.into_iter().enumerate() {
             let home = kafka.directory.join(at.to_string());
-            std::fs::create_dir_all(&home).expect("a folder for the node");
+            std::fs::create_dir_all(&home).expect("the node's directory can be created");
             let own = format!(
                 "process.roles=broker,controller\nnode.id={at}\ncontroller.quorum.voters={}\n\
                  listeners=PLAINTEXT://127.0.0.1:{client},CONTROLLER://127.0.0.1:{controller}\n\
@@ -65,13 +65,13 @@ impl Kafka {
     pub fn launch(&mut self, settings: &Path, format: &[&str]) {
         let mut tool = java(&self.classpath, "kafka.tools.StorageTool");
         tool.args(["format", "--cluster-id", "4L6g3nShT-eMCtK--X86sw"]).args(format).arg("--config").arg(settings);
-        assert!(tool.status().expect("java is there").success(), "the node's folder is not formatted");
+        assert!(tool.status().expect("Java is installed").success(), "the node's directory is not formatted");
         self.spawn(settings);
     }
 
     fn spawn(&mut self, settings: &Path) {
         let node = Process::spawn(java(&self.classpath, "kafka.Kafka").arg(settings), settings.with_extension("log"));
-        self.nodes.push(node.expect("java is there"));
+        self.nodes.push(node.expect("Java is installed"));
     }
 
     /// Stops the cluster and restarts it on its data.

@@ -73,7 +73,7 @@ impl Lines {
             line,
             r#"{{"id":{id},"user":{{"name":"{name}","vip":{flag}}},"type":"{word}","amount":{amount}.{cents:02},"items":["#
         )
-        .expect("a String takes every write");
+        .expect("writing to a string does not fail");
         for index in 0..self.rng.below(6) {
             let comma = if index == 0 { "" } else { "," };
             write!(line, r#"{comma}{{"sku":"{:016x}","n":{}}}"#, self.rng.next_u64(), self.rng.below(9))
@@ -91,19 +91,19 @@ impl Lines {
             "2026-11-23T17:{minute:02}:{second:02}.{:03}Z {level:5} 10.0.{host}.7 - \"GET {path} HTTP/1.1\" {status} {bytes} rid={id:08x}",
             id % 1000
         )
-        .expect("a String takes every write");
+        .expect("writing to a string does not fail");
     }
 
     fn table(&mut self, line: &mut String) {
         let id = self.number;
-        write!(line, "{id},{},\"{}\"", self.pick(NAMES), self.pick(PATHS)).expect("a String takes every write");
+        write!(line, "{id},{},\"{}\"", self.pick(NAMES), self.pick(PATHS)).expect("writing to a string does not fail");
         for _ in 0..self.rng.below(12) {
             write!(line, ",{}.{:04}", self.rng.below(1_000), self.rng.below(10_000)).expect("it does");
         }
     }
 
     fn prose(&mut self, line: &mut String, words_max: u64) {
-        write!(line, "{}", self.number).expect("a String takes every write");
+        write!(line, "{}", self.number).expect("writing to a string does not fail");
         for _ in 0..=self.rng.below(words_max) {
             line.push(' ');
             line.push_str(self.pick(WORDS));

@@ -39,7 +39,7 @@ pub struct Options {
 
 /// Runs a program of `cases/java`, and returns its output.
 pub fn run_java(bootstrap: &str, case: &str, arguments: &[&str]) -> String {
-    let output = command(case).args(arguments).env("BOOTSTRAP", bootstrap).output().expect("java is there");
+    let output = command(case).args(arguments).env("BOOTSTRAP", bootstrap).output().expect("Java is installed");
     let errors = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{case} {arguments:?}: {errors}");
     String::from_utf8(output.stdout).expect("it prints text")

@@ -1,6 +1,6 @@
 //! Counts this thread's allocations without changing the allocator's behavior.
 
-#![expect(unsafe_code, reason = "an allocator can be counted in no other way; it hands every call on as it came")]
+#![expect(unsafe_code, reason = "counting allocations needs a global allocator; it forwards every call unchanged")]
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;

@@ -38,7 +38,7 @@ impl Clock {
 
     /// Changes the rate without changing the current local time.
     pub fn set_rate(&mut self, now: Instant, rate: u64) {
-        assert!(rate > 0, "a clock never stands still");
+        assert!(rate > 0, "a clock's rate is positive");
         (self.since_local, self.since, self.rate) = (self.here(now), now, rate);
     }
 }

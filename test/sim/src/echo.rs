@@ -28,7 +28,7 @@ enum ShardMessage {
 impl Echo {
     fn respond(&mut self, connection: ConnId, number: u64, bytes: Bytes, out: &mut Vec<OutputOf<Echo>>) {
         let Some(queue) = self.waiting.get_mut(&connection) else { return };
-        let slot = queue.iter_mut().find(|slot| slot.0 == number).expect("it is answered once");
+        let slot = queue.iter_mut().find(|slot| slot.0 == number).expect("each request gets one response");
         slot.1 = Some(bytes);
         while let Some((_, Some(frame))) = queue.front().cloned() {
             queue.pop_front();
@@ -163,7 +163,7 @@ impl Actor for Caller {
                 self.up = true;
             }
             ActorInput::Closed(link) => {
-                assert_eq!(link, self.link, "what was closed is not heard of again");
+                assert_eq!(link, self.link, "a closed link has no further events");
                 self.up = false;
                 self.tally.borrow_mut().broken += 1;
                 self.wake = Some(now.at.plus_ms(1));
@@ -174,7 +174,7 @@ impl Actor for Caller {
                 while self.inbox.len() >= 12 {
                     assert_eq!(self.inbox.get_i32(), 8);
                     let number = self.inbox.get_u64();
-                    assert_eq!(self.expected.pop_front(), Some(number), "answers come in order");
+                    assert_eq!(self.expected.pop_front(), Some(number), "responses arrive in order");
                     assert!(self.tally.borrow_mut().responses.insert(number), "and once");
                 }
             }

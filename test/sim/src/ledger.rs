@@ -113,7 +113,7 @@ impl Ledger {
 
     /// Checks a record that a `read_committed` consumer received.
     pub fn read(&mut self, topic_partition: &TopicPartition, offset: Offset, number: u64) {
-        let written = self.records.get_mut(&number).unwrap_or_else(|| panic!("nobody has sent record {number}"));
+        let written = self.records.get_mut(&number).unwrap_or_else(|| panic!("record {number} was never sent"));
         let it = &self.transactions[written.transaction];
         let (transaction, fate) = (written.transaction, it.fate);
         assert!(
@@ -125,7 +125,7 @@ impl Ledger {
         );
         let place = (topic_partition.clone(), offset);
         let known = written.place.get_or_insert_with(|| place.clone());
-        assert_eq!(*known, place, "record {number} is there twice");
+        assert_eq!(*known, place, "record {number} is duplicated");
     }
 
     /// Whether the commit of a record's transaction was acknowledged.
@@ -161,13 +161,13 @@ impl Ledger {
             let (all, id) = (it.records.len(), &it.producer);
             match it.fate {
                 Fate::Committed => {
-                    assert!(seen == all, "{seen} of {all} records of {id}'s committed transaction {at} are there")
+                    assert!(seen == all, "found {seen} of {all} records of {id}'s committed transaction {at}")
                 }
                 Fate::Open | Fate::Aborted => {
-                    assert!(seen == 0, "{seen} of {all} records of {id}'s transaction {at} are there")
+                    assert!(seen == 0, "found {seen} of {all} records of {id}'s transaction {at}")
                 }
                 Fate::CommitRequested => {
-                    assert!(seen == 0 || seen == all, "transaction {at} of {id} is there in part: {seen} of {all}")
+                    assert!(seen == 0 || seen == all, "transaction {at} of {id} is partly visible: {seen} of {all}")
                 }
             }
         }
@@ -176,7 +176,7 @@ impl Ledger {
             if let Some(source) = self.records[number].source {
                 let first = copies.insert(source, *number);
                 assert!(first.is_none(), "record {source} has two copies, {first:?} and {number}");
-                assert!(numbers.contains(&source), "{number} is a copy of {source}, which is not there");
+                assert!(numbers.contains(&source), "{number} is a copy of {source}, which is missing");
             }
         }
         let uncopied =

@@ -232,7 +232,7 @@ impl Oracle {
                     Some((_, reported)) => {
                         problems.extend(reported.iter().map(|problem| format!("by {node}: {problem}")))
                     }
-                    None => problems.push(format!("{node} does not tell its {subject}")),
+                    None => problems.push(format!("{node} does not report its {subject}")),
                 }
             }
         }
@@ -275,7 +275,7 @@ impl Oracle {
     fn saw(&mut self, topic_partition: &TopicPartition, offset: Offset, id: Id) {
         let sent = self.sent.get(&id);
         let sent = sent.unwrap_or_else(|| {
-            panic!("{}-{} has a record at {offset} that nobody sent", topic_partition.0, topic_partition.1)
+            panic!("{}-{} has a record at {offset} that was never sent", topic_partition.0, topic_partition.1)
         });
         assert_eq!(
             sent.topic, topic_partition.0,
@@ -374,7 +374,7 @@ impl Oracle {
         let known = facts.acknowledged.keys().next_back().map_or(Offset::ZERO, |newest| newest.next());
         assert!(
             end >= known,
-            "{}-{} was acknowledged up to {known} and is said to end at {end}",
+            "{}-{} was acknowledged up to {known} but reports the end offset {end}",
             topic_partition.0,
             topic_partition.1
         );
@@ -476,7 +476,7 @@ impl Oracle {
             assert_eq!(count, end.minus(start), "{topic}-{partition} has gaps between {start} and {end}");
             for (offset, id) in facts.acknowledged.range(start..) {
                 let there = last.get(offset).map(|(id, _)| *id);
-                assert_eq!(there, Some(*id), "{topic}-{partition} lost what was acknowledged at {offset}");
+                assert_eq!(there, Some(*id), "{topic}-{partition} lost the acknowledged record at {offset}");
             }
         }
     }

@@ -78,7 +78,7 @@ impl Relay {
 
     fn respond(&mut self, connection: ConnId, number: u64, is_ok: bool, out: &mut Vec<OutputOf<Relay>>) {
         let Some(queue) = self.waiting.get_mut(&connection) else { return };
-        let slot = queue.iter_mut().find(|slot| slot.0 == number).expect("it is answered once");
+        let slot = queue.iter_mut().find(|slot| slot.0 == number).expect("each request gets one response");
         slot.1 = Some(is_ok);
         while let Some((number, Some(is_ok))) = queue.front().copied() {
             queue.pop_front();
@@ -99,7 +99,7 @@ impl Relay {
     }
 
     fn fail(&mut self, id: LinkId, out: &mut Vec<OutputOf<Relay>>) {
-        let link = self.links.remove(&id).expect("nothing is heard of a link that is not there");
+        let link = self.links.remove(&id).expect("only an existing link has events");
         for (_, connection, number) in link.calls {
             self.respond(connection, number, false, out);
         }
@@ -130,9 +130,9 @@ impl Node for Relay {
             }
             Input::LinkReceived { link, mut frame } => {
                 let link = self.links.get_mut(&link).expect("it was not hung up");
-                assert!(link.is_connected, "what stands is told before what it brings");
-                let (_, connection, number) = link.calls.pop_front().expect("it was asked");
-                assert_eq!(frame.get_u64(), number, "answers come in order");
+                assert!(link.is_connected, "a link opens before it delivers data");
+                let (_, connection, number) = link.calls.pop_front().expect("it was requested");
+                assert_eq!(frame.get_u64(), number, "responses arrive in order");
                 self.respond(connection, number, true, out);
             }
             Input::LinkClosed { link, reason } => {
@@ -236,8 +236,8 @@ impl Caller {
     fn answered(&mut self) {
         assert_eq!(self.inbox.get_u32(), 9);
         let (is_ok, number) = (self.inbox.get_u8() == 1, self.inbox.get_u64());
-        let (expected, target) = self.expected.pop_front().expect("it was asked");
-        assert_eq!(expected, number, "answers come in order");
+        let (expected, target) = self.expected.pop_front().expect("it was requested");
+        assert_eq!(expected, number, "responses arrive in order");
         assert!(self.seen.insert(number), "and once");
         let mut tally = self.tally.borrow_mut();
         if is_ok {
@@ -339,7 +339,7 @@ fn one_way_partition_passes_requests_but_not_responses() {
     relays.world.heal_all();
     relays.run_ms(2000);
     assert_eq!(relays.silent_pairs(500), []);
-    assert_eq!(relays.ends(0, Instant(0)), [], "what stood went on");
+    assert_eq!(relays.ends(0, Instant(0)), [], "a paused process made progress");
 }
 
 #[test]
@@ -354,7 +354,7 @@ fn long_partition_times_out_links_and_connection_attempts() {
     let ends = relays.ends(0, cut);
     let first = ends.first().copied().expect("it gave up");
     assert!((8000..10_100).contains(&first.0) && first.1 == "the other end is silent", "{ends:?}");
-    let again = ends.iter().find(|end| end.1 == "it did not answer in time").copied().expect("it dialed again");
+    let again = ends.iter().find(|end| end.1 == "it did not respond in time").copied().expect("it dialed again");
     assert!(again.0 >= first.0 + 2000, "{ends:?}");
     relays.world.heal_all();
     relays.run_ms(10_000);
@@ -381,7 +381,7 @@ fn kill_is_detected_at_once_and_power_loss_by_timeout() {
     relays.run_ms(6000);
     let ends = relays.ends(0, dark);
     assert!(ends.first().is_some_and(|end| end.1 == "the other end is silent"), "{ends:?}");
-    assert!(ends.iter().any(|end| end.1 == "it did not answer in time"), "{ends:?}");
+    assert!(ends.iter().any(|end| end.1 == "it did not respond in time"), "{ends:?}");
     relays.world.boot(2);
     relays.run_ms(10_000);
     assert_eq!(relays.silent_pairs(500), []);
@@ -467,7 +467,7 @@ fn simulate(seed: u64) -> (u64, u64, u64, u64) {
         }
     }
     relays.run_ms(15_000);
-    assert_eq!(relays.silent_pairs(1000), [], "seed {seed}: all is well again");
+    assert_eq!(relays.silent_pairs(1000), [], "seed {seed}: the cluster has recovered");
     let tally = relays.tally.borrow();
     (relays.world.trace.hash(), tally.answered.values().sum(), tally.failed, tally.broken)
 }

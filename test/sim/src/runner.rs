@@ -43,7 +43,7 @@ pub fn attempt(seed: u64, kind: Option<Kind>, twice: bool, print: bool) -> Resul
     };
     let first = run()?;
     if twice && run()? != first {
-        return Err(failed("the same seed came to another end the second time".to_owned()));
+        return Err(failed("the seed is not deterministic: the second run differs".to_owned()));
     }
     Ok(first)
 }

@@ -31,7 +31,7 @@ impl Trace {
     }
 
     /// Prints a line if tracing is on; the arguments are formatted only then.
-    #[expect(clippy::print_stderr, reason = "a replayed seed tells its story on standard error")]
+    #[expect(clippy::print_stderr, reason = "a replayed seed prints its trace to standard error")]
     pub fn say(&self, at: Instant, line: fmt::Arguments) {
         if self.print {
             eprintln!("{:>10}.{:03} {line}", at.0 / 1000, at.0 % 1000);

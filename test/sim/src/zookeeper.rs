@@ -166,6 +166,6 @@ impl Ensemble {
         let newest = self.writers.last_key_value().map_or(0, |(epoch, _)| *epoch);
         assert!(epoch >= newest, "the controller of epoch {epoch} writes after that of {newest}");
         let writer = *self.writers.entry(epoch).or_insert(session);
-        assert_eq!(writer, session, "two write under epoch {epoch}");
+        assert_eq!(writer, session, "two controllers write in epoch {epoch}");
     }
 }

@@ -47,7 +47,7 @@ fn refuse(shard: &mut Shard, request: &Request, error_code: ErrorCode) -> Step {
 
 /// Wraps a response in an Envelope response.
 pub(super) fn wrap(envelope: &Envelope, inner: Writer) -> Bytes {
-    assert!(inner.splices.is_empty(), "what the controller answers stands in the answer");
+    assert!(inner.splices.is_empty(), "the controller's response has no splices");
     let response_data = Some(inner.buffer.freeze().slice(wire::LENGTH_BYTES..));
     let response = EnvelopeResponse { response_data, ..Default::default() };
     wire::encode_response(envelope.correlation_id, envelope.version, &response).buffer.freeze()

@@ -266,7 +266,7 @@ fn reject_old_version(request: &Request, mut body: Reader) -> Result<Step, Decod
     if request.version >= 1 {
         writer.i32(0);
     }
-    let length = i32::try_from(writer.buffer.len() - 4).expect("the answer is shorter than its request times four");
+    let length = i32::try_from(writer.buffer.len() - 4).expect("the response is less than four times its request");
     writer.buffer[..4].copy_from_slice(&length.to_be_bytes());
     Ok(Step::Reply(Frame::of(Bytes::from(writer.buffer))))
 }

@@ -109,7 +109,7 @@ pub(crate) fn on_raw_sasl(shard: &mut Shard, connection: ConnId, message: Bytes)
         // Even an empty token is sent, because the client waits for it.
         Ok(Some((token, _))) => {
             let mut frame = BytesMut::with_capacity(wire::LENGTH_BYTES + token.len());
-            frame.put_u32(u32::try_from(token.len()).expect("answers are short"));
+            frame.put_u32(u32::try_from(token.len()).expect("responses are small"));
             frame.put_slice(&token);
             Step::Reply(Frame::of(frame.freeze()))
         }

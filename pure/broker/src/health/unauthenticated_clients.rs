@@ -79,7 +79,7 @@ mod tests {
         assert!(
             unauthenticated.note(at(0), "app", "/10.0.0.7").is_some_and(|line| line.contains("\"app\" at /10.0.0.7"))
         );
-        assert_eq!(unauthenticated.note(at(5), "app", "/10.0.0.7"), None, "it was told of");
+        assert_eq!(unauthenticated.note(at(5), "app", "/10.0.0.7"), None, "it was already logged");
         assert_eq!(unauthenticated.health_issues(at(14)).count(), 1);
         assert_eq!(unauthenticated.health_issues(at(15)).count(), 0);
         assert!(unauthenticated.note(at(20), "app", "/10.0.0.7").is_some());

@@ -53,7 +53,7 @@ impl<S> Step<S> {
     /// Waits for one operation, then continues.
     pub fn one(shard_op: ShardOp, then: impl FnOnce(&mut S, Outcome) -> Step<S> + Send + 'static) -> Step<S> {
         Step::all(vec![shard_op], move |shard, outcomes| {
-            then(shard, outcomes.into_iter().next().expect("one work has one outcome"))
+            then(shard, outcomes.into_iter().next().expect("one operation has one outcome"))
         })
     }
 }

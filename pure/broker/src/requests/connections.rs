@@ -253,8 +253,8 @@ impl Connections {
         entry.done = Some((context.now.at, frame));
         let mut log_lines = Vec::new();
         while session.slots.front().is_some_and(|first| first.done.is_some()) {
-            let first = session.slots.pop_front().expect("it was just looked at");
-            let (done, frame) = first.done.expect("it was just looked at");
+            let first = session.slots.pop_front().expect("it was just checked");
+            let (done, frame) = first.done.expect("it was just checked");
             let bytes = frame.as_ref().map_or(0, Frame::length);
             let times = [first.received, first.started, done, context.now.at];
             context.metrics.responded(first.key, times, bytes);

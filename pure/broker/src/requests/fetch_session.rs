@@ -436,13 +436,13 @@ mod tests {
         sessions.record_sent(id, &id_key(0), response);
         sessions.record_sent(id, &id_key(1), PartitionResponse { all: false, ..response });
         sessions.record_sent(id, &id_key(2), response);
-        assert_eq!(read_stale(&mut sessions, 0, Some(&[])), [1], "more was there than was sent");
-        assert_eq!(read_stale(&mut sessions, 0, Some(&[2, 9])), [1, 2], "and what changed, where it is asked for");
+        assert_eq!(read_stale(&mut sessions, 0, Some(&[])), [1], "more data was available than was sent");
+        assert_eq!(read_stale(&mut sessions, 0, Some(&[2, 9])), [1, 2], "changed partitions are returned if requested");
         let parts = vec![(id_key(0), wanted(3))];
         let again =
             SessionRequest { id, epoch: 1, is_of_follower: false, uses_ids: true, parts, forgotten: vec![id_key(1)] };
         sessions.open(Instant(0), &mut rng, again).expect("the next epoch");
-        assert_eq!(read_stale(&mut sessions, 0, Some(&[])), [0, 2], "and what is asked for anew");
+        assert_eq!(read_stale(&mut sessions, 0, Some(&[])), [0, 2], "newly requested partitions are returned");
         let settle = |sessions: &mut Sessions, broker_epoch| {
             sessions.record_sent(id, &id_key(0), response);
             sessions.record_sent(id, &id_key(2), response);

@@ -84,7 +84,7 @@ mod tests {
             let expected = if first { expected } else { 0 };
             assert_eq!(field.wait_ms(&frame.head), expected, "{} {version}", body.key());
             field.raise_to(&mut frame, 5);
-            assert_eq!(field.wait_ms(&frame.head), expected, "less changes nothing");
+            assert_eq!(field.wait_ms(&frame.head), expected, "a lower value changes nothing");
             field.raise_to(&mut frame, 1 << 20);
             assert_eq!(field.wait_ms(&frame.head), if expected > 0 { 1 << 20 } else { 0 });
         }

@@ -48,7 +48,7 @@ fn text(text: &str) -> Text {
 }
 
 /// The response fields that show whether a request was authorized, and what it revealed.
-const TOLD: &[&str] = &[
+const REVEALING_FIELDS: &[&str] = &[
     "error_code",
     "partition_error_code",
     "topic_config_error_code",
@@ -66,19 +66,20 @@ const TOLD: &[&str] = &[
 ];
 
 /// Summarizes a response in one line.
-fn told(response: &impl std::fmt::Debug, id: Uuid) -> String {
+fn summary(response: &impl std::fmt::Debug, id: Uuid) -> String {
     let text = format!("{response:#?}");
     let fields = text.lines().filter_map(|line| line.trim().trim_end_matches(',').split_once(": "));
     // Names with dots are config names.
-    let fields =
-        fields.filter(|(name, value)| TOLD.contains(name) && !value.ends_with(['[', '{', '(']) && !value.contains('.'));
+    let fields = fields.filter(|(name, value)| {
+        REVEALING_FIELDS.contains(name) && !value.ends_with(['[', '{', '(']) && !value.contains('.')
+    });
     let value = |name: &str, value: &str| match name {
         "topic_id" if value == id.to_string() => "its id".to_owned(),
         "topic_id" if value == Uuid::ZERO.to_string() => "no id".to_owned(),
         "topic_id" => "another id".to_owned(),
         _ => value.to_owned(),
     };
-    let mut fields: Vec<String> = fields.map(|(name, told)| format!("{name}={}", value(name, told))).collect();
+    let mut fields: Vec<String> = fields.map(|(name, text)| format!("{name}={}", value(name, text))).collect();
     fields.sort();
     fields.dedup();
     fields.join(" ")
@@ -90,8 +91,8 @@ fn topic_names(names: &[&str]) -> Vec<metadata_request::MetadataRequestTopic> {
 }
 
 /// Sends every request as the guest. The topic `river` exists and has the id `id`; `dry` does not exist.
-fn ask_all(peer: &mut impl Peer, id: Uuid) -> BTreeMap<String, String> {
-    let mut answers: BTreeMap<String, String> = BTreeMap::new();
+fn send_all(peer: &mut impl Peer, id: Uuid) -> BTreeMap<String, String> {
+    let mut responses: BTreeMap<String, String> = BTreeMap::new();
     macro_rules! ask {
         ($version:literal, $request:expr) => {
             ask!($version, $request, "")
@@ -99,8 +100,8 @@ fn ask_all(peer: &mut impl Peer, id: Uuid) -> BTreeMap<String, String> {
         ($version:literal, $request:expr, $what:literal) => {{
             let (request, what): (_, &str) = ($request, $what);
             let response = peer.ask(true, $version, &request);
-            let key = format!("{:02} {}{what}", answers.len(), key_of(&request));
-            answers.insert(key, told(&response, id));
+            let key = format!("{:02} {}{what}", responses.len(), key_of(&request));
+            responses.insert(key, summary(&response, id));
         }};
     }
     let partition = |index| vec![index];
@@ -559,7 +560,7 @@ fn ask_all(peer: &mut impl Peer, id: Uuid) -> BTreeMap<String, String> {
     ask_share_state!(WriteShareGroupStateRequest, write_share_group_state_request::WriteStateData);
     ask_share_state!(DeleteShareGroupStateRequest, delete_share_group_state_request::DeleteStateData);
     ask_share_state!(ReadShareGroupStateSummaryRequest, read_share_group_state_summary_request::ReadStateSummaryData);
-    answers
+    responses
 }
 
 fn key_of<C: Call>(_: &C) -> ApiKey {
@@ -603,7 +604,7 @@ fn allow((resource_type, name, _): &(i8, &str, &[i8]), operation: i8, host: &str
 }
 
 /// Sends every request under each ACL, and records the responses.
-fn tell(peer: &mut impl Peer) -> String {
+fn record_responses(peer: &mut impl Peer) -> String {
     let forever = create_topics_request::CreatableTopicConfig {
         name: text("retention.ms"),
         value: Some(text("-1")),
@@ -657,10 +658,10 @@ fn tell(peer: &mut impl Peer) -> String {
     let creations = RULES.iter().map(|rule| allow(rule, 2, "127.0.0.1")).collect();
     peer.ask(false, 2, &CreateAclsRequest { creations, ..Default::default() });
     peer.settle();
-    let nothing = ask_all(peer, id);
-    let mut story = "nothing\n".to_owned();
+    let nothing = send_all(peer, id);
+    let mut transcript = "nothing\n".to_owned();
     for (key, answer) in &nothing {
-        writeln!(story, "  {key}: {answer}").expect("a string takes all");
+        writeln!(transcript, "  {key}: {answer}").expect("writing to a string does not fail");
     }
     let types = ["TOPIC", "GROUP", "CLUSTER", "TRANSACTIONAL_ID"];
     for (rule, kind) in RULES.iter().zip(types) {
@@ -668,10 +669,10 @@ fn tell(peer: &mut impl Peer) -> String {
             let creations = vec![allow(rule, *operation, "127.0.0.2")];
             peer.ask(false, 2, &CreateAclsRequest { creations, ..Default::default() });
             peer.settle();
-            writeln!(story, "{} {kind}", OPERATIONS[usize::try_from(*operation).expect("few")])
-                .expect("a string takes all");
-            for (key, answer) in ask_all(peer, id).iter().filter(|(key, answer)| nothing[*key] != **answer) {
-                writeln!(story, "  {key}: {answer}").expect("a string takes all");
+            writeln!(transcript, "{} {kind}", OPERATIONS[usize::try_from(*operation).expect("few")])
+                .expect("writing to a string does not fail");
+            for (key, answer) in send_all(peer, id).iter().filter(|(key, answer)| nothing[*key] != **answer) {
+                writeln!(transcript, "  {key}: {answer}").expect("writing to a string does not fail");
             }
             let filter = delete_acls_request::DeleteAclsFilter {
                 resource_type_filter: 1,
@@ -687,22 +688,23 @@ fn tell(peer: &mut impl Peer) -> String {
             peer.settle();
         }
     }
-    story
+    transcript
 }
 
 #[test]
 fn responses_match_kafkas_under_each_acl() {
     let mut world = Brokers::single(MemoryDisk::new(1), 2, SETTINGS);
     let connections = [world.connect(1), world.connect_from(2, "127.0.0.2:1000")];
-    let story = tell(&mut Ours(world, connections));
+    let transcript = record_responses(&mut Ours(world, connections));
     let kafka = std::fs::read_to_string(KAFKA).expect("it is beside this file");
-    if story == kafka {
+    if transcript == kafka {
         return;
     }
-    std::fs::write(std::env::temp_dir().join("rights.ours.txt"), &story).expect("the folder for temporary files");
-    let first = story.lines().zip(kafka.lines()).find(|(ours, kafka)| ours != kafka);
+    std::fs::write(std::env::temp_dir().join("rights.ours.txt"), &transcript)
+        .expect("the temporary directory is writable");
+    let first = transcript.lines().zip(kafka.lines()).find(|(ours, kafka)| ours != kafka);
     panic!(
-        "Vltava and Kafka say\n{first:#?}\nall that was said is in rights.ours.txt of the folder for temporary files"
+        "Vltava and Kafka differ:\n{first:#?}\nVltava's responses are in rights.ours.txt in the temporary directory"
     );
 }
 
@@ -720,8 +722,9 @@ fn closed() -> Ours {
 fn acl_requests_fail_without_an_authorizer() {
     let mut world = Brokers::single(MemoryDisk::new(1), 1, &[]);
     let connection = world.connect(1);
-    let asked = DescribeAclsRequest { resource_type_filter: 1, operation: 1, permission_type: 1, ..Default::default() };
-    assert_eq!(world.ask(connection, 2, &asked).error_code, ErrorCode::SECURITY_DISABLED);
+    let requested =
+        DescribeAclsRequest { resource_type_filter: 1, operation: 1, permission_type: 1, ..Default::default() };
+    assert_eq!(world.ask(connection, 2, &requested).error_code, ErrorCode::SECURITY_DISABLED);
     let create = CreateAclsRequest { creations: vec![allow(&RULES[0], 3, "*")], ..Default::default() };
     assert_eq!(world.ask(connection, 2, &create).results[0].error_code, ErrorCode::SECURITY_DISABLED);
 }
@@ -729,11 +732,11 @@ fn acl_requests_fail_without_an_authorizer() {
 #[test]
 fn automatic_topic_creation_needs_create_permission() {
     let mut ours = closed();
-    let asked = MetadataRequest { topics: Some(topic_names(&["spring"])), ..Default::default() };
+    let requested = MetadataRequest { topics: Some(topic_names(&["spring"])), ..Default::default() };
     let mut under = |operation| {
         let creations = vec![allow(&RULES[0], operation, "127.0.0.2")];
         ours.ask(false, 2, &CreateAclsRequest { creations, ..Default::default() });
-        ours.ask(true, 9, &asked).topics[0].error_code
+        ours.ask(true, 9, &requested).topics[0].error_code
     };
     assert_eq!([8, 5].map(&mut under), [ErrorCode::TOPIC_AUTHORIZATION_FAILED, ErrorCode::NONE]);
 }
@@ -768,7 +771,7 @@ fn a_forwarded_request_does_not_get_the_permissions_of_the_forwarding_node() {
     assert_eq!(ask(true, [127, 0, 0, 1]), ErrorCode::CLUSTER_AUTHORIZATION_FAILED);
 }
 
-#[expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "a real Kafka is asked over sockets")]
+#[expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "requests to a real Kafka need sockets")]
 pub mod recorder {
     use super::*;
 
@@ -785,7 +788,7 @@ pub mod recorder {
             let mut length = [0; 4];
             stream.read_exact(&mut length).unwrap_or_else(|error| panic!("{:?} {version}: {error}", C::KEY));
             let mut bytes = vec![0; usize::try_from(i32::from_be_bytes(length)).expect("a length")];
-            stream.read_exact(&mut bytes).expect("a whole answer");
+            stream.read_exact(&mut bytes).expect("a complete response");
             let mut reader = types::codec::Reader::new(Bytes::from(bytes));
             wire::ResponseHeader::decode(&mut reader, C::KEY.response_header_version(version)).expect("a header");
             C::decode_response(&mut reader, version).expect("a response")
@@ -798,14 +801,14 @@ pub mod recorder {
 
     /// Connects to the address in an environment variable.
     pub fn connect(name: &str) -> std::net::TcpStream {
-        let address = std::env::var(name).expect("the module says what is needed");
-        std::net::TcpStream::connect(address).expect("Kafka is there")
+        let address = std::env::var(name).expect("see the module comment for the prerequisites");
+        std::net::TcpStream::connect(address).expect("Kafka is running")
     }
 
     #[test]
-    #[ignore = "writes down what an Apache Kafka says"]
+    #[ignore = "records the responses of Apache Kafka"]
     fn kafka_says() {
-        let story = tell(&mut Kafka([connect("ADMIN"), connect("GUEST")], 0));
-        std::fs::write(KAFKA, story).expect("the sources can be written");
+        let transcript = record_responses(&mut Kafka([connect("ADMIN"), connect("GUEST")], 0));
+        std::fs::write(KAFKA, transcript).expect("the sources can be written");
     }
 }

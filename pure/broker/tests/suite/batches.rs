@@ -30,7 +30,7 @@ fn seal(batch: &mut [u8]) {
 
 /// Replaces the payload of the log's first batch with bytes that its codec cannot decompress, under a valid checksum.
 pub fn spoil(disk: &MemoryDisk, path: &str) {
-    let file = disk.open(path, Open::Write).expect("the log is there");
+    let file = disk.open(path, Open::Write).expect("the log exists");
     let mut bytes = vec![0; usize::try_from(file.length().expect("a length")).expect("a short log")];
     file.read_at(0, &mut bytes).expect("it can be read");
     let size = Batches::new(&bytes).next().expect("a batch").expect("a whole batch").0.size_bytes();

@@ -195,8 +195,8 @@ fn a_log_that_ends_in_a_compacted_gap_loads() {
     brokers.stop(2);
     // As Kafka leaves it after a clean shutdown.
     let disk = &brokers.disks[1][0];
-    disk.write_small(&format!("{OFFSETS}-0/{:020}.log", 10), b"", true).expect("the disk has room");
-    disk.write_small(".kafka_cleanshutdown", br#"{"version":0,"brokerEpoch":1}"#, true).expect("the disk has room");
+    disk.write_small(&format!("{OFFSETS}-0/{:020}.log", 10), b"", true).expect("the disk has space");
+    disk.write_small(".kafka_cleanshutdown", br#"{"version":0,"brokerEpoch":1}"#, true).expect("the disk has space");
     brokers.restart(2, &[0]);
     brokers.sleep_ms(5000);
     let listed = brokers.ask(2, 4, &ListGroupsRequest::default());

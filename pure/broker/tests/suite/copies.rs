@@ -47,8 +47,8 @@ fn count(brokers: &mut Brokers, node: i32) -> Result<i64, ErrorCode> {
     let part = ListOffsetsPartition { timestamp: -1, current_leader_epoch: -1, ..Default::default() };
     let topics = vec![ListOffsetsTopic { name: Text::from("t"), partitions: vec![part], ..Default::default() }];
     let request = ListOffsetsRequest { replica_id: -1, topics, ..Default::default() };
-    let answer = brokers.ask(node, 5, &request).topics[0].partitions[0].clone();
-    if answer.error_code.is_ok() { Ok(answer.offset) } else { Err(answer.error_code) }
+    let response = brokers.ask(node, 5, &request).topics[0].partitions[0].clone();
+    if response.error_code.is_ok() { Ok(response.offset) } else { Err(response.error_code) }
 }
 
 fn partition(brokers: &mut Brokers) -> MetadataResponsePartition {
@@ -70,16 +70,16 @@ fn set_minimum(brokers: &mut Brokers, kind: i8, name: &str, value: &str) -> (Err
         ..Default::default()
     };
     let request = IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() };
-    let answer = brokers.ask(1, 1, &request).responses.remove(0);
-    (answer.error_code, answer.error_message)
+    let response = brokers.ask(1, 1, &request).responses.remove(0);
+    (response.error_code, response.error_message)
 }
 
 fn reassign(brokers: &mut Brokers, replicas: &[i32]) {
     let partition = ReassignablePartition { replicas: Some(replicas.to_vec()), ..Default::default() };
     let topics = vec![ReassignableTopic { name: Text::from("t"), partitions: vec![partition], ..Default::default() }];
     let request = AlterPartitionReassignmentsRequest { topics, timeout_ms: 5000, ..Default::default() };
-    let answer = brokers.ask(1, 0, &request);
-    assert_eq!(answer.responses[0].partitions[0].error_code, ErrorCode::NONE);
+    let response = brokers.ask(1, 0, &request);
+    assert_eq!(response.responses[0].partitions[0].error_code, ErrorCode::NONE);
     brokers.sleep_ms(1000);
 }
 

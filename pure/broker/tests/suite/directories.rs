@@ -169,7 +169,7 @@ fn replicas_are_placed_in_the_emptiest_directory_and_stay_there() {
 fn each_directory_has_its_identity_and_the_metadata_log_is_in_one() {
     let brokers = Brokers::start(1, 2, 1, &[]);
     let properties = |disk: usize| {
-        let bytes = brokers.disks[0][disk].read_small("meta.properties", 1000).expect("it is there");
+        let bytes = brokers.disks[0][disk].read_small("meta.properties", 1000).expect("it exists");
         let text = String::from_utf8(bytes).expect("text");
         text.lines()
             .map(|line| line.split_once('=').expect("a pair"))
@@ -292,7 +292,7 @@ fn leaderships_leave_a_log_that_cannot_be_read() {
         let (kind, path) = (ErrorKind::Failed, format!("t-{struck}/"));
         let fault = Fault { operation: Operation::Read, path, kind, after: 0, times: u32::MAX, torn_bytes: 0 };
         brokers.disks[1][disks - 1].inject(fault);
-        assert_eq!(produce(&mut brokers, 2, "t", struck, "nobody gets it"), ErrorCode::KAFKA_STORAGE_ERROR);
+        assert_eq!(produce(&mut brokers, 2, "t", struck, "no consumer receives it"), ErrorCode::KAFKA_STORAGE_ERROR);
         brokers.sleep_ms(500);
         let known = partitions(&mut brokers, 1, "t").remove(usize::try_from(struck).expect("few"));
         assert_eq!((known.offline_replicas, known.isr_nodes.contains(&2)), (vec![2], false));
@@ -301,7 +301,7 @@ fn leaderships_leave_a_log_that_cannot_be_read() {
         assert_eq!(fetch(&mut brokers, known.leader_id, "t", struck), Ok(values));
         let lost = usize::from(disks == 2);
         let failed = directories(&mut brokers, 2).iter().filter(|directory| !directory.error_code.is_ok()).count();
-        assert_eq!(failed, lost, "only the home's replicas fail alone");
+        assert_eq!(failed, lost, "only the replicas in the metadata directory fail individually");
     }
 }
 
@@ -322,7 +322,7 @@ fn leadership_leaves_a_single_failed_log() {
         brokers.disks[1][0].inject(fault);
         assert_eq!(produce(&mut brokers, 2, "t", struck, "refused"), ErrorCode::KAFKA_STORAGE_ERROR);
         brokers.sleep_ms(500);
-        assert_eq!(led(&mut brokers), before[1..], "what is whole stays where it is");
+        assert_eq!(led(&mut brokers), before[1..], "intact batches keep their offsets");
         let known = partitions(&mut brokers, 1, "t").remove(usize::try_from(struck).expect("few"));
         assert_eq!(known.offline_replicas, [2]);
         let mut values = vec!["kept".to_owned()];
@@ -442,7 +442,7 @@ fn a_move_interrupted_between_its_renames_is_completed_at_the_next_start() {
     let mut brokers = Brokers::start(1, 2, 1, &[]);
     let (values, here, there) = with_partition(&mut brokers, 10, 1000);
     let future = format!("t-0.{:032x}-future", 7);
-    brokers.disks[0][here].rename("t-0", &future).expect("it is there");
+    brokers.disks[0][here].rename("t-0", &future).expect("it exists");
     brokers.restart(1, &[0, 1]);
     brokers.sleep_ms(1000);
     assert_eq!(fetch(&mut brokers, 1, "t", 0).as_ref(), Ok(&values));

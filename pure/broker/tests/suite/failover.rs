@@ -43,7 +43,7 @@ fn led_by_the_second(configs: &[(&str, &str)]) -> Brokers {
 #[test]
 fn a_dead_broker_loses_its_leaderships_before_metadata_omits_it() {
     let mut brokers = led_by_the_second(&[]);
-    let ids = |answer: &MetadataResponse| answer.brokers.iter().map(|broker| broker.node_id).collect::<Vec<i32>>();
+    let ids = |response: &MetadataResponse| response.brokers.iter().map(|broker| broker.node_id).collect::<Vec<i32>>();
     let before = metadata(&mut brokers);
     assert_eq!((ids(&before), before.topics[0].partitions[0].leader_id), (vec![1, 2, 3], 2));
     assert!(before.topics[0].partitions[0].offline_replicas.is_empty());
@@ -95,9 +95,9 @@ fn a_new_node_that_restarts_before_joining_the_voters_still_joins() {
         let partitions = vec![describe_quorum_request::PartitionData::default()];
         let topic_name = Text::from("__cluster_metadata");
         let topics = vec![describe_quorum_request::TopicData { topic_name, partitions, ..Default::default() }];
-        let answer = brokers.ask(1, 2, &DescribeQuorumRequest { topics, ..Default::default() });
+        let response = brokers.ask(1, 2, &DescribeQuorumRequest { topics, ..Default::default() });
         let mut ids: Vec<i32> =
-            answer.topics[0].partitions[0].current_voters.iter().map(|voter| voter.replica_id).collect();
+            response.topics[0].partitions[0].current_voters.iter().map(|voter| voter.replica_id).collect();
         ids.sort_unstable();
         ids
     };
@@ -146,8 +146,8 @@ fn a_fetch_beyond_the_log_end_is_out_of_range_in_the_first_response() {
             fetch_request::FetchTopic { topic: Text::from("t"), partitions: vec![partition], ..Default::default() };
         FetchRequest { replica_id: -1, max_bytes: 1000, session_epoch: -1, topics: vec![topic], ..Default::default() }
     };
-    let asked = brokers.ask(2, 11, &fetch(1));
-    assert_eq!(asked.responses[0].partitions[0].error_code, ErrorCode::OFFSET_OUT_OF_RANGE);
+    let requested = brokers.ask(2, 11, &fetch(1));
+    assert_eq!(requested.responses[0].partitions[0].error_code, ErrorCode::OFFSET_OUT_OF_RANGE);
     // The leadership can no longer be confirmed, and OFFSET_OUT_OF_RANGE would make the consumer lose its position.
     brokers.sleep_ms(6000);
     brokers.kill(1);

@@ -35,7 +35,7 @@ fn lengths(response: &FetchResponse) -> Vec<(i32, usize)> {
     assert_eq!(response.error_code, ErrorCode::NONE);
     let length = |part: &fetch_response::PartitionData| {
         assert_eq!(part.error_code, ErrorCode::NONE);
-        let Some(Records::Bytes(bytes)) = &part.records else { panic!("a fetch never answers with null records") };
+        let Some(Records::Bytes(bytes)) = &part.records else { panic!("a fetch response never has null records") };
         let whole: usize = Batches::new(bytes).map_while(Result::ok).map(|(_, batch)| batch.len()).sum();
         assert!(
             bytes.is_empty() || whole > 0,
@@ -89,7 +89,7 @@ impl Reader {
     /// Fetches, and requires an immediate response.
     fn ask(&mut self, request: &FetchRequest) -> FetchResponse {
         self.world.send(self.connection, 13, request);
-        assert!(!self.world.is_waiting(self.connection), "what is ready is held back");
+        assert!(!self.world.is_waiting(self.connection), "a completed response is held back");
         self.world.take::<FetchRequest>(self.connection, 13)
     }
 }

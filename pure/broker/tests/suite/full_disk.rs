@@ -34,10 +34,10 @@ fn fetch(world: &mut Brokers, connection: ConnId, topic: &str) -> Result<usize, 
     let part = FetchPartition { partition_max_bytes: 1 << 20, current_leader_epoch: -1, ..Default::default() };
     let topics = vec![FetchTopic { topic: Text::from(topic), partitions: vec![part], ..Default::default() }];
     let request = FetchRequest { max_bytes: 1 << 20, session_epoch: -1, topics, ..Default::default() };
-    let answer = world.ask(connection, 12, &request).responses.remove(0).partitions.remove(0);
-    match answer.records {
-        Some(Records::Bytes(bytes)) if answer.error_code.is_ok() => Ok(bytes.len()),
-        _ => Err(answer.error_code),
+    let response = world.ask(connection, 12, &request).responses.remove(0).partitions.remove(0);
+    match response.records {
+        Some(Records::Bytes(bytes)) if response.error_code.is_ok() => Ok(bytes.len()),
+        _ => Err(response.error_code),
     }
 }
 

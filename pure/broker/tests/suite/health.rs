@@ -70,7 +70,7 @@ fn advertising_a_loopback_address_to_remote_clients_is_reported() {
     );
     assert_eq!(world.lines.iter().filter(|line| line.contains("10.0.0.9")).count(), 1);
     world.ask(far, 9, &MetadataRequest::default());
-    assert_eq!(world.lines.iter().filter(|line| line.contains("10.0.0.9")).count(), 1, "it is told once");
+    assert_eq!(world.lines.iter().filter(|line| line.contains("10.0.0.9")).count(), 1, "it is logged once");
 }
 
 #[test]
@@ -93,7 +93,7 @@ fn a_dead_broker_is_reported_with_its_offline_and_under_replicated_partitions() 
     assert!(of(&ailments, "brokers_away").0.contains("fenced brokers: 3."), "{ailments:?}");
     assert!(of(&ailments, "leaderless").0.contains("alone-"), "{ailments:?}");
     assert!(of(&ailments, "under_replicated").0.contains("spread-"), "{ailments:?}");
-    assert!(ailments.iter().all(|ailment| !ailment.hinders), "this broker serves as it should: {ailments:?}");
+    assert!(ailments.iter().all(|ailment| !ailment.hinders), "the broker is healthy: {ailments:?}");
     brokers.restart(3, &[0]);
     brokers.sleep_ms(15_000);
     assert_eq!(brokers.ailments(1), []);

@@ -50,8 +50,8 @@ fn create(brokers: &mut Brokers) {
 fn each_client_gets_the_addresses_of_its_own_listener() {
     let mut brokers = start();
     create(&mut brokers);
-    let addresses = |answer: &MetadataResponse| {
-        answer.brokers.iter().map(|broker| format!("{}:{}", broker.host, broker.port)).collect::<Vec<_>>()
+    let addresses = |response: &MetadataResponse| {
+        response.brokers.iter().map(|broker| format!("{}:{}", broker.host, broker.port)).collect::<Vec<_>>()
     };
     let inside = metadata(&mut brokers, INSIDE, 12);
     assert_eq!(addresses(&inside), ["one:9001", "two:9002", "three:9003"]);
@@ -59,9 +59,9 @@ fn each_client_gets_the_addresses_of_its_own_listener() {
     let outside = metadata(&mut brokers, OUTSIDE, 12);
     assert_eq!(addresses(&outside), ["localhost:19001", "localhost:19002"]);
     // The third broker's partition is unreachable from outside, and the error says why.
-    let third = |answer: &MetadataResponse| {
-        let partition = answer.topics[0].partitions.iter().find(|partition| partition.partition_index == 2);
-        let partition = partition.expect("it is there");
+    let third = |response: &MetadataResponse| {
+        let partition = response.topics[0].partitions.iter().find(|partition| partition.partition_index == 2);
+        let partition = partition.expect("it exists");
         (partition.error_code, partition.leader_id, partition.offline_replicas.clone())
     };
     assert_eq!(third(&outside), (ErrorCode::LISTENER_NOT_FOUND, -1, vec![3]));
@@ -84,9 +84,9 @@ fn the_controller_id_is_one_of_the_listed_brokers() {
     for (node, port, controller, told) in
         [(2, 9002, 1, vec![1, 2, 3]), (2, 19002, 2, vec![2, 3]), (3, 19003, 3, vec![2, 3])]
     {
-        let answer = brokers.ask_at(node, port, 12, &MetadataRequest::default());
-        assert_eq!(answer.brokers.iter().map(|broker| broker.node_id).collect::<Vec<_>>(), told);
-        assert_eq!(answer.controller_id, controller, "at {port}");
+        let response = brokers.ask_at(node, port, 12, &MetadataRequest::default());
+        assert_eq!(response.brokers.iter().map(|broker| broker.node_id).collect::<Vec<_>>(), told);
+        assert_eq!(response.controller_id, controller, "at {port}");
         let cluster = brokers.ask_at(node, port, 0, &DescribeClusterRequest::default());
         assert_eq!(cluster.controller_id, controller, "at {port}");
     }
@@ -98,9 +98,9 @@ fn find_coordinator_returns_the_endpoint_of_the_clients_listener() {
     let mut find = |group: &str, port| {
         let coordinator_keys = vec![Text::from(group)];
         let request = FindCoordinatorRequest { coordinator_keys, ..Default::default() };
-        let answer = brokers.ask_at(1, port, 4, &request).coordinators.remove(0);
+        let response = brokers.ask_at(1, port, 4, &request).coordinators.remove(0);
         brokers.sleep_ms(1000);
-        (answer.error_code, answer.node_id, format!("{}:{}", answer.host, answer.port))
+        (response.error_code, response.node_id, format!("{}:{}", response.host, response.port))
     };
     find("any", INSIDE);
     let mut seen = std::collections::BTreeSet::new();
@@ -116,5 +116,5 @@ fn find_coordinator_returns_the_endpoint_of_the_clients_listener() {
         }
         seen.insert(node);
     }
-    assert_eq!(seen.len(), 3, "groups of all brokers were asked for");
+    assert_eq!(seen.len(), 3, "the requested groups cover all brokers");
 }

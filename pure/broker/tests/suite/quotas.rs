@@ -27,8 +27,8 @@ fn limit(world: &mut Brokers, kind: &str, name: Option<&str>, key: &str, value: 
         vec![EntityData { entity_type: Text::from(kind), entity_name: name.map(Text::from), ..Default::default() }];
     let ops = vec![OpData { key: Text::from(key), value, remove: false, ..Default::default() }];
     let entries = vec![EntryData { entity, ops, ..Default::default() }];
-    let asked = AlterClientQuotasRequest { entries, ..Default::default() };
-    assert_eq!(world.ask(admin, 1, &asked).entries[0].error_code, ErrorCode::NONE);
+    let requested = AlterClientQuotasRequest { entries, ..Default::default() };
+    assert_eq!(world.ask(admin, 1, &requested).entries[0].error_code, ErrorCode::NONE);
 }
 
 fn create(world: &mut Brokers, connection: ConnId, version: i16, topics: &[(&str, i32)]) -> (Vec<ErrorCode>, i32) {
@@ -41,10 +41,10 @@ fn create(world: &mut Brokers, connection: ConnId, version: i16, topics: &[(&str
         replication_factor: 1,
         ..Default::default()
     };
-    let asked =
+    let requested =
         CreateTopicsRequest { topics: topics.iter().map(topic).collect(), timeout_ms: 1000, ..Default::default() };
-    let answer = world.ask(connection, version, &asked);
-    (answer.topics.iter().map(|topic| topic.error_code).collect(), answer.throttle_time_ms)
+    let response = world.ask(connection, version, &requested);
+    (response.topics.iter().map(|topic| topic.error_code).collect(), response.throttle_time_ms)
 }
 
 fn produce(bytes: usize) -> ProduceRequest {
@@ -72,15 +72,15 @@ fn a_producer_over_its_quota_gets_a_throttle_time_and_is_muted() {
     limit(&mut world, "client-id", Some("test"), "producer_byte_rate", 10_000.0);
     let [one, other] = [1, 2].map(|number| world.connect(number));
     assert_eq!(world.ask(one, 9, &produce(50_000)).throttle_time_ms, 0);
-    let answer = world.ask(other, 9, &produce(70_000));
-    assert!((1_000..=2_050).contains(&answer.throttle_time_ms), "{}", answer.throttle_time_ms);
+    let response = world.ask(other, 9, &produce(70_000));
+    assert!((1_000..=2_050).contains(&response.throttle_time_ms), "{}", response.throttle_time_ms);
     // The client ignores the throttle time.
     world.send(other, 9, &produce(10));
-    world.sleep_ms(u64::try_from(answer.throttle_time_ms).expect("a time") - 10);
+    world.sleep_ms(u64::try_from(response.throttle_time_ms).expect("a time") - 10);
     assert!(world.is_waiting(other));
     world.sleep_ms(20);
-    let answer = world.take::<ProduceRequest>(other, 9);
-    assert_eq!(answer.responses[0].partition_responses[0].error_code, ErrorCode::NONE);
+    let response = world.take::<ProduceRequest>(other, 9);
+    assert_eq!(response.responses[0].partition_responses[0].error_code, ErrorCode::NONE);
 }
 
 #[test]
@@ -97,14 +97,14 @@ fn a_consumer_over_its_quota_gets_empty_responses() {
         while world.is_waiting(connection) {
             world.sleep_ms(100);
         }
-        let answer = world.take::<FetchRequest>(connection, 12);
-        match answer.responses.first() {
+        let response = world.take::<FetchRequest>(connection, 12);
+        match response.responses.first() {
             Some(topic) => {
                 let Some(Records::Bytes(bytes)) = &topic.partitions[0].records else { panic!("there are records") };
                 offset += i64::try_from(bytes.len() / 50_050).expect("few batches");
             }
             None => {
-                assert!(answer.throttle_time_ms > 0 && answer.session_id == 0);
+                assert!(response.throttle_time_ms > 0 && response.session_id == 0);
                 nothing += 1;
             }
         }
@@ -161,16 +161,16 @@ fn produce_is_rejected_below_the_free_space_minimum() {
     let connection = world.connect(1);
     let send = |world: &mut Brokers| {
         world.sleep_ms(1_000);
-        let mut answer = world.ask(connection, 9, &produce(500_000));
-        let part = answer.responses.remove(0).partition_responses.remove(0);
+        let mut response = world.ask(connection, 9, &produce(500_000));
+        let part = response.responses.remove(0).partition_responses.remove(0);
         (part.error_code, part.error_message.map(|message| message.to_string()).unwrap_or_default())
     };
     let sent = (0..100).take_while(|_| send(&mut world).0.is_ok()).count();
     assert!((80..100).contains(&sent), "{sent}");
     let (code, why) = send(&mut world);
     assert!(code == ErrorCode::KAFKA_STORAGE_ERROR && why.contains("vltava.log.free.bytes.min"), "{code} {why}");
-    let answer = world.ask(connection, 12, &fetch(0));
-    assert_eq!(answer.responses[0].partitions[0].error_code, ErrorCode::NONE);
+    let response = world.ask(connection, 12, &fetch(0));
+    assert_eq!(response.responses[0].partitions[0].error_code, ErrorCode::NONE);
     let gone = DeleteTopicsRequest { topic_names: vec![Text::from("t")], timeout_ms: 1000, ..Default::default() };
     assert_eq!(world.ask(connection, 5, &gone).responses[0].error_code, ErrorCode::NONE);
     world.sleep_ms(120_000);

@@ -59,7 +59,7 @@ pub fn values(response: &FetchResponse) -> Vec<String> {
     for part in response.responses.iter().flat_map(|topic| &topic.partitions) {
         assert_eq!(part.error_code, ErrorCode::NONE);
         let Some(Records::Bytes(bytes)) = &part.records else {
-            panic!("a fetch never answers with null records");
+            panic!("a fetch response never has null records");
         };
         for batch in Batches::new(bytes) {
             let (_, batch) = batch.expect("a whole batch");

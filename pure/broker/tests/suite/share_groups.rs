@@ -47,7 +47,7 @@ impl Client<'_> {
         panic!("no coordinator for {key}");
     }
 
-    fn ask_group<C: Call>(&mut self, version: i16, request: &C) -> C::Response {
+    fn call_coordinator<C: Call>(&mut self, version: i16, request: &C) -> C::Response {
         let node = self.find(0, &GROUP);
         self.brokers.ask(node, version, request)
     }
@@ -67,7 +67,7 @@ impl Client<'_> {
     pub fn heartbeat(&mut self, member: &str, member_epoch: i32) -> ShareGroupHeartbeatResponse {
         let subscribed_topic_names = (member_epoch >= 0).then(|| vec![TOPIC]);
         let (group_id, member_id) = (GROUP, member.into());
-        self.ask_group(
+        self.call_coordinator(
             1,
             &message!(ShareGroupHeartbeatRequest { group_id, member_id, member_epoch, subscribed_topic_names }),
         )
@@ -89,11 +89,11 @@ impl Client<'_> {
     }
 
     pub fn describe(&mut self) -> share_group_describe_response::DescribedGroup {
-        self.ask_group(1, &message!(ShareGroupDescribeRequest { group_ids: vec![GROUP] })).groups.remove(0)
+        self.call_coordinator(1, &message!(ShareGroupDescribeRequest { group_ids: vec![GROUP] })).groups.remove(0)
     }
 
     pub fn reset(&mut self, offsets: &[(i32, i64)]) -> Result<Vec<ErrorCode>, ErrorCode> {
-        let response = self.ask_group(0, &reset_request(offsets));
+        let response = self.call_coordinator(0, &reset_request(offsets));
         let results = response.responses.iter().flat_map(|topic| &topic.partitions).map(|result| result.error_code);
         if response.error_code.is_ok() { Ok(results.collect()) } else { Err(response.error_code) }
     }
@@ -104,7 +104,7 @@ impl Client<'_> {
             group_id: GROUP,
             topics: None
         })];
-        let group = self.ask_group(1, &message!(DescribeShareGroupOffsetsRequest { groups })).groups.remove(0);
+        let group = self.call_coordinator(1, &message!(DescribeShareGroupOffsetsRequest { groups })).groups.remove(0);
         assert_eq!(group.error_code, NONE);
         let results =
             group.topics.iter().flat_map(|topic| &topic.partitions).inspect(|one| assert_eq!(one.error_code, NONE));
@@ -215,7 +215,7 @@ fn the_first_member_of_a_group_has_its_partitions_within_100_ms() {
     let group = client.describe();
     assert_eq!((&*group.group_state, &*group.assignor_name, group.members.len()), ("Stable", "simple", 2));
     assert_eq!(group.members[1].assignment.topic_partitions[0].topic_name, TOPIC);
-    let listed = client.ask_group(5, &ListGroupsRequest::default()).groups.remove(0);
+    let listed = client.call_coordinator(5, &ListGroupsRequest::default()).groups.remove(0);
     assert_eq!((&*listed.group_type, &*listed.protocol_type), ("share", "share"));
 }
 
@@ -228,7 +228,7 @@ fn the_assignment_of_a_lost_response_is_repeated() {
     client.join("b");
     let mut heartbeat = |member_epoch| {
         let request = message!(ShareGroupHeartbeatRequest { group_id: GROUP, member_id: "a".into(), member_epoch });
-        client.ask_group(1, &request)
+        client.call_coordinator(1, &request)
     };
     let lost = heartbeat(epoch);
     assert_eq!(lost.assignment.as_ref().expect("it has changed").topic_partitions[0].partitions, [0, 1, 2]);
@@ -255,14 +255,14 @@ fn offsets_are_described_reset_and_deleted_across_nodes() {
     assert_eq!(client.offsets()[..4], [(0, 4, 6), (1, 0, 10), (2, 99, 0), (3, 3, 5)]);
     assert_eq!(client.read(1), Ok((0, Vec::new())));
 
-    let deleted = client.ask_group(0, &delete_request(&["t", "missing"])).responses;
+    let deleted = client.call_coordinator(0, &delete_request(&["t", "missing"])).responses;
     assert_eq!([deleted[0].error_code, deleted[1].error_code], [NONE, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION]);
     assert_eq!(client.offsets(), []);
     assert!((0..6).all(|partition| client.read(partition) == Err(ErrorCode::INVALID_REQUEST)));
 
     client.join("a");
     client.heartbeat("a", -1);
-    let deleted = client.ask_group(2, &message!(DeleteGroupsRequest { groups_names: vec![GROUP] }));
+    let deleted = client.call_coordinator(2, &message!(DeleteGroupsRequest { groups_names: vec![GROUP] }));
     assert_eq!((deleted.results[0].error_code, client.describe().error_code), (NONE, ErrorCode::GROUP_ID_NOT_FOUND));
     assert!((0..6).all(|partition| client.read(partition) == Err(ErrorCode::INVALID_REQUEST)));
 }

@@ -24,7 +24,7 @@ const KAFKA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/suite/tokens.txt
 const SETTINGS: &[(&str, &str)] = &[
     ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
     ("super.users", "User:ANONYMOUS;User:alice"),
-    ("delegation.token.secret.key", "only nodes know it"),
+    ("delegation.token.secret.key", "only nodes have it"),
 ];
 const HOUR_MS: i64 = 3_600_000;
 
@@ -69,8 +69,8 @@ fn expire(peer: &mut impl Peer, is_bob: bool, hmac: &Bytes, period_ms: i64) -> E
 }
 
 /// The principals of the described tokens, and whether their HMACs are shown.
-fn told(answer: &DescribeDelegationTokenResponse) -> String {
-    let tokens = answer.tokens.iter().map(|token| {
+fn summary(response: &DescribeDelegationTokenResponse) -> String {
+    let tokens = response.tokens.iter().map(|token| {
         let renewers: Vec<&str> = token.renewers.iter().map(|renewer| renewer.principal_name.as_str()).collect();
         let (owner, requester) = (&token.principal_name, &token.token_requester_principal_name);
         format!(
@@ -80,16 +80,18 @@ fn told(answer: &DescribeDelegationTokenResponse) -> String {
         )
     });
     let tokens: BTreeSet<String> = tokens.collect();
-    format!("{:?} {}", answer.error_code, tokens.into_iter().collect::<Vec<_>>().join("; "))
+    format!("{:?} {}", response.error_code, tokens.into_iter().collect::<Vec<_>>().join("; "))
 }
 
 /// Sends every request as bob, and records the responses.
-fn ask_all(peer: &mut impl Peer, [closed, open]: [&Bytes; 2]) -> String {
-    let mut story = String::new();
-    let mut say = |what: &str, answer: String| writeln!(story, "  {what}: {answer}").expect("a string takes all");
-    let made = |answer: &CreateDelegationTokenResponse| {
-        let (owner, requester) = (&answer.principal_name, &answer.token_requester_principal_name);
-        format!("{:?} {owner} by {requester}", answer.error_code)
+fn send_all(peer: &mut impl Peer, [closed, open]: [&Bytes; 2]) -> String {
+    let mut transcript = String::new();
+    let mut say = |what: &str, response: String| {
+        writeln!(transcript, "  {what}: {response}").expect("writing to a string does not fail")
+    };
+    let made = |response: &CreateDelegationTokenResponse| {
+        let (owner, requester) = (&response.principal_name, &response.token_requester_principal_name);
+        format!("{:?} {owner} by {requester}", response.error_code)
     };
     say("create", made(&create(peer, true, None, ("User", ""))));
     let alices = create(peer, true, Some("alice"), ("User", ""));
@@ -97,10 +99,10 @@ fn ask_all(peer: &mut impl Peer, [closed, open]: [&Bytes; 2]) -> String {
     say("create for carol", made(&create(peer, true, Some("carol"), ("User", ""))));
     say("create for a group", made(&create(peer, true, None, ("Group", "all"))));
     peer.settle();
-    say("describe all", told(&describe(peer, true, None)));
-    say("describe alice's", told(&describe(peer, true, Some(&["alice"]))));
-    say("describe his", told(&describe(peer, true, Some(&["bob"]))));
-    say("describe nobody's", told(&describe(peer, true, Some(&[]))));
+    say("describe all", summary(&describe(peer, true, None)));
+    say("describe alice's", summary(&describe(peer, true, Some(&["alice"]))));
+    say("describe his", summary(&describe(peer, true, Some(&["bob"]))));
+    say("describe nobody's", summary(&describe(peer, true, Some(&[]))));
     let unknown = Bytes::from_static(b"x");
     let made = if alices.hmac.is_empty() { &unknown } else { &alices.hmac };
     for (what, hmac) in
@@ -111,13 +113,13 @@ fn ask_all(peer: &mut impl Peer, [closed, open]: [&Bytes; 2]) -> String {
         say(&format!("renew {what}"), format!("{:?}", peer.ask(true, 2, &request).error_code));
         say(&format!("expire {what}"), format!("{:?}", expire(peer, true, hmac, HOUR_MS)));
     }
-    story
+    transcript
 }
 
-fn tell(peer: &mut impl Peer) -> String {
+fn record_responses(peer: &mut impl Peer) -> String {
     let [closed, open] = ["", "bob"].map(|renewer| create(peer, false, None, ("User", renewer)));
     peer.settle();
-    let mut story = String::new();
+    let mut transcript = String::new();
     // Each ACL's resource type, resource name and operation.
     let rules = [
         None,
@@ -143,9 +145,9 @@ fn tell(peer: &mut impl Peer) -> String {
             assert_eq!(made.results[0].error_code, ErrorCode::NONE);
             peer.settle();
         }
-        story += rule.map_or("nothing", |rule| rule.3);
-        story += "\n";
-        story += &ask_all(peer, [&closed.hmac, &open.hmac]);
+        transcript += rule.map_or("nothing", |rule| rule.3);
+        transcript += "\n";
+        transcript += &send_all(peer, [&closed.hmac, &open.hmac]);
         for token in describe(peer, false, None).tokens {
             if ![&closed.hmac, &open.hmac].contains(&&token.hmac) {
                 // Not even a super user may expire another user's token.
@@ -165,7 +167,7 @@ fn tell(peer: &mut impl Peer) -> String {
         peer.ask(false, 3, &DeleteAclsRequest { filters: vec![filter], ..Default::default() });
         peer.settle();
     }
-    story
+    transcript
 }
 
 #[test]
@@ -179,21 +181,21 @@ fn token_authorization_matches_kafkas() {
     });
     let connections = [(1, "alice"), (2, "bob")].map(|(number, user)| {
         let connection = connect(&mut world, number, gate.clone());
-        let answer = log_in(&mut world, connection, SaslMechanism::Plain, credentials(user, "secret", false));
-        assert_eq!(answer.error_code, ErrorCode::NONE);
+        let response = log_in(&mut world, connection, SaslMechanism::Plain, credentials(user, "secret", false));
+        assert_eq!(response.error_code, ErrorCode::NONE);
         connection
     });
     let kafka = std::fs::read_to_string(KAFKA).expect("it is beside this file");
-    pretty(&tell(&mut Ours(world, connections)), &kafka);
+    pretty(&record_responses(&mut Ours(world, connections)), &kafka);
 }
 
 fn pretty(ours: &str, kafka: &str) {
     let first = ours.lines().zip(kafka.lines()).find(|(ours, kafka)| ours != kafka);
-    assert!(ours == kafka, "Vltava and Kafka say\n{first:#?}\nall that was said:\n{ours}");
+    assert!(ours == kafka, "Vltava and Kafka differ:\n{first:#?}\nVltava's responses:\n{ours}");
 }
 
 #[test]
-#[ignore = "writes down what an Apache Kafka says"]
+#[ignore = "records the responses of Apache Kafka"]
 fn kafka_says_of_tokens() {
     let mut kafka = Kafka([recorder::connect("KAFKA"), recorder::connect("KAFKA")], 0);
     for (is_bob, message) in [(false, "\0alice\0secret"), (true, "\0bob\0secret")] {
@@ -203,5 +205,5 @@ fn kafka_says_of_tokens() {
             SaslAuthenticateRequest { auth_bytes: Bytes::from_static(message.as_bytes()), ..Default::default() };
         assert_eq!(kafka.ask(is_bob, 2, &request).error_code, ErrorCode::NONE);
     }
-    std::fs::write(KAFKA, tell(&mut kafka)).expect("the sources can be written");
+    std::fs::write(KAFKA, record_responses(&mut kafka)).expect("the sources can be written");
 }

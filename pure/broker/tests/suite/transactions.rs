@@ -74,8 +74,8 @@ fn batches_keep_their_order_during_transaction_verification() {
             (0..5).for_each(|number| world.enqueue(connection, 13, &produce(10 * number)));
             world.settle();
             for number in 0..5 {
-                let answer = world.take::<ProduceRequest>(connection, 13);
-                let part = &answer.responses[0].partition_responses[0];
+                let response = world.take::<ProduceRequest>(connection, 13);
+                let part = &response.responses[0].partition_responses[0];
                 let offset = 51 * round + 10 * number;
                 assert_eq!((part.error_code, part.base_offset), (ErrorCode::NONE, offset), "{shards} shards, {number}");
             }

@@ -35,8 +35,8 @@ fn authorized_operations_are_returned_for_unknown_topics_too() {
         include_topic_authorized_operations: true,
         ..Default::default()
     };
-    let answer = world.ask(connection, 12, &request);
-    let operations: Vec<i32> = answer.topics.iter().map(|topic| topic.topic_authorized_operations).collect();
+    let response = world.ask(connection, 12, &request);
+    let operations: Vec<i32> = response.topics.iter().map(|topic| topic.topic_authorized_operations).collect();
     assert_eq!(operations, [TOPIC_OPERATIONS, TOPIC_OPERATIONS, i32::MIN]);
 
     let topic =
@@ -64,8 +64,8 @@ fn list_offsets_rejects_a_duplicate_partition() {
     let partitions = vec![partition(0, -1), partition(1, -1), partition(0, -2), partition(9, -7)];
     let topic = list_offsets_request::ListOffsetsTopic { name: Text::from("t"), partitions, ..Default::default() };
     let request = ListOffsetsRequest { replica_id: -1, topics: vec![topic], ..Default::default() };
-    let answer = world.ask(connection, 7, &request);
-    let codes: Vec<_> = answer.topics[0].partitions.iter().map(|one| (one.partition_index, one.error_code)).collect();
+    let response = world.ask(connection, 7, &request);
+    let codes: Vec<_> = response.topics[0].partitions.iter().map(|one| (one.partition_index, one.error_code)).collect();
     let expected = [(0, ErrorCode::INVALID_REQUEST), (1, ErrorCode::NONE), (9, ErrorCode::UNSUPPORTED_VERSION)];
     assert_eq!(codes, expected);
 }
@@ -81,8 +81,8 @@ fn delete_topics_rejects_a_duplicate_topic() {
     };
     let codes = |world: &mut Brokers, topics| {
         let request = DeleteTopicsRequest { topics, timeout_ms: 1000, ..Default::default() };
-        let answer = world.ask(connection, 6, &request);
-        answer.responses.iter().map(|one| one.error_code).collect::<Vec<_>>()
+        let response = world.ask(connection, 6, &request);
+        response.responses.iter().map(|one| one.error_code).collect::<Vec<_>>()
     };
     let (invalid, both) = (ErrorCode::INVALID_REQUEST, topic(Some("t"), 7));
     assert_eq!(codes(&mut world, vec![topic(Some("t"), 0), topic(Some("t"), 0)]), [invalid]);
@@ -100,12 +100,12 @@ fn unknown_election_types_and_quorums_are_rejected_per_partition() {
         elect_leaders_request::TopicPartitions { topic: Text::from("t"), partitions: vec![0, 1], ..Default::default() };
     let request =
         ElectLeadersRequest { election_type: 2, topic_partitions: Some(vec![partitions]), ..Default::default() };
-    let answer = world.ask(connection, 2, &request);
-    assert_eq!(answer.error_code, ErrorCode::INVALID_REQUEST);
-    assert_eq!(answer.replica_election_results[0].partition_result[1].error_code, ErrorCode::INVALID_REQUEST);
+    let response = world.ask(connection, 2, &request);
+    assert_eq!(response.error_code, ErrorCode::INVALID_REQUEST);
+    assert_eq!(response.replica_election_results[0].partition_result[1].error_code, ErrorCode::INVALID_REQUEST);
 
-    let answer = world.ask(connection, 2, &DescribeQuorumRequest::default());
-    assert_eq!((answer.error_code, answer.topics.len()), (ErrorCode::NONE, 0));
+    let response = world.ask(connection, 2, &DescribeQuorumRequest::default());
+    assert_eq!((response.error_code, response.topics.len()), (ErrorCode::NONE, 0));
 }
 
 #[test]
@@ -125,8 +125,8 @@ fn one_transactional_batch_without_a_transactional_id_fails_the_whole_request() 
         let name = Text::from("t");
         let topic_data = vec![produce_request::TopicProduceData { name, partition_data, ..Default::default() }];
         let request = ProduceRequest { acks, timeout_ms: 1000, topic_data, ..Default::default() };
-        let answer = world.ask(connection, 12, &request);
-        answer.responses[0].partition_responses.iter().map(|one| one.error_code).collect::<Vec<_>>()
+        let response = world.ask(connection, 12, &request);
+        response.responses[0].partition_responses.iter().map(|one| one.error_code).collect::<Vec<_>>()
     };
     let refused = ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
     assert_eq!(ask(1, vec![data(0, false), data(1, true)]), [refused, refused]);

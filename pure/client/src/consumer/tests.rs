@@ -199,7 +199,7 @@ impl Fake {
                     self.engine.handle(self.now(), Event::Connected(link));
                 }
                 Transmit::Close { .. } => {}
-                Transmit::Identify { .. } => panic!("no broker here asks who its clients are"),
+                Transmit::Identify { .. } => panic!("no broker in this test requires authentication"),
                 Transmit::Send { link, bytes } => {
                     let mut reader = Reader::new(bytes.slice(4..));
                     let (key, header) = RequestHeader::read(&mut reader).expect("it is a request");
@@ -207,7 +207,7 @@ impl Fake {
                     let request = Request::decode(key, &mut reader, version).expect("it is one of its version");
                     self.seen.push(key.to_string());
                     match request {
-                        Request::Fetch(_) if version > 12 => panic!("topics have names alone here"),
+                        Request::Fetch(_) if version > 12 => panic!("topics are identified by name in this test"),
                         Request::Fetch(fetch) => self.held = Some((self.now + 500, link, id, version, fetch)),
                         request => {
                             // Responses on a connection are in order.
@@ -227,7 +227,7 @@ impl Fake {
     fn reply(&mut self, link: LinkId, id: i32, version: i16, response: &Response) {
         let mut bytes = BytesMut::from(&wire::encode_response(id, version, response).buffer[..]);
         self.engine.handle(self.now(), Event::Received(link, &mut bytes));
-        assert!(bytes.is_empty(), "an answer is read whole");
+        assert!(bytes.is_empty(), "a response is consumed completely");
     }
 
     fn respond(&mut self, request: Request) -> Response {
@@ -390,7 +390,7 @@ impl Fake {
                 let topic_partitions = if self.assigns { vec![own] } else { Vec::new() };
                 ConsumerGroupHeartbeatResponse {
                     error_code: self.heartbeat,
-                    error_message: Some("the words of the coordinator".into()),
+                    error_message: Some("the coordinator's message".into()),
                     member_epoch: request.member_epoch.max(7).min(request.member_epoch.saturating_add(7)),
                     heartbeat_interval_ms: 1000,
                     assignment: Some(Assignment { topic_partitions, ..Default::default() }),
@@ -417,7 +417,7 @@ impl Fake {
                 let topics = request.topics.into_iter().flatten().map(topic).collect();
                 OffsetFetchResponse { topics, ..Default::default() }.into()
             }
-            other => panic!("nobody answers {other:?}"),
+            other => panic!("no response is defined for {other:?}"),
         }
     }
 
@@ -585,7 +585,7 @@ fn the_position_is_validated_after_a_leader_change() {
         fake.engine.cluster.refresh_soon(fake.now().at);
         fake.pass(500);
         let is_validated = fake.requests().contains("OffsetForLeaderEpoch");
-        assert!(is_validated, "the leader is asked");
+        assert!(is_validated, "the request goes to the leader");
         (fake.poll(), fake.events())
     };
     assert_eq!(read_on(Reset::Latest, 6), (vec![5, 6], vec![]));
@@ -605,7 +605,7 @@ fn a_rebalance_waits_for_the_next_poll_and_for_the_release() {
         fake.log = 0..5;
         fake.engine.subscribe(fake.now(), ["a".into()]);
         fake.pass(1000);
-        assert_eq!(fake.group_requests(), "", "who does not poll does not join");
+        assert_eq!(fake.group_requests(), "", "a consumer that does not poll does not join");
         assert_eq!(fake.poll(), []);
         fake.pass(1000);
         assert!(matches!(&fake.events()[..], [ConsumerEvent::Assigned { .. }, ConsumerEvent::Found { .. }]));
@@ -613,7 +613,7 @@ fn a_rebalance_waits_for_the_next_poll_and_for_the_release() {
         fake.seen.clear();
         fake.heartbeat = ErrorCode::REBALANCE_IN_PROGRESS;
         fake.pass(10_000);
-        assert_eq!(fake.group_requests(), "", "what was handed over may not be dealt with yet");
+        assert_eq!(fake.group_requests(), "", "returned records may not be processed yet");
         assert_eq!(fake.poll(), []);
         fake.pass(1000);
         let requests = fake.group_requests();
@@ -625,7 +625,7 @@ fn a_rebalance_waits_for_the_next_poll_and_for_the_release() {
             assert!(fake.group_requests().starts_with("JoinGroup SyncGroup OffsetFetch"));
         } else {
             assert!(requests.starts_with("OffsetCommit of 5 JoinGroup SyncGroup"), "{requests}");
-            assert!(!requests.contains("OffsetFetch"), "it keeps what it has");
+            assert!(!requests.contains("OffsetFetch"), "it keeps its assignment");
         }
     }
 }
@@ -717,7 +717,7 @@ fn manually_assigned_partitions_are_auto_committed() {
     assert_eq!(fake.poll(), [0, 1, 2, 3, 4]);
     fake.seen.clear();
     fake.pass(10_000);
-    assert_eq!(fake.group_requests(), "", "what was handed over may not be dealt with yet");
+    assert_eq!(fake.group_requests(), "", "returned records may not be processed yet");
     assert_eq!(fake.poll(), []);
     fake.pass(100);
     assert_eq!(fake.group_requests(), "OffsetCommit of 5");
@@ -755,7 +755,7 @@ fn the_consumer_protocol_reports_a_revocation_only_after_the_release() {
     assert_eq!(fake.group_requests(), "ConsumerGroupHeartbeat 7 owns as before");
     fake.assigns = false;
     fake.pass(3000);
-    assert!(!fake.events().contains(&ConsumerEvent::Revoked { spots: vec![partition_a0()] }), "nobody polls");
+    assert!(!fake.events().contains(&ConsumerEvent::Revoked { spots: vec![partition_a0()] }), "no poll is in progress");
     fake.seen.clear();
     assert_eq!(fake.poll(), []);
     fake.pass(3000);
@@ -789,7 +789,7 @@ fn in_the_consumer_protocol_a_fenced_member_rejoins_and_a_rejected_one_does_not(
     assert!(matches!(&events[..2], [ConsumerEvent::Lost { .. }, ConsumerEvent::Assigned { .. }]), "{events:?}");
     fake.heartbeat = ErrorCode::INVALID_REGULAR_EXPRESSION;
     fake.pass(2000);
-    let (code, message) = (fake.heartbeat, Some("the words of the coordinator".into()));
+    let (code, message) = (fake.heartbeat, Some("the coordinator's message".into()));
     assert_eq!(fake.events().pop(), Some(ConsumerEvent::Refused { code, message }));
     fake.seen.clear();
     fake.pass(5000);

@@ -132,7 +132,7 @@ impl<T: Default> Producer<T> {
             let results = vec![(0, result)];
             return self.deliveries.push_back(Delivery { ticket: batch.ticket, count: batch.count, results });
         };
-        let split = self.split_batches.get_mut(&number).expect("it is there as long as a part of it is");
+        let split = self.split_batches.get_mut(&number).expect("it exists while any of its parts does");
         split.results.push((first, result));
         split.left -= batch.count;
         if split.left == 0

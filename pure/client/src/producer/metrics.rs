@@ -41,7 +41,7 @@ impl ProducerMetrics {
     /// Returns the metrics with Kafka-style names and units.
     #[must_use]
     pub fn named(&self) -> [(&'static str, f64); 16] {
-        #[expect(clippy::cast_precision_loss, reason = "they are to be looked at")]
+        #[expect(clippy::cast_precision_loss, reason = "the values are only displayed")]
         let number = |count: u64| count as f64;
         let share = |part: u64, whole: u64| if whole == 0 { 0.0 } else { number(part) / number(whole) };
         let bytes = |count: usize| number(u64::try_from(count).unwrap_or(u64::MAX));

@@ -71,7 +71,7 @@ impl<T> Batch<T> {
             }
             Content::Built(bytes) if self.stamp == Some(stamp) => bytes,
             Content::Built(bytes) => {
-                record::with_producer(&bytes, id, epoch, sequence).expect("what was built here is a whole batch")
+                record::with_producer(&bytes, id, epoch, sequence).expect("the builder produces a complete batch")
             }
         };
         self.stamp = Some(stamp);
@@ -350,7 +350,7 @@ impl<T> PartitionQueue<T> {
     /// duplicated.
     pub fn clear_stamp(&mut self, serial: u64) {
         let Some(at) = self.queue.iter().position(|batch| batch.serial == serial) else { return };
-        let batch = Batch { stamp: None, ..self.queue.remove(at).expect("it is there") };
+        let batch = Batch { stamp: None, ..self.queue.remove(at).expect("it exists") };
         self.wait(batch);
     }
 

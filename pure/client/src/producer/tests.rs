@@ -72,7 +72,7 @@ impl Fake {
     }
 
     fn print(&mut self, words: std::fmt::Arguments<'_>) {
-        writeln!(self.seen, "{words}").expect("a String takes every write");
+        writeln!(self.seen, "{words}").expect("writing to a string does not fail");
     }
 
     /// Advances time, serving the engine's requests.
@@ -103,7 +103,7 @@ impl Fake {
         while let Some(transmit) = self.engine.poll_transmit() {
             match transmit {
                 Transmit::Connect { link, .. } => self.engine.handle(self.now(), Event::Connected(link)),
-                Transmit::Identify { .. } => panic!("no broker here asks who its clients are"),
+                Transmit::Identify { .. } => panic!("no broker in this test requires authentication"),
                 Transmit::Close { .. } => {}
                 Transmit::Send { link, bytes } => self.request(link, bytes),
             }
@@ -213,7 +213,7 @@ impl Fake {
                 EndTxnResponse { error_code, producer_id: 9, producer_epoch: self.epoch, ..Default::default() }.into()
             }
             Request::Produce(body) => self.produce(&body, version, error_code),
-            other => panic!("nobody asks this: {other:?}"),
+            other => panic!("unexpected request: {other:?}"),
         }
     }
 
@@ -297,7 +297,7 @@ impl Fake {
             Err(EnqueueError::Refused(error)) => {
                 return self.print(format_args!("  it is not taken: {}", short(&error)));
             }
-            Err(error) => panic!("it is not taken: {error:?}"),
+            Err(error) => panic!("the record was not enqueued: {error:?}"),
         }
         self.numbers += 1;
     }
@@ -351,7 +351,7 @@ impl Fake {
             }
             self.pass(100);
         }
-        panic!("{name} does not come to its end:\n{}", self.seen);
+        panic!("{name} does not finish:\n{}", self.seen);
     }
 
     fn play(&mut self, script: &str) {

@@ -166,7 +166,7 @@ impl Coordinator {
     }
 
     pub fn decide(&mut self, now: Now, token: Token, command: Command) -> Decision {
-        assert!(self.is_loaded, "the broker answers for a coordinator that loads");
+        assert!(self.is_loaded, "the broker rejects requests while a coordinator loads");
         if decide::is_group_id_refused(&command) {
             let reply = decide::refuse(command, ErrorCode::INVALID_GROUP_ID);
             return Decision { now_replies: vec![(token, reply)], ..Decision::default() };

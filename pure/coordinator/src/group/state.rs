@@ -270,7 +270,7 @@ impl Group {
     /// Gives a static member a new id. No request may still be parked under the old one.
     pub fn rename(&mut self, old: &Text, new: &Text) {
         let member = self.members.remove(old).expect("a static member is a member");
-        assert!(member.joining.is_none() && member.syncing.is_none(), "who waits is answered first");
+        assert!(member.joining.is_none() && member.syncing.is_none(), "pending requests get their responses first");
         let instance = member.instance.clone().expect("only static members are replaced");
         self.instances.insert(instance, new.clone());
         self.members.insert(new.clone(), member);
@@ -316,7 +316,7 @@ impl Group {
         let mut votes: BTreeMap<&Text, usize> = BTreeMap::new();
         for member in self.members.values() {
             let vote = member.protocols.iter().find(|(name, _)| self.support.get(name) == Some(&self.members.len()));
-            let (name, _) = vote.expect("who shares no protocol with the others was not let in");
+            let (name, _) = vote.expect("a member without a common protocol was rejected");
             *votes.entry(name).or_default() += 1;
         }
         let most = votes.values().max().copied().expect("a group selects a protocol when it has members");

@@ -49,7 +49,7 @@ impl Coordinator {
             Command::AddPartitions(add) | Command::Verify(add) => add.is_patient,
             _ => true,
         };
-        let known = self.transactions.get_mut(id).expect("what is waited for is there");
+        let known = self.transactions.get_mut(id).expect("the awaited request exists");
         if !is_patient || known.waiting.len() >= WAITING_MAX {
             return out.now_replies.push((token, command.refuse(ErrorCode::CONCURRENT_TRANSACTIONS)));
         }

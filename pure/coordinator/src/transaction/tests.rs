@@ -151,7 +151,7 @@ impl World {
                 self.print(format_args!("  {id}: {line}"));
             }
             [client, verb, ref rest @ ..] => self.send(client, verb, rest),
-            _ => panic!("what is {line}?"),
+            _ => panic!("unknown command {line}"),
         }
     }
 
@@ -184,7 +184,7 @@ impl World {
                 "commit" | "abort" => {
                     Command::End(End { id, producer, commit: verb == "commit", bumps_epoch: has("new"), fresh: None })
                 }
-                _ => panic!("what is {verb}?"),
+                _ => panic!("unknown verb {verb}"),
             }
         };
         self.decide(client.to_owned(), command);
@@ -235,7 +235,7 @@ impl World {
 
     fn receive(&mut self, replies: Vec<(Token, Reply)>) {
         for (token, reply) in replies {
-            let (client, command) = self.in_flight.remove(&token).expect("each is answered once");
+            let (client, command) = self.in_flight.remove(&token).expect("each request gets one response");
             let result = |error: ErrorCode| if error.is_ok() { "done".to_owned() } else { error.to_string() };
             let line = match reply {
                 Reply::WantsProducerId => {
@@ -616,9 +616,9 @@ fn an_exhausted_epoch_leads_to_a_new_producer_id() {
     let mut world = World::new();
     world.run("a init x");
     let id = Text::from("x");
-    let metadata = &mut world.machine.transactions.get_mut(&id).expect("it has begun").metadata;
+    let metadata = &mut world.machine.transactions.get_mut(&id).expect("it has started").metadata;
     metadata.producer.epoch = ProducerEpoch(i16::MAX - 3);
-    world.clients.get_mut("a").expect("it has begun").producer.epoch = ProducerEpoch(i16::MAX - 3);
+    world.clients.get_mut("a").expect("it has started").producer.epoch = ProducerEpoch(i16::MAX - 3);
     let script = "a add t-0 new
          a commit new
          marked

@@ -119,7 +119,7 @@ mod tests {
         let (records, results) = delete(&image, &[only_a, Filter::default()]);
         let counts: Vec<usize> = results.into_iter().map(|found| found.expect("few").len()).collect();
         assert_eq!((records.len(), counts), (2, vec![1, 2]));
-        image.apply_all(&records).expect("they are there");
+        image.apply_all(&records).expect("they exist");
         assert!(image.rules().is_empty());
     }
 

@@ -65,7 +65,7 @@ fn grow(
         None => placer
             .place(added, i16::try_from(replicas).unwrap_or(i16::MAX), false, rng)?
             .into_iter()
-            .map(|replicas| new_partition(image, replicas).expect("each is given a living broker"))
+            .map(|replicas| new_partition(image, replicas).expect("each is assigned a live broker"))
             .collect(),
     };
     Ok((current..).zip(&partitions).map(|(index, partition)| partition_record(topic.id, index, partition)).collect())

@@ -239,7 +239,7 @@ impl Batch<'_> {
         self.budget.take(count, count)?;
         let placed = self.placer.place(count, replication_factor, topic.living_only, rng)?;
         let partitions = placed.into_iter().map(|replicas| new_partition(self.image, replicas));
-        Ok(partitions.map(|partition| partition.expect("each is given a living broker")).collect())
+        Ok(partitions.map(|partition| partition.expect("each is assigned a live broker")).collect())
     }
 
     fn manual(&mut self, topic: &NewTopic) -> Result<Vec<Partition>, Refused> {

@@ -188,7 +188,7 @@ mod tests {
         assert_eq!(image.users().token("one").map(|known| &**known), Some(&token));
         let removed = remove_tokens(&image, &[Text::from_static("one"), Text::from_static("two")]);
         assert_eq!(removed.len(), 1);
-        image.apply_all(&removed).expect("it is there");
+        image.apply_all(&removed).expect("it exists");
         assert_eq!(image, Image::default());
     }
 }

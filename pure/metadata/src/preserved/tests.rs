@@ -117,7 +117,7 @@ fn a_metadata_transaction_is_applied_atomically() {
     let begin = Record::BeginTransaction(BeginTransactionRecord::default());
     let mut image = after(&[begin.clone(), topic("half")]);
     assert_eq!(image.topic_count(), 0);
-    assert_eq!(after(&image.snapshot()), image, "a snapshot in the midst of it keeps it");
+    assert_eq!(after(&image.snapshot()), image, "a snapshot during the transaction preserves it");
     let mut aborted = image.clone();
     let mut delta = Delta::default();
     image.apply(&Record::EndTransaction(EndTransactionRecord::default()), &mut delta).expect("one is open");

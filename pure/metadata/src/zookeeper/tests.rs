@@ -18,7 +18,7 @@ fn tree() -> Tree {
 fn all_kafka_metadata_is_imported() {
     let cluster = read(&tree()).expect("Kafka wrote it");
     let mut image = Image::default();
-    image.apply_all(&cluster.records).expect("it fits together");
+    image.apply_all(&cluster.records).expect("it is consistent");
     let names: Vec<String> = image.topics().map(|topic| topic.name.to_string()).collect();
     assert_eq!(names, ["__consumer_offsets", "__transaction_state", "compact", "plain"]);
     let plain = image.topic_by_name("plain").expect("just seen");

@@ -96,7 +96,7 @@ fn rejects_what_kafka_rejects() {
     assert_eq!(rejection(&batch, &small).code, ErrorCode::MESSAGE_TOO_LARGE);
     let mut placed = batch.clone();
     placed[..8].copy_from_slice(&7_i64.to_be_bytes());
-    assert_eq!(rejection(&placed, &small).code, invalid, "where it stands comes before its size");
+    assert_eq!(rejection(&placed, &small).code, invalid, "the position is checked before the size");
     assert!(validate(batch.into(), &Rules { max_message_bytes: small.max_message_bytes + 1, ..small }).is_ok());
 }
 

@@ -15,7 +15,7 @@ struct Tokens;
 
 impl TokenValidator for Tokens {
     fn judge(&self, token: &str) -> Result<ValidatedToken, String> {
-        let name = token.strip_prefix("token.of.").ok_or("it is signed by nobody")?;
+        let name = token.strip_prefix("token.of.").ok_or("it is unsigned")?;
         Ok(ValidatedToken { name: name.to_owned(), expires_at_ms: 7 })
     }
 }
@@ -86,7 +86,7 @@ fn only_the_correct_password_authenticates() {
         }
         let wrong = authenticate(mechanism, password("alice", "pen", false)).expect_err("it is wrong");
         let unknown = authenticate(mechanism, password("nobody", "pen", false)).expect_err("there is none");
-        assert_eq!(wrong.told, unknown.told, "a client does not learn who exists");
+        assert_eq!(wrong.told, unknown.told, "the error does not reveal which users exist");
         assert_ne!(wrong.why, unknown.why);
         assert!(!format!("{wrong:?}").contains("pen\""), "{wrong:?}");
     }
@@ -208,7 +208,10 @@ fn malformed_messages_are_rejected() {
         let mut login = ServerExchange::begin(SaslMechanism::ScramSha256);
         assert!(matches!(login.evaluate(b"n,,n=alice,r=x", &users, &mut nonces), ServerStep::More(_)));
         assert!(matches!(login.evaluate(last.as_bytes(), &users, &mut nonces), ServerStep::Refused(_)), "{last}");
-        assert!(matches!(login.evaluate(last.as_bytes(), &users, &mut nonces), ServerStep::Refused(_)), "it is over");
+        assert!(
+            matches!(login.evaluate(last.as_bytes(), &users, &mut nonces), ServerStep::Refused(_)),
+            "the exchange has ended"
+        );
     }
     let plain = |message: &str| match ServerExchange::begin(SaslMechanism::Plain).evaluate(
         message.as_bytes(),

@@ -47,7 +47,7 @@ impl RequestHeader {
 #[must_use]
 pub fn encode_request(correlation_id: i32, client_id: Option<&types::Text>, version: i16, body: &dyn Body) -> Bytes {
     let writer = encode_request_around(correlation_id, client_id, version, body);
-    assert!(writer.splices.is_empty(), "the records of a request stand in it");
+    assert!(writer.splices.is_empty(), "a request holds its records inline");
     writer.buffer.freeze()
 }
 

@@ -38,7 +38,7 @@ fn examples() -> Vec<String> {
 
 fn shell(world: &World, line: &str) -> Command {
     let binary = std::path::Path::new(env!("CARGO_BIN_EXE_vltava"));
-    let directory = binary.parent().expect("it lies in a folder").display().to_string();
+    let directory = binary.parent().expect("it has a parent directory").display().to_string();
     let path = format!("{directory}:{}", std::env::var("PATH").unwrap_or_default());
     let mut shell = Command::new("bash");
     vltava_process::without_settings(&mut shell);
@@ -61,7 +61,7 @@ fn every_example_works() {
         ("secret.txt", "of alice\n"),
         ("server.properties", ""),
     ] {
-        std::fs::write(world.file(name), text).expect("the folder is there");
+        std::fs::write(world.file(name), text).expect("the directory exists");
     }
     for topic in ["lakes", "maps", "copy --partitions 24", "orders.new"] {
         world.run(&format!("topic create {topic}"));
@@ -131,7 +131,7 @@ fn commands(page: &str) -> Vec<(bool, String)> {
 #[test]
 fn every_command_of_the_manual_works() {
     let docs = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs");
-    let pages = std::fs::read_dir(docs).expect("the manual is there").filter_map(Result::ok);
+    let pages = std::fs::read_dir(docs).expect("the manual exists").filter_map(Result::ok);
     let mut count = 0;
     for page in pages.map(|page| page.path()).filter(|path| path.extension().is_some_and(|end| end == "md")) {
         let text = std::fs::read_to_string(&page).expect("it is text");

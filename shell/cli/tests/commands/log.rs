@@ -15,13 +15,13 @@ fn wait_for(world: &World, what: &str, is_it: impl Fn(&Value) -> bool) -> Value 
         if let Some(line) = lines.into_iter().find(&is_it) {
             return line;
         }
-        assert!(world.is_patient(), "no line tells of {what}: {log}");
+        assert!(world.is_within_timeout(), "no line reports {what}: {log}");
         std::thread::sleep(Duration::from_millis(20));
     }
 }
 
 #[test]
-fn lines_of_json_say_what_they_are_about() {
+fn json_log_lines_have_context_fields() {
     let disks = ["one", "two"].map(|name| format!("{}/log-{}-{name}", env!("CARGO_TARGET_TMPDIR"), std::process::id()));
     let [one, two] = &disks;
     let world = World::with(&["--log-format", "json", "--set", &format!("log.dirs={one},{two}")]);
@@ -86,5 +86,5 @@ fn its_level_is_changed_while_the_broker_runs() {
     let before = world.log();
     world.run("topic create rivers");
     world.run("topic delete rivers");
-    assert_eq!(world.log(), before, "only errors are told");
+    assert_eq!(world.log(), before, "only errors are logged");
 }

@@ -233,7 +233,7 @@ fn records() {
 }
 
 #[test]
-fn records_in_other_shapes() {
+fn records_in_other_formats() {
     let world = World::start();
     check(
         &world,
@@ -331,7 +331,7 @@ fn speed_is_measured() {
 }
 
 #[test]
-fn files_of_idle_partitions_leave_room_for_connections() {
+fn idle_partitions_leave_descriptors_for_connections() {
     let world = World::with_open_files(400);
     world.run("topic create rivers --partitions 260");
     // With one file for each partition these would be too many.
@@ -346,7 +346,7 @@ fn files_of_idle_partitions_leave_room_for_connections() {
 }
 
 #[test]
-fn limits_of_connections_change_while_the_broker_runs() {
+fn connection_limits_change_at_runtime() {
     let world = World::start();
     world.run("config alter --broker default max.connections.per.ip=20");
     let is_closed = |mut stream: &TcpStream| {
@@ -361,12 +361,12 @@ fn limits_of_connections_change_while_the_broker_runs() {
         if closed >= 10 {
             return;
         }
-        assert!(world.is_patient(), "all connections stay");
+        assert!(world.is_within_timeout(), "all connections stay");
     }
 }
 
 #[test]
-fn a_broker_does_not_start_that_would_delete_all_records() {
+fn a_setting_that_would_delete_all_records_prevents_startup() {
     let world = World::start();
     let serve = "serve --listen 127.0.0.1:0 --set vltava.http.listen=127.0.0.1:0";
     for setting in ["log.retention.hours=0", "log.retention.ms=0"] {
@@ -400,7 +400,7 @@ fn every_codec_and_acknowledgement_delivers() {
 }
 
 #[test]
-fn bytes_that_are_no_text_survive() {
+fn binary_data_is_preserved() {
     let world = World::start();
     world.run("topic create rivers --partitions 1");
     world.feed("produce rivers", b"\xff\xfe\n\x00\n");
@@ -486,7 +486,7 @@ fn groups() {
     world.run("produce rivers < 5");
     assert_eq!(lines.next().expect("it prints").expect("a pipe can be read"), "5");
     while !world.run("group describe readers").contains("lag          0\n") {
-        assert!(world.is_patient(), "what was printed is not committed");
+        assert!(world.is_within_timeout(), "the printed records are not committed");
     }
     check(
         &world,
@@ -562,7 +562,7 @@ fn a_group_shares_a_large_file() {
     // Assignments change as members join: a record may be printed twice, but none is skipped.
     let mut received = BTreeMap::new();
     while received.len() < lines.len() {
-        let line = printed.recv_timeout(TIMEOUT_MAX).unwrap_or_else(|_| panic!("{} records came", received.len()));
+        let line = printed.recv_timeout(TIMEOUT_MAX).unwrap_or_else(|_| panic!("{} records arrived", received.len()));
         let line = line.expect("a pipe can be read");
         let mut parts = line.splitn(3, ' ').map(str::to_owned);
         received.insert((parts.next(), parts.next()), parts.next().expect("three parts"));
@@ -571,12 +571,12 @@ fn a_group_shares_a_large_file() {
     let mut received: Vec<String> = received.into_values().collect();
     received.sort();
     lines.sort();
-    assert!(received == lines, "what came out is not what went in");
+    assert!(received == lines, "the output differs from the input");
     assert!(world.run("group describe readers").contains("lag          0\n"));
 }
 
 #[test]
-fn a_group_goes_on_after_what_was_printed() {
+fn a_group_resumes_after_the_printed_records() {
     let world = World::start();
     world.run("topic create rivers --partitions 3");
     let lines: String = (0..20_000).map(|number| format!("{number:05}\n")).collect();
@@ -612,7 +612,7 @@ fn a_group_goes_on_after_what_was_printed() {
 }
 
 #[test]
-fn who_reads_no_more_has_nothing_committed_that_it_did_not_get() {
+fn a_closed_pipe_commits_no_unprinted_records() {
     let world = World::start();
     world.run("topic create rivers --partitions 3");
     let lines: String = (0..60_000).map(|number| format!("{number:05} of the rivers\n")).collect();
@@ -627,11 +627,11 @@ fn who_reads_no_more_has_nothing_committed_that_it_did_not_get() {
     let mut rest: Vec<&str> = std::str::from_utf8(&rest).expect("it is text").lines().chain([&*first]).collect();
     rest.sort_unstable();
     rest.dedup();
-    assert_eq!(rest.len(), 60_000, "some were committed that nobody has read");
+    assert_eq!(rest.len(), 60_000, "unread records were committed");
 }
 
 #[test]
-fn a_broker_that_is_not_there_is_said_so() {
+fn an_unreachable_broker_is_reported() {
     let world = World::without_broker();
     check(
         &world,
@@ -667,7 +667,7 @@ fn a_broker_that_is_not_there_is_said_so() {
 }
 
 #[test]
-fn options_of_kafkas_clients_are_taken() {
+fn kafka_client_options_are_accepted() {
     let world = World::start();
     let file = world.file("client.properties");
     std::fs::write(&file, format!("bootstrap.servers={}\nrequest.timeout.ms=5000\n", world.bootstrap()))
@@ -768,8 +768,8 @@ fn shells_complete_names() {
     assert_eq!(world.run("completion --names groups"), "$ completion --names groups\nreaders\n");
     assert_eq!(World::without_broker().run("completion --names topics"), "$ completion --names topics\n");
     let script = world.file("completion.bash");
-    std::fs::write(&script, world.feed("completion bash", b"").stdout).expect("the folder is there");
-    let binary = std::path::Path::new(env!("CARGO_BIN_EXE_vltava")).parent().expect("it lies in a folder");
+    std::fs::write(&script, world.feed("completion bash", b"").stdout).expect("the directory exists");
+    let binary = std::path::Path::new(env!("CARGO_BIN_EXE_vltava")).parent().expect("it has a parent directory");
     let complete = |line: &str, place: usize| {
         let words: Vec<&str> = line.split(' ').collect();
         let words = words.iter().map(|word| format!("'{word}'")).collect::<Vec<_>>().join(" ");

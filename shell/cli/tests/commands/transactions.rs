@@ -7,7 +7,7 @@ use vltava_client::{Client, Options, PartitionIndex, ProducerOptions, ProducerRe
 
 /// A producer with an open transaction in both partitions of a topic.
 async fn open(world: &World, id: &str) -> vltava_client::Producer {
-    let client = Client::connect(world.bootstrap()).await.expect("the broker is there");
+    let client = Client::connect(world.bootstrap()).await.expect("the broker is running");
     let cluster = Options { client_id: "billing".into(), ..Options::default() };
     let options = ProducerOptions { transactional_id: Some(id.into()), cluster, ..ProducerOptions::default() };
     let producer = client.producer(options);
@@ -20,7 +20,7 @@ async fn open(world: &World, id: &str) -> vltava_client::Producer {
             value: Some("x".into()),
             ..ProducerRecord::default()
         };
-        producer.send(record).await.expect("there is room").await.expect("the broker takes it");
+        producer.send(record).await.expect("there is capacity").await.expect("the broker accepts it");
     }
     producer
 }

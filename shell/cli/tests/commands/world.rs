@@ -83,12 +83,12 @@ impl World {
     pub fn of_prepared_files(files: &[&str], prepare: impl Fn(&str)) -> World {
         let ports = [(); 10].map(|()| free_port().to_string());
         let mut world = World::empty(format!("127.0.0.1:{}", ports[0]));
-        std::fs::create_dir_all(&world.directory).expect("the folder for temporary files takes a folder");
+        std::fs::create_dir_all(&world.directory).expect("the temporary directory is writable");
         let nodes = files.iter().enumerate().map(|(node, text)| {
             let text = text.replace("FOLDER", &world.file(&node.to_string()));
             let text = (0..10).fold(text, |text, port| text.replace(&format!("PORT{port}"), &ports[port]));
             let file = world.file(&format!("{node}.properties"));
-            std::fs::write(&file, text).expect("our folder takes a file");
+            std::fs::write(&file, text).expect("the directory is writable");
             prepare(&file);
             world.serve(node, &file)
         });
@@ -169,11 +169,11 @@ impl World {
     pub fn stop(&self, mut child: Child) {
         signal(&child, "TERM");
         let status = child.wait().expect("our own child can be waited for");
-        assert!(status.success(), "a command that is stopped has done what it could: {status}");
+        assert!(status.success(), "a stopped command exits successfully: {status}");
     }
 
     /// False once the test has exceeded its timeout.
-    pub fn is_patient(&self) -> bool {
+    pub fn is_within_timeout(&self) -> bool {
         self.started.elapsed() < TIMEOUT_MAX
     }
 

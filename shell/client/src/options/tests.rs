@@ -51,7 +51,7 @@ fn options_are_parsed_by_their_kafka_names() {
     let ProducerConfig { options, .. } = ProducerConfig::from_text(text).expect("it is right");
     assert_eq!(options.cluster.bootstrap, [("a".to_owned(), 1), ("b".to_owned(), 2)]);
     assert_eq!((options.linger_ms, options.codec, options.acks), (20, (Codec::Zstd, 7), Acks::Leader));
-    assert!(!options.idempotent, "acks=1 and nothing was said of idempotence");
+    assert!(!options.idempotent, "acks=1 without an explicit enable.idempotence");
     let config = ConsumerConfig::from_map([("group.id", "g"), ("enable.auto.commit", "false")]).expect("it is right");
     assert_eq!(config.options.group.expect("it is right").auto_commit_ms, None);
     for (span, ms) in [("P1D", 86_400_000), ("PT1H30M", 5_400_000), ("P2DT0.5S", 172_800_500)] {

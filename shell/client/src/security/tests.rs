@@ -91,7 +91,7 @@ async fn credentials_come_from_the_options() {
     let mut nonces = BTreeSet::new();
     for config in [&jaas, &scram, &scram] {
         let client::Credentials::Password { username, password, nonce, .. } = credentials(config).await else {
-            panic!("it is no password")
+            panic!("it is not a password")
         };
         assert_eq!((username.as_str(), password.as_str()), ("a", "b"));
         assert!(nonce.len() >= 32 && !nonce.contains(',') && nonces.insert(nonce), "a nonce is used once");
@@ -99,7 +99,7 @@ async fn credentials_come_from_the_options() {
     let given = format!("{TOKEN} unsecuredLoginStringClaim_sub=\"alice\" extension_logicalCluster=\"lkc\";");
     let unsecured = login(&[("sasl.mechanism", "OAUTHBEARER"), ("sasl.jaas.config", &given)]);
     let client::Credentials::Token { token, extensions } = credentials(&unsecured).await else {
-        panic!("it is no token")
+        panic!("it is not a token")
     };
     assert!(token.starts_with("eyJhbGciOiJub25lIn0.") && token.ends_with('.'), "{token}");
     assert_eq!(extensions, [("logicalCluster".to_owned(), "lkc".to_owned())]);
@@ -122,7 +122,7 @@ async fn tokens_come_from_a_supplier_or_a_file() {
     assert!(credentials(&file).await == token("first"));
     std::fs::write(&path, "second\n").expect("it can be written");
     assert!(credentials(&file).await == token("second"));
-    std::fs::remove_file(path).expect("it is there");
+    std::fs::remove_file(path).expect("it exists");
     let plain = login(&[("sasl.mechanism", "PLAIN"), ("sasl.jaas.config", PLAIN)]);
     let message = plain.token_supplier(|| async { Err("none".to_owned()) }).expect_err("PLAIN takes none").to_string();
     assert!(message.contains("set sasl.mechanism=OAUTHBEARER"), "{message}");
@@ -200,7 +200,7 @@ async fn token_request_is_retried_while_the_server_is_busy() {
 
 /// Responds to one request, and returns it.
 async fn respond(listener: &TcpListener, status: &str, body: &str) -> String {
-    let (mut stream, _) = listener.accept().await.expect("somebody connects");
+    let (mut stream, _) = listener.accept().await.expect("a client connects");
     let mut received = Vec::new();
     while !received.ends_with(b"read") {
         assert!(stream.read_buf(&mut received).await.expect("it can be read") > 0, "a request ends with its scope");
@@ -221,9 +221,9 @@ impl Authority {
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         let issuer =
-            CertifiedIssuer::self_signed(params, KeyPair::generate().expect("a key")).expect("it signs itself");
+            CertifiedIssuer::self_signed(params, KeyPair::generate().expect("a key")).expect("it is self-signed");
         let directory = std::env::temp_dir().join(format!("vltava-tls-{}-{name}", std::process::id()));
-        std::fs::create_dir_all(&directory).expect("the temporary folder can be written to");
+        std::fs::create_dir_all(&directory).expect("the temporary directory is writable");
         let authority = Authority { issuer, directory };
         authority.write("ca.pem", &authority.issuer.pem());
         authority
@@ -299,7 +299,7 @@ async fn connect_to(host: &str, acceptor: &TlsAcceptor, config: &AdminConfig) ->
     let port = listener.local_addr().expect("it is bound").port();
     let acceptor = acceptor.clone();
     let server = tokio::spawn(async move {
-        let (stream, _) = listener.accept().await.expect("somebody connects");
+        let (stream, _) = listener.accept().await.expect("a client connects");
         // The test checks a failed handshake on the client's side.
         if let Ok(mut stream) = acceptor.accept(stream).await {
             let _ = stream.write_u8(7).await;
@@ -345,14 +345,14 @@ async fn client_certificate_is_presented_and_reloaded() {
     let (ours, theirs) = (Authority::new("clients"), Authority::new("strangers"));
     let mtls_acceptor = ours.acceptor(&["127.0.0.1"], true);
     assert_denied(connect(&mtls_acceptor, &ours.options(&[])).await, "set ssl.keystore.location");
-    let path = ours.write("client.pem", &theirs.issue(&["a stranger"]).0);
+    let path = ours.write("client.pem", &theirs.issue(&["an untrusted certificate"]).0);
     let config = ours.options(&[("ssl.keystore.location", &path), ("ssl.keystore.type", "PEM")]);
     assert_denied(
         connect(&mtls_acceptor, &config).await,
         "set ssl.keystore.location to a certificate from a CA that it trusts",
     );
     ours.write("client.pem", &ours.issue(&["a client with a longer name"]).0);
-    assert_eq!(connect(&mtls_acceptor, &config).await.ok(), Some(7), "the file is read anew");
+    assert_eq!(connect(&mtls_acceptor, &config).await.ok(), Some(7), "the file is read again");
     ours.write("client.pem", "half");
     let half = connect(&mtls_acceptor, &config).await.expect_err("the file is being written");
     assert!(half.to_string().contains("client.pem: it is not a JKS, PKCS #12 or PEM file"), "{half}");
@@ -382,7 +382,7 @@ async fn certificates_from_kafkas_guide_are_accepted() {
     let (directory, certificate) = (Authority::new("guide"), first(GUIDE_CERTIFICATE));
     let store = ssl_options::Store { key: Secret(GUIDE_KEY.to_owned()), ..Default::default() };
     let key = store.read("it", Some(&Secret::default())).expect("it is PEM").keys.remove(0).key;
-    let key = certificate::complete(&key, &certificate).expect("it is of a curve");
+    let key = certificate::complete(&key, &certificate).expect("it is an EC key");
     let broker = acceptor_with(certificate, key);
     for versions in ["TLSv1.2", "TLSv1.3"] {
         let versions = [("ssl.enabled.protocols", versions)];
@@ -410,7 +410,7 @@ async fn self_signed_certificate_is_accepted_only_if_it_is_in_the_trust_store() 
         params.distinguished_name.push(DnType::CommonName, "localhost");
         [params.not_before, params.not_after] = years.map(|year| rcgen::date_time_ymd(year, 1, 1));
         let key = KeyPair::generate().expect("a key");
-        let certificate = params.self_signed(&key).expect("it signs itself");
+        let certificate = params.self_signed(&key).expect("it is self-signed");
         let key = PrivateKeyDer::from(PrivatePkcs8KeyDer::from(key.serialize_der()));
         (certificate.pem(), acceptor_with(certificate.der().clone(), key))
     };

@@ -105,7 +105,7 @@ fn errors_include_the_brokers_message() {
         let refused = loop {
             match produce(&client, vec![record(0, long)]).await {
                 Err(refused) => break refused,
-                Ok(_) => assert!(Instant::now() < end, "it is taken, though it is too large"),
+                Ok(_) => assert!(Instant::now() < end, "an oversized record was accepted"),
             }
         };
         assert_eq!(refused.code(), Some(ErrorCode::MESSAGE_TOO_LARGE));
@@ -124,7 +124,8 @@ fn connect_reports_each_unreachable_server() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     let free = || std::net::TcpListener::bind("127.0.0.1:0").and_then(|bound| bound.local_addr()).expect("a free port");
     let (one, other) = (free(), free());
-    let failed = runtime.block_on(Client::connect(&format!("{one},{other}"))).expect_err("nobody listens there");
+    let failed =
+        runtime.block_on(Client::connect(&format!("{one},{other}"))).expect_err("nothing listens at the address");
     let Error::Unreachable { problems } = failed else { panic!("{failed}") };
     let is_tried =
         |address: std::net::SocketAddr| problems.iter().any(|problem| problem.starts_with(&address.to_string()));

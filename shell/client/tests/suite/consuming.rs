@@ -58,7 +58,7 @@ async fn places(consumer: &Consumer, count: usize) -> Result<Vec<(i32, i64)>, Er
     let mut places = Vec::new();
     while places.len() < count {
         let polled = consumer.poll(TIMEOUT_MAX).await?;
-        assert!(!polled.partitions().is_empty(), "nothing comes after {places:?}");
+        assert!(!polled.partitions().is_empty(), "no records arrive after {places:?}");
         places.extend(polled.iter().map(|(topic_partition, record)| (topic_partition.1.0, record.offset.0)));
     }
     places.sort_unstable();
@@ -115,7 +115,7 @@ fn poll_fails_without_an_offset_reset_policy() {
         let consumer = client.consumer(ConsumerOptions { reset: Reset::None, ..ConsumerOptions::default() });
         let topic_partition = topic_partition(0);
         consumer.assign([(topic_partition.clone(), None)]).await?;
-        let error = consumer.poll(TIMEOUT_MAX).await.expect_err("nothing says where to begin");
+        let error = consumer.poll(TIMEOUT_MAX).await.expect_err("there is no offset to start from");
         assert_eq!(error, Error::NoOffset { spot: topic_partition.clone() });
         consumer.seek(topic_partition.clone(), Offset(9)).await?;
         let error = consumer.poll(TIMEOUT_MAX).await.expect_err("there is no such offset");
@@ -198,7 +198,7 @@ fn records_buffered_in_a_stream_are_neither_committed_nor_lost() {
         drop(consumer);
         let start = Instant::now();
         while !client.group(readers()).await?.members.is_empty() {
-            assert!(start.elapsed() < TIMEOUT_MAX, "who is dropped does not leave");
+            assert!(start.elapsed() < TIMEOUT_MAX, "a dropped consumer did not leave the group");
         }
         assert_eq!(committed().await?, 4, "a drop commits {dropped:?}");
 
@@ -221,15 +221,15 @@ impl RecordingListener {
     fn note(&self, what: &str, topic_partitions: &[TopicPartition]) {
         let topic_partitions: Vec<String> =
             topic_partitions.iter().map(|(_, partition)| partition.to_string()).collect();
-        self.0.lock().expect("nobody panics").push(format!("{what} {}", topic_partitions.join(" ")));
+        self.0.lock().expect("no thread panics").push(format!("{what} {}", topic_partitions.join(" ")));
     }
 
     fn all(&self) -> Vec<String> {
-        self.0.lock().expect("nobody panics").clone()
+        self.0.lock().expect("no thread panics").clone()
     }
 
     fn take(&self) -> Vec<String> {
-        std::mem::take(&mut *self.0.lock().expect("nobody panics"))
+        std::mem::take(&mut *self.0.lock().expect("no thread panics"))
     }
 }
 
@@ -249,7 +249,7 @@ impl RebalanceListener for RecordingListener {
         topic_partitions: &'a [TopicPartition],
     ) -> RebalanceFuture<'a> {
         self.note("revoked", topic_partitions);
-        Box::pin(async { consumer.commit_sync().await.expect("it is its own still") })
+        Box::pin(async { consumer.commit_sync().await.expect("it is still assigned") })
     }
 
     fn lost<'a>(&'a mut self, _consumer: &'a Consumer, topic_partitions: &'a [TopicPartition]) -> RebalanceFuture<'a> {
@@ -330,7 +330,7 @@ fn pattern_subscription_reads_matching_topics() {
         options.cluster.metadata_max_age_ms = 300;
         let client = client.clone();
         let consumer = client.consumer(options);
-        let bad = consumer.subscribe_pattern("(").await.expect_err("it is no pattern");
+        let bad = consumer.subscribe_pattern("(").await.expect_err("the pattern is invalid");
         assert!(matches!(bad, Error::BadPattern(_)), "{bad}");
         consumer.subscribe_pattern(&format!("{}.*", topic())).await?;
         write(&client, 2).await?;

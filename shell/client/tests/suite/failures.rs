@@ -102,7 +102,7 @@ fn admin_client_retries_retriable_errors() {
                     };
                     DeleteGroupsResponse { results: vec![one], ..Default::default() }.into()
                 }
-                other => panic!("nobody asks this: {other:?}"),
+                other => panic!("unexpected request: {other:?}"),
             })
         })
         .await;
@@ -157,7 +157,7 @@ fn poll_reports_unauthorized_and_invalid_topics() {
         run(async {
             let bootstrap = fake::broker(move |address, request| match request {
                 Request::Metadata(_) => Some(fake::metadata(address, &[("rivers", code)])),
-                other => panic!("nobody asks this: {other:?}"),
+                other => panic!("unexpected request: {other:?}"),
             })
             .await;
             let consumer = Client::connect(&bootstrap).await?.consumer(ConsumerOptions::default());
@@ -218,7 +218,7 @@ fn topics_without_ids_are_read_by_their_names() {
                     FetchableTopicResponse { topic: name, topic_id, partitions: vec![part], ..Default::default() };
                 Some(FetchResponse { responses: vec![topic_response], ..Default::default() }.into())
             }
-            other => panic!("nobody asks this: {other:?}"),
+            other => panic!("unexpected request: {other:?}"),
         })
         .await;
         let consumer = Client::connect(&bootstrap).await?.consumer(ConsumerOptions::default());

@@ -67,7 +67,7 @@ async fn serve(mut stream: impl AsyncRead + AsyncWrite + Unpin, handler: Handler
         let request = Request::decode(key, &mut reader, version).expect("it is one of its version");
         let response = match request {
             Request::ApiVersions(_) => Some(versions()),
-            request => (handler.lock().expect("no answer panics"))(request),
+            request => (handler.lock().expect("no response causes a panic"))(request),
         };
         let Some(response) = response else { return };
         let frame = wire::encode_response(header.correlation_id, version, &response).buffer;

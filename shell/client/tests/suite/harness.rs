@@ -143,7 +143,7 @@ pub async fn read(consumer: &Consumer, count: usize) -> Result<Vec<ConsumedRecor
     let mut records = Vec::new();
     while records.len() < count {
         let polled = consumer.poll(TIMEOUT_MAX).await?;
-        assert!(!polled.partitions().is_empty(), "nothing comes");
+        assert!(!polled.partitions().is_empty(), "nothing arrives");
         records.extend(polled.into_iter().flat_map(|consumed| consumed.records));
     }
     Ok(records)

@@ -54,11 +54,11 @@ fn records_keep_their_order_when_the_buffer_is_full() {
         let seen = Arc::new(Mutex::new(Vec::new()));
         for _ in 0..5000 {
             let seen = seen.clone();
-            let note = move |stored: Result<_, Error>| seen.lock().expect("nobody panics").push(stored);
+            let note = move |stored: Result<_, Error>| seen.lock().expect("no thread panics").push(stored);
             producer.send_with(record(0, "a record of some length, so that memory runs out"), note).await;
         }
         producer.flush().await;
-        let seen = std::mem::take(&mut *seen.lock().expect("nobody panics"));
+        let seen = std::mem::take(&mut *seen.lock().expect("no thread panics"));
         let offsets: Vec<_> = seen.into_iter().map(|stored| stored.map(|stored| stored.offset)).collect();
         assert_eq!(offsets, (0..5000).map(|at| Ok(Some(Offset(at)))).collect::<Vec<_>>());
         let metrics = producer.metrics();
@@ -177,9 +177,9 @@ fn typed_records_round_trip() {
         let read = typed.poll(TIMEOUT_MAX).await?;
         assert_eq!((read[0].key, &read[0].value[..]), (Some(7), &["Vltava".to_owned(), "Labe".to_owned()][..]));
         produce(&client, vec![ProducerRecord::new(topic(), "no JSON").partition(0)]).await?;
-        let bad = typed.poll(TIMEOUT_MAX).await.expect_err("it is no JSON");
+        let bad = typed.poll(TIMEOUT_MAX).await.expect_err("it is not JSON");
         assert!(bad.to_string().starts_with("partition 0, offset 1: "), "{bad}");
-        assert_eq!(typed.poll(TIMEOUT_MAX).await.expect_err("nobody has gone on"), bad);
+        assert_eq!(typed.poll(TIMEOUT_MAX).await.expect_err("no member has continued"), bad);
         Ok(())
     });
 }

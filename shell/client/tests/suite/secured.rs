@@ -13,9 +13,9 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 const WORKLOAD_DURATION: Duration = Duration::from_secs(6);
 
 fn files(prefix: &str) -> Vec<PathBuf> {
-    let directory = std::env::var("VLTAVA_CLIENT_SECURED").expect("VLTAVA_CLIENT_SECURED names a folder");
+    let directory = std::env::var("VLTAVA_CLIENT_SECURED").expect("VLTAVA_CLIENT_SECURED names a directory");
     let entries =
-        std::fs::read_dir(directory).expect("the folder can be read").map(|entry| entry.expect("it is there").path());
+        std::fs::read_dir(directory).expect("the directory is readable").map(|entry| entry.expect("it exists").path());
     let is_wanted = |path: &PathBuf| {
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
         name.starts_with(prefix) && name.ends_with(".properties")
@@ -46,7 +46,7 @@ async fn work(path: PathBuf) -> Result<usize, Error> {
         sent += 1;
         while read < sent {
             let received = i64::try_from(consumer.poll(TIMEOUT).await?.iter().count()).expect("there are few");
-            assert!(received > 0, "a record comes");
+            assert!(received > 0, "a record arrives");
             read += received;
         }
         client.overview().await?;
@@ -62,7 +62,7 @@ fn valid_security_configs_work_across_reauthentication() {
     run(async {
         let tasks: Vec<_> = files("good-").into_iter().map(|path| (path.clone(), tokio::spawn(work(path)))).collect();
         for (path, task) in tasks {
-            let done = task.await.expect("nobody panics");
+            let done = task.await.expect("no thread panics");
             assert!(done.as_ref().is_ok_and(|sent| *sent > 0), "{}: {done:?}", path.display());
         }
         Ok(())
@@ -77,19 +77,20 @@ fn invalid_security_configs_fail_fast_with_a_helpful_error() {
         for path in files("bad-") {
             let text = std::fs::read_to_string(&path).expect("it can be read");
             let expected = text.lines().next().unwrap_or_default();
-            let (kind, message) = expected.trim_start_matches("# ").split_once(": ").expect("the first line says it");
+            let (kind, message) = expected.trim_start_matches("# ").split_once(": ").expect("the first line has it");
             let started = Instant::now();
-            let error = Client::new(AdminConfig::from_file(&path)?).await.expect_err("it cannot come in");
+            let error = Client::new(AdminConfig::from_file(&path)?).await.expect_err("authentication fails");
             let is_expected = error.to_string().contains(message) && is_denied(&error) == (kind == "denied");
             if !is_expected || started.elapsed() > Duration::from_secs(9) {
                 wrong.push(format!("{}: {error:?} after {:?}", path.display(), started.elapsed()));
             }
             if kind == "denied" {
                 let producer = Producer::new(ProducerConfig::from_file(&path)?)?;
-                let error = producer.send(ProducerRecord::new("none", "value")).await.expect_err("it cannot come in");
+                let error =
+                    producer.send(ProducerRecord::new("none", "value")).await.expect_err("authentication fails");
                 let consumer = Consumer::new(ConsumerConfig::from_file(&path)?)?;
                 consumer.assign([(("none".into(), PartitionIndex(0)), None)]).await?;
-                let polled = consumer.poll(TIMEOUT).await.expect_err("it cannot come in");
+                let polled = consumer.poll(TIMEOUT).await.expect_err("authentication fails");
                 if !is_denied(&error) || !is_denied(&polled) {
                     wrong.push(format!("{}: {error:?}, {polled:?}", path.display()));
                 }

@@ -30,7 +30,7 @@ pub struct TempDir(pub PathBuf);
 impl TempDir {
     pub fn new(name: &str) -> TempDir {
         let directory = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(format!("{name}-{}", std::process::id()));
-        std::fs::create_dir_all(&directory).expect("the build's folder can be written to");
+        std::fs::create_dir_all(&directory).expect("the build directory is writable");
         TempDir(directory)
     }
 
@@ -51,14 +51,14 @@ impl Drop for TempDir {
 async fn broker(certificate: &str, key: &str) -> String {
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).expect("it is a key");
-    let key = provider.key_provider.load_private_key(key).expect("it is of a kind that is known");
+    let key = provider.key_provider.load_private_key(key).expect("its type is known");
     let certificate = CertificateDer::from_pem_slice(certificate.as_bytes()).expect("it is a certificate");
     let shown = SingleCertAndKey::from(CertifiedKey::new(vec![certificate], key));
     let builder = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
     let config = builder.expect("there are versions").with_no_client_auth().with_cert_resolver(Arc::new(shown));
     fake::broker_with_tls(TlsAcceptor::from(Arc::new(config)), |address, request| match request {
         Request::Metadata(_) => Some(fake::metadata(address, &[("rivers", Code::NONE)])),
-        other => panic!("nobody asks this: {other:?}"),
+        other => panic!("unexpected request: {other:?}"),
     })
     .await
 }
@@ -75,7 +75,7 @@ async fn describe_topic(bootstrap: &str, options: &[(&str, &str)]) -> Result<(),
 pub fn signed(names: &[&str]) -> [String; 3] {
     let mut params = CertificateParams::default();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    let ca = CertifiedIssuer::self_signed(params, KeyPair::generate().expect("a key")).expect("it signs itself");
+    let ca = CertifiedIssuer::self_signed(params, KeyPair::generate().expect("a key")).expect("it is self-signed");
     let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
     let (mut params, key) = (CertificateParams::new(names).expect("names"), KeyPair::generate().expect("a key"));
     params.distinguished_name.push(DnType::CommonName, "localhost");
@@ -131,7 +131,7 @@ fn a_self_signed_certificate_can_be_its_own_trust_store() {
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.distinguished_name.push(DnType::CommonName, "localhost");
         let key = KeyPair::generate().expect("a key");
-        let certificate = params.self_signed(&key).expect("it signs itself").pem();
+        let certificate = params.self_signed(&key).expect("it is self-signed").pem();
         let directory = TempDir::new("itself");
         let trusted = directory.write("trusted.pem", certificate.as_bytes());
         let bootstrap = broker(&certificate, &key.serialize_pem()).await;
@@ -150,7 +150,7 @@ fn token_requests_are_retried_while_the_oauth_server_is_busy() {
                 ("503 Service Unavailable", "later"),
                 ("200 OK", r#"{"access_token":"t0k3n","expires_in":3600}"#),
             ] {
-                let (mut stream, _) = listener.accept().await.expect("somebody connects");
+                let (mut stream, _) = listener.accept().await.expect("a client connects");
                 let mut received = Vec::new();
                 while !received.ends_with(b"client_credentials") {
                     assert!(stream.read_buf(&mut received).await.expect("it can be read") > 0, "a request is whole");
@@ -168,7 +168,7 @@ fn token_requests_are_retried_while_the_oauth_server_is_busy() {
                 Some(SaslAuthenticateResponse::default().into())
             }
             Request::Metadata(_) => Some(fake::metadata(address, &[("rivers", Code::NONE)])),
-            other => panic!("nobody asks this: {other:?}"),
+            other => panic!("unexpected request: {other:?}"),
         })
         .await;
         let options = [

@@ -93,7 +93,7 @@ async fn survives_dropped_futures(client: &Client, bootstrap: &str) -> Result<()
         let sent = producer.send(record(1, "c")).await?;
         {
             let commit = pin!(producer.commit_transaction());
-            assert!(commit.poll(&mut Context::from_waker(Waker::noop())).is_pending(), "nobody can know yet");
+            assert!(commit.poll(&mut Context::from_waker(Waker::noop())).is_pending(), "it is not known yet");
         }
         assert!(sent.await?.offset.is_some());
         producer.commit_transaction().await?;

@@ -84,7 +84,7 @@ fn check_balance(text: &str, expected: Expect) {
         let partition = after.partitions.iter_mut().find(same).expect("a move is of a partition");
         partition.replicas.clone_from(&known.to);
     }
-    assert_eq!(balance(&after), [], "what is balanced stays as it is");
+    assert_eq!(balance(&after), [], "a balanced cluster needs no moves");
     expected.assert_eq(&show(&cluster, &moves, &[]));
 }
 

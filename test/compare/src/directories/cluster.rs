@@ -30,7 +30,7 @@ pub struct Programs {
 
 impl Programs {
     pub fn find(vltava: Option<&Path>, kafka_jars: Option<&Path>) -> Result<Programs> {
-        let own = std::env::current_exe().map_err(|error| format!("cannot locate this program: {error}"))?;
+        let own = std::env::current_exe().map_err(|error| format!("cannot locate this executable: {error}"))?;
         let vltava = vltava.map_or_else(binary, Path::to_path_buf);
         let vltava = vltava.canonicalize().map_err(files::failed(&vltava))?;
         let classpath = match kafka_jars {

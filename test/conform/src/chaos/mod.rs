@@ -82,7 +82,7 @@ pub fn run(options: &Options, arguments: &[String]) -> Result<(), String> {
     // The namespaces have no route to a package registry.
     foreign::install_python_clients()?;
     options.product()?;
-    let own = std::env::current_exe().map_err(|error| format!("this program has no path: {error}"))?;
+    let own = std::env::current_exe().map_err(|error| format!("cannot locate this executable: {error}"))?;
     let mut inner = Command::new("unshare");
     inner.args(["--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]).arg(own);
     inner.arg("chaos-inside").args(arguments).args(["--seed", &options.seed.to_string()]).stdin(Stdio::piped());
@@ -242,7 +242,7 @@ pub(crate) fn report(windows: &[Window], timing: &mut Timing, findings: &mut Vec
         let (median, longest) = (median.as_secs_f64(), longest.as_secs_f64());
         println!("  {name:14} {:>6} {median:>9.2} {longest:>9.2}", gaps.len());
     }
-    println!("after the last fault: all answered after {:.1} s", timing.responsive_after().as_secs_f64());
+    println!("after the last fault: all responded after {:.1} s", timing.responsive_after().as_secs_f64());
     for (group, after) in timing.caught_up_after() {
         match after {
             Some(after) => println!("after the last fault: group {group} caught up after {:.1} s", after.as_secs_f64()),

@@ -101,7 +101,7 @@ impl Net {
         for ((from, to), percent) in &self.loss {
             let some = if *percent < 100 { format!("numgen random mod 100 < {percent} ") } else { String::new() };
             writeln!(rules, "iifname \"{from}\" oifname \"{to}\" ether type ip {some}drop")
-                .expect("a String takes every write");
+                .expect("writing to a string does not fail");
         }
         rules += "}\n}\n";
         let mut nft = Command::new("nft");
@@ -111,7 +111,7 @@ impl Net {
         let written = input.write_all(rules.as_bytes());
         drop(input);
         let status = child.wait().map_err(|error| format!("cannot wait for nft: {error}"))?;
-        if written.is_ok() && status.success() { Ok(()) } else { Err(format!("nft does not take\n{rules}")) }
+        if written.is_ok() && status.success() { Ok(()) } else { Err(format!("nft rejects\n{rules}")) }
     }
 
     /// Limits a node's bandwidth in both directions. Packets queued for more than half a second are dropped.

@@ -52,9 +52,9 @@ mod tests {
         let root = std::env::temp_dir().join(format!("vltava-replicas-{}-{name}", std::process::id()));
         let data: Vec<PathBuf> = (0..nodes.len()).map(|node| root.join(node.to_string())).collect();
         for (directory, segments) in data.iter().zip(nodes) {
-            fs::create_dir_all(directory.join("t-0")).expect("the folder for temporary files takes a folder");
+            fs::create_dir_all(directory.join("t-0")).expect("the temporary directory is writable");
             for (segment, bytes) in *segments {
-                fs::write(directory.join("t-0").join(segment), bytes).expect("it takes a file");
+                fs::write(directory.join("t-0").join(segment), bytes).expect("the directory is writable");
             }
         }
         let compared = compare(&data, "t-0");

@@ -119,11 +119,11 @@ impl Partition {
         for (offset, value) in &self.values {
             let what = || format!("{} at {offset} of {place}", value.show(names));
             let Some(sent) = self.sends.get(value) else {
-                findings.add(Anomaly::Phantom, || format!("nobody sent {}", what()));
+                findings.add(Anomaly::Phantom, || format!("no producer sent {}", what()));
                 continue;
             };
             if sent.fate == Fate::Failed {
-                findings.add(Anomaly::Phantom, || format!("its sender was told that it failed: {}", what()));
+                findings.add(Anomaly::Phantom, || format!("its producer received a failure: {}", what()));
             }
             let is_aborted = sent.transaction.is_some_and(|name| case.outcomes.get(&name) == Some(&false));
             if is_aborted && self.handed_out.contains(*offset) {

@@ -37,7 +37,7 @@ fn the_web_console_works_against_one_node() {
 fn the_clients_security_tests_pass() {
     foreign::install().expect("the clients can be installed");
     let directory = std::env::temp_dir().join(format!("vltava-kafka-{}-secured", std::process::id()));
-    std::fs::create_dir_all(&directory).expect("the temporary folder can be written to");
+    std::fs::create_dir_all(&directory).expect("the temporary directory is writable");
     let (plain, ports) = free();
     certificates(&directory);
     write(&directory, "server.settings", &settings(&directory, plain, &ports));

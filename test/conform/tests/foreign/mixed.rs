@@ -37,7 +37,7 @@ struct Group {
 
 impl Group {
     fn note(seen: &Seen, member_name: &str, place: (i32, i64)) {
-        seen.lock().expect("nobody panics with it").entry(place).or_default().push(member_name.to_owned());
+        seen.lock().expect("no thread panics with the lock").entry(place).or_default().push(member_name.to_owned());
     }
 
     fn join_own(&mut self, member_name: &str) {
@@ -76,7 +76,7 @@ impl Group {
                 let place = line
                     .split_once(' ')
                     .and_then(|(partition, offset)| Some((partition.parse().ok()?, offset.parse().ok()?)));
-                Group::note(&seen, &name, place.unwrap_or_else(|| panic!("{name} says {line}")));
+                Group::note(&seen, &name, place.unwrap_or_else(|| panic!("{name} printed {line}")));
             }
         });
         self.members.push((member_name.to_owned(), Member::Foreign(child)));
@@ -86,7 +86,7 @@ impl Group {
         let at = self.members.iter().position(|(name, _)| name == member_name).expect("it is a member");
         match self.members.remove(at).1 {
             Member::Own { leave, left } => {
-                leave.send(()).expect("it polls until it is told");
+                leave.send(()).expect("it polls until it is stopped");
                 left.await.expect("it does not panic").unwrap_or_else(|error| panic!("{member_name}: {error}"));
             }
             Member::Foreign(mut child) => {
@@ -125,7 +125,7 @@ impl Group {
                 |error| (error.to_string(), 0),
                 |group| (group.state.to_string(), group.members.iter().filter(|one| !one.client_id.is_empty()).count()),
             );
-            let read = self.seen.lock().expect("nobody panics with it").len();
+            let read = self.seen.lock().expect("no thread panics with the lock").len();
             if state == "Stable" && members == self.members.len() && read == self.produced {
                 return;
             }
@@ -141,7 +141,7 @@ impl Group {
 
     fn readers(&self) -> BTreeMap<String, usize> {
         let mut readers = BTreeMap::new();
-        for member_name in self.seen.lock().expect("nobody panics with it").values().flatten() {
+        for member_name in self.seen.lock().expect("no thread panics with the lock").values().flatten() {
             *readers.entry(member_name.clone()).or_default() += 1;
         }
         readers
@@ -153,7 +153,7 @@ impl Group {
 fn members_of_three_clients_share_a_group() {
     foreign::install().expect("the clients can be installed");
     let broker = given().is_none().then(|| Broker::start(&[]));
-    let bootstrap = given().or_else(|| broker.as_ref().map(Broker::bootstrap)).expect("one of them is there");
+    let bootstrap = given().or_else(|| broker.as_ref().map(Broker::bootstrap)).expect("one of them exists");
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
     runtime.expect("a runtime").block_on(async {
         let client = Client::connect(&bootstrap).await.expect("the broker runs");
@@ -163,7 +163,7 @@ fn members_of_three_clients_share_a_group() {
         let seen = Seen::default();
         let mut group = Group { client, bootstrap, name, seen, members: Vec::new(), produced: 0 };
         join_and_leave(&mut group).await.expect("the producer has a broker");
-        let twice: Vec<_> = group.seen.lock().expect("nobody panics with it").clone().into_iter().collect();
+        let twice: Vec<_> = group.seen.lock().expect("no thread panics with the lock").clone().into_iter().collect();
         let twice: Vec<_> = twice.into_iter().filter(|(_, readers)| readers.len() != 1).collect();
         assert!(twice.is_empty(), "not read once: {twice:?}");
         let readers = group.readers();

@@ -28,7 +28,7 @@ impl Drop for Broker {
 fn start(name: &str) -> Broker {
     foreign::install().expect("the clients can be installed");
     let directory = std::env::temp_dir().join(format!("vltava-secured-{name}-{}", std::process::id()));
-    std::fs::create_dir_all(&directory).expect("the temporary folder can be written to");
+    std::fs::create_dir_all(&directory).expect("the temporary directory is writable");
     let (plain, ports) = free();
     certificates(&directory);
     // Kafka would accept an unsigned token.
@@ -100,7 +100,7 @@ fn every_client_authenticates_by_password_and_by_certificate() {
             problems.extend(authenticate(&broker, case::command(case), name, is_by_certificate).err());
         }
     }
-    assert!(problems.is_empty(), "{}\n-- the broker said\n{}", problems.join("\n"), broker.process.output());
+    assert!(problems.is_empty(), "{}\n-- the broker's log\n{}", problems.join("\n"), broker.process.output());
 }
 
 #[test]

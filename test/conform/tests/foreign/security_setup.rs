@@ -25,7 +25,7 @@ pub fn certificates(directory: &Path) {
         let mut params = CertificateParams::default();
         params.distinguished_name.push(DnType::CommonName, name);
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        CertifiedIssuer::self_signed(params, KeyPair::generate().expect("a key")).expect("it signs itself")
+        CertifiedIssuer::self_signed(params, KeyPair::generate().expect("a key")).expect("it is self-signed")
     };
     let (ours, theirs) = (authority("ours"), authority("theirs"));
     for (name, issuer, host) in
@@ -41,11 +41,11 @@ pub fn certificates(directory: &Path) {
     let mut keytool = Command::new("keytool");
     keytool.args(["-importcert", "-noprompt", "-alias", "ca", "-storetype", "PKCS12", "-storepass", "pencil", "-file"]);
     keytool.arg(directory.join("ca.pem")).arg("-keystore").arg(directory.join("ca.p12"));
-    assert!(keytool.status().expect("java is there").success(), "keytool makes no truststore");
+    assert!(keytool.status().expect("Java is installed").success(), "keytool makes no truststore");
 }
 
 pub fn write(directory: &Path, name: &str, text: &str) {
-    std::fs::write(directory.join(name), text).expect("the folder can be written to");
+    std::fs::write(directory.join(name), text).expect("the directory is writable");
 }
 
 pub fn settings(directory: &Path, [plain, controller]: [u16; 2], ports: &Ports) -> String {

@@ -17,7 +17,7 @@ fn certificates(directory: &Path) {
     let authority = || {
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        CertifiedIssuer::self_signed(params, KeyPair::generate().expect("a key")).expect("it signs itself")
+        CertifiedIssuer::self_signed(params, KeyPair::generate().expect("a key")).expect("it is self-signed")
     };
     let (ours, theirs) = (authority(), authority());
     let key = KeyPair::generate().expect("a key");
@@ -28,7 +28,7 @@ fn certificates(directory: &Path) {
         ("ours.pem", ours.pem()),
         ("theirs.pem", theirs.pem()),
     ];
-    files.iter().for_each(|(name, text)| write(directory.join(name), text).expect("our own folder"));
+    files.iter().for_each(|(name, text)| write(directory.join(name), text).expect("the directory is writable"));
 }
 
 struct ZooKeeper {
@@ -42,7 +42,7 @@ impl ZooKeeper {
     fn start() -> ZooKeeper {
         foreign::install_kafka().expect("Kafka's jars can be installed");
         let directory = std::env::temp_dir().join(format!("vltava-secure-{}", std::process::id()));
-        std::fs::create_dir_all(&directory).expect("our own folder");
+        std::fs::create_dir_all(&directory).expect("the directory is writable");
         certificates(&directory);
         let (plain, secure, at) = (free_port(), free_port(), directory.display());
         let settings = format!(
@@ -55,11 +55,11 @@ impl ZooKeeper {
         let users = "Server { org.apache.zookeeper.server.auth.DigestLoginModule required user_vltava=\"river\"; };";
         write(directory.join("zoo.cfg"), settings)
             .and_then(|()| write(directory.join("jaas"), users))
-            .expect("our folder");
+            .expect("the directory is writable");
         let mut java = Command::new("java");
         java.arg(format!("-Djava.security.auth.login.config={at}/jaas")).args(["-cp", &foreign::classpath()]);
         java.arg("org.apache.zookeeper.server.ZooKeeperServerMain").arg(directory.join("zoo.cfg"));
-        let mut process = Process::spawn(&mut java, directory.join("zookeeper.log")).expect("java is there");
+        let mut process = Process::spawn(&mut java, directory.join("zookeeper.log")).expect("Java is installed");
         process.wait_listening(&format!("127.0.0.1:{secure}"), START_MAX).expect("ZooKeeper starts");
         ZooKeeper { process, directory, plain, secure }
     }
@@ -135,11 +135,11 @@ fn a_broker_uses_tls_and_authenticates() {
 
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     runtime.block_on(async {
-        let nobody = Client::connect(&format!("127.0.0.1:{}/rivers", zookeeper.plain)).await.expect("it answers");
+        let nobody = Client::connect(&format!("127.0.0.1:{}/rivers", zookeeper.plain)).await.expect("it responds");
         let who = |path: &'static str| {
             let found = nobody.get_acl(path);
             async move {
-                let all = found.await.expect("it is there").0;
+                let all = found.await.expect("it exists").0;
                 all.iter().map(|acl| format!("{}:{}={}", acl.scheme(), acl.id(), acl.permission())).collect::<Vec<_>>()
             }
         };

@@ -145,7 +145,7 @@ impl Auditor {
             for record in &consumed.records {
                 oracle.remains(&consumed.spot, record);
             }
-            let begin = oracle.ends.get_mut(&consumed.spot).expect("it was asked about");
+            let begin = oracle.ends.get_mut(&consumed.spot).expect("its offsets were requested");
             begin.0 = begin.0.max(consumed.log_start_offset);
             self.positions.insert(consumed.spot.clone(), consumed.position);
         }

@@ -111,7 +111,7 @@ impl Inspector {
         let mut problems = Vec::new();
         let mut oracle = self.oracle.borrow_mut();
         for other in self.nodes.iter().filter(|other| !response.brokers.iter().any(|known| known.node_id == other.0)) {
-            problems.push(format!("broker {other} is not there"));
+            problems.push(format!("broker {other} is missing"));
         }
         for topic in &response.topics {
             let name = topic.name.clone().unwrap_or_default();

@@ -140,7 +140,10 @@ impl GroupMember {
                 }
                 ConsumerEvent::NoOffset { spot: topic_partition }
                 | ConsumerEvent::Truncated { spot: topic_partition, .. } => {
-                    panic!("{}-{} is read by nobody who has no reset policy", topic_partition.0, topic_partition.1)
+                    panic!(
+                        "{}-{} has no offset, although every consumer has a reset policy",
+                        topic_partition.0, topic_partition.1
+                    )
                 }
                 ConsumerEvent::TopicRefused { topic, code } => panic!("{topic} is refused: {code}"),
                 // A broker crash may restore the member that this one replaced. The fenced member is then restarted.

@@ -140,7 +140,7 @@ impl SecurityAdmin {
                     assert_eq!(
                         seen,
                         value,
-                        "{:?} {subject} is {value}, which was acknowledged, and broker {node} goes by {seen}",
+                        "{:?} {subject} was acknowledged as {value}, but broker {node} applies {seen}",
                         kind(subject)
                     );
                     self.oracle.borrow_mut().security_changes_seen += 1;
@@ -250,7 +250,7 @@ fn seen(response: &Response) -> i32 {
             let value = entry.and_then(|entry| entry.values.first()).map_or(0.0, |known| known.value);
             value.to_string().parse().expect("a whole number, as it was set")
         }
-        _ => panic!("another answer than that to the question: {response:?}"),
+        _ => panic!("the response does not match the request: {response:?}"),
     }
 }
 

@@ -213,7 +213,7 @@ impl Sender {
             }
             Err(error) => {
                 oracle.counts.failed += 1;
-                assert!(!self.is_proof, "{topic}: a record is refused by a cluster that is well: {error:?}");
+                assert!(!self.is_proof, "{topic}: a healthy cluster refuses a record: {error:?}");
                 let fleeting = oracle.natures.get(&topic).is_none_or(|nature| nature.fleeting);
                 assert!(fleeting || is_expected(&error), "{topic}: a record is refused: {error:?}");
             }

@@ -156,7 +156,7 @@ impl Cluster {
         } else {
             program.disks[number].clear_faults();
         }
-        world.trace.say(world.now().at, format_args!("directory {number} of process {victim} is there again"));
+        world.trace.say(world.now().at, format_args!("directory {number} of process {victim} is back"));
         self.crash_one(world, victim, Crash::Kill);
         self.booked[victim] = world.processes[victim].ends();
         world.boot_later(victim, 1000 * self.directories.rng.below(500));
@@ -172,7 +172,10 @@ impl Cluster {
                 world.run(world.now().at.plus_ms(200));
                 let problems = self.problems(world);
                 let late = world.now().at >= since.plus_ms(RECOVERY_MS);
-                assert!(!late, "{RECOVERY_MS} ms after the last fault but a directory's not all is well: {problems:?}");
+                assert!(
+                    !late,
+                    "unhealthy {RECOVERY_MS} ms after the last fault, apart from the failed directory: {problems:?}"
+                );
                 if problems.is_empty() {
                     break;
                 }

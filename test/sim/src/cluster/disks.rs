@@ -57,7 +57,7 @@ impl Cluster {
         let plan =
             Recovery::plan(&world.processes[survivor].program.disks, None, None).expect("the survivor has a log");
         assert!(plan.partitions.iter().all(|(_, fate)| *fate != PartitionFate::Behind), "{:?}", plan.partitions);
-        plan.apply().expect("the disk has room");
+        plan.apply().expect("the disk has space");
         world.trace.say(world.now().at, format_args!("the quorum is recovered from process {survivor}"));
         world.boot(survivor);
     }

@@ -181,7 +181,7 @@ impl Cluster {
             let (read, uncopied) = (&ledger.last.1, ledger.uncopied());
             assert!(
                 world.now().at < bound,
-                "what is committed is read up to {read:?}, and {uncopied:?} are not copied"
+                "committed records are read up to {read:?}, and {uncopied:?} are not copied"
             );
         }
         ledger.borrow().check_end();

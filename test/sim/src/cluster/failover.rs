@@ -80,7 +80,7 @@ impl Cluster {
         world
             .trace
             .say(world.now().at, format_args!("led by others {after_ms} ms after {led:?} {what}: late {late:?}"));
-        assert!(late.is_empty(), "{FAIL_OVER_MS} ms after their leader {what}, {late:?} take no records");
+        assert!(late.is_empty(), "{FAIL_OVER_MS} ms after their leader {what}, {late:?} accept no records");
     }
 
     /// The partitions of permanent topics that one random broker leads, with that broker.

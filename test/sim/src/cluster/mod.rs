@@ -321,7 +321,7 @@ impl Cluster {
         while self.scenario.kind == Kind::Rights && self.scenario.oracle.borrow().security_changes_seen < 10 {
             world.run(world.now().at.plus_ms(200));
             let late = world.now().at >= since.plus_ms(SECURITY_CHANGES_MS);
-            assert!(!late, "{SECURITY_CHANGES_MS} ms are not enough to see who may do what where all is well");
+            assert!(!late, "a healthy cluster did not apply security changes within {SECURITY_CHANGES_MS} ms");
         }
     }
 
@@ -526,7 +526,7 @@ impl Cluster {
                 break;
             }
             let late = world.now().at >= since.plus_ms(RECOVERY_MS);
-            assert!(!late, "{RECOVERY_MS} ms after the last fault not all is well: {problems:?}");
+            assert!(!late, "unhealthy {RECOVERY_MS} ms after the last fault: {problems:?}");
         }
     }
 
@@ -536,7 +536,7 @@ impl Cluster {
         let mut problems = oracle.problems(&self.nodes(), recently);
         let open: usize = oracle.open.values().sum();
         if open > 0 && !oracle.is_probing {
-            problems.push(format!("{open} records have no answer"));
+            problems.push(format!("{open} records have no result"));
         }
         // A shutdown that a fault delayed is not an error: wait for it, and the process is restarted.
         let stopping = (0..self.count()).filter(|process| world.processes[*process].is_stopping());
@@ -563,7 +563,7 @@ impl Cluster {
         while world.now().at < since.plus_ms(1000) || scenario.oracle.borrow().open.get(&PROOF) != Some(&0) {
             world.run(world.now().at.plus_ms(200));
             let late = world.now().at >= since.plus_ms(PROOF_MS);
-            assert!(!late, "{PROOF_MS} ms are not enough for new records where all is well");
+            assert!(!late, "a healthy cluster did not accept new records within {PROOF_MS} ms");
         }
     }
 
@@ -590,9 +590,9 @@ impl Cluster {
             here.into_iter().for_each(|process| world.stop(process));
         }
         let tree = world.zookeeper_tree();
-        assert!(!broker::zookeeper_log::is_overtaken(&tree), "no broker of Kafka's was there");
+        assert!(!broker::zookeeper_log::is_overtaken(&tree), "no Kafka broker took part");
         let late = broker::catch_up(&tree).expect("the log can be read");
-        assert!(late.is_empty(), "what Kafka reads in ZooKeeper is older than the cluster: {late:?}");
+        assert!(late.is_empty(), "Kafka's znodes are stale: {late:?}");
     }
 
     /// Checks that all replicas have the same committed records. The oracle does not track the topics in `others`.
@@ -611,7 +611,7 @@ impl Cluster {
                     let (first, there) = *values.entry(*offset).or_insert((node(process), *here));
                     let (one, other) = (first, node(process));
                     let (topic, index) = (&topic_partition.0, topic_partition.1);
-                    assert_eq!(there, *here, "{one} and {other} hold different things at {offset} of {topic}-{index}");
+                    assert_eq!(there, *here, "{one} and {other} diverge at {offset} of {topic}-{index}");
                 }
                 if ![OFFSETS, TRANSACTIONS].iter().chain(others).any(|other| *topic_partition.0 == **other) {
                     let numbered = stored.iter().filter_map(|(offset, stored)| Some((*offset, stored.id?))).collect();

@@ -388,7 +388,7 @@ impl Scenario {
         let ends = world.processes[0].ends();
         while world.processes[0].ends() == ends {
             world.run(world.now().at.plus_ms(5));
-            assert!(world.now().at < bound, "the broker has not stopped {STOP_MS} ms after it was asked to");
+            assert!(world.now().at < bound, "the broker did not stop within {STOP_MS} ms");
         }
     }
 
@@ -454,7 +454,7 @@ impl Scenario {
             if open == 0 && world.processes[0].is_up() {
                 break;
             }
-            assert!(world.now().at < bound, "{open} records have no answer {HEAL_MS} ms after the last fault");
+            assert!(world.now().at < bound, "{open} records have no result {HEAL_MS} ms after the last fault");
         }
         if self.kind == Kind::Kafka {
             self.run_kafka(world);
@@ -506,7 +506,7 @@ impl Scenario {
             }
             assert!(
                 world.now().at < bound,
-                "{HEAL_MS} ms after the last fault not all is read: audited is {is_audited}, by groups not {unread:?}"
+                "unread records {HEAL_MS} ms after the last fault: audited {is_audited}, unread by groups {unread:?}"
             );
         }
         self.oracle.borrow().check_end();

@@ -69,7 +69,7 @@ impl<P: Program, A: Actor> World<P, A> {
     pub(super) fn dial_ends(&mut self, id: ConnId) {
         if self.network.get(id).is_some_and(|known| known.caller_open && !known.stands) {
             self.notify_closed(id, End::Called, true);
-            self.land(id, End::Caller, Arrival::Gone("it did not answer in time"));
+            self.land(id, End::Caller, Arrival::Gone("it did not respond in time"));
         }
     }
 

@@ -223,7 +223,7 @@ impl<P: Program, A: Actor> World<P, A> {
 
     /// The monotonic and wall clock time for a monotonic time of `at`.
     fn shown(&self, at: Instant, wall_skew_ms: i64) -> Now {
-        let since_ms = i64::try_from(at.0 / 1000).expect("a simulation is shorter than the universe");
+        let since_ms = i64::try_from(at.0 / 1000).expect("simulated time fits 64 bits");
         Now { at, wall: Timestamp(WALL_START_MS + since_ms + self.wall_skew_ms + wall_skew_ms) }
     }
 
@@ -249,7 +249,7 @@ impl<P: Program, A: Actor> World<P, A> {
     pub fn run(&mut self, until: Instant) {
         while let Some((at, event)) = self.schedule.next(until) {
             self.at_once = if at == self.at { self.at_once + 1 } else { 0 };
-            assert!(self.at_once < AT_ONCE_MAX, "time stands still at {} us: somebody is busy for ever", at.0);
+            assert!(self.at_once < AT_ONCE_MAX, "livelock: time does not advance at {} us", at.0);
             self.at = at;
             self.happen(event);
         }

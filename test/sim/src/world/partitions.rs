@@ -23,7 +23,7 @@ impl<P: Program, A: Actor> World<P, A> {
         if from == to || self.network.cuts.contains_key(&(from, to)) {
             return;
         }
-        self.trace.say(self.at, format_args!("nothing gets from {from:?} to {to:?} any more"));
+        self.trace.say(self.at, format_args!("traffic from {from:?} to {to:?} is blocked"));
         let since = self.at;
         self.network.cuts.insert((from, to), since);
         let end = self.later(LINK_SILENCE_US);
@@ -128,7 +128,7 @@ impl<P: Program, A: Actor> World<P, A> {
                 self.send(caller, link, &bytes);
             }
         } else if self.at.0 - dial.since.0 >= DIAL_US {
-            self.dial_fails(caller, link, "it did not answer in time");
+            self.dial_fails(caller, link, "it did not respond in time");
         } else {
             self.network.dials.insert((caller, link), dial);
         }

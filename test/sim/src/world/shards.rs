@@ -61,7 +61,7 @@ impl<P: Program, A: Actor> World<P, A> {
 
     /// Begins a clean shutdown, which completes when all shards have stopped.
     pub fn stop(&mut self, process: usize) {
-        self.trace.say(self.at, format_args!("process {process} is asked to stop"));
+        self.trace.say(self.at, format_args!("process {process} begins to shut down"));
         let server = &mut self.processes[process];
         server.is_stopping = server.is_up();
         let (run, count) = (server.run, server.shards.len());
@@ -237,7 +237,7 @@ impl<P: Program, A: Actor> World<P, A> {
         self.trace.note(self.at, what, target, &bytes);
         if let (Input::Received { connection, frame }, true) = (input, self.trace.print) {
             let what = P::Shard::describe(frame);
-            self.trace.say(self.at, format_args!("{process}/{shard} {} asks {}", connection.0, Brief(&what)));
+            self.trace.say(self.at, format_args!("{process}/{shard} {} requests {}", connection.0, Brief(&what)));
         } else {
             self.trace.say(self.at, format_args!("{process}/{shard} {}", Brief(input)));
         }
@@ -247,13 +247,13 @@ impl<P: Program, A: Actor> World<P, A> {
         let run = self.processes[process].run;
         let endpoint = Endpoint { process, run, shard };
         match &output {
-            Output::Log { text } => self.trace.say(self.at, format_args!("{process}/{shard} says {text}")),
+            Output::Log { text } => self.trace.say(self.at, format_args!("{process}/{shard} logs {text}")),
             Output::Close { connection, reason } => {
                 self.trace.say(self.at, format_args!("{process}/{shard} closes {}: {reason}", connection.0));
             }
             Output::SendLink { link, frame } if self.trace.print => {
                 let what = P::Shard::describe(&frame.slice(4.min(frame.len())..));
-                self.trace.say(self.at, format_args!("{process}/{shard} asks by link {}: {}", link.0, Brief(&what)));
+                self.trace.say(self.at, format_args!("{process}/{shard} sends on link {}: {}", link.0, Brief(&what)));
             }
             _ => self.trace.say(self.at, format_args!("{process}/{shard}   -> {}", Brief(&output))),
         }
@@ -293,7 +293,7 @@ impl<P: Program, A: Actor> World<P, A> {
             Output::ZooKeeperSession { is_wanted: false } => self.leave_zookeeper(process, Crash::Stopped),
             Output::Log { .. } => {}
             Output::Fatal { reason } => {
-                assert!(self.may_fail, "process {process} ends itself: {reason}");
+                assert!(self.may_fail, "process {process} exits: {reason}");
                 self.crash(process, Crash::Kill);
                 self.boot_later(process, 20_000);
             }

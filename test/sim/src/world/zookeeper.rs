@@ -139,7 +139,7 @@ impl<P: Program, A: Actor> World<P, A> {
     /// Expires the session of a running process, as ZooKeeper does after missed heartbeats.
     pub fn end_session(&mut self, process: usize) {
         if let Some((_, session)) = self.keepers.sessions.get(&process).copied() {
-            self.trace.say(self.at, format_args!("the session of process {process} is over"));
+            self.trace.say(self.at, format_args!("the session of process {process} ends"));
             self.knock(Knock::Ends { session });
         }
     }
@@ -203,7 +203,7 @@ impl<P: Program, A: Actor> World<P, A> {
 
     /// Starts a ZooKeeper outage.
     pub fn lose_zookeeper(&mut self, for_us: u64) {
-        self.trace.say(self.at, format_args!("ZooKeeper is away for {for_us} us"));
+        self.trace.say(self.at, format_args!("ZooKeeper is down for {for_us} us"));
         self.keepers.down_until = Instant(self.at.0 + for_us);
     }
 }

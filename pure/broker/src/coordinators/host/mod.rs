@@ -223,7 +223,7 @@ impl<M: HostedCoordinator> Host<M> {
                 Ok((base_offset, count)) => {
                     machine.begin_batch(base_offset);
                     for Record { key, value } in &rest[..count] {
-                        machine.replay(of, key, value.as_ref()).expect("what was just encoded can be decoded");
+                        machine.replay(of, key, value.as_ref()).expect("a record that was just encoded can be decoded");
                     }
                     stored += count;
                 }

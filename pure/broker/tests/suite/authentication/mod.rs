@@ -16,7 +16,7 @@ use wire::describe_user_scram_credentials_request::UserName;
 use wire::*;
 
 const SCRAM: SaslMechanism = SaslMechanism::ScramSha256;
-const SETTINGS: &[(&str, &str)] = &[("delegation.token.secret.key", "only nodes know it")];
+const SETTINGS: &[(&str, &str)] = &[("delegation.token.secret.key", "only nodes have it")];
 
 fn gate(session_ms: Option<u64>) -> Arc<ListenerSecurity> {
     Arc::new(ListenerSecurity {
@@ -65,10 +65,14 @@ pub fn log_in(
         if world.is_waiting(connection) {
             world.sleep_ms(100);
         }
-        let answer = world.take::<SaslAuthenticateRequest>(connection, 2);
-        match answer.error_code.is_ok().then(|| exchange.next(&answer.auth_bytes).expect("the broker proves itself")) {
+        let response = world.take::<SaslAuthenticateRequest>(connection, 2);
+        match response
+            .error_code
+            .is_ok()
+            .then(|| exchange.next(&response.auth_bytes).expect("the broker's signature is valid"))
+        {
             Some(Some(next)) => message = next,
-            Some(None) | None => return answer,
+            Some(None) | None => return response,
         }
     }
 }
@@ -86,8 +90,9 @@ fn world() -> (Brokers, ConnId) {
         salted_password: salted.into(),
         ..Default::default()
     };
-    let answer = world.ask(admin, 0, &AlterUserScramCredentialsRequest { upsertions: vec![bob], ..Default::default() });
-    assert_eq!((answer.results[0].error_code, &answer.results[0].error_message), (ErrorCode::NONE, &None));
+    let response =
+        world.ask(admin, 0, &AlterUserScramCredentialsRequest { upsertions: vec![bob], ..Default::default() });
+    assert_eq!((response.results[0].error_code, &response.results[0].error_message), (ErrorCode::NONE, &None));
     (world, admin)
 }
 
@@ -97,8 +102,8 @@ fn no_request_is_served_before_authentication() {
     let client = connect(&mut world, 2, gate(None));
     let versions: ApiVersionsResponse = world.ask(client, 0, &ApiVersionsRequest::default());
     assert!(versions.api_keys.iter().any(|known| known.api_key == SaslAuthenticateRequest::KEY));
-    let answer = log_in(&mut world, client, SCRAM, credentials("bob", "secret", false));
-    assert_eq!((answer.error_code, answer.session_lifetime_ms), (ErrorCode::NONE, 0));
+    let response = log_in(&mut world, client, SCRAM, credentials("bob", "secret", false));
+    assert_eq!((response.error_code, response.session_lifetime_ms), (ErrorCode::NONE, 0));
     assert!(world.ask(client, 1, &MetadataRequest::default()).topics.is_empty());
     // It is already authenticated.
     assert_eq!(handshake(&mut world, client, "PLAIN").error_code, ErrorCode::ILLEGAL_SASL_STATE);
@@ -110,7 +115,7 @@ fn no_request_is_served_before_authentication() {
         }
         world.send(early, 1, &MetadataRequest::default());
         assert!(world.is_waiting(early));
-        let why = world.closed.pop().flatten().expect("it is told");
+        let why = world.closed.pop().flatten().expect("a reason is logged");
         assert!(why.contains("Metadata request before SASL authentication"), "{why}");
     }
 }
@@ -122,20 +127,20 @@ fn a_failed_authentication_is_delayed_and_closes_the_connection() {
     for (number, (user, password)) in (2..).zip([("bob", "wrong"), ("nobody", "secret")]) {
         let client = connect(&mut world, number, gate(None));
         let began = world.now.at;
-        let answer = log_in(&mut world, client, SCRAM, credentials(user, password, false));
-        assert_eq!(answer.error_code, ErrorCode::SASL_AUTHENTICATION_FAILED);
+        let response = log_in(&mut world, client, SCRAM, credentials(user, password, false));
+        assert_eq!(response.error_code, ErrorCode::SASL_AUTHENTICATION_FAILED);
         assert!(world.now.at.ms_since(began) >= 100);
-        refused.push((answer.error_message, world.closed.pop().flatten().expect("it is told")));
+        refused.push((response.error_message, world.closed.pop().flatten().expect("a reason is logged")));
     }
-    assert_eq!(refused[0].0, refused[1].0, "a client does not learn who exists");
+    assert_eq!(refused[0].0, refused[1].0, "the error does not reveal which users exist");
     assert!(refused[0].1.contains("\"bob\"") && refused[1].1.contains("unknown user \"nobody\""), "{refused:?}");
     let client = connect(&mut world, 5, gate(None));
     world.send(client, 1, &SaslHandshakeRequest { mechanism: Text::from("GSSAPI") });
     assert!(world.is_waiting(client));
     world.sleep_ms(100);
-    let answer = world.take::<SaslHandshakeRequest>(client, 1);
-    assert_eq!(answer.error_code, ErrorCode::UNSUPPORTED_SASL_MECHANISM);
-    assert_eq!(answer.mechanisms, [Text::from("SCRAM-SHA-256"), Text::from("PLAIN")]);
+    let response = world.take::<SaslHandshakeRequest>(client, 1);
+    assert_eq!(response.error_code, ErrorCode::UNSUPPORTED_SASL_MECHANISM);
+    assert_eq!(response.mechanisms, [Text::from("SCRAM-SHA-256"), Text::from("PLAIN")]);
     assert_eq!(world.closed.len(), 1);
     let long = connect(&mut world, 6, gate(None));
     let long = log_in(&mut world, long, SaslMechanism::Plain, credentials("alice", &"x".repeat(1000), false));
@@ -147,8 +152,8 @@ fn sasl_tokens_are_raw_after_handshake_version_0() {
     let (mut world, _) = world();
     for (number, password, is_right) in [(2, "pencil", true), (3, "wrong", false)] {
         let client = connect(&mut world, number, gate(None));
-        let answer = world.ask(client, 0, &SaslHandshakeRequest { mechanism: Text::from("PLAIN") });
-        assert_eq!(answer.error_code, ErrorCode::NONE);
+        let response = world.ask(client, 0, &SaslHandshakeRequest { mechanism: Text::from("PLAIN") });
+        assert_eq!(response.error_code, ErrorCode::NONE);
         world.send_raw(client, format!("\0alice\0{password}").as_bytes());
         if !is_right {
             // Neither a second guess nor garbage shortens the delay.
@@ -159,7 +164,7 @@ fn sasl_tokens_are_raw_after_handshake_version_0() {
         }
         assert_eq!((world.closed.len(), world.is_waiting(client)), (usize::from(!is_right), !is_right));
         if is_right {
-            assert_eq!(world.take_raw(client).len(), 4, "an answer that says nothing");
+            assert_eq!(world.take_raw(client).len(), 4, "the response reveals nothing");
             assert!(world.ask(client, 1, &MetadataRequest::default()).topics.is_empty());
         }
     }
@@ -180,7 +185,7 @@ fn a_session_with_a_lifetime_must_reauthenticate() {
     world.ask(client, 1, &MetadataRequest::default());
     world.sleep_ms(1_001);
     world.send(client, 1, &MetadataRequest::default());
-    let why = world.closed.pop().flatten().expect("it is told");
+    let why = world.closed.pop().flatten().expect("a reason is logged");
     assert!(why.contains("the SASL session expired"), "{why}");
 }
 
@@ -196,10 +201,14 @@ fn a_delegation_token_authenticates_until_it_expires() {
     assert_eq!(token.max_timestamp_ms - token.issue_timestamp_ms, 60_000);
     let secret = <base64ct::Base64 as base64ct::Encoding>::encode_string(&token.hmac);
     let holder = connect(&mut world, 3, gate(None));
-    let answer = log_in(&mut world, holder, SCRAM, credentials(&token.token_id, &secret, true));
-    assert_eq!((answer.error_code, answer.session_lifetime_ms), (ErrorCode::NONE, 60_000));
+    let response = log_in(&mut world, holder, SCRAM, credentials(&token.token_id, &secret, true));
+    assert_eq!((response.error_code, response.session_lifetime_ms), (ErrorCode::NONE, 60_000));
     let another = world.ask(holder, 3, &CreateDelegationTokenRequest::default());
-    assert_eq!(another.error_code, ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED, "no token makes another");
+    assert_eq!(
+        another.error_code,
+        ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED,
+        "a token cannot create another token"
+    );
     let all = DescribeDelegationTokenRequest { owners: None, ..Default::default() };
     assert_eq!(world.ask(owner, 3, &all).tokens[0].hmac, token.hmac);
     let strange = RenewDelegationTokenRequest { hmac: Bytes::from_static(b"x"), ..Default::default() };
@@ -227,8 +236,8 @@ fn scram_users_are_described_and_deleted() {
     let mut ask = |users: &[&str]| {
         let user = |name: &&str| UserName { name: Text::from(*name), ..Default::default() };
         let users = Some(users.iter().map(user).collect());
-        let answer = world.ask(admin, 0, &DescribeUserScramCredentialsRequest { users, ..Default::default() });
-        let told = answer.results.into_iter().map(|of| {
+        let response = world.ask(admin, 0, &DescribeUserScramCredentialsRequest { users, ..Default::default() });
+        let told = response.results.into_iter().map(|of| {
             let infos = of.credential_infos.iter().map(|info| (info.mechanism, info.iterations)).collect::<Vec<_>>();
             format!("{} {} {infos:?}", of.user, of.error_code.0)
         });
@@ -240,8 +249,8 @@ fn scram_users_are_described_and_deleted() {
     let gone = world.ask(admin, 0, &AlterUserScramCredentialsRequest { deletions, ..Default::default() });
     assert_eq!(gone.results[0].error_code, ErrorCode::NONE);
     let client = connect(&mut world, 2, gate(None));
-    let answer = log_in(&mut world, client, SCRAM, credentials("bob", "secret", false));
-    assert_eq!(answer.error_code, ErrorCode::SASL_AUTHENTICATION_FAILED);
+    let response = log_in(&mut world, client, SCRAM, credentials("bob", "secret", false));
+    assert_eq!(response.error_code, ErrorCode::SASL_AUTHENTICATION_FAILED);
 }
 
 #[test]

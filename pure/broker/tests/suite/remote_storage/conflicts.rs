@@ -17,9 +17,9 @@ fn copy(disk: &MemoryDisk) -> MemoryDisk {
     let copy = MemoryDisk::new(7).named(ROOTS[0]);
     for (path, bytes) in disk.files() {
         if let Some((folder, _)) = path.rsplit_once('/').filter(|(folder, _)| !copy.exists(folder)) {
-            copy.create_folder(folder).expect("the disk has room");
+            copy.create_folder(folder).expect("the disk has space");
         }
-        copy.write_small(&path, &bytes, true).expect("the disk has room");
+        copy.write_small(&path, &bytes, true).expect("the disk has space");
     }
     copy
 }

@@ -138,7 +138,7 @@ impl Fetcher {
     }
 
     fn fetched(&mut self, context: &mut Context, pending: &InFlightFetch, response: &FetchResponse) {
-        let session = self.sessions.get_mut(&pending.node).expect("who asked has one");
+        let session = self.sessions.get_mut(&pending.node).expect("a connection that requested credentials exists");
         if !session.on_response(response.error_code, response.session_id) {
             let is_of_session = matches!(
                 response.error_code,

@@ -261,7 +261,7 @@ impl World {
 
     fn receive_all(&mut self, replies: &[(Token, Reply)]) {
         for (token, reply) in replies {
-            let (client_index, generation) = self.waiting.remove(token).expect("whoever asks is answered once");
+            let (client_index, generation) = self.waiting.remove(token).expect("each request gets one response");
             let Some(client) = self.clients.get_mut(client_index) else { continue };
             match reply {
                 Reply::Join(reply) => match reply.error {
@@ -351,7 +351,7 @@ impl World {
             self.advance(1_000);
         }
         assert_eq!(self.coordinator.counts(), Counts::default(), "seed {}", self.seed);
-        assert!(self.waiting.is_empty(), "seed {}: somebody waits for ever", self.seed);
+        assert!(self.waiting.is_empty(), "seed {}: a request never gets a response", self.seed);
         self.compare_replay();
     }
 }

@@ -319,7 +319,7 @@ impl World {
     }
 
     fn receive(&mut self, token: Token, reply: &Reply) {
-        let name = self.waiting.remove(&token).expect("each request is answered once");
+        let name = self.waiting.remove(&token).expect("each request gets one response");
         let text = match reply {
             Reply::Consumer(_) | Reply::Share(_) | Reply::Streams(_) => unreachable!("scripts are classic"),
             Reply::Join(reply) => self.joined(reply),

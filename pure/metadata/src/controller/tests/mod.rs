@@ -566,7 +566,7 @@ fn the_first_decision_aborts_an_open_metadata_transaction() {
     let mut rng = Rng::new(1);
     for _ in 0..2 {
         let decision = next.decide(&create, &mut rng);
-        cluster.committed.apply_all(&decision.records).expect("it fits what is committed");
+        cluster.committed.apply_all(&decision.records).expect("it applies to the committed image");
         assert_eq!(cluster.committed.topics().map(|topic| topic.name.to_string()).collect::<Vec<_>>(), ["whole"]);
     }
 }

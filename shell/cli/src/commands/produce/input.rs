@@ -279,6 +279,6 @@ mod tests {
         Utf16::new(ByteByByte(vec![b'a', 0, 0x3c, 0xd8, b'x']), u16::from_le_bytes)
             .read_to_end(&mut half)
             .expect("it ends");
-        assert_eq!(half, "a\u{fffd}".as_bytes(), "what is cut off is said to be");
+        assert_eq!(half, "a\u{fffd}".as_bytes(), "truncation is indicated");
     }
 }

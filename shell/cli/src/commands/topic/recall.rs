@@ -18,7 +18,7 @@ const POLLS_PER_REPORT: u64 = 20;
 /// Disable tiered storage for topics, and download their remote records to every replica.
 #[derive(Debug, Args)]
 #[command(after_help = "Each replica needs disk space for the whole partition. The topics stay readable and
-writable. If this command is interrupted, the brokers go on; run it again to wait.
+writable. If this command is interrupted, the brokers continue; run it again to wait.
 
 Examples:
   vltava topic recall rivers

@@ -63,7 +63,7 @@ fn one_broker_is_a_cluster() {
 }
 
 #[test]
-fn a_doctor_finds_nothing_wrong_with_what_is_well() {
+fn doctor_reports_no_problem_on_a_healthy_broker() {
     let world = World::start();
     let report = json(&world, "doctor --json");
     assert_eq!(report["healthy"], true, "{report}");
@@ -92,7 +92,7 @@ fn first_finding(world: &World) -> [String; 3] {
 }
 
 #[test]
-fn a_doctor_names_the_setting_at_fault() {
+fn doctor_names_the_faulty_setting() {
     let [result, setting, what] = diagnose("no-such-host.invalid:9092");
     assert_eq!([result.as_str(), setting.as_str()], ["name not found", "advertised.listeners"]);
     assert!(what.contains("cannot resolve the advertised host `no-such-host.invalid`"), "{what}");
@@ -114,7 +114,7 @@ fn a_doctor_names_the_setting_at_fault() {
 }
 
 #[test]
-fn a_doctor_knows_who_answers() {
+fn doctor_identifies_the_responding_service() {
     let other = World::start();
     let [_, setting, what] = diagnose(other.bootstrap());
     assert_eq!(setting, "advertised.listeners");
@@ -127,7 +127,7 @@ fn a_doctor_knows_who_answers() {
 }
 
 #[test]
-fn a_doctor_needs_no_broker() {
+fn doctor_works_without_a_broker() {
     let [result, setting, what] = first_finding(&World::without_broker());
     assert_eq!([result.as_str(), setting.as_str()], ["refused", "listeners"]);
     assert!(what.contains("nothing is listening on this port"), "{what}");
@@ -135,7 +135,7 @@ fn a_doctor_needs_no_broker() {
 
 /// With two of three nodes down, no change is possible, and every command fails promptly.
 #[test]
-fn the_worst_night_is_described_within_ten_seconds() {
+fn a_lost_quorum_is_reported_within_ten_seconds() {
     let ports = [(); 3].map(|()| vltava_process::free_address());
     let voters: Vec<String> = (1..).zip(&ports).map(|(id, address)| format!("{id}@{address}")).collect();
     let voters = voters.join(",");
@@ -148,7 +148,7 @@ fn the_worst_night_is_described_within_ten_seconds() {
         nodes.map(|node| node.join().expect("it starts"))
     });
     while world.run("broker list").matches("  alive  ").count() < 3 {
-        assert!(world.is_patient(), "not all have come");
+        assert!(world.is_within_timeout(), "not all records arrived");
     }
     world.run("topic create rivers --partitions 3 --replication-factor 3");
     world.run("produce rivers < a|b|c");
@@ -156,7 +156,7 @@ fn the_worst_night_is_described_within_ten_seconds() {
     drop((second, third));
     // The quorum's leader needs a moment to notice that it has no followers.
     while !world.run("cluster describe").contains("controller  none") {
-        assert!(world.is_patient(), "a controller without a majority stays");
+        assert!(world.is_within_timeout(), "a controller without a majority stays");
     }
     let check = |(command, printed, code): (&str, &str, &str)| {
         let begun = Instant::now();
@@ -198,7 +198,7 @@ fn json(world: &World, command: &str) -> Value {
 /// A common Kafka deployment: one dedicated controller, and one broker whose metadata log is in a different
 /// directory from its replicas.
 #[test]
-fn a_controller_may_stand_apart_from_brokers() {
+fn a_controller_can_be_a_dedicated_node() {
     let common = "controller.listener.names=CONTROLLER\ncontroller.quorum.voters=100@127.0.0.1:PORT1\n\
                   listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT\nvltava.http.listen=none\n";
     let controller = format!(
@@ -210,7 +210,7 @@ fn a_controller_may_stand_apart_from_brokers() {
     );
     let world = World::of_files(&[&controller, &broker]);
     while !world.run("topic create rivers --partitions 4").contains("created topic") {
-        assert!(world.is_patient(), "the broker does not join: {}", world.run("cluster describe"));
+        assert!(world.is_within_timeout(), "the broker does not join: {}", world.run("cluster describe"));
     }
     let sent = world.run("produce rivers < one|two");
     assert!(sent.contains("sent 2 records"), "{sent}");
@@ -219,6 +219,6 @@ fn a_controller_may_stand_apart_from_brokers() {
     assert_eq!(described["brokers"].as_array().map(Vec::len), Some(1), "{described}");
     let directories = world.run("broker log-dirs --json");
     assert!(!directories.contains("/metadata"), "{directories}");
-    let metadata = std::fs::read_dir(world.file("1/metadata")).expect("the metadata log is there");
+    let metadata = std::fs::read_dir(world.file("1/metadata")).expect("the metadata log exists");
     assert!(metadata.flatten().all(|entry| !entry.file_name().to_string_lossy().starts_with("rivers")));
 }

@@ -297,7 +297,7 @@ impl Cluster {
                     producer.begin_transaction().expect("none is open");
                     let record =
                         ProducerRecord { topic: second.into(), value: Some("open".into()), ..Default::default() };
-                    producer.deliver(record).await.expect("the broker takes it");
+                    producer.deliver(record).await.expect("the broker accepts it");
                     producer
                 });
                 self.producers.push(producer);

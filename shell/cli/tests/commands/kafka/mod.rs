@@ -15,7 +15,7 @@ fn topics_and_settings() {
     let world = World::start();
     let file = world.file("records.json");
     std::fs::write(&file, r#"{"partitions":[{"topic":"rivers","partition":0,"offset":1}],"version":1}"#)
-        .expect("the folder is there");
+        .expect("the directory exists");
     check(
         &world,
         "kafka-topics --create --topic rivers --partitions 2 --config retention.ms=3600000
@@ -98,7 +98,7 @@ fn topics_and_settings() {
         &file,
         format!(r#"{{"partitions":[{{"topic":"rivers","partition":{partition},"offset":1}}],"version":1}}"#),
     )
-    .expect("the folder is there");
+    .expect("the directory exists");
     let deleted = world.run(&format!("kafka-delete-records --offset-json-file {file}"));
     let wanted =
         format!("operation\nRecords delete operation completed:\npartition: rivers-{partition}\tlow_watermark: 1\n");
@@ -217,9 +217,9 @@ fn moves() {
     let world = World::start();
     world.run("topic create rivers --partitions 1");
     let (topics, moves) = (world.file("topics.json"), world.file("moves.json"));
-    std::fs::write(&topics, r#"{"topics":[{"topic":"rivers"}],"version":1}"#).expect("the folder is there");
+    std::fs::write(&topics, r#"{"topics":[{"topic":"rivers"}],"version":1}"#).expect("the directory exists");
     std::fs::write(&moves, r#"{"version":1,"partitions":[{"topic":"rivers","partition":0,"replicas":[1]}]}"#)
-        .expect("the folder is there");
+        .expect("the directory exists");
     let ran = |command: &str| {
         let output = world.feed(command, b"");
         world.plain(&(String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr)))

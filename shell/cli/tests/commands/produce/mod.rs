@@ -11,7 +11,7 @@ use std::time::Duration;
 /// Produces a file with these bytes, and consumes the topic.
 fn through(world: &World, name: &str, bytes: &[u8], options: &str) -> String {
     let file = world.file(name);
-    std::fs::write(&file, bytes).expect("a file in a folder of its own");
+    std::fs::write(&file, bytes).expect("the directory is writable");
     world.run("topic create t --partitions 1");
     let sent = world.run(&format!("produce t --file {file} {options}")).replace(&file, "FILE");
     let read = world.run("consume t -o beginning -e -f '[%k|%v]'");
@@ -70,7 +70,7 @@ fn lines_of_json_are_records_or_values() {
 fn a_failed_produce_prints_how_to_resume() {
     let world = World::start();
     let (file, lines) = (world.file("lines"), "{\"value\":1}\n{\"value\":2}\n\n{\"val\":3}\n{\"value\":4}\n");
-    std::fs::write(&file, lines).expect("a file in a folder of its own");
+    std::fs::write(&file, lines).expect("the directory is writable");
     let script = "topic create t --partitions 1 --config max.message.bytes=1000
         produce t --file FILE --from-json
         produce t --file FILE --from-json --from-line 5

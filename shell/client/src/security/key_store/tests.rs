@@ -55,7 +55,7 @@ struct File(Store);
 impl File {
     fn new(name: &str, bytes: &[u8]) -> File {
         let path = std::env::temp_dir().join(format!("vltava-store-{}-{name}", std::process::id()));
-        std::fs::write(&path, bytes).expect("the temporary folder can be written to");
+        std::fs::write(&path, bytes).expect("the temporary directory is writable");
         File(Store { location: path.display().to_string(), ..Store::default() })
     }
 }
@@ -96,7 +96,7 @@ fn reads_pkcs12_written_by_keytool() {
     let error = read(&file.0, "").expect_err("it is the wrong password");
     assert!(error.contains("ssl.keystore.password is incorrect"), "{error}");
     file.0.kind = Some(Kind::Pem);
-    let error = read(&file.0, "").expect_err("it is no PEM");
+    let error = read(&file.0, "").expect_err("it is not PEM");
     assert!(error.contains("set ssl.keystore.type=PKCS12"), "{error}");
 }
 

@@ -214,7 +214,7 @@ fn nodes_replicate_across_ticket_expiry_and_a_stalled_kdc_blocks_no_shard() {
     let connect = |_| TcpStream::connect(site.local("localhost:9094")).expect("the broker listens");
     for mut stream in (0..32).map(connect).collect::<Vec<_>>() {
         stream.set_read_timeout(Some(Duration::from_secs(3))).expect("the timeout is set");
-        exchange(&mut stream, &[0, 18, 0, 0, 0, 0, 0, 1, 0, 0]).expect("ApiVersions is answered");
+        exchange(&mut stream, &[0, 18, 0, 0, 0, 0, 0, 1, 0, 0]).expect("ApiVersions gets a response");
     }
     kdc.signal("CONT").expect("the KDC runs");
     produce(&site, "after\n").expect("the follower reconnects");

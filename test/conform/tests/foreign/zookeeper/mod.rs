@@ -25,7 +25,7 @@ impl ZooKeeper {
     fn start(name: &str) -> ZooKeeper {
         foreign::install().expect("the clients can be installed");
         let directory = std::env::temp_dir().join(format!("vltava-{name}-{}", std::process::id()));
-        std::fs::create_dir_all(directory.join("zookeeper")).expect("our own folder");
+        std::fs::create_dir_all(directory.join("zookeeper")).expect("the directory is writable");
         let port = free_port();
         let (process, stdout) = ZooKeeper::serve(&directory, port);
         ZooKeeper { process, stdout, port, directory }
@@ -35,7 +35,7 @@ impl ZooKeeper {
         let fixture = conform_suite::home().join("../../pure/metadata/src/zookeeper_tree.txt");
         let mut program = command("java/Tree.java");
         program.arg(directory.join("zookeeper")).arg(port.to_string()).arg(fixture);
-        let mut process = program.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("java is there");
+        let mut process = program.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("Java is installed");
         let mut ready = String::new();
         let mut stdout = BufReader::new(process.stdout.take().expect("it is a pipe"));
         stdout.read_line(&mut ready).expect("a pipe can be read");
@@ -61,9 +61,9 @@ impl ZooKeeper {
     /// The configuration file of the cluster's only broker, which is stopped, and its client address.
     fn node_of_kafka(&self) -> (String, String) {
         let data = self.directory.join("data");
-        std::fs::create_dir_all(&data).expect("our own folder");
+        std::fs::create_dir_all(&data).expect("the directory is writable");
         let identity = "version=0\nbroker.id=1\ncluster.id=dAY3GnjcQVGVt1m7Wc5I3g\n";
-        std::fs::write(data.join("meta.properties"), identity).expect("our own folder");
+        std::fs::write(data.join("meta.properties"), identity).expect("the directory is writable");
         let file = self.directory.join("server.properties");
         let (clients, zookeeper) = (free_address(), self.port);
         let settings = format!(
@@ -71,7 +71,7 @@ impl ZooKeeper {
              vltava.http.listen=none\n",
             data.display()
         );
-        std::fs::write(&file, settings).expect("our own folder");
+        std::fs::write(&file, settings).expect("the directory is writable");
         (file.display().to_string(), clients)
     }
 }
@@ -120,7 +120,7 @@ fn stop(node: Process) {
 /// The metadata of a pre-4.0 Kafka cluster is imported from ZooKeeper, with its directories as Kafka left them.
 #[test]
 #[ignore = "needs a ZooKeeper"]
-fn metadata_comes_from_zookeeper() {
+fn metadata_is_imported_from_zookeeper() {
     let mut zookeeper = ZooKeeper::start("from-zookeeper");
     let (file, clients) = zookeeper.node_of_kafka();
     let refused = run_vltava(&["serve", "--config", &file]);
@@ -222,7 +222,7 @@ fn kafka_and_vltava_take_turns_in_zookeeper() {
 /// can migrate to a quorum, back, and to a quorum again.
 #[test]
 #[ignore = "needs a ZooKeeper"]
-fn brokers_of_one_path_are_a_cluster() {
+fn brokers_with_one_chroot_form_a_cluster() {
     let mut zookeeper = ZooKeeper::start("path");
     let addresses: Vec<String> = (0..3).map(|_| free_address()).collect();
     let bootstrap = addresses.join(",");
