@@ -8,7 +8,7 @@ use crate::interface::job::{Job, JobDone, JobTarget};
 use crate::interface::{ConnId, Input, Level, Opaque, Outbox};
 use convert::{Erase, Restore};
 use log::{Disk, DynDisk};
-use metadata::acl::Rules;
+use metadata::acl::AclIndex;
 use std::marker::PhantomData;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -74,7 +74,7 @@ impl<D: Disk> Shard<D> {
     /// The cluster's ACLs, unless they may be outdated: the metadata is not loaded yet, the broker is fenced, or it knows no
     /// active controller. Call it on shard 0, which runs the control plane.
     #[must_use]
-    pub fn current_acls(&self) -> Option<&Rules> {
+    pub fn current_acls(&self) -> Option<&AclIndex> {
         self.inner.membership.follows_controller().then(|| self.inner.context.image.rules())
     }
 

@@ -128,7 +128,7 @@ fn a_rollback_warns_of_archiving_records_and_vltavas_own_configs() {
 
     world.start_node(0);
     while !world.run("topic list").contains("jobs") {
-        assert!(world.is_within_timeout(), "the node did not start");
+        assert!(world.is_patient(), "the node did not start");
     }
     world.run("config delete --group workers errors.deadletterqueue.topic.name");
     for value in ["c", "d"] {

@@ -54,7 +54,7 @@ impl Client {
         request: &Q,
     ) -> Result<Q::Answer, Error> {
         loop {
-            let response = self.exchange(deadline, target, request.request(), Admin::ask).await?;
+            let response = self.exchange(deadline, target, request.request(), Admin::send).await?;
             match request.read(response) {
                 Ok(result) => return Ok(result),
                 Err(refused) => self.back_off(refused, deadline).await?,
@@ -77,7 +77,7 @@ impl Client {
         target: Target,
         request: &Q,
     ) -> Result<Q::Answer, Error> {
-        let response = self.exchange(deadline, target, request.request(), Admin::ask_once).await?;
+        let response = self.exchange(deadline, target, request.request(), Admin::send_once).await?;
         Ok(request.read(response)?)
     }
 

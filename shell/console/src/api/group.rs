@@ -51,7 +51,8 @@ pub async fn describe(call: &Call) -> Outcome {
     let rows = call.params.page(&partitions)?.iter().map(|(topic_partition, clients)| {
         let offset = positions.get(*topic_partition).and_then(|position| position.offset).map(|offset| offset.0);
         json!({
-            "topic": topic_partition.0.as_str(), "partition": topic_partition.1.0, "offset": offset, "end_offset": ends.get(*topic_partition),
+            "topic": topic_partition.0.as_str(), "partition": topic_partition.1.0,
+            "offset": offset, "end_offset": ends.get(*topic_partition),
             "lag": lag(topic_partition), "lag_seconds": seconds(topic_partition), "clients": clients,
         })
     });

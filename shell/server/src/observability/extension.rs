@@ -7,7 +7,7 @@ use crate::runtime::mailbox::{Mail, Mailbox};
 use crate::security::tls;
 use axum::Router;
 use axum::serve::ListenerExt;
-use broker::acl::Rules;
+use broker::acl::AclIndex;
 use broker::{HealthIssue, bucket_bound_us};
 use std::io;
 use std::net::{SocketAddr, TcpListener};
@@ -46,7 +46,7 @@ impl NodeView {
     }
 
     /// The cluster's ACLs. `None` if this node has no current metadata, or its first shard does not respond.
-    pub async fn acls(&self) -> Option<Rules> {
+    pub async fn acls(&self) -> Option<AclIndex> {
         let (reply, acls) = oneshot::channel();
         self.shards.first()?.send(Mail::Acls { reply }).ok()?;
         timeout(RESPONSE_MAX, acls).await.ok()?.ok()?

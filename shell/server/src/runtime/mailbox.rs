@@ -2,7 +2,7 @@
 
 use crate::network::listener::AcceptedConnection;
 use crate::storage::disk::LocalDisk;
-use broker::acl::Rules;
+use broker::acl::AclIndex;
 use broker::types::ShardId;
 use broker::{JobDone, Message, MetricsSnapshot, Ticket};
 use std::net::TcpStream;
@@ -17,7 +17,7 @@ pub enum Mail {
     JobPanicked,
     ZooKeeper(broker::zookeeper_log::Input),
     Observe { reply: oneshot::Sender<Box<MetricsSnapshot>>, with_metrics: bool },
-    Acls { reply: oneshot::Sender<Option<Rules>> },
+    Acls { reply: oneshot::Sender<Option<AclIndex>> },
     Stop,
 }
 

@@ -1,6 +1,7 @@
 //! The workloads: real client state machines that report their results to the oracle.
 
-/// Implements `Actor` for a type with a `host`: calls `handle_responses` after each input, and `act` when `next_act` is due.
+/// Implements `Actor` for a type with a `host`: calls `handle_responses` after each input, and `act` when
+/// `next_act` is due.
 macro_rules! admin_actor {
     ($name:ty) => {
         impl crate::actor::Actor for $name {
