@@ -67,7 +67,7 @@ pub(crate) struct Decompressor<'a> {
 impl<'a> Decompressor<'a> {
     /// Starts decompressing a batch's records. `limit_bytes` bounds a block that its codec must decompress at once.
     pub fn new(codec: Codec, body: &'a [u8], limit_bytes: usize) -> Result<Decompressor<'a>, Invalid> {
-        if !codec.is_built() {
+        if !codec.is_enabled() {
             return Err(Invalid::MissingCodec { codec });
         }
         let bad = Invalid::BadCompression { codec };
@@ -162,7 +162,7 @@ mod tests {
     #[test]
     fn decompression_stops_at_the_size_limit() {
         let zeros = std::io::Read::take(std::io::repeat(0), PLAIN_BATCH_BYTES_MAX + (1 << 20));
-        let body = ::zstd::stream::encode_all(zeros, 1).expect("memory takes it");
+        let body = ::zstd::stream::encode_all(zeros, 1).expect("writing to memory does not fail");
         assert!(body.len() < 1 << 20, "an ordinary producer may send as much");
         let mut pieces = Decompressor::new(Codec::Zstd, &body, usize::MAX).expect("a frame");
         let end = loop {

@@ -147,7 +147,7 @@ impl Batch {
 
     /// A summary of the batch for reports.
     #[must_use]
-    pub fn told(&self) -> String {
+    pub fn description(&self) -> String {
         let Batch { base_offset, magic, codec, flags, base_timestamp, max_timestamp, producer, .. } = self;
         let (last, count, records, damage) = (self.last_offset_delta, self.count, self.records.len(), self.damage);
         let (id, epoch, sequence) = producer;
@@ -301,7 +301,7 @@ fn describe(bytes: &Bytes) -> String {
             // A partial batch after complete ones is irrelevant.
             Err(Invalid::Truncated { .. }) if !text.is_empty() => {}
             Err(Invalid::Truncated { .. }) => text += "the beginning of a batch",
-            Err(other) => write!(text, "and no batch: {other}").expect("a String takes every write"),
+            Err(other) => write!(text, "and no batch: {other}").expect("writing to a string does not fail"),
         }
     }
     text
@@ -324,7 +324,7 @@ fn describe_batch(header: &Header, batch: &[u8]) -> String {
         Ok(content) => write!(text, "crc {:x}, content {content:x}]", u8::from(record::crc_matches(batch))),
         Err(why) => write!(text, "unreadable: {why}]"),
     }
-    .expect("a String takes every write");
+    .expect("writing to a string does not fail");
     text
 }
 
@@ -336,11 +336,12 @@ fn content(batch: &[u8], is_control: bool) -> Result<u32, Invalid> {
         let timestamp = moment(record.timestamp.0);
         if is_control {
             // A marker's value has the coordinator epoch, which differs between clusters.
-            write!(all, "{} {timestamp} {:?};", record.offset, record.key).expect("memory takes it");
+            write!(all, "{} {timestamp} {:?};", record.offset, record.key).expect("writing to memory does not fail");
             continue;
         }
-        write!(all, "{} {timestamp} {:?} {:?} ", record.offset, record.key, record.value).expect("memory takes it");
-        write!(all, "{:?};", record.headers).expect("memory takes it");
+        write!(all, "{} {timestamp} {:?} {:?} ", record.offset, record.key, record.value)
+            .expect("writing to memory does not fail");
+        write!(all, "{:?};", record.headers).expect("writing to memory does not fail");
     }
     Ok(record::crc32c(&all))
 }
@@ -361,7 +362,7 @@ mod tests {
             let batch = Batch::sound(&mut Dice::new(seed), 1_600_000_000_000);
             let rules = record::Rules { client: true, ..record::Rules::default() };
             let taken = record::validate(batch.bytes(), &rules);
-            assert!(taken.is_ok(), "seed {seed}: {} {:?}", batch.told(), taken.err());
+            assert!(taken.is_ok(), "seed {seed}: {} {:?}", batch.description(), taken.err());
         }
     }
 }

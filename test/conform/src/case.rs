@@ -23,7 +23,7 @@ pub fn check_program(case: &str, mut program: Command, arguments: &[&str]) {
     program.args(arguments);
     if let Some(bootstrap) = given() {
         let directory = std::env::temp_dir().join(format!("vltava-case-{}", std::process::id()));
-        std::fs::create_dir_all(&directory).expect("the folder for temporary files takes a folder");
+        std::fs::create_dir_all(&directory).expect("the temporary directory is writable");
         return run(case, program, &bootstrap, &directory).unwrap_or_else(|output| panic!("{case} failed:\n{output}"));
     }
     run_on(&Broker::start(&[]), case, program);
@@ -40,7 +40,7 @@ pub fn check_on(broker: &Broker, case: &str, arguments: &[&str]) {
 #[track_caller]
 fn run_on(broker: &Broker, case: &str, program: Command) {
     let arguments = format!("{:?}", Vec::from_iter(program.get_args()));
-    if let Err(output) = run(case, program, &broker.bootstrap(), broker.folder()) {
+    if let Err(output) = run(case, program, &broker.bootstrap(), broker.directory()) {
         panic!("{case} {arguments} failed:\n{output}\n-- the broker's log ends with\n{}", broker.log_tail());
     }
 }

@@ -33,14 +33,14 @@ impl Load {
     }
 
     fn verify(&mut self, request: &str) -> Result<String, String> {
-        writeln!(self.requests, "{request}").map_err(|error| format!("the load is gone: {error}"))?;
+        writeln!(self.requests, "{request}").map_err(|error| format!("the load generator has exited: {error}"))?;
         let response = self.response()?;
         response.strip_prefix("ok ").map(str::to_owned).ok_or(response)
     }
 
     fn response(&mut self) -> Result<String, String> {
         let mut line = String::new();
-        self.responses.read_line(&mut line).map_err(|error| format!("the load is gone: {error}"))?;
+        self.responses.read_line(&mut line).map_err(|error| format!("the load generator has exited: {error}"))?;
         Ok(line.trim_end().to_owned())
     }
 }
@@ -86,8 +86,8 @@ pub fn run(rounds: u64, seed: u64) -> Result<(), String> {
 
 /// Keeps the data directory for debugging, and returns the error message.
 fn report(broker: &Broker, round: u64, seed: u64, what: &str) -> String {
-    let kept = broker.folder().with_extension("kept");
-    let moved = std::fs::rename(broker.folder(), &kept).is_ok();
-    let place = if moved { kept } else { broker.folder().to_path_buf() };
+    let kept = broker.directory().with_extension("kept");
+    let moved = std::fs::rename(broker.directory(), &kept).is_ok();
+    let place = if moved { kept } else { broker.directory().to_path_buf() };
     format!("round {round} of seed {seed}: {what}\nthe broker's directory is {}", place.display())
 }

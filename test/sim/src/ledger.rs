@@ -1,7 +1,7 @@
 //! Compares transaction outcomes with what consumers read: each is visible entirely or not at all, and never before its
 //! commit.
 
-use client::Spot;
+use client::TopicPartition;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -35,7 +35,7 @@ struct Written {
     /// The record that this one copies.
     source: Option<u64>,
     /// Where it was read, which must be a single offset.
-    place: Option<(Spot, Offset)>,
+    place: Option<(TopicPartition, Offset)>,
 }
 
 #[derive(Debug, Default)]
@@ -47,11 +47,11 @@ pub struct Ledger {
     /// The workload has ended; only the copiers begin transactions.
     pub is_over: bool,
     /// By partition: the request time, the last stable offset and the high watermark.
-    pub ends: BTreeMap<Spot, (Instant, Offset, Offset)>,
+    pub ends: BTreeMap<TopicPartition, (Instant, Offset, Offset)>,
     /// The partitions of both topics.
-    pub spots: Vec<Spot>,
+    pub topic_partitions: Vec<TopicPartition>,
     /// The records that the final reader has seen, and its positions.
-    pub last: (BTreeSet<u64>, BTreeMap<Spot, Offset>),
+    pub last: (BTreeSet<u64>, BTreeMap<TopicPartition, Offset>),
 }
 
 impl Ledger {
@@ -88,7 +88,7 @@ impl Ledger {
     }
 
     /// Records a commit request. A fenced producer's commit must not succeed.
-    pub fn ask(&mut self, transaction: usize, actor: usize) {
+    pub fn request_commit(&mut self, transaction: usize, actor: usize) {
         let is_fenced = self.is_fenced(&self.transactions[transaction].producer, actor);
         let it = &mut self.transactions[transaction];
         if it.fate == Fate::Open && !is_fenced {
@@ -112,8 +112,8 @@ impl Ledger {
     }
 
     /// Checks a record that a `read_committed` consumer received.
-    pub fn read(&mut self, topic_partition: &Spot, offset: Offset, number: u64) {
-        let written = self.records.get_mut(&number).unwrap_or_else(|| panic!("nobody has sent record {number}"));
+    pub fn read(&mut self, topic_partition: &TopicPartition, offset: Offset, number: u64) {
+        let written = self.records.get_mut(&number).unwrap_or_else(|| panic!("record {number} was never sent"));
         let it = &self.transactions[written.transaction];
         let (transaction, fate) = (written.transaction, it.fate);
         assert!(
@@ -125,7 +125,7 @@ impl Ledger {
         );
         let place = (topic_partition.clone(), offset);
         let known = written.place.get_or_insert_with(|| place.clone());
-        assert_eq!(*known, place, "record {number} is there twice");
+        assert_eq!(*known, place, "record {number} is duplicated");
     }
 
     /// Whether the commit of a record's transaction was acknowledged.
@@ -146,11 +146,11 @@ impl Ledger {
     }
 
     /// Partitions that no response requested after `since` shows to be without open transactions.
-    pub fn unstable(&self, since: Instant) -> Vec<Spot> {
-        let is_stable = |topic_partition: &&Spot| {
+    pub fn unstable(&self, since: Instant) -> Vec<TopicPartition> {
+        let is_stable = |topic_partition: &&TopicPartition| {
             self.ends.get(*topic_partition).is_some_and(|(at, stable, end)| *at >= since && stable == end)
         };
-        self.spots.iter().filter(|topic_partition| !is_stable(topic_partition)).cloned().collect()
+        self.topic_partitions.iter().filter(|topic_partition| !is_stable(topic_partition)).cloned().collect()
     }
 
     /// Checks the final read: transactions are atomic, and each record has exactly one copy.
@@ -161,13 +161,13 @@ impl Ledger {
             let (all, id) = (it.records.len(), &it.producer);
             match it.fate {
                 Fate::Committed => {
-                    assert!(seen == all, "{seen} of {all} records of {id}'s committed transaction {at} are there")
+                    assert!(seen == all, "found {seen} of {all} records of {id}'s committed transaction {at}")
                 }
                 Fate::Open | Fate::Aborted => {
-                    assert!(seen == 0, "{seen} of {all} records of {id}'s transaction {at} are there")
+                    assert!(seen == 0, "found {seen} of {all} records of {id}'s transaction {at}")
                 }
                 Fate::CommitRequested => {
-                    assert!(seen == 0 || seen == all, "transaction {at} of {id} is there in part: {seen} of {all}")
+                    assert!(seen == 0 || seen == all, "transaction {at} of {id} is partly visible: {seen} of {all}")
                 }
             }
         }
@@ -176,7 +176,7 @@ impl Ledger {
             if let Some(source) = self.records[number].source {
                 let first = copies.insert(source, *number);
                 assert!(first.is_none(), "record {source} has two copies, {first:?} and {number}");
-                assert!(numbers.contains(&source), "{number} is a copy of {source}, which is not there");
+                assert!(numbers.contains(&source), "{number} is a copy of {source}, which is missing");
             }
         }
         let uncopied =
@@ -189,11 +189,11 @@ impl Ledger {
 
     /// Whether the final reader has reached all end offsets, as requested after `since`.
     pub fn is_read(&self, since: Instant) -> bool {
-        let is_read = |topic_partition: &Spot| {
+        let is_read = |topic_partition: &TopicPartition| {
             let (at, _, end) = self.ends.get(topic_partition)?;
             Some(*at >= since && self.last.1.get(topic_partition)? >= end)
         };
-        self.spots.iter().all(|topic_partition| is_read(topic_partition).unwrap_or(false))
+        self.topic_partitions.iter().all(|topic_partition| is_read(topic_partition).unwrap_or(false))
     }
 
     /// How many transactions there were, and how many of them were committed.

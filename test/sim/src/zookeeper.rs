@@ -1,6 +1,6 @@
 //! A model of ZooKeeper: versioned and ephemeral znodes, sessions, one-shot watches and multi-operations.
 
-use broker::zookeeper_log::{Answer, Change, FOLDERS, Failure, LOG, MARK, Node, Operation, Tree};
+use broker::zookeeper_log::{Change, Failure, LOG, MARK, Node, Operation, REQUIRED_ZNODES, Response, Tree};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +12,7 @@ struct Stored {
 }
 
 /// A watch: the session to notify, and its token.
-pub type Told = (u64, u64);
+pub type Watch = (u64, u64);
 
 /// The znodes and sessions at one moment.
 pub struct Backup {
@@ -24,7 +24,7 @@ pub struct Ensemble {
     nodes: BTreeMap<String, Stored>,
     sessions: BTreeSet<u64>,
     last_session: u64,
-    watches: BTreeMap<String, BTreeSet<Told>>,
+    watches: BTreeMap<String, BTreeSet<Watch>>,
     /// The session that has written to the log in each epoch, which must be unique.
     writers: BTreeMap<i32, u64>,
 }
@@ -37,7 +37,7 @@ impl Default for Ensemble {
         };
         Ensemble {
             // Older releases did not mark their elections.
-            nodes: FOLDERS.into_iter().filter(|(path, _)| *path != MARK).map(znode).collect(),
+            nodes: REQUIRED_ZNODES.into_iter().filter(|(path, _)| *path != MARK).map(znode).collect(),
             sessions: BTreeSet::new(),
             last_session: 0,
             watches: BTreeMap::new(),
@@ -79,7 +79,7 @@ impl Ensemble {
     }
 
     /// Expires a session, and returns the watches that fire.
-    pub fn expire(&mut self, session: u64) -> Vec<Told> {
+    pub fn expire(&mut self, session: u64) -> Vec<Watch> {
         self.sessions.remove(&session);
         self.watches.values_mut().for_each(|watches| watches.retain(|(owner, _)| *owner != session));
         let gone: Vec<String> =
@@ -87,17 +87,23 @@ impl Ensemble {
         gone.iter().flat_map(|path| self.fire(path)).collect()
     }
 
-    fn fire(&mut self, path: &str) -> BTreeSet<Told> {
+    fn fire(&mut self, path: &str) -> BTreeSet<Watch> {
         self.watches.remove(path).unwrap_or_default()
     }
 
     /// Executes a request, and returns its result and the watches that fire.
-    pub fn ask(&mut self, session: u64, token: u64, operation: &Operation) -> (Result<Answer, Failure>, Vec<Told>) {
+    pub fn execute(
+        &mut self,
+        session: u64,
+        token: u64,
+        operation: &Operation,
+    ) -> (Result<Response, Failure>, Vec<Watch>) {
         if !self.is_open(session) {
             return (Err(Failure::Expired), Vec::new());
         }
-        let read =
-            |nodes: &BTreeMap<String, Stored>, path: &str| Ok(Answer::Node(nodes.get(path).map(|at| at.node.clone())));
+        let read = |nodes: &BTreeMap<String, Stored>, path: &str| {
+            Ok(Response::Node(nodes.get(path).map(|at| at.node.clone())))
+        };
         let response = match operation {
             Operation::Read { path } => read(&self.nodes, path),
             Operation::Watch { path } => {
@@ -107,14 +113,14 @@ impl Ensemble {
             Operation::List { path } => {
                 let below = format!("{path}/");
                 let names = self.nodes.keys().filter_map(|known| known.strip_prefix(&below));
-                Ok(Answer::Names(names.filter(|name| !name.contains('/')).map(str::to_owned).collect()))
+                Ok(Response::Names(names.filter(|name| !name.contains('/')).map(str::to_owned).collect()))
             }
             Operation::Write(changes) => return self.write(session, changes),
         };
         (response, Vec::new())
     }
 
-    fn write(&mut self, session: u64, changes: &[Change]) -> (Result<Answer, Failure>, Vec<Told>) {
+    fn write(&mut self, session: u64, changes: &[Change]) -> (Result<Response, Failure>, Vec<Watch>) {
         // No multi-operation here touches a znode twice, so each change can be checked against the current state.
         let fits = |change: &Change| match change {
             Change::Check { path, version } => self.nodes.get(path).is_some_and(|at| at.node.version == *version),
@@ -148,7 +154,7 @@ impl Ensemble {
                 }
             }
         }
-        (Ok(Answer::Written), fired)
+        (Ok(Response::Written), fired)
     }
 
     fn check_writer(&mut self, session: u64, path: &str, data: &[u8]) {
@@ -160,6 +166,6 @@ impl Ensemble {
         let newest = self.writers.last_key_value().map_or(0, |(epoch, _)| *epoch);
         assert!(epoch >= newest, "the controller of epoch {epoch} writes after that of {newest}");
         let writer = *self.writers.entry(epoch).or_insert(session);
-        assert_eq!(writer, session, "two write under epoch {epoch}");
+        assert_eq!(writer, session, "two controllers write in epoch {epoch}");
     }
 }

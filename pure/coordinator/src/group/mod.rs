@@ -166,7 +166,7 @@ impl Coordinator {
     }
 
     pub fn decide(&mut self, now: Now, token: Token, command: Command) -> Decision {
-        assert!(self.is_loaded, "the broker answers for a coordinator that loads");
+        assert!(self.is_loaded, "the broker rejects requests while a coordinator loads");
         if decide::is_group_id_refused(&command) {
             let reply = decide::refuse(command, ErrorCode::INVALID_GROUP_ID);
             return Decision { now_replies: vec![(token, reply)], ..Decision::default() };
@@ -325,7 +325,7 @@ impl Machine for Coordinator {
     type Reply = Reply;
     type Undo = Undo;
     type Next = share::Next;
-    type Wish = share::Wish;
+    type Wish = share::StateRequest;
 
     fn next_wake(&self) -> Option<Instant> {
         self.next_wake()

@@ -6,7 +6,7 @@
 //! release commits. `version N` sets `transaction.version`, and `epoch CLIENT N` skips to a producer epoch.
 
 use super::command::{AddPartitions, Command, End, Init, List, Reply};
-use super::{Config, Coordinator, Decision, Marking, Next, Place, Producer, State, Token};
+use super::{Config, Coordinator, Decision, MarkerRequest, NamedPartition, Next, Producer, State, Token};
 use crate::machine::{Machine, Record};
 use expect_test::{Expect, expect};
 use std::collections::{BTreeMap, VecDeque};
@@ -40,7 +40,7 @@ struct World {
     slow: Option<VecDeque<Held>>,
     clients: BTreeMap<String, Client>,
     in_flight: BTreeMap<Token, (String, Command)>,
-    markings: Vec<Marking>,
+    markings: Vec<MarkerRequest>,
     next_token: Token,
     next_id: i64,
     output: String,
@@ -50,7 +50,7 @@ fn start(now: i64) -> Now {
     Now { at: Instant(u64::try_from(now).expect("later") * 1000), wall: Timestamp(now) }
 }
 
-fn places(words: &[&str]) -> std::collections::BTreeSet<Place> {
+fn places(words: &[&str]) -> std::collections::BTreeSet<NamedPartition> {
     let place = |word: &&str| {
         let (topic, index) = word.rsplit_once('-')?;
         Some((Text::from(topic), PartitionIndex(index.parse().ok()?)))
@@ -151,7 +151,7 @@ impl World {
                 self.print(format_args!("  {id}: {line}"));
             }
             [client, verb, ref rest @ ..] => self.send(client, verb, rest),
-            _ => panic!("what is {line}?"),
+            _ => panic!("unknown command {line}"),
         }
     }
 
@@ -184,7 +184,7 @@ impl World {
                 "commit" | "abort" => {
                     Command::End(End { id, producer, commit: verb == "commit", bumps_epoch: has("new"), fresh: None })
                 }
-                _ => panic!("what is {verb}?"),
+                _ => panic!("unknown verb {verb}"),
             }
         };
         self.decide(client.to_owned(), command);
@@ -235,7 +235,7 @@ impl World {
 
     fn receive(&mut self, replies: Vec<(Token, Reply)>) {
         for (token, reply) in replies {
-            let (client, command) = self.in_flight.remove(&token).expect("each is answered once");
+            let (client, command) = self.in_flight.remove(&token).expect("each request gets one response");
             let result = |error: ErrorCode| if error.is_ok() { "done".to_owned() } else { error.to_string() };
             let line = match reply {
                 Reply::WantsProducerId => {
@@ -257,7 +257,9 @@ impl World {
                 Reply::Init(Err(error)) | Reply::End(Err(error)) | Reply::Verify(Err(error)) => result(error),
                 Reply::AddPartitions(error) => result(error),
                 Reply::Verify(Ok(parts)) => {
-                    let part = |((topic, index), code): (Place, ErrorCode)| format!("{topic}-{index} {}", result(code));
+                    let part = |((topic, index), code): (NamedPartition, ErrorCode)| {
+                        format!("{topic}-{index} {}", result(code))
+                    };
                     parts.into_iter().map(part).collect::<Vec<_>>().join(", ")
                 }
                 other => format!("{other:?}"),
@@ -614,9 +616,9 @@ fn an_exhausted_epoch_leads_to_a_new_producer_id() {
     let mut world = World::new();
     world.run("a init x");
     let id = Text::from("x");
-    let metadata = &mut world.machine.transactions.get_mut(&id).expect("it has begun").metadata;
+    let metadata = &mut world.machine.transactions.get_mut(&id).expect("it has started").metadata;
     metadata.producer.epoch = ProducerEpoch(i16::MAX - 3);
-    world.clients.get_mut("a").expect("it has begun").producer.epoch = ProducerEpoch(i16::MAX - 3);
+    world.clients.get_mut("a").expect("it has started").producer.epoch = ProducerEpoch(i16::MAX - 3);
     let script = "a add t-0 new
          a commit new
          marked

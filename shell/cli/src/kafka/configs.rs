@@ -82,6 +82,7 @@ async fn run(given: &Arguments, session: &Session) -> Result<(), CliError> {
             return Err(given.usage(format!("--entity-type must be one of {known}")));
         }
     }
+    // Kafka's exact text: scripts parse this output.
     say(match name.unwrap_or_default() {
         "" => format!("Completed updating default config for {many} in the cluster."),
         name => format!("Completed updating config for {} {name}.", many.trim_end_matches('s')),
@@ -105,7 +106,7 @@ async fn existing(session: &Session, many: &str) -> Result<Vec<String>, Error> {
         return Ok(session.client.overview().await?.topics.iter().map(|topic| topic.name.to_string()).collect());
     }
     if many.starts_with("broker") {
-        let brokers = session.client.roster().await?.brokers.into_iter().filter(|known| !known.is_fenced);
+        let brokers = session.client.describe_cluster().await?.brokers.into_iter().filter(|known| !known.is_fenced);
         return Ok(brokers.map(|known| known.broker.node.to_string()).chain([String::new()]).collect());
     }
     let mut names = BTreeSet::new();
@@ -138,6 +139,7 @@ async fn describe(
         names.retain(|known| name.is_none_or(|name| name == known));
     }
     if let Some(name) = name.filter(|_| names.is_empty()) {
+        // Kafka's exact text: scripts parse this output.
         return say(format!("The {one} '{name}' doesn't exist and doesn't have dynamic config."));
     }
     for name in names {

@@ -15,13 +15,13 @@ fn wait_for(world: &World, what: &str, is_it: impl Fn(&Value) -> bool) -> Value 
         if let Some(line) = lines.into_iter().find(&is_it) {
             return line;
         }
-        assert!(world.is_patient(), "no line tells of {what}: {log}");
+        assert!(world.is_patient(), "no line reports {what}: {log}");
         std::thread::sleep(Duration::from_millis(20));
     }
 }
 
 #[test]
-fn lines_of_json_say_what_they_are_about() {
+fn json_log_lines_have_context_fields() {
     let disks = ["one", "two"].map(|name| format!("{}/log-{}-{name}", env!("CARGO_TARGET_TMPDIR"), std::process::id()));
     let [one, two] = &disks;
     let world = World::with(&["--log-format", "json", "--set", &format!("log.dirs={one},{two}")]);
@@ -67,7 +67,7 @@ fn its_level_is_changed_while_the_broker_runs() {
             kafka.request.logger  WARN   broker's logger
             root                  DEBUG  broker's logger
             $ config alter --broker-logger 1 root=LOUD
-            vltava: altering broker-logger `1`: Cannot set the log level of root to LOUD as it is not a supported log level. Valid log levels are DEBUG, ERROR, FATAL, INFO, TRACE, WARN (INVALID_CONFIG)
+            vltava: altering broker-logger `1`: Unknown level LOUD for logger root: use TRACE, DEBUG, INFO, WARN, ERROR or FATAL (INVALID_CONFIG)
             exit 1
             $ config alter --broker-logger 1 rooot=DEBUG
             vltava: altering broker-logger `1`: Logger rooot does not exist! There are root and kafka.request.logger (INVALID_CONFIG)
@@ -86,5 +86,5 @@ fn its_level_is_changed_while_the_broker_runs() {
     let before = world.log();
     world.run("topic create rivers");
     world.run("topic delete rivers");
-    assert_eq!(world.log(), before, "only errors are told");
+    assert_eq!(world.log(), before, "only errors are logged");
 }

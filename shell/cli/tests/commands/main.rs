@@ -30,9 +30,9 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 use vltava_process::{Process, vltava};
-use world::{PATIENCE, World};
+use world::{TIMEOUT_MAX, World};
 
-/// Runs lines of commands, each `< input` that it is to read, and compares what they print and how they end.
+/// Runs one command per line, with optional `< input`, and compares output and exit codes.
 fn check(world: &World, script: &str, expected: Expect) {
     let lines = script.lines().map(str::trim).filter(|line| !line.is_empty());
     expected.assert_eq(&lines.map(|line| world.run(line)).collect::<String>());
@@ -71,7 +71,7 @@ fn topics() {
             $ topic create rivers --json --if-not-exists
             {"created":false,"partitions":2,"replication_factor":1,"topic":"rivers"}
             $ topic create lakes --replication-factor 3
-            vltava: creating topic `lakes`: Unable to replicate the partition 3 time(s): The target replication factor of 3 cannot be reached because only 1 broker(s) are registered. (INVALID_REPLICATION_FACTOR)
+            vltava: creating topic `lakes`: Unable to replicate the partition 3 time(s): The replication factor exceeds the 1 registered broker(s). (INVALID_REPLICATION_FACTOR)
             exit 1
             $ topic create lakes --config retention.ms=long
             vltava: creating topic `lakes`: Invalid value long for configuration retention.ms: Not a number of type LONG (INVALID_CONFIG)
@@ -136,7 +136,7 @@ fn topics() {
                     1       1  1         1        0    0   0 B
                     2       1  1         1        0    0   0 B
             $ topic alter rivers --partitions 1
-            vltava: altering topic `rivers`: The topic rivers currently has 3 partition(s); 1 would not be an increase. (INVALID_PARTITIONS)
+            vltava: altering topic `rivers`: Topic rivers has 3 partition(s); the new count 1 must be higher. (INVALID_PARTITIONS)
             exit 1
             $ topic alter rivers --config max.message.bytes=-5
             vltava: altering topic `rivers`: Invalid value -5 for configuration max.message.bytes: Value must be at least 0 (INVALID_CONFIG)
@@ -233,7 +233,7 @@ fn records() {
 }
 
 #[test]
-fn records_in_other_shapes() {
+fn records_in_other_formats() {
     let world = World::start();
     check(
         &world,
@@ -296,7 +296,7 @@ fn records_in_other_shapes() {
             {"headers":[{"name":"a","value":"b"}],"key":"k","offset":3,"partition":1,"timestamp":TIME,"topic":"rivers","value_base64":"//4="}
         "#]],
     );
-    // What one prints the other reads.
+    // The consumer's output is valid input for the producer.
     let lines = world.feed("consume rivers -p 1 -o beginning -e --json", b"").stdout;
     world.run("topic create copy --partitions 2");
     world.feed("produce copy --from-json", &lines);
@@ -331,7 +331,7 @@ fn speed_is_measured() {
 }
 
 #[test]
-fn files_of_idle_partitions_leave_room_for_connections() {
+fn idle_partitions_leave_descriptors_for_connections() {
     let world = World::with_open_files(400);
     world.run("topic create rivers --partitions 260");
     // With one file for each partition these would be too many.
@@ -366,19 +366,19 @@ fn limits_of_connections_change_while_the_broker_runs() {
 }
 
 #[test]
-fn a_broker_does_not_start_that_would_delete_all_records() {
+fn a_setting_that_would_delete_all_records_prevents_startup() {
     let world = World::start();
     let serve = "serve --listen 127.0.0.1:0 --set vltava.http.listen=127.0.0.1:0";
     for setting in ["log.retention.hours=0", "log.retention.ms=0"] {
-        let folder = world.file("other");
+        let directory = world.file("other");
         let [stdout, stderr] = ["other.out", "other.log"].map(|name| world.file(name));
         let mut command = vltava();
-        command.args(serve.split(' ')).args(["--data-dir", &folder, "--set", setting]);
+        command.args(serve.split(' ')).args(["--data-dir", &directory, "--set", setting]);
         let mut broker = Process::spawn_split(&mut command, [stdout.as_ref(), stderr.as_ref()]).expect("it starts");
-        broker.wait_for(PATIENCE).expect(setting);
+        broker.wait_for(TIMEOUT_MAX).expect(setting);
         assert_eq!(broker.stdout(), "", "{setting} is taken");
-        let said = broker.output();
-        assert!(said.contains(setting.split('=').next().unwrap_or_default()), "{said}");
+        let printed = broker.output();
+        assert!(printed.contains(setting.split('=').next().unwrap_or_default()), "{printed}");
     }
 }
 
@@ -393,14 +393,14 @@ fn every_codec_and_acknowledgement_delivers() {
         sent.extend(lines.clone());
     }
     let total = sent.len();
-    // Nobody says when records that nobody acknowledges have arrived: as many are awaited as were sent.
+    // With acks=0 nothing confirms delivery, so wait for as many records as were sent.
     let out = world.run(&format!("consume rivers --from-beginning --max-messages {total}"));
     let received: Vec<&str> = out.lines().skip(1).collect();
     assert_eq!(received, sent);
 }
 
 #[test]
-fn bytes_that_are_no_text_survive() {
+fn binary_data_is_preserved() {
     let world = World::start();
     world.run("topic create rivers --partitions 1");
     world.feed("produce rivers", b"\xff\xfe\n\x00\n");
@@ -482,11 +482,11 @@ fn groups() {
     );
     let mut member = world.spawn("consume rivers --group readers");
     let mut lines = BufReader::new(member.stdout.take().expect("it is a pipe")).lines();
-    // It begins where the group ended: what is produced now is what it prints first.
+    // It resumes at the group's committed offset, so it prints the next produced record first.
     world.run("produce rivers < 5");
     assert_eq!(lines.next().expect("it prints").expect("a pipe can be read"), "5");
     while !world.run("group describe readers").contains("lag          0\n") {
-        assert!(world.is_patient(), "what was printed is not committed");
+        assert!(world.is_patient(), "the printed records are not committed");
     }
     check(
         &world,
@@ -559,10 +559,10 @@ fn a_group_shares_a_large_file() {
             member
         })
         .collect();
-    // Who reads what changes as members come: a record may be printed again, but none is left out.
+    // Assignments change as members join: a record may be printed twice, but none is skipped.
     let mut received = BTreeMap::new();
     while received.len() < lines.len() {
-        let line = printed.recv_timeout(PATIENCE).unwrap_or_else(|_| panic!("{} records came", received.len()));
+        let line = printed.recv_timeout(TIMEOUT_MAX).unwrap_or_else(|_| panic!("{} records arrived", received.len()));
         let line = line.expect("a pipe can be read");
         let mut parts = line.splitn(3, ' ').map(str::to_owned);
         received.insert((parts.next(), parts.next()), parts.next().expect("three parts"));
@@ -571,12 +571,12 @@ fn a_group_shares_a_large_file() {
     let mut received: Vec<String> = received.into_values().collect();
     received.sort();
     lines.sort();
-    assert!(received == lines, "what came out is not what went in");
+    assert!(received == lines, "the output differs from the input");
     assert!(world.run("group describe readers").contains("lag          0\n"));
 }
 
 #[test]
-fn a_group_goes_on_after_what_was_printed() {
+fn a_group_resumes_after_the_printed_records() {
     let world = World::start();
     world.run("topic create rivers --partitions 3");
     let lines: String = (0..20_000).map(|number| format!("{number:05}\n")).collect();
@@ -612,7 +612,7 @@ fn a_group_goes_on_after_what_was_printed() {
 }
 
 #[test]
-fn who_reads_no_more_has_nothing_committed_that_it_did_not_get() {
+fn a_closed_pipe_commits_no_unprinted_records() {
     let world = World::start();
     world.run("topic create rivers --partitions 3");
     let lines: String = (0..60_000).map(|number| format!("{number:05} of the rivers\n")).collect();
@@ -627,11 +627,11 @@ fn who_reads_no_more_has_nothing_committed_that_it_did_not_get() {
     let mut rest: Vec<&str> = std::str::from_utf8(&rest).expect("it is text").lines().chain([&*first]).collect();
     rest.sort_unstable();
     rest.dedup();
-    assert_eq!(rest.len(), 60_000, "some were committed that nobody has read");
+    assert_eq!(rest.len(), 60_000, "unread records were committed");
 }
 
 #[test]
-fn a_broker_that_is_not_there_is_said_so() {
+fn an_unreachable_broker_is_reported() {
     let world = World::without_broker();
     check(
         &world,
@@ -667,7 +667,7 @@ fn a_broker_that_is_not_there_is_said_so() {
 }
 
 #[test]
-fn options_of_kafkas_clients_are_taken() {
+fn kafka_client_options_are_accepted() {
     let world = World::start();
     let file = world.file("client.properties");
     std::fs::write(&file, format!("bootstrap.servers={}\nrequest.timeout.ms=5000\n", world.bootstrap()))
@@ -768,9 +768,9 @@ fn shells_complete_names() {
     assert_eq!(world.run("completion --names groups"), "$ completion --names groups\nreaders\n");
     assert_eq!(World::without_broker().run("completion --names topics"), "$ completion --names topics\n");
     let script = world.file("completion.bash");
-    std::fs::write(&script, world.feed("completion bash", b"").stdout).expect("the folder is there");
-    let binary = std::path::Path::new(env!("CARGO_BIN_EXE_vltava")).parent().expect("it lies in a folder");
-    let ask = |line: &str, place: usize| {
+    std::fs::write(&script, world.feed("completion bash", b"").stdout).expect("the directory exists");
+    let binary = std::path::Path::new(env!("CARGO_BIN_EXE_vltava")).parent().expect("it has a parent directory");
+    let complete = |line: &str, place: usize| {
         let words: Vec<&str> = line.split(' ').collect();
         let words = words.iter().map(|word| format!("'{word}'")).collect::<Vec<_>>().join(" ");
         let tail =
@@ -783,7 +783,7 @@ fn shells_complete_names() {
             .env("VLTAVA_BOOTSTRAP", world.bootstrap());
         String::from_utf8(shell.output().expect("there is bash").stdout).expect("it is text")
     };
-    assert!(ask("vltava topic describe ri", 3).contains("rivers"));
-    assert!(ask("vltava group describe r", 3).contains("readers"));
-    assert!(ask("vltava top", 1).contains("topic"));
+    assert!(complete("vltava topic describe ri", 3).contains("rivers"));
+    assert!(complete("vltava group describe r", 3).contains("readers"));
+    assert!(complete("vltava top", 1).contains("topic"));
 }

@@ -7,7 +7,7 @@ use vltava_client::{Client, Options, PartitionIndex, ProducerOptions, ProducerRe
 
 /// A producer with an open transaction in both partitions of a topic.
 async fn open(world: &World, id: &str) -> vltava_client::Producer {
-    let client = Client::connect(world.bootstrap()).await.expect("the broker is there");
+    let client = Client::connect(world.bootstrap()).await.expect("the broker is running");
     let cluster = Options { client_id: "billing".into(), ..Options::default() };
     let options = ProducerOptions { transactional_id: Some(id.into()), cluster, ..ProducerOptions::default() };
     let producer = client.producer(options);
@@ -20,7 +20,7 @@ async fn open(world: &World, id: &str) -> vltava_client::Producer {
             value: Some("x".into()),
             ..ProducerRecord::default()
         };
-        producer.send(record).await.expect("there is room").await.expect("the broker takes it");
+        producer.send(record).await.expect("there is capacity").await.expect("the broker accepts it");
     }
     producer
 }
@@ -110,7 +110,7 @@ fn an_open_transaction_is_listed_and_aborted() {
             $ kafka-transactions list --duration-filter 3600000
             TransactionalId	Coordinator	ProducerId	TransactionState
             $ kafka-transactions describe --transactional-id nope
-            vltava: Failed to describe transaction state of transactional-id `nope`: DescribeTransactions request for transactionalId `nope` failed because the ID could not be found.
+            vltava: transactional id `nope` does not exist
             exit 4
             $ kafka-transactions describe-producers --topic payments --partition 0
             ProducerId	ProducerEpoch	LatestCoordinatorEpoch	LastSequence	LastTimestamp	CurrentTransactionStartOffset

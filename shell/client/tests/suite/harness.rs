@@ -8,11 +8,11 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 use vltava_client::{
-    Client, ConsumedRecord, Consumer, Error, NewTopic, Offset, PartitionIndex, ProducerOptions, ProducerRecord, Spot,
-    Text,
+    Client, ConsumedRecord, Consumer, Error, NewTopic, Offset, PartitionIndex, ProducerOptions, ProducerRecord, Text,
+    TopicPartition,
 };
 
-pub const PATIENCE: Duration = Duration::from_secs(30);
+pub const TIMEOUT_MAX: Duration = Duration::from_secs(30);
 
 thread_local! {
     static NAME: RefCell<Text> = RefCell::default();
@@ -28,7 +28,7 @@ pub fn readers() -> Text {
     format!("{}-readers", topic()).into()
 }
 
-pub fn spot(partition: i32) -> Spot {
+pub fn topic_partition(partition: i32) -> TopicPartition {
     (topic(), PartitionIndex(partition))
 }
 
@@ -142,8 +142,8 @@ pub async fn produce(client: &Client, records: Vec<ProducerRecord>) -> Result<Ve
 pub async fn read(consumer: &Consumer, count: usize) -> Result<Vec<ConsumedRecord>, Error> {
     let mut records = Vec::new();
     while records.len() < count {
-        let polled = consumer.poll(PATIENCE).await?;
-        assert!(!polled.partitions().is_empty(), "nothing comes");
+        let polled = consumer.poll(TIMEOUT_MAX).await?;
+        assert!(!polled.partitions().is_empty(), "nothing arrives");
         records.extend(polled.into_iter().flat_map(|consumed| consumed.records));
     }
     Ok(records)

@@ -37,7 +37,7 @@ fn records_round_trip_with_every_codec() {
         }
         let client = Client::connect(&bootstrap).await?;
         let consumer = client.consumer(ConsumerOptions::default());
-        consumer.assign([(spot(1), Some(Offset(0)))]).await?;
+        consumer.assign([(topic_partition(1), Some(Offset(0)))]).await?;
         let read = read(&consumer, codecs.len()).await?;
         let headers_read: Vec<_> = read.iter().map(|record| record.headers[0].1.clone().expect("a value")).collect();
         assert_eq!(headers_read, codecs);
@@ -54,11 +54,11 @@ fn records_keep_their_order_when_the_buffer_is_full() {
         let seen = Arc::new(Mutex::new(Vec::new()));
         for _ in 0..5000 {
             let seen = seen.clone();
-            let note = move |stored: Result<_, Error>| seen.lock().expect("nobody panics").push(stored);
+            let note = move |stored: Result<_, Error>| seen.lock().expect("no thread panics").push(stored);
             producer.send_with(record(0, "a record of some length, so that memory runs out"), note).await;
         }
         producer.flush().await;
-        let seen = std::mem::take(&mut *seen.lock().expect("nobody panics"));
+        let seen = std::mem::take(&mut *seen.lock().expect("no thread panics"));
         let offsets: Vec<_> = seen.into_iter().map(|stored| stored.map(|stored| stored.offset)).collect();
         assert_eq!(offsets, (0..5000).map(|at| Ok(Some(Offset(at)))).collect::<Vec<_>>());
         let metrics = producer.metrics();
@@ -168,18 +168,18 @@ fn typed_records_round_trip() {
         producer.send(record, Some(&7_i64), Some(&vec!["Vltava", "Labe"])).await?.await?;
         let client = Client::connect(&bootstrap).await?;
         let consumer = client.consumer(ConsumerOptions::default());
-        consumer.assign([(spot(0), Some(Offset(0)))]).await?;
+        consumer.assign([(topic_partition(0), Some(Offset(0)))]).await?;
         let read = read(&consumer, 1).await?;
         assert_eq!(read[0].key.as_deref(), Some(&7_i64.to_be_bytes()[..]));
         assert_eq!(read[0].value.as_deref(), Some(&br#"["Vltava","Labe"]"#[..]));
-        consumer.seek(spot(0), Offset(0)).await?;
+        consumer.seek(topic_partition(0), Offset(0)).await?;
         let typed = TypedConsumer::new(consumer, read_number::<i64>, read_json::<Vec<String>>);
-        let read = typed.poll(PATIENCE).await?;
+        let read = typed.poll(TIMEOUT_MAX).await?;
         assert_eq!((read[0].key, &read[0].value[..]), (Some(7), &["Vltava".to_owned(), "Labe".to_owned()][..]));
         produce(&client, vec![ProducerRecord::new(topic(), "no JSON").partition(0)]).await?;
-        let bad = typed.poll(PATIENCE).await.expect_err("it is no JSON");
+        let bad = typed.poll(TIMEOUT_MAX).await.expect_err("it is not JSON");
         assert!(bad.to_string().starts_with("partition 0, offset 1: "), "{bad}");
-        assert_eq!(typed.poll(PATIENCE).await.expect_err("nobody has gone on"), bad);
+        assert_eq!(typed.poll(TIMEOUT_MAX).await.expect_err("no member has continued"), bad);
         Ok(())
     });
 }

@@ -25,13 +25,13 @@ const BROKER_KEY: &str = include_str!("../guide/broker-key.pem");
 const STORE: &str = include_str!("../guide/store.p12.base64");
 
 /// A temporary directory, removed on drop.
-pub struct Folder(pub PathBuf);
+pub struct TempDir(pub PathBuf);
 
-impl Folder {
-    pub fn new(name: &str) -> Folder {
+impl TempDir {
+    pub fn new(name: &str) -> TempDir {
         let directory = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(format!("{name}-{}", std::process::id()));
-        std::fs::create_dir_all(&directory).expect("the build's folder can be written to");
-        Folder(directory)
+        std::fs::create_dir_all(&directory).expect("the build directory is writable");
+        TempDir(directory)
     }
 
     pub fn write(&self, name: &str, bytes: &[u8]) -> String {
@@ -41,7 +41,7 @@ impl Folder {
     }
 }
 
-impl Drop for Folder {
+impl Drop for TempDir {
     fn drop(&mut self) {
         let _ = std::fs::remove_dir_all(&self.0);
     }
@@ -51,14 +51,14 @@ impl Drop for Folder {
 async fn broker(certificate: &str, key: &str) -> String {
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).expect("it is a key");
-    let key = provider.key_provider.load_private_key(key).expect("it is of a kind that is known");
+    let key = provider.key_provider.load_private_key(key).expect("its type is known");
     let certificate = CertificateDer::from_pem_slice(certificate.as_bytes()).expect("it is a certificate");
     let shown = SingleCertAndKey::from(CertifiedKey::new(vec![certificate], key));
     let builder = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
     let config = builder.expect("there are versions").with_no_client_auth().with_cert_resolver(Arc::new(shown));
     fake::broker_with_tls(TlsAcceptor::from(Arc::new(config)), |address, request| match request {
         Request::Metadata(_) => Some(fake::metadata(address, &[("rivers", Code::NONE)])),
-        other => panic!("nobody asks this: {other:?}"),
+        other => panic!("unexpected request: {other:?}"),
     })
     .await
 }
@@ -75,7 +75,7 @@ async fn describe_topic(bootstrap: &str, options: &[(&str, &str)]) -> Result<(),
 pub fn signed(names: &[&str]) -> [String; 3] {
     let mut params = CertificateParams::default();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    let ca = CertifiedIssuer::self_signed(params, KeyPair::generate().expect("a key")).expect("it signs itself");
+    let ca = CertifiedIssuer::self_signed(params, KeyPair::generate().expect("a key")).expect("it is self-signed");
     let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
     let (mut params, key) = (CertificateParams::new(names).expect("names"), KeyPair::generate().expect("a key"));
     params.distinguished_name.push(DnType::CommonName, "localhost");
@@ -86,7 +86,7 @@ pub fn signed(names: &[&str]) -> [String; 3] {
 #[test]
 fn certificates_from_kafkas_documentation_are_accepted() {
     run(async {
-        let directory = Folder::new("guide");
+        let directory = TempDir::new("guide");
         let trusted = directory.write("authority.pem", CA.as_bytes());
         let bootstrap = broker(BROKER, BROKER_KEY).await;
         describe_topic(&bootstrap, &[("security.protocol", "SSL"), ("ssl.truststore.location", &trusted)]).await
@@ -97,7 +97,7 @@ fn certificates_from_kafkas_documentation_are_accepted() {
 fn a_key_store_may_also_contain_the_ca() {
     run(async {
         let [ca, certificate, key] = signed(&["localhost"]);
-        let directory = Folder::new("store");
+        let directory = TempDir::new("store");
         let letters: String = STORE.split_whitespace().collect();
         let options = [
             ("security.protocol", "SSL"),
@@ -116,7 +116,7 @@ fn a_key_store_may_also_contain_the_ca() {
 fn a_broker_may_have_its_host_in_the_common_name_alone() {
     run(async {
         let [ca, certificate, key] = signed(&[]);
-        let directory = Folder::new("name");
+        let directory = TempDir::new("name");
         let trusted = directory.write("authority.pem", ca.as_bytes());
         let options = [("security.protocol", "SSL"), ("ssl.truststore.location", trusted.as_str())];
         describe_topic(&broker(&certificate, &key).await, &options).await
@@ -131,8 +131,8 @@ fn a_self_signed_certificate_can_be_its_own_trust_store() {
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.distinguished_name.push(DnType::CommonName, "localhost");
         let key = KeyPair::generate().expect("a key");
-        let certificate = params.self_signed(&key).expect("it signs itself").pem();
-        let directory = Folder::new("itself");
+        let certificate = params.self_signed(&key).expect("it is self-signed").pem();
+        let directory = TempDir::new("itself");
         let trusted = directory.write("trusted.pem", certificate.as_bytes());
         let bootstrap = broker(&certificate, &key.serialize_pem()).await;
         describe_topic(&bootstrap, &[("security.protocol", "SSL"), ("ssl.truststore.location", &trusted)]).await
@@ -150,7 +150,7 @@ fn token_requests_are_retried_while_the_oauth_server_is_busy() {
                 ("503 Service Unavailable", "later"),
                 ("200 OK", r#"{"access_token":"t0k3n","expires_in":3600}"#),
             ] {
-                let (mut stream, _) = listener.accept().await.expect("somebody connects");
+                let (mut stream, _) = listener.accept().await.expect("a client connects");
                 let mut received = Vec::new();
                 while !received.ends_with(b"client_credentials") {
                     assert!(stream.read_buf(&mut received).await.expect("it can be read") > 0, "a request is whole");
@@ -168,7 +168,7 @@ fn token_requests_are_retried_while_the_oauth_server_is_busy() {
                 Some(SaslAuthenticateResponse::default().into())
             }
             Request::Metadata(_) => Some(fake::metadata(address, &[("rivers", Code::NONE)])),
-            other => panic!("nobody asks this: {other:?}"),
+            other => panic!("unexpected request: {other:?}"),
         })
         .await;
         let options = [

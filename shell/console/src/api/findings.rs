@@ -6,7 +6,7 @@ use operations::health::{Health, SILENCE_MS_MAX, is_nearly_full};
 use operations::text::{count, name, size, some};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
-use vltava_client::{Error, LogDir, NodeId, Overview, Quorum, QuorumReplica, Spot};
+use vltava_client::{Error, LogDir, NodeId, Overview, Quorum, QuorumReplica, TopicPartition};
 
 /// The local broker's health issues that the findings from the protocol already cover for the whole cluster.
 const COVERED: [&str; 7] = [
@@ -143,7 +143,7 @@ impl Findings {
         let lagging =
             evidence.nodes.iter().filter(|(_, node)| node.out_of_sync > 0 || node.is_fenced && node.replicas > 0);
         let lagging = some(Vec::from_iter(lagging.map(|(id, _)| format!("broker {id}"))).into_iter());
-        let checks: [(&Vec<Spot>, _, _, _); 3] = [
+        let checks: [(&Vec<TopicPartition>, _, _, _); 3] = [
             (
                 leaderless,
                 Severity::Problem,
@@ -158,12 +158,14 @@ impl Findings {
             ),
             (under_replicated, Severity::Warning, "under-replicated", "A replica is down or lagging"),
         ];
-        for (spots, severity, state, cause) in checks.into_iter().filter(|(spots, ..)| !spots.is_empty()) {
+        for (topic_partitions, severity, state, cause) in
+            checks.into_iter().filter(|(topic_partitions, ..)| !topic_partitions.is_empty())
+        {
             let remedy = format!("Start {lagging} if down; otherwise check the log, disks and network there.");
             self.add(
                 severity,
-                format!("{} {state}", count(spots.len(), "partition")),
-                format!("{cause}: {}.", some(spots.iter().map(name))),
+                format!("{} {state}", count(topic_partitions.len(), "partition")),
+                format!("{cause}: {}.", some(topic_partitions.iter().map(name))),
                 &remedy,
             );
         }

@@ -12,6 +12,7 @@ use vltava_client::{ConsumedRecord, Consumer, ConsumerOptions, Error, Offset, Re
 
 /// A dead letter and the record that it stands for.
 pub struct Entry {
+    /// The topic and partition of the dead letter.
     pub spot: TopicPartition,
     pub letter: ConsumedRecord,
     /// `None` if the error headers are invalid.
@@ -22,7 +23,7 @@ pub struct Entry {
 
 impl Entry {
     pub(super) async fn read(
-        spot: TopicPartition,
+        topic_partition: TopicPartition,
         letter: ConsumedRecord,
         originals: &mut Originals<'_>,
     ) -> Result<Entry, OperationError> {
@@ -31,7 +32,7 @@ impl Entry {
             Some(failure) => originals.of(&letter, failure).await?,
             None => None,
         };
-        Ok(Entry { spot, letter, failure, original })
+        Ok(Entry { spot: topic_partition, letter, failure, original })
     }
 
     /// `processed`, `invalid`, `gone` or `pending`.

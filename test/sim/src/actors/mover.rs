@@ -45,7 +45,7 @@ impl Mover {
         for node in self.nodes.clone() {
             if self.in_flight.values().all(|(target, _)| *target != node) {
                 let request = DescribeLogDirsRequest { topics: None, ..Default::default() };
-                let number = self.host.engine.ask(now.at, Target::Node(node), request, TIMEOUT_MS);
+                let number = self.host.engine.send(now.at, Target::Node(node), request, TIMEOUT_MS);
                 self.in_flight.insert(number, (node, now.at));
             }
         }
@@ -64,10 +64,10 @@ impl Mover {
         topic.partitions = (0..6).filter(|_| self.rng.one_in(3)).collect();
         let wanted = AlterReplicaLogDir { path: Text::from_static(path), topics: vec![topic], ..Default::default() };
         let request = AlterReplicaLogDirsRequest { dirs: vec![wanted], ..Default::default() };
-        self.host.engine.ask(now.at, Target::Node(node), request, TIMEOUT_MS);
+        self.host.engine.send(now.at, Target::Node(node), request, TIMEOUT_MS);
     }
 
-    fn answers(&mut self) {
+    fn handle_responses(&mut self) {
         while let Some((number, result)) = self.host.engine.poll() {
             match (self.in_flight.remove(&number), result) {
                 (Some((node, sent_at)), Ok(Response::DescribeLogDirs(response))) => {
@@ -123,4 +123,4 @@ fn check_response(response: &AlterReplicaLogDirsResponse) {
     assert!(results.all(|result| known.contains(&result.error_code)), "a move is refused: {response:?}");
 }
 
-asks!(Mover);
+admin_actor!(Mover);

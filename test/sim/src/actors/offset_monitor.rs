@@ -3,7 +3,7 @@
 
 use crate::host::Host;
 use crate::ledger::SharedLedger;
-use client::{Admin, Options, Spot, Target};
+use client::{Admin, Options, Target, TopicPartition};
 use std::collections::BTreeMap;
 use types::{Instant, Now, Offset, Rng, Text};
 use wire::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
@@ -15,20 +15,20 @@ const TIMEOUT_MS: u64 = 1000;
 const SAFE_DOWNGRADE: i8 = 2;
 const UPGRADE: i8 = 1;
 
-pub struct Gauge {
+pub struct OffsetMonitor {
     host: Host<Admin>,
     ledger: SharedLedger,
     rng: Rng,
     /// Requests in flight by id: the partition, whether the last stable offset is requested, and the send time.
-    in_flight: BTreeMap<u64, (Spot, bool, Instant)>,
-    known: BTreeMap<(Spot, bool), (Instant, Offset)>,
+    in_flight: BTreeMap<u64, (TopicPartition, bool, Instant)>,
+    known: BTreeMap<(TopicPartition, bool), (Instant, Offset)>,
     next_act: Instant,
     changes_version: bool,
 }
 
-impl Gauge {
-    pub fn new(options: Options, ledger: SharedLedger, seed: u64, changes_version: bool) -> Gauge {
-        Gauge {
+impl OffsetMonitor {
+    pub fn new(options: Options, ledger: SharedLedger, seed: u64, changes_version: bool) -> OffsetMonitor {
+        OffsetMonitor {
             host: Host::new(Admin::new(options)),
             ledger,
             rng: Rng::new(seed),
@@ -41,8 +41,8 @@ impl Gauge {
 
     fn act(&mut self, now: Now) {
         self.next_act = now.at.plus_ms(50 + self.rng.below(200));
-        let spots = self.ledger.borrow().spots.clone();
-        for topic_partition in &spots {
+        let topic_partitions = self.ledger.borrow().topic_partitions.clone();
+        for topic_partition in &topic_partitions {
             self.host.engine.cluster.want(now.at, &topic_partition.0);
             let topic = self.host.engine.cluster.topic(&topic_partition.0);
             let Some(leader) = topic.and_then(|topic| topic.partition(topic_partition.1)?.leader) else { continue };
@@ -51,7 +51,7 @@ impl Gauge {
                     continue;
                 }
                 let request = list_offsets(topic_partition, is_stable);
-                let number = self.host.engine.ask(now.at, Target::Node(leader), request, TIMEOUT_MS);
+                let number = self.host.engine.send(now.at, Target::Node(leader), request, TIMEOUT_MS);
                 self.in_flight.insert(number, (topic_partition.clone(), is_stable, now.at));
             }
         }
@@ -68,11 +68,11 @@ impl Gauge {
                 feature_updates: vec![feature],
                 ..UpdateFeaturesRequest::default()
             };
-            self.host.engine.ask(now.at, Target::Controller, request, TIMEOUT_MS);
+            self.host.engine.send(now.at, Target::Controller, request, TIMEOUT_MS);
         }
     }
 
-    fn answers(&mut self) {
+    fn handle_responses(&mut self) {
         while let Some((number, result)) = self.host.engine.poll() {
             let Some((topic_partition, is_stable, sent_at)) = self.in_flight.remove(&number) else { continue };
             let Ok(Response::ListOffsets(response)) = result else { continue };
@@ -87,7 +87,7 @@ impl Gauge {
     }
 }
 
-fn list_offsets(topic_partition: &Spot, is_stable: bool) -> ListOffsetsRequest {
+fn list_offsets(topic_partition: &TopicPartition, is_stable: bool) -> ListOffsetsRequest {
     let partition = ListOffsetsPartition {
         partition_index: topic_partition.1.0,
         current_leader_epoch: -1,
@@ -108,4 +108,4 @@ fn list_offsets(topic_partition: &Spot, is_stable: bool) -> ListOffsetsRequest {
     }
 }
 
-asks!(Gauge);
+admin_actor!(OffsetMonitor);

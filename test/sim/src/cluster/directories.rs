@@ -2,13 +2,13 @@
 //!
 //! Uses its own random stream, so that other scenarios do not change.
 
-use super::{Cluster, OFFSETS, WELL_MS, Weather, node};
+use super::{Cluster, Faults, OFFSETS, RECOVERY_MS, node};
 use crate::actors::{Mover, options};
 use crate::broker::ROOTS;
 use crate::node::Crash;
 use crate::oracle::Excused;
 use crate::scenario::Sim;
-use client::{Options, Spot};
+use client::{Options, TopicPartition};
 use log::{ErrorKind, Fault, MemoryDisk, Operation};
 use std::collections::{BTreeMap, BTreeSet};
 use types::{Instant, PartitionIndex, Rng, Text};
@@ -32,7 +32,7 @@ pub struct Directories {
 }
 
 impl Directories {
-    pub fn draw(seed: u64, processes: usize, weather: &mut Weather) -> Directories {
+    pub fn draw(seed: u64, processes: usize, faults: &mut Faults) -> Directories {
         let mut rng = Rng::new(seed ^ SALT);
         let mut counts = vec![1; processes];
         let mut victim = None;
@@ -41,10 +41,10 @@ impl Directories {
             counts = (0..processes).map(|_| some(&mut rng)).collect();
             victim = (0..processes).rfind(|process| counts[*process] > 1 && rng.one_in(2));
         }
-        let victim = victim.filter(|_| weather.wipe.is_none());
-        let is_lost = processes >= 3 && weather.full.is_none() && rng.one_in(2) && victim.is_some();
+        let victim = victim.filter(|_| faults.wipe.is_none());
+        let is_lost = processes >= 3 && faults.full.is_none() && rng.one_in(2) && victim.is_some();
         if let Some(victim) = victim.filter(|_| is_lost) {
-            weather.save_what_is_at(victim);
+            faults.save_what_is_at(victim);
         }
         let congestion = Some(Rng::new(!seed ^ SALT)).filter(|rng| rng.clone().one_in(2));
         Directories { rng, congestion, counts, victim, is_lost, failed: None }
@@ -123,7 +123,7 @@ impl Cluster {
     fn fail_directory(&mut self, world: &mut Sim, victim: usize) {
         let recently = Instant(world.now().at.0.saturating_sub(1_000_000));
         // The data to be lost must be replicated elsewhere.
-        if self.directories.is_lost && !self.scenario.oracle.borrow().ailments(&self.nodes(), recently).is_empty() {
+        if self.directories.is_lost && !self.scenario.oracle.borrow().problems(&self.nodes(), recently).is_empty() {
             return;
         }
         let rng = &mut self.directories.rng;
@@ -156,7 +156,7 @@ impl Cluster {
         } else {
             program.disks[number].clear_faults();
         }
-        world.trace.say(world.now().at, format_args!("directory {number} of process {victim} is there again"));
+        world.trace.say(world.now().at, format_args!("directory {number} of process {victim} is back"));
         self.crash_one(world, victim, Crash::Kill);
         self.booked[victim] = world.processes[victim].ends();
         world.boot_later(victim, 1000 * self.directories.rng.below(500));
@@ -170,10 +170,13 @@ impl Cluster {
                 self.boot_all(world);
                 self.excuse_failed(world);
                 world.run(world.now().at.plus_ms(200));
-                let ailments = self.ailments(world);
-                let late = world.now().at >= since.plus_ms(WELL_MS);
-                assert!(!late, "{WELL_MS} ms after the last fault but a directory's not all is well: {ailments:?}");
-                if ailments.is_empty() {
+                let problems = self.problems(world);
+                let late = world.now().at >= since.plus_ms(RECOVERY_MS);
+                assert!(
+                    !late,
+                    "unhealthy {RECOVERY_MS} ms after the last fault, apart from the failed directory: {problems:?}"
+                );
+                if problems.is_empty() {
                     break;
                 }
             }
@@ -188,14 +191,15 @@ impl Cluster {
         let mut oracle = self.scenario.oracle.borrow_mut();
         let disks = &world.processes[victim].program.disks;
         let partitions_on = |at: usize| disks[at].files().into_iter().filter_map(|(path, _)| topic_partition(&path));
-        let mut served: BTreeSet<Spot> = (0..disks.len()).filter(|at| *at != number).flat_map(partitions_on).collect();
+        let mut served: BTreeSet<TopicPartition> =
+            (0..disks.len()).filter(|at| *at != number).flat_map(partitions_on).collect();
         partitions_on(number).for_each(|lost| _ = served.remove(&lost));
         oracle.excused = Some(Excused { node: node(victim), root: ROOTS[number], served });
     }
 }
 
 /// The partition that a file belongs to.
-fn topic_partition(path: &str) -> Option<Spot> {
+fn topic_partition(path: &str) -> Option<TopicPartition> {
     let (topic, index) = path.split_once('/')?.0.rsplit_once('-')?;
     Some((Text::from(topic), PartitionIndex(index.parse().ok()?)))
 }

@@ -32,15 +32,15 @@ impl Cluster {
         self.settle(world);
         self.scenario.oracle.borrow_mut().is_probing = false;
         world.pace = pace;
-        self.wait_until_well(world);
+        self.wait_until_healthy(world);
     }
 
     fn settle(&self, world: &mut Sim) {
         // Reports from just before a disk was replaced would pass for the new node having caught up.
         self.scenario.oracle.borrow_mut().views.clear();
-        self.wait_until_well(world);
+        self.wait_until_healthy(world);
         world.run(world.now().at.plus_ms(VOTE_RESTORED_MS));
-        self.wait_until_well(world);
+        self.wait_until_healthy(world);
     }
 
     pub(super) fn replace_disk(&mut self, world: &mut Sim, victim: usize) {
@@ -57,7 +57,7 @@ impl Cluster {
         let plan =
             Recovery::plan(&world.processes[survivor].program.disks, None, None).expect("the survivor has a log");
         assert!(plan.partitions.iter().all(|(_, fate)| *fate != PartitionFate::Behind), "{:?}", plan.partitions);
-        plan.apply().expect("the disk has room");
+        plan.apply().expect("the disk has space");
         world.trace.say(world.now().at, format_args!("the quorum is recovered from process {survivor}"));
         world.boot(survivor);
     }

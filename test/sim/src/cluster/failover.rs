@@ -5,7 +5,7 @@ use crate::actors::{Sender, options};
 use crate::node::Crash;
 use crate::scenario::{Kind, Sim};
 use crate::world::Pace;
-use client::{Acks, Options, ProducerOptions, Spot};
+use client::{Acks, Options, ProducerOptions, TopicPartition};
 use log::{ErrorKind, Fault, Operation};
 use std::collections::BTreeMap;
 use types::{NodeId, Text};
@@ -31,17 +31,17 @@ impl Cluster {
             // cannot tolerate a failure.
             world.run(world.now().at.plus_ms(3_000));
         }
-        self.wait_until_well(world);
+        self.wait_until_healthy(world);
         let led = self.partitions_of_one_leader();
         let leads = |process: &usize| led.values().next() == Some(&node(*process));
         let victim = (0..self.count()).find(leads).expect("brokers lead");
         self.crash_one(world, victim, Crash::Kill);
         self.wait_until_writable(world, &led, "was killed");
-        self.wait_until_well(world);
+        self.wait_until_healthy(world);
         self.lose_log(world);
         self.scenario.oracle.borrow_mut().is_probing = false;
         world.pace = pace;
-        self.wait_until_well(world);
+        self.wait_until_healthy(world);
     }
 
     /// Fails writes to one log of a leader. Another replica must lead the partition until the broker restarts.
@@ -62,13 +62,14 @@ impl Cluster {
     }
 
     /// Waits until the partitions accept records again, and fails after `FAIL_OVER_MS`.
-    fn wait_until_writable(&mut self, world: &mut Sim, led: &BTreeMap<Spot, NodeId>, what: &str) {
+    fn wait_until_writable(&mut self, world: &mut Sim, led: &BTreeMap<TopicPartition, NodeId>, what: &str) {
         let since = world.now().at;
         let late = loop {
             world.run(world.now().at.plus_ms(20));
             let oracle = self.scenario.oracle.borrow();
-            let is_open =
-                |topic_partition: &&Spot| oracle.taken.get(*topic_partition).is_none_or(|sent_at| *sent_at <= since);
+            let is_open = |topic_partition: &&TopicPartition| {
+                oracle.taken.get(*topic_partition).is_none_or(|sent_at| *sent_at <= since)
+            };
             let open: Vec<String> =
                 led.keys().filter(is_open).map(|(topic, index)| format!("{topic}-{index}")).collect();
             if open.is_empty() || world.now().at >= since.plus_ms(FAIL_OVER_MS) {
@@ -79,16 +80,16 @@ impl Cluster {
         world
             .trace
             .say(world.now().at, format_args!("led by others {after_ms} ms after {led:?} {what}: late {late:?}"));
-        assert!(late.is_empty(), "{FAIL_OVER_MS} ms after their leader {what}, {late:?} take no records");
+        assert!(late.is_empty(), "{FAIL_OVER_MS} ms after their leader {what}, {late:?} accept no records");
     }
 
     /// The partitions of permanent topics that one random broker leads, with that broker.
-    fn partitions_of_one_leader(&mut self) -> BTreeMap<Spot, NodeId> {
+    fn partitions_of_one_leader(&mut self) -> BTreeMap<TopicPartition, NodeId> {
         let oracle = self.scenario.oracle.borrow();
-        let stays = |topic_partition: &Spot| {
+        let stays = |topic_partition: &TopicPartition| {
             oracle.partitions.get(&topic_partition.0).is_some_and(|count| topic_partition.1.0 < *count)
         };
-        let all: BTreeMap<Spot, NodeId> = oracle
+        let all: BTreeMap<TopicPartition, NodeId> = oracle
             .led_by
             .iter()
             .filter(|(topic_partition, _)| stays(topic_partition))

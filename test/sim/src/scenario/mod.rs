@@ -8,7 +8,7 @@ use crate::actors::{Administrator, Auditor, GroupMember, NewTopic, Sender, Share
 use crate::broker::BrokerProgram;
 use crate::cluster;
 use crate::node::Crash;
-use crate::oracle::{Figures, Nature, Oracle, Promise, Reading};
+use crate::oracle::{Counts, Nature, Oracle, Promise, Reading};
 use crate::world::World;
 use broker::Settings;
 use client::{Acks, Assignor, ConsumerOptions, GroupOptions, Options, ProducerOptions, Reset};
@@ -103,7 +103,7 @@ impl Kind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Outcome {
     pub kind: Kind,
-    pub figures: Figures,
+    pub counts: Counts,
     pub hash: u64,
 }
 
@@ -170,7 +170,7 @@ pub fn run(seed: u64, kind: Option<Kind>, print: bool) -> Outcome {
 impl Scenario {
     pub fn outcome(&self, world: &Sim) -> Outcome {
         let oracle = self.oracle.borrow();
-        Outcome { kind: self.kind, figures: oracle.figures, hash: oracle.hash() ^ world.trace.hash() }
+        Outcome { kind: self.kind, counts: oracle.counts, hash: oracle.hash() ^ world.trace.hash() }
     }
 
     fn plan_topics(&mut self) {
@@ -388,7 +388,7 @@ impl Scenario {
         let ends = world.processes[0].ends();
         while world.processes[0].ends() == ends {
             world.run(world.now().at.plus_ms(5));
-            assert!(world.now().at < bound, "the broker has not stopped {STOP_MS} ms after it was asked to");
+            assert!(world.now().at < bound, "the broker did not stop within {STOP_MS} ms");
         }
     }
 
@@ -454,7 +454,7 @@ impl Scenario {
             if open == 0 && world.processes[0].is_up() {
                 break;
             }
-            assert!(world.now().at < bound, "{open} records have no answer {HEAL_MS} ms after the last fault");
+            assert!(world.now().at < bound, "{open} records have no result {HEAL_MS} ms after the last fault");
         }
         if self.kind == Kind::Kafka {
             self.run_kafka(world);
@@ -506,7 +506,7 @@ impl Scenario {
             }
             assert!(
                 world.now().at < bound,
-                "{HEAL_MS} ms after the last fault not all is read: audited is {is_audited}, by groups not {unread:?}"
+                "unread records {HEAL_MS} ms after the last fault: audited {is_audited}, unread by groups {unread:?}"
             );
         }
         self.oracle.borrow().check_end();

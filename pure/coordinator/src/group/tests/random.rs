@@ -4,7 +4,7 @@
 //! committed offset; replaying the log, compacted or not, restores the same groups and offsets.
 
 use crate::group::command::{
-    CommitPartition, CommitTopic, DeleteGroups, Heartbeat, Join, Leave, Leaver, OffsetCommit, OffsetDelete, Sync,
+    CommitPartition, CommitTopic, DeleteGroups, Heartbeat, Join, Leave, LeavingMember, OffsetCommit, OffsetDelete, Sync,
 };
 use crate::group::records::{Key, read_key, read_offset};
 use crate::group::tests::fixture::TestCluster;
@@ -157,7 +157,7 @@ impl World {
             16 if self.rng.one_in(3) => {
                 let by_instance = self.rng.one_in(2) && instance.is_some();
                 let member = if by_instance { Text::default() } else { member };
-                Command::Leave(Leave { group, members: vec![Leaver { member, instance, reason: None }] })
+                Command::Leave(Leave { group, members: vec![LeavingMember { member, instance, reason: None }] })
             }
             _ => self.commit(client),
         };
@@ -261,7 +261,7 @@ impl World {
 
     fn receive_all(&mut self, replies: &[(Token, Reply)]) {
         for (token, reply) in replies {
-            let (client_index, generation) = self.waiting.remove(token).expect("whoever asks is answered once");
+            let (client_index, generation) = self.waiting.remove(token).expect("each request gets one response");
             let Some(client) = self.clients.get_mut(client_index) else { continue };
             match reply {
                 Reply::Join(reply) => match reply.error {
@@ -351,7 +351,7 @@ impl World {
             self.advance(1_000);
         }
         assert_eq!(self.coordinator.counts(), Counts::default(), "seed {}", self.seed);
-        assert!(self.waiting.is_empty(), "seed {}: somebody waits for ever", self.seed);
+        assert!(self.waiting.is_empty(), "seed {}: a request never gets a response", self.seed);
         self.compare_replay();
     }
 }

@@ -15,7 +15,7 @@ fn topics_and_settings() {
     let world = World::start();
     let file = world.file("records.json");
     std::fs::write(&file, r#"{"partitions":[{"topic":"rivers","partition":0,"offset":1}],"version":1}"#)
-        .expect("the folder is there");
+        .expect("the directory exists");
     check(
         &world,
         "kafka-topics --create --topic rivers --partitions 2 --config retention.ms=3600000
@@ -69,7 +69,7 @@ fn topics_and_settings() {
             exit 2
             $ kafka-console-producer --topic rivers --property parse.key=true --property key.separator==
             $ kafka-get-offsets --topic nowhere
-            vltava: Could not match any topic-partitions with the specified filters
+            vltava: no partition matches the filters
             exit 4
             $ kafka-configs --describe --entity-type topics --entity-name rivers
             Dynamic configs for topic rivers are:
@@ -98,7 +98,7 @@ fn topics_and_settings() {
         &file,
         format!(r#"{{"partitions":[{{"topic":"rivers","partition":{partition},"offset":1}}],"version":1}}"#),
     )
-    .expect("the folder is there");
+    .expect("the directory exists");
     let deleted = world.run(&format!("kafka-delete-records --offset-json-file {file}"));
     let wanted =
         format!("operation\nRecords delete operation completed:\npartition: rivers-{partition}\tlow_watermark: 1\n");
@@ -217,9 +217,9 @@ fn moves() {
     let world = World::start();
     world.run("topic create rivers --partitions 1");
     let (topics, moves) = (world.file("topics.json"), world.file("moves.json"));
-    std::fs::write(&topics, r#"{"topics":[{"topic":"rivers"}],"version":1}"#).expect("the folder is there");
+    std::fs::write(&topics, r#"{"topics":[{"topic":"rivers"}],"version":1}"#).expect("the directory exists");
     std::fs::write(&moves, r#"{"version":1,"partitions":[{"topic":"rivers","partition":0,"replicas":[1]}]}"#)
-        .expect("the folder is there");
+        .expect("the directory exists");
     let ran = |command: &str| {
         let output = world.feed(command, b"");
         world.plain(&(String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr)))
@@ -312,7 +312,7 @@ fn cluster_tools_and_perf_tests() {
         Feature: transaction.version                       SupportedMinVersion: 0                SupportedMaxVersion: 2                FinalizedVersionLevel: 2                Epoch: OFFSET
         Feature: vltava.version                            SupportedMinVersion: 0                SupportedMaxVersion: 3                FinalizedVersionLevel: 3                Epoch: OFFSET
         $ kafka-features upgrade --feature nope=1
-        Could not upgrade nope to 1. The update failed for all features since the following feature had an error: Invalid update version 1 for feature nope. Local controller does not support this feature. (ID)
+        Could not upgrade nope to 1. No feature was updated. Invalid update version 1 for feature nope. Local controller does not support this feature. (ID)
         vltava: 1 out of 1 operation(s) failed.
         exit 1
         $ kafka-features downgrade --feature transaction.version=1

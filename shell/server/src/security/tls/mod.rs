@@ -19,7 +19,7 @@ pub use self_test::try_certificate;
 pub use session::Session;
 
 use crate::platform;
-use broker::sasl::Names;
+use broker::sasl::SslPrincipalRules;
 use client_verifier::ClientVerifier;
 use file_cache::FileCache;
 use rustls::crypto::CryptoProvider;
@@ -54,7 +54,7 @@ pub struct Server {
     uses_ktls: bool,
     options: Options,
     client_auth: ClientAuth,
-    names: Names,
+    names: SslPrincipalRules,
     allows_dn_changes: bool,
     allows_san_changes: bool,
     /// Warnings about protocol versions and cipher suites that are configured but not enabled.
@@ -180,7 +180,8 @@ impl Server {
 
 impl LoadedStores {
     fn read(options: &Options, client_auth: ClientAuth) -> Result<LoadedStores, String> {
-        let builder = ServerConfig::builder_with_provider(provider(options)).with_protocol_versions(&options.spoken());
+        let builder =
+            ServerConfig::builder_with_provider(provider(options)).with_protocol_versions(&options.protocol_versions());
         let builder =
             builder.map_err(|error| format!("ssl.cipher.suites has no suite for ssl.enabled.protocols: {error}"))?;
         let builder = match client_auth {
@@ -194,7 +195,7 @@ impl LoadedStores {
             }
         };
         let keys = options.key_selector()?;
-        let ends = keys.chains().flatten().filter_map(|der| Some(Certificate::read(der)?.ends())).min();
+        let ends = keys.chains().flatten().filter_map(|der| Some(Certificate::read(der)?.not_after())).min();
         let (leaves, mut warnings) = (keys.chains().filter_map(<[_]>::first).cloned().collect(), keys.warnings.clone());
         if client_auth == ClientAuth::Disabled && !options.truststore.is_empty() {
             warnings.extend(
@@ -279,8 +280,8 @@ pub fn options(lookup: Lookup<'_>) -> Result<Options, String> {
     })
 }
 
-fn names(rules: &str) -> Result<Names, String> {
-    Names::parse(rules).map_err(|why| format!("ssl.principal.mapping.rules: {why}"))
+fn names(rules: &str) -> Result<SslPrincipalRules, String> {
+    SslPrincipalRules::parse(rules).map_err(|why| format!("ssl.principal.mapping.rules: {why}"))
 }
 
 #[cfg(test)]
