@@ -1,7 +1,7 @@
 //! Leader appends: validates producer state, assigns offsets, rolls the segment if needed and writes once.
 
 use crate::producers::{Verdict, read_marker};
-use crate::{Disk, DiskError, DiskFile, Error, ErrorKind, Log, Open};
+use crate::{Disk, DiskError, DiskFile, Error, ErrorKind, Log, Open, Reason, Span};
 use record::{Batch, EndTransaction, Header};
 use std::hash::Hasher;
 use types::{ErrorCode, LeaderEpoch, Now, Offset, Timestamp};
@@ -97,11 +97,11 @@ impl<D: Disk> Log<D> {
             next = batch.header.next_offset();
             max_timestamp = max_timestamp.max(batch.header.max_timestamp);
         }
-        (self.used_at, self.resting) = (now.at, false);
+        self.open_files.touch(now.at);
         self.create_directory()?;
         // Write the epochs first, so that a full disk rejects both. An epoch without records must not remain: a
         // follower that reports it would be told that its log has diverged, with nothing to truncate.
-        let epochs_changed = self.epochs.assign(epoch, base_offset) || self.epochs_stale;
+        let epochs_changed = self.epochs.assign(epoch, base_offset) || self.durability.are_epochs_stale();
         let stored = if epochs_changed { self.write_epochs() } else { Ok(()) };
         let incoming = Incoming { newest: max_timestamp, bytes, next };
         let written = stored.and_then(|()| match batches {
@@ -112,7 +112,7 @@ impl<D: Disk> Log<D> {
             }
         });
         if let Err(error) = written {
-            self.epochs_stale |= self.epochs.truncate_end(base_offset);
+            self.drop_epochs_from(base_offset);
             return Err(error);
         }
         Ok((base_offset, max_timestamp))
@@ -172,7 +172,7 @@ impl<D: Disk> Log<D> {
             return if let Error::Full(error) = error { Error::Failed(error) } else { error };
         }
         let before = std::mem::take(&mut self.producers);
-        match self.truncate_to(now, end) {
+        match self.discard(now, Span::From(end), Reason::FailedAppend) {
             Ok(()) => {
                 self.producers.carry_over_from(before);
                 error
@@ -192,8 +192,8 @@ impl<D: Disk> Log<D> {
         let position = self.active_ref().bytes;
         let interval = self.config.index_interval_bytes;
         self.active().note(header, interval, now);
-        self.cache_tail_position(header.last_offset(), position);
-        self.unsnapshotted_bytes += header.size_bytes() as u64;
+        self.tail.push(header.last_offset(), position);
+        self.producer_schedule.appended(header.size_bytes() as u64);
         self.end = header.next_offset();
         match marker {
             Some(marker) => match self.producers.note_marker(header, marker) {
@@ -211,10 +211,16 @@ impl<D: Disk> Log<D> {
 
     pub(crate) fn write_epochs(&mut self) -> Result<(), Error> {
         let path = format!("{}/{}", self.identity.folder, crate::names::LEADER_EPOCH_CHECKPOINT);
-        self.epochs_unsynced = true;
-        self.disk.write_small(&path, &self.epochs.encode(), self.epochs_stale)?;
-        self.epochs_stale = false;
+        self.disk.write_small(&path, &self.epochs.encode(), self.durability.are_epochs_stale())?;
+        self.durability.epochs_written();
         Ok(())
+    }
+
+    /// Forgets the epochs that start at or after `end`, which the checkpoint may list.
+    pub(crate) fn drop_epochs_from(&mut self, end: Offset) {
+        if self.epochs.truncate_end(end) {
+            self.durability.invalidate_epochs();
+        }
     }
 
     /// The roll time of a segment, capped by `max.compaction.lag.ms` because the active segment is never compacted. The

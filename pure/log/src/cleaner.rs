@@ -52,7 +52,6 @@ pub struct CleanJob<D: Disk> {
     pub(crate) aborted: Vec<Offset>,
     /// Tombstones and markers from here on stay, because they are not uploaded yet.
     pub(crate) tombstones_from: Option<Offset>,
-    pub(crate) truncations: u32,
 }
 
 /// Cleaned segments that are ready to replace their sources.
@@ -60,7 +59,6 @@ pub struct CleanJob<D: Disk> {
 pub struct Cleaned {
     pub(crate) groups: Vec<Group>,
     pub(crate) cleaned_to: Offset,
-    pub(crate) truncations: u32,
 }
 
 /// One new segment.
@@ -76,6 +74,7 @@ pub(crate) struct Group {
     pub max_timestamp_offset: Offset,
     pub changed: Timestamp,
     pub has_aborted: bool,
+    pub aborted_digest: u32,
 }
 
 /// The latest offset of each key from `first_dirty` up to `end`.
@@ -170,7 +169,7 @@ impl<D: Disk> CleanJob<D> {
         if !groups.is_empty() {
             self.disk.sync_folder(&self.identity.folder)?;
         }
-        Ok(Cleaned { groups, cleaned_to: map.end, truncations: self.truncations })
+        Ok(Cleaned { groups, cleaned_to: map.end })
     }
 
     fn partition_dir(&self) -> PartitionDir<'_, D> {
@@ -441,6 +440,7 @@ impl<'a, D: Disk> Output<'a, D> {
             max_timestamp_offset: self.segment.max_timestamp_offset,
             changed: sources.last().map_or(self.job.now, |source| source.changed),
             has_aborted,
+            aborted_digest: txn_index::digest(&self.aborted),
         })
     }
 

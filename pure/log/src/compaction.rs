@@ -1,34 +1,33 @@
 //! Schedules compaction, selects its segments and swaps in the cleaned ones.
 
 use crate::cleaner::{CleanJob, Cleaned, Source};
+use crate::discard::Permit;
 use crate::index::Index;
 use crate::maintenance::older_than;
 use crate::segment::Segment;
-use crate::{Disk, Error, Job, Log, RemoveJob, names};
+use crate::{Disk, Error, Job, Log, Reason, RemoveJob, Span, names};
 use types::{Instant, Now, Offset, Timestamp};
 
-/// The backoff after a failed compaction.
-const BACKOFF_MS: u64 = 15_000;
 /// The segment files that compaction rewrites.
 const CLEANED_SUFFIXES: [&str; 4] = [names::INDEX, names::TIMEINDEX, names::TXNINDEX, names::LOG];
 
 impl<D: Disk> Log<D> {
     /// While paused, no compaction starts, and the result of a running one is discarded.
     pub fn set_cleaning_paused(&mut self, is_paused: bool) {
-        self.is_cleaning_paused = is_paused;
+        self.cleaning.set_paused(is_paused);
     }
 
     /// Starts a compaction if one is due and none is running.
     pub(crate) fn start_cleaning(&mut self, now: Now) -> Option<CleanJob<D>> {
-        if !self.may_clean() || now.at < self.clean_after {
+        if now.at < self.earliest_cleaning()? {
             return None;
         }
-        let first_dirty = self.cleaned_to.max(self.start);
+        let first_dirty = self.cleaning.offset().max(self.start);
         let end = self.first_uncleanable(now.wall, first_dirty);
         if !self.is_cleaning_due(now.wall, first_dirty, end) {
             return None;
         }
-        self.cleaning = true;
+        self.cleaning.start(self.durability.generation());
         let sources = self.segments.iter().take_while(|segment| segment.base < end).map(|segment| Source {
             base: segment.base,
             bytes: segment.bytes,
@@ -47,25 +46,26 @@ impl<D: Disk> Log<D> {
             producers: self.producers.retained_batches(),
             aborted: with_aborted.collect(),
             tombstones_from: self.remote.as_ref().and_then(|remote| remote.tombstones_from),
-            truncations: self.truncations,
         })
     }
 
-    fn may_clean(&self) -> bool {
+    /// `None` if no compaction may start until something else changes.
+    fn earliest_cleaning(&self) -> Option<Instant> {
         // Removing a tombstone would bring back the value of its key in the remote records.
         let is_all_local = !self.has_remote_records();
-        let is_enabled = self.config.cleanup.compact && self.config.cleaner_enable && !self.is_cleaning_paused;
-        is_enabled && !self.cleaning && !self.verifying && is_all_local
+        let is_enabled = self.config.cleanup.compact && self.config.cleaner_enable;
+        if !is_enabled || self.verification.is_running() || !is_all_local {
+            return None;
+        }
+        Some(self.cleaning.earliest_start()?.max(self.end_of_pause()?))
     }
 
     /// When a compaction may become due by time alone.
     pub(crate) fn next_cleaning(&self, now: Now) -> Option<Instant> {
-        if !self.may_clean() {
-            return None;
-        }
-        let first_dirty = self.cleaned_to.max(self.start);
+        let earliest = self.earliest_cleaning()?;
+        let first_dirty = self.cleaning.offset().max(self.start);
         if self.is_cleaning_due(now.wall, first_dirty, self.first_uncleanable(now.wall, first_dirty)) {
-            return Some(self.clean_after.max(now.at));
+            return Some(earliest.max(now.at));
         }
         let (min_lag_ms, max_lag_ms) = (self.config.min_compaction_lag_ms, self.config.max_compaction_lag_ms);
         let sealed = &self.segments[..self.segments.len() - 1];
@@ -121,25 +121,33 @@ impl<D: Disk> Log<D> {
         result: Result<Cleaned, Error>,
         jobs: &mut Vec<Job<D>>,
     ) -> Result<(), Error> {
-        self.cleaning = false;
+        let generation = self.cleaning.finish(now.at);
         let cleaned = match result {
             Ok(cleaned) => cleaned,
             Err(error) => {
-                self.clean_after = now.at.plus_ms(BACKOFF_MS);
-                return if error.is_fatal() { Err(error) } else { Ok(()) };
+                self.cleaning.fail(now.at);
+                // A truncation changes and removes the files that the job reads.
+                let is_outdated =
+                    matches!(error, Error::Corrupt { .. }) && generation != Some(self.durability.generation());
+                return if error.is_fatal() && !is_outdated { Err(error) } else { Ok(()) };
             }
         };
-        let mut all_swapped = true;
+        let span = Span::Before(cleaned.cleaned_to);
+        let is_valid = generation == Some(self.durability.generation())
+            && !self.cleaning.is_paused()
+            && self.may_discard(now, span, Reason::Compaction)?;
+        let (mut all_swapped, mut permit) = (true, None);
         for group in cleaned.groups {
             let at = self.segments.iter().position(|segment| segment.base == group.sources[0]);
             let unchanged_at = at.filter(|at| {
                 let segments = self.segments[*at..].iter().map(|segment| segment.base);
-                cleaned.truncations == self.truncations
-                    && !self.is_cleaning_paused
-                    && segments.take(group.sources.len()).eq(group.sources.iter().copied())
+                is_valid && segments.take(group.sources.len()).eq(group.sources.iter().copied())
             });
             match unchanged_at {
-                Some(at) => self.swap(now, at, &group).map_err(into_fatal)?,
+                Some(at) => {
+                    let granted = permit.take().map_or_else(|| self.authorize(now, span, Reason::Compaction), Ok)?;
+                    self.swap(now, at, &group, permit.insert(granted)).map_err(into_fatal)?;
+                }
                 None => {
                     // Retention or truncation removed a segment meanwhile, or cleaning was paused.
                     all_swapped = false;
@@ -148,7 +156,7 @@ impl<D: Disk> Log<D> {
             }
         }
         if all_swapped {
-            self.cleaned_to = self.cleaned_to.max(cleaned.cleaned_to);
+            self.cleaning.advance(cleaned.cleaned_to);
         }
         Ok(())
     }
@@ -159,15 +167,15 @@ impl<D: Disk> Log<D> {
     }
 
     /// A crash during the swap leaves either the old segments or a `.swap` file from which recovery completes it.
-    fn swap(&mut self, now: Now, at: usize, group: &crate::cleaner::Group) -> Result<(), Error> {
+    fn swap(&mut self, now: Now, at: usize, group: &crate::cleaner::Group, permit: &Permit) -> Result<(), Error> {
         let path = |suffix: &str| names::path(&self.identity.folder, group.base, suffix);
         let written = CLEANED_SUFFIXES.iter().filter(|suffix| group.has_aborted || **suffix != names::TXNINDEX);
         for suffix in written.clone() {
             let path = path(suffix);
             self.disk.rename(&format!("{path}{}", names::CLEANED), &format!("{path}{}", names::SWAP))?;
         }
-        self.schedule_deletion(now, &group.sources, &CLEANED_SUFFIXES)?;
-        self.schedule_deletion(now, &group.sources[1..], &[names::SNAPSHOT, names::GAP])?;
+        self.schedule_deletion(now, &group.sources, &CLEANED_SUFFIXES, permit)?;
+        self.schedule_deletion(now, &group.sources[1..], &[names::SNAPSHOT, names::GAP], permit)?;
         for suffix in written {
             let path = names::path(&self.identity.folder, group.base, suffix);
             self.disk.rename(&format!("{path}{}", names::SWAP), &path)?;
@@ -181,11 +189,12 @@ impl<D: Disk> Log<D> {
             max_timestamp_offset: group.max_timestamp_offset,
             changed: group.changed,
             has_aborted: group.has_aborted,
+            aborted_digest: group.aborted_digest,
             ..Segment::new(group.base, now.wall)
         };
         // Its contents are durable, but the rename is not yet.
-        self.sealed_unsynced = true;
-        self.open_sealed.retain(|base| !group.sources.contains(base));
+        self.durability.sealed_changed();
+        self.open_files.forget(&group.sources);
         self.segments.splice(at..at + group.sources.len(), [segment]);
         Ok(())
     }

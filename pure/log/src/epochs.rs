@@ -1,5 +1,7 @@
 //! The leader epoch cache (the start offset of each epoch) and its `leader-epoch-checkpoint` file.
 
+use crate::summary::add_to_digest;
+use std::ops::Range;
 use types::{LeaderEpoch, Offset};
 
 /// Epochs in ascending order with the offset of their first record, both strictly rising.
@@ -93,6 +95,16 @@ impl Epochs {
     /// Whether `truncate_start` would remove an epoch.
     pub(crate) fn has_ended_before(&self, start: Offset) -> bool {
         self.entries.get(1).is_some_and(|(_, known)| *known <= start)
+    }
+
+    /// A digest of the epoch at each of `offsets`.
+    pub(crate) fn digest(&self, offsets: Range<Offset>) -> u32 {
+        let first = self.at(offsets.start).filter(|_| !offsets.is_empty()).map(|epoch| (epoch, offsets.start));
+        let later = self.entries.iter().copied().filter(|(_, start)| *start > offsets.start && *start < offsets.end);
+        first
+            .into_iter()
+            .chain(later)
+            .fold(0, |digest, (epoch, start)| add_to_digest(digest, &[epoch.0.into(), start.0]))
     }
 
     pub(crate) fn entries(&self) -> &[(LeaderEpoch, Offset)] {

@@ -2,7 +2,7 @@
 
 use crate::append::{Incoming, RELATIVE_MAX};
 use crate::producers::read_marker;
-use crate::{Disk, Error, Log};
+use crate::{Disk, Error, Log, Reason, Span};
 use record::{Batches, Header, Invalid};
 use std::ops::Range;
 use types::{ErrorCode, LeaderEpoch, Now, Offset, Timestamp};
@@ -24,7 +24,7 @@ impl<D: Disk> Log<D> {
         let begins_before = first.header.base_offset < self.end;
         if begins_before {
             // The leader's log start offset is within a batch, which it sends whole. That batch starts this log.
-            self.truncate_fully_and_start_at(now, first.header.base_offset)?;
+            self.discard(now, Span::All { restart_at: first.header.base_offset }, Reason::LeaderStart)?;
         }
         self.create_directory()?;
         self.delay_first_expiry(now.at);
@@ -102,7 +102,7 @@ impl<D: Disk> Log<D> {
             next: last.header.next_offset(),
         };
         let end = self.end;
-        let (mut epochs_changed, mut after) = (self.epochs_stale, end);
+        let (mut epochs_changed, mut after) = (self.durability.are_epochs_stale(), end);
         for Piece { header, .. } in group {
             epochs_changed |= self.epochs.observe(header.leader_epoch, after, header.base_offset);
             after = header.next_offset();
@@ -115,7 +115,7 @@ impl<D: Disk> Log<D> {
                 false => Ok(()),
             });
         if let Err(error) = stored.and_then(|()| self.write(now, &[bytes], incoming)) {
-            self.epochs_stale |= self.epochs.truncate_end(end);
+            self.drop_epochs_from(end);
             return Err(error);
         }
         for piece in group {

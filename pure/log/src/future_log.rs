@@ -1,6 +1,6 @@
 //! The future log of a replica that is moving between log directories. It tracks the current log and then replaces it.
 
-use crate::{Disk, Error, Log, Resume, producer_snapshot};
+use crate::{Disk, Error, Log, Reason, Resume, Span, producer_snapshot};
 use types::Now;
 
 impl<D: Disk> Log<D> {
@@ -14,9 +14,9 @@ impl<D: Disk> Log<D> {
                     // Use the cached end offset, even if all its records are deleted here, so that each iteration makes
                     // progress.
                     let own = self.epochs.end_offset(known, self.end).map_or(self.start, |(_, end)| end);
-                    self.truncate_to(now, own.min(end))?;
+                    self.discard(now, Span::From(own.min(end)), Reason::Move)?;
                 }
-                None => self.truncate_fully_and_start_at(now, original.start)?,
+                None => self.discard(now, Span::All { restart_at: original.start }, Reason::Move)?,
             }
         }
         // A log without records has no epochs either.
@@ -26,8 +26,8 @@ impl<D: Disk> Log<D> {
             self.restart_like(now, original)?;
         }
         self.persist_start()?;
-        self.set_start_offset(original.start);
-        if self.is_created_on_disk && self.end == original.end && self.epochs != original.epochs {
+        self.discard(now, Span::Before(original.start), Reason::Move)?;
+        if self.durability.has_directory() && self.end == original.end && self.epochs != original.epochs {
             // If compaction removed an epoch's first batches, the remaining ones suggest a later start offset, and a
             // stale follower would keep uncommitted records.
             self.epochs = original.epochs.clone();
@@ -40,7 +40,7 @@ impl<D: Disk> Log<D> {
     /// Empties a future log from an earlier run if `original` may have been compacted since, for example while this log directory
     /// was offline. The copy would keep records whose tombstone or abort marker is gone.
     pub fn restart_if_compacted(&mut self, now: Now, original: &Log<D>) -> Result<(), Error> {
-        if original.config.cleanup.compact || original.cleaned_to > original.start {
+        if original.config.cleanup.compact || original.cleaning.offset() > original.start {
             self.restart_like(now, original)?;
         }
         Ok(())
@@ -48,23 +48,24 @@ impl<D: Disk> Log<D> {
 
     fn restart_like(&mut self, now: Now, original: &Log<D>) -> Result<(), Error> {
         if !original.has_remote_records() {
-            return self.truncate_fully_and_start_at(now, original.start);
+            return self.discard(now, Span::All { restart_at: original.start }, Reason::Move);
         }
         let (start, end) = (original.start, original.local_start_offset());
         let producers = producer_snapshot::encode(&original.newest_snapshot(end)?.0);
-        self.resume(now, &Resume { start, end, producers: &producers, epochs: original.epochs.entries() })
+        let resume = Resume { start, end, producers: &producers, epochs: original.epochs.entries() };
+        self.discard_and_resume(now, &resume, Reason::Move)
     }
 
     /// Replaces `original`, once this log has all its records and has been renamed to `directory`. The producer state
     /// may stem from records that are deleted by now, so it is taken from `original`.
     pub fn take_over(&mut self, original: &Log<D>, directory: &str) {
         self.identity.folder = directory.into();
-        self.directory_synced = self.is_created_on_disk;
+        self.durability.directory_synced();
+        self.gate.inherit(&original.gate);
         self.start = original.start;
         self.producers = original.producers.clone();
-        if self.is_created_on_disk {
-            // Makes the next tick write a producer snapshot.
-            self.unsnapshotted_bytes = u64::MAX / 2;
+        if self.durability.has_directory() {
+            self.producer_schedule.request_snapshot();
         }
     }
 }

@@ -20,9 +20,19 @@ pub(crate) struct Contents {
     pub has_metadata: bool,
     pub has_epochs: bool,
     pub is_inherited: bool,
+    pub accepts_loss: bool,
+    /// Segments that have an index but no `.log` file.
+    pub orphans: BTreeSet<Offset>,
+    /// Segments whose `.log` file has a name that the log gives to those it removes.
+    pub removed: BTreeSet<Offset>,
+    pub quarantined: Vec<String>,
+    /// The files that `remove_remains` deletes: first those of segments without a `.log` file, then the deleted ones.
+    orphaned_files: Vec<String>,
+    deleted_files: Vec<String>,
 }
 
-/// Completes or rolls back interrupted operations, and returns the resulting contents.
+/// Completes or rolls back interrupted operations, and returns the resulting contents. The remains of segments stay, because
+/// they tell a lost segment from a removed one.
 pub(crate) fn clear<D: Disk>(dir: PartitionDir<'_, D>, notes: &mut Vec<String>) -> Result<Contents, Error> {
     let mut list = dir.disk.list(dir.path)?;
     let remove = |name: &str| dir.disk.remove(&format!("{}/{name}", dir.path));
@@ -36,7 +46,8 @@ pub(crate) fn clear<D: Disk>(dir: PartitionDir<'_, D>, notes: &mut Vec<String>) 
         }
     }
     for name in &list {
-        if [names::DELETED, names::CLEANED, ".tmp"].iter().any(|suffix| name.ends_with(suffix)) {
+        if [names::DELETED, names::CLEANED, ".tmp"].iter().any(|suffix| name.ends_with(suffix)) && !is_deleted_log(name)
+        {
             remove(name)?;
         } else if name == names::RECALL {
             dir.disk.remove_folder(&format!("{}/{name}", dir.path))?;
@@ -47,6 +58,29 @@ pub(crate) fn clear<D: Disk>(dir: PartitionDir<'_, D>, notes: &mut Vec<String>) 
         finish_swap(dir, &list, base, notes)?;
     }
     contents(dir, notes)
+}
+
+fn is_deleted_log(name: &str) -> bool {
+    name.strip_suffix(names::DELETED).and_then(names::parse).is_some_and(|(_, suffix)| suffix == names::LOG)
+}
+
+/// Removes what is left of segments that are no longer in the log.
+pub(crate) fn remove_remains<D: Disk>(
+    dir: PartitionDir<'_, D>,
+    contents: &Contents,
+    notes: &mut Vec<String>,
+) -> Result<(), Error> {
+    let remove = |name: &String| dir.disk.remove(&format!("{}/{name}", dir.path));
+    for name in &contents.orphaned_files {
+        if !name.ends_with(names::GAP) {
+            notes.push(format!("removed the orphaned index file {name}"));
+        }
+        remove(name)?;
+    }
+    if !contents.orphaned_files.is_empty() {
+        dir.disk.sync_folder(dir.path)?;
+    }
+    Ok(contents.deleted_files.iter().try_for_each(remove)?)
 }
 
 /// Whether all files of a new segment were renamed from `.cleaned` to `.swap`. Until then the old segments are intact.
@@ -118,28 +152,33 @@ fn contents<D: Disk>(dir: PartitionDir<'_, D>, notes: &mut Vec<String>) -> Resul
             Some((base, names::TXNINDEX)) => drop(contents.aborted.insert(base)),
             Some((base, names::GAP)) => drop(contents.gaps.insert(base)),
             Some((start, names::REMOTE)) => contents.remote_start = Some(start),
-            Some(_) if name.ends_with(names::QUARANTINED) => {
-                notes.push(format!("{name} was quarantined by an earlier recovery; delete it if it is not needed"));
+            Some((base, _)) if name.ends_with(names::QUARANTINED) => {
+                notes.push(format!("{name} was quarantined earlier; delete it if it is not needed"));
+                contents.removed.insert(base);
+                contents.quarantined.push(name.clone());
+            }
+            Some((base, _)) if is_deleted_log(name) => {
+                contents.removed.insert(base);
+                contents.deleted_files.push(name.clone());
             }
             Some(_) => {}
             None => match name.as_str() {
                 names::PARTITION_METADATA => contents.has_metadata = true,
                 names::LEADER_EPOCH_CHECKPOINT => contents.has_epochs = true,
                 names::INHERITED => contents.is_inherited = true,
+                names::ACCEPT_LOSS => contents.accepts_loss = true,
                 _ => {}
             },
         }
     }
     for name in &list {
-        if let Some((base, names::INDEX | names::TIMEINDEX | names::TXNINDEX)) = names::parse(name)
-            && !contents.segments.contains(&base)
+        if let Some((base, suffix @ (names::INDEX | names::TIMEINDEX | names::TXNINDEX | names::GAP))) =
+            names::parse(name)
+            && contents.segments.binary_search(&base).is_err()
         {
-            notes.push(format!("removed the orphaned index file {name}"));
-            dir.disk.remove(&format!("{}/{name}", dir.path))?;
+            contents.orphans.extend((suffix != names::GAP).then_some(base));
+            contents.orphaned_files.push(name.clone());
         }
-    }
-    for base in contents.gaps.iter().filter(|base| contents.segments.binary_search(base).is_err()) {
-        dir.disk.remove(&names::path(dir.path, *base, names::GAP))?;
     }
     Ok(contents)
 }

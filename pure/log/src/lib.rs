@@ -2,6 +2,7 @@
 //! `Disk`. Knows nothing of replicas, requests or connections.
 
 mod append;
+mod audit;
 mod batches;
 pub mod checkpoint;
 mod chunk;
@@ -30,20 +31,19 @@ mod memory;
 mod names;
 mod producer_snapshot;
 mod producers;
-mod quarantine;
 mod read;
+mod rebuild;
 mod recall;
 mod recover;
 mod remote;
-mod resume;
 mod retention;
 mod scan;
 mod segment;
+mod state;
 mod summary;
 mod sync;
 mod tail;
 mod timestamps;
-mod truncate;
 mod txn_index;
 mod verify;
 
@@ -51,7 +51,7 @@ pub use append::{Appended, Origin};
 pub use chunk::{Chunk, ChunkWriter};
 pub use cleaner::{CleanJob, Cleaned};
 pub use config::{Cleanup, Config, RemoteConfig};
-pub use discard::Discard;
+pub use discard::{Discard, Reason, Resume, Span};
 pub use disk::{Disk, DiskError, DiskFile, DiskResult, ErrorKind, Open, Space};
 pub use dyn_disk::{DynDisk, DynFile};
 pub use error::Error;
@@ -66,7 +66,6 @@ pub use read::{FileRange, Range};
 pub use recall::Recall;
 pub use recover::{Recovery, Report, Trust};
 pub use remote::has_remote_records;
-pub use resume::Resume;
 pub use summary::{Evidence, Summary};
 pub use sync::{SyncJob, Synced};
 pub use timestamps::Dated;

@@ -1,20 +1,21 @@
 //! The part of recovery that loads the segments: finds where each ends, and tells compaction gaps, preallocated space, lost
 //! tails and corruption apart.
 
+use crate::audit::{self, Audit};
+use crate::discard::Permit;
+use crate::index::Index;
 use crate::index_check::StoredIndexes;
 use crate::leftovers::Contents;
 use crate::scan::{Found, Scan, Stop};
-use crate::segment::{PartitionDir, Segment, log_path};
+use crate::segment::{PartitionDir, Segment, first_batch, log_path};
 use crate::timestamps::read_batch;
-use crate::{
-    Disk, DiskFile, Error, Log, Open, Recovery, Report, Trust, gaps, has_legacy_messages, kafka, quarantine, tail,
-};
+use crate::{Disk, DiskFile, Error, Log, Open, Recovery, Report, Span, Trust, gaps, has_legacy_messages, kafka, tail};
 use record::Invalid;
 use types::{Offset, Timestamp};
 
 pub(crate) struct Loader<'a, D: Disk> {
     recovery: &'a Recovery<D>,
-    evidence: crate::Evidence,
+    audit: Audit,
     dir: PartitionDir<'a, D>,
     contents: &'a Contents,
     log: &'a mut Log<D>,
@@ -36,13 +37,13 @@ struct Current<'a, F> {
 impl<'a, D: Disk> Loader<'a, D> {
     pub(crate) fn new(
         recovery: &'a Recovery<D>,
-        evidence: crate::Evidence,
+        audit: Audit,
         contents: &'a Contents,
         log: &'a mut Log<D>,
         report: &'a mut Report,
     ) -> Loader<'a, D> {
         let after = contents.segments.first().copied().unwrap_or(recovery.start_offset);
-        Loader { recovery, evidence, dir: recovery.partition_dir(), contents, log, report, after }
+        Loader { recovery, audit, dir: recovery.partition_dir(), contents, log, report, after }
     }
 
     pub(crate) fn run(mut self) -> Result<(), Error> {
@@ -58,7 +59,9 @@ impl<'a, D: Disk> Loader<'a, D> {
                 segment.note_time();
             }
             segment.sealed_synced &= !indexes.truncate(self.dir.disk, &segment)?;
-            self.log.sealed_unsynced |= !later.is_empty() && !segment.sealed_synced;
+            if !later.is_empty() && !segment.sealed_synced {
+                self.log.durability.sealed_changed();
+            }
             if segment.max_timestamp < Timestamp(0) {
                 // As in Kafka, a segment without timestamps ages by its modification time.
                 segment.changed = current.file.modified().unwrap_or(segment.changed);
@@ -108,13 +111,14 @@ impl<'a, D: Disk> Loader<'a, D> {
             (self.log.end, self.after) = (next, next);
             return Ok(true);
         }
+        self.check_last_entry(current)?;
         if let Some(why) = self.scan_tail(current)? {
-            if !self.is_preallocated(current)? {
-                self.cut(current, &why)?;
+            if self.is_preallocated(current)? {
+                current.file.truncate(u64::from(current.segment.bytes))?;
+                current.segment.trim(self.dir, self.log.end)?;
+            } else if !self.cut(current, &why)? {
                 return Ok(false);
             }
-            current.file.truncate(u64::from(current.segment.bytes))?;
-            current.segment.trim(self.dir, self.log.end)?;
         }
         match next.filter(|next| self.log.end < *next) {
             Some(next) => self.cross_gap(current, next),
@@ -130,8 +134,24 @@ impl<'a, D: Disk> Loader<'a, D> {
         }
         segment.bytes = *length;
         let last = next.plus(-1);
-        (self.recovery.trust != Trust::PowerLost && segment.max_timestamp_offset == last)
+        let is_size_trusted =
+            !self.audit.accepts_loss() && (self.audit.summary.is_none() || self.audit.confirms_below(next));
+        (self.recovery.trust != Trust::PowerLost && is_size_trusted && segment.max_timestamp_offset == last)
             || matches!(segment.find(self.dir, last), Ok(Some(found)) if found.end() == *length)
+    }
+
+    /// Drops the indexes if their last entry does not lead to a batch, which would look like a torn write.
+    fn check_last_entry(&self, current: &mut Current<'_, D::File>) -> Result<(), Error> {
+        let Current { segment, file, length, .. } = current;
+        let Some(entry) = segment.offsets.newest() else { return Ok(()) };
+        match first_batch(self.dir, segment.base, &mut Scan::new(file, entry.position, *length), Some(entry)) {
+            Err(Error::Corrupt { .. }) => {
+                (segment.offsets, segment.times) = (Index::new(), Index::new());
+                (segment.max_timestamp, segment.max_timestamp_offset) = (Timestamp::NONE, Offset::NONE);
+                Ok(())
+            }
+            checked => checked.map(drop),
+        }
     }
 
     /// Walks the batches from the last index entry. Returns the reason if they end before the file does.
@@ -197,7 +217,7 @@ impl<'a, D: Disk> Loader<'a, D> {
     }
 
     fn is_takeover(&self) -> Result<bool, Error> {
-        Ok(self.evidence.is_takeover || self.is_from_kafka()?)
+        Ok(self.audit.is_takeover || self.is_from_kafka()?)
     }
 
     fn is_from_kafka(&self) -> Result<bool, Error> {
@@ -213,19 +233,30 @@ impl<'a, D: Disk> Loader<'a, D> {
     }
 
     /// Handles a segment that ends with a whole batch below `next`. Returns false if its tail was lost.
-    fn cross_gap(&mut self, current: &Current<'_, D::File>, next: Offset) -> Result<bool, Error> {
-        let Recovery { trust, recovery_point, cleaned_to, .. } = *self.recovery;
+    fn cross_gap(&mut self, current: &mut Current<'_, D::File>, next: Offset) -> Result<bool, Error> {
+        let Recovery { trust, recovery_point, start_offset, cleaned_to, .. } = *self.recovery;
         let (base, end) = (current.segment.base, self.log.end);
-        let marked = self.contents.gaps.contains(&next);
-        let durable = marked || trust != Trust::PowerLost || next <= recovery_point.max(cleaned_to);
-        let was_longer = current.indexes.reach(base, end);
-        if !was_longer && (durable || self.is_from_kafka()?) {
-            if !marked && !self.recovery.config.cleanup.compact && next > self.recovery.start_offset.max(cleaned_to) {
-                self.report.notes.push(format!(
-                    "offsets {end} to {} are missing after {}; unless the topic was once compacted, a segment file is lost",
-                    next.plus(-1),
-                    log_path(self.dir, base)
-                ));
+        let (marked, confirmed) = (self.contents.gaps.contains(&next), self.audit.confirms_below(next));
+        let durable = marked || confirmed || trust != Trust::PowerLost || next <= recovery_point.max(cleaned_to);
+        let was_longer = !confirmed && current.indexes.reach(base, end);
+        // A marker does not say where its gap begins, so it could hide the loss of the segment before it.
+        let is_explained = marked && !(end > base && self.audit.has_shrunk(end)) || confirmed || next <= start_offset;
+        // A log that has a summary was recovered before, which has marked all its gaps.
+        let is_lost =
+            self.audit.summary.is_some() && !is_explained && self.contents.removed.range(end..next).count() == 0;
+        let path = log_path(self.dir, base);
+        if self.audit.accepts_loss() && was_longer {
+            // The indexes must not report the loss again.
+            current.segment.trim(self.dir, end)?;
+        }
+        if self.audit.accepts_loss() || !was_longer && !is_lost && (durable || self.is_from_kafka()?) {
+            let missing = format!("offsets {end} to {} are missing after {path}", next.plus(-1));
+            if self.audit.accepts_loss() && (was_longer || !is_explained) {
+                self.report.notes.push(format!("{missing}; their loss was accepted"));
+            } else if !is_explained && !self.recovery.config.cleanup.compact && next > cleaned_to {
+                self.report
+                    .notes
+                    .push(format!("{missing}; unless the topic was once compacted, a segment file is lost"));
             }
             return match if marked { Ok(()) } else { gaps::mark(self.dir, &current.file, next) } {
                 // The checkpoints cover the gap until a later start has space for the marker. Any other gap has to wait for
@@ -234,49 +265,61 @@ impl<'a, D: Disk> Loader<'a, D> {
                 result => result.map(|()| true),
             };
         }
-        let path = log_path(self.dir, base);
         let missing = format!("offsets {end} to {} are missing from the end of the segment", next.plus(-1));
         if durable || end < recovery_point {
-            let advice = match durable {
-                true => "restore the file, or delete its .index and .timeindex to accept the loss",
-                false => "restore the file, or move the later segments away to accept the loss",
-            };
-            let why = format!(
-                "{missing}, and a crash cannot explain that; see \"Repair a damaged replica\" in docs/disks.md. If \
-                 there is no other replica, {advice}"
-            );
-            return Err(Error::Corrupt { path, position: u64::from(current.length), why });
+            let or_next = if was_longer { String::new() } else { format!(", or {} is", log_path(self.dir, end)) };
+            let what = format!("{missing}{or_next}, and a crash cannot explain that");
+            return Err(audit::loss(self.dir, base, current.length, &what));
         }
+        let permit = self.authorize(base, current.length)?;
         self.report.notes.push(format!("{path}: {missing}; they were not synced, and the log now ends at {end}"));
-        quarantine::segments(self.dir, current.later, &mut self.report.notes)?;
+        self.log.remove_unloaded(current.later, &permit, &mut self.report.notes)?;
         Ok(false)
     }
 
-    /// Truncates the log after the segment's last valid batch, or refuses if that would drop durable records.
-    fn cut(&mut self, current: &mut Current<'_, D::File>, why: &Invalid) -> Result<(), Error> {
+    /// Passes the removal of what follows `position` in the segment at `base` through the gate.
+    fn authorize(&mut self, base: Offset, position: u32) -> Result<Permit, Error> {
+        let end = self.log.end;
+        self.log.authorize(self.recovery.now, Span::From(end), self.audit.reason()).map_err(|error| match error {
+            Error::Refused { .. } => self.audit.flushed_loss(self.dir, base, position, end),
+            other => other,
+        })
+    }
+
+    /// Truncates the segment after its last valid batch, or refuses if that would drop durable records. Returns whether the
+    /// later segments remain.
+    fn cut(&mut self, current: &mut Current<'_, D::File>, why: &Invalid) -> Result<bool, Error> {
         let Current { segment, file, length, later, .. } = current;
         let (position, length) = (segment.bytes, *length);
         let (path, end, synced) = (log_path(self.dir, segment.base), self.log.end, self.recovery.recovery_point);
         self.refuse_legacy_messages(file, segment.base, position.into())?;
         let promised = self.recovery.trust != Trust::PowerLost || end < synced;
         let has_batches = tail::batch_follows(file, position + 1, length, end)?;
-        if promised && (has_batches || !later.is_empty()) {
+        if promised && (has_batches || !later.is_empty()) && !self.audit.accepts_loss() {
             let why = format!("{why}; more batches follow, so this is not an incomplete write");
-            return Err(Error::Corrupt { path, position: u64::from(position), why });
+            return Err(match self.audit.summary {
+                Some(_) => audit::loss(self.dir, segment.base, position, &why),
+                None => Error::Corrupt { path, position: u64::from(position), why },
+            });
         }
+        let permit = self.authorize(segment.base, position)?;
         let notes = &mut self.report.notes;
-        if end < synced {
+        if end < synced && later.is_empty() {
             notes.push(format!("{path}: offsets {end} to {synced} are missing although they were flushed"));
         }
         let cut = length - position;
         self.report.cut_bytes += u64::from(cut);
         notes.push(format!("{path}: truncated {cut} bytes of an incomplete write at position {position} ({why})"));
         if has_batches {
-            notes.push(quarantine::copy_tail(self.dir, file, position..length, end)?);
+            notes.extend(self.log.quarantine_tail(file, position..length, end, &permit)?);
         }
-        // The later segments go first: after a crash in between, the truncated segment could pass for a compacted one.
-        quarantine::segments(self.dir, later, notes)?;
+        let keeps_later = promised && !later.is_empty();
+        if !keeps_later {
+            // The later segments go first: after a crash in between, the truncated segment could pass for a compacted one.
+            self.log.remove_unloaded(later, &permit, notes)?;
+        }
         file.truncate(u64::from(position))?;
-        segment.trim(self.dir, end)
+        segment.trim(self.dir, end)?;
+        Ok(keeps_later)
     }
 }

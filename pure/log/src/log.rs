@@ -1,20 +1,15 @@
 //! The state of one partition's log: segments, start and end offsets, producers and leader epochs. The replica calls it
 //! on the shard's thread; blocking work is returned as a `Job`.
 
+use crate::discard::Gate;
 use crate::epochs::Epochs;
 use crate::producers::{Admission, Producers};
 use crate::remote::RemoteState;
-use crate::retention::PendingDeletion;
 use crate::segment::{PartitionDir, Segment};
+use crate::state::{Cleaning, Deletions, Durability, OpenFiles, ProducerSchedule, TailCache, Verification};
 use crate::{Config, Disk, Error, Open, checkpoint, names, producer_snapshot};
-use std::collections::VecDeque;
 use std::sync::Arc;
-use types::{Instant, LeaderEpoch, Now, Offset, Timestamp, Uuid};
-
-/// How many of the newest batches have their position cached, so that a fetch at the tail needs no disk read.
-const TAIL_BATCHES: usize = 256;
-/// The maximum number of sealed segments with an open file.
-const OPEN_SEALED_MAX: usize = 4;
+use types::{LeaderEpoch, Now, Offset, Timestamp, Uuid};
 
 /// Where a partition's files are, and which topic they belong to.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,13 +17,6 @@ pub struct Identity {
     /// Relative to the log directory: the topic's name, a dash and the partition's number.
     pub folder: Arc<str>,
     pub topic: Uuid,
-}
-
-/// A batch at the end of the log.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Tail {
-    pub last: Offset,
-    pub position: u32,
 }
 
 pub struct Log<D: Disk = crate::DynDisk> {
@@ -40,59 +28,17 @@ pub struct Log<D: Disk = crate::DynDisk> {
     /// Below the first segment if the oldest records are only in remote storage.
     pub(crate) start: Offset,
     pub(crate) end: Offset,
-    /// Everything below is durable.
-    pub(crate) synced: Offset,
-    pub(crate) tail: VecDeque<Tail>,
+    pub(crate) high_watermark: Offset,
+    pub(crate) tail: TailCache,
     pub(crate) epochs: Epochs,
     pub(crate) producers: Producers,
-    /// The log was restarted at an offset that is not persisted yet, so recovery would start it at 0.
-    pub(crate) start_unwritten: bool,
-    /// The directory and its `partition.metadata` exist.
-    pub(crate) is_created_on_disk: bool,
-    /// Sealed segments whose file is open, by base offset.
-    pub(crate) open_sealed: VecDeque<Offset>,
-    /// The partition directory's entry in the log directory is durable.
-    pub(crate) directory_synced: bool,
-    /// `leader-epoch-checkpoint` has changed since its last sync.
-    pub(crate) epochs_unsynced: bool,
-    /// The checkpoint lists epochs whose records are not in the log. They would be applied to the next records, so it
-    /// is rewritten durably before those are appended.
-    pub(crate) epochs_stale: bool,
-    /// The number of truncations. A sync that started before one does not cover later appends.
-    pub(crate) truncations: u32,
-    /// The offset of the newest producer snapshot.
-    pub(crate) snapshot_at: Offset,
-    /// Bytes appended since that snapshot.
-    pub(crate) unsnapshotted_bytes: u64,
-    /// The range that the previous run left unsynced, still to be verified in the background.
-    pub(crate) unverified: Option<(Offset, Offset)>,
-    /// Verification is running, so no segment may be replaced.
-    pub(crate) verifying: bool,
-    /// The log is compacted below this offset.
-    pub(crate) cleaned_to: Offset,
-    /// The cleaned segments are durable up to here. Recovery must not treat segments that a power loss restored as
-    /// clean.
-    pub(crate) cleaned_synced: Offset,
-    pub(crate) high_watermark: Offset,
-    /// Files that are removed later.
-    pub(crate) deletions: VecDeque<PendingDeletion>,
-    /// Files that are removed at the next tick.
-    pub(crate) obsolete: Vec<String>,
-    /// A sealed segment or a segment deletion is not durable yet.
-    pub(crate) sealed_unsynced: bool,
-    /// The log end offset at the last tick, and the time of the last append or read.
-    pub(crate) ticked_end: Offset,
-    pub(crate) used_at: Instant,
-    /// The time of the last check for expired producers.
-    pub(crate) expired_at: Instant,
-    /// A compaction is running.
-    pub(crate) cleaning: bool,
-    pub(crate) is_cleaning_paused: bool,
-    /// The earliest time for the next compaction.
-    pub(crate) clean_after: Instant,
-    /// The files are to be closed as soon as the log is fully synced.
-    pub(crate) resting: bool,
-    pub(crate) discards: Vec<crate::Discard>,
+    pub(crate) producer_schedule: ProducerSchedule,
+    pub(crate) durability: Durability,
+    pub(crate) verification: Verification,
+    pub(crate) cleaning: Cleaning,
+    pub(crate) deletions: Deletions,
+    pub(crate) open_files: OpenFiles,
+    pub(crate) gate: Gate,
     /// Allocated on first use, because most logs never need it.
     pub(crate) remote: Option<Box<RemoteState<D::File>>>,
 }
@@ -107,35 +53,17 @@ impl<D: Disk> Log<D> {
             segments: vec![Segment::new(Offset::ZERO, now.wall)],
             start: Offset::ZERO,
             end: Offset::ZERO,
-            synced: Offset::ZERO,
-            tail: VecDeque::new(),
+            high_watermark: Offset::ZERO,
+            tail: TailCache::default(),
             epochs: Epochs::default(),
             producers: Producers::default(),
-            start_unwritten: false,
-            is_created_on_disk: false,
-            open_sealed: VecDeque::new(),
-            directory_synced: false,
-            epochs_unsynced: false,
-            epochs_stale: false,
-            truncations: 0,
-            snapshot_at: Offset::ZERO,
-            unsnapshotted_bytes: 0,
-            unverified: None,
-            verifying: false,
-            cleaned_to: Offset::ZERO,
-            cleaned_synced: Offset::ZERO,
-            high_watermark: Offset::ZERO,
-            deletions: VecDeque::new(),
-            obsolete: Vec::new(),
-            sealed_unsynced: false,
-            ticked_end: Offset::ZERO,
-            used_at: now.at,
-            expired_at: now.at,
-            cleaning: false,
-            is_cleaning_paused: false,
-            clean_after: now.at,
-            resting: false,
-            discards: Vec::new(),
+            producer_schedule: ProducerSchedule::new(now.at),
+            durability: Durability::default(),
+            verification: Verification::default(),
+            cleaning: Cleaning::new(now.at),
+            deletions: Deletions::default(),
+            open_files: OpenFiles::new(now.at),
+            gate: Gate::default(),
             remote: None,
         }
     }
@@ -162,7 +90,7 @@ impl<D: Disk> Log<D> {
     /// Whether the log start offset would survive a crash.
     #[must_use]
     pub fn is_start_written(&self) -> bool {
-        !self.start_unwritten
+        !self.durability.is_start_pending()
     }
 
     /// The offset of the next record.
@@ -174,12 +102,7 @@ impl<D: Disk> Log<D> {
     /// Everything below this offset is durable.
     #[must_use]
     pub fn synced_offset(&self) -> Offset {
-        self.synced
-    }
-
-    /// Raises the log start offset; it never decreases.
-    pub fn set_start_offset(&mut self, start: Offset) {
-        self.start = self.start.max(start.min(self.end));
+        self.durability.synced()
     }
 
     /// Bytes of all `.log` files.
@@ -272,7 +195,7 @@ impl<D: Disk> Log<D> {
     /// The offset below which the log is durably compacted, for `cleaner-offset-checkpoint`.
     #[must_use]
     pub fn cleaned_synced(&self) -> Offset {
-        self.cleaned_synced
+        self.cleaning.synced_offset()
     }
 
     /// The high watermark bounds retention and compaction, and determines which transactions are stable.
@@ -298,15 +221,20 @@ impl<D: Disk> Log<D> {
         PartitionDir { disk, path: &identity.folder }
     }
 
+    /// The path of a file in the partition directory.
+    pub(crate) fn path_of(&self, name: &str) -> String {
+        format!("{}/{name}", self.identity.folder)
+    }
+
     /// Creates the directory and its `partition.metadata`, unless that is done.
     pub(crate) fn create_directory(&mut self) -> Result<(), Error> {
-        if self.is_created_on_disk {
+        if self.durability.has_directory() {
             return Ok(());
         }
         self.disk.create_folder(&self.identity.folder)?;
         let path = format!("{}/{}", self.identity.folder, names::PARTITION_METADATA);
         self.disk.write_small(&path, &checkpoint::encode_partition_metadata(self.identity.topic), false)?;
-        self.is_created_on_disk = true;
+        self.durability.directory_created();
         Ok(())
     }
 
@@ -326,15 +254,12 @@ impl<D: Disk> Log<D> {
     /// Tracks a sealed segment's open file. Above the limit, closes the oldest one that does not await a sync, which
     /// must report any failed write.
     fn note_open(&mut self, base: Offset) {
-        self.open_sealed.push_back(base);
-        let waits = |base: &Offset| {
-            let segment = &self.segments[self.segment_of(*base)];
-            segment.base == *base && !segment.sealed_synced && segment.base >= self.synced
+        let (segments, synced) = (&self.segments, self.durability.synced());
+        let may_close = |base: Offset| {
+            let segment = segments.binary_search_by_key(&base, |segment| segment.base).map(|at| &segments[at]);
+            !segment.is_ok_and(|segment| !segment.sealed_synced && base >= synced)
         };
-        if self.open_sealed.len() > OPEN_SEALED_MAX
-            && let Some(at) = self.open_sealed.iter().position(|base| !waits(base))
-            && let Some(first) = self.open_sealed.remove(at)
-        {
+        if let Some(first) = self.open_files.opened(base, may_close) {
             self.close(first);
         }
     }
@@ -344,13 +269,6 @@ impl<D: Disk> Log<D> {
         if self.segments[at].base == base && at + 1 < self.segments.len() {
             self.segments[at].file = None;
         }
-    }
-
-    pub(crate) fn cache_tail_position(&mut self, last: Offset, position: u32) {
-        if self.tail.len() == TAIL_BATCHES {
-            self.tail.pop_front();
-        }
-        self.tail.push_back(Tail { last, position });
     }
 
     /// Starts a new segment at the log end offset.
@@ -373,7 +291,7 @@ impl<D: Disk> Log<D> {
         if active.file.is_some() {
             self.note_open(base);
         }
-        self.sealed_unsynced = true;
+        self.durability.sealed_changed();
         self.segments.push(Segment::new(self.end, now));
         self.tail.clear();
     }
@@ -384,8 +302,8 @@ impl<D: Disk> Log<D> {
         let directory = &self.identity.folder;
         let path = names::path(directory, self.end, names::SNAPSHOT);
         self.disk.write_small(&path, &producer_snapshot::encode(&self.producers), false)?;
-        let before = std::mem::replace(&mut self.snapshot_at, self.end);
-        self.unsnapshotted_bytes = 0;
+        let before = self.producer_schedule.snapshot_offset();
+        self.producer_schedule.snapshot_taken(self.end);
         if before < self.end && !self.segments.iter().any(|segment| segment.base == before) {
             // After a truncation the name may be used again.
             let path = names::path(directory, before, names::SNAPSHOT);
@@ -401,13 +319,11 @@ impl<D: Disk> Log<D> {
         self.segments = vec![Segment::new(start, now)];
         self.start = start;
         self.end = start;
-        self.synced = start;
-        self.cleaned_to = start;
-        self.cleaned_synced = start;
-        self.snapshot_at = start;
-        self.unsnapshotted_bytes = 0;
+        self.durability.reset(start);
+        self.cleaning.reset(start);
+        self.producer_schedule.snapshot_taken(start);
         self.tail.clear();
-        self.open_sealed.clear();
+        self.open_files.forget_all();
         self.producers = Producers::default();
         self.epochs.clear();
     }

@@ -1,15 +1,12 @@
 //! Periodic log maintenance: writes indexes and producer snapshots, starts retention and compaction, and closes idle
 //! files.
 
+use crate::state::TailCache;
 use crate::{Disk, Error, Job, JobDone, Log};
 use types::{Instant, Now, Timestamp};
 
-/// The appended bytes that trigger a producer snapshot, which bounds the replay after a crash.
-const SNAPSHOT_BYTES: u64 = 2 << 20;
 /// Index entries are written when this many are buffered, or when the log is idle.
 const UNWRITTEN_ENTRIES_MAX: u32 = 32;
-/// Files are closed after being unused for this long.
-const IDLE_MS: u64 = 60_000;
 
 impl<D: Disk> Log<D> {
     /// Writes buffered state and starts the jobs that are due. Call it about once a second while the log is in use, and
@@ -19,6 +16,7 @@ impl<D: Disk> Log<D> {
         // Deleting is what frees a full disk, so it must not wait for writes that need space.
         if matches!(maintained, Ok(()) | Err(Error::Full(_))) {
             let retained = self.retain(now);
+            self.check_quarantine(now.at);
             self.remove_due_files(now, jobs);
             retained?;
         }
@@ -32,24 +30,24 @@ impl<D: Disk> Log<D> {
     #[must_use]
     pub fn next_tick(&self, now: Now) -> Option<Instant> {
         let active = self.active_ref();
-        if self.end != self.ticked_end
+        if self.open_files.has_grown(self.end)
             || !active.offsets.is_written()
             || !active.times.is_written()
-            || self.unsnapshotted_bytes >= SNAPSHOT_BYTES
-            || self.start_unwritten
-            || self.unverified.is_some()
-            || !self.obsolete.is_empty()
+            || self.producer_schedule.is_snapshot_due()
+            || self.durability.is_start_pending()
+            || self.verification.is_pending()
             || self.has_obsolete_remote_marker()
         {
             return Some(now.at);
         }
-        let idle_at = self.used_at.plus_ms(IDLE_MS);
-        let is_held = self.is_created_on_disk && now.at < idle_at || self.has_open_files() && !self.resting;
-        let expiry_at = self.expired_at.plus_ms(self.config.producer_id_expiration_check_interval_ms);
+        let idle_at = self.open_files.idle_at();
+        let is_held = self.durability.has_directory() && now.at < idle_at
+            || self.has_open_files() && !self.open_files.is_closing();
         let deadlines = [
             is_held.then_some(idle_at),
-            (!self.producers.is_empty()).then_some(expiry_at),
-            self.deletions.front().map(|deletion| deletion.due),
+            (!self.producers.is_empty()).then(|| self.next_expiry_check()),
+            self.deletions.next_due(now.at),
+            self.next_quarantine_check(),
             self.next_retention(now),
             self.next_cleaning(now),
         ];
@@ -57,22 +55,19 @@ impl<D: Disk> Log<D> {
     }
 
     fn maintain(&mut self, now: Now, jobs: &mut Vec<Job<D>>) -> Result<(), Error> {
-        let idle = self.end == self.ticked_end;
-        if !idle {
-            self.ticked_end = self.end;
-            self.used_at = now.at;
-        }
+        let idle = !self.open_files.has_grown(self.end);
+        self.open_files.tick(now.at, self.end);
         if idle || self.active_ref().offsets.unwritten_entries() >= UNWRITTEN_ENTRIES_MAX {
             self.write_indexes()?;
         }
-        if now.at.ms_since(self.used_at) >= IDLE_MS {
+        if now.at >= self.open_files.idle_at() {
             self.rest();
         }
-        if self.unsnapshotted_bytes >= SNAPSHOT_BYTES {
+        if self.producer_schedule.is_snapshot_due() {
             self.take_snapshot()?;
         }
-        if now.at.ms_since(self.expired_at) >= self.config.producer_id_expiration_check_interval_ms {
-            self.expired_at = now.at;
+        if now.at >= self.next_expiry_check() {
+            self.producer_schedule.expiry_checked(now.at);
             self.producers.expire(now.wall, self.config.producer_id_expiration_ms);
         }
         self.try_persist_start()?;
@@ -80,23 +75,27 @@ impl<D: Disk> Log<D> {
         Ok(())
     }
 
+    fn next_expiry_check(&self) -> Instant {
+        self.producer_schedule.next_expiry_check(self.config.producer_id_expiration_check_interval_ms)
+    }
+
     /// A log without producers skips its expiry checks. The first producer must not meet an overdue one, because records with
     /// old timestamps would lose their deduplication at once.
     pub(crate) fn delay_first_expiry(&mut self, now: Instant) {
         if self.producers.is_empty() {
-            self.expired_at = now;
+            self.producer_schedule.expiry_checked(now);
         }
     }
 
     /// Records a read, which keeps the files open.
     pub fn touch(&mut self, now: Instant) {
-        (self.used_at, self.resting) = (now, false);
+        self.open_files.touch(now);
     }
 
     /// When it was last written to or read.
     #[must_use]
     pub fn used_at(&self) -> Instant {
-        self.used_at
+        self.open_files.used_at()
     }
 
     #[must_use]
@@ -107,8 +106,9 @@ impl<D: Disk> Log<D> {
     /// Closes the files of an idle log, at once or after the sync that it now needs. The kernel may forget a failed
     /// write when a file's last descriptor is closed, so no file is closed before a sync has reported.
     pub fn rest(&mut self) {
-        self.resting = self.has_open_files() && (self.synced < self.end || self.sealed_unsynced);
-        if !self.resting {
+        if self.has_open_files() && (self.synced_offset() < self.end || self.has_sealed_unsynced()) {
+            self.open_files.close_after_sync();
+        } else {
             self.release();
         }
     }
@@ -116,7 +116,7 @@ impl<D: Disk> Log<D> {
     /// Whether the files await a sync before being closed.
     #[must_use]
     pub fn is_resting(&self) -> bool {
-        self.resting
+        self.open_files.is_closing()
     }
 
     /// Applies the result of one of this log's jobs.
@@ -134,10 +134,10 @@ impl<D: Disk> Log<D> {
     pub fn stop(&mut self) -> Result<(), Error> {
         self.active().note_time();
         self.write_indexes()?;
-        if self.snapshot_at < self.end {
+        if self.producer_schedule.snapshot_offset() < self.end {
             self.take_snapshot()?;
         }
-        Ok(std::mem::take(&mut self.obsolete).iter().try_for_each(|path| self.disk.remove(path))?)
+        Ok(self.deletions.take_obsolete().iter().try_for_each(|path| self.disk.remove(path))?)
     }
 
     pub(crate) fn write_indexes(&mut self) -> Result<(), Error> {
@@ -147,8 +147,8 @@ impl<D: Disk> Log<D> {
 
     /// Closes the files and frees the caches of an idle log.
     fn release(&mut self) {
-        self.tail = std::collections::VecDeque::new();
-        self.open_sealed = std::collections::VecDeque::new();
+        self.tail = TailCache::default();
+        self.open_files.all_closed();
         for segment in &mut self.segments {
             segment.file = None;
             segment.offsets.release();

@@ -15,7 +15,9 @@ pub(crate) const REMOTE: &str = "vltava_remote";
 pub(crate) const INHERITED: &str = "vltava_inherited";
 /// The subdirectory in which remote records are assembled before they become local segments again.
 pub(crate) const RECALL: &str = "vltava_recall";
-/// Batches that recovery took out of the log and kept for the operator.
+/// An empty file that the operator creates: the next recovery accepts the loss of missing and damaged records, and removes it.
+pub(crate) const ACCEPT_LOSS: &str = "vltava_accept_loss";
+/// Batches that were taken out of the log and kept for the operator.
 pub(crate) const QUARANTINED: &str = ".quarantined";
 /// Waits for `file.delete.delay.ms` to be removed.
 pub(crate) const DELETED: &str = ".deleted";

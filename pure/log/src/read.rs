@@ -1,7 +1,7 @@
 //! Resolves an offset range to a file range, without reading record data.
 
 use crate::scan::{Found, Scan, Stop};
-use crate::segment::{PartitionDir, log_path};
+use crate::segment::{PartitionDir, first_batch, log_path};
 use crate::{Disk, DiskFile, Error, Log};
 use record::{Header, Invalid};
 use std::ops::ControlFlow;
@@ -66,7 +66,7 @@ impl<D: Disk> Log<D> {
             }
             first
         } else {
-            self.whole_batches(at, position, range.max_bytes)?
+            self.whole_batches(at, position, range.max_bytes)?.max(first)
         };
         let file = self.file(at)?;
         let recent = at + 1 == self.segments.len() && self.segments[at].bytes - position <= SURELY_CACHED_BYTES;
@@ -113,12 +113,14 @@ impl<D: Disk> Log<D> {
             return Ok(self.segments.get(at + 1).map_or(self.end, |next| next.base));
         }
         let dir = Self::partition_dir(&self.disk, &self.identity);
-        let indexed = segment.floor_offset(dir, |entry| entry.position <= end)?.map_or(0, |entry| entry.position);
-        let mut scan = Scan::new(&piece.file, indexed.max(position), segment.bytes);
-        while let Some(found) = scan.next().map_err(|stop| stop.into_error(|| log_path(dir, segment.base)))? {
+        let indexed = segment.floor_offset(dir, |entry| entry.position <= end)?.filter(|it| it.position > position);
+        let mut scan = Scan::new(&piece.file, indexed.map_or(position, |entry| entry.position), segment.bytes);
+        let mut next = first_batch(dir, segment.base, &mut scan, indexed)?;
+        while let Some(found) = next {
             if found.end() > end {
                 return Ok(found.header.base_offset);
             }
+            next = scan.next().map_err(|stop| stop.into_error(|| log_path(dir, segment.base)))?;
         }
         Ok(self.end)
     }
@@ -162,13 +164,7 @@ impl<D: Disk> Log<D> {
 
     /// As `locate`, among the newest batches.
     fn locate_in_tail(&self, offset: Offset) -> Option<(u32, u32)> {
-        let at = self.tail.partition_point(|batch| batch.last < offset);
-        // An earlier batch that is not cached may also match.
-        if at == 0 && self.tail.front()?.position > 0 {
-            return None;
-        }
-        let position = self.tail.get(at)?.position;
-        Some((position, self.tail.get(at + 1).map_or(self.active_ref().bytes, |next| next.position)))
+        self.tail.locate(offset, self.active_ref().bytes)
     }
 
     /// Where in segment `at` the batches below `upper` end.
@@ -187,10 +183,8 @@ impl<D: Disk> Log<D> {
     /// boundaries. Readers drop a partial batch, so sending one is wasteful but not an error.
     fn whole_batches(&self, at: usize, position: u32, max_bytes: u32) -> Result<u32, Error> {
         let end = position.saturating_add(max_bytes);
-        let begins = if at + 1 == self.segments.len()
-            && self.tail.front().is_some_and(|first| first.position <= position)
-        {
-            self.tail.partition_point(|batch| batch.position <= end).checked_sub(1).map(|last| self.tail[last].position)
+        let begins = if at + 1 == self.segments.len() && self.tail.covers(position) {
+            self.tail.floor(end)
         } else {
             let dir = PartitionDir { disk: &self.disk, path: &self.identity.folder };
             self.segments[at].floor_offset(dir, |entry| entry.position <= end)?.map(|entry| entry.position)

@@ -3,7 +3,7 @@
 //! They are appended to a second log in a subdirectory, which builds the indexes and snapshots. Its segments then move in front of
 //! the first local one, newest first, so the log is valid after every step.
 
-use crate::{Disk, DiskFile, Error, ErrorKind, FileRange, Identity, Log, Open, names};
+use crate::{Disk, DiskFile, Error, ErrorKind, FileRange, Identity, Log, Open, Reason, Span, names};
 use types::{Now, Offset};
 
 /// Its methods block, and belong in a job.
@@ -52,7 +52,7 @@ impl<D: Disk> Recall<D> {
     fn prepare(&mut self, now: Now) -> Result<(), Error> {
         if !std::mem::replace(&mut self.is_prepared, true) {
             self.log.disk.remove_folder(&self.log.identity.folder)?;
-            self.log.truncate_fully_and_start_at(now, self.start)?;
+            self.log.discard(now, Span::All { restart_at: self.start }, Reason::Move)?;
         }
         Ok(())
     }
@@ -116,7 +116,8 @@ impl<D: Disk> Log<D> {
         let mut segment = recall.log.segments.remove(at);
         segment.file = None;
         self.segments.insert(0, segment);
-        (self.cleaned_to, self.cleaned_synced, recall.target) = (self.start, self.start, base);
+        self.cleaning.reset(self.start);
+        recall.target = base;
         self.disk.sync_folder(&to)?;
         // A rollback to Kafka may follow at once, and the marker would block it.
         if self.has_obsolete_remote_marker() { self.mark_remote_start(None) } else { Ok(()) }
@@ -131,7 +132,7 @@ impl<D: Disk> Log<D> {
 
 #[cfg(test)]
 mod tests {
-    use crate::{Disk, Identity, Log, MemoryDisk, Recovery, Resume, Trust, names};
+    use crate::{Disk, Identity, Log, MemoryDisk, Reason, Recovery, Resume, Trust, names};
     use std::sync::Arc;
     use types::{Now, Offset, Uuid};
 
@@ -144,7 +145,8 @@ mod tests {
         let (disk, now) = (MemoryDisk::new(1), Now::default());
         let identity = Identity { folder: "t-0".into(), topic: Uuid([7; 16]) };
         let mut log = Log::create(disk.clone(), identity.clone(), Arc::default(), now);
-        log.resume(now, &Resume { start: Offset(start), end: Offset(47), producers: &[], epochs: &[] }).unwrap();
+        let resume = Resume { start: Offset(start), end: Offset(47), producers: &[], epochs: &[] };
+        log.discard_and_resume(now, &resume, Reason::Uploaded).unwrap();
         let mut recall = log.begin_recall(now);
         recall.seal(now).unwrap();
         log.adopt_segment(&mut recall).unwrap();

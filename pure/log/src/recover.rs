@@ -1,14 +1,19 @@
 //! Log recovery at startup. How much is scanned depends on how the previous run ended.
 
+use crate::audit::{self, Audit};
+use crate::discard::Permit;
 use crate::epochs::Epochs;
 use crate::leftovers::{self, Contents};
 use crate::loader::Loader;
 use crate::producers::{Producers, read_marker};
-use crate::scan::Scan;
+use crate::scan::{Found, Scan};
 use crate::segment::{PartitionDir, log_path};
+use crate::state::Verification;
 use crate::timestamps::read_batch;
 use crate::txn_index::{self, Aborted};
-use crate::{Config, Disk, Error, ErrorKind, Identity, Log, Open, checkpoint, names, producer_snapshot, quarantine};
+use crate::{
+    Config, Disk, Error, ErrorKind, Evidence, Identity, Log, Open, Span, checkpoint, names, producer_snapshot,
+};
 use std::sync::Arc;
 use types::{Now, Offset};
 
@@ -57,19 +62,28 @@ impl<D: Disk> Recovery<D> {
     /// Recovers without a summary, and takes [`crate::kafka::TAKEOVER_MARKER`] as the sign of a takeover.
     pub fn run(self) -> Result<(Log<D>, Report), Error> {
         let is_takeover = self.disk.exists(crate::kafka::TAKEOVER_MARKER);
-        self.run_with(crate::Evidence { is_takeover, ..crate::Evidence::default() })
+        self.run_with(Evidence { is_takeover, ..Evidence::default() })
     }
 
-    pub fn run_with(self, evidence: crate::Evidence) -> Result<(Log<D>, Report), Error> {
+    /// Fails if records that `evidence` vouches for are missing, and rebuilds the derived files that contradict it.
+    pub fn run_with(self, evidence: Evidence) -> Result<(Log<D>, Report), Error> {
         let mut log = Log::create(self.disk.clone(), self.identity.clone(), self.config.clone(), self.now);
         log.start = self.start_offset;
         let mut report = Report::default();
         if !self.disk.exists(&self.identity.folder) {
+            self.check_missing_directory(evidence)?;
             log.restart_at(self.start_offset, self.now.wall);
             return Ok((log, report));
         }
-        let contents = leftovers::clear(self.partition_dir(), &mut report.notes)?;
-        log.is_created_on_disk = self.is_created(&contents)?;
+        let dir = self.partition_dir();
+        let mut contents = leftovers::clear(dir, &mut report.notes)?;
+        if self.is_created(&contents)? {
+            log.durability.directory_created();
+        }
+        let audit = Audit::begin(&self, evidence, &contents)?;
+        leftovers::remove_remains(dir, &contents, &mut report.notes)?;
+        log.load_quarantine(&contents.quarantined)?;
+        self.restore_remote_marker(&audit, &mut contents, &mut report)?;
         let epochs = self.load_epochs(&contents)?;
         log.epochs = epochs.clone().unwrap_or_default();
         if self.trust == Trust::PowerLost {
@@ -77,24 +91,31 @@ impl<D: Disk> Recovery<D> {
             let local_start = contents.remote_start.and(contents.segments.first().copied());
             log.epochs.mark_unconfirmed(self.recovery_point.max(local_start.unwrap_or_default()));
         }
-        Loader::new(&self, evidence, &contents, &mut log, &mut report).run()?;
+        Loader::new(&self, audit, &contents, &mut log, &mut report).run()?;
+        let last = log.segments.last().map_or(evidence.summary.map_or(log.end, |it| it.first), |segment| segment.base);
+        audit.finish(dir, last, log.end)?;
         log.epochs.drop_unconfirmed();
         if epochs.is_none() {
-            self.rebuild_epochs(&mut log)?;
+            log.epochs.clear();
+            log.rebuild_epochs()?;
+        } else if audit.summary.map_or(Ok(false), |summary| log.has_wrong_epochs(&summary))? {
+            log.rebuild_epochs()?;
         }
-        self.settle_offsets(&mut log, contents.remote_start, &mut report)?;
-        self.load_producers(&mut log, &contents, &mut report)?;
-        log.epochs_stale = log.epochs.truncate_end(log.end);
+        self.settle_offsets(&mut log, &audit, contents.remote_start, &mut report)?;
+        log.limit_quarantine();
+        log.check_time_indexes(&audit, &mut report)?;
+        self.load_producers(&mut log, &audit, &contents, &mut report)?;
+        log.drop_epochs_from(log.end);
         log.epochs.truncate_start(log.first_retained());
         // The log must be readable on a full disk. What these files lack is in memory, and is written before the next
         // append or with the next index entries.
         if log.epochs != epochs.unwrap_or_default() {
             match log.write_epochs() {
-                Err(Error::Full(_)) => log.epochs_stale = true,
+                Err(Error::Full(_)) => log.durability.invalidate_epochs(),
                 written => written?,
             }
         }
-        if !log.is_created_on_disk && log.size_bytes() > 0 {
+        if !log.durability.has_directory() && log.size_bytes() > 0 {
             self.write_topic_id(&mut log)?;
         }
         let last = log.segments.len() - 1;
@@ -114,18 +135,50 @@ impl<D: Disk> Recovery<D> {
             let job = log.start_sync();
             log.sync_done(job.run())?;
         }
-        if contents.is_inherited {
-            // Kafka's gaps have their own markers now, so any new gap is a lost tail.
-            self.disk.remove(&format!("{}/{}", self.identity.folder, names::INHERITED))?;
-            self.disk.sync_folder(&self.identity.folder)?;
+        // Kafka's gaps and the accepted ones have their own markers now, so any new gap is a loss.
+        for (name, exists) in [(names::INHERITED, contents.is_inherited), (names::ACCEPT_LOSS, contents.accepts_loss)] {
+            if exists {
+                self.disk.remove(&log.path_of(name))?;
+                self.disk.sync_folder(&self.identity.folder)?;
+            }
         }
-        log.unverified = (self.trust == Trust::Killed && log.synced < log.end).then_some((log.synced, log.end));
+        if audit.accepts_loss() {
+            let (start, end) = (log.start, log.end);
+            let outcome = format!("the log start offset is {start} and the log end offset is {end}");
+            report.notes.push(format!("accepted the loss of any missing or damaged records; {outcome}"));
+        }
+        if self.trust == Trust::Killed {
+            log.verification = Verification::of(log.synced_offset()..log.end);
+        }
         report.segments = log.segments.len();
         Ok((log, report))
     }
 
     pub(crate) fn partition_dir(&self) -> PartitionDir<'_, D> {
         PartitionDir { disk: &self.disk, path: &self.identity.folder }
+    }
+
+    /// Another replica or remote storage can refill a log whose directory is gone.
+    fn check_missing_directory(&self, evidence: Evidence) -> Result<(), Error> {
+        let is_only_copy = evidence.is_only_replica && !self.config.remote.uploads && !self.config.remote.is_tiered;
+        match evidence.summary.filter(|_| is_only_copy && self.recovery_point > self.start_offset) {
+            Some(summary) => Err(audit::loss(self.partition_dir(), summary.first, 0, "its directory is missing")),
+            None => Ok(()),
+        }
+    }
+
+    /// Without the marker the log would start at its first segment, and as the leader delete the remote records.
+    fn restore_remote_marker(&self, audit: &Audit, contents: &mut Contents, report: &mut Report) -> Result<(), Error> {
+        let first = contents.segments.first().copied();
+        let had_marker = audit.summary.is_some_and(|it| it.has_remote_records && Some(it.first) == first);
+        if had_marker && contents.remote_start.is_none() && Some(self.start_offset) < first {
+            let path = names::path(&self.identity.folder, self.start_offset, names::REMOTE);
+            self.disk.open(&path, Open::Create)?;
+            self.disk.sync_folder(&self.identity.folder)?;
+            contents.remote_start = Some(self.start_offset);
+            report.notes.push(format!("restored the missing file {}", self.disk.describe(&path)));
+        }
+        Ok(())
     }
 
     /// False if `partition.metadata` is missing or torn, so that the next append writes it.
@@ -150,7 +203,7 @@ impl<D: Disk> Recovery<D> {
     fn write_topic_id(&self, log: &mut Log<D>) -> Result<(), Error> {
         let path = format!("{}/{}", self.identity.folder, names::PARTITION_METADATA);
         match self.disk.write_small(&path, &checkpoint::encode_partition_metadata(self.identity.topic), true) {
-            Ok(()) => log.is_created_on_disk = true,
+            Ok(()) => log.durability.directory_created(),
             Err(error) if error.kind == ErrorKind::Full => {}
             Err(error) => return Err(error.into()),
         }
@@ -166,27 +219,21 @@ impl<D: Disk> Recovery<D> {
         Ok(Epochs::decode(&self.disk.read_small(&path, EPOCHS_BYTES_MAX)?))
     }
 
-    /// Rebuilds the leader epochs from the batches.
-    fn rebuild_epochs(&self, log: &mut Log<D>) -> Result<(), Error> {
-        log.epochs.clear();
-        let mut after = log.segments.first().map_or(log.start, |segment| segment.base);
-        for segment in &mut log.segments {
-            let (base, bytes) = (segment.base, segment.bytes);
-            let mut scan = Scan::new(segment.open(self.partition_dir(), Open::Write)?, 0, bytes);
-            while let Some(found) =
-                scan.next().map_err(|stop| stop.into_error(|| log_path(self.partition_dir(), base)))?
-            {
-                let header = &found.header;
-                log.epochs.observe(header.leader_epoch, after, header.base_offset);
-                after = header.next_offset();
-            }
-        }
-        Ok(())
-    }
-
-    fn settle_offsets(&self, log: &mut Log<D>, remote_start: Option<Offset>, report: &mut Report) -> Result<(), Error> {
+    fn settle_offsets(
+        &self,
+        log: &mut Log<D>,
+        audit: &Audit,
+        remote_start: Option<Offset>,
+        report: &mut Report,
+    ) -> Result<(), Error> {
         let first = log.segments.first().map_or(self.start_offset, |segment| segment.base);
         log.start = self.start_offset.max(remote_start.map_or(first, |remote| remote.min(first)));
+        if log.start > self.start_offset && audit.summary.is_some() {
+            let (before, start) = (self.start_offset, log.start);
+            report
+                .notes
+                .push(format!("the log starts at offset {start}, and started at {before} at the last checkpoint"));
+        }
         if remote_start.is_some() {
             log.remote_state().marker = remote_start;
         }
@@ -199,27 +246,36 @@ impl<D: Disk> Recovery<D> {
                  offset"
             ));
             let bases: Vec<Offset> = log.segments.iter().map(|segment| segment.base).collect();
-            quarantine::segments(self.partition_dir(), &bases, &mut report.notes)?;
+            let permit = log.authorize(self.now, Span::All { restart_at: start }, audit.reason())?;
+            log.remove_unloaded(&bases, &permit, &mut report.notes)?;
             log.restart_at(log.start, self.now.wall);
         }
-        log.synced = self.recovery_point.clamp(log.segments[0].base.min(log.end), log.end);
-        log.cleaned_to = if self.cleaned_to > log.end { log.start } else { self.cleaned_to.max(log.start) };
-        log.cleaned_synced = log.cleaned_to;
-        log.directory_synced = log.is_created_on_disk && self.recovery_point > Offset::ZERO;
+        log.durability.reset(self.recovery_point.clamp(log.segments[0].base.min(log.end), log.end));
+        log.cleaning.reset(if self.cleaned_to > log.end { log.start } else { self.cleaned_to.max(log.start) });
+        if self.recovery_point > Offset::ZERO {
+            log.durability.directory_synced();
+        }
         Ok(())
     }
 
     /// Rebuilds the producer state from the newest valid snapshot and the batches after it.
-    fn load_producers(&self, log: &mut Log<D>, contents: &Contents, report: &mut Report) -> Result<(), Error> {
+    fn load_producers(
+        &self,
+        log: &mut Log<D>,
+        audit: &Audit,
+        contents: &Contents,
+        report: &mut Report,
+    ) -> Result<(), Error> {
         // The transaction indexes are synced below the recovery point, and rebuilt above it.
         let below = match self.trust {
             // The first segment's snapshot is all that remains of earlier records.
             Trust::PowerLost => self.recovery_point.max(log.segments[0].base).min(log.end),
             Trust::Stopped | Trust::Killed => log.end,
         };
+        log.check_transaction_indexes(audit, below, report)?;
         let (producers, from) = log.newest_snapshot(below)?;
         log.producers = producers;
-        log.snapshot_at = from;
+        log.producer_schedule.snapshot_loaded(from);
         for offset in contents.snapshots.iter().filter(|offset| **offset != from) {
             if *offset > log.end || !log.segments.iter().any(|segment| segment.base == *offset) {
                 self.disk.remove(&names::path(&self.identity.folder, *offset, names::SNAPSHOT))?;
@@ -232,6 +288,23 @@ impl<D: Disk> Recovery<D> {
 }
 
 impl<D: Disk> Log<D> {
+    /// Takes segments that recovery cannot use out of the log.
+    pub(crate) fn remove_unloaded(
+        &mut self,
+        bases: &[Offset],
+        permit: &Permit,
+        notes: &mut Vec<String>,
+    ) -> Result<(), Error> {
+        for base in bases {
+            let path = log_path(Self::partition_dir(&self.disk, &self.identity), *base);
+            notes.push(match self.remove_segment(*base, permit)? {
+                Some(kept) => format!("quarantined a segment that no longer fits the log as {kept}"),
+                None => format!("removed {path}, which holds no valid batch"),
+            });
+        }
+        Ok(())
+    }
+
     /// The newest valid producer snapshot at or below `below`, and its offset. Without one, returns an empty state at
     /// the first segment's base offset.
     pub(crate) fn newest_snapshot(&self, below: Offset) -> Result<(Producers, Offset), Error> {
@@ -282,7 +355,7 @@ impl<D: Disk> Log<D> {
                 }
                 if !header.attributes.is_control() {
                     self.producers.note(header);
-                } else if let Some(marker) = read_marker(&read_batch(&file, found.position, header)?)
+                } else if let Some(marker) = read_marker(&read_verified(dir, base, &file, &found)?)
                     && let Some(completed) = self.producers.note_marker(header, marker)
                 {
                     aborted.extend(completed.aborted(&self.producers));
@@ -291,13 +364,28 @@ impl<D: Disk> Log<D> {
             if torn || aborted != before {
                 txn_index::write(dir, base, &aborted)?;
                 segment.sealed_synced = false;
-                self.sealed_unsynced = true;
+                self.durability.sealed_changed();
             }
-            segment.has_aborted = !aborted.is_empty();
+            (segment.has_aborted, segment.aborted_digest) = (!aborted.is_empty(), txn_index::digest(&aborted));
             if at + 1 < self.segments.len() {
                 self.segments[at].file = None;
             }
         }
         Ok(())
     }
+}
+
+/// A damaged transaction marker could turn an abort into a commit.
+fn read_verified<D: Disk>(
+    dir: PartitionDir<'_, D>,
+    base: Offset,
+    file: &D::File,
+    found: &Found,
+) -> Result<Vec<u8>, Error> {
+    let batch = read_batch(file, found.position, &found.header)?;
+    if record::crc_matches(&batch) {
+        return Ok(batch);
+    }
+    let why = "the checksum of a transaction marker does not match".to_owned();
+    Err(Error::Corrupt { path: log_path(dir, base), position: found.position.into(), why })
 }

@@ -48,7 +48,7 @@ impl<D: Disk> Log<D> {
     /// Compaction may have removed records below this offset.
     #[must_use]
     pub fn cleaned_offset(&self) -> Offset {
-        self.cleaned_to
+        self.cleaning.offset()
     }
 
     /// The end of the segment that holds `offset`, unless that is the active one.
@@ -98,7 +98,8 @@ impl<D: Disk> Log<D> {
         if epochs == self.epochs {
             return Ok(());
         }
-        (self.epochs, self.epochs_stale) = (epochs, true);
+        self.epochs = epochs;
+        self.durability.invalidate_epochs();
         self.write_epochs()
     }
 

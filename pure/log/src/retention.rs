@@ -1,24 +1,19 @@
 //! Retention: deletes the oldest segments by age, size and log start offset, and by local retention once they are uploaded.
 
+use crate::discard::Permit;
 use crate::maintenance::older_than;
-use crate::{Disk, Error, Job, Log, Open, RemoveJob, names};
+use crate::{Disk, Error, Job, Log, Open, Reason, RemoveJob, Span, names};
 use types::{Instant, Now, Offset, Timestamp};
-
-/// Renamed files that are removed when their delay has passed.
-#[derive(Debug)]
-pub(crate) struct PendingDeletion {
-    pub due: Instant,
-    pub paths: Vec<String>,
-}
 
 impl<D: Disk> Log<D> {
     /// Deletes the oldest segments that are no longer retained.
     pub(crate) fn retain(&mut self, now: Now) -> Result<(), Error> {
-        let expired = self.deletable(now.wall);
-        let count = expired.max(self.offloadable(now.wall));
+        let expired = self.deletable(now);
+        let count = expired.max(self.offloadable(now));
         let base = |at: usize| self.segments.get(at).map_or(self.end, |segment| segment.base);
         let start = if expired > 0 { self.start.max(base(expired)) } else { self.start };
-        self.mark_remote_start(Some(start).filter(|start| *start < base(count)))?;
+        let local_start = base(count);
+        self.mark_remote_start(Some(start).filter(|start| *start < local_start))?;
         if count == 0 {
             return if self.must_roll_for_upload(now.wall) { self.roll(now.wall) } else { Ok(()) };
         }
@@ -38,28 +33,42 @@ impl<D: Disk> Log<D> {
                 self.disk.sync_folder(&self.identity.folder)?;
             }
         }
+        self.discard(now, Span::Before(start), Reason::Retention)?;
+        let permit = match self.permit_below_start(local_start) {
+            Some(permit) => permit,
+            None => self.authorize(now, Span::Before(local_start), Reason::LocalRetention)?,
+        };
         let deletions: Vec<Offset> = self.segments.drain(..count).map(|segment| segment.base).collect();
-        self.open_sealed.retain(|base| !deletions.contains(base));
-        self.start = start;
+        self.open_files.forget(&deletions);
         // The start may lie within a segment whose records below it are not durable either.
-        self.synced = self.synced.max(self.segments[0].base);
-        self.cleaned_to = self.cleaned_to.max(self.start);
-        self.schedule_deletion(now, &deletions, &names::SEGMENT_SUFFIXES)?;
+        self.durability.advance(self.segments[0].base);
+        self.cleaning.advance(self.start);
+        self.schedule_deletion(now, &deletions, &names::SEGMENT_SUFFIXES, &permit)?;
         // A power loss must not bring back records whose epochs are forgotten, so those are truncated after a sync.
-        self.sealed_unsynced |= self.epochs.has_ended_before(self.first_retained());
+        if self.epochs.has_ended_before(self.first_retained()) {
+            self.durability.sealed_changed();
+        }
         Ok(())
     }
 
     /// When the first segment becomes deletable by time alone.
     pub(crate) fn next_retention(&self, now: Now) -> Option<Instant> {
-        if self.deletable(now.wall) > 0 || self.offloadable(now.wall) > 0 || self.must_roll_for_upload(now.wall) {
+        if self.deletable(now) > 0 || self.offloadable(now) > 0 || self.must_roll_for_upload(now.wall) {
             return Some(now.at);
+        }
+        if now.at < self.retention_paused_until() {
+            return self.end_of_pause().filter(|_| self.size_bytes() > 0);
         }
         let limits = [self.total_retention_ms(), self.local_retention().0];
         let first_used = self.segments.iter().position(|segment| segment.bytes > 0);
         let candidates = &self.segments[..first_used.map_or(self.segments.len() - 1, |at| at + 1)];
         let deadline = |ms| candidates.iter().filter_map(|segment| older_than(now, segment.newest_time(), ms)).min();
         limits.into_iter().flatten().filter_map(deadline).min()
+    }
+
+    /// `None` if retention is paused until further notice.
+    pub(crate) fn end_of_pause(&self) -> Option<Instant> {
+        Some(self.retention_paused_until()).filter(|until| until.0 < u64::MAX)
     }
 
     /// Remote records expire first, and they may be newer than the local ones.
@@ -82,9 +91,12 @@ impl<D: Disk> Log<D> {
     }
 
     /// How many of those are sealed, durable and uploaded.
-    fn offloadable(&self, now: Timestamp) -> usize {
-        let safe = self.uploaded_offset().min(self.synced);
-        self.segments[1..].iter().take(self.past_local_retention(now)).take_while(|next| next.base <= safe).count()
+    fn offloadable(&self, now: Now) -> usize {
+        if now.at < self.retention_paused_until() {
+            return 0;
+        }
+        let safe = self.uploaded_offset().min(self.synced_offset());
+        self.segments[1..].iter().take(self.past_local_retention(now.wall)).take_while(|next| next.base <= safe).count()
     }
 
     fn must_roll_for_upload(&self, now: Timestamp) -> bool {
@@ -99,9 +111,12 @@ impl<D: Disk> Log<D> {
     }
 
     /// How many segments from the first one are to be deleted.
-    fn deletable(&self, now: Timestamp) -> usize {
+    fn deletable(&self, now: Now) -> usize {
+        if now.at < self.retention_paused_until() {
+            return self.past_limits(now.wall, None, None);
+        }
         self.past_limits(
-            now,
+            now.wall,
             self.total_retention_ms(),
             self.config.retention_bytes.filter(|_| self.config.cleanup.delete),
         )
@@ -132,7 +147,13 @@ impl<D: Disk> Log<D> {
 
     /// Renames segment files to hide them, and removes them after `file.delete.delay.ms`, because a response may still
     /// be sending from them.
-    pub(crate) fn schedule_deletion(&mut self, now: Now, bases: &[Offset], suffixes: &[&str]) -> Result<(), Error> {
+    pub(crate) fn schedule_deletion(
+        &mut self,
+        now: Now,
+        bases: &[Offset],
+        suffixes: &[&str],
+        _: &Permit,
+    ) -> Result<(), Error> {
         let mut paths = Vec::new();
         for base in bases {
             for suffix in suffixes {
@@ -140,7 +161,7 @@ impl<D: Disk> Log<D> {
             }
         }
         let due = now.at.plus_ms(self.config.file_delete_delay_ms);
-        self.deletions.push_back(PendingDeletion { due, paths });
+        self.deletions.delay(due, paths);
         Ok(())
     }
 
@@ -156,17 +177,17 @@ impl<D: Disk> Log<D> {
 
     /// Has the next tick start a job that removes a file. An unlink may wait for the disk.
     pub fn remove_later(&mut self, path: String) {
-        self.obsolete.push(path);
+        self.deletions.add_obsolete(path);
     }
 
     /// Creates the removal jobs for files whose delay has passed.
     pub(crate) fn remove_due_files(&mut self, now: Now, jobs: &mut Vec<Job<D>>) {
-        if !self.obsolete.is_empty() {
-            jobs.push(Job::Remove(RemoveJob::obsolete(self.disk.clone(), std::mem::take(&mut self.obsolete))));
+        let obsolete = self.deletions.take_obsolete();
+        if !obsolete.is_empty() {
+            jobs.push(Job::Remove(RemoveJob::obsolete(self.disk.clone(), obsolete)));
         }
-        while self.deletions.front().is_some_and(|deletions| deletions.due <= now.at) {
-            let deletions = self.deletions.pop_front().expect("there is one at the front");
-            jobs.push(Job::Remove(RemoveJob::files(self.disk.clone(), &self.identity.folder, deletions.paths)));
+        while let Some(paths) = self.deletions.take_due(now.at) {
+            jobs.push(Job::Remove(RemoveJob::files(self.disk.clone(), &self.identity.folder, paths)));
         }
     }
 }

@@ -1,7 +1,7 @@
 //! A log segment: its data file, indexes and timestamps.
 
 use crate::index::{Entry, Index, OffsetEntry, TimeEntry};
-use crate::scan::{Found, Scan};
+use crate::scan::{Found, Scan, Stop};
 use crate::{Disk, DiskFile, Error, Open, names};
 use record::Header;
 use types::{Offset, Timestamp};
@@ -28,6 +28,8 @@ pub(crate) struct Segment<F> {
     pub changed: Timestamp,
     /// It has a `.txnindex`.
     pub has_aborted: bool,
+    /// The digest of that file's entries.
+    pub aborted_digest: u32,
     /// The directory entry of its `.log` file is durable.
     pub names_synced: bool,
     /// All its files were synced since it was sealed.
@@ -64,6 +66,7 @@ impl<F: DiskFile> Segment<F> {
             created: now,
             changed: now,
             has_aborted: false,
+            aborted_digest: 0,
             names_synced: false,
             sealed_synced: false,
         }
@@ -155,18 +158,15 @@ impl<F: DiskFile> Segment<F> {
         }
         let base = self.base;
         let below = |entry: &OffsetEntry| base.plus(i64::from(entry.relative)) <= offset;
-        let from = self.floor_offset(dir, below)?.map_or(0, |entry| entry.position);
+        let entry = self.floor_offset(dir, below)?;
         let end = self.bytes;
         let file = self.open(dir, Open::Read)?;
-        let mut scan = Scan::new(file, from, end);
-        loop {
-            match scan.next() {
-                Ok(Some(found)) if found.header.last_offset() >= offset => return Ok(Some(found)),
-                Ok(Some(_)) => {}
-                Ok(None) => return Ok(None),
-                Err(stop) => return Err(stop.into_error(|| log_path(dir, base))),
-            }
+        let mut scan = Scan::new(file, entry.map_or(0, |entry| entry.position), end);
+        let mut next = first_batch(dir, base, &mut scan, entry)?;
+        while next.is_some_and(|found| found.header.last_offset() < offset) {
+            next = scan.next().map_err(|stop| stop.into_error(|| log_path(dir, base)))?;
         }
+        Ok(next)
     }
 
     /// The last entry of the offset index that satisfies `holds`.
@@ -190,6 +190,31 @@ impl<F: DiskFile> Segment<F> {
 
 pub(crate) fn log_path<D: Disk>(dir: PartitionDir<'_, D>, base: Offset) -> String {
     dir.disk.describe(&names::path(dir.path, base, names::LOG))
+}
+
+/// The first batch of a scan that begins at an index entry, if there is one. A damaged entry could skip records.
+pub(crate) fn first_batch<D: Disk>(
+    dir: PartitionDir<'_, D>,
+    base: Offset,
+    scan: &mut Scan<'_, D::File>,
+    entry: Option<OffsetEntry>,
+) -> Result<Option<Found>, Error> {
+    let Some(entry) = entry else { return scan.next().map_err(|stop| stop.into_error(|| log_path(dir, base))) };
+    let offset = base.plus(i64::from(entry.relative));
+    let found = match scan.next() {
+        // Kafka 3 indexes an append of several batches by its first position and its last offset.
+        Ok(Some(found)) if (base..=offset).contains(&found.header.base_offset) => return Ok(Some(found)),
+        Ok(Some(found)) => format!("the batch there begins at offset {}", found.header.base_offset),
+        Ok(None) => "the file ends before that position".to_owned(),
+        Err(Stop::Bad { why, .. }) => why.to_string(),
+        Err(Stop::Disk(error)) => return Err(error.into()),
+    };
+    let index = dir.disk.describe(&names::path(dir.path, base, names::INDEX));
+    let why = format!(
+        "{found}, but {index} expects offset {offset} there. If the index is the damaged file, delete it and restart the \
+         node to rebuild it"
+    );
+    Err(Error::Corrupt { path: log_path(dir, base), position: entry.position.into(), why })
 }
 
 fn floor<D: Disk, E: Entry>(

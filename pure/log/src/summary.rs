@@ -1,25 +1,86 @@
 //! What a log directory's state file keeps about a log, so that recovery can detect damage.
+//!
+//! The sealed segments and the active one are described apart, because only the active one changes between most
+//! checkpoints.
 
+use crate::segment::Segment;
 use crate::{Disk, Log};
-use types::Offset;
+use types::{Offset, Timestamp};
+
+const VERSION: &str = "1";
 
 /// A description of a log's files at one moment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Summary {
-    end: Offset,
+    /// The base offsets of the first and the active segment.
+    pub(crate) first: Offset,
+    pub(crate) active: Offset,
+    pub(crate) end: Offset,
+    pub(crate) sealed: Layout,
+    /// Digests of the sealed segments' largest timestamps and transaction indexes.
+    pub(crate) sealed_times: u32,
+    pub(crate) sealed_aborted: u32,
+    pub(crate) active_bytes: u32,
+    pub(crate) active_max_timestamp: Timestamp,
+    pub(crate) active_aborted: u32,
+    /// The digest of the local records' leader epochs.
+    pub(crate) epochs: u32,
+    pub(crate) has_remote_records: bool,
+    /// An operation may have failed halfway, so the files need not match even after a clean shutdown.
+    pub(crate) is_interrupted: bool,
 }
 
 impl Summary {
     /// Printable ASCII without spaces.
     #[must_use]
     pub fn encode(&self) -> String {
-        format!("0:{}", self.end)
+        let fields = [
+            self.first.0.cast_unsigned(),
+            self.active.0.cast_unsigned(),
+            self.end.0.cast_unsigned(),
+            self.sealed.bytes,
+            self.sealed.weighted_bytes,
+            self.sealed_times.into(),
+            self.sealed_aborted.into(),
+            self.active_bytes.into(),
+            // Shifted, so that an absent timestamp is short.
+            self.active_max_timestamp.0.wrapping_add(1).cast_unsigned(),
+            self.active_aborted.into(),
+            self.epochs.into(),
+            u64::from(self.has_remote_records) | u64::from(self.is_interrupted) << 1,
+        ];
+        fields.iter().fold(VERSION.to_owned(), |text, field| text + &format!(":{field:x}"))
     }
 
     /// `None` if the text is invalid or of an unknown version.
     #[must_use]
     pub fn decode(text: &str) -> Option<Summary> {
-        Some(Summary { end: Offset(text.strip_prefix("0:")?.parse().ok()?) })
+        let mut fields = text.split(':');
+        fields.next().filter(|version| *version == VERSION)?;
+        let mut next = || u64::from_str_radix(fields.next()?, 16).ok();
+        let offset = |field: u64| i64::try_from(field).ok().map(Offset);
+        let mut summary = Summary {
+            first: offset(next()?)?,
+            active: offset(next()?)?,
+            end: offset(next()?)?,
+            sealed: Layout { bytes: next()?, weighted_bytes: next()? },
+            sealed_times: next()?.try_into().ok()?,
+            sealed_aborted: next()?.try_into().ok()?,
+            active_bytes: next()?.try_into().ok()?,
+            active_max_timestamp: Timestamp(next()?.cast_signed().wrapping_sub(1)),
+            active_aborted: next()?.try_into().ok()?,
+            epochs: next()?.try_into().ok()?,
+            ..Summary::default()
+        };
+        let flags = next().filter(|flags| *flags < 4)?;
+        (summary.has_remote_records, summary.is_interrupted) = (flags & 1 != 0, flags & 2 != 0);
+        fields.next().is_none().then_some(summary)
+    }
+
+    /// For a log that failed, perhaps halfway through an operation. Recovery never treats the result as final.
+    #[must_use]
+    pub fn interrupted(self) -> Summary {
+        Summary { is_interrupted: true, ..self }
     }
 }
 
@@ -37,10 +98,98 @@ pub struct Evidence {
     pub is_only_replica: bool,
 }
 
+/// A digest of the base offsets and sizes of segments. Empty ones do not count, because they may have no file.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Layout {
+    bytes: u64,
+    /// The sum of each size times a hash of its base offset.
+    weighted_bytes: u64,
+}
+
+impl Layout {
+    pub(crate) fn with(self, (base, bytes): (Offset, u64)) -> Layout {
+        let weighted_bytes = self.weighted_bytes.wrapping_add(bytes.wrapping_mul(weight(base)));
+        Layout { bytes: self.bytes.wrapping_add(bytes), weighted_bytes }
+    }
+
+    /// By how many bytes the segment at `base` has grown since `before`, if that is the only difference.
+    pub(crate) fn growth_of(self, base: Offset, before: Layout) -> Option<i64> {
+        let growth = self.bytes.wrapping_sub(before.bytes);
+        let explains = growth.wrapping_mul(weight(base)) == self.weighted_bytes.wrapping_sub(before.weighted_bytes);
+        (growth != 0 && explains).then_some(growth.cast_signed())
+    }
+}
+
+fn weight(base: Offset) -> u64 {
+    hash(&[base.0]) | 1
+}
+
+/// Part of the stored format. It uses the mixing steps of SplitMix64.
+fn hash(fields: &[i64]) -> u64 {
+    fields.iter().fold(0, |state: u64, field| {
+        let mixed = (state ^ field.cast_unsigned()).wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        mixed ^ (mixed >> 31)
+    })
+}
+
+/// Adds an item to the digest of a set. The digests of disjoint sets add up, and that of an empty set is 0.
+pub(crate) fn add_to_digest(digest: u32, fields: &[i64]) -> u32 {
+    digest.wrapping_add(u32::try_from(hash(fields) >> 32).expect("32 bits remain"))
+}
+
+pub(crate) fn times_digest<F>(segments: &[Segment<F>]) -> u32 {
+    let used = segments.iter().filter(|segment| segment.bytes > 0);
+    used.fold(0, |digest, it| add_to_digest(digest, &[it.base.0, it.max_timestamp.0, it.max_timestamp_offset.0]))
+}
+
+pub(crate) fn aborted_digest<F>(segments: &[Segment<F>]) -> u32 {
+    segments.iter().fold(0, |digest, segment| digest.wrapping_add(segment.aborted_digest))
+}
+
 impl<D: Disk> Log<D> {
     /// Reads no file.
     #[must_use]
     pub fn summary(&self) -> Summary {
-        Summary { end: self.end }
+        let (active, sealed) = self.segments.split_last().expect("a log always has an active segment");
+        let first = self.segments[0].base;
+        Summary {
+            first,
+            active: active.base,
+            end: self.end,
+            sealed: sealed.iter().map(|it| (it.base, it.bytes.into())).fold(Layout::default(), Layout::with),
+            sealed_times: times_digest(sealed),
+            sealed_aborted: aborted_digest(sealed),
+            active_bytes: active.bytes,
+            active_max_timestamp: active.max_timestamp,
+            active_aborted: active.aborted_digest,
+            epochs: self.epochs.digest(first..self.end),
+            has_remote_records: self.has_remote_records(),
+            is_interrupted: false,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_text_round_trips_and_rejects_other_forms() {
+        let sealed = Layout::default().with((Offset(3), 700));
+        let summary = Summary { end: Offset(17), active_max_timestamp: Timestamp::NONE, sealed, ..Summary::default() };
+        for summary in [Summary::default(), summary, summary.interrupted()] {
+            let text = summary.encode();
+            assert_eq!(Summary::decode(&text), Some(summary));
+            for bad in [&text[..text.len() - 2], &format!("{text}:0"), &format!("2{}", &text[1..]), ""] {
+                assert_eq!(Summary::decode(bad), None, "{bad}");
+            }
+        }
+    }
+
+    #[test]
+    fn the_hash_is_stable() {
+        assert_eq!(hash(&[0]), 0xe220_a839_7b1d_cdaf);
     }
 }

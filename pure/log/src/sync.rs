@@ -1,5 +1,6 @@
 //! Flushing: collects the files and directories that need an fsync into a job.
 
+use crate::state::Generation;
 use crate::{Disk, DiskError, DiskFile, Error, ErrorKind, Log, Open, names};
 use types::Offset;
 
@@ -14,7 +15,7 @@ pub struct SyncJob<D: Disk = crate::DynDisk> {
     cleaned_to: Offset,
     /// The segments below are durably deleted afterwards.
     deleted_to: Option<Offset>,
-    truncations: u32,
+    generation: Generation,
 }
 
 /// The result of a sync.
@@ -24,7 +25,7 @@ pub struct Synced {
     cleaned_to: Offset,
     /// The segments below are durably deleted afterwards.
     deleted_to: Option<Offset>,
-    truncations: u32,
+    generation: Generation,
     result: Result<(), DiskError>,
 }
 
@@ -39,8 +40,8 @@ impl Synced {
 impl<D: Disk> SyncJob<D> {
     #[must_use]
     pub fn run(self) -> Synced {
-        let SyncJob { up_to, cleaned_to, deleted_to, truncations, .. } = self;
-        Synced { up_to, cleaned_to, deleted_to, truncations, result: self.sync() }
+        let SyncJob { up_to, cleaned_to, deleted_to, generation, .. } = self;
+        Synced { up_to, cleaned_to, deleted_to, generation, result: self.sync() }
     }
 
     fn sync(&self) -> Result<(), DiskError> {
@@ -72,7 +73,7 @@ impl<D: Disk> Log<D> {
     /// A sealed segment waits for a sync.
     #[must_use]
     pub fn has_sealed_unsynced(&self) -> bool {
-        self.sealed_unsynced
+        self.durability.is_sealed_pending()
     }
 
     fn sync_from(&mut self, with_active: bool) -> SyncJob<D> {
@@ -82,11 +83,11 @@ impl<D: Disk> Log<D> {
             paths: Vec::new(),
             directories: Vec::new(),
             up_to: if with_active { self.end } else { self.active_ref().base },
-            cleaned_to: self.cleaned_to,
+            cleaned_to: self.cleaning.offset(),
             deleted_to: Some(self.first_retained()).filter(|base| self.epochs.has_ended_before(*base)),
-            truncations: self.truncations,
+            generation: self.durability.generation(),
         };
-        self.sealed_unsynced = false;
+        self.durability.sync_started();
         let directory = &self.identity.folder;
         let last = self.segments.len() - 1;
         let mut names_changed = job.deleted_to.is_some();
@@ -117,11 +118,12 @@ impl<D: Disk> Log<D> {
                 }
             }
         }
-        if std::mem::take(&mut self.epochs_unsynced) {
+        if self.durability.take_unsynced_epochs() {
             job.paths.push(format!("{directory}/{}", names::LEADER_EPOCH_CHECKPOINT));
             names_changed = true;
         }
-        if self.is_created_on_disk && !std::mem::replace(&mut self.directory_synced, true) {
+        if self.durability.is_directory_unsynced() {
+            self.durability.directory_synced();
             job.paths.push(format!("{directory}/{}", names::PARTITION_METADATA));
             job.directories.push(String::new());
             names_changed = true;
@@ -143,9 +145,9 @@ impl<D: Disk> Log<D> {
             }
             Err(error) => return Err(Error::Failed(error)),
         }
-        if synced.truncations == self.truncations {
-            self.synced = self.synced.max(synced.up_to);
-            self.cleaned_synced = self.cleaned_synced.max(synced.cleaned_to);
+        if synced.generation == self.durability.generation() {
+            self.durability.advance(synced.up_to);
+            self.cleaning.mark_synced(synced.cleaned_to);
             if synced.deleted_to.is_some_and(|base| self.epochs.truncate_start(base)) {
                 match self.write_epochs() {
                     // Recovery ignores the epochs of deleted segments.
@@ -153,11 +155,11 @@ impl<D: Disk> Log<D> {
                     Err(error) => return Err(error),
                 }
             }
-        } else {
+        } else if self.synced_offset() < self.active_ref().base {
             // Local retention waits for the synced offset to pass the sealed segments.
-            self.sealed_unsynced |= self.synced < self.active_ref().base;
+            self.durability.sealed_changed();
         }
-        if self.resting {
+        if self.open_files.is_closing() {
             self.rest();
         }
         Ok(())
@@ -165,7 +167,7 @@ impl<D: Disk> Log<D> {
 
     /// Marks everything as unsynced, so that the next sync repeats the last one.
     fn forget_syncs(&mut self) {
-        (self.sealed_unsynced, self.epochs_unsynced, self.directory_synced) = (true, true, false);
+        self.durability.sync_abandoned();
         for segment in &mut self.segments {
             (segment.sealed_synced, segment.names_synced) = (false, false);
         }

@@ -48,7 +48,15 @@ impl<D: Disk> Log<D> {
         let segment = &mut self.segments[at];
         // Every record up to that entry's offset is older.
         let older = segment.floor_time(dir, |entry| entry.timestamp < timestamp)?;
-        let offset = older.map_or(segment.base, |entry| segment.base.plus(i64::from(entry.relative))).max(self.start);
+        let mut offset = segment.base;
+        if let Some(entry) = older {
+            // A damaged entry could skip records, so one that its batch does not confirm is ignored.
+            let indexed = segment.base.plus(i64::from(entry.relative));
+            if segment.find(dir, indexed)?.is_some_and(|found| found.header.max_timestamp == entry.timestamp) {
+                offset = indexed;
+            }
+        }
+        let offset = offset.max(self.start);
         let Some(mut found) = segment.find(dir, offset)? else { return Ok(None) };
         let base = segment.base;
         let mut scan = crate::scan::Scan::new(&file, found.position, segment.bytes);

@@ -3,6 +3,7 @@
 
 use crate::producers::{Completed, Producers};
 use crate::segment::PartitionDir;
+use crate::summary::add_to_digest;
 use crate::{Disk, DiskFile, Error, ErrorKind, FileRange, Log, Open, names};
 use types::{Offset, ProducerId};
 
@@ -60,6 +61,13 @@ impl Aborted {
     }
 }
 
+/// The digests of disjoint sets of entries add up.
+pub(crate) fn digest<'a>(entries: impl IntoIterator<Item = &'a Aborted>) -> u32 {
+    entries.into_iter().fold(0, |digest, it| {
+        add_to_digest(digest, &[it.producer_id.0, it.first_offset.0, it.last_offset.0, it.last_stable_offset.0])
+    })
+}
+
 /// The entries of a segment's `.txnindex` up to the first invalid one, and whether there is such an entry.
 pub(crate) fn read_whole<D: Disk>(dir: PartitionDir<'_, D>, base: Offset) -> Result<(Vec<Aborted>, bool), Error> {
     let bytes = match dir.disk.read_small(&names::path(dir.path, base, names::TXNINDEX), BYTES_MAX) {
@@ -78,9 +86,14 @@ pub(crate) fn read_whole<D: Disk>(dir: PartitionDir<'_, D>, base: Offset) -> Res
     Ok((entries, torn))
 }
 
-/// The entries of a segment's `.txnindex`; empty if the file does not exist.
+/// The entries of a segment's `.txnindex`; empty if the segment has been removed.
 pub(crate) fn read<D: Disk>(dir: PartitionDir<'_, D>, base: Offset) -> Result<Vec<Aborted>, Error> {
-    let Some(index) = IndexFile::open(dir, base)? else { return Ok(Vec::new()) };
+    let index = match IndexFile::open(dir, base) {
+        Err(Error::Corrupt { .. }) if !dir.disk.exists(&names::path(dir.path, base, names::LOG)) => {
+            return Ok(Vec::new());
+        }
+        opened => opened?,
+    };
     let mut entries = Vec::new();
     for block in 0..index.blocks() {
         entries.extend(index.block(block)?);
@@ -117,7 +130,7 @@ impl<D: Disk> Log<D> {
         let active = self.segments.last_mut().expect("a log always has an active segment");
         let path = names::path(&self.identity.folder, active.base, names::TXNINDEX);
         let has_aborted = std::mem::replace(&mut active.has_aborted, true);
-        let file = self.disk.open(&path, Open::Create)?;
+        let file = self.disk.open(&path, Open::Create).inspect_err(|_| active.has_aborted = has_aborted)?;
         let position = if has_aborted { file.length()? } else { 0 };
         file.write_at(position, &[&entry.encode()]).map_err(|error| {
             // Half an entry would make all of them unreadable.
@@ -125,7 +138,9 @@ impl<D: Disk> Log<D> {
                 Ok(()) => error.into(),
                 Err(second) => Error::Failed(second),
             }
-        })
+        })?;
+        active.aborted_digest = active.aborted_digest.wrapping_add(digest([&entry]));
+        Ok(())
     }
 
     /// The aborted transactions with records from `from` up to `upper`, for a `read_committed` fetch.
@@ -139,9 +154,7 @@ impl<D: Disk> Log<D> {
             if !segment.has_aborted {
                 continue;
             }
-            let Some(index) = IndexFile::open(Self::partition_dir(&self.disk, &self.identity), segment.base)? else {
-                continue;
-            };
+            let index = IndexFile::open(Self::partition_dir(&self.disk, &self.identity), segment.base)?;
             for block in index.first_block(from)?..index.blocks() {
                 for entry in index.block(block)? {
                     let Aborted { producer_id, first_offset, last_offset, .. } = entry;
@@ -180,10 +193,13 @@ struct IndexFile<'a, D: Disk> {
 }
 
 impl<'a, D: Disk> IndexFile<'a, D> {
-    fn open(dir: PartitionDir<'a, D>, base: Offset) -> Result<Option<IndexFile<'a, D>>, Error> {
+    fn open(dir: PartitionDir<'a, D>, base: Offset) -> Result<IndexFile<'a, D>, Error> {
         let path = names::path(dir.path, base, names::TXNINDEX);
         let file = match dir.disk.open(&path, Open::Read) {
-            Err(error) if error.kind == ErrorKind::NotFound => return Ok(None),
+            Err(error) if error.kind == ErrorKind::NotFound => {
+                let why = "the file is missing; restart the node to rebuild it".to_owned();
+                return Err(Error::Corrupt { path: dir.disk.describe(&path), position: 0, why });
+            }
             opened => opened?,
         };
         let bytes = file.length()?;
@@ -191,7 +207,7 @@ impl<'a, D: Disk> IndexFile<'a, D> {
             let why = "the file exceeds the maximum transaction index size".to_owned();
             return Err(Error::Corrupt { path: dir.disk.describe(&path), position: BYTES_MAX as u64, why });
         }
-        Ok(Some(IndexFile { disk: dir.disk, path, file, bytes }))
+        Ok(IndexFile { disk: dir.disk, path, file, bytes })
     }
 
     fn blocks(&self) -> u64 {

@@ -3,7 +3,9 @@
 
 use crate::batches::BatchReader;
 use crate::segment::{PartitionDir, log_path};
+use crate::state::{Generation, Verification};
 use crate::{Disk, DiskFile, Error, ErrorKind, Identity, Log, Open, names};
+use std::ops::Range;
 use types::Offset;
 
 /// Reads batches and verifies their checksums.
@@ -12,21 +14,21 @@ pub struct VerifyJob<D> {
     identity: Identity,
     /// The base offset of each segment and the number of bytes to read.
     segments: Vec<(Offset, u32)>,
-    unverified: (Offset, Offset),
-    truncations: u32,
+    unverified: Range<Offset>,
+    generation: Generation,
 }
 
 /// The result of a verification.
 #[derive(Debug)]
 pub struct Verified {
-    unverified: (Offset, Offset),
-    truncations: u32,
+    unverified: Range<Offset>,
+    generation: Generation,
     result: Result<(), Error>,
 }
 
 impl<D: Disk> VerifyJob<D> {
     pub(crate) fn run(self) -> Verified {
-        Verified { unverified: self.unverified, truncations: self.truncations, result: self.verify_all() }
+        Verified { result: self.verify_all(), unverified: self.unverified, generation: self.generation }
     }
 
     fn verify_all(&self) -> Result<(), Error> {
@@ -54,25 +56,23 @@ impl<D: Disk> VerifyJob<D> {
 impl<D: Disk> Log<D> {
     /// Starts the one-time verification of the data that the previous run left unsynced.
     pub(crate) fn start_verify(&mut self) -> Option<VerifyJob<D>> {
-        let (from, to) = self.unverified.take()?;
-        self.verifying = true;
+        let Range { start: from, end: to } = self.verification.start()?;
         let first = self.segment_of(from);
         let segments = self.segments[first..].iter().filter(|segment| segment.base < to && segment.bytes > 0);
         Some(VerifyJob {
             disk: self.disk.clone(),
             identity: self.identity.clone(),
             segments: segments.map(|segment| (segment.base, segment.bytes)).collect(),
-            unverified: (from, to),
-            truncations: self.truncations,
+            unverified: from..to,
+            generation: self.durability.generation(),
         })
     }
 
     /// After a concurrent truncation, the job may have read a partial batch, so a failure is retried.
     pub(crate) fn verified(&mut self, verified: Verified) -> Result<(), Error> {
-        self.verifying = false;
-        if verified.result.is_err() && verified.truncations != self.truncations {
-            let (from, to) = verified.unverified;
-            self.unverified = Some((from, to.min(self.end))).filter(|(from, to)| from < to);
+        self.verification = Verification::Done;
+        if verified.result.is_err() && verified.generation != self.durability.generation() {
+            self.verification = Verification::of(verified.unverified.start..verified.unverified.end.min(self.end));
             return Ok(());
         }
         verified.result

@@ -312,6 +312,7 @@ impl<D: Disk> Quorum<D> {
                 self.on_storage_error(failure);
             }
             self.outputs.extend(jobs.into_iter().map(Output::Job));
+            self.outputs.extend(self.storage.take_discards().map(Output::Note));
         }
         // One step may make another one due, such as the fetch of a node that just found its leader.
         for _ in 0..STEPS_MAX {

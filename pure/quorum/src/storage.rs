@@ -10,7 +10,7 @@ use crate::reserved_space::Reserve;
 use crate::snapshot::{self, Content, SnapshotWriter, WrittenSnapshot};
 use crate::voters::{History, VoterSet};
 use bytes::Bytes;
-use log::{Disk, DiskFile, Identity, Job, JobDone, Log, Open, Origin, Range, Recovery, Trust};
+use log::{Disk, DiskFile, Identity, Job, JobDone, Log, Open, Origin, Range, Reason, Recovery, Span, Trust};
 use record::{Batches, Header, Rules};
 use std::sync::Arc;
 use types::limits::DECOMPRESSED_BATCH_BYTES_MAX;
@@ -163,9 +163,10 @@ impl<D: Disk> Storage<D> {
         let last = id.end_offset.plus(-1);
         let other = self.log.epoch_at(last).is_some_and(|epoch| epoch != id.epoch);
         if self.log.end_offset() < id.end_offset || other || stale {
-            self.log.truncate_fully_and_start_at(now, id.end_offset).map_err(|error| error.to_string())?;
+            let all = Span::All { restart_at: id.end_offset };
+            self.log.discard(now, all, Reason::Snapshot).map_err(|error| error.to_string())?;
         }
-        self.log.set_start_offset(id.end_offset);
+        self.log.discard(now, Span::Before(id.end_offset), Reason::Snapshot).map_err(|error| error.to_string())?;
         self.log.set_high_watermark(id.end_offset);
         Ok(())
     }
@@ -378,7 +379,7 @@ impl<D: Disk> Storage<D> {
 
     /// Removes everything from `end` on.
     pub fn truncate(&mut self, now: Now, end: Offset) -> Result<(), StorageError> {
-        self.log.truncate_to(now, end)?;
+        self.log.discard(now, Span::From(end), Reason::QuorumDiverged)?;
         self.voters.truncate(self.log.end_offset());
         Ok(())
     }
@@ -410,6 +411,12 @@ impl<D: Disk> Storage<D> {
         Ok(self.log.tick(now, jobs)?)
     }
 
+    /// The log lines of the removals since the last call, other than of records that a snapshot of this node covers.
+    pub fn take_discards(&mut self) -> impl Iterator<Item = String> + use<D> {
+        let discards = self.log.take_discards().into_iter().filter(|discard| !discard.is_routine());
+        discards.map(|discard| format!("metadata log: {discard}"))
+    }
+
     pub fn stop(&mut self) -> Result<(), StorageError> {
         Ok(self.log.stop()?)
     }
@@ -433,7 +440,7 @@ impl<D: Disk> Storage<D> {
     pub fn finish_snapshot(&mut self, written: WrittenSnapshot) -> Result<SnapshotId, StorageError> {
         written.result?;
         if written.id.end_offset > self.start() {
-            self.adopt(written.id);
+            self.adopt(written.id)?;
             self.names_voters = written.names_voters;
         }
         Ok(written.id)
@@ -459,19 +466,20 @@ impl<D: Disk> Storage<D> {
     pub fn install(&mut self, now: Now, content: &Content, bytes: &[u8]) -> Result<(), StorageError> {
         let id = content.id;
         self.disk.write_small(&snapshot::path(PARTITION_DIRECTORY, id), bytes, true)?;
-        self.log.truncate_fully_and_start_at(now, id.end_offset)?;
+        self.log.discard(now, Span::All { restart_at: id.end_offset }, Reason::Snapshot)?;
         let base = content.voters.clone().unwrap_or_else(|| self.voters.below(Offset::ZERO).clone());
         self.voters = History::new(base);
-        self.adopt(id);
+        self.adopt(id)?;
         self.remove_older_snapshots();
         self.names_voters = content.voters.is_some();
         Ok(())
     }
 
-    fn adopt(&mut self, id: SnapshotId) {
+    fn adopt(&mut self, id: SnapshotId) -> Result<(), StorageError> {
         self.snapshot = Some(id);
         self.voters.fold(id.end_offset);
-        self.log.set_start_offset(id.end_offset);
+        // Only retention and compaction can be paused, so the time does not matter.
+        Ok(self.log.discard(Now::default(), Span::Before(id.end_offset), Reason::Snapshot)?)
     }
 
     /// The snapshot's total size and one chunk of it; `None` if it is no longer the latest snapshot.

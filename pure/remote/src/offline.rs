@@ -4,7 +4,7 @@ use crate::manifest::read_segments;
 use crate::view::Listing;
 use crate::{Bucket, Error, ErrorKind, Extent, Index, Manifest, ObjectId, PartitionKeys, Result, Term, View};
 use bytes::Bytes;
-use log::{AbortedRange, Config, Identity, Log, MemoryDisk, Range, Resume};
+use log::{AbortedRange, Config, Identity, Log, MemoryDisk, Range, Reason, Span};
 use record::{Batches, Header};
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -132,7 +132,7 @@ fn index_of(
     let rules = record::Rules { now: now.wall, ..Default::default() };
     let mut batches = record::validate(batch, &rules).map_err(|rejected| rejected.message)?;
     let export = |log: &mut Log<MemoryDisk>, batches: &mut [record::Batch]| {
-        log.resume(now, &Resume { start: base, end: base, producers: &[], epochs: &[] })?;
+        log.discard(now, Span::All { restart_at: base }, Reason::Uploaded)?;
         log.append(now, batches, epoch, log::Origin::Coordinator)?;
         let range = Range { from: base, upper: log.end_offset(), max_bytes: u32::MAX, min_one_batch: true };
         log.export(now.wall, &range)?.expect("a batch was appended").run(&previous.producers, u32::MAX)

@@ -7,7 +7,7 @@ use crate::reader::{Lookup, Reader, Wait};
 use crate::recall::Recalling;
 use crate::writer::{Leader, Writer};
 use crate::{Index, Manifest, PartitionKeys, View, retention};
-use log::{Disk, Error, Log, Resume};
+use log::{Disk, Error, Log, Reason, Resume, Span};
 use std::sync::Arc;
 use types::{LeaderEpoch, Offset};
 
@@ -101,7 +101,11 @@ impl<D: Disk> Partition<D> {
         self.take_role(context, role);
         if let Some(view) = &self.reader.loader.view {
             // A leader has deleted these, and the log start offset here is from an old checkpoint.
-            log.set_start_offset(view.manifest.start.min(log.local_start_offset()));
+            log.discard(
+                context.now,
+                Span::Before(view.manifest.start.min(log.local_start_offset())),
+                Reason::RemoteStart,
+            )?;
             // Without them, a leader would reject every follower that restarts behind the remote records.
             if log.lacks_remote_epochs() && compare(log, &view.manifest)? == Agreement::Agrees {
                 log.prepend_epochs(&view.manifest.epochs)?;
@@ -119,9 +123,9 @@ impl<D: Disk> Partition<D> {
             }
             Role::Leader { high_watermark, last_stable_offset, .. } => {
                 if log.config().remote.drops_remote_records {
-                    log.set_start_offset(log.local_start_offset());
+                    log.discard(context.now, Span::Before(log.local_start_offset()), Reason::RemoteDisabled)?;
                 }
-                self.reader.loader.view.iter().for_each(|view| retention::expire(context, log, &view.manifest));
+                self.reader.loader.view.iter().try_for_each(|view| retention::expire(context, log, &view.manifest))?;
                 let writer = self.writer.as_mut().expect("a leader has a writer");
                 let leader = Leader { high_watermark, last_stable_offset };
                 needs.sync = writer.drive(context, &mut self.reader, log, Some(leader))?;
@@ -196,9 +200,10 @@ impl<D: Disk> Partition<D> {
             if skips { view.manifest.tiered_end().max(restart.leader_local_start) } else { restart.leader_local_start };
         let Ok((end, index)) = self.state_at(context, first_needed) else { return Ok(false) };
         let start = restart.leader_start.max(view.manifest.start);
-        self.restart = None;
-        log.resume(context.now, &Resume { start, end, producers: &index.producers, epochs: &view.manifest.epochs })?;
-        Ok(true)
+        let resume = Resume { start, end, producers: &index.producers, epochs: &view.manifest.epochs };
+        let has_restarted = restart_behind(context, log, &view.manifest, &resume)?;
+        self.restart.take_if(|_| has_restarted);
+        Ok(has_restarted)
     }
 
     /// The first end of a remote segment at or after `offset`, with that segment's index.
@@ -229,7 +234,10 @@ impl<D: Disk> Partition<D> {
             };
             if is_lacking {
                 let (start, end) = (manifest.start, manifest.next_offset());
-                log.resume(context.now, &Resume { start, end, producers: &index.producers, epochs: &manifest.epochs })?;
+                let resume = Resume { start, end, producers: &index.producers, epochs: &manifest.epochs };
+                if !restart_behind(context, log, &manifest, &resume)? {
+                    return Ok(false);
+                }
             }
             if !manifest.extents.is_empty() {
                 log.end_uploaded_transactions(context.now, epoch, manifest.end, &index.aborted)?;
@@ -237,7 +245,7 @@ impl<D: Disk> Partition<D> {
         }
         if may_change {
             // The manifest cannot show whether the records below its start are the ones that were deleted, or others.
-            log.set_start_offset(manifest.start);
+            log.discard(context.now, Span::Before(manifest.start), Reason::RemoteStart)?;
         }
         self.caught_up = Some(epoch);
         Ok(may_change && is_lacking)
@@ -283,24 +291,55 @@ impl<D: Disk> Partition<D> {
     }
 }
 
+/// Replaces the log with the state after the remote records. Local records that differ from them are truncated first, as by a
+/// leader. Returns false, and changes nothing, if that would remove committed records.
+fn restart_behind<D: Disk>(
+    context: &mut Context<'_, D>,
+    log: &mut Log<D>,
+    manifest: &Manifest,
+    resume: &Resume<'_>,
+) -> Result<bool, Error> {
+    if compare(log, manifest)? == Agreement::Diverged {
+        let committed = log.committed_offset();
+        let is_committed_lost = has_diverged_before(log, manifest, committed)?;
+        let span = Span::From(if is_committed_lost { log.local_start_offset() } else { committed });
+        if !log.may_discard(context.now, span, Reason::Diverged)? {
+            let message = format!(
+                "{} has committed records before offset {committed} that differ from those in {}, and no unclean election \
+                 has given them up; keep this directory, and see \"Recover from an incomplete leader\" in docs/disks.md",
+                log.describe(),
+                context.storage.bucket.describe(&context.keys.manifests())
+            );
+            context.report(ProblemKind::Conflict, message);
+            return Ok(false);
+        }
+        log.discard(context.now, span, Reason::Diverged)?;
+    }
+    log.discard_and_resume(context.now, resume, Reason::Uploaded).map(|()| true)
+}
+
 /// Two logs with the same leader epoch at an offset are equal up to there, so one batch decides. After a rollback of the disks
 /// an epoch is used twice, and only the batch's checksum shows it.
 pub(crate) fn compare<D: Disk>(log: &mut Log<D>, manifest: &Manifest) -> Result<Agreement, Error> {
-    let (local_start, last) = (log.local_start_offset(), manifest.end.min(log.end_offset()).plus(-1));
-    if log.has_remote_records() && manifest.next_offset() < local_start {
+    if log.has_remote_records() && manifest.next_offset() < log.local_start_offset() {
         return Ok(Agreement::Hole);
     }
-    if last >= local_start.max(manifest.start)
-        && let Some((header, epoch)) = log.header_at(last)?.zip(manifest.epoch_at(last))
-    {
-        // Compaction may have removed the batch here.
-        let agrees =
-            if header.base_offset > last { header.leader_epoch >= epoch } else { header.leader_epoch == epoch };
-        let is_last_uploaded = header.base_offset <= last && last.next() == manifest.end;
-        let fingerprints = log::fingerprint(&header).zip(manifest.fingerprint).filter(|_| is_last_uploaded);
-        if !agrees || fingerprints.is_some_and(|(own, uploaded)| own != uploaded) {
-            return Ok(Agreement::Diverged);
-        }
+    if has_diverged_before(log, manifest, log.end_offset())? {
+        return Ok(Agreement::Diverged);
     }
     Ok(if log.end_offset() < manifest.end { Agreement::Behind } else { Agreement::Agrees })
+}
+
+/// Whether the local records below `end` differ from the uploaded ones.
+fn has_diverged_before<D: Disk>(log: &mut Log<D>, manifest: &Manifest, end: Offset) -> Result<bool, Error> {
+    let last = manifest.end.min(end).plus(-1);
+    if last < log.local_start_offset().max(manifest.start) {
+        return Ok(false);
+    }
+    let Some((header, epoch)) = log.header_at(last)?.zip(manifest.epoch_at(last)) else { return Ok(false) };
+    // Compaction may have removed the batch here.
+    let agrees = if header.base_offset > last { header.leader_epoch >= epoch } else { header.leader_epoch == epoch };
+    let is_last_uploaded = header.base_offset <= last && last.next() == manifest.end;
+    let fingerprints = log::fingerprint(&header).zip(manifest.fingerprint).filter(|_| is_last_uploaded);
+    Ok(!agrees || fingerprints.is_some_and(|(own, uploaded)| own != uploaded))
 }

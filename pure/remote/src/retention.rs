@@ -3,20 +3,29 @@
 use crate::Manifest;
 use crate::context::Context;
 use crate::manifest::total_bytes;
-use log::{Disk, Log};
+use log::{Disk, Error, Log, Reason, Span};
 
 /// The longest sleep before a deadline in wall-clock time, because the clock may be set.
 const RECHECK_MS: u64 = 600_000;
 
 /// Only committed segments count towards the size, so failed uploads never evict anything.
-pub(crate) fn expire<D: Disk>(context: &mut Context<'_, D>, log: &mut Log<D>, manifest: &Manifest) {
+pub(crate) fn expire<D: Disk>(
+    context: &mut Context<'_, D>,
+    log: &mut Log<D>,
+    manifest: &Manifest,
+) -> Result<(), Error> {
     let (config, local_start) = (log.config().clone(), log.local_start_offset());
     let retained = &manifest.extents[manifest.extents.partition_point(|extent| extent.end <= log.start_offset())..];
     let remote = &retained[..retained.partition_point(|extent| extent.base < local_start)];
-    let Some(last) = remote.last().filter(|_| config.cleanup.delete && log.has_remote_records()) else { return };
+    let Some(last) = remote.last().filter(|_| config.cleanup.delete && log.has_remote_records()) else { return Ok(()) };
     // It waits after a start, while the controller finds out whether the configs are from rolled-back disks.
     if !context.is_due(context.started_at.plus_ms(context.tuning.task_interval_ms)) {
-        return;
+        return Ok(());
+    }
+    let now = context.now;
+    if now.at < log.retention_paused_until() {
+        context.wake_at(log.retention_paused_until().min(now.at.plus_ms(RECHECK_MS)));
+        return Ok(());
     }
     let mut remaining = total_bytes(remote).saturating_add(log.bytes_from(last.end));
     for extent in remote {
@@ -24,9 +33,10 @@ pub(crate) fn expire<D: Disk>(context: &mut Context<'_, D>, log: &mut Log<D>, ma
         let age_ms = u64::try_from(context.now.wall.0.saturating_sub(extent.max_timestamp.0)).unwrap_or(0);
         let left_ms = config.retention_ms.map(|ms| ms.saturating_add(1).saturating_sub(age_ms));
         if left_ms != Some(0) && config.retention_bytes.is_none_or(|bytes| remaining < bytes) {
-            let now = context.now.at;
-            return left_ms.into_iter().for_each(|ms| context.wake_at(now.plus_ms(ms.min(RECHECK_MS))));
+            left_ms.into_iter().for_each(|ms| context.wake_at(now.at.plus_ms(ms.min(RECHECK_MS))));
+            break;
         }
-        log.set_start_offset(extent.end.min(local_start));
+        log.discard(now, Span::Before(extent.end.min(local_start)), Reason::Retention)?;
     }
+    Ok(())
 }

@@ -2,7 +2,7 @@
 
 use crate::role::Role;
 use crate::{Failure, Following, Replica};
-use log::{Disk, Error, Log};
+use log::{Disk, Error, Log, Reason, Span};
 use record::Header;
 use types::{ErrorCode, LeaderEpoch, NodeId, Now, Offset};
 
@@ -102,8 +102,7 @@ impl<D: Disk> Replica<D> {
         }
         if spans(fetched) && log.start_offset() < fetched.offset && fetched.log_start_offset >= fetched.offset {
             // The leader has deleted all these offsets, and the logs diverged: one of its batches spans this log's end.
-            let restarted = log.truncate_fully_and_start_at(now, fetched.offset);
-            self.truncated(restarted)?;
+            self.restart(now, fetched.offset)?;
             self.raise_high_watermark(fetched.offset);
         }
         let log = self.online()?;
@@ -119,17 +118,14 @@ impl<D: Disk> Replica<D> {
         }
         if matches!(appended, Err(log::Error::Full(_))) {
             // Following the leader's log start offset may be the only way to free space.
-            let deleted = fetched.log_start_offset.min(self.high_watermark);
-            self.online()?.set_start_offset(deleted);
+            self.raise_start_offset(now, fetched.log_start_offset, Reason::LeaderStart)?;
             self.waiters.change();
         }
         let bytes = appended.map_err(|error| self.failure(error))?;
         self.has_served = true;
         self.raise_high_watermark(fetched.high_watermark.min(end));
-        let high_watermark = self.high_watermark;
-        let log = self.online()?;
-        log.set_start_offset(fetched.log_start_offset.min(high_watermark));
-        if log.start_offset() != start {
+        self.raise_start_offset(now, fetched.log_start_offset, Reason::LeaderStart)?;
+        if self.online()?.start_offset() != start {
             self.waiters.change();
         }
         Ok(bytes)
@@ -146,8 +142,7 @@ impl<D: Disk> Replica<D> {
         };
         if own == log.end_offset() && own == log.start_offset() && log.latest_epoch() > Some(divergence.epoch) {
             // The diverging records are all deleted, so no truncation would remove their epoch, and the fetch would repeat.
-            let restarted = log.truncate_fully_and_start_at(now, own);
-            self.truncated(restarted)?;
+            self.restart(now, own)?;
         }
         self.truncate(now, own.min(divergence.end_offset))
     }
@@ -160,9 +155,12 @@ impl<D: Disk> Replica<D> {
         }
         // The leader has deleted either all of these offsets or all of these epochs. In the latter case, the records
         // below its log start offset may have diverged too.
-        self.truncate(now, leader.start_offset)?;
-        let restarted = self.online()?.truncate_fully_and_start_at(now, leader.start_offset);
-        self.truncated(restarted)?;
+        let end = self.truncate(now, leader.start_offset)?;
+        if end > leader.start_offset {
+            // The records from there on are committed, so the next fetch decides.
+            return Ok(end);
+        }
+        self.restart(now, leader.start_offset)?;
         self.raise_high_watermark(leader.start_offset);
         Ok(leader.start_offset)
     }
@@ -177,24 +175,44 @@ impl<D: Disk> Replica<D> {
 
     fn truncate(&mut self, now: Now, to: Offset) -> Result<Offset, Failure> {
         let high_watermark = self.high_watermark;
-        let (log, following) = self.following(self.leader_epoch)?;
-        // Nothing beyond the log end can be lost here. A failed append may have restarted the log below the high
-        // watermark.
-        let committed = high_watermark.min(log.end_offset());
-        let may_lose_committed = log.latest_epoch() < Some(following.unclean_epoch);
-        let end = log.end_offset();
-        // Compaction may have left nothing there.
-        if to < committed && !may_lose_committed && self.next_batch(to)? < committed {
+        self.following(self.leader_epoch)?;
+        let log = self.log_for_discard()?;
+        let (end, is_permitted) = (log.end_offset(), log.may_discard(now, Span::From(to), Reason::Diverged));
+        if !is_permitted.map_err(|error| self.failure(error))? {
             if std::mem::replace(&mut self.sends_high_watermark, true) {
                 return Err(self.refuse_to_lose(to, high_watermark));
             }
             return Ok(end);
         }
-        let truncated = self.online()?.truncate_to(now, to);
+        let truncated = self.online()?.discard(now, Span::From(to), Reason::Diverged);
         self.truncated(truncated)?;
         let end = self.online()?.end_offset();
         self.high_watermark = self.high_watermark.min(end);
         Ok(end)
+    }
+
+    /// Empties a log whose records the leader has all deleted.
+    fn restart(&mut self, now: Now, restart_at: Offset) -> Result<(), Failure> {
+        let restarted = self.log_for_discard()?.discard(now, Span::All { restart_at }, Reason::LeaderStart);
+        self.truncated(restarted)
+    }
+
+    /// Raises the log start offset to `to`, but not above the high watermark.
+    pub(crate) fn raise_start_offset(&mut self, now: Now, to: Offset, reason: Reason) -> Result<(), Failure> {
+        let to = to.min(self.high_watermark);
+        if to <= self.online()?.start_offset() {
+            return Ok(());
+        }
+        let raised = self.log_for_discard()?.discard(now, Span::Before(to), reason);
+        raised.map_err(|error| self.failure(error))
+    }
+
+    /// The log decides by its own high watermark, which a failed append may have lowered by restarting the log.
+    fn log_for_discard(&mut self) -> Result<&mut Log<D>, Failure> {
+        let high_watermark = self.high_watermark;
+        let log = self.online()?;
+        log.set_high_watermark(high_watermark.min(log.end_offset()));
+        Ok(log)
     }
 
     fn refuse_to_lose(&mut self, from: Offset, to: Offset) -> Failure {

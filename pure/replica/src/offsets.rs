@@ -2,8 +2,8 @@
 
 use crate::role::Role;
 use crate::{Failure, Isolation, Replica};
-use log::{Disk, Log};
-use types::{ErrorCode, LeaderEpoch, Offset, Timestamp};
+use log::{Disk, Log, Reason};
+use types::{ErrorCode, LeaderEpoch, Now, Offset, Timestamp};
 
 /// The offset that ListOffsets requests, by its special timestamps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -151,14 +151,15 @@ impl<D: Disk> Replica<D> {
     /// Raises the log start offset to `before` (-1 is the high watermark) for DeleteRecords, and returns the new value.
     pub fn delete_records(&mut self, before: Offset) -> Result<Offset, Failure> {
         let high_watermark = self.high_watermark;
-        let (log, _) = self.leading()?;
+        self.leading()?;
         let before = if before == Offset::NONE { high_watermark } else { before };
         if before > high_watermark || before < Offset::ZERO {
             let message = format!("offset {before} is not between 0 and the high watermark {high_watermark}");
             return Err(Failure::new(ErrorCode::OFFSET_OUT_OF_RANGE, message));
         }
-        log.set_start_offset(before);
-        let start = log.start_offset();
+        // DeleteRecords is never paused, so the time does not matter.
+        self.raise_start_offset(Now::default(), before, Reason::DeleteRecords)?;
+        let start = self.online()?.start_offset();
         self.waiters.change();
         Ok(start)
     }

@@ -318,7 +318,7 @@ impl<D: Disk> Replica<D> {
 
     fn end(&mut self, offline: Offline) {
         if let Ok(log) = &mut self.log {
-            let (offsets, summary) = (CheckpointOffsets::of(log), log.summary());
+            let (offsets, summary) = (CheckpointOffsets::of(log), log.summary().interrupted());
             self.remains = Some(Box::new(Remains { offsets, summary, discards: log.take_discards() }));
             self.log = Err(offline);
             self.waiters.fail(ErrorCode::KAFKA_STORAGE_ERROR);

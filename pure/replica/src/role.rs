@@ -85,10 +85,18 @@ impl<D: Disk> Replica<D> {
         self.leader_epoch = following.leader_epoch;
         self.partition_epoch = following.partition_epoch;
         self.role = Role::Follower(following);
+        self.set_unclean_epoch(following.unclean_epoch);
         self.sends_high_watermark = false;
         // The next leader determines whether their records are committed.
         self.waiters.fail(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         true
+    }
+
+    /// See [`Following::unclean_epoch`]. An elected replica needs it before it catches up from remote storage.
+    pub fn set_unclean_epoch(&mut self, epoch: LeaderEpoch) {
+        if let Ok(log) = &mut self.log {
+            log.set_unclean_epoch(epoch);
+        }
     }
 
     /// The metadata that a broker replays after a restart may be older than its log.

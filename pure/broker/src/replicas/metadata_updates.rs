@@ -195,6 +195,7 @@ impl Replicas {
         let is_elected = state.leader == Some(context.node.id);
         let leads = is_elected && !must_catch_up;
         if must_catch_up {
+            replica.set_unclean_epoch(state.unclean_epoch);
             replica.await_leadership();
         } else if leads {
             replica.become_leader(

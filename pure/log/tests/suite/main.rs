@@ -1,6 +1,10 @@
 //! Tests of the partition log over an in-memory disk.
 
+#![expect(deprecated, reason = "the released methods remove records without a reason, as many tests need")]
+
 mod compaction;
+mod damage;
+mod discard;
 mod fixtures;
 mod follower_append;
 mod idle;

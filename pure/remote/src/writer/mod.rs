@@ -18,7 +18,7 @@ use crate::{Bucket, Manifest, ObjectId, Result, Term, View};
 use bytes::Bytes;
 use commit::Commit;
 use garbage::Garbage;
-use log::{Disk, Error, Exported, Log};
+use log::{Disk, Error, Exported, Log, Reason, Span};
 use types::{Instant, LeaderEpoch, Offset};
 use upload::{Schedule, Upload};
 
@@ -190,7 +190,7 @@ impl<F: log::DiskFile> Writer<F> {
                 (self.phase, reader.loader.is_own) = (Phase::Write, true);
                 if agreement == Some(Agreement::Agrees) && !base.extents.is_empty() {
                     // This replica may have missed a DeleteRecords. An empty manifest does not prove that it had the same records.
-                    log.set_start_offset(base.start);
+                    log.discard(context.now, Span::Before(base.start), Reason::RemoteStart)?;
                 }
                 self.schedule = Schedule::after(context, &base);
                 self.begin_commit(context, log, base, leader);

@@ -754,7 +754,7 @@ fn fetching_an_older_epoch_from_an_empty_leader_is_out_of_range() {
     let now = Now { at: Instant(1000), wall: Timestamp(1) };
     let identity = Identity { folder: "t-0".into(), topic: Uuid([7; 16]) };
     let mut log = Log::create(MemoryDisk::new(1), identity, config(1), now);
-    log.truncate_fully_and_start_at(now, Offset(3)).unwrap();
+    log.discard(now, log::Span::All { restart_at: Offset(3) }, log::Reason::LeaderStart).unwrap();
     let mut one = Replica::open(log, NodeId(1), Offset(3));
     let (replicas, isr) = (vec![NodeId(1), NodeId(2)], vec![NodeId(1)]);
     let (leader_epoch, partition_epoch) = (LeaderEpoch(4), PartitionEpoch(4));

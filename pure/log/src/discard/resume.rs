@@ -1,5 +1,6 @@
 //! Restarts a log behind records that are in remote storage, without downloading them.
 
+use super::{Permit, Reason, Span};
 use crate::epochs::Epochs;
 use crate::segment::Segment;
 use crate::{AbortedRange, Disk, Error, Log, Origin, names, producer_snapshot};
@@ -19,21 +20,26 @@ pub struct Resume<'a> {
 
 impl<D: Disk> Log<D> {
     /// Discards all local records. A failure or crash leaves an empty log at `start`, never one that starts at `end`.
-    pub fn resume(&mut self, now: Now, resume: &Resume<'_>) -> Result<(), Error> {
+    pub fn discard_and_resume(&mut self, now: Now, resume: &Resume<'_>, reason: Reason) -> Result<(), Error> {
+        let permit = self.authorize(now, Span::All { restart_at: resume.end.max(resume.start) }, reason)?;
+        self.restart_behind(now, resume, &permit)
+    }
+
+    pub(super) fn restart_behind(&mut self, now: Now, resume: &Resume<'_>, permit: &Permit) -> Result<(), Error> {
         let Resume { start, end, .. } = *resume;
         self.evict_all_chunks();
-        self.truncate_fully_and_start_at(now, start)?;
+        self.truncate_fully(now, start, permit)?;
         if end <= start {
             return Ok(());
         }
         self.create_directory()?;
-        self.start_unwritten = true;
+        self.durability.start_changed();
         self.persist_start()?;
         self.mark_remote_start(Some(start))?;
         let producers = producer_snapshot::decode(resume.producers.to_vec()).unwrap_or_default();
         let epochs = Epochs::from_entries(resume.epochs.iter().copied().filter(|(_, first)| *first < end));
         let directory = self.identity.folder.clone();
-        self.epochs_stale = true;
+        self.durability.invalidate_epochs();
         self.disk.write_small(
             &names::path(&directory, end, names::SNAPSHOT),
             &producer_snapshot::encode(&producers),
@@ -42,8 +48,10 @@ impl<D: Disk> Log<D> {
         self.disk.write_small(&format!("{directory}/{}", names::LEADER_EPOCH_CHECKPOINT), &epochs.encode(), true)?;
         self.disk.rename(&names::path(&directory, start, names::LOG), &names::path(&directory, end, names::LOG))?;
         self.segments = vec![Segment::new(end, now.wall)];
-        (self.end, self.synced, self.snapshot_at, self.high_watermark) = (end, end, end, end);
-        (self.producers, self.epochs, self.epochs_stale) = (producers, epochs, false);
+        (self.end, self.high_watermark, self.producers, self.epochs) = (end, end, producers, epochs);
+        self.durability.reset(end);
+        self.durability.epochs_written();
+        self.producer_schedule.snapshot_taken(end);
         Ok(self.disk.sync_folder(&directory)?)
     }
 

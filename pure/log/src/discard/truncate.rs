@@ -1,36 +1,40 @@
-//! Truncates a log to an offset, or completely, when a follower has diverged from its leader.
+//! Truncates a log to an offset, or completely.
 
+use super::Permit;
 use crate::recover::Report;
 use crate::scan::Scan;
 use crate::segment::{PartitionDir, log_path};
 use crate::{Disk, DiskFile, Error, Log, Open, names};
 use types::{Now, Offset};
 
+/// The most that a truncation copies into quarantine, because it runs on the shard's thread.
+const COPIED_BYTES_MAX: u32 = 16 << 20;
+
 impl<D: Disk> Log<D> {
     /// Removes every batch that reaches `end` or beyond. The log ends at `end` or, where a batch spans it, before.
-    pub fn truncate_to(&mut self, now: Now, end: Offset) -> Result<(), Error> {
+    pub(super) fn truncate(&mut self, now: Now, end: Offset, permit: &Permit) -> Result<(), Error> {
         if end >= self.end {
             return Ok(());
         }
         let first = self.segments[0].base;
         if end < first || end == first && !self.has_remote_records() {
             // The log start offset must not rise: as the leader, this replica would delete the remote records below it.
-            return self.truncate_fully_and_start_at(now, end.min(self.start));
+            return self.truncate_fully(now, end.min(self.start), permit);
         }
         self.forget_uploads();
-        self.truncations = self.truncations.wrapping_add(1);
+        self.durability.begin_truncation();
         let keep = self.segment_of(end.plus(-1)) + 1;
         let removed: Vec<Offset> = self.segments[keep..].iter().map(|segment| segment.base).collect();
         self.segments.truncate(keep);
-        self.remove_segments(&removed)?;
+        self.remove_segments(&removed, permit)?;
         self.tail.clear();
-        self.open_sealed.retain(|base| !removed.contains(base));
-        self.cut_active(end)?;
+        self.open_files.forget(&removed);
+        self.cut_active(end, permit)?;
+        self.limit_quarantine();
         self.end = self.find_end()?;
         self.start = self.start.min(self.end);
-        self.synced = self.synced.min(self.end);
-        self.cleaned_to = self.cleaned_to.min(self.end);
-        self.cleaned_synced = self.cleaned_synced.min(self.end);
+        self.durability.reset(self.durability.synced().min(self.end));
+        self.cleaning.truncate(self.end);
         self.high_watermark = self.high_watermark.min(self.end);
         if self.epochs.truncate_end(self.end) {
             self.shrink_epochs()?;
@@ -39,20 +43,21 @@ impl<D: Disk> Log<D> {
     }
 
     /// Removes everything; the next record gets offset `start`.
-    pub fn truncate_fully_and_start_at(&mut self, now: Now, start: Offset) -> Result<(), Error> {
-        self.truncations = self.truncations.wrapping_add(1);
+    pub(super) fn truncate_fully(&mut self, now: Now, start: Offset, permit: &Permit) -> Result<(), Error> {
+        self.durability.begin_truncation();
         let removed: Vec<Offset> = self.segments.iter().map(|segment| segment.base).collect();
-        let snapshot = self.snapshot_at;
+        let snapshot = self.producer_schedule.snapshot_offset();
         self.restart_at(start, now.wall);
         self.high_watermark = start;
         self.forget_uploads();
         if self.disk.exists(&self.identity.folder) {
-            self.remove_segments(&removed)?;
+            self.remove_segments(&removed, permit)?;
+            self.limit_quarantine();
             self.mark_remote_start(None)?;
             self.disk.remove(&names::path(&self.identity.folder, snapshot, names::SNAPSHOT))?;
             self.disk.sync_folder(&self.identity.folder)?;
         }
-        self.start_unwritten = true;
+        self.durability.start_changed();
         self.try_persist_start()
     }
 
@@ -66,7 +71,7 @@ impl<D: Disk> Log<D> {
 
     /// Persists the start offset of an empty log, unless that is done.
     pub(crate) fn persist_start(&mut self) -> Result<(), Error> {
-        if !self.start_unwritten {
+        if !self.durability.is_start_pending() {
             return Ok(());
         }
         if self.start > Offset::ZERO {
@@ -80,20 +85,20 @@ impl<D: Disk> Log<D> {
             self.segments[0].open(dir, Open::Create)?;
             self.disk.sync_folder(&self.identity.folder)?;
         }
-        if self.is_created_on_disk && !self.directory_synced {
+        if self.durability.is_directory_unsynced() {
             let metadata = format!("{}/{}", self.identity.folder, names::PARTITION_METADATA);
             self.disk.open(&metadata, Open::Read)?.sync()?;
             self.disk.sync_folder("")?;
-            self.directory_synced = true;
+            self.durability.directory_synced();
         }
-        self.start_unwritten = false;
+        self.durability.start_persisted();
         Ok(())
     }
 
     /// Persists a truncated epoch cache. On a full disk it deletes the old checkpoint first: without one, recovery
     /// rebuilds the epochs from the batches.
     fn shrink_epochs(&mut self) -> Result<(), Error> {
-        self.epochs_stale = true;
+        self.durability.invalidate_epochs();
         match self.write_epochs() {
             Err(Error::Full(_)) => {
                 self.disk.remove(&format!("{}/{}", self.identity.folder, names::LEADER_EPOCH_CHECKPOINT))?;
@@ -105,21 +110,49 @@ impl<D: Disk> Log<D> {
 
     /// Removes segments newest first and syncs each removal, so that a power loss cannot restore truncated records and
     /// a failure halfway leaves no gap.
-    fn remove_segments(&self, bases: &[Offset]) -> Result<(), Error> {
+    fn remove_segments(&mut self, bases: &[Offset], permit: &Permit) -> Result<(), Error> {
+        let mut kept = Vec::new();
         for base in bases.iter().rev() {
-            for suffix in names::SEGMENT_SUFFIXES {
-                self.disk.remove(&names::path(&self.identity.folder, *base, suffix))?;
+            kept.extend(match self.remove_segment(*base, permit) {
+                // Truncating may be the only way to free space.
+                Err(Error::Full(error)) if permit.quarantines => {
+                    self.gate.journal.push(format!("failed to quarantine a removed segment: {error}"), false);
+                    self.remove_segment(*base, &Permit { quarantines: false })?
+                }
+                removed => removed?,
+            });
+        }
+        let line = match &kept[..] {
+            [] => return Ok(()),
+            [path] => format!("quarantined a removed segment as {path}"),
+            [last, .., first] => format!("quarantined {} removed segments as {first} to {last}", kept.len()),
+        };
+        self.gate.journal.push(line, false);
+        Ok(())
+    }
+
+    /// Quarantines the first batches of the active segment from `position` on, which begin at `from`.
+    fn quarantine_active(&mut self, position: u32, from: Offset, permit: &Permit) -> Result<(), Error> {
+        let (file, bytes) = (self.file(self.segments.len() - 1)?, self.active_ref().bytes);
+        let copied_to = bytes.min(position.saturating_add(COPIED_BYTES_MAX));
+        if let Some(mut line) = self.quarantine_tail(&file, position..copied_to, from, permit)? {
+            if copied_to < bytes {
+                line += &format!("; its last {} bytes exceed the limit of a copy and are lost", bytes - copied_to);
             }
-            self.disk.sync_folder(&self.identity.folder)?;
+            self.gate.journal.push(line, false);
         }
         Ok(())
     }
 
     /// Truncates the active segment at the first batch that reaches `end`.
-    fn cut_active(&mut self, end: Offset) -> Result<(), Error> {
+    fn cut_active(&mut self, end: Offset, permit: &Permit) -> Result<(), Error> {
+        let first = self.find(self.segments.len() - 1, end)?;
+        if let Some(first) = first {
+            self.quarantine_active(first.position, first.header.base_offset, permit)?;
+        }
         let dir = PartitionDir { disk: &self.disk, path: &self.identity.folder };
         let active = self.segments.last_mut().expect("one segment is kept");
-        let position = active.find(dir, end)?.map_or(active.bytes, |found| found.position);
+        let position = first.map_or(active.bytes, |found| found.position);
         // A sealed segment's file is open read-only.
         active.file = None;
         let file = active.open(dir, Open::Write)?;
@@ -151,12 +184,13 @@ impl<D: Disk> Log<D> {
     /// Rebuilds the producer state at the log end offset from the newest snapshot at or below it.
     fn reload_producers(&mut self) -> Result<(), Error> {
         let directory = self.identity.folder.clone();
-        if self.snapshot_at > self.end {
-            self.disk.remove(&names::path(&directory, self.snapshot_at, names::SNAPSHOT))?;
+        let snapshot = self.producer_schedule.snapshot_offset();
+        if snapshot > self.end {
+            self.disk.remove(&names::path(&directory, snapshot, names::SNAPSHOT))?;
         }
         let (producers, from) = self.newest_snapshot(self.end)?;
         self.producers = producers;
-        self.snapshot_at = from;
+        self.producer_schedule.snapshot_loaded(from);
         self.replay(from, &mut Report::default())?;
         self.producers.set_high_watermark(self.high_watermark);
         Ok(())

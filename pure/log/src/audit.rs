@@ -1,0 +1,170 @@
+//! The part of recovery that detects lost segments, by comparing the directory with the log's summary.
+//!
+//! A final summary must match exactly. Any other may be older than a removal, so a missing segment counts only where the
+//! directory itself shows that the log did not remove it. The checks change no file, so every start fails in the same way.
+
+use crate::leftovers::Contents;
+use crate::segment::{PartitionDir, log_path};
+use crate::summary::Layout;
+use crate::{Disk, DiskFile, Error, Evidence, Open, Reason, Recovery, Summary, Trust, names};
+use types::Offset;
+
+/// How closely the segments must match the summary.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Strictness {
+    Exact,
+    /// The log may have changed since.
+    Outdated,
+    /// The operator has accepted the loss of whatever is missing or damaged.
+    LossAccepted,
+}
+
+/// What recovery expects of a log.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Audit {
+    pub is_takeover: bool,
+    pub summary: Option<Summary>,
+    pub strictness: Strictness,
+    /// The log must reach this offset.
+    required_end: Offset,
+    /// The segments that were found in the place of the summary's sealed ones.
+    sealed: Layout,
+    /// The summary is final, and the segments differ from it in a way that no single file explains.
+    is_layout_wrong: bool,
+}
+
+impl Audit {
+    /// Fails if a segment file is known to be lost or replaced.
+    pub(crate) fn begin<D: Disk>(
+        recovery: &Recovery<D>,
+        evidence: Evidence,
+        contents: &Contents,
+    ) -> Result<Audit, Error> {
+        let Evidence { is_takeover, summary, is_final, is_only_replica } = evidence;
+        let (strictness, required_end) = match summary {
+            _ if contents.accepts_loss => (Strictness::LossAccepted, Offset::ZERO),
+            Some(summary) if is_final && !summary.is_interrupted => (Strictness::Exact, summary.end),
+            // Kafka's checkpoint may be that of an earlier topic with this name.
+            _ if is_only_replica && !is_takeover => (Strictness::Outdated, recovery.recovery_point),
+            _ => (Strictness::Outdated, Offset::ZERO),
+        };
+        let required_end = if required_end > recovery.start_offset { required_end } else { Offset::ZERO };
+        let mut audit =
+            Audit { is_takeover, summary, strictness, required_end, sealed: Layout::default(), is_layout_wrong: false };
+        let Some(summary) = summary else { return Ok(audit) };
+        let dir = recovery.partition_dir();
+        // Earlier segments were deleted, and a power loss has brought them back.
+        let sizes = sizes(dir, &contents.segments[contents.segments.partition_point(|base| *base < summary.first)..])?;
+        let sealed = sizes.iter().copied().filter(|(base, _)| *base < summary.active);
+        audit.sealed = sealed.fold(Layout::default(), Layout::with);
+        let lost = match strictness {
+            Strictness::Exact => {
+                audit.is_layout_wrong = !matches_exactly(dir, &summary, &sizes, contents)?;
+                contents.orphans.iter().find(|base| audit.is_layout_wrong && **base >= summary.first)
+            }
+            Strictness::Outdated => contents.orphans.iter().find(|base| {
+                let next = contents.segments.iter().find(|next| next > base);
+                // A power loss can keep a new segment's index without its log file.
+                let has_existed = recovery.trust != Trust::PowerLost
+                    || **base < recovery.recovery_point && (is_only_replica || next.is_some());
+                let is_needed = **base >= summary.first && next.is_none_or(|next| *next > recovery.start_offset);
+                has_existed && is_needed && !contents.removed.contains(base) && !audit.confirms_below(base.next())
+            }),
+            Strictness::LossAccepted => None,
+        };
+        lost.map_or(Ok(audit), |base| Err(loss(dir, *base, 0, "the file is missing, although its indexes exist")))
+    }
+
+    /// Whether the segments below `offset` have the sizes that they had in the running log.
+    pub(crate) fn confirms_below(&self, offset: Offset) -> bool {
+        self.confirms_sealed() && self.summary.is_some_and(|summary| summary.first < offset && offset <= summary.active)
+    }
+
+    /// Whether the summary's sealed segments all have their sizes.
+    pub(crate) fn confirms_sealed(&self) -> bool {
+        self.summary.is_some_and(|summary| summary.sealed == self.sealed)
+    }
+
+    /// Whether the sealed segment at `base` has shrunk or vanished, and no other has changed.
+    pub(crate) fn has_shrunk(&self, base: Offset) -> bool {
+        self.summary.and_then(|summary| self.sealed.growth_of(base, summary.sealed)).is_some_and(|growth| growth < 0)
+    }
+
+    pub(crate) fn accepts_loss(&self) -> bool {
+        self.strictness == Strictness::LossAccepted
+    }
+
+    /// The reason for whatever recovery removes.
+    pub(crate) fn reason(&self) -> Reason {
+        if self.accepts_loss() { Reason::AcceptedLoss } else { Reason::Crash { required_end: self.required_end } }
+    }
+
+    /// Checks where the loaded segments end. `last` is the base offset of the last one.
+    pub(crate) fn finish<D: Disk>(&self, dir: PartitionDir<'_, D>, last: Offset, end: Offset) -> Result<(), Error> {
+        if end < self.required_end {
+            let is_last_missing = self.summary.is_some_and(|summary| summary.active > last);
+            return Err(self.flushed_loss(dir, if is_last_missing { end } else { last }, 0, end));
+        }
+        match self.summary.filter(|_| self.strictness == Strictness::Exact) {
+            Some(summary) if end > summary.end => {
+                let what = format!("the log ends at offset {end}, but ended at {} when the node stopped", summary.end);
+                Err(loss(dir, last, 0, &what))
+            }
+            Some(summary) if self.is_layout_wrong => {
+                let what = "this or later segments were removed, added or replaced while the node was stopped";
+                Err(loss(dir, summary.first, 0, what))
+            }
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    /// The error for a log that would end at `end`, below the records that must exist.
+    pub(crate) fn flushed_loss<D: Disk>(
+        &self,
+        dir: PartitionDir<'_, D>,
+        base: Offset,
+        position: u32,
+        end: Offset,
+    ) -> Error {
+        let what = format!("offsets {end} to {} are missing although they were flushed", self.required_end.plus(-1));
+        loss(dir, base, position, &what)
+    }
+}
+
+/// The error for records that are missing from the segment at `base`, with the remedy.
+pub(crate) fn loss<D: Disk>(dir: PartitionDir<'_, D>, base: Offset, position: u32, what: &str) -> Error {
+    let marker = dir.disk.describe(&format!("{}/{}", dir.path, names::ACCEPT_LOSS));
+    let why = format!(
+        "{what}; see \"Repair a damaged replica\" in docs/disks.md. If there is no other replica, restore the file, or \
+         create the empty file {marker} and restart the node to accept the loss"
+    );
+    Error::Corrupt { path: log_path(dir, base), position: position.into(), why }
+}
+
+fn sizes<D: Disk>(dir: PartitionDir<'_, D>, bases: &[Offset]) -> Result<Vec<(Offset, u64)>, Error> {
+    let size =
+        |base: &Offset| Ok((*base, dir.disk.open(&names::path(dir.path, *base, names::LOG), Open::Read)?.length()?));
+    bases.iter().map(size).collect()
+}
+
+/// Fails if a single file explains the difference. Otherwise the loader may still find the place.
+fn matches_exactly<D: Disk>(
+    dir: PartitionDir<'_, D>,
+    summary: &Summary,
+    sizes: &[(Offset, u64)],
+    contents: &Contents,
+) -> Result<bool, Error> {
+    let expected = summary.sealed.with((summary.active, summary.active_bytes.into()));
+    let found = sizes.iter().copied().fold(Layout::default(), Layout::with);
+    if found == expected {
+        return Ok(true);
+    }
+    for base in contents.segments.iter().chain(&contents.orphans).chain([&summary.first, &summary.active]) {
+        let Some(growth) = found.growth_of(*base, expected) else { continue };
+        let bytes = sizes.iter().find(|(other, _)| other == base).map(|(_, bytes)| *bytes);
+        let before = bytes.unwrap_or(0).wrapping_sub(growth.cast_unsigned());
+        let state = bytes.map_or("is missing".to_owned(), |bytes| format!("has {bytes} bytes"));
+        return Err(loss(dir, *base, 0, &format!("the file {state}, but had {before} bytes when the node stopped")));
+    }
+    Ok(false)
+}

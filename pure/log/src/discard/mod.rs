@@ -1,0 +1,316 @@
+//! The gate through which records leave a log. This file lists every reason, and what each permits.
+//!
+//! | Reason | May remove | Quarantined |
+//! |---|---|---|
+//! | `Retention` | a committed prefix, unless paused | no |
+//! | `LocalRetention` | the local copy of a committed, synced and uploaded prefix, unless paused | no |
+//! | `Compaction` | superseded committed records, unless paused | no |
+//! | `DeleteRecords` | a committed prefix | no |
+//! | `RemoteDisabled` | the records that are only remote | no |
+//! | `LeaderStart` | a committed prefix; everything, if no record is at or above the new start | no |
+//! | `RemoteStart` | any prefix, because only committed records are uploaded | no |
+//! | `Uploaded` | everything, if no record is at or above the end of the remote records | no |
+//! | `Snapshot` | any prefix; everything, if no committed record is at or above the snapshot's end | no |
+//! | `Diverged` | an uncommitted suffix; a committed one only after an unclean election | yes |
+//! | `QuorumDiverged`, `FailedAppend` | an uncommitted suffix, which was never acknowledged | no |
+//! | `Crash` | during recovery, what follows the records that must exist | yes |
+//! | `AcceptedLoss` | during recovery, whatever is damaged | yes |
+//! | `Move` | any part of a copy whose original remains | no |
+//!
+//! The functions that unlink, rename or truncate a segment take a [`Permit`], and only `Log::authorize` creates one.
+//! A truncation or restart is durable when it returns. A new log start offset is persisted by the checkpoint that the
+//! owner of the log writes after [`Log::take_discards`].
+
+mod journal;
+mod quarantine;
+mod resume;
+mod truncate;
+
+pub use journal::Discard;
+pub use resume::Resume;
+
+use crate::{Disk, Error, Log};
+use journal::Journal;
+use quarantine::Quarantine;
+use std::fmt;
+use types::{ErrorCode, Instant, LeaderEpoch, Now, Offset};
+
+/// The records to remove.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Span {
+    /// Those below the offset, which becomes the log start offset. Their segments are deleted at a later tick.
+    Before(Offset),
+    /// Every batch that reaches the offset or beyond. The log ends there or, where a batch spans it, before.
+    From(Offset),
+    /// All of them. The next record gets this offset.
+    All { restart_at: Offset },
+}
+
+/// Why records are removed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Reason {
+    /// `retention.ms` or `retention.bytes`.
+    Retention,
+    /// `local.retention.ms` or `local.retention.bytes`.
+    LocalRetention,
+    Compaction,
+    DeleteRecords,
+    /// `remote.log.delete.on.disable`.
+    RemoteDisabled,
+    /// The leader has deleted them.
+    LeaderStart,
+    /// A leader has deleted them from remote storage.
+    RemoteStart,
+    /// Remote storage has them, and the log restarts behind it.
+    Uploaded,
+    /// A snapshot of the metadata log replaces them.
+    Snapshot,
+    /// The leader or remote storage has other records there, or none. They may have been acknowledged with `acks=1`.
+    Diverged,
+    /// The quorum leader has other records there. The quorum acknowledges only committed records.
+    QuorumDiverged,
+    /// They were written, but could not be indexed.
+    FailedAppend,
+    /// A crash has torn or lost records before them. Those below `required_end` are known to have survived it.
+    Crash {
+        required_end: Offset,
+    },
+    /// They are damaged, and the operator has accepted their loss.
+    AcceptedLoss,
+    /// The log is a copy for a move between log directories, or from remote storage.
+    Move,
+}
+
+impl Reason {
+    fn is_routine(self) -> bool {
+        use Reason::{Compaction, LeaderStart, LocalRetention, Move, RemoteStart, Retention, Snapshot};
+        matches!(self, Retention | LocalRetention | Compaction | LeaderStart | RemoteStart | Snapshot | Move)
+    }
+
+    /// Whether the records may have been acknowledged, and nobody has requested their removal.
+    fn quarantines(self) -> bool {
+        matches!(self, Reason::Diverged | Reason::Crash { .. } | Reason::AcceptedLoss)
+    }
+}
+
+impl fmt::Display for Reason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Reason::Retention => "retention",
+            Reason::LocalRetention => "local retention",
+            Reason::Compaction => "compaction",
+            Reason::DeleteRecords => "a DeleteRecords request",
+            Reason::RemoteDisabled => "remote.log.delete.on.disable",
+            Reason::LeaderStart => "the leader's log start offset",
+            Reason::RemoteStart => "the log start offset in remote storage",
+            Reason::Uploaded => "a restart behind the records in remote storage",
+            Reason::Snapshot => "a snapshot",
+            Reason::Diverged => "divergence from the leader's log",
+            Reason::QuorumDiverged => "divergence from the quorum leader's log",
+            Reason::FailedAppend => "a failed append",
+            Reason::Crash { .. } => "crash recovery",
+            Reason::AcceptedLoss => "a loss that the operator accepted",
+            Reason::Move => "a change of the log that it copies",
+        })
+    }
+}
+
+/// Proof that a removal was checked and recorded.
+#[derive(Debug)]
+pub(crate) struct Permit {
+    quarantines: bool,
+}
+
+impl Permit {
+    /// For the deprecated methods, which take no reason.
+    const UNCHECKED: Permit = Permit { quarantines: false };
+}
+
+/// What restricts a log's removals, and what they have left behind.
+#[derive(Debug)]
+pub(crate) struct Gate {
+    paused_until: Instant,
+    unclean_epoch: LeaderEpoch,
+    journal: Journal,
+    quarantine: Quarantine,
+}
+
+impl Default for Gate {
+    fn default() -> Gate {
+        let (journal, quarantine) = (Journal::default(), Quarantine::default());
+        Gate { paused_until: Instant(0), unclean_epoch: LeaderEpoch::NONE, journal, quarantine }
+    }
+}
+
+impl Gate {
+    /// Continues the restrictions and the unreported discards of a log that this one replaces.
+    pub(crate) fn inherit(&mut self, original: &Gate) {
+        (self.paused_until, self.unclean_epoch) = (original.paused_until, original.unclean_epoch);
+        self.journal = original.journal.clone();
+    }
+}
+
+impl<D: Disk> Log<D> {
+    /// Removes records. Fails with [`Error::Refused`], and changes nothing, if `reason` does not permit it.
+    pub fn discard(&mut self, now: Now, span: Span, reason: Reason) -> Result<(), Error> {
+        let span = match span {
+            Span::Before(offset) if offset.min(self.end) <= self.start => return Ok(()),
+            Span::From(offset) if offset >= self.end => return Ok(()),
+            Span::Before(offset) => Span::Before(offset.min(self.end)),
+            Span::From(_) | Span::All { .. } => span,
+        };
+        if matches!(reason, Reason::LocalRetention | Reason::Compaction | Reason::Crash { .. } | Reason::AcceptedLoss) {
+            // Only the log's own maintenance and recovery know which files these remove.
+            return Err(self.refusal(span, reason));
+        }
+        let permit = self.authorize(now, span, reason)?;
+        self.remove(now, span, &permit)
+    }
+
+    /// Whether `reason` permits the removal of `span`. It may read the log, but changes nothing.
+    pub fn may_discard(&mut self, now: Now, span: Span, reason: Reason) -> Result<bool, Error> {
+        let is_paused = now.at < self.gate.paused_until;
+        let is_committed = |offset: Offset| offset <= self.committed_offset();
+        let has_none_from = |offset: Offset| self.local_start_offset().max(offset) >= self.end;
+        Ok(match (reason, span) {
+            (Reason::Retention | Reason::Compaction, Span::Before(offset)) => is_committed(offset) && !is_paused,
+            (Reason::LocalRetention, Span::Before(offset)) => {
+                is_committed(offset) && offset <= self.uploaded_offset().min(self.synced_offset()) && !is_paused
+            }
+            (Reason::DeleteRecords | Reason::LeaderStart, Span::Before(offset)) => is_committed(offset),
+            (Reason::RemoteDisabled, Span::Before(offset)) => offset <= self.local_start_offset(),
+            (Reason::RemoteStart | Reason::Snapshot, Span::Before(_)) => true,
+            (Reason::LeaderStart | Reason::Uploaded, Span::All { restart_at }) => has_none_from(restart_at),
+            (Reason::Snapshot, Span::All { restart_at }) => !self.has_committed_from(restart_at.max(self.start))?,
+            (Reason::Diverged, Span::From(offset)) => {
+                self.latest_epoch() < Some(self.gate.unclean_epoch) || !self.has_committed_from(offset)?
+            }
+            (Reason::QuorumDiverged | Reason::FailedAppend, Span::From(offset)) => !self.has_committed_from(offset)?,
+            (Reason::Crash { required_end }, Span::From(offset) | Span::All { restart_at: offset }) => {
+                offset >= required_end
+            }
+            (Reason::AcceptedLoss | Reason::Move, _) => true,
+            // A reason permits nothing that is not listed above.
+            (_, Span::Before(_) | Span::From(_) | Span::All { .. }) => false,
+        })
+    }
+
+    /// Checks a removal and records it, for a caller that then changes the files.
+    pub(crate) fn authorize(&mut self, now: Now, span: Span, reason: Reason) -> Result<Permit, Error> {
+        if !self.may_discard(now, span, reason)? {
+            return Err(self.refusal(span, reason));
+        }
+        let is_routine = reason.is_routine() && (reason == Reason::Move || matches!(span, Span::Before(_)));
+        self.gate.journal.push(format!("{} because of {reason}", self.describe_removal(span, reason)), is_routine);
+        Ok(Permit { quarantines: reason.quarantines() })
+    }
+
+    fn remove(&mut self, now: Now, span: Span, permit: &Permit) -> Result<(), Error> {
+        match span {
+            Span::Before(offset) => self.start = self.start.max(offset.min(self.end)),
+            Span::From(offset) => self.truncate(now, offset, permit)?,
+            Span::All { restart_at } => self.truncate_fully(now, restart_at, permit)?,
+        }
+        Ok(())
+    }
+
+    /// Everything below is committed.
+    #[must_use]
+    pub fn committed_offset(&self) -> Offset {
+        self.high_watermark.max(self.local_start_offset()).min(self.end)
+    }
+
+    /// Compaction may have left nothing between `offset` and the high watermark.
+    fn has_committed_from(&mut self, offset: Offset) -> Result<bool, Error> {
+        let committed = self.high_watermark.min(self.end);
+        Ok(offset < committed && self.next_batch(offset)? < committed)
+    }
+
+    fn describe_removal(&self, span: Span, reason: Reason) -> String {
+        let (start, end) = (self.start, self.end);
+        match (span, reason) {
+            (Span::Before(offset), Reason::Compaction) => format!("removed superseded records below offset {offset}"),
+            (Span::Before(offset), Reason::LocalRetention) => {
+                format!("removed the local segments below offset {offset}")
+            }
+            (Span::Before(offset), _) => format!("raised the log start offset from {start} to {offset}"),
+            (Span::From(offset), Reason::Crash { .. } | Reason::AcceptedLoss) => {
+                format!("truncated a segment at offset {offset}")
+            }
+            (Span::From(offset), _) => format!("truncated the log from end offset {end} to {offset}"),
+            (Span::All { restart_at }, _) => {
+                format!("restarted the log (start offset {start}, end offset {end}) at offset {restart_at}")
+            }
+        }
+    }
+
+    fn refusal(&self, span: Span, reason: Reason) -> Error {
+        let records = match span {
+            Span::Before(offset) => format!("the records below offset {offset}"),
+            Span::From(offset) => format!("the records from offset {offset} on"),
+            Span::All { restart_at } => format!("all records and restart at offset {restart_at}"),
+        };
+        let message = format!(
+            "{}: refusing to remove {records} because of {reason}; the high watermark is {} and the log end offset is {}",
+            self.describe(),
+            self.high_watermark,
+            self.end
+        );
+        Error::refused(ErrorCode::KAFKA_STORAGE_ERROR, message)
+    }
+
+    /// Sets the epoch of the last unclean leader election, or -1. The operator has given up the committed records of
+    /// older epochs that its leader lacks.
+    pub fn set_unclean_epoch(&mut self, epoch: LeaderEpoch) {
+        self.gate.unclean_epoch = epoch;
+    }
+
+    /// Suspends retention and compaction until `until`, which replaces any earlier value. `Instant(u64::MAX)` is until
+    /// further notice. Segments below the log start offset are still deleted.
+    pub fn pause_retention_until(&mut self, until: Instant) {
+        self.gate.paused_until = until;
+    }
+
+    /// The instant before which retention and compaction remove nothing.
+    #[must_use]
+    pub fn retention_paused_until(&self) -> Instant {
+        self.gate.paused_until
+    }
+
+    /// The discards since the last call, oldest first.
+    pub fn take_discards(&mut self) -> Vec<Discard> {
+        self.gate.journal.take()
+    }
+
+    #[must_use]
+    pub fn has_discards(&self) -> bool {
+        !self.gate.journal.is_empty()
+    }
+
+    /// The permit for segments whose records are all below the log start offset, and so were discarded before.
+    pub(crate) fn permit_below_start(&self, end: Offset) -> Option<Permit> {
+        (end <= self.start).then_some(Permit { quarantines: false })
+    }
+
+    #[deprecated(note = "use `discard` with `Span::Before`, which checks and records the reason")]
+    pub fn set_start_offset(&mut self, start: Offset) {
+        self.remove(Now::default(), Span::Before(start), &Permit::UNCHECKED).expect("it changes no file");
+    }
+
+    #[deprecated(note = "use `discard` with `Span::From`, which checks and records the reason")]
+    pub fn truncate_to(&mut self, now: Now, end: Offset) -> Result<(), Error> {
+        self.remove(now, Span::From(end), &Permit::UNCHECKED)
+    }
+
+    #[deprecated(note = "use `discard` with `Span::All`, which checks and records the reason")]
+    pub fn truncate_fully_and_start_at(&mut self, now: Now, start: Offset) -> Result<(), Error> {
+        self.remove(now, Span::All { restart_at: start }, &Permit::UNCHECKED)
+    }
+
+    #[deprecated(note = "use `discard_and_resume`, which checks and records the reason")]
+    pub fn resume(&mut self, now: Now, resume: &Resume<'_>) -> Result<(), Error> {
+        self.restart_behind(now, resume, &Permit::UNCHECKED)
+    }
+}

@@ -1,0 +1,209 @@
+//! The part of recovery that checks the files derived from the segments against the log's summary, and rebuilds those that
+//! differ. A rebuild loses nothing, so an outdated summary can only cost time.
+//!
+//! The offset and time indexes are too large to read at startup. Their entries are checked when a lookup uses them.
+
+use crate::audit::{Audit, Strictness};
+use crate::producers::read_marker;
+use crate::scan::{Found, Scan};
+use crate::segment::{PartitionDir, Segment, log_path};
+use crate::summary::{aborted_digest, times_digest};
+use crate::timestamps::read_batch;
+use crate::{Disk, DiskFile, Error, Log, Open, Report, Summary, names, txn_index};
+use std::ops::Range;
+use types::{LeaderEpoch, Offset};
+
+impl<D: Disk> Log<D> {
+    /// Whether the leader epochs differ from the summary or, where that says nothing, from the batches around their starts.
+    pub(crate) fn has_wrong_epochs(&mut self, summary: &Summary) -> Result<bool, Error> {
+        let Some(first) = self.segments.first().map(|segment| segment.base) else { return Ok(false) };
+        let is_comparable = first == summary.first && self.end >= summary.end;
+        if is_comparable && self.epochs.digest(first..summary.end) != summary.epochs {
+            return Ok(true);
+        }
+        let unchecked = if is_comparable { summary.end } else { first }..self.end;
+        let starts = self.epochs.entries().iter().map(|(_, start)| *start).chain([self.end]);
+        let probes = starts.flat_map(|start| [start.plus(-1), start]).filter(|offset| unchecked.contains(offset));
+        for offset in probes.collect::<Vec<_>>() {
+            let dir = PartitionDir { disk: &self.disk, path: &self.identity.folder };
+            let at = self.segment_of(offset);
+            let found = self.segments[at].find(dir, offset);
+            self.segments[at].file = None;
+            let is_wrong = match found {
+                Ok(found) => found.is_some_and(|Found { header, .. }| {
+                    self.epochs.at(header.base_offset).unwrap_or(LeaderEpoch::NONE) != header.leader_epoch
+                }),
+                // The rebuild needs no index, and fails if the segment is the damaged file.
+                Err(Error::Corrupt { .. }) => true,
+                Err(error) => return Err(error),
+            };
+            if is_wrong {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Rebuilds the leader epochs from the batches. Of the present ones, only those that the batches confirm remain.
+    pub(crate) fn rebuild_epochs(&mut self) -> Result<(), Error> {
+        let dir = PartitionDir { disk: &self.disk, path: &self.identity.folder };
+        self.epochs.mark_unconfirmed(Offset(i64::MIN));
+        let mut after = self.segments.first().map_or(self.start, |segment| segment.base);
+        for segment in &self.segments {
+            let file = dir.disk.open(&names::path(dir.path, segment.base, names::LOG), Open::Read)?;
+            let mut scan = Scan::new(&file, 0, segment.bytes);
+            while let Some(found) = scan.next().map_err(|stop| stop.into_error(|| log_path(dir, segment.base)))? {
+                let header = &found.header;
+                self.epochs.observe(header.leader_epoch, after, header.base_offset);
+                after = header.next_offset();
+            }
+        }
+        self.epochs.drop_unconfirmed();
+        Ok(())
+    }
+
+    /// Makes sure of each segment's largest timestamp, which comes from its time index and decides its retention.
+    pub(crate) fn check_time_indexes(&mut self, audit: &Audit, report: &mut Report) -> Result<(), Error> {
+        let Some(summary) = audit.summary else { return Ok(()) };
+        let sealed = self.sealed_in(&summary);
+        let matches = |log: &Log<D>| times_digest(&log.segments[sealed.clone()]) == summary.sealed_times;
+        for at in if matches(self) { sealed.end } else { 0 }..self.segments.len() {
+            let segment = &self.segments[at];
+            let was_active = segment.base == summary.active && self.end >= summary.end;
+            let is_intact = match segment.max_timestamp.cmp(&summary.active_max_timestamp) {
+                std::cmp::Ordering::Less if was_active => false,
+                std::cmp::Ordering::Equal if was_active && self.end == summary.end => true,
+                _ => self.has_plausible_timestamp(at)?,
+            };
+            if !is_intact {
+                self.rebuild_indexes(at, report)?;
+            }
+        }
+        if audit.confirms_sealed() && !matches(self) {
+            sealed.clone().try_for_each(|at| self.rebuild_indexes(at, report))?;
+        }
+        Ok(())
+    }
+
+    /// The indexes of the segments that take the place of the summary's sealed ones.
+    fn sealed_in(&self, summary: &Summary) -> Range<usize> {
+        let index = |offset| self.segments.partition_point(|segment| segment.base < offset);
+        index(summary.first.min(summary.active))..index(summary.active)
+    }
+
+    /// Whether the batch with the segment's largest timestamp has it, and the last batch has no larger one.
+    fn has_plausible_timestamp(&mut self, at: usize) -> Result<bool, Error> {
+        let dir = PartitionDir { disk: &self.disk, path: &self.identity.folder };
+        let last = self.segments.get(at + 1).map_or(self.end, |next| next.base).plus(-1);
+        let segment = &mut self.segments[at];
+        let (largest, offset) = (segment.max_timestamp, segment.max_timestamp_offset);
+        let mut timestamp_at = |offset| segment.find(dir, offset).map(|found| found.map(|it| it.header.max_timestamp));
+        let mut probe = || -> Result<bool, Error> {
+            Ok((offset == Offset::NONE || timestamp_at(offset)? == Some(largest))
+                && timestamp_at(last)? <= Some(largest))
+        };
+        let result = probe();
+        segment.file = None;
+        if let Err(Error::Corrupt { .. }) = result { Ok(false) } else { result }
+    }
+
+    /// Replaces a segment's offset and time indexes in memory, and empties their files.
+    fn rebuild_indexes(&mut self, at: usize, report: &mut Report) -> Result<(), Error> {
+        let dir = PartitionDir { disk: &self.disk, path: &self.identity.folder };
+        let is_sealed = at + 1 < self.segments.len();
+        let old = &mut self.segments[at];
+        let Segment { base, created, changed, has_aborted, aborted_digest, names_synced, .. } = *old;
+        let mut new = Segment { changed, has_aborted, aborted_digest, names_synced, ..Segment::new(base, created) };
+        let file = dir.disk.open(&names::path(dir.path, base, names::LOG), Open::Read)?;
+        let mut scan = Scan::new(&file, 0, old.bytes);
+        while let Some(found) = scan.next().map_err(|stop| stop.into_error(|| log_path(dir, base)))? {
+            if new.relative(found.header.last_offset()).is_none() {
+                let why = format!("the batch at offset {} does not belong in it", found.header.base_offset);
+                return Err(Error::Corrupt { path: log_path(dir, base), position: found.position.into(), why });
+            }
+            new.note(&found.header, self.config.index_interval_bytes, changed);
+        }
+        report.scanned_bytes += u64::from(old.bytes);
+        if is_sealed {
+            new.note_time();
+            self.durability.sealed_changed();
+        }
+        if (new.max_timestamp, new.max_timestamp_offset) != (old.max_timestamp, old.max_timestamp_offset) {
+            let path = dir.disk.describe(&names::path(dir.path, base, names::TIMEINDEX));
+            report.notes.push(format!("rebuilt {path}, which did not match its segment"));
+        }
+        for suffix in [names::INDEX, names::TIMEINDEX] {
+            dir.disk.open(&names::path(dir.path, base, suffix), Open::Create)?.truncate(0)?;
+        }
+        *old = new;
+        Ok(())
+    }
+
+    /// Reads the transaction indexes and rebuilds those that may lack an aborted transaction, whose records would pass for
+    /// committed. Recovery replays the batches above `replayed_below` in any case.
+    pub(crate) fn check_transaction_indexes(
+        &mut self,
+        audit: &Audit,
+        replayed_below: Offset,
+        report: &mut Report,
+    ) -> Result<(), Error> {
+        let dir = PartitionDir { disk: &self.disk, path: &self.identity.folder };
+        let recent = audit.summary.map_or(Offset::ZERO..Offset::ZERO, |summary| summary.active..summary.end);
+        let mut recent_digest: u32 = 0;
+        for segment in self.segments.iter_mut().filter(|segment| segment.has_aborted) {
+            let (entries, _) = txn_index::read_whole(dir, segment.base)?;
+            segment.aborted_digest = txn_index::digest(&entries);
+            if segment.base >= recent.start {
+                let known = entries.iter().filter(|entry| entry.last_offset < recent.end);
+                recent_digest = recent_digest.wrapping_add(txn_index::digest(known));
+            }
+        }
+        let Some(summary) = audit.summary else { return Ok(()) };
+        let sealed = self.sealed_in(&summary);
+        let from = if aborted_digest(&self.segments[sealed]) != summary.sealed_aborted {
+            self.segments[0].base
+        } else if recent_digest != summary.active_aborted
+            || audit.strictness != Strictness::Exact && self.has_unchecked_abort(summary.end, replayed_below)?
+        {
+            self.segments[self.segment_of(summary.active)].base
+        } else {
+            return Ok(());
+        };
+        let before: Vec<u32> = self.segments.iter().map(|segment| segment.aborted_digest).collect();
+        let (producers, from) = self.newest_snapshot(from)?;
+        self.producers = producers;
+        self.replay(from, report)?;
+        for (segment, _) in self.segments.iter().zip(before).filter(|(it, before)| it.aborted_digest != *before) {
+            let path = self.disk.describe(&names::path(&self.identity.folder, segment.base, names::TXNINDEX));
+            report.notes.push(format!("rebuilt {path}, which did not match its segment"));
+        }
+        Ok(())
+    }
+
+    /// Whether a transaction was aborted after the summary, which ends at `from`, and before the producer snapshot from
+    /// which recovery replays.
+    fn has_unchecked_abort(&mut self, from: Offset, replayed_below: Offset) -> Result<bool, Error> {
+        if from >= replayed_below {
+            return Ok(false);
+        }
+        let (producers, to) = self.newest_snapshot(replayed_below)?;
+        if from >= to || producers.iter().all(|(_, producer)| producer.coordinator_epoch < 0) {
+            return Ok(false);
+        }
+        let dir = PartitionDir { disk: &self.disk, path: &self.identity.folder };
+        let first = self.segment_of(from);
+        for segment in self.segments[first..].iter_mut().take_while(|segment| segment.base < to) {
+            let Some(found) = segment.find(dir, from)? else { continue };
+            let file = segment.file.take().expect("the search has opened it");
+            let mut scan = Scan::new(&file, found.position, segment.bytes);
+            while let Some(found) = scan.next().map_err(|stop| stop.into_error(|| log_path(dir, segment.base)))? {
+                if found.header.attributes.is_control()
+                    && read_marker(&read_batch(&file, found.position, &found.header)?).is_some_and(|it| !it.commit)
+                {
+                    return Ok(true);
+                }
+            }
+        }
+        Ok(false)
+    }
+}

@@ -1,0 +1,87 @@
+//! How far a log is compacted, and whether a compaction may start.
+
+use super::Generation;
+use types::{Instant, Offset};
+
+/// The backoff after a failed compaction.
+const BACKOFF_MS: u64 = 15_000;
+
+#[derive(Clone, Copy, Debug)]
+enum Phase {
+    Idle { not_before: Instant },
+    Running(Generation),
+}
+
+#[derive(Debug)]
+pub(crate) struct Cleaning {
+    phase: Phase,
+    is_paused: bool,
+    offset: Offset,
+    synced_offset: Offset,
+}
+
+impl Cleaning {
+    pub(crate) fn new(now: Instant) -> Cleaning {
+        let phase = Phase::Idle { not_before: now };
+        Cleaning { phase, is_paused: false, offset: Offset::ZERO, synced_offset: Offset::ZERO }
+    }
+
+    /// The log is compacted below this offset.
+    pub(crate) fn offset(&self) -> Offset {
+        self.offset
+    }
+
+    /// The cleaned segments are durable up to here. Recovery must not treat segments that a power loss restored as
+    /// clean.
+    pub(crate) fn synced_offset(&self) -> Offset {
+        self.synced_offset
+    }
+
+    pub(crate) fn advance(&mut self, offset: Offset) {
+        self.offset = self.offset.max(offset);
+    }
+
+    pub(crate) fn mark_synced(&mut self, offset: Offset) {
+        self.synced_offset = self.synced_offset.max(offset);
+    }
+
+    pub(crate) fn truncate(&mut self, end: Offset) {
+        (self.offset, self.synced_offset) = (self.offset.min(end), self.synced_offset.min(end));
+    }
+
+    pub(crate) fn reset(&mut self, offset: Offset) {
+        (self.offset, self.synced_offset) = (offset, offset);
+    }
+
+    pub(crate) fn is_paused(&self) -> bool {
+        self.is_paused
+    }
+
+    pub(crate) fn set_paused(&mut self, is_paused: bool) {
+        self.is_paused = is_paused;
+    }
+
+    /// When the next compaction may start; `None` while one is running or cleaning is paused.
+    pub(crate) fn earliest_start(&self) -> Option<Instant> {
+        match self.phase {
+            Phase::Idle { not_before } => (!self.is_paused).then_some(not_before),
+            Phase::Running(_) => None,
+        }
+    }
+
+    pub(crate) fn start(&mut self, generation: Generation) {
+        self.phase = Phase::Running(generation);
+    }
+
+    /// Returns the generation in which the compaction started.
+    pub(crate) fn finish(&mut self, now: Instant) -> Option<Generation> {
+        match std::mem::replace(&mut self.phase, Phase::Idle { not_before: now }) {
+            Phase::Running(generation) => Some(generation),
+            Phase::Idle { .. } => None,
+        }
+    }
+
+    pub(crate) fn fail(&mut self, now: Instant) {
+        self.phase = Phase::Idle { not_before: now.plus_ms(BACKOFF_MS) };
+    }
+}

@@ -1,0 +1,17 @@
+//! The parts of a log's state. Each has private fields and does no I/O.
+
+mod cleaning;
+mod deletions;
+mod durability;
+mod open_files;
+mod producer_schedule;
+mod tail_cache;
+mod verification;
+
+pub(crate) use cleaning::Cleaning;
+pub(crate) use deletions::Deletions;
+pub(crate) use durability::{Durability, Generation};
+pub(crate) use open_files::OpenFiles;
+pub(crate) use producer_schedule::ProducerSchedule;
+pub(crate) use tail_cache::TailCache;
+pub(crate) use verification::Verification;

@@ -1,0 +1,529 @@
+//! Every kind of damage to every file of a partition directory, after a clean shutdown and after a kill.
+//!
+//! Readers must see the same as before, or get an error that names the file. The exceptions are listed.
+
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+use expect_test::expect;
+use log::{
+    Cleanup, Config, Disk, DiskFile, Error, ErrorKind, Evidence, Fault, Identity, Log, MemoryDisk, Operation, Origin,
+    Range, Reason, Recovery, Resume, Span, Summary, Trust,
+};
+use record::{Batches, Builder, EndTransaction, Rules, Template};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use types::{Instant, LeaderEpoch, Now, Offset, ProducerEpoch, ProducerId, Rng, Sequence, Timestamp, Uuid};
+
+const NOW: Now = Now { at: Instant(0), wall: Timestamp(10_000) };
+const ACCEPT_LOSS: &str = "t-0/vltava_accept_loss";
+
+type Files = BTreeMap<String, Vec<u8>>;
+
+fn identity() -> Identity {
+    Identity { folder: "t-0".into(), topic: Uuid([1; 16]) }
+}
+
+fn config() -> Config {
+    Config { segment_bytes: 1100, index_interval_bytes: 150, retention_ms: None, ..Config::default() }
+}
+
+/// What the log directory's state file holds.
+#[derive(Clone, Copy)]
+struct Checkpoint {
+    recovery_point: Offset,
+    start_offset: Offset,
+    cleaned_to: Offset,
+    evidence: Evidence,
+}
+
+impl Checkpoint {
+    fn of(log: &Log<MemoryDisk>, is_final: bool) -> Checkpoint {
+        let summary = Some(Summary::decode(&log.summary().encode()).unwrap());
+        Checkpoint {
+            recovery_point: log.synced_offset(),
+            start_offset: log.start_offset(),
+            cleaned_to: log.cleaned_synced(),
+            evidence: Evidence { is_takeover: false, summary, is_final, is_only_replica: true },
+        }
+    }
+
+    fn recover(
+        &self,
+        disk: &MemoryDisk,
+        config: Config,
+        trust: Trust,
+    ) -> Result<(Log<MemoryDisk>, log::Report), Error> {
+        let Checkpoint { recovery_point, start_offset, cleaned_to, evidence } = *self;
+        let (disk, config) = (disk.clone(), Arc::new(config));
+        let recovery =
+            Recovery { disk, identity: identity(), config, now: NOW, trust, recovery_point, start_offset, cleaned_to };
+        let (mut log, report) = recovery.run_with(evidence)?;
+        log.set_high_watermark(log.end_offset());
+        Ok((log, report))
+    }
+}
+
+struct Writer {
+    disk: MemoryDisk,
+    log: Log<MemoryDisk>,
+    epoch: i32,
+    sequences: BTreeMap<i64, i32>,
+}
+
+impl Writer {
+    fn new(seed: u64) -> Writer {
+        let disk = MemoryDisk::new(seed);
+        let log = Log::create(disk.clone(), identity(), Arc::new(config()), NOW);
+        Writer { disk, log, epoch: 0, sequences: BTreeMap::new() }
+    }
+
+    fn append(&mut self, batch: bytes::Bytes, origin: Origin) {
+        let mut batches = record::validate(batch, &Rules::default()).unwrap();
+        self.log.append(NOW, &mut batches, LeaderEpoch(self.epoch), origin).unwrap();
+        self.log.set_high_watermark(self.log.end_offset());
+    }
+
+    /// Timestamps rise with the offset, except for an occasional one that is far ahead.
+    fn produce(&mut self, producer: i64, transactional: bool) {
+        let offset = self.log.end_offset().0;
+        let next = self.sequences.entry(producer).or_default();
+        let base_sequence = Sequence(std::mem::replace(next, *next + 1));
+        let mut builder = Builder::new(Template { base_sequence, transactional, ..template(producer) });
+        let timestamp = Timestamp(1000 + 10 * offset + if offset % 11 == 3 { 200 } else { 0 });
+        let key = if offset % 3 == 0 { 0 } else { offset };
+        builder.append(timestamp, Some(&key.to_be_bytes()), Some(&[b'v'; 20]), &[]);
+        self.append(builder.finish(), Origin::Client);
+    }
+
+    fn end_transaction(&mut self, producer: i64, commit: bool) {
+        let timestamp = Timestamp(1000 + 10 * self.log.end_offset().0);
+        let marker = EndTransaction { commit, coordinator_epoch: 0 }.batch(template(producer), timestamp);
+        self.append(marker, Origin::Coordinator);
+    }
+
+    /// An idempotent producer, and two transactions that overlap, of which one aborts.
+    fn rounds(&mut self, count: usize) {
+        for round in 0..count {
+            self.produce(1, false);
+            self.produce(2, true);
+            self.produce(3, true);
+            self.produce(1, false);
+            self.produce(2, true);
+            self.end_transaction(2, round % 2 == 1);
+            self.end_transaction(3, round % 2 == 0);
+            self.epoch += i32::from(round % 2 == 0);
+        }
+    }
+
+    fn tick(&mut self) {
+        tick(&mut self.log, NOW).unwrap();
+    }
+
+    fn sync(&mut self) {
+        let job = self.log.start_sync();
+        self.log.sync_done(job.run()).unwrap();
+    }
+}
+
+fn template(producer: i64) -> Template {
+    Template { producer_id: ProducerId(producer), producer_epoch: ProducerEpoch(0), ..Template::default() }
+}
+
+fn tick(log: &mut Log<MemoryDisk>, now: Now) -> Result<(), Error> {
+    let mut jobs = Vec::new();
+    log.tick(now, &mut jobs)?;
+    while let Some(job) = jobs.pop() {
+        log.job_done(now, job.run(), &mut jobs)?;
+    }
+    Ok(())
+}
+
+fn files(disk: &MemoryDisk) -> Files {
+    disk.files().into_iter().collect()
+}
+
+fn disk_with(files: &Files) -> MemoryDisk {
+    let disk = MemoryDisk::new(1);
+    disk.create_folder("t-0").unwrap();
+    files.iter().for_each(|(path, bytes)| disk.write_small(path, bytes, false).unwrap());
+    disk
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Ending {
+    Stopped,
+    /// Records and transactions follow the last checkpoint.
+    Killed,
+}
+
+struct Subject {
+    files: Files,
+    /// Earlier states of the directory.
+    history: Vec<Files>,
+    checkpoint: Checkpoint,
+    trust: Trust,
+    view: View,
+}
+
+impl Subject {
+    fn new(ending: Ending) -> Subject {
+        let mut writer = Writer::new(1);
+        let mut history = Vec::new();
+        let mut remember = |writer: &mut Writer| {
+            (0..2).for_each(|_| writer.tick());
+            writer.sync();
+            history.push(files(&writer.disk));
+        };
+        writer.rounds(2);
+        // A gap between segments, as Kafka's cleaner leaves, with its marker.
+        writer.log.stop().unwrap();
+        let mut builder =
+            Builder::new(Template { base_offset: Offset(17), leader_epoch: LeaderEpoch(1), ..Template::default() });
+        builder.append(Timestamp(1170), Some(b"key"), Some(&[b'v'; 900]), &[]);
+        writer.disk.write_small("t-0/00000000000000000017.log", &builder.finish(), true).unwrap();
+        let inherited = Checkpoint { evidence: Evidence::default(), ..Checkpoint::of(&writer.log, false) };
+        writer.log = inherited.recover(&writer.disk, config(), Trust::Stopped).unwrap().0;
+        writer.rounds(3);
+        remember(&mut writer);
+        let cleanup = Cleanup { delete: true, compact: true };
+        writer.log.set_config(Arc::new(Config { cleanup, file_delete_delay_ms: 0, ..config() }));
+        remember(&mut writer);
+        assert!(writer.log.cleaned_offset() > Offset(17));
+        writer.log.set_config(Arc::new(config()));
+        writer.log.discard(NOW, Span::Before(Offset(2)), Reason::DeleteRecords).unwrap();
+        for _ in 0..6 {
+            writer.rounds(1);
+            remember(&mut writer);
+        }
+        writer.produce(4, true);
+        let (checkpoint, trust) = match ending {
+            Ending::Stopped => {
+                writer.log.stop().unwrap();
+                writer.sync();
+                (Checkpoint::of(&writer.log, true), Trust::Stopped)
+            }
+            Ending::Killed => {
+                writer.sync();
+                let checkpoint = Checkpoint::of(&writer.log, false);
+                writer.rounds(2);
+                (0..2).for_each(|_| writer.tick());
+                (checkpoint, Trust::Killed)
+            }
+        };
+        Subject { files: files(&writer.disk), history, checkpoint, trust, view: View::of(&mut writer.log).unwrap() }
+    }
+
+    fn with_suffix(&self, suffix: &str) -> Vec<&String> {
+        self.files.keys().filter(|path| path.ends_with(suffix)).collect()
+    }
+
+    fn open(&self, disk: &MemoryDisk) -> Result<Log<MemoryDisk>, Error> {
+        let (mut log, _) = self.checkpoint.recover(disk, config(), self.trust)?;
+        tick(&mut log, NOW)?;
+        Ok(log)
+    }
+
+    /// Whether the damage is harmless or reported. An error must name one of `damaged`, and must not go away by a restart.
+    fn is_handled(&self, files: &Files, damaged: &[&String]) -> bool {
+        let disk = disk_with(files);
+        match self.open(&disk).and_then(|mut log| View::of(&mut log)) {
+            Ok(view) => view == self.view,
+            Err(error) => {
+                let message = error.to_string();
+                assert!(
+                    error.is_fatal() && damaged.iter().any(|path| message.contains(*path)),
+                    "{damaged:?}: {message}"
+                );
+                let again = self.open(&disk).and_then(|mut log| View::of(&mut log));
+                assert!(again.is_err() || again.as_ref() == Ok(&self.view), "{damaged:?}: {message}");
+                true
+            }
+        }
+    }
+
+    /// The damaged versions of a file; `None` is a missing one.
+    fn damages(&self, path: &str) -> Vec<(&'static str, Option<Vec<u8>>)> {
+        let bytes = &self.files[path];
+        let mut damages = vec![("missing", None), ("empty", Some(Vec::new()))];
+        let mut lengths = BTreeSet::from([bytes.len() / 2, bytes.len().saturating_sub(1)]);
+        // Whole entries and batches are the harder case.
+        lengths.extend([8, 12, 34].iter().filter_map(|entry| bytes.len().checked_sub(*entry)));
+        let mut batches = Batches::new(bytes);
+        while path.ends_with(".log") && batches.next().is_some() {
+            lengths.insert(batches.position());
+        }
+        let lengths = lengths.into_iter().filter(|length| (1..bytes.len()).contains(length));
+        damages.extend(lengths.map(|length| ("truncated", Some(bytes[..length].to_vec()))));
+        // Every byte of the files without a checksum.
+        let step = if path.ends_with(".log") || path.ends_with(".snapshot") { 37 } else { 1 };
+        for at in (0..bytes.len()).step_by(step) {
+            let mut flipped = bytes.clone();
+            flipped[at] ^= 1 << (at % 7);
+            damages.push(("bit flipped", Some(flipped)));
+        }
+        let older: BTreeSet<_> = self.history.iter().filter_map(|files| files.get(path)).collect();
+        damages.extend(older.into_iter().filter(|older| *older != bytes).map(|older| ("older", Some(older.clone()))));
+        damages
+    }
+
+    fn describe(&self, path: &String) -> String {
+        let kind = path.rsplit_once(['.', '/']).unwrap().1;
+        let logs = self.with_suffix(".log");
+        match logs.iter().position(|log| *log == path) {
+            Some(at) if at + 1 == logs.len() => "last log".to_owned(),
+            Some(_) => "sealed log".to_owned(),
+            None => kind.to_owned(),
+        }
+    }
+}
+
+/// Everything that a client or a follower can observe.
+#[derive(Debug, Default, PartialEq, Eq)]
+struct View {
+    /// The log start, last stable and log end offsets.
+    offsets: (Offset, Option<Offset>, Offset),
+    /// For a fetch at each offset: the first batch, and whether a `read_committed` consumer drops it.
+    fetches: Vec<(Vec<u8>, bool)>,
+    by_time: Vec<Option<log::Dated>>,
+    epochs: Vec<Option<LeaderEpoch>>,
+    sequences: Vec<(ProducerId, Sequence)>,
+    /// The log start offset after retention by time, at increasing ages.
+    retained: Vec<Offset>,
+}
+
+impl View {
+    /// Applies retention, so the log is empty afterwards.
+    fn of(log: &mut Log<MemoryDisk>) -> Result<View, Error> {
+        let (start, end) = (log.start_offset(), log.end_offset());
+        let mut view = View { offsets: (start, log.first_unstable_offset(), end), ..View::default() };
+        for from in (start.0..end.0).map(Offset) {
+            let Some(piece) = log.read(&Range { from, upper: end, max_bytes: 250, min_one_batch: true })? else {
+                continue;
+            };
+            let mut batch = vec![0; piece.first_length.min(piece.length) as usize];
+            piece.file.read_at(piece.position, &mut batch).unwrap();
+            let aborted = log.aborted_in(from, &piece)?;
+            let is_aborted = record::Header::parse(&batch).is_ok_and(|header| {
+                let covers =
+                    |(id, first): &(ProducerId, Offset)| *id == header.producer_id && *first <= header.base_offset;
+                !header.attributes.is_control() && aborted.iter().any(covers)
+            });
+            view.fetches.push((batch, is_aborted));
+            view.epochs.push(log.epoch_at(from));
+        }
+        let times = (1000..2300).step_by(20).map(Timestamp);
+        view.by_time = times.clone().map(|time| log.offset_for_timestamp(time)).collect::<Result<_, _>>()?;
+        view.by_time.push(log.max_timestamp()?);
+        view.sequences = log.producers().map(|(id, producer)| (id, producer.last_sequence())).collect();
+        log.set_config(Arc::new(Config { retention_ms: Some(0), ..config() }));
+        for wall in times {
+            log.tick(Now { wall, ..NOW }, &mut Vec::new())?;
+            view.retained.push(log.start_offset());
+        }
+        Ok(view)
+    }
+}
+
+/// The kinds of damage of which at least one instance goes unnoticed.
+fn undetected(ending: Ending) -> String {
+    let subject = Subject::new(ending);
+    for suffix in [".log", ".index", ".timeindex", ".txnindex", ".snapshot"] {
+        assert!(subject.with_suffix(suffix).len() >= 3, "{suffix}: {:?}", subject.files.keys());
+    }
+    assert!(!subject.with_suffix(".vltava_gap").is_empty(), "{:?}", subject.files.keys());
+    assert!(subject.view.fetches.iter().any(|(_, is_aborted)| *is_aborted));
+    assert!(subject.is_handled(&subject.files, &[]));
+    let mut undetected = BTreeSet::new();
+    for path in subject.files.keys() {
+        for (damage, bytes) in subject.damages(path) {
+            let mut files = subject.files.clone();
+            files.remove(path);
+            files.extend(bytes.map(|bytes| (path.clone(), bytes)));
+            if !subject.is_handled(&files, &[path]) {
+                undetected.insert(format!("{}: {damage}\n", subject.describe(path)));
+            }
+        }
+    }
+    let mut check_group = |name: &str, group: Vec<&String>| {
+        for damage in ["missing", "empty", "truncated", "bit flipped", "older"] {
+            let mut files = subject.files.clone();
+            for path in &group {
+                let Some((_, bytes)) = subject.damages(path).into_iter().rfind(|(it, _)| *it == damage) else {
+                    continue;
+                };
+                files.remove(*path);
+                files.extend(bytes.map(|bytes| ((*path).clone(), bytes)));
+            }
+            if !subject.is_handled(&files, &group) {
+                undetected.insert(format!("{name}: {damage}\n"));
+            }
+        }
+    };
+    check_group("all indexes", subject.with_suffix("index"));
+    check_group("all snapshots", subject.with_suffix(".snapshot"));
+    check_group("all but the logs", subject.files.keys().filter(|path| !path.ends_with(".log")).collect());
+    let logs = subject.with_suffix(".log");
+    for (at, path) in logs.iter().enumerate() {
+        let mut files = subject.files.clone();
+        files.retain(|other, _| !other.starts_with(path.strip_suffix("log").unwrap()));
+        // A gap is reported at the segment before it.
+        if !subject.is_handled(&files, &logs[at.saturating_sub(1)..=at]) {
+            let which = if at == 0 {
+                "first"
+            } else if at + 1 == logs.len() {
+                "last"
+            } else {
+                "middle"
+            };
+            undetected.insert(format!("all files of the {which} segment: missing\n"));
+        }
+    }
+    undetected.into_iter().collect()
+}
+
+/// Only a scrubber, another replica or the consumer's checksum finds what is listed here.
+#[test]
+fn damage_after_a_clean_shutdown_is_harmless_or_reported() {
+    expect![[r#"
+        last log: bit flipped
+        sealed log: bit flipped
+    "#]]
+    .assert_eq(&undetected(Ending::Stopped));
+}
+
+/// The last segment is unflushed here. What it loses looks like a torn write, and what the first one loses like retention.
+#[test]
+fn damage_after_a_kill_is_harmless_or_reported() {
+    expect![[r#"
+        all files of the first segment: missing
+        all files of the last segment: missing
+        all files of the middle segment: missing
+        last log: bit flipped
+        last log: empty
+        last log: truncated
+        leader-epoch-checkpoint: bit flipped
+        sealed log: bit flipped
+        sealed log: older
+    "#]]
+    .assert_eq(&undetected(Ending::Killed));
+}
+
+#[test]
+fn the_operator_can_accept_the_loss_of_any_segment() {
+    for subject in [Ending::Stopped, Ending::Killed].map(Subject::new) {
+        for path in subject.with_suffix(".log") {
+            for (damage, bytes) in subject.damages(path).into_iter().filter(|(it, _)| *it != "bit flipped") {
+                let mut files = subject.files.clone();
+                files.remove(path);
+                files.extend(bytes.map(|bytes| (path.clone(), bytes)));
+                let disk = disk_with(&files);
+                let Err(error) = subject.open(&disk) else { continue };
+                assert!(error.to_string().contains(ACCEPT_LOSS), "{path} {damage}: {error}");
+                disk.write_small(ACCEPT_LOSS, &[], true).unwrap();
+                let mut log = subject.open(&disk).unwrap_or_else(|error| panic!("{path} {damage}: {error}"));
+                assert!(!disk.exists(ACCEPT_LOSS));
+                for other in subject.with_suffix(".log").into_iter().filter(|other| *other != path) {
+                    assert_eq!(
+                        disk.read_small(other, usize::MAX).as_ref(),
+                        Ok(&subject.files[other]),
+                        "{path} {damage}"
+                    );
+                }
+                let checkpoint = Checkpoint::of(&log, false);
+                let after = disk_with(&self::files(&disk));
+                let mut reopened = checkpoint.recover(&after, config(), Trust::Killed).unwrap().0;
+                assert_eq!(View::of(&mut reopened).unwrap(), View::of(&mut log).unwrap(), "{path} {damage}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_clean_restart_reads_only_the_end_of_the_log() {
+    let subject = Subject::new(Ending::Stopped);
+    let open = |evidence| {
+        let disk = disk_with(&subject.files);
+        let before = disk.counts();
+        let (_, report) =
+            Checkpoint { evidence, ..subject.checkpoint }.recover(&disk, config(), Trust::Stopped).unwrap();
+        assert_eq!((report.notes, files(&disk)), (Vec::new(), subject.files.clone()));
+        (report.scanned_bytes, disk.counts().reads - before.reads)
+    };
+    let (with_summary, without) = (open(subject.checkpoint.evidence), open(Evidence::default()));
+    assert_eq!(with_summary, without);
+    assert!(with_summary.0 < u64::from(config().segment_bytes));
+}
+
+#[test]
+fn an_abort_between_the_checkpoint_and_a_producer_snapshot_is_not_lost() {
+    let mut writer = Writer::new(1);
+    writer.produce(2, true);
+    let checkpoint = Checkpoint::of(&writer.log, false);
+    writer.end_transaction(2, false);
+    writer.log.stop().unwrap();
+    writer.disk.remove("t-0/00000000000000000000.txnindex").unwrap();
+    assert!(writer.log.aborted(Offset(0), Offset(2)).unwrap_err().to_string().contains("0.txnindex"));
+    let (log, _) = checkpoint.recover(&writer.disk, config(), Trust::Killed).unwrap();
+    assert_eq!(log.aborted(Offset(0), Offset(2)), Ok(vec![(ProducerId(2), Offset(0))]));
+}
+
+#[test]
+fn a_lost_remote_marker_does_not_raise_the_log_start_offset() {
+    let mut writer = Writer::new(1);
+    let resume = Resume { start: Offset(3), end: Offset(40), producers: &[], epochs: &[] };
+    writer.log.discard_and_resume(NOW, &resume, Reason::Uploaded).unwrap();
+    writer.disk.remove("t-0/00000000000000000003.vltava_remote").unwrap();
+    let (log, _) = Checkpoint::of(&writer.log, true).recover(&writer.disk, config(), Trust::Stopped).unwrap();
+    assert_eq!((log.start_offset(), log.end_offset()), (Offset(3), Offset(40)));
+}
+
+#[test]
+fn only_another_replica_can_refill_a_missing_directory() {
+    let mut checkpoint = Subject::new(Ending::Stopped).checkpoint;
+    let error = checkpoint.recover(&MemoryDisk::new(1), config(), Trust::Stopped).err().unwrap();
+    assert!(error.to_string().contains(ACCEPT_LOSS), "{error}");
+    let accepted = disk_with(&Files::from([(ACCEPT_LOSS.to_owned(), Vec::new())]));
+    assert!(checkpoint.recover(&accepted, config(), Trust::Stopped).is_ok());
+    checkpoint.evidence.is_only_replica = false;
+    assert!(checkpoint.recover(&MemoryDisk::new(1), config(), Trust::Stopped).is_ok());
+}
+
+/// Retention, compaction and truncation follow the checkpoint, and a crash interrupts them at some disk operation.
+#[test]
+fn an_outdated_summary_raises_no_false_alarm() {
+    for seed in 0..400 {
+        let (mut writer, mut rng) = (Writer::new(seed), Rng::new(seed));
+        let is_only_replica = rng.one_in(2);
+        writer.rounds(6);
+        writer.sync();
+        let mut checkpoint = Checkpoint::of(&writer.log, false);
+        checkpoint.evidence.is_only_replica = is_only_replica;
+        writer.rounds(usize::try_from(rng.below(4)).unwrap());
+        let cleanup = Cleanup { delete: true, compact: rng.one_in(2) };
+        let retention_bytes = rng.one_in(2).then(|| rng.below(4000));
+        let changed = Config { cleanup, retention_bytes, file_delete_delay_ms: rng.below(2), ..config() };
+        writer.log.set_config(Arc::new(changed));
+        let operation = [Operation::Rename, Operation::Remove][usize::from(rng.one_in(2))];
+        let after = u32::try_from(rng.below(30)).unwrap();
+        let kind = ErrorKind::Failed;
+        writer.disk.inject(Fault { operation, path: String::new(), kind, after, times: u32::MAX, torn_bytes: 0 });
+        let end = Offset(rng.below(60).cast_signed());
+        let truncates = !is_only_replica && rng.one_in(2);
+        writer.log.set_unclean_epoch(LeaderEpoch(99));
+        let truncated = if truncates { writer.log.discard(NOW, Span::From(end), Reason::Diverged) } else { Ok(()) };
+        drop(truncated.and_then(|()| (0..2).try_for_each(|_| tick(&mut writer.log, NOW))));
+        let Writer { disk, log, .. } = writer;
+        drop(log);
+        disk.clear_faults();
+        let trust = if rng.one_in(2) { Trust::Killed } else { Trust::PowerLost };
+        if trust == Trust::PowerLost {
+            disk.lose_power();
+        }
+        let without = Checkpoint { evidence: Evidence::default(), ..checkpoint };
+        let view = |checkpoint: Checkpoint| {
+            let recovered = checkpoint.recover(&disk_with(&files(&disk)), config(), trust);
+            View::of(&mut recovered.unwrap_or_else(|error| panic!("seed {seed}: {error}")).0).unwrap()
+        };
+        assert_eq!(view(checkpoint), view(without), "seed {seed}");
+    }
+}
