@@ -397,11 +397,9 @@ fn damage_after_a_kill_is_harmless_or_reported() {
     expect![[r#"
         all files of the first segment: missing
         all files of the last segment: missing
-        all files of the middle segment: missing
         last log: bit flipped
         last log: empty
         last log: truncated
-        leader-epoch-checkpoint: bit flipped
         sealed log: bit flipped
         sealed log: older
     "#]]
