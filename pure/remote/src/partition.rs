@@ -313,6 +313,7 @@ fn restart_behind<D: Disk>(
             context.report(ProblemKind::Conflict, message);
             return Ok(false);
         }
+        context.resolve(ProblemKind::Conflict);
         log.discard(context.now, span, Reason::Diverged)?;
     }
     log.discard_and_resume(context.now, resume, Reason::Uploaded).map(|()| true)
@@ -342,4 +343,109 @@ fn has_diverged_before<D: Disk>(log: &mut Log<D>, manifest: &Manifest, end: Offs
     let is_last_uploaded = header.base_offset <= last && last.next() == manifest.end;
     let fingerprints = log::fingerprint(&header).zip(manifest.fingerprint).filter(|_| is_last_uploaded);
     Ok(!agrees || fingerprints.is_some_and(|(own, uploaded)| own != uploaded))
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::{Layout, Manager, MemoryBucket, ProblemKind, Role, Storage, Tuning};
+    use log::{Config, Identity, Log, MemoryDisk, Origin, RemoteConfig};
+    use std::sync::Arc;
+    use types::{Instant, LeaderEpoch, Now, Offset, PartitionIndex, ShardId, Timestamp, TopicId, TopicPartition};
+
+    struct Node {
+        manager: Manager<MemoryDisk>,
+        log: Log<MemoryDisk>,
+        now: Now,
+    }
+
+    impl Node {
+        /// It has one record of each of `epochs`, all committed.
+        fn new(bucket: &Arc<MemoryBucket>, epochs: &[i32]) -> Node {
+            let now = Now { at: Instant(0), wall: Timestamp(1) };
+            let remote = RemoteConfig { uploads: true, is_tiered: true, ..RemoteConfig::default() };
+            let config = Config { remote, segment_bytes: 100, retention_ms: Some(1), ..Config::default() };
+            let identity = Identity { folder: "t-0".into(), topic: TopicId::ZERO };
+            let mut log = Log::create(MemoryDisk::new(1), identity, Arc::new(config), now);
+            for epoch in epochs {
+                let mut builder = record::Builder::new(Default::default());
+                builder.append(now.wall, None, Some(b"value"), &[]);
+                let mut batches = record::validate(builder.finish(), &Default::default()).unwrap();
+                log.append(now, &mut batches, LeaderEpoch(*epoch), Origin::Client).unwrap();
+            }
+            log.set_high_watermark(log.end_offset());
+            let job = log.start_sync();
+            log.sync_done(job.run()).unwrap();
+            let storage = Storage::new(bucket.clone(), Layout::default());
+            let mut manager = Manager::new(storage, "cluster".into(), ShardId(0), now);
+            let (upload_interval_ms, task_interval_ms, sweep_interval_ms) = (1000, 1000, 1_000_000);
+            let tuning = Tuning { upload_interval_ms, task_interval_ms, sweep_interval_ms, ..Tuning::default() };
+            manager.configure(Tuning { upload_bytes_per_second: u64::MAX, ..tuning }, 0);
+            Node { manager, log, now }
+        }
+
+        /// A bucket with a record of epoch 0 and two of epoch 2.
+        fn bucket() -> Arc<MemoryBucket> {
+            let bucket = Arc::default();
+            let (epoch, end) = (LeaderEpoch(2), Offset(3));
+            Node::new(&bucket, &[0, 2, 2]).run(Role::Leader { epoch, high_watermark: end, last_stable_offset: end });
+            bucket
+        }
+
+        /// Returns whether it may lead.
+        fn run(&mut self, role: Role) -> bool {
+            let partition = TopicPartition { topic: TopicId::ZERO, partition: PartitionIndex(0) };
+            let mut may_lead = false;
+            for _ in 0..40 {
+                self.now = Now { at: self.now.at.plus_ms(1000), wall: Timestamp(self.now.wall.0 + 1000) };
+                may_lead = self.manager.drive(self.now, partition, &mut self.log, role, false).unwrap().leadership;
+                for job in self.manager.take_jobs() {
+                    self.manager.job_done(self.now, job.run(), Some(&mut self.log)).unwrap();
+                }
+            }
+            may_lead
+        }
+
+        fn elect(&mut self) -> bool {
+            self.run(Role::Elected { epoch: LeaderEpoch(3), needs_local_records: false })
+        }
+
+        fn quarantined(&self) -> usize {
+            self.log.disk().files().iter().filter(|(path, _)| path.ends_with(".quarantined")).count()
+        }
+    }
+
+    #[test]
+    fn committed_records_that_differ_from_the_bucket_need_an_unclean_election() {
+        let mut node = Node::new(&Node::bucket(), &[0, 1]);
+        let files = node.log.disk().files();
+        assert!(!node.elect());
+        assert_eq!(node.log.disk().files(), files);
+        assert!(node.manager.problems(node.now.at).any(|((kind, _), _)| *kind == ProblemKind::Conflict));
+        node.log.set_unclean_epoch(LeaderEpoch(3));
+        assert!(node.elect());
+        assert_eq!((node.log.end_offset(), node.quarantined()), (Offset(3), 2));
+        assert_eq!(node.manager.problems(node.now.at).count(), 0);
+    }
+
+    #[test]
+    fn only_records_that_differ_from_the_bucket_are_quarantined() {
+        for (epochs, quarantined) in [([0, 1], 1), ([0, 2], 0)] {
+            let mut node = Node::new(&Node::bucket(), &epochs);
+            node.log.set_high_watermark(Offset(1));
+            assert!(node.elect());
+            assert_eq!((node.log.end_offset(), node.quarantined()), (Offset(3), quarantined));
+        }
+    }
+
+    #[test]
+    fn a_pause_holds_back_the_retention_of_remote_records() {
+        let mut node = Node::new(&Node::bucket(), &[]);
+        assert!(node.elect());
+        let (epoch, end) = (LeaderEpoch(3), Offset(3));
+        for (until, start) in [(u64::MAX, 0), (0, 3)] {
+            node.log.pause_retention_until(Instant(until));
+            node.run(Role::Leader { epoch, high_watermark: end, last_stable_offset: end });
+            assert_eq!(node.log.start_offset(), Offset(start));
+        }
+    }
 }

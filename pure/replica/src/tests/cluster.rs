@@ -817,6 +817,20 @@ fn a_follower_out_of_range_restarts_or_truncates() {
 }
 
 #[test]
+fn a_follower_out_of_range_keeps_committed_records_above_the_leaders_log_start_offset() {
+    let mut fixture = Fixture::new();
+    for command in ["lead 3.0 1,2", "append 3", "append 2", "copy 2", "copy 2"] {
+        fixture.run(command);
+    }
+    let (now, two) = (fixture.now(), fixture.node(2));
+    assert_eq!(two.high_watermark(), Offset(5));
+    let leader = OutOfRange { leader_epoch: LeaderEpoch(3), start_offset: Offset(3), end_offset: Offset(12) };
+    assert_eq!(two.out_of_range(now, &leader), Ok(Offset(5)));
+    assert!(!two.has_discards());
+    assert!(two.out_of_range(now, &leader).unwrap_err().message.contains("refusing to truncate"));
+}
+
+#[test]
 fn a_follower_does_not_fetch_until_its_log_start_offset_is_persisted() {
     let (disk, now, leader_epoch) = (MemoryDisk::new(1), Now::default(), LeaderEpoch(3));
     disk.set_capacity_bytes(0);
