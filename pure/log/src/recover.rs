@@ -85,38 +85,67 @@ impl<D: Disk> Recovery<D> {
         log.load_quarantine(&contents.quarantined)?;
         self.restore_remote_marker(&audit, &mut contents, &mut report)?;
         let epochs = self.load_epochs(&contents)?;
-        log.epochs = epochs.clone().unwrap_or_default();
+        self.load_segments(&mut log, audit, &contents, epochs.clone(), &mut report)?;
+        self.settle_offsets(&mut log, &audit, contents.remote_start, &mut report)?;
+        log.limit_quarantine();
+        log.check_time_indexes(&audit, &mut report)?;
+        self.load_producers(&mut log, &audit, &contents, &mut report)?;
+        self.write_derived_files(&mut log, &epochs.unwrap_or_default())?;
+        self.remove_markers(&log, &contents, &mut report)?;
+        if self.trust == Trust::Killed {
+            log.verification = Verification::of(log.synced_offset()..log.end);
+        }
+        report.segments = log.segments.len();
+        Ok((log, report))
+    }
+
+    pub(crate) fn partition_dir(&self) -> PartitionDir<'_, D> {
+        PartitionDir { disk: &self.disk, path: &self.identity.folder }
+    }
+
+    /// Loads the segments and their leader epochs. `epochs` is the checkpoint, if it is valid.
+    fn load_segments(
+        &self,
+        log: &mut Log<D>,
+        audit: Audit,
+        contents: &Contents,
+        epochs: Option<Epochs>,
+        report: &mut Report,
+    ) -> Result<(), Error> {
+        let has_epochs = epochs.is_some();
+        log.epochs = epochs.unwrap_or_default();
         if self.trust == Trust::PowerLost {
             // The epochs of remote records cannot be rebuilt. They were synced before their segments were deleted.
             let local_start = contents.remote_start.and(contents.segments.first().copied());
             log.epochs.mark_unconfirmed(self.recovery_point.max(local_start.unwrap_or_default()));
         }
-        Loader::new(&self, audit, &contents, &mut log, &mut report).run()?;
-        let last = log.segments.last().map_or(evidence.summary.map_or(log.end, |it| it.first), |segment| segment.base);
-        audit.finish(dir, last, log.end)?;
+        Loader::new(self, audit, contents, log, report).run()?;
+        let last = log.segments.last().map_or(audit.summary.map_or(log.end, |it| it.first), |segment| segment.base);
+        audit.finish(self.partition_dir(), last, log.end)?;
         log.epochs.drop_unconfirmed();
-        if epochs.is_none() {
+        if !has_epochs {
             log.epochs.clear();
             log.rebuild_epochs()?;
         } else if audit.summary.map_or(Ok(false), |summary| log.has_wrong_epochs(&summary))? {
             log.rebuild_epochs()?;
         }
-        self.settle_offsets(&mut log, &audit, contents.remote_start, &mut report)?;
-        log.limit_quarantine();
-        log.check_time_indexes(&audit, &mut report)?;
-        self.load_producers(&mut log, &audit, &contents, &mut report)?;
+        Ok(())
+    }
+
+    /// Writes the leader epochs, topic id and indexes where their files differ from the recovered log.
+    fn write_derived_files(&self, log: &mut Log<D>, stored_epochs: &Epochs) -> Result<(), Error> {
         log.drop_epochs_from(log.end);
         log.epochs.truncate_start(log.first_retained());
         // The log must be readable on a full disk. What these files lack is in memory, and is written before the next
         // append or with the next index entries.
-        if log.epochs != epochs.unwrap_or_default() {
+        if log.epochs != *stored_epochs {
             match log.write_epochs() {
                 Err(Error::Full(_)) => log.durability.invalidate_epochs(),
                 written => written?,
             }
         }
         if !log.durability.has_directory() && log.size_bytes() > 0 {
-            self.write_topic_id(&mut log)?;
+            self.write_topic_id(log)?;
         }
         let last = log.segments.len() - 1;
         for (at, segment) in log.segments.iter_mut().enumerate() {
@@ -135,27 +164,23 @@ impl<D: Disk> Recovery<D> {
             let job = log.start_sync();
             log.sync_done(job.run())?;
         }
-        // Kafka's gaps and the accepted ones have their own markers now, so any new gap is a loss.
+        Ok(())
+    }
+
+    /// Kafka's gaps and the accepted ones have their own markers now, so any new gap is a loss.
+    fn remove_markers(&self, log: &Log<D>, contents: &Contents, report: &mut Report) -> Result<(), Error> {
         for (name, exists) in [(names::INHERITED, contents.is_inherited), (names::ACCEPT_LOSS, contents.accepts_loss)] {
             if exists {
                 self.disk.remove(&log.path_of(name))?;
                 self.disk.sync_folder(&self.identity.folder)?;
             }
         }
-        if audit.accepts_loss() {
+        if contents.accepts_loss {
             let (start, end) = (log.start, log.end);
             let outcome = format!("the log start offset is {start} and the log end offset is {end}");
             report.notes.push(format!("accepted the loss of any missing or damaged records; {outcome}"));
         }
-        if self.trust == Trust::Killed {
-            log.verification = Verification::of(log.synced_offset()..log.end);
-        }
-        report.segments = log.segments.len();
-        Ok((log, report))
-    }
-
-    pub(crate) fn partition_dir(&self) -> PartitionDir<'_, D> {
-        PartitionDir { disk: &self.disk, path: &self.identity.folder }
+        Ok(())
     }
 
     /// Another replica or remote storage can refill a log whose directory is gone.

@@ -391,7 +391,8 @@ fn damage_after_a_clean_shutdown_is_harmless_or_reported() {
     .assert_eq(&undetected(Ending::Stopped));
 }
 
-/// The last segment is unflushed here. What it loses looks like a torn write, and what the first one loses like retention.
+/// The checkpoint is outdated and the last segment unflushed. What that loses looks like a torn write, the first segment's
+/// disappearance like retention, and an older version of a compacted segment like a compaction that was not durable.
 #[test]
 fn damage_after_a_kill_is_harmless_or_reported() {
     expect![[r#"
