@@ -171,12 +171,12 @@ impl<D: Disk> Log<D> {
 
     /// Invalidates the verification guards up to this epoch, because the transaction has ended and the next needs its
     /// own.
-    pub fn withdraw_question(&mut self, id: types::ProducerId, epoch: types::ProducerEpoch) {
+    pub fn cancel_verification(&mut self, id: types::ProducerId, epoch: types::ProducerEpoch) {
         self.producers.remove_guards(id, epoch);
     }
 
     /// Invalidates all verification guards, because any transaction may have ended under another leader.
-    pub fn withdraw_questions(&mut self) {
+    pub fn cancel_verifications(&mut self) {
         self.producers.clear_guards();
     }
 

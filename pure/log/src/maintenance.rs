@@ -61,7 +61,7 @@ impl<D: Disk> Log<D> {
             self.write_indexes()?;
         }
         if now.at >= self.open_files.idle_at() {
-            self.rest();
+            self.close_files();
         }
         if self.producer_schedule.is_snapshot_due() {
             self.take_snapshot()?;
@@ -105,7 +105,7 @@ impl<D: Disk> Log<D> {
 
     /// Closes the files of an idle log, at once or after the sync that it now needs. The kernel may forget a failed
     /// write when a file's last descriptor is closed, so no file is closed before a sync has reported.
-    pub fn rest(&mut self) {
+    pub fn close_files(&mut self) {
         if self.has_open_files() && (self.synced_offset() < self.end || self.has_sealed_unsynced()) {
             self.open_files.close_after_sync();
         } else {
@@ -115,7 +115,7 @@ impl<D: Disk> Log<D> {
 
     /// Whether the files await a sync before being closed.
     #[must_use]
-    pub fn is_resting(&self) -> bool {
+    pub fn is_closing_files(&self) -> bool {
         self.open_files.is_closing()
     }
 

@@ -22,7 +22,7 @@ pub(crate) const QUARANTINED: &str = ".quarantined";
 /// Waits for `file.delete.delay.ms` to be removed.
 pub(crate) const DELETED: &str = ".deleted";
 /// The suffix of a deleted partition's directory.
-pub const DELETED_FOLDER: &str = "-delete";
+pub const DELETED_DIRECTORY_SUFFIX: &str = "-delete";
 /// A segment that compaction is still writing.
 pub(crate) const CLEANED: &str = ".cleaned";
 /// A cleaned segment that is ready to replace its sources.

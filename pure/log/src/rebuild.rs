@@ -151,7 +151,7 @@ impl<D: Disk> Log<D> {
         let recent = audit.summary.map_or(Offset::ZERO..Offset::ZERO, |summary| summary.active..summary.end);
         let mut recent_digest: u32 = 0;
         for segment in self.segments.iter_mut().filter(|segment| segment.has_aborted) {
-            let (entries, _) = txn_index::read_whole(dir, segment.base)?;
+            let (entries, _) = txn_index::read_all(dir, segment.base)?;
             segment.aborted_digest = txn_index::digest(&entries);
             if segment.base >= recent.start {
                 let known = entries.iter().filter(|entry| entry.last_offset < recent.end);

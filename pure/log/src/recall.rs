@@ -70,7 +70,7 @@ impl<D: Disk> Recall<D> {
 impl<D: Disk> Log<D> {
     pub fn begin_recall(&mut self, now: Now) -> Recall<D> {
         self.remote_state().has_begun_recall = true;
-        let directory = self.recall_folder().into();
+        let directory = self.recall_directory().into();
         let log = Log::create(
             self.disk.clone(),
             Identity { folder: directory, topic: self.identity.topic },
@@ -125,7 +125,7 @@ impl<D: Disk> Log<D> {
 
     /// The path of a recall's files, to be removed once it has ended.
     #[must_use]
-    pub fn recall_folder(&self) -> String {
+    pub fn recall_directory(&self) -> String {
         format!("{}/{}", self.identity.folder, names::RECALL)
     }
 }

@@ -368,7 +368,7 @@ impl<D: Disk> Log<D> {
             };
             let file = segment.open(dir, Open::Read)?.clone();
             let (before, torn) =
-                if segment.has_aborted { txn_index::read_whole(dir, base)? } else { (Vec::new(), false) };
+                if segment.has_aborted { txn_index::read_all(dir, base)? } else { (Vec::new(), false) };
             let mut aborted: Vec<Aborted> = before.clone();
             aborted.retain(|entry| entry.last_offset < from);
             let mut scan = Scan::new(&file, position, segment.bytes);

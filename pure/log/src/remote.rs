@@ -1,7 +1,7 @@
 //! The part of a log that is only in remote storage: the offsets from the log start to the first segment.
 //!
-//! The log knows nothing of buckets. It is told how far its records are uploaded, and serves remote offsets from the chunks
-//! that it is given.
+//! The log knows nothing of buckets. Its owner sets the uploaded offset, and supplies the chunks from which remote offsets
+//! are served.
 
 use crate::epochs::Epochs;
 use crate::{Chunk, Dated, Disk, DiskResult, Error, FileRange, Log, Open, Range, names};

@@ -160,7 +160,7 @@ impl<D: Disk> Log<D> {
             self.durability.sealed_changed();
         }
         if self.open_files.is_closing() {
-            self.rest();
+            self.close_files();
         }
         Ok(())
     }

@@ -69,7 +69,7 @@ pub(crate) fn digest<'a>(entries: impl IntoIterator<Item = &'a Aborted>) -> u32 
 }
 
 /// The entries of a segment's `.txnindex` up to the first invalid one, and whether there is such an entry.
-pub(crate) fn read_whole<D: Disk>(dir: PartitionDir<'_, D>, base: Offset) -> Result<(Vec<Aborted>, bool), Error> {
+pub(crate) fn read_all<D: Disk>(dir: PartitionDir<'_, D>, base: Offset) -> Result<(Vec<Aborted>, bool), Error> {
     let bytes = match dir.disk.read_small(&names::path(dir.path, base, names::TXNINDEX), BYTES_MAX) {
         Err(error) if error.kind == ErrorKind::NotFound => Vec::new(),
         read => read?,

@@ -106,7 +106,7 @@ fn copy<D: Disk>(
 }
 
 fn clear<D: Disk>(context: &mut Context<'_, D>, log: &Log<D>) -> Recalling<D> {
-    let (disk, directory) = (log.disk().clone(), log.recall_folder());
+    let (disk, directory) = (log.disk().clone(), log.recall_directory());
     context.start_in_directory(move || {
         // The next recall or log recovery removes what is left.
         let _ = disk.remove_folder(&directory);

@@ -91,7 +91,7 @@ impl<D: Disk> Replica<D> {
         let appended = self.append(now, end.batch(template, now.wall), Origin::Coordinator, Acks::All)?;
         let ended = if bumped { ProducerEpoch(epoch.0 - 1) } else { epoch };
         if let Ok((log, _)) = self.leading() {
-            log.withdraw_question(id, ended);
+            log.cancel_verification(id, ended);
         }
         Ok(appended)
     }

@@ -36,7 +36,7 @@ pub(crate) struct LeaderState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LeadershipCheck {
     None,
-    /// The controller must be asked.
+    /// The controller has yet to confirm the leadership.
     Open,
     /// The controller has confirmed the leadership.
     Settled {

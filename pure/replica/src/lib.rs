@@ -8,6 +8,7 @@
 //! commits below `min.insync.replicas` (KIP-966).
 
 mod append;
+mod compat;
 mod follower;
 mod isr_shrink_expand;
 mod leader;

@@ -217,7 +217,7 @@ impl<D: Disk> Replica<D> {
     }
 
     /// Whether a leadership check with the controller is pending, because a consumer fetched beyond the log end.
-    pub fn is_in_doubt(&self) -> bool {
+    pub fn is_checking_leadership(&self) -> bool {
         matches!(&self.role, Role::Leader(leading) if leading.leadership_check == crate::leader::LeadershipCheck::Open)
     }
 

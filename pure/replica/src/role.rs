@@ -68,7 +68,7 @@ impl<D: Disk> Replica<D> {
                 let was_follower = matches!(self.role, Role::Follower(it) if it.leader_epoch != LeaderEpoch::NONE);
                 self.role = Role::Leader(Box::new(LeaderState::new(self.me, now, leadership, end, was_follower)));
                 if let Ok(log) = &mut self.log {
-                    log.withdraw_questions();
+                    log.cancel_verifications();
                 }
                 self.waiters.change();
             }

@@ -22,7 +22,7 @@ impl<D: Disk> Replica<D> {
         if unsynced <= 0 {
             return false;
         }
-        if log.is_resting() || self.is_sync_requested {
+        if log.is_closing_files() || self.is_sync_requested {
             return true;
         }
         let config = log.config();
@@ -44,9 +44,9 @@ impl<D: Disk> Replica<D> {
     }
 
     /// Closes the files of an idle log. `needs_sync` reports a sync that is required first.
-    pub fn rest(&mut self) {
+    pub fn close_files(&mut self) {
         if let Ok(log) = &mut self.log {
-            log.rest();
+            log.close_files();
         }
     }
 

@@ -117,7 +117,7 @@ fn an_unclean_election_quarantines_committed_records_durably() {
     log.set_unclean_epoch(LeaderEpoch(2));
     assert_eq!(log.start_sync().run().error(), None);
     log.discard(at(0), Span::From(Offset(1)), Reason::Diverged).unwrap();
-    log.rest();
+    log.close_files();
     log.disk().lose_power();
     assert_eq!(quarantined(&log), Vec::from_iter(1..10));
     expect![[r#"

@@ -474,10 +474,10 @@ fn the_first_write_of_a_transaction_requires_verification() {
         let marker = EndTransaction { commit: true, coordinator_epoch: 0 }.batch(of(epoch), Timestamp(9));
         let mut batches = record::validate(marker, &Rules::default()).unwrap();
         world.log.append(world.now(), &mut batches, LeaderEpoch(0), Origin::Coordinator).unwrap();
-        world.log.withdraw_question(ProducerId(1), ProducerEpoch(epoch));
+        world.log.cancel_verification(ProducerId(1), ProducerEpoch(epoch));
     };
     assert_eq!(admit(&mut world, 0, None, 7), Admission::Ask(7));
-    assert_eq!(admit(&mut world, 0, None, 8), Admission::Ask(7), "one question is enough");
+    assert_eq!(admit(&mut world, 0, None, 8), Admission::Ask(7), "one verification is enough");
     // A bogus epoch does not displace the guard of the valid one.
     assert_eq!(admit(&mut world, 9, None, 9), Admission::Ask(9));
     assert_eq!(admit(&mut world, 0, Some(7), 10), Admission::Granted);
@@ -617,7 +617,7 @@ fn an_idle_log_closes_its_files_only_after_a_successful_sync() {
         world.tick();
         world.clock += 100_000;
         world.tick();
-        assert!(world.log.is_resting() && world.disk.open_files() == 1, "it waits for a sync");
+        assert!(world.log.is_closing_files() && world.disk.open_files() == 1, "it waits for a sync");
         fault.into_iter().for_each(|fault| world.disk.inject(fault));
         let synced = world.log.start_sync().run();
         let result = world.log.sync_done(synced);

@@ -49,7 +49,7 @@ impl Subject {
         while let Some(job) = jobs.pop() {
             self.log.job_done(now, job.run(), &mut jobs).unwrap();
         }
-        if self.log.is_resting() {
+        if self.log.is_closing_files() {
             let synced = self.log.start_sync().run();
             self.log.sync_done(synced).unwrap();
         }

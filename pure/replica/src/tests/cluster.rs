@@ -357,7 +357,7 @@ fn a_sequence_gap_is_retriable_after_a_leader_change() {
     fixture.run("follow 2");
     fixture.run("lead 5.0 1,2");
     assert_eq!(append_in_sequence(&mut fixture, 2), ErrorCode::NOT_ENOUGH_REPLICAS);
-    assert_eq!(append_in_sequence(&mut fixture, 1), ErrorCode::NONE, "the old leader's answer is there");
+    assert_eq!(append_in_sequence(&mut fixture, 1), ErrorCode::NONE, "the missing batch has arrived");
     assert_eq!(append_in_sequence(&mut fixture, 2), ErrorCode::NONE);
     assert_eq!(append_in_sequence(&mut fixture, 4), ErrorCode::NOT_ENOUGH_REPLICAS);
     fixture.run("ms 30001");
@@ -767,7 +767,7 @@ fn fetching_an_older_epoch_from_an_empty_leader_is_out_of_range() {
     assert_eq!(fetch_result(6, 1), Err(ErrorCode::OFFSET_OUT_OF_RANGE));
     assert_eq!(fetch_result(3, 1), Err(ErrorCode::OFFSET_OUT_OF_RANGE), "what lies below may be other records");
     assert_eq!(fetch_result(3, 4), Ok(None));
-    assert_eq!(fetch_result(3, -1), Ok(None), "it has begun anew");
+    assert_eq!(fetch_result(3, -1), Ok(None), "it has restarted its log");
 }
 
 #[test]
@@ -897,14 +897,14 @@ fn a_leader_confirms_its_leadership_before_returning_out_of_range() {
         fixture.node(1).read(now, &beyond).unwrap_err().code
     };
     fixture.run("isr");
-    assert!(fixture.proposal.is_none(), "nothing is in doubt");
+    assert!(fixture.proposal.is_none(), "no leadership check is pending");
     assert_eq!(fetch_result(&mut fixture), ErrorCode::NOT_LEADER_OR_FOLLOWER);
     fixture.run("isr");
     let proposal = fixture.proposal.clone().unwrap();
     assert_eq!(
         proposal.isr.iter().map(|(id, _)| id.0).collect::<Vec<_>>(),
         [1, 2],
-        "the question is the ISR as it stands"
+        "the check proposes the unchanged ISR"
     );
     assert_eq!(fetch_result(&mut fixture), ErrorCode::NOT_LEADER_OR_FOLLOWER);
     fixture.run("error timeout");
