@@ -205,7 +205,8 @@ impl World {
             cleaned_to: self.log.cleaned_synced(),
         };
         let end = self.log.end_offset();
-        let (log, report) = recovery.run().unwrap();
+        let evidence = log::Evidence { summary: Some(self.log.summary()), is_only_replica: true, ..Default::default() };
+        let (log, report) = recovery.run_with(evidence).unwrap();
         assert_eq!(log.end_offset(), end, "{report:?}");
         self.log = log;
         self.log.set_high_watermark(end);

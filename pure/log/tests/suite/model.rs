@@ -53,6 +53,7 @@ struct World {
     log: Log<MemoryDisk>,
     model: Vec<Entry>,
     synced: i64,
+    summary: Option<log::Summary>,
     epoch: i32,
     clock: i64,
     sequence: i32,
@@ -76,7 +77,7 @@ impl World {
     fn new(seed: u64) -> World {
         let disk = MemoryDisk::new(seed);
         let log = Log::create(disk.clone(), identity(), config(), Now::default());
-        World { disk, log, model: Vec::new(), synced: 0, epoch: 0, clock: 0, sequence: 0 }
+        World { disk, log, model: Vec::new(), synced: 0, summary: None, epoch: 0, clock: 0, sequence: 0 }
     }
 
     fn now(&self) -> Now {
@@ -125,7 +126,9 @@ impl World {
             start_offset: Offset::ZERO,
             cleaned_to: Offset::ZERO,
         };
-        let (log, report) = recovery.run().unwrap();
+        let evidence = log::Evidence { summary: self.summary, is_final: trust == Trust::Stopped, ..Default::default() };
+        let (log, report) = recovery.run_with(log::Evidence { is_only_replica: true, ..evidence }).unwrap();
+        assert!(!evidence.is_final || report.notes.iter().all(|note| note.contains("quarantined")), "{report:?}");
         self.log = log;
         let end = self.log.end_offset().0;
         if trust == Trust::PowerLost {
@@ -169,11 +172,12 @@ impl World {
             Step::Sync => {
                 let job = self.log.start_sync();
                 self.log.sync_done(job.run()).unwrap();
-                self.synced = self.log.synced_offset().0;
+                (self.synced, self.summary) = (self.log.synced_offset().0, Some(self.log.summary()));
                 assert_eq!(self.synced, self.log.end_offset().0);
             }
             Step::Stop => {
                 self.log.stop().unwrap();
+                self.summary = Some(self.log.summary());
                 self.recover(Trust::Stopped);
             }
             Step::Kill => self.recover(Trust::Killed),

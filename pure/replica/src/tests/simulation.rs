@@ -38,6 +38,7 @@ struct Node {
     /// The checkpoints and the log end offset of the previous run.
     high_watermark: Offset,
     recovery_point: Offset,
+    summary: Option<log::Summary>,
     start: Offset,
     end: Offset,
     /// The high watermark at the last check in this run.
@@ -165,6 +166,7 @@ impl World {
                 sync: None,
                 high_watermark: Offset::ZERO,
                 recovery_point: Offset::ZERO,
+                summary: None,
                 start: Offset::ZERO,
                 end: Offset::ZERO,
                 checked: Offset::ZERO,
@@ -465,6 +467,7 @@ impl World {
         let log = replica.log().unwrap();
         node.high_watermark = replica.high_watermark();
         node.recovery_point = log.synced_offset();
+        node.summary = Some(log.summary());
         node.start = log.start_offset();
     }
 
@@ -575,7 +578,7 @@ impl World {
             start_offset: node.start,
             cleaned_to: Offset::ZERO,
         };
-        let (log, _) = recovery.run().unwrap();
+        let (log, _) = recovery.run_with(log::Evidence { summary: node.summary, ..log::Evidence::default() }).unwrap();
         node.recovery_point = log.synced_offset();
         node.checked = log.start_offset();
         node.replica = Some(Replica::open(log, node.id, node.high_watermark));
