@@ -202,7 +202,9 @@ impl<D: Disk> Log<D> {
         if !self.may_discard(now, span, reason)? {
             return Err(self.refusal(span, reason));
         }
-        let is_routine = reason.is_routine() && (reason == Reason::Move || matches!(span, Span::Before(_)));
+        // A restart that drops records means that this replica has fallen far behind.
+        let is_minor = reason == Reason::Move || matches!(span, Span::Before(_)) || self.start == self.end;
+        let is_routine = reason.is_routine() && is_minor;
         self.gate.journal.push(format!("{} because of {reason}", self.describe_removal(span, reason)), is_routine);
         Ok(Permit { quarantines: reason.quarantines() })
     }
