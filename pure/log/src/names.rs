@@ -15,12 +15,14 @@ pub(crate) const REMOTE: &str = "vltava_remote";
 pub(crate) const INHERITED: &str = "vltava_inherited";
 /// The subdirectory in which remote records are assembled before they become local segments again.
 pub(crate) const RECALL: &str = "vltava_recall";
-/// Batches that recovery took out of the log and kept for the operator.
+/// An empty file that the operator creates: the next recovery accepts the loss of missing and damaged records, and removes it.
+pub(crate) const ACCEPT_LOSS: &str = "vltava_accept_loss";
+/// Batches that were taken out of the log and kept for the operator.
 pub(crate) const QUARANTINED: &str = ".quarantined";
 /// Waits for `file.delete.delay.ms` to be removed.
 pub(crate) const DELETED: &str = ".deleted";
 /// The suffix of a deleted partition's directory.
-pub const DELETED_FOLDER: &str = "-delete";
+pub const DELETED_DIRECTORY_SUFFIX: &str = "-delete";
 /// A segment that compaction is still writing.
 pub(crate) const CLEANED: &str = ".cleaned";
 /// A cleaned segment that is ready to replace its sources.

@@ -1,7 +1,7 @@
 //! The part of a log that is only in remote storage: the offsets from the log start to the first segment.
 //!
-//! The log knows nothing of buckets. It is told how far its records are uploaded, and serves remote offsets from the chunks
-//! that it is given.
+//! The log knows nothing of buckets. Its owner sets the uploaded offset, and supplies the chunks from which remote offsets
+//! are served.
 
 use crate::epochs::Epochs;
 use crate::{Chunk, Dated, Disk, DiskResult, Error, FileRange, Log, Open, Range, names};
@@ -48,7 +48,7 @@ impl<D: Disk> Log<D> {
     /// Compaction may have removed records below this offset.
     #[must_use]
     pub fn cleaned_offset(&self) -> Offset {
-        self.cleaned_to
+        self.cleaning.offset()
     }
 
     /// The end of the segment that holds `offset`, unless that is the active one.
@@ -98,7 +98,8 @@ impl<D: Disk> Log<D> {
         if epochs == self.epochs {
             return Ok(());
         }
-        (self.epochs, self.epochs_stale) = (epochs, true);
+        self.epochs = epochs;
+        self.durability.invalidate_epochs();
         self.write_epochs()
     }
 

@@ -357,7 +357,7 @@ fn a_sequence_gap_is_retriable_after_a_leader_change() {
     fixture.run("follow 2");
     fixture.run("lead 5.0 1,2");
     assert_eq!(append_in_sequence(&mut fixture, 2), ErrorCode::NOT_ENOUGH_REPLICAS);
-    assert_eq!(append_in_sequence(&mut fixture, 1), ErrorCode::NONE, "the old leader's answer is there");
+    assert_eq!(append_in_sequence(&mut fixture, 1), ErrorCode::NONE, "the missing batch has arrived");
     assert_eq!(append_in_sequence(&mut fixture, 2), ErrorCode::NONE);
     assert_eq!(append_in_sequence(&mut fixture, 4), ErrorCode::NOT_ENOUGH_REPLICAS);
     fixture.run("ms 30001");
@@ -754,7 +754,7 @@ fn fetching_an_older_epoch_from_an_empty_leader_is_out_of_range() {
     let now = Now { at: Instant(1000), wall: Timestamp(1) };
     let identity = Identity { folder: "t-0".into(), topic: Uuid([7; 16]) };
     let mut log = Log::create(MemoryDisk::new(1), identity, config(1), now);
-    log.truncate_fully_and_start_at(now, Offset(3)).unwrap();
+    log.discard(now, log::Span::All { restart_at: Offset(3) }, log::Reason::LeaderStart).unwrap();
     let mut one = Replica::open(log, NodeId(1), Offset(3));
     let (replicas, isr) = (vec![NodeId(1), NodeId(2)], vec![NodeId(1)]);
     let (leader_epoch, partition_epoch) = (LeaderEpoch(4), PartitionEpoch(4));
@@ -767,7 +767,7 @@ fn fetching_an_older_epoch_from_an_empty_leader_is_out_of_range() {
     assert_eq!(fetch_result(6, 1), Err(ErrorCode::OFFSET_OUT_OF_RANGE));
     assert_eq!(fetch_result(3, 1), Err(ErrorCode::OFFSET_OUT_OF_RANGE), "what lies below may be other records");
     assert_eq!(fetch_result(3, 4), Ok(None));
-    assert_eq!(fetch_result(3, -1), Ok(None), "it has begun anew");
+    assert_eq!(fetch_result(3, -1), Ok(None), "it has restarted its log");
 }
 
 #[test]
@@ -814,6 +814,20 @@ fn a_follower_out_of_range_restarts_or_truncates() {
     assert_eq!((at.offset, at.last_fetched_epoch, two.high_watermark()), (Offset(9), LeaderEpoch::NONE, Offset(9)));
     let stale = OutOfRange { leader_epoch: LeaderEpoch(2), ..below };
     assert_eq!(two.out_of_range(now, &stale).unwrap_err().code, ErrorCode::FENCED_LEADER_EPOCH);
+}
+
+#[test]
+fn a_follower_out_of_range_keeps_committed_records_above_the_leaders_log_start_offset() {
+    let mut fixture = Fixture::new();
+    for command in ["lead 3.0 1,2", "append 3", "append 2", "copy 2", "copy 2"] {
+        fixture.run(command);
+    }
+    let (now, two) = (fixture.now(), fixture.node(2));
+    assert_eq!(two.high_watermark(), Offset(5));
+    let leader = OutOfRange { leader_epoch: LeaderEpoch(3), start_offset: Offset(3), end_offset: Offset(12) };
+    assert_eq!(two.out_of_range(now, &leader), Ok(Offset(5)));
+    assert!(!two.has_discards());
+    assert!(two.out_of_range(now, &leader).unwrap_err().message.contains("refusing to truncate"));
 }
 
 #[test]
@@ -883,14 +897,14 @@ fn a_leader_confirms_its_leadership_before_returning_out_of_range() {
         fixture.node(1).read(now, &beyond).unwrap_err().code
     };
     fixture.run("isr");
-    assert!(fixture.proposal.is_none(), "nothing is in doubt");
+    assert!(fixture.proposal.is_none(), "no leadership check is pending");
     assert_eq!(fetch_result(&mut fixture), ErrorCode::NOT_LEADER_OR_FOLLOWER);
     fixture.run("isr");
     let proposal = fixture.proposal.clone().unwrap();
     assert_eq!(
         proposal.isr.iter().map(|(id, _)| id.0).collect::<Vec<_>>(),
         [1, 2],
-        "the question is the ISR as it stands"
+        "the check proposes the unchanged ISR"
     );
     assert_eq!(fetch_result(&mut fixture), ErrorCode::NOT_LEADER_OR_FOLLOWER);
     fixture.run("error timeout");
