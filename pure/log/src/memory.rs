@@ -6,6 +6,7 @@
 
 use crate::{Disk, DiskError, DiskFile, DiskResult, ErrorKind, Open, Space};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::mpsc::Sender;
 use std::sync::{Arc, Weak};
 use types::{Rng, Uuid};
 
@@ -68,17 +69,18 @@ struct NameChange {
     after: Vec<(String, Option<Name>)>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Content {
-    live: Vec<u8>,
-    durable: Vec<u8>,
+    /// Shared with copies of the disk until either side writes, as is `durable`.
+    live: Arc<Vec<u8>>,
+    durable: Arc<Vec<u8>>,
     dirty: BTreeSet<usize>,
     cold: bool,
     /// Alive while a handle is open.
     open: Weak<()>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct State {
     names: BTreeMap<String, Name>,
     durable_names: BTreeMap<String, Name>,
@@ -94,6 +96,14 @@ struct State {
     faults: Vec<Fault>,
     counts: Counts,
     rng: Rng,
+    recorder: Option<Recorder>,
+}
+
+/// The destination of [`MemoryDisk::record`].
+#[derive(Clone, Debug)]
+struct Recorder {
+    root: &'static str,
+    snapshots: Sender<(String, MemoryDisk)>,
 }
 
 /// An in-memory log directory with fault injection. Clones share the same files.
@@ -129,6 +139,20 @@ fn with<R>(shared: &Shared, act: impl FnOnce(&mut State) -> R) -> R {
 }
 
 impl State {
+    fn copy(&self) -> State {
+        let mut copy = State { recorder: None, ..self.clone() };
+        copy.files.values_mut().for_each(|content| content.open = Weak::new());
+        copy
+    }
+
+    /// Sends a snapshot to the recorder, if there is one. Follows every step after which a crash is possible.
+    fn record(&mut self, operation: &str, path: &str) {
+        let Some(Recorder { root, snapshots }) = &self.recorder else { return };
+        if snapshots.send((format!("{operation} {root}/{path}"), MemoryDisk::with_state(self.copy(), root))).is_err() {
+            self.recorder = None;
+        }
+    }
+
     fn fault(&mut self, operation: Operation, path: &str) -> Result<(), (DiskError, usize)> {
         let Some(at) = self.faults.iter().position(|f| f.operation == operation && path.contains(f.path.as_str()))
         else {
@@ -200,6 +224,7 @@ impl State {
         self.next_file += 1;
         self.files.insert(id, Content::default());
         self.change(vec![(path.to_owned(), Some(Name::File(id)))]);
+        self.record("create", path);
         Ok(id)
     }
 
@@ -221,6 +246,7 @@ impl State {
         }
         durable.iter().rev().for_each(|change| apply(&mut self.durable_names, &change.after));
         self.pending = kept.into_iter().rev().collect();
+        self.record("sync directory", directory);
     }
 
     fn lose_power(&mut self) {
@@ -261,10 +287,11 @@ impl Content {
             return;
         }
         let end = position + bytes.len();
-        if self.live.len() < end {
-            self.live.resize(end, 0);
+        let live = Arc::make_mut(&mut self.live);
+        if live.len() < end {
+            live.resize(end, 0);
         }
-        self.live[position..end].copy_from_slice(bytes);
+        live[position..end].copy_from_slice(bytes);
         self.dirty.extend(position / PAGE_BYTES..=(end - 1) / PAGE_BYTES);
     }
 
@@ -274,23 +301,29 @@ impl Content {
         } else if length > self.live.len() {
             self.dirty.extend(self.live.len() / PAGE_BYTES..=(length - 1) / PAGE_BYTES);
         }
-        self.live.resize(length, 0);
+        Arc::make_mut(&mut self.live).resize(length, 0);
     }
 
     fn sync(&mut self) {
-        self.durable.resize(self.live.len(), 0);
+        let durable = Arc::make_mut(&mut self.durable);
+        durable.resize(self.live.len(), 0);
         for page in std::mem::take(&mut self.dirty) {
             let start = (page * PAGE_BYTES).min(self.live.len());
             let end = (start + PAGE_BYTES).min(self.live.len());
-            self.durable[start..end].copy_from_slice(&self.live[start..end]);
+            durable[start..end].copy_from_slice(&self.live[start..end]);
         }
     }
 
     /// Each unsynced page keeps its old or new content, or is torn at a sector boundary. The length is the old or the
     /// new one.
     fn lose_power(&mut self, rng: &mut Rng) {
-        let mut after = self.durable.clone();
-        let length = if self.dirty.is_empty() || rng.one_in(2) { self.durable.len() } else { self.live.len() };
+        self.cold = true;
+        if self.dirty.is_empty() {
+            self.live = self.durable.clone();
+            return;
+        }
+        let mut after = self.durable.to_vec();
+        let length = if rng.one_in(2) { self.durable.len() } else { self.live.len() };
         after.resize(length, 0);
         for page in std::mem::take(&mut self.dirty) {
             let start = page * PAGE_BYTES;
@@ -304,15 +337,13 @@ impl Content {
                 after[start..end].copy_from_slice(&self.live[start..end]);
             }
         }
-        self.live.clone_from(&after);
-        self.durable = after;
-        self.cold = true;
+        self.durable = Arc::new(after);
+        self.live = self.durable.clone();
     }
 }
 
 impl MemoryDisk {
     #[must_use]
-    #[expect(clippy::disallowed_types, reason = "see `Shared`")]
     pub fn new(seed: u64) -> MemoryDisk {
         let state = State {
             names: BTreeMap::new(),
@@ -328,8 +359,27 @@ impl MemoryDisk {
             faults: Vec::new(),
             counts: Counts::default(),
             rng: Rng::new(seed),
+            recorder: None,
         };
-        MemoryDisk { shared: Arc::new(std::sync::Mutex::new(state)), root: "/memory" }
+        MemoryDisk::with_state(state, "/memory")
+    }
+
+    #[expect(clippy::disallowed_types, reason = "see `Shared`")]
+    fn with_state(state: State, root: &'static str) -> MemoryDisk {
+        MemoryDisk { shared: Arc::new(std::sync::Mutex::new(state)), root }
+    }
+
+    /// Returns an independent disk in the same state, including what is not synced yet. `seed` decides what a power loss
+    /// keeps of that.
+    #[must_use]
+    pub fn deep_copy(&self, seed: u64) -> MemoryDisk {
+        MemoryDisk::with_state(State { rng: Rng::new(seed), ..with(&self.shared, |state| state.copy()) }, self.root)
+    }
+
+    /// After every successful change or sync, sends its description and a deep copy of the disk, until the receiver is
+    /// dropped. Each step of `write_small` and `remove_folder` counts. Disks that share a channel keep their order.
+    pub fn record(&self, snapshots: Sender<(String, MemoryDisk)>) {
+        with(&self.shared, |state| state.recorder = Some(Recorder { root: self.root, snapshots }));
     }
 
     /// Sets the root path shown in messages, to distinguish several disks.
@@ -376,7 +426,7 @@ impl MemoryDisk {
             if let Some(Name::File(id)) = state.names.get(path).copied() {
                 let content = state.file(id);
                 for bytes in [&mut content.live, &mut content.durable] {
-                    if let Some(byte) = bytes.get_mut(index(position)) {
+                    if let Some(byte) = Arc::make_mut(bytes).get_mut(index(position)) {
                         *byte ^= bits;
                     }
                 }
@@ -403,7 +453,7 @@ impl MemoryDisk {
                 if let Name::File(id) = name {
                     out.push((
                         path.clone(),
-                        state.files.get(id).map(|content| content.live.clone()).unwrap_or_default(),
+                        state.files.get(id).map(|content| content.live.to_vec()).unwrap_or_default(),
                     ));
                 }
             }
@@ -457,7 +507,10 @@ impl Disk for MemoryDisk {
                 match state.names.get(directory) {
                     Some(Name::Directory) => {}
                     Some(Name::File(_)) => return Err(error(ErrorKind::AlreadyExists, directory, "Not a directory")),
-                    None => state.change(vec![(directory.to_owned(), Some(Name::Directory))]),
+                    None => {
+                        state.change(vec![(directory.to_owned(), Some(Name::Directory))]);
+                        state.record("create directory", directory);
+                    }
                 }
             }
             Ok(())
@@ -478,6 +531,7 @@ impl Disk for MemoryDisk {
                 after.push((format!("{to}/{}", &path[prefix.len()..]), Some(*name)));
             }
             state.change(after);
+            state.record("rename to", to);
             Ok(())
         })
     }
@@ -488,6 +542,7 @@ impl Disk for MemoryDisk {
             state.counts.removes += 1;
             if state.names.contains_key(path) {
                 state.change(vec![(path.to_owned(), None)]);
+                state.record("remove", path);
             }
             Ok(())
         })
@@ -501,7 +556,8 @@ impl Disk for MemoryDisk {
             let inside: Vec<String> =
                 state.names.keys().filter(|name| *name == path || name.starts_with(&prefix)).cloned().collect();
             for name in inside.into_iter().rev() {
-                state.change(vec![(name, None)]);
+                state.change(vec![(name.clone(), None)]);
+                state.record("remove", &name);
             }
             Ok(())
         })
@@ -526,7 +582,7 @@ impl Disk for MemoryDisk {
             if live.len() > bytes_max {
                 return Err(error(ErrorKind::Failed, path, "the file is larger than expected"));
             }
-            Ok(live.clone())
+            Ok(live.to_vec())
         })
     }
 
@@ -543,10 +599,13 @@ impl Disk for MemoryDisk {
             };
             state.file(id).truncate(0);
             state.file(id).write(0, bytes);
+            state.record("write", &temporary);
             if durable {
                 state.file(id).sync();
+                state.record("sync", &temporary);
             }
             state.change(vec![(temporary, None), (path.to_owned(), Some(Name::File(id)))]);
+            state.record("rename to", path);
             if durable {
                 state.sync_folder(parent(path));
             }
@@ -603,6 +662,7 @@ impl DiskFile for MemoryFile {
                 return Err(error(ErrorKind::Full, &self.path, "No space left on device"));
             }
             state.file(self.id).write(at, &bytes);
+            state.record("write", &self.path);
             Ok(())
         })
     }
@@ -648,6 +708,7 @@ impl DiskFile for MemoryFile {
         with(&self.shared, |state| {
             state.check(Operation::Change, &self.path)?;
             state.file(self.id).truncate(index(length));
+            state.record("truncate", &self.path);
             Ok(())
         })
     }
@@ -668,6 +729,7 @@ impl DiskFile for MemoryFile {
             state.check(Operation::Sync, &self.path)?;
             state.counts.syncs += 1;
             state.file(self.id).sync();
+            state.record("sync", &self.path);
             Ok(())
         })
     }
@@ -675,7 +737,45 @@ impl DiskFile for MemoryFile {
 
 #[cfg(test)]
 mod tests {
-    use crate::{Disk, MemoryDisk};
+    use crate::{Disk, DiskFile, MemoryDisk, Open};
+
+    #[test]
+    fn a_deep_copy_is_independent_and_can_lose_its_unsynced_data() {
+        let disk = MemoryDisk::new(1);
+        disk.write_small("a", b"old", true).unwrap();
+        let file = disk.open("a", Open::Write).unwrap();
+        file.write_at(0, &[b"new"]).unwrap();
+        let copies: Vec<_> = (0..20).map(|seed| disk.deep_copy(seed)).collect();
+        file.write_at(0, &[b"own"]).unwrap();
+        file.sync().unwrap();
+        assert!(copies.iter().all(|copy| copy.open_files() == 0 && copy.read_small("a", 3).unwrap() == b"new"));
+        copies.iter().for_each(MemoryDisk::lose_power);
+        let kept: std::collections::BTreeSet<_> = copies.iter().map(|copy| copy.read_small("a", 3).unwrap()).collect();
+        assert_eq!(Vec::from_iter(kept), [b"new", b"old"]);
+        assert_eq!(disk.read_small("a", 3).unwrap(), b"own");
+    }
+
+    #[test]
+    fn a_recording_has_every_step_of_all_disks_in_order() {
+        let (one, other) = (MemoryDisk::new(1).named("/one"), MemoryDisk::new(2).named("/other"));
+        let (sender, snapshots) = std::sync::mpsc::channel();
+        one.record(sender.clone());
+        other.record(sender);
+        one.create_folder("d").unwrap();
+        other.write_small("a", b"x", true).unwrap();
+        one.remove_folder("d").unwrap();
+        let steps = snapshots.try_iter().map(|(step, disk)| format!("{step}: {}", disk.list("").unwrap().join(" ")));
+        let expected = [
+            "create directory /one/d: d",
+            "create /other/a.tmp: a.tmp",
+            "write /other/a.tmp: a.tmp",
+            "sync /other/a.tmp: a.tmp",
+            "rename to /other/a: a",
+            "sync directory /other/: a",
+            "remove /one/d: ",
+        ];
+        assert_eq!(steps.collect::<Vec<_>>(), expected);
+    }
 
     #[test]
     fn a_power_loss_puts_no_file_of_a_renamed_directory_into_its_successor() {

@@ -18,12 +18,16 @@ pub struct Driver {
     /// Applies to the jobs that start from now on.
     pub hold: Hold,
     pub cluster_id: Text,
+    /// The log lines of the boot, which precede all events.
+    pub notes: Vec<(Level, String)>,
     shards: Vec<Shard<MemoryDisk>>,
     queue: VecDeque<(usize, Input<MemoryDisk>)>,
     /// A shard that handles no input, and the inputs that wait for it.
     blocked: Option<(usize, Vec<Input<MemoryDisk>>)>,
     held_reads: VecDeque<(usize, Input<MemoryDisk>)>,
     held_checkpoints: Vec<(usize, Ticket, Job<MemoryDisk>)>,
+    /// `None` unless jobs are deferred.
+    deferred_jobs: Option<VecDeque<(usize, Ticket, Job<MemoryDisk>)>>,
 }
 
 /// The jobs that wait for the caller. All others run immediately, and their results join the queue.
@@ -62,15 +66,17 @@ pub enum Event {
 impl Driver {
     /// Builds the shards. Each needs `Input::Started` as its first input.
     pub fn boot(start: Start<MemoryDisk>, storage: Option<Arc<remote::Storage>>) -> Result<Driver, BootError> {
-        let Booted { shards, cluster_id, .. } = boot_with_bucket(start, storage)?;
+        let Booted { shards, cluster_id, notes, .. } = boot_with_bucket(start, storage)?;
         Ok(Driver {
             hold: Hold::default(),
             cluster_id,
+            notes,
             shards,
             queue: VecDeque::new(),
             blocked: None,
             held_reads: VecDeque::new(),
             held_checkpoints: Vec::new(),
+            deferred_jobs: None,
         })
     }
 
@@ -141,6 +147,13 @@ impl Driver {
     }
 
     fn start_job(&mut self, shard: usize, ticket: Ticket, job: Job<MemoryDisk>) {
+        match &mut self.deferred_jobs {
+            Some(deferred) => deferred.push_back((shard, ticket, job)),
+            None => self.run_job(shard, ticket, job),
+        }
+    }
+
+    fn run_job(&mut self, shard: usize, ticket: Ticket, job: Job<MemoryDisk>) {
         if self.hold.checkpoints && matches!(job, Job::Checkpoint(_)) {
             self.held_checkpoints.push((shard, ticket, job));
             return;
@@ -148,6 +161,17 @@ impl Driver {
         let is_held = self.hold.reads && matches!(job, Job::Read(_));
         let queue = if is_held { &mut self.held_reads } else { &mut self.queue };
         queue.push_back((shard, Input::JobDone { ticket, done: job.run() }));
+    }
+
+    /// Makes every later job wait for [`Driver::run_deferred_job`], so that a response can overtake it as on a slow disk.
+    pub fn defer_jobs(&mut self) {
+        self.deferred_jobs.get_or_insert_default();
+    }
+
+    /// Runs the oldest deferred job, subject to `hold`. Returns `false` if there is none.
+    pub fn run_deferred_job(&mut self) -> bool {
+        let oldest = self.deferred_jobs.as_mut().and_then(VecDeque::pop_front);
+        oldest.map(|(shard, ticket, job)| self.run_job(shard, ticket, job)).is_some()
     }
 
     /// Queues the result of the oldest held read job. Returns `false` if there is none.

@@ -21,6 +21,7 @@ mod idle_partitions;
 mod kafka_nodes;
 mod large_changes;
 mod listeners;
+mod matrices;
 mod producers;
 mod quotas;
 mod remote_storage;
