@@ -13,7 +13,32 @@ struct Entry {
     class: Class,
 }
 
-const LIST: &[Entry] = &[];
+const BOTH: &[&str] = &["clean", "killed"];
+const FLIPS: &[&str] = &["flip-middle", "flip-last"];
+
+const LIST: &[Entry] = &[
+    // A flipped bit inside a batch of a closed segment, which startup does not read. Clients reject the batch by its CRC.
+    Entry {
+        stops: BOTH,
+        targets: &["orders-0/first.log", "orders-0/middle.log", "table-0/first.log"],
+        damages: FLIPS,
+        class: Class::CorruptBatch,
+    },
+    Entry { stops: BOTH, targets: &["table-0/middle.log"], damages: &["flip-last"], class: Class::CorruptBatch },
+    Entry {
+        stops: &["clean"],
+        targets: &["events-0/first.log", "events-0/middle.log"],
+        damages: FLIPS,
+        class: Class::CorruptBatch,
+    },
+    // The batch that a killed node wrote after its last checkpoint. Its loss looks like a write that never completed.
+    Entry {
+        stops: &["killed"],
+        targets: &["events-0/last.log"],
+        damages: &["cut-byte", "cut-entry", "flip-last"],
+        class: Class::LostTail,
+    },
+];
 
 /// The class of each listed case after a stop.
 pub fn cases(stop: &str) -> BTreeMap<String, Class> {
