@@ -22,6 +22,7 @@ mod idle_partitions;
 mod kafka_nodes;
 mod large_changes;
 mod listeners;
+mod matrices;
 mod missing_replicas;
 mod producers;
 mod quotas;
