@@ -4,9 +4,9 @@
 //! cordoned.
 
 use super::{Outcome, Request, Shard, ShardOp, Step};
-use log::Disk;
+use log::{Disk, ErrorKind};
 use std::collections::{BTreeMap, BTreeSet};
-use types::{PartitionIndex, Text};
+use types::{ErrorCode, PartitionIndex, Text};
 use wire::describe_log_dirs_response::{DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic};
 use wire::{DescribeLogDirsRequest, DescribeLogDirsResponse};
 
@@ -38,21 +38,36 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: DescribeLogDirsRe
             }
         }
         let all = (0..shard.replicas.paths().len()).filter(|directory| shard.replicas.takes_replicas(*directory));
-        let results = all.map(|directory| result(shard, directory, found.remove(&directory).unwrap_or_default()));
+        let results = Vec::from_iter(all)
+            .into_iter()
+            .map(|directory| result(shard, directory, found.remove(&directory).unwrap_or_default()));
         request.reply(&DescribeLogDirsResponse { results: results.collect(), ..Default::default() })
     })
 }
 
 type Topics = BTreeMap<Text, Vec<DescribeLogDirsPartition>>;
 
-fn result(shard: &Shard, directory: usize, topics: Topics) -> DescribeLogDirsResult {
+fn result(shard: &mut Shard, directory: usize, topics: Topics) -> DescribeLogDirsResult {
     let log_dir = shard.replicas.paths().nth(directory).cloned().unwrap_or_default();
+    let offline = |error_code, log_dir| DescribeLogDirsResult {
+        error_code,
+        log_dir,
+        total_bytes: -1,
+        usable_bytes: -1,
+        ..Default::default()
+    };
     let error_code = shard.replicas.directory_error(directory);
     if !error_code.is_ok() {
-        return DescribeLogDirsResult { error_code, log_dir, total_bytes: -1, usable_bytes: -1, ..Default::default() };
+        return offline(error_code, log_dir);
     }
     let bytes = |bytes: u64| i64::try_from(bytes).unwrap_or(i64::MAX);
-    let space = shard.replicas.disk(directory).space().ok();
+    let space = match shard.replicas.disk(directory).space() {
+        Err(error) if error.kind == ErrorKind::Failed => {
+            shard.replicas.disk_failed(&mut shard.context, directory, &error.message);
+            return offline(ErrorCode::KAFKA_STORAGE_ERROR, log_dir);
+        }
+        space => space.ok(),
+    };
     let topic = |(name, partitions)| DescribeLogDirsTopic { name, partitions, ..Default::default() };
     DescribeLogDirsResult {
         log_dir,

@@ -5,9 +5,10 @@ use crate::network::buffers::RequestMemory;
 use crate::observability::http;
 use crate::observability::watchdog::Watchdog;
 use crate::runtime::executor;
-use crate::runtime::mailbox::Mailbox;
+use crate::runtime::mailbox::{Mail, Mailbox};
 use crate::runtime::shard::ZooKeeperHandle;
 use crate::security::tls;
+use crate::storage::disk::Root;
 use crate::zookeeper::metadata_store;
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,10 +16,12 @@ use tokio::sync::{Notify, mpsc};
 
 /// How long shutdown waits for the ZooKeeper session to close.
 const ZOOKEEPER_STOP_MAX: Duration = Duration::from_secs(2);
+const METADATA_DIR_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The tasks of the background thread.
 pub(super) struct BackgroundThread {
     pub watchdog: Watchdog,
+    pub metadata_dir: Option<Arc<Root>>,
     pub http: Option<http::Endpoint>,
     pub zookeeper_task: Option<ZooKeeperTask>,
     pub shards: Vec<Mailbox>,
@@ -36,6 +39,9 @@ impl BackgroundThread {
                 let watchdog = Arc::new(self.watchdog);
                 let zookeeper_task =
                     self.zookeeper_task.map(|zookeeper| tokio::task::spawn_local(zookeeper.run(first.clone())));
+                if let Some(directory) = self.metadata_dir {
+                    tokio::task::spawn_local(stop_when_vanished(directory, first.clone()));
+                }
                 tls::register_listeners(self.tls_listeners.clone());
                 let clients = move || self.doors.current().outward.link_tls.values().cloned().collect();
                 tokio::task::spawn_local(tls::keep(self.tls_listeners, clients));
@@ -55,6 +61,23 @@ impl BackgroundThread {
                 "cannot start the background thread that runs /metrics, /health, certificate reload and ZooKeeper: \
                  {error}"
             ),
+        }
+    }
+}
+
+/// Stops the node once its metadata directory has vanished, as Kafka does. Writes to open files would keep succeeding, so
+/// it would acknowledge records and votes that no restart finds.
+async fn stop_when_vanished(directory: Arc<Root>, first_shard: Mailbox) {
+    loop {
+        tokio::time::sleep(METADATA_DIR_CHECK_INTERVAL).await;
+        let directory = directory.clone();
+        // A network file system may block.
+        if let Ok(Err(error)) = tokio::task::spawn_blocking(move || directory.check()).await {
+            tracing::error!(
+                "{error}, and this node cannot run without the metadata log in it. Mount it again, or replace the node \
+                 (docs/disks.md)"
+            );
+            return drop(first_shard.send(Mail::Fatal));
         }
     }
 }

@@ -11,13 +11,29 @@ use tokio::sync::{mpsc, oneshot};
 /// A message from another thread. The mailbox needs no limit of its own: each request between shards belongs to a
 /// client request, and those are limited.
 pub enum Mail {
-    Accepted { arrival: Box<AcceptedConnection>, socket: TcpStream },
-    FromShard { from: ShardId, message: Message<LocalDisk> },
-    JobDone { ticket: Ticket, done: JobDone<LocalDisk> },
+    Accepted {
+        arrival: Box<AcceptedConnection>,
+        socket: TcpStream,
+    },
+    FromShard {
+        from: ShardId,
+        message: Message<LocalDisk>,
+    },
+    JobDone {
+        ticket: Ticket,
+        done: JobDone<LocalDisk>,
+    },
     JobPanicked,
+    /// The node cannot continue. The sender has logged why.
+    Fatal,
     ZooKeeper(broker::zookeeper_log::Input),
-    Observe { reply: oneshot::Sender<Box<MetricsSnapshot>>, with_metrics: bool },
-    Acls { reply: oneshot::Sender<Option<Rules>> },
+    Observe {
+        reply: oneshot::Sender<Box<MetricsSnapshot>>,
+        with_metrics: bool,
+    },
+    Acls {
+        reply: oneshot::Sender<Option<Rules>>,
+    },
     Stop,
 }
 

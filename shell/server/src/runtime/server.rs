@@ -50,7 +50,7 @@ impl Server {
 
     /// As `start`, with further routes on the HTTP port.
     pub fn start_with(config: Config, extension: Option<Extension>) -> Result<Server, String> {
-        let startup::Prepared { listeners, addresses, peer, data_dirs, locks, clock, shards, watchdog } =
+        let startup::Prepared { listeners, addresses, peer, data_dirs, metadata_dir, locks, clock, shards, watchdog } =
             startup::prepare(&config)?;
         let has_control_shard = startup::has_control_shard(&config);
         let placement = Placement { has_control_shard, controller_listener: peer.is_some().then_some(addresses.len()) };
@@ -80,6 +80,7 @@ impl Server {
         let (sender, events) = threads::channel();
         let background = BackgroundThread {
             watchdog,
+            metadata_dir,
             http,
             zookeeper_task,
             shards: mailboxes.clone(),

@@ -10,7 +10,7 @@ use crate::offline::inspect::reimport;
 use crate::platform::descriptors;
 use crate::remote::{self, Location, ObjectBucket};
 use crate::runtime::clock::Clock;
-use crate::storage::disk::{DirectoryLock, LocalDisk, Unclaimed};
+use crate::storage::disk::{DirectoryLock, LocalDisk, Root, Unclaimed};
 use crate::storage::write_back;
 use crate::zookeeper::metadata_store;
 use broker::types::{NodeId, SecurityProtocol, Text};
@@ -30,6 +30,7 @@ pub(super) struct Prepared {
     pub addresses: Vec<SocketAddr>,
     pub peer: Option<SocketAddr>,
     pub data_dirs: Vec<PathBuf>,
+    pub metadata_dir: Option<Arc<Root>>,
     pub locks: Vec<DirectoryLock>,
     pub clock: Clock,
     pub shards: Vec<Shard<LocalDisk>>,
@@ -106,7 +107,9 @@ pub(super) fn prepare(config: &Config) -> Result<Prepared, String> {
     let watchdog =
         Watchdog::new(present.iter().map(|disk| disk.latency().clone()).collect(), advertised).with_bucket(bucket);
     let locks = present.iter().map(LocalDisk::lock).collect();
-    Ok(Prepared { listeners, addresses, peer, data_dirs, locks, clock, shards: booted.shards, watchdog })
+    let with_metadata = present.iter().find(|disk| broker::has_metadata(std::slice::from_ref(*disk)));
+    let metadata_dir = with_metadata.or(present.first()).map(LocalDisk::identity);
+    Ok(Prepared { listeners, addresses, peer, data_dirs, metadata_dir, locks, clock, shards: booted.shards, watchdog })
 }
 
 fn open_bucket(

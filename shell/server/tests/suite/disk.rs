@@ -80,3 +80,32 @@ fn a_directory_is_locked_and_the_boot_id_is_stable() {
     drop(disk);
     assert_eq!(directory.disk().boot_id(), boot);
 }
+
+#[test]
+fn a_vanished_directory_has_failed_and_nothing_is_created_in_its_place() {
+    for is_replaced in [false, true] {
+        let directory = TempDir::new("vanished");
+        let disk = directory.disk();
+        disk.write_small("a", b"one", false).expect("the disk works");
+        std::fs::remove_dir_all(&directory.0).expect("the test owns it");
+        if is_replaced {
+            std::fs::create_dir(&directory.0).expect("the path is free");
+        }
+        let results = [
+            disk.open("a", Open::Read).map(drop),
+            disk.open("a", Open::Create).map(drop),
+            disk.read_small("a", 9).map(drop),
+            disk.write_small("a", b"two", true),
+            disk.create_folder("b/c"),
+            disk.list("").map(drop),
+            disk.rename("a", "b"),
+            disk.remove("a"),
+            disk.remove_folder("b"),
+            disk.sync_folder(""),
+            disk.temporary_file("c").map(drop),
+            disk.space().map(drop),
+        ];
+        assert_eq!(results.map(|result| result.map_err(|error| error.kind)), [Err(ErrorKind::Failed); 12]);
+        assert_eq!(std::fs::read_dir(&directory.0).ok().map(Iterator::count), is_replaced.then_some(0));
+    }
+}

@@ -5,6 +5,7 @@
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod settings;
+mod vanished_directories;
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -213,7 +213,7 @@ impl ShardDriver {
             },
             Mail::FromShard { from, message } => self.input(Input::FromShard { from, message }),
             Mail::JobDone { ticket, done } => self.input(Input::JobDone { ticket, done }),
-            Mail::JobPanicked => self.fail(),
+            Mail::JobPanicked | Mail::Fatal => self.fail(),
             Mail::Observe { reply, with_metrics } => {
                 let ticket = self.next_observer.get();
                 self.next_observer.set(ticket + 1);

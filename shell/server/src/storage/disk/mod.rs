@@ -1,6 +1,9 @@
 //! Implements `log::Disk` on a local directory, and locks the directory against other processes.
 
 pub(crate) mod modes;
+mod root;
+
+pub(crate) use root::Root;
 
 use crate::platform;
 use crate::platform::descriptors;
@@ -32,7 +35,7 @@ pub struct LocalDisk {
 
 #[derive(Debug)]
 struct Inner {
-    root: PathBuf,
+    root: Arc<Root>,
     boot_id: Uuid,
     latency: Arc<DiskLatency>,
     _lock: File,
@@ -48,16 +51,21 @@ impl LocalDisk {
             Unclaimed::Unusable(format!("cannot {what} the data directory {shown}: {error}"))
         };
         std::fs::create_dir_all(root).map_err(|error| unusable("create", error))?;
-        let root = root.canonicalize().map_err(|error| unusable("use", error))?;
-        let lock = lock(&root)?;
-        let latency = DiskLatency::new(&root);
+        let root = Arc::new(Root::open(root).map_err(|error| unusable("use", error))?);
+        let lock = lock(root.path())?;
+        let latency = DiskLatency::new(root.path());
         let inner = Inner { root, boot_id: boot_id(), latency, _lock: lock, held: Arc::default() };
         Ok(LocalDisk { inner: Arc::new(inner), is_preferred: false })
     }
 
     #[must_use]
     pub fn root(&self) -> &Path {
-        &self.inner.root
+        self.inner.root.path()
+    }
+
+    /// The directory's identity, which does not hold the lock.
+    pub(crate) fn identity(&self) -> Arc<Root> {
+        self.inner.root.clone()
     }
 
     /// Restricts the metadata that Kafka or an earlier release left readable for all users.
@@ -81,14 +89,24 @@ impl LocalDisk {
     }
 
     fn full(&self, path: &str) -> PathBuf {
-        if path.is_empty() { self.inner.root.clone() } else { self.inner.root.join(path) }
+        if path.is_empty() { self.root().to_owned() } else { self.root().join(path) }
     }
 
     /// Calls `act` on the full path, measures its latency, and adds the operation and the path to its error.
     fn on<T>(&self, what: &str, path: &str, act: impl FnOnce(&Path) -> io::Result<T>) -> DiskResult<T> {
         let full = self.full(path);
         let result = self.inner.latency.time(Call::Names, 0, || act(&full));
-        result.map_err(|error| disk_error(what, &full, &error))
+        // A file that has vanished with the whole directory is a disk failure, not evidence that it never existed.
+        let explain = |error: io::Error| match error.kind() {
+            io::ErrorKind::NotFound => self.inner.root.check().err().unwrap_or(error),
+            _ => error,
+        };
+        result.map_err(|error| disk_error(what, &full, &explain(error)))
+    }
+
+    /// As `on`, for an operation that must not reach whatever has replaced the directory, such as its mount point.
+    fn checked<T>(&self, what: &str, path: &str, act: impl FnOnce(&Path) -> io::Result<T>) -> DiskResult<T> {
+        self.on(what, path, |full| self.inner.root.check().and_then(|()| act(full)))
     }
 }
 
@@ -189,7 +207,8 @@ impl Disk for LocalDisk {
         // Read-only opens are always allowed: a sync needs them, and only after it can other files be closed.
         let may_open = how == Open::Read || self.is_preferred || descriptors::has_room();
         let file = self.on("open", path, |full| match may_open {
-            true => options.open(full),
+            true if how == Open::Read => options.open(full),
+            true => self.inner.root.check().and_then(|()| options.open(full)),
             false => Err(Errno::MFILE.into()),
         })?;
         Ok(LocalFile::new(
@@ -201,6 +220,9 @@ impl Disk for LocalDisk {
 
     fn list(&self, directory: &str) -> DiskResult<Vec<String>> {
         let mut names: Vec<String> = self.on("list", directory, |full| {
+            if directory.is_empty() {
+                self.inner.root.check()?;
+            }
             let entries = std::fs::read_dir(full)?;
             // A name that is not UTF-8 cannot be one of ours.
             entries.filter_map(|entry| entry.map(|entry| entry.file_name().into_string().ok()).transpose()).collect()
@@ -215,26 +237,32 @@ impl Disk for LocalDisk {
     }
 
     fn create_folder(&self, path: &str) -> DiskResult<()> {
-        self.on("create the directory", path, |full| {
-            DirBuilder::new().recursive(true).mode(modes::allowed(path)).create(full)
+        self.checked("create the directory", path, |_| {
+            // A recursive call would create the root again if it vanished right after the check.
+            let mut full = self.root().to_owned();
+            Path::new(path).components().try_for_each(|name| {
+                full.push(name);
+                let created = DirBuilder::new().mode(modes::allowed(path)).create(&full);
+                created.or_else(|error| if full.is_dir() { Ok(()) } else { Err(error) })
+            })
         })
     }
 
     fn rename(&self, from: &str, to: &str) -> DiskResult<()> {
         let to = self.full(to);
-        self.on("rename", from, |full| std::fs::rename(full, to))
+        self.checked("rename", from, |full| std::fs::rename(full, to))
     }
 
     fn remove(&self, path: &str) -> DiskResult<()> {
-        self.on("remove", path, |full| ignore_not_found(std::fs::remove_file(full)))
+        self.checked("remove", path, |full| ignore_not_found(std::fs::remove_file(full)))
     }
 
     fn remove_folder(&self, path: &str) -> DiskResult<()> {
-        self.on("remove", path, |full| ignore_not_found(std::fs::remove_dir_all(full)))
+        self.checked("remove", path, |full| ignore_not_found(std::fs::remove_dir_all(full)))
     }
 
     fn sync_folder(&self, path: &str) -> DiskResult<()> {
-        self.on("sync", path, |full| File::open(full)?.sync_all())
+        self.checked("sync", path, |full| File::open(full)?.sync_all())
     }
 
     fn read_small(&self, path: &str, bytes_max: usize) -> DiskResult<Vec<u8>> {
@@ -249,7 +277,7 @@ impl Disk for LocalDisk {
     }
 
     fn write_small(&self, path: &str, bytes: &[u8], durable: bool) -> DiskResult<()> {
-        self.on("write", path, |full| {
+        self.checked("write", path, |full| {
             self.latency().write_back().check()?;
             let mut temporary = full.as_os_str().to_owned();
             temporary.push(".tmp");
@@ -272,7 +300,7 @@ impl Disk for LocalDisk {
     }
 
     fn space(&self) -> DiskResult<Space> {
-        self.on("get the free space of", "", |full| {
+        self.checked("get the free space of", "", |full| {
             let stat = rustix::fs::statvfs(full)?;
             let bytes = |blocks: u64| blocks.saturating_mul(stat.f_frsize);
             Ok(Space { total_bytes: bytes(stat.f_blocks), usable_bytes: bytes(stat.f_bavail) })
@@ -292,7 +320,7 @@ impl Disk for LocalDisk {
     }
 
     fn temporary_file(&self, name: &str) -> DiskResult<LocalFile> {
-        let file = self.on("create", name, |full| {
+        let file = self.checked("create", name, |full| {
             let file = OpenOptions::new().read(true).write(true).create(true).truncate(true).mode(0o600).open(full)?;
             std::fs::remove_file(full).map(|()| file)
         })?;

@@ -1,0 +1,59 @@
+//! Log directories that are removed or unmounted under a running node.
+
+use super::Cluster;
+use std::fs;
+
+/// One node with the metadata log in `1`, and records in `1` and `extra`.
+fn start() -> Cluster {
+    let mut cluster = Cluster::new();
+    let (address, http) = (cluster.address(1), cluster.ports[3]);
+    cluster.spawn(1, &format!("serve --data-dir 1,extra --listen {address} --set vltava.http.listen=127.0.0.1:{http}"));
+    cluster.until(|| cluster.log(1).contains("is ready"));
+    cluster.ok(1, "topic create rivers --partitions 8");
+    fs::write(cluster.root.join("input"), "record\n").unwrap();
+    (0..8).for_each(|partition| _ = cluster.ok(1, &format!("produce rivers --file input --partition {partition}")));
+    cluster
+}
+
+/// Leaves an empty directory, like the mount point of an unmounted disk.
+fn unmount(cluster: &Cluster, directory: &str) {
+    fs::rename(cluster.root.join(directory), cluster.root.join("unmounted")).unwrap();
+    fs::create_dir(cluster.root.join(directory)).unwrap();
+}
+
+fn errors(cluster: &Cluster) -> Vec<bool> {
+    let listed = cluster.ok(1, "broker log-dirs");
+    listed.lines().skip(1).map(|line| line.contains("KAFKA_STORAGE_ERROR")).collect()
+}
+
+#[test]
+fn a_removed_directory_is_reported_at_once_and_not_created_again() {
+    let cluster = start();
+    assert_eq!(errors(&cluster), [false, false]);
+    cluster.until(|| fs::remove_dir_all(cluster.root.join("extra")).is_ok());
+    assert_eq!(errors(&cluster), [false, true]);
+    cluster.until(|| cluster.health(1).contains("failed_directory"));
+    cluster.ok(1, "topic create lakes --partitions 4");
+    (0..4).for_each(|partition| _ = cluster.ok(1, &format!("produce lakes --file input --partition {partition}")));
+    assert!(!cluster.root.join("extra").exists());
+}
+
+#[test]
+fn an_unmounted_directory_goes_offline_without_a_request() {
+    let mut cluster = start();
+    unmount(&cluster, "extra");
+    cluster.until(|| cluster.health(1).contains("failed_directory"));
+    assert!(cluster.log(1).contains("was removed, unmounted or replaced"));
+    assert_eq!(errors(&cluster), [false, true]);
+    cluster.processes.get_mut(&1).unwrap().stop(vltava_process::DEADLINE).unwrap();
+    assert_eq!(fs::read_dir(cluster.root.join("extra")).unwrap().count(), 0);
+}
+
+#[test]
+fn a_node_stops_when_its_metadata_directory_vanishes() {
+    let mut cluster = start();
+    unmount(&cluster, "1");
+    assert!(!cluster.processes.get_mut(&1).unwrap().wait().unwrap().success());
+    assert!(cluster.log(1).contains("was removed, unmounted or replaced"), "{}", cluster.log(1));
+    assert_eq!(fs::read_dir(cluster.root.join("1")).unwrap().count(), 0);
+}
