@@ -112,9 +112,18 @@ impl Replicas {
         op: PartitionOp,
         to: ReplyTo,
     ) -> Option<PartitionOp> {
-        // A verified batch has had its turn.
-        let PartitionOp::Produce { records, acknowledge, claim: Claim::None | Claim::Unverified(_) } = &op else {
-            return Some(op);
+        let needs_descriptor =
+            || self.partitions.hosted.get(&partition).is_some_and(|hosted| self.is_closing_files(hosted.directory));
+        // A verified batch has had its turn, and a marker is small. Both wait only for a file descriptor.
+        let (by, held) = match &op {
+            PartitionOp::Produce { claim: Claim::Verified(_), .. } if !needs_descriptor() => return Some(op),
+            PartitionOp::Produce { records, acknowledge, .. } => {
+                let request_bytes = acknowledge.and_then(|acknowledge| acknowledge.request_bytes);
+                let held = request_bytes.map_or(Held::Records(records.len()), Held::Request);
+                (acknowledge.map(|acknowledge| acknowledge.by), held)
+            }
+            PartitionOp::Mark { by, .. } if needs_descriptor() => (Some(*by), Held::Records(0)),
+            _ => return Some(op),
         };
         let queued = self.backpressure.producing.get(&partition).map(|(directory, _)| *directory);
         let leads = |_: &usize| self.partitions.peek(partition).is_some_and(|replica| replica.is_leader());
@@ -122,10 +131,8 @@ impl Replicas {
             return Some(op);
         };
         // Half of the request's timeout is left for replication.
-        let left_ms = acknowledge.map_or(u64::MAX, |acknowledge| acknowledge.by.ms_since(context.now.at) / 2);
+        let left_ms = by.map_or(u64::MAX, |by| by.ms_since(context.now.at) / 2);
         let until = context.now.at.plus_ms(left_ms.min(WAIT_MAX_MS));
-        let request_bytes = acknowledge.and_then(|acknowledge| acknowledge.request_bytes);
-        let held = request_bytes.map_or(Held::Records(records.len()), Held::Request);
         self.backpressure.count(partition, directory, to, held);
         self.backpressure.push(context, directory, Delayed { partition, request: Some((op, to)), until });
         None
@@ -155,6 +162,11 @@ impl Replicas {
         self.is_online(directory) && self.disk(directory).is_congested()
     }
 
+    /// Whether appends wait for file descriptors. If they proceeded, they would be rejected and not throttled.
+    fn is_closing_files(&self, directory: usize) -> bool {
+        self.is_congested(directory) && self.disk(directory).files_too_many() > 0
+    }
+
     /// Lets the appends proceed whose turn has come, or all at shutdown.
     pub(crate) fn release_delayed(&mut self, context: &mut Context) {
         self.backpressure.poll_at = None;
@@ -170,7 +182,8 @@ impl Replicas {
                 queue = kept;
             }
             while let Some(delayed) = queue.pop_front_if(|first| {
-                let is_over = context.stopping || first.until <= context.now.at || self.backpressure.bytes > bytes_max;
+                let is_full = self.backpressure.bytes > bytes_max && !self.is_closing_files(directory);
+                let is_over = context.stopping || first.until <= context.now.at || is_full;
                 is_over || !self.is_congested(directory)
             }) {
                 self.release(context, delayed);
@@ -203,7 +216,7 @@ impl Replicas {
         let recent = self.backpressure.delayed_at.iter().filter(move |(_, at)| now.ms_since(**at) < WARNING_MS);
         recent.map(|(directory, _)| {
             let path = &self.directories[*directory].path;
-            let text = format!("appends to log directory {path} are delayed, because its disk does not keep up");
+            let text = format!("appends to log directory {path} are delayed, because its disk does not keep up or the open file limit is too low");
             HealthIssue::note("congested_disk", text)
         })
     }

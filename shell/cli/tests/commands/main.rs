@@ -29,6 +29,7 @@ use std::process::Child;
 use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
+use vltava_client::{Client, ProducerOptions, ProducerRecord};
 use vltava_process::{Process, vltava};
 use world::{PATIENCE, World};
 
@@ -343,6 +344,34 @@ fn files_of_idle_partitions_leave_room_for_connections() {
     let read = world.feed("consume rivers --from-beginning --exit-at-end", b"").stdout;
     assert_eq!(read.split(|byte| *byte == b'\n').filter(|line| !line.is_empty()).count(), count);
     drop(others);
+}
+
+#[test]
+fn writes_to_more_partitions_than_descriptors_are_not_rejected() {
+    let world = World::with_open_files(400);
+    world.run("topic create rivers --partitions 600");
+    let records: Vec<String> = (0..6_000).map(|number| format!("{number}={number}")).collect();
+    let sent = world.run(&format!("produce rivers --key-separator = < {}", records.join("|")));
+    assert!(sent.contains("sent 6000 records"), "{sent}");
+    assert!(!world.log().contains("Too many open files"), "{}", world.log());
+
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+    let committed = runtime.block_on(async {
+        let options = ProducerOptions { transactional_id: Some("writer".into()), ..ProducerOptions::default() };
+        let producer = Client::connect(world.bootstrap()).await?.producer(options);
+        producer.init_transactions().await?;
+        producer.begin_transaction()?;
+        for key in records {
+            let record = ProducerRecord { topic: "rivers".into(), key: Some(key.into()), ..Default::default() };
+            drop(producer.send(record).await?);
+        }
+        producer.commit_transaction().await?;
+        // This waits for the markers.
+        Client::connect(world.bootstrap()).await?.fence_producer("writer").await?;
+        Ok::<(), Box<dyn std::error::Error>>(())
+    });
+    committed.expect("the transaction commits");
+    assert!(!world.log().contains("Too many open files"), "{}", world.log());
 }
 
 #[test]

@@ -1,7 +1,8 @@
 //! Divides the file descriptor limit between log files, connections and short-lived files.
 //!
 //! A log file is closed after a sync, which itself opens files. Without a reserve for those, a process at its limit
-//! could never close a file again.
+//! could never close a file again. One request can also open files faster than syncs close them, so appends wait while
+//! the last descriptors are in use.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::sync::LazyLock;
@@ -69,6 +70,11 @@ pub(crate) fn files_too_many() -> usize {
     SHARES.files_too_many(FILES.load(Relaxed), CONNECTIONS.load(Relaxed))
 }
 
+/// Whether appends must wait until log files have been closed.
+pub(crate) fn awaits_closing() -> bool {
+    SHARES.awaits_closing(FILES.load(Relaxed), CONNECTIONS.load(Relaxed))
+}
+
 /// Whether another file or connection may be opened.
 pub(crate) fn has_room() -> bool {
     FILES.load(Relaxed) + CONNECTIONS.load(Relaxed) < SHARES.both
@@ -96,6 +102,13 @@ impl Shares {
         let files_max = self.both.saturating_sub(for_connections).max(self.for_files);
         if files <= files_max { 0 } else { files - files_max + files_max / 8 }
     }
+
+    /// The margin is for the appends that other shards have already begun, and for index files. Waiting is pointless if
+    /// no file is going to be closed.
+    fn awaits_closing(&self, files: usize, connections: usize) -> bool {
+        let margin = (self.both / 8).min(FOR_CONNECTIONS_MAX) * 3 / 4;
+        files + connections >= self.both - margin && self.files_too_many(files, connections) > 0
+    }
 }
 
 #[cfg(test)]
@@ -111,5 +124,12 @@ mod tests {
         assert_eq!((left(150, 180), left(120, 180), left(150, 290)), (73, 73, 33));
         let many = Shares::of(1 << 20);
         assert_eq!(many.files_too_many(1_000_000, 5), 0);
+    }
+
+    #[test]
+    fn appends_wait_before_the_last_descriptors_unless_no_file_will_be_closed() {
+        let waits = |files, connections| Shares::of(400).awaits_closing(files, connections);
+        assert_eq!([waits(262, 10), waits(263, 10), waits(92, 180), waits(93, 180)], [false, true, false, true]);
+        assert!(!waits(30, 270));
     }
 }

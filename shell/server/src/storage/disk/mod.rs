@@ -312,7 +312,7 @@ impl Disk for LocalDisk {
     }
 
     fn is_congested(&self) -> bool {
-        self.latency().write_back().is_congested()
+        self.latency().write_back().is_congested() || descriptors::awaits_closing()
     }
 
     fn preferred(&self) -> LocalDisk {
