@@ -54,7 +54,10 @@ pub use metadata::acl;
 pub use metadata::config;
 pub use metadata::config::Settings;
 pub use metadata::{remote_storage, zookeeper};
-pub use probe::{api_versions_request, cluster_id_request, read_cluster_id, refuse_outdated_controller};
+pub use probe::{
+    MemberRequest, api_versions_request, cluster_id_request, read_cluster_id, read_member_request,
+    refuse_outdated_controller,
+};
 pub use recovery::{PartitionFate, Recovery};
 pub use replicas::Missing;
 pub use takeover::{

@@ -1,17 +1,53 @@
-//! Requests that identify a peer: its cluster id, and whether it runs Kafka.
+//! Requests that identify a peer: its cluster id, whether it runs Kafka, and whether it already belongs to a cluster.
 
 use crate::interface::rpc::decode_response;
 use bytes::Bytes;
 use metadata::upgrade;
+use types::codec::Reader;
 use types::{ErrorCode, Text};
-use wire::{ApiKey, ApiVersionsRequest, ApiVersionsResponse, Call, DescribeClusterRequest};
+use wire::{
+    ApiKey, ApiVersionsRequest, ApiVersionsResponse, BeginQuorumEpochRequest, Call, DescribeClusterRequest,
+    RequestHeader,
+};
 
 const API_VERSIONS_VERSION: i16 = 0;
 /// The first with an endpoint type.
 const DESCRIBE_CLUSTER_VERSION: i16 = 1;
+/// The first with the leader's endpoints.
+const BEGIN_QUORUM_EPOCH_VERSION: i16 = 1;
 /// The first version of ApiVersions that lists features whose minimum is 0.
 pub(crate) const FEATURES_VERSION: i16 = 4;
 const CLIENT_ID: Text = Text::from_static("vltava-join");
+/// The client ids of a Vltava node and of Kafka's quorum client. A node uses them only once it has a cluster id.
+const MEMBER_PREFIXES: [&str; 2] = ["vltava-node-", "raft-client-"];
+
+/// What a node that has no cluster yet learns from the request of one that has.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum MemberRequest {
+    /// The sender continues after this response, which has its length prefix.
+    Handshake(Bytes),
+    /// The sender leads its quorum at this host and port.
+    Leader(Text, u16),
+    Other,
+}
+
+/// Reads a request without its length prefix. `None` unless it is from a member of a cluster.
+#[must_use]
+pub fn read_member_request(frame: Bytes) -> Option<MemberRequest> {
+    let mut reader = Reader::new(frame);
+    let (key, header) = RequestHeader::read(&mut reader).ok()?;
+    header.client_id.as_ref().filter(|id| MEMBER_PREFIXES.iter().any(|prefix| id.starts_with(prefix)))?;
+    let version = header.request_api_version;
+    if key == ApiKey::ApiVersions && version == API_VERSIONS_VERSION {
+        // A node keeps its own version of an API that is not listed.
+        let response = wire::encode_response(header.correlation_id, version, &ApiVersionsResponse::default());
+        return Some(MemberRequest::Handshake(response.buffer.freeze()));
+    }
+    let is_begin = key == ApiKey::BeginQuorumEpoch && version == BEGIN_QUORUM_EPOCH_VERSION;
+    let begin = is_begin.then(|| <BeginQuorumEpochRequest as Call>::decode(&mut reader, version).ok()).flatten();
+    let endpoint = begin.and_then(|begin| begin.leader_endpoints.into_iter().next());
+    Some(endpoint.map_or(MemberRequest::Other, |at| MemberRequest::Leader(at.host.detached(), at.port)))
+}
 
 /// A DescribeCluster request, with its length prefix. Kafka rejects it unless `of_controllers` matches the kind of listener.
 #[must_use]

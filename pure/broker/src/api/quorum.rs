@@ -4,14 +4,16 @@
 use super::{Outcome, Request, Shard, ShardOp, Step};
 use crate::raft::Rpc;
 
-pub(crate) fn start<Q>(_: &mut Shard, request: Request, body: Q) -> Step
+pub(crate) fn start<Q>(shard: &mut Shard, request: Request, body: Q) -> Step
 where
     Q: Rpc + Send + 'static,
 {
     let Some(call) = body.call() else {
         return Step::Close(format!("a {} request that does not name the metadata log", request.key));
     };
-    let shard_op = ShardOp::Quorum(Box::new(quorum::Request { cluster_id: body.cluster_id(), call }));
+    let cluster_id = body.cluster_id();
+    shard.health.foreign_cluster.check(&mut shard.context, cluster_id.as_ref());
+    let shard_op = ShardOp::Quorum(Box::new(quorum::Request { cluster_id, call }));
     Step::one(shard_op, move |_, outcome| match outcome {
         Outcome::Quorum(response) => request.reply(&body.to_wire(*response)),
         // Only while the node stops.

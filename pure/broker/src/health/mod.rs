@@ -2,12 +2,14 @@
 //! checks live with the state that they inspect.
 
 mod advertised_address_check;
+mod foreign_cluster;
 mod unauthenticated_clients;
 
 use crate::context::{Context, Deadline};
 use crate::interface::Level;
 use crate::interface::metrics::HealthIssue;
 use advertised_address_check::AdvertisedAddressCheck;
+use foreign_cluster::ForeignCluster;
 use std::collections::{BTreeMap, BTreeSet};
 use unauthenticated_clients::UnauthenticatedClients;
 
@@ -47,6 +49,7 @@ pub(crate) struct Health {
     seen: BTreeSet<&'static str>,
     logged: BTreeSet<&'static str>,
     pub advertised_address: AdvertisedAddressCheck,
+    pub foreign_cluster: ForeignCluster,
     pub unauthenticated: UnauthenticatedClients,
 }
 

@@ -5,6 +5,7 @@ pub(crate) mod connection;
 pub(crate) mod connection_limits;
 pub(crate) mod discovery;
 pub(crate) mod dns;
+pub(crate) mod former_cluster;
 pub(crate) mod frame_reader;
 pub(crate) mod listener;
 pub(crate) mod peers;

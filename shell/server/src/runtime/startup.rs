@@ -3,6 +3,7 @@
 
 use crate::config::{Address, Config, Listener};
 use crate::network::discovery;
+use crate::network::former_cluster;
 use crate::network::listener;
 use crate::observability::logging;
 use crate::observability::watchdog::Watchdog;
@@ -47,7 +48,7 @@ pub(super) fn prepare(config: &Config) -> Result<Prepared, String> {
     let addresses: Vec<SocketAddr> = listeners.iter().filter_map(|listener| listener.local_addr().ok()).collect();
     let peer_listener = config.peer.as_ref().map(|peer| bind(peer, "--peer-listen", config)).transpose()?;
     let peer = peer_listener.as_ref().and_then(|listener| listener.local_addr().ok());
-    let listeners = listeners.into_iter().chain(peer_listener).collect();
+    let listeners: Vec<TcpListener> = listeners.into_iter().chain(peer_listener).collect();
     let disks = config.data_dirs.iter().map(|path| claim(path)).collect::<Result<Vec<_>, String>>()?;
     let data_dirs = disks
         .iter()
@@ -68,8 +69,7 @@ pub(super) fn prepare(config: &Config) -> Result<Prepared, String> {
     let zookeeper_id = zookeeper.map(|to| metadata_store::prepare(to, &config.settings)).transpose()?;
     let clock = Clock::start();
     let shards = config.shards.unwrap_or_else(cores);
-    let sockets: Vec<SocketAddr> = addresses.iter().copied().chain(peer).collect();
-    let (join, join_cluster_id) = find_cluster(config, &sockets, broker::is_new(&disks), zookeeper_id)?;
+    let (join, join_cluster_id) = find_cluster(config, &listeners, broker::is_new(&disks), zookeeper_id)?;
     broker::takeover::reimport::fence_zookeeper_mode(&present, import)?;
     let start = broker::Start {
         disks,
@@ -144,12 +144,16 @@ fn open_bucket(
 /// The bootstrap servers to join, and the cluster id if it comes from them or from ZooKeeper.
 fn find_cluster(
     config: &Config,
-    sockets: &[SocketAddr],
+    listeners: &[TcpListener],
     is_new: bool,
     zookeeper_id: Option<Text>,
 ) -> Result<(Vec<Address>, Option<Text>), String> {
     let may_create_cluster = config.voters.len() > 1 && !config.must_join && is_new;
-    let join = if may_create_cluster { Vec::new() } else { discovery::others(&config.join, sockets) };
+    let sockets: Vec<SocketAddr> = listeners.iter().filter_map(|listener| listener.local_addr().ok()).collect();
+    let mut join = if may_create_cluster { Vec::new() } else { discovery::others(&config.join, &sockets) };
+    if is_new && join.is_empty() && former_cluster::may_exist(config) {
+        join.extend(former_cluster::find(config, listeners)?);
+    }
     // Several voters derive the id from their addresses unless one of them is running. A single voter has generated it.
     let nodes = match config.voters.as_slice() {
         [(id, address)] if *id != config.settings.node_id().0 => vec![address.clone()],

@@ -92,6 +92,16 @@ pub fn of_bootstrap(probe: &Probe) -> Option<Finding> {
     })
 }
 
+/// Reports bootstrap addresses of different clusters, between which clients would choose at random.
+pub fn of_split(probes: &[Probe]) -> Option<Finding> {
+    let mut clusters = probes.iter().filter_map(|probe| Some((probe.address(), probe.cluster_id.as_ref()?)));
+    let (first, id) = clusters.next()?;
+    let (second, other) = clusters.find(|(_, other)| *other != id)?;
+    let what = format!("{first} belongs to cluster {id}, but {second} to cluster {other}");
+    let fix = "correct the addresses. A node that created a cluster on an empty disk must join again (docs/scaling.md)";
+    Some(Finding::problem("bootstrap addresses", what).setting("--bootstrap").fix(fix))
+}
+
 /// The findings for a broker's advertised address. `bootstrap` is the probe through which the cluster was found.
 pub fn of_broker(node: NodeId, probe: &Probe, bootstrap: Option<&Probe>, cluster: Option<&str>) -> Vec<Finding> {
     let about = format!("broker {node} at {}", probe.address());

@@ -69,6 +69,7 @@ impl Doctor {
             report.bootstrap_probes.push(probe(&self.connection, (&host, port), None, time_limit).await);
         }
         report.findings.extend(report.bootstrap_probes.iter().filter_map(advice::of_bootstrap));
+        report.findings.extend(advice::of_split(&report.bootstrap_probes));
         let client = report.bootstrap_probes.iter_mut().find_map(|probe| probe.client.take());
         if let Some(client) = client {
             let session = Session { client, connection: self.connection.clone() };

@@ -4,6 +4,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod first_node;
 mod settings;
 mod vanished_directories;
 
