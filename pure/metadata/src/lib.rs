@@ -29,6 +29,7 @@ pub mod users;
 pub mod zookeeper;
 
 pub use api_error::Refused;
+pub use config::check_defaults_for_kafka;
 pub use delta::{Delta, TopicChange};
 pub use generated::{
     BrokerRegistrationChangeRecord, ConfigRecord, DelegationTokenRecord, FeatureLevelRecord, PartitionChangeRecord,
@@ -38,6 +39,6 @@ pub use generated::{
 pub use group_protocol::GroupProtocol;
 pub use image::{Broker, Endpoint, Image, Inconsistent, LOST, Leadership, Partition, Topic};
 pub use metadata_version::MetadataVersion;
-pub use mixed_cluster::{KafkaRelease, check_defaults_for_kafka};
+pub use mixed_cluster::KafkaRelease;
 pub use record_version::wire_version;
 pub use snapshot::config_record;

@@ -1,7 +1,7 @@
 //! Identifies the nodes that run Apache Kafka from their registrations, and the configs that are unsafe beside them.
 
 use crate::api_error::refuse;
-use crate::config::{METADATA_HOME, Overrides, Resource, ResourceKind, Settings};
+use crate::config::{METADATA_HOME, Overrides, Resource, ResourceKind};
 use crate::generated::RegisterControllerRecord;
 use crate::snapshot::METADATA_VERSION;
 use crate::{Broker, Image, MetadataVersion, Refused, upgrade};
@@ -18,10 +18,17 @@ impl KafkaRelease {
         self.0 < release
     }
 
-    /// Rejects new values that this release would drop from its snapshots, or that would stop its controller from changing
-    /// the resource. Kafka keeps and ignores unknown broker configs.
-    pub fn check_configs(self, resource: &Resource, current: &Overrides, next: &Overrides) -> Result<(), Refused> {
-        let is_unsafe = |name: &str| match resource.kind {
+    /// The oldest release that can run a cluster at this `metadata.version`.
+    #[must_use]
+    pub fn oldest_for(metadata_version: MetadataVersion) -> KafkaRelease {
+        KafkaRelease(metadata_version)
+    }
+
+    /// Whether this release would drop the config from its snapshots, or its controller could no longer change the resource.
+    /// Kafka keeps and ignores unknown broker configs.
+    #[must_use]
+    pub fn lacks_config(self, kind: ResourceKind, name: &str) -> bool {
+        match kind {
             ResourceKind::Broker => name == METADATA_HOME,
             ResourceKind::Group if self.is_before(MetadataVersion::KAFKA_4_0) => true,
             ResourceKind::Topic | ResourceKind::Group => {
@@ -29,7 +36,12 @@ impl KafkaRelease {
                 is_newer || name.starts_with("vltava.")
             }
             ResourceKind::BrokerLogger | ResourceKind::ClientMetrics => false,
-        };
+        }
+    }
+
+    /// Rejects new values of the configs that this release lacks.
+    pub fn check_configs(self, resource: &Resource, current: &Overrides, next: &Overrides) -> Result<(), Refused> {
+        let is_unsafe = |name: &str| self.lacks_config(resource.kind, name);
         match next.iter().find(|(name, value)| current.get(*name) != Some(value) && is_unsafe(name)) {
             Some((name, _)) => refuse!(
                 INVALID_CONFIG,
@@ -38,38 +50,6 @@ impl KafkaRelease {
             ),
             None => Ok(()),
         }
-    }
-}
-
-/// Settings without effect here that Kafka changes only by a factor of two at a time.
-const THREAD_COUNTS: [&str; 7] = [
-    "background.threads",
-    "log.cleaner.threads",
-    "num.io.threads",
-    "num.network.threads",
-    "num.recovery.threads.per.data.dir",
-    "num.replica.fetchers",
-    "remote.log.reader.threads",
-];
-
-/// Rejects cluster defaults that a Kafka broker would fail to apply, together with every later change of the defaults.
-pub fn check_defaults_for_kafka(current: &Settings, next: &Settings) -> Result<(), Refused> {
-    for name in THREAD_COUNTS {
-        let (old, new) = (current.i64(name), next.i64(name));
-        if !(old / 2..=old * 2).contains(&new) {
-            return refuse!(
-                INVALID_REQUEST,
-                "Cannot change {name} from {old} to {new} while a node runs Apache Kafka, which at most halves or doubles it."
-            );
-        }
-    }
-    let is_new = |reporter: &&_| !current.list("metric.reporters").contains(reporter);
-    match next.list("metric.reporters").iter().find(is_new) {
-        Some(reporter) => refuse!(
-            INVALID_REQUEST,
-            "Cannot check that the Kafka nodes can load the metric reporter {reporter}: send this change to a Kafka broker."
-        ),
-        None => Ok(()),
     }
 }
 

@@ -118,8 +118,8 @@ fn check_locally(shard: &Shard, request: &Request, resource: &Resource, change: 
         let next = next.as_ref().map_err(Refused::clone)?;
         kafka.check_configs(resource, &current, next)?;
         // A forwarding broker has done this, perhaps as Kafka with its own plugins.
-        if resource.name.is_empty() && request.envelope.is_none() {
-            ::metadata::check_defaults_for_kafka(settings, &settings.with_overrides(resource, next))?;
+        if request.envelope.is_none() {
+            config::check_change_for_kafka(settings, image.metadata_version(), resource, (&current, next))?;
         }
     }
     // The controller does not know the static settings that these changes must fit.

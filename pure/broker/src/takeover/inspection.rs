@@ -5,10 +5,10 @@ use crate::takeover::log_scan::{note_groups, partitions, segments};
 use crate::takeover::rollback::{older_properties, oldest_kafka};
 use crate::takeover::{LastUser, dead_letters, last_user, read_image, read_properties, tiered};
 use log::{Disk, DynDisk};
-use metadata::Image;
 use metadata::config::ResourceKind;
 use metadata::names::{CONSUMER_OFFSETS, SHARE_GROUP_STATE};
 use metadata::zookeeper::{self, Cluster, is_encrypted, is_password};
+use metadata::{Image, KafkaRelease};
 use std::collections::{BTreeMap, BTreeSet};
 use types::Text;
 
@@ -177,17 +177,18 @@ fn inspect_image(disks: &[DynDisk], properties: &str, image: &Image) -> Result<F
     Ok(found)
 }
 
-/// Kafka keeps unknown broker configs, but may drop those of topics and groups.
+/// The configs of topics and groups that the oldest possible Kafka release lacks.
 fn own_configs(image: &Image) -> Vec<String> {
-    let mut found = Vec::new();
+    let (kafka, mut found) = (KafkaRelease::oldest_for(image.metadata_version()), Vec::new());
     for (resource, set) in image.configured().filter(|(resource, _)| resource.kind != ResourceKind::Broker) {
-        let own = set.keys().filter(|name| name.starts_with("vltava."));
-        found.extend(own.map(|name| format!("{name} of {}", resource.name)));
-        let is_newer =
-            |name: &&Text| !name.starts_with("vltava.") && metadata::upgrade::is_config_since_kafka_4_4(name);
-        let newer =
-            set.keys().filter(is_newer).filter(|_| image.metadata_version() < metadata::MetadataVersion::KAFKA_4_4);
-        found.extend(newer.map(|name| format!("{name} of {} (before Kafka 4.4)", resource.name)));
+        found.extend(set.keys().filter(|name| kafka.lacks_config(resource.kind, name)).map(|name| {
+            let releases = match name {
+                _ if name.starts_with("vltava.") => "",
+                _ if metadata::upgrade::is_config_since_kafka_4_4(name) => " (before Kafka 4.4)",
+                _ => " (before Kafka 4.0)",
+            };
+            format!("{name} of {}{releases}", resource.name)
+        }));
     }
     found
 }

@@ -192,6 +192,8 @@ fn cluster_defaults_that_kafka_could_not_apply_are_rejected_beside_it() {
     assert_eq!(set(cluster, "num.io.threads", "32"), ErrorCode::INVALID_REQUEST);
     assert_eq!(set(cluster, "metric.reporters", "com.example.Reporter"), ErrorCode::INVALID_REQUEST);
     assert_eq!(set(cluster, "num.io.threads", "16"), ErrorCode::NONE);
+    // Kafka would apply this one now, but not at its next start.
+    assert_eq!(set(cluster, "num.io.threads", "32"), ErrorCode::INVALID_REQUEST);
 }
 
 #[test]

@@ -52,6 +52,22 @@ impl Settings {
         if problems.is_empty() { Ok(settings) } else { Err(problems) }
     }
 
+    /// The settings of a running node, from the sources that it describes. Unknown names and invalid values are skipped.
+    #[must_use]
+    pub fn described<'a>(values: impl IntoIterator<Item = (Source, &'a str, &'a str)>) -> Settings {
+        let mut settings = Settings::default();
+        for (source, name, value) in values {
+            let Some(layer) = LAYERS.iter().position(|known| *known == source) else { continue };
+            if listener::split_listener(name).is_some() {
+                settings.of_listeners[layer].insert(name.into(), value.into());
+            } else if let Some(definition) = find(ResourceKind::Broker, name).filter(|it| it.parse(value).is_ok()) {
+                settings.layers[layer].insert(definition.name, value.into());
+            }
+        }
+        settings.resolve();
+        settings
+    }
+
     /// `node.id` and `broker.id` are synonyms: setting one sets the other.
     fn sync_node_id_synonyms(&mut self) {
         let [_, _, given] = &mut self.layers;
@@ -84,6 +100,22 @@ impl Settings {
         next.set_layer(usize::from(resource.name.is_empty()), Some(values));
         next.resolve();
         next
+    }
+
+    /// The same settings without the values from one source.
+    pub(super) fn without(&self, source: Source) -> Settings {
+        let mut next = self.clone();
+        if let Some(layer) = LAYERS.iter().position(|known| *known == source) {
+            next.set_layer(layer, None);
+            next.resolve();
+        }
+        next
+    }
+
+    /// The names and values of all dynamic configs.
+    pub(super) fn dynamic(&self) -> impl Iterator<Item = (Text, Text)> {
+        let general = self.layers[..2].iter().flatten().map(|(name, value)| (Text::from_static(name), value.clone()));
+        general.chain(self.of_listeners[..2].iter().flatten().map(|(name, value)| (name.clone(), value.clone())))
     }
 
     fn set_layer(&mut self, layer: usize, overrides: Option<&Overrides>) {

@@ -3,13 +3,14 @@
 
 use crate::error::CliError;
 use crate::kafka::cluster::metadata_version;
-use crate::migration::rollback::missing_for_kafka;
+use crate::migration::rollback::{DISCARD_FIX, discarded_configs, missing_for_kafka};
 use crate::output::{shell_words, some, write_out};
 use crate::table::size;
 use clap::Args;
 use serde_json::json;
 use server::config::{Config, Options};
 use server::inspect::reimport::{self, Earlier};
+use server::inspect::{KafkaRejection, Settings, stored_settings};
 use server::{Found, LastUser};
 use std::path::PathBuf;
 
@@ -86,7 +87,11 @@ impl Takeover {
         // All nodes stop for an import from ZooKeeper, and for a correction of their metadata logs.
         report.is_rolling = has_peers && config.zookeeper.is_none() && !self.apply;
         if self.back {
-            report.check_rollback(&config, &found, &self.command("takeover --back --apply"))
+            report.check_rollback(&config, &found, &self.command("takeover --back --apply"));
+            // In ZooKeeper mode Kafka reads the dynamic configs before it starts anything that could reject them.
+            if let Some(settings) = stored_settings(&config).map_err(CliError::failed)? {
+                report.check_dynamic_configs(&settings, &found);
+            }
         } else {
             report.check_migration(&config, &found)
         }
@@ -299,6 +304,17 @@ impl Report {
         self.notes.push(format!("Apache Kafka {} or newer can read this metadata", found.oldest_kafka));
         let missing = missing_for_kafka(|name| config.settings.is_set(name));
         self.blockers.extend(missing.iter().map(|name| format!("Kafka requires {name}: add it to the configuration")));
+    }
+
+    fn check_dynamic_configs(&mut self, settings: &Settings, found: &Found) {
+        for rejection in settings.kafka_rejections(found.metadata_version) {
+            match rejection {
+                KafkaRejection::Certain(_) => {
+                    self.blockers.push(format!("{}. To fix it, {DISCARD_FIX}", discarded_configs(&rejection)));
+                }
+                KafkaRejection::Possible(_) => self.notes.push(discarded_configs(&rejection)),
+            }
+        }
     }
 
     fn check_dead_letters(&mut self, found: &Found) {

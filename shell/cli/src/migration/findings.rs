@@ -1,5 +1,6 @@
 //! The rules of `migrate check`: what blocks a live migration, and what could not be inspected.
 
+use super::rollback::{DISCARD_FIX, discarded_configs};
 use super::{Inventory, MIN_ISR, Quorum, Report, Settings, Software, VLTAVA_VERSION, ZooKeeperUse, listed, value};
 use crate::kafka::cluster::metadata_version;
 use server::config::review::review;
@@ -160,6 +161,8 @@ fn of_node(report: &Report, has_kafka: bool, uses_zookeeper: bool) -> Vec<Findin
         }
         Software::Vltava => {}
     }
+    let discarded = report.certain_rejections().map(discarded_configs);
+    found.extend(discarded.map(|message| Warning.finding("dynamic_config", message, DISCARD_FIX)));
     match &report.settings {
         Ok(_) if software == Software::Vltava => {}
         Ok(settings) => found.extend(of_settings(settings)),

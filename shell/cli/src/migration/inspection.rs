@@ -5,6 +5,8 @@ use super::{BrokerState, Inventory, MIN_ISR, Node, Quorum, Report, Settings, Top
 use crate::error::CliError;
 use crate::output::name;
 use crate::session::{Session, all};
+use server::inspect::compatibility::METADATA_VERSION;
+use server::inspect::{KafkaRejection, Source};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 use vltava_client::{
@@ -136,7 +138,10 @@ async fn contact(id: NodeId, member: &Member, access: &Access) -> Contact {
     let (configs, directories) = tokio::join!(configs, directories);
     let replicas = directories.iter().flatten().flat_map(|directory| &directory.replicas);
     let incomplete = replicas.filter(|replica| replica.offset_lag > 0 && !replica.is_future);
+    let metadata_version = versions.features.features.get(METADATA_VERSION).map(|feature| feature.level);
+    let described = configs.as_ref().ok().zip(metadata_version);
     let report = Report {
+        kafka_rejections: described.map(|(all, level)| kafka_rejections(all, level)).unwrap_or_default(),
         incomplete_topics: incomplete.map(|replica| replica.spot.0.to_string()).collect(),
         zookeeper: match (versions.is_zookeeper_broker, versions.is_migrating_from_zookeeper) {
             (true, _) => Some(ZooKeeperUse::Broker),
@@ -151,6 +156,20 @@ async fn contact(id: NodeId, member: &Member, access: &Access) -> Contact {
     let topics =
         directories.map(|all| all.into_iter().flat_map(|dir| dir.replicas).map(|replica| replica.spot.0).collect());
     (Ok(report), topics)
+}
+
+fn kafka_rejections(configs: &[Config], metadata_version: i16) -> Vec<KafkaRejection> {
+    let sources = [
+        (ConfigSource::Broker, Source::DynamicBroker),
+        (ConfigSource::AllBrokers, Source::DynamicDefaultBroker),
+        (ConfigSource::BrokerFile, Source::StaticBroker),
+    ];
+    let values = configs.iter().flat_map(|config| &config.synonyms).filter_map(|(name, value, source)| {
+        let (_, source) = sources.iter().find(|(described, _)| described == source)?;
+        // A secret has no value, but its name counts.
+        Some((*source, name.as_str(), value.as_deref().unwrap_or_default()))
+    });
+    server::inspect::Settings::described(values).kafka_rejections(metadata_version)
 }
 
 fn settings(configs: Vec<Config>, is_wanted: fn(ConfigSource) -> bool) -> Settings {

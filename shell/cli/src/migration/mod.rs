@@ -9,6 +9,7 @@ pub mod safety;
 #[cfg(test)]
 mod tests;
 
+use server::inspect::KafkaRejection;
 use server::inspect::compatibility::{KafkaRelease, METADATA_VERSION, is_vltava};
 use std::collections::{BTreeMap, BTreeSet};
 use vltava_client::{Features, NodeId, Partition};
@@ -47,6 +48,8 @@ pub struct Report {
     pub features: Features,
     pub zookeeper: Option<ZooKeeperUse>,
     pub settings: Result<Settings, String>,
+    /// Why Kafka would discard this node's dynamic configs at startup.
+    pub kafka_rejections: Vec<KafkaRejection>,
     /// The topics with a replica here that lacks committed records, such as remote ones that it has yet to download.
     pub incomplete_topics: BTreeSet<String>,
 }
@@ -144,6 +147,11 @@ impl Inventory {
 }
 
 impl Report {
+    /// The others need the node's files, so only `takeover --back` lists them.
+    fn certain_rejections(&self) -> impl Iterator<Item = &KafkaRejection> {
+        self.kafka_rejections.iter().filter(|rejection| matches!(rejection, KafkaRejection::Certain(_)))
+    }
+
     pub fn software(&self) -> Software {
         let feature_max = |name: &str| self.features.features.get(name).map(|feature| feature.supported.1);
         if is_vltava(feature_max) {

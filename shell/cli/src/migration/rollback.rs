@@ -1,7 +1,11 @@
 //! Decides whether the Vltava nodes of a running cluster can be rolled back, and to which Kafka releases.
 
-use super::{Inventory, Quorum, Software, listed};
+use super::{Inventory, Quorum, Report, Software, listed};
+use server::inspect::KafkaRejection;
 use server::inspect::compatibility::{kafka_releases, unsupported_feature};
+
+pub const DISCARD_FIX: &str = "put the value in the node's configuration file, or change the dynamic config with \
+    `vltava config alter` or `delete` while the cluster runs";
 
 #[derive(Clone, Debug, Default)]
 pub struct Rollback {
@@ -33,6 +37,9 @@ pub fn rollback(inventory: &Inventory) -> Rollback {
         unknown.push("the quorum could not be described".to_owned());
     }
     for (id, node) in &inventory.nodes {
+        let vltava = node.report.iter().filter(|report| report.software() == Software::Vltava);
+        let rejections = vltava.flat_map(Report::certain_rejections);
+        blockers.extend(rejections.map(|rejection| format!("node {id}: {}", discarded_configs(rejection))));
         match node.report.as_ref().map(|report| (report.software(), &report.settings)) {
             Ok((Software::Kafka(_), _)) => {}
             Ok((Software::Vltava, Ok(settings))) => {
@@ -48,6 +55,14 @@ pub fn rollback(inventory: &Inventory) -> Rollback {
         kafka_releases: kafka_releases(|name| levels.get(name).copied()),
         notes: [blockers, unknown].concat(),
     }
+}
+
+pub fn discarded_configs(rejection: &KafkaRejection) -> String {
+    let verb = match rejection {
+        KafkaRejection::Certain(_) => "would",
+        KafkaRejection::Possible(_) => "may",
+    };
+    format!("a starting Kafka {verb} discard ALL dynamic broker configs, including the retention: {rejection}")
 }
 
 /// The settings that are optional in Vltava, and without which Kafka does not start in KRaft mode.

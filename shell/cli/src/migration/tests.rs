@@ -29,6 +29,7 @@ fn inventory(script: &str) -> Inventory {
         features: Features { epoch: Some(1), features },
         zookeeper: None,
         settings: settings(KAFKA_SETTINGS),
+        kafka_rejections: Vec::new(),
         incomplete_topics: BTreeSet::new(),
     };
     let node = Node { broker: Some(BrokerState::Unfenced), is_controller: true, report: Ok(report) };

@@ -139,6 +139,27 @@ fn a_rollback_warns_of_archiving_records_and_vltavas_own_configs() {
     assert_eq!(report(&world, &back, 0)["archiving_records"], 0);
 }
 
+#[test]
+fn dynamic_configs_that_kafka_would_discard_block_the_rollback() {
+    let mut world = single_node();
+    assert_output(&world, "config alter --broker default num.io.threads=32 log.retention.ms=-1", &["num.io.threads"]);
+    let reason = "num.io.threads can be at most halved or doubled, not changed from 8 to 32";
+    while !world.run("migrate check").contains(reason) {
+        assert!(world.is_patient(), "{}", world.run("migrate check"));
+    }
+    // The only voter is never safe to stop.
+    let rollback = &report(&world, "migrate status", 1)["rollback"];
+    assert!(rollback["possible"] == false && rollback["notes"].to_string().contains(reason), "{rollback}");
+    world.stop_node(0);
+    let file = world.file("0.properties");
+    let back = format!("takeover --back {file}");
+    assert!(report(&world, &back, 1)["to_change"].to_string().contains(reason));
+
+    let settings = std::fs::read_to_string(&file).expect("it was written");
+    std::fs::write(&file, settings + "num.io.threads=32\n").expect("the test owns it");
+    assert_eq!(report(&world, &back, 0)["to_change"], json!([]));
+}
+
 fn files(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let mut found = BTreeMap::new();
     for path in

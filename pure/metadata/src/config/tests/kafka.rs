@@ -13,22 +13,14 @@ const OURS: &[(&str, &str)] = &[
     ("all config.providers=", "Kafka refuses it at the next start"),
 ];
 
-/// Kafka at most halves or doubles a thread pool in one change. Vltava does not have these pools.
-const POOLS: &[&str] = &[
-    "background.threads",
-    "num.io.threads",
-    "num.network.threads",
-    "num.recovery.threads.per.data.dir",
-    "num.replica.fetchers",
-    "remote.log.manager.copier.thread.pool.size",
-    "remote.log.manager.expiration.thread.pool.size",
-    "remote.log.manager.follower.thread.pool.size",
-    "remote.log.reader.threads",
-];
-
 /// Java-specific cases: Vltava does not load classes, rejects NaN, and has no thread pools to resize.
 fn is_java_specific(name: &str, value: &str) -> bool {
-    name.ends_with(".class") || name == "metric.reporters" || value == "NaN" || POOLS.contains(&name)
+    name.ends_with(".class") || name == "metric.reporters" || value == "NaN" || is_pool(name)
+}
+
+/// The cleaner's threads share a buffer, so their number is validated here too.
+fn is_pool(name: &str) -> bool {
+    kafka_reconfiguration::THREAD_POOLS.contains(&name) && name != "log.cleaner.threads"
 }
 
 fn refusal(kind: &str, name: &str, value: &str) -> Option<String> {

@@ -3,6 +3,7 @@
 pub mod reimport;
 pub mod repair;
 
+pub use broker::config::{KafkaRejection, Settings, Source};
 pub use broker::takeover::compatibility;
 
 use crate::config::Config;
@@ -75,6 +76,11 @@ pub fn give_back(config: &Config) -> Result<(), String> {
         metadata_store::change(connect, &broker::catch_up(&tree)?)?;
     }
     broker::give_back(&disks)
+}
+
+/// A stopped node's settings, with the dynamic configs in its metadata log. `None` if it has no readable one.
+pub fn stored_settings(config: &Config) -> Result<Option<Settings>, String> {
+    Ok(broker::stored_settings(&claim(&config.data_dirs)?, &config.settings))
 }
 
 /// The controller listener's name in the metadata log, if it is not the configured one. Kafka cannot start with that.
