@@ -30,6 +30,7 @@ export class Cluster {
         "log.dirs": join(directory, `data-${id}`),
         "vltava.http.listen": address(id, 3),
         "vltava.remote.storage.url": `file://${bucket}`,
+        "log.initial.task.delay.ms": 0,
         "log.retention.check.interval.ms": 1000,
         "default.replication.factor": 3,
         "offsets.topic.num.partitions": 3,

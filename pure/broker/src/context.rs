@@ -22,6 +22,8 @@ use types::{Instant, NodeId, Now, Rng, ShardId, Text, TopicPartition};
 pub(crate) struct Context {
     pub me: ShardId,
     pub now: Now,
+    /// When this shard began to open its partitions.
+    pub opened_at: Instant,
     pub node: Arc<Node>,
     /// The static settings.
     pub given: Settings,
@@ -124,6 +126,7 @@ impl Context {
             nonces: Nonces::new(own),
             me,
             now,
+            opened_at: now.at,
             node,
             settings: EffectiveSettings { values: given.with_dynamic(&image) },
             given,

@@ -91,6 +91,7 @@ const CONFIGS: &[Capability] = &[
     Capability { name: "streams.num.warmup.replicas", level: 3 },
     Capability { name: "streams.rack.aware.assignment.tags", level: 3 },
     Capability { name: "streams.task.offset.interval.ms", level: 3 },
+    Capability { name: crate::config::RETENTION_PAUSED, level: 4 },
 ];
 
 /// Capabilities whose records also need a `metadata.version`.

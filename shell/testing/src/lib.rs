@@ -50,7 +50,7 @@ impl Options {
     }
 
     /// Sets a broker configuration, such as `num.partitions`. Unlike in production, `group.initial.rebalance.delay.ms`
-    /// defaults to 0.
+    /// and `log.initial.task.delay.ms` default to 0.
     #[must_use]
     pub fn set(mut self, name: &str, value: &str) -> Options {
         self.settings.push((name.to_owned(), value.to_owned()));
@@ -191,7 +191,7 @@ impl TestBroker {
     fn boot(&self, listener: TcpListener) -> Result<Run, String> {
         let node = self.node.0.to_string();
         let given = self.settings.iter().map(|(name, value)| (name.as_str(), value.as_str()));
-        let ours = [("group.initial.rebalance.delay.ms", "0")].into_iter();
+        let ours = [("group.initial.rebalance.delay.ms", "0"), ("log.initial.task.delay.ms", "0")].into_iter();
         let settings = Settings::read(ours.chain(given).chain([("node.id", node.as_str())]));
         let settings = settings.map_err(|errors| errors.join("; "))?;
         let host = self.address.ip().to_string();

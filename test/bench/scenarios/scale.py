@@ -18,6 +18,7 @@ SHORT_RETENTION = {
     "log.retention.bytes": 256 << 20,
     "log.segment.bytes": 128 << 20,
     "log.segment.delete.delay.ms": 1000,
+    "log.initial.task.delay.ms": 0,
     "log.retention.check.interval.ms": 1000,
 }
 DISRUPTIONS = {

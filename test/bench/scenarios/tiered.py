@@ -19,6 +19,7 @@ PARALLEL_DOWNLOADS = 16
 LIVE_SECONDS = 14
 WAIT_SECONDS_MAX = 180
 SETTINGS = {
+    "log.initial.task.delay.ms": 0,
     "log.retention.check.interval.ms": 500,
     "log.segment.delete.delay.ms": 100,
     # The default would hold the whole small history, and its reads would not be cold twice.

@@ -10,6 +10,7 @@ use crate::interface::Level;
 use crate::interface::metrics::HealthIssue;
 use advertised_address_check::AdvertisedAddressCheck;
 use foreign_cluster::ForeignCluster;
+use metadata::config::RETENTION_PAUSED;
 use std::collections::{BTreeMap, BTreeSet};
 use unauthenticated_clients::UnauthenticatedClients;
 
@@ -34,6 +35,7 @@ const LOGGED_KINDS: &[(&str, &str)] = &[
     ("dead_letters", "share groups can write their dead letters again"),
     ("share_state", "share groups can load and store their state again"),
     ("share_memory", "share partitions are below their memory limit again"),
+    ("retention_paused", "retention and compaction have resumed"),
     ("remote_unreachable", "the manifests in the bucket can be read again"),
     ("remote_upload_failing", "uploads to the bucket no longer fail"),
     ("remote_upload_lag", "uploads to the bucket have caught up"),
@@ -69,6 +71,15 @@ impl Health {
         self.seen = found.into_keys().collect();
         context.set_timer(context.now.at.plus_ms(INTERVAL_MS), Deadline::Health);
     }
+}
+
+pub(crate) fn paused_retention(context: &Context) -> Option<HealthIssue> {
+    let resume = match context.given.pauses_retention() {
+        true => format!("restart this node without {RETENTION_PAUSED}"),
+        false => format!("run `vltava config delete --broker default {RETENTION_PAUSED}`"),
+    };
+    let text = format!("retention and compaction are paused, so disk usage only grows. To resume them, {resume}");
+    context.settings.values.pauses_retention().then(|| HealthIssue::note("retention_paused", text))
 }
 
 /// Explains why setting it only in one node's configuration has no effect.

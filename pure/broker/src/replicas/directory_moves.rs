@@ -396,6 +396,7 @@ impl Replicas {
         let Some(replica) = self.partitions.replica(partition) else { return };
         // The end of a sync may write to the log's directory, so the log must know its new name first.
         replica.replace_log(now.at, log, &swap.dir_name);
+        super::retention_pause::apply(context, replica);
         replica.sync_done(now, synced);
         if replica.has_disk_failed() && self.is_online(swap.from) {
             return self.note_offline(context, partition);

@@ -6,7 +6,7 @@ use crate::interface::operation::CheckpointRow;
 use crate::interface::{Level, LogFields, Message};
 use crate::replicas::metadata_updates::{Placed, dir_name};
 use crate::replicas::partitions::{Hosted, State};
-use crate::replicas::{Replicas, mark_recovered};
+use crate::replicas::{Replicas, mark_recovered, retention_pause};
 use log::{Disk, Identity, Log, Recovery, Report};
 use replica::Replica;
 use std::sync::Arc;
@@ -107,7 +107,7 @@ impl Replicas {
             Ok(directory) => {
                 let identity = Identity { folder: path.into(), topic: place.partition.topic };
                 let log = Log::create(self.disk(directory).clone(), identity, config, context.now);
-                (directory, Replica::open(log, context.node.id, Offset::ZERO))
+                (directory, retention_pause::applied(context, Replica::open(log, context.node.id, Offset::ZERO)))
             }
             Err(lost) => (lost, Replica::offline(self.offline_reason(lost), context.node.id)),
         };
@@ -211,7 +211,7 @@ impl Replicas {
                 if self.offline.remove(&partition) {
                     context.out.log_about(about, Level::Info, format!("{name} is online again"));
                 }
-                Replica::open(log, context.node.id, high_watermark)
+                retention_pause::applied(context, Replica::open(log, context.node.id, high_watermark))
             }
             Err(error) => {
                 let until = if is_full { " until disk space is freed" } else { "" };

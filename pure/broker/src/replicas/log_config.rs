@@ -1,7 +1,7 @@
 //! Derives each topic's log configuration and applies changes to its open logs.
 
 use crate::context::Context;
-use crate::replicas::Replicas;
+use crate::replicas::{Replicas, retention_pause};
 use log::{Cleanup, RemoteConfig};
 use metadata::config::{Compression, Overrides, Resource, TopicConfig};
 use record::{Codec, TimestampType};
@@ -25,6 +25,7 @@ impl Replicas {
             }
             if let Some(replica) = self.partitions.replica(partition) {
                 replica.set_config(config);
+                retention_pause::apply(context, replica);
                 self.touch(partition);
             }
         }

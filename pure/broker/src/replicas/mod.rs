@@ -21,6 +21,7 @@ mod metadata_updates;
 mod metrics;
 mod partitions;
 mod remote_storage;
+mod retention_pause;
 mod strays;
 mod throttle;
 mod txn_verification;

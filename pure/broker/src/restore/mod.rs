@@ -82,6 +82,7 @@ pub struct Restore {
     /// Of the newest backup, even if that is damaged.
     newest_offset: i64,
     selection: Selection,
+    pauses_retention: bool,
 }
 
 impl Restore {
@@ -109,11 +110,18 @@ impl Restore {
                 image,
                 newest_offset: backups[0].0,
                 selection,
+                pauses_retention: false,
             };
             restore.check_topics()?;
             return Ok(restore);
         }
         Err(format!("cluster {cluster_id} has no readable metadata backup: {}", notes.join("; ")))
+    }
+
+    /// Makes the restored cluster keep what has expired since the backup, until the operator resumes retention.
+    #[must_use]
+    pub fn with_paused_retention(self) -> Restore {
+        Restore { pauses_retention: true, ..self }
     }
 
     fn check_topics(&mut self) -> Result<(), String> {

@@ -2,7 +2,7 @@
 
 use super::{Mode, PartitionReport, Restore};
 use crate::recovery::skip_ahead;
-use metadata::config::{METADATA_HOME, ResourceKind};
+use metadata::config::{METADATA_HOME, RETENTION_PAUSED, ResourceKind};
 use metadata::{Partition, PartitionRecord, Record, backup_history, config_record, remote_storage};
 use std::collections::{BTreeMap, BTreeSet};
 use types::{NodeId, TopicId};
@@ -25,6 +25,7 @@ pub(super) fn records(restore: &Restore, reports: &[PartitionReport], mode: Mode
             Record::Config(config)
                 if config.resource_type == ResourceKind::Topic.code() && !names.contains(&*config.resource_name) => {}
             Record::Config(config) if config.name == METADATA_HOME || config.name == remote_storage::READ_ONLY => {}
+            Record::Config(config) if config.name == RETENTION_PAUSED && restore.pauses_retention => {}
             Record::Partition(_)
             | Record::RegisterBroker(_)
             | Record::RegisterController(_)
@@ -35,6 +36,9 @@ pub(super) fn records(restore: &Restore, reports: &[PartitionReport], mode: Mode
     records.extend(restore.kept_configs(reports).into_iter().map(|config| {
         config_record(ResourceKind::Topic, &config.topic, &config.name.into(), Some(&config.value.into()))
     }));
+    // This needs no finalized upgrade: every release that has a bucket ignores an unknown default, and can delete it.
+    let pause = || config_record(ResourceKind::Broker, &"".into(), &RETENTION_PAUSED.into(), Some(&"true".into()));
+    records.extend(restore.pauses_retention.then(pause));
     skip_ahead(&restore.image, &mut records);
     records.push(backup_history::fork_record(&restore.image, restore.image.offset));
     records.extend((mode == Mode::ReadOnly).then(remote_storage::borrowed_record));

@@ -1,5 +1,6 @@
 //! Collects metrics and health issues from the shard's modules.
 
+use crate::health;
 use crate::interface::metrics::{ClusterMetrics, HealthIssue, MetricsSnapshot, ShareMetrics, SharePosition};
 use crate::shard::Shard;
 use types::ShardId;
@@ -21,6 +22,7 @@ impl Shard {
         all.extend(self.policies.warning());
         if self.context.me == ShardId(0) {
             all.extend(self.backups.health_issues(&self.context));
+            all.extend(health::paused_retention(&self.context));
         }
         all.extend(self.groups.health_issues(&self.context));
         all.extend(self.transactions.health_issues(&self.context));

@@ -16,6 +16,7 @@ impl Shard {
         if self.context.me == ShardId(0) {
             health::warn_of_ignored_min_isr(&mut self.context);
         }
+        self.context.opened_at = self.context.now.at;
         self.replicas.open_partitions(&mut self.context);
     }
 

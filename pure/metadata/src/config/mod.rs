@@ -32,6 +32,9 @@ pub use validate::{Operation, alter, check_consistency, replace, validate};
 /// Selects the metadata store. It is cluster-wide only, and cannot be a static broker setting.
 pub const METADATA_HOME: &str = "vltava.metadata.home";
 
+/// Keeps a restored cluster from deleting what has expired since its backup.
+pub const RETENTION_PAUSED: &str = "vltava.log.retention.paused";
+
 /// A default that differs from Kafka's, and why.
 #[derive(Clone, Copy, Debug)]
 pub struct OurDefault {

@@ -2,7 +2,9 @@
 //! values.
 
 use super::definition::{Definition, Status, UpdateMode, Value};
-use super::{Overrides, Resource, ResourceKind, Source, consistency, definitions, find, listener, nearest};
+use super::{
+    Overrides, RETENTION_PAUSED, Resource, ResourceKind, Source, consistency, definitions, find, listener, nearest,
+};
 use crate::image::Image;
 use std::collections::BTreeMap;
 use types::{HashMap, NodeId, Text};
@@ -187,6 +189,13 @@ impl Settings {
         let old = self.i64("broker.id");
         let id = if old >= 0 && !self.is_set("node.id") { old } else { self.i64("node.id") };
         NodeId(i32::try_from(id).expect("validated as INT"))
+    }
+
+    /// Whether retention is paused. A dynamic config from a backup must not undo the setting that it is restored with.
+    #[must_use]
+    pub fn pauses_retention(&self) -> bool {
+        let is_static = self.layers[2].get(RETENTION_PAUSED).is_some_and(|value| value.eq_ignore_ascii_case("true"));
+        is_static || self.boolean(RETENTION_PAUSED)
     }
 
     /// Whether the setting has a static or dynamic value.

@@ -7,6 +7,7 @@ use crate::table::{Table, count, size};
 use clap::Args;
 use serde_json::{Value, json};
 use server::config::{Config, Options};
+use server::inspect::RETENTION_PAUSED;
 use server::restore::{self, Mode, PartitionReport, Selection};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -153,6 +154,7 @@ impl Report {
         json!({
             "cluster": self.plan.cluster_id, "backed_up_at": time(self.plan.backed_up_at), "node": self.node.0,
             "applied": self.applied.is_some(), "read_only": self.applied == Some(Mode::ReadOnly),
+            "retention_paused": self.applied.is_some(),
             "brokers": self.plan.brokers().iter().map(|id| id.0).collect::<Value>(),
             "acls": acls, "credentials": credentials, "quotas": quotas, "offsets_ahead": self.offsets_ahead, "notes": self.plan.notes,
             "kept_configs": kept.collect::<Value>(), "partitions": self.partitions.iter().map(partition).collect::<Value>(),
@@ -226,7 +228,9 @@ impl Report {
             list(&others)
         );
         format!(
-            "\nRestored node {}. Start it with the original settings, including vltava.remote.storage.url: configuration files are not restored.\n{}",
+            "\nRestored node {}. Start it with the original settings, including vltava.remote.storage.url: configuration files are not restored.\n{}\
+             \nRetention and compaction are PAUSED, so that records which have expired since the backup can be read. To resume them:\n  \
+             vltava config delete --broker default {RETENTION_PAUSED}\n",
             self.node,
             if others.is_empty() { "" } else { &join }
         )

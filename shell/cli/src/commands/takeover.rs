@@ -10,7 +10,7 @@ use clap::Args;
 use serde_json::json;
 use server::config::{Config, Options};
 use server::inspect::reimport::{self, Earlier};
-use server::inspect::{KafkaRejection, Settings, stored_settings};
+use server::inspect::{KafkaRejection, RETENTION_PAUSED, Settings, stored_settings};
 use server::{Found, LastUser};
 use std::path::PathBuf;
 
@@ -307,6 +307,12 @@ impl Report {
     }
 
     fn check_dynamic_configs(&mut self, settings: &Settings, found: &Found) {
+        if settings.pauses_retention() {
+            self.blockers.push(format!(
+                "Kafka ignores {RETENTION_PAUSED} and WOULD DELETE THE EXPIRED RECORDS: raise the retention of the topics \
+                 that need them, then remove the setting"
+            ));
+        }
         for rejection in settings.kafka_rejections(found.metadata_version) {
             match rejection {
                 KafkaRejection::Certain(_) => {

@@ -2,7 +2,7 @@
 
 use crate::world::World;
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use vltava_process::vltava;
 
 const SETTINGS: &str = "listeners=PLAINTEXT://127.0.0.1:PORT0
@@ -10,9 +10,11 @@ log.dirs=FOLDER
 vltava.http.listen=127.0.0.1:0
 vltava.remote.upload.interval.ms=200
 remote.log.manager.task.interval.ms=100
+log.initial.task.delay.ms=0
 log.retention.check.interval.ms=100
 log.segment.delete.delay.ms=0
 ";
+const RETENTION: Duration = Duration::from_secs(1);
 
 fn wait(world: &World, what: &str, condition: impl Fn() -> bool) {
     while !condition() {
@@ -81,4 +83,73 @@ fn a_cluster_default_without_effect_gets_a_note() {
     let output = World::start().feed("config alter --broker default remote.log.reader.threads=12", b"");
     let errors = String::from_utf8_lossy(&output.stderr);
     assert!(errors.contains("remote.log.reader.threads is accepted but has no effect"), "{errors}");
+}
+
+/// Waits until records that were written before `written` have outlived `RETENTION`, and retention has had time to run.
+fn outlive_retention(written: Instant) {
+    std::thread::sleep((written + RETENTION).saturating_duration_since(Instant::now()) + Duration::from_secs(3));
+}
+
+fn is_empty(world: &World, topic: &str) -> bool {
+    let output = world.feed(&format!("consume {topic} --from-beginning --exit-at-end"), b"");
+    output.status.success() && output.stdout.is_empty()
+}
+
+#[test]
+fn a_restore_keeps_expired_records_until_retention_is_resumed() {
+    let tiered = "--config remote.storage.enable=true --config segment.bytes=1048576 --config local.retention.bytes=1";
+    let bucket = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("expired-bucket-{}", std::process::id()));
+    let url = format!("file://{}", bucket.display());
+    let settings = format!("{SETTINGS}vltava.remote.storage.url={url}\n");
+    for configs in ["", tiered] {
+        // The source keeps its records although they expire, however slow this machine is.
+        let world = World::of_files(&[&format!("{settings}vltava.log.retention.paused=true\n")]);
+        world.run(&format!(
+            "topic create rivers --partitions 1 --config retention.ms={} {configs}",
+            RETENTION.as_millis()
+        ));
+        produce(&world, 0..100);
+        let written = Instant::now();
+        let dry_run = format!("restore --from '{url}' --data-dir '{}' --json", world.file("unused"));
+        wait(&world, "the last upload", || world.run(&dry_run).contains("\"end\":100"));
+        drop(world);
+
+        let resume = "config delete --broker default vltava.log.retention.paused";
+        let world = World::of_prepared_files(&[&settings], |file| {
+            let output = vltava().args(["restore", "--config", file, "--replace"]).output().expect("it is built");
+            assert!(String::from_utf8_lossy(&output.stdout).contains(resume), "{output:?}");
+        });
+        outlive_retention(written);
+        check_records(&world, 100);
+        assert!(world.run("doctor").contains(resume), "{}", world.run("doctor"));
+        world.run(resume);
+        wait(&world, "retention", || is_empty(&world, "rivers"));
+        assert!(!world.run("doctor").contains("paused"));
+        drop(world);
+        std::fs::remove_dir_all(&bucket).expect("the test owns the bucket");
+    }
+}
+
+#[test]
+fn expired_records_outlive_a_start_by_the_initial_delay_or_the_pause() {
+    let usual = SETTINGS.replace("log.initial.task.delay.ms=0\n", "");
+    let mut world = World::of_files(&[&usual]);
+    world.run(&format!("topic create rivers --partitions 1 --config retention.ms={}", RETENTION.as_millis()));
+    produce(&world, 0..100);
+    let written = Instant::now();
+    let usual = std::fs::read_to_string(world.file("0.properties")).expect("it was written");
+    let restart = |world: &mut World, settings: &str| {
+        let file = world.file("next.properties");
+        std::fs::write(&file, format!("{usual}{settings}")).expect("the test owns the directory");
+        world.restart(0, &file);
+        wait(world, "the start", || world.run("topic list").contains("rivers"));
+    };
+    for settings in ["", "log.initial.task.delay.ms=0\nvltava.log.retention.paused=true\n"] {
+        restart(&mut world, settings);
+        outlive_retention(written);
+        check_records(&world, 100);
+    }
+    assert!(world.run("doctor").contains("restart the broker without vltava.log.retention.paused"));
+    restart(&mut world, "log.initial.task.delay.ms=500\n");
+    wait(&world, "retention", || is_empty(&world, "rivers"));
 }

@@ -10,6 +10,7 @@ use vltava_client::{Client, ProducerOptions, ProducerRecord};
 const SETTINGS: &str = "listeners=PLAINTEXT://127.0.0.1:PORT0
 log.dirs=FOLDER
 vltava.http.listen=127.0.0.1:0
+log.initial.task.delay.ms=0
 log.retention.check.interval.ms=100
 log.cleaner.backoff.ms=100
 transaction.state.log.num.partitions=1

@@ -16,7 +16,7 @@ const THREADS: usize = 32;
 pub fn plan(config: &Config, selection: Selection) -> Result<(Restore, Vec<PartitionReport>), String> {
     let location = Location::of(&config.settings)?
         .ok_or("no bucket is named: use --from URL, or set vltava.remote.storage.url")?;
-    let restore = Restore::plan(Arc::new(ObjectBucket::open(location)?), selection)?;
+    let restore = Restore::plan(Arc::new(ObjectBucket::open(location)?), selection)?.with_paused_retention();
     let partitions = restore.partitions();
     let reports = std::thread::scope(|scope| {
         let inspect =

@@ -1,6 +1,6 @@
 //! Drills for quorum recovery, backup and restore.
 
-use super::cluster::{Checkpoint, Cluster};
+use super::cluster::{Checkpoint, Cluster, voter_command};
 use super::manual::swap_nodes;
 use super::{Drill, Outcome, ensure};
 use std::rc::Rc;
@@ -100,6 +100,8 @@ fn in_place(cluster: &mut Cluster) -> Outcome {
         cluster.rewind(&backup);
         cluster.step("mv ")?;
         cluster.step("backup data")?;
+        let pause = cluster.documented("--set vltava.log.retention.paused")?;
+        (1..=3).for_each(|id| cluster.define(id, &format!("{} {pause}", voter_command(id))));
         if is_interrupted {
             // Two nodes start and crash before the third has started.
             (1..=2).try_for_each(|id| cluster.start(id))?;
@@ -109,6 +111,12 @@ fn in_place(cluster: &mut Cluster) -> Outcome {
         cluster.start_all()?;
         cluster.step("cluster describe")?;
         cluster.verify()?;
+        for id in 1..=3 {
+            cluster.wait_unhealthy(id, "retention_paused")?;
+            cluster.define(id, &voter_command(id));
+            cluster.restart(id)?;
+            ensure(!cluster.health(id)?.contains("retention_paused"), "retention is still paused")?;
+        }
         cluster.run("rm -r backup data.old")?;
     }
     Ok(())

@@ -201,6 +201,7 @@ impl Cluster {
             ("min.insync.replicas", count.min(2).to_string()),
             ("group.min.session.timeout.ms", "50".to_owned()),
             ("group.initial.rebalance.delay.ms", rng.below(200).to_string()),
+            ("log.initial.task.delay.ms", "0".to_owned()),
             ("log.retention.check.interval.ms", (100 + rng.below(1000)).to_string()),
             ("log.cleaner.backoff.ms", (50 + rng.below(500)).to_string()),
             ("log.segment.delete.delay.ms", rng.below(1000).to_string()),

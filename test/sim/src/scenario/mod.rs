@@ -234,6 +234,7 @@ impl Scenario {
             ("offsets.topic.replication.factor", "1".to_owned()),
             ("group.min.session.timeout.ms", "50".to_owned()),
             ("group.initial.rebalance.delay.ms", rng.below(200).to_string()),
+            ("log.initial.task.delay.ms", "0".to_owned()),
             ("log.retention.check.interval.ms", (100 + rng.below(1000)).to_string()),
             ("log.cleaner.backoff.ms", (50 + rng.below(500)).to_string()),
             ("log.segment.delete.delay.ms", rng.below(1000).to_string()),

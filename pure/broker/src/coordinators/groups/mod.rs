@@ -109,7 +109,7 @@ impl Groups {
     /// Starts the coordinator of a `__consumer_offsets` partition that this shard now leads.
     pub(crate) fn begin(&mut self, context: &mut Context, replicas: &mut Replicas, partition: TopicPartition) {
         let rng = Rng::new(context.rng.next_u64());
-        let machine = Coordinator::new(context.settings.group_config(), self.snapshot(context), rng);
+        let machine = Coordinator::new(config(context), self.snapshot(context), rng);
         self.host.host(context, replicas, partition, machine);
     }
 
@@ -131,7 +131,7 @@ impl Groups {
 
     /// Applies changed settings.
     pub(crate) fn configure(&mut self, context: &Context) {
-        let config = context.settings.group_config();
+        let config = config(context);
         self.host.machines_mut().for_each(|machine| machine.configure(config.clone()));
         self.settings = None;
         self.update_cluster(context, &ClusterChange::default());
@@ -177,4 +177,13 @@ fn metrics(machine: &Coordinator) -> Vec<GroupMetrics> {
         committed: view.committed().map(|(topic, index, offset)| (topic.clone(), index, offset)).collect(),
     };
     machine.views().map(of_group).collect()
+}
+
+/// Offsets from an old backup would otherwise expire before their consumers have restarted.
+fn config(context: &Context) -> coordinator::group::Config {
+    let mut config = context.settings.group_config();
+    if context.settings.values.pauses_retention() {
+        config.offsets_retention_ms = i64::MAX;
+    }
+    config
 }

@@ -167,7 +167,8 @@ impl Brokers {
         let shared = self.settings.iter().map(|(name, value)| (name.as_str(), value.as_str()));
         let own = self.own.iter().filter(|(node, ..)| index(*node) == at);
         let own = own.map(|(_, name, value)| (name.as_str(), value.as_str()));
-        Settings::read([("node.id", id.as_str())].into_iter().chain(shared).chain(own)).expect("valid settings")
+        let base = [("node.id", id.as_str()), ("log.initial.task.delay.ms", "0")];
+        Settings::read(base.into_iter().chain(shared).chain(own)).expect("valid settings")
     }
 
     /// Those in `listeners`, or the default one.

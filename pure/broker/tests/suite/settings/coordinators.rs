@@ -68,6 +68,8 @@ fn groups() -> Vec<Case> {
         .brokers(2),
         case("offsets.retention.minutes=1", 0..=0, groups_after_a_minute)
             .given("offsets.retention.check.interval.ms=1000"),
+        case("vltava.log.retention.paused=true", 1..=1, groups_after_a_minute)
+            .given("offsets.retention.minutes=1 offsets.retention.check.interval.ms=1000"),
         case("offsets.retention.check.interval.ms=1000", 0..=0, groups_after_a_minute)
             .given("offsets.retention.minutes=1"),
     ]

@@ -1,7 +1,7 @@
 //! Broker settings for logs. Most are defaults for topic settings.
 
 use super::super::definition::{Definition, NULL, Valid, boolean, double, int, list, long, string};
-use super::{CLEANER_IO, CLEANER_RATE, COPY_LAG, DIRECTORIES, DISK_THREADS, JVM, POLICIES, TIMESTAMP_TYPES};
+use super::{CLEANER_IO, CLEANER_RATE, COPY_LAG, DIRECTORIES, DISK_THREADS, POLICIES, TIMESTAMP_TYPES};
 
 pub const TABLE: &[Definition] = &[
     long("log.cleaner.backoff.ms", "15000")
@@ -64,7 +64,10 @@ pub const TABLE: &[Definition] = &[
         .at_least(4)
         .cluster_wide()
         .doc("Maximum size of an index file. A segment is rolled when its index is full."),
-    long("log.initial.task.delay.ms", "30000").at_least(0).inactive(JVM).internal(),
+    long("log.initial.task.delay.ms", "30000")
+        .at_least(0)
+        .internal()
+        .doc("Delay after a start before retention and compaction begin."),
     long("log.local.retention.bytes", "-2")
         .at_least(-2)
         .cluster_wide()
@@ -126,5 +129,9 @@ pub const TABLE: &[Definition] = &[
     long("vltava.log.free.bytes.min", "0").at_least(0).cluster_wide().doc(
         "Produce requests are rejected while a log directory has less free space than this, so that reads \
          and deletions keep working. 0 disables the check.",
+    ),
+    boolean("vltava.log.retention.paused", "false").cluster_wide().doc(
+        "Pauses retention, compaction and the expiry of group offsets. `vltava restore` sets it. A dynamic false \
+         does not override a static true.",
     ),
 ];

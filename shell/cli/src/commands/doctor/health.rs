@@ -7,18 +7,19 @@ use hyper::body::Bytes;
 use hyper::header::HOST;
 use hyper::{Request, StatusCode};
 use hyper_util::rt::TokioIo;
+use server::inspect::RETENTION_PAUSED;
 use std::error::Error;
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
-use vltava_client::{Overview, Resource};
+use vltava_client::{Config, ConfigSource, Overview, Resource};
 
 const SETTING: &str = "vltava.http.listen";
 /// The default HTTP port is the first listener's port plus this.
 const PORT_STEP: u16 = 10_000;
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
 /// The health issues that other checks already report for the whole cluster.
-const KNOWN: [&str; 8] = [
+const KNOWN: [&str; 9] = [
     "no_controller",
     "fenced",
     "brokers_away",
@@ -27,6 +28,7 @@ const KNOWN: [&str; 8] = [
     "under_replicated",
     "failed_directory",
     "open_transactions",
+    "retention_paused",
 ];
 /// Warnings that leave a broker ready, but need an operator or mean that a partition is unavailable.
 const SEVERE: [&str; 4] = ["foreign_cluster", "remote_catch_up", "remote_conflict", "remote_object_damaged"];
@@ -38,6 +40,7 @@ pub async fn examine(session: &Session, overview: &Overview, time_limit: Duratio
         let about = format!("broker {}", broker.node);
         let result =
             session.with_short_timeout(session.client.configs(Resource::Broker(broker.node.to_string().into()))).await;
+        findings.extend(result.iter().flatten().find_map(|config| paused_retention(&about, config)));
         // Only Vltava brokers have this setting.
         let Some(setting) = result.iter().flatten().find(|config| &*config.name == SETTING) else { continue };
         if setting.value.as_deref().is_some_and(|set| set.starts_with("https://")) {
@@ -61,6 +64,24 @@ pub async fn examine(session: &Session, overview: &Overview, time_limit: Duratio
         }
     }
     findings
+}
+
+/// Read from the broker's settings, so that it is also found without `/health`.
+fn paused_retention(about: &str, config: &Config) -> Option<Finding> {
+    if config.name != RETENTION_PAUSED {
+        return None;
+    }
+    let is_true = |value: &Option<String>| value.as_ref().is_some_and(|value| value.eq_ignore_ascii_case("true"));
+    let fix = if config.synonyms.iter().any(|(_, value, source)| *source == ConfigSource::BrokerFile && is_true(value))
+    {
+        format!("to resume them, restart the broker without {RETENTION_PAUSED}")
+    } else if is_true(&config.value) {
+        let broker = if config.source == ConfigSource::Broker { about } else { "broker default" };
+        format!("to resume them, run `vltava config delete --{broker} {RETENTION_PAUSED}`")
+    } else {
+        return None;
+    };
+    Some(Finding::note(about, "retention and compaction are paused, so disk usage only grows").fix(fix))
 }
 
 /// The address of the health endpoint, given the value of `vltava.http.listen`.

@@ -3,7 +3,7 @@
 pub mod reimport;
 pub mod repair;
 
-pub use broker::config::{KafkaRejection, Settings, Source};
+pub use broker::config::{KafkaRejection, RETENTION_PAUSED, Settings, Source};
 pub use broker::takeover::compatibility;
 
 use crate::config::Config;

@@ -21,9 +21,10 @@ use vltava_process::{Process, tail};
 
 pub const VOTERS: &str = "1@localhost:9092,2@localhost:9192,3@localhost:9292";
 
-/// Enables ACLs and keeps the internal topics small. Valid for Kafka too.
+/// Enables ACLs, keeps the internal topics small and starts retention at once. Valid for Kafka too.
 pub const SETTINGS: &str = "offsets.topic.num.partitions=3
 transaction.state.log.num.partitions=3
+log.initial.task.delay.ms=0
 authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
 super.users=User:ANONYMOUS
 ";

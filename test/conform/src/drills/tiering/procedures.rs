@@ -141,6 +141,12 @@ fn restore(cluster: &mut Cluster) -> Outcome {
         }
         serve_all(cluster, URL_OPTION)?;
         check_doctor(cluster)?;
+        cluster.wait_unhealthy(1, "retention_paused")?;
+        cluster.step("config delete")?;
+        cluster.wait("the end of the pause", |cluster| {
+            let health = cluster.health(1)?;
+            ensure(!health.contains("retention_paused"), health)
+        })?;
         wait_first_segment(cluster, "lakes-0", false)?;
         cluster.verify()?;
     }
