@@ -57,7 +57,10 @@ pub use metadata::acl;
 pub use metadata::config;
 pub use metadata::config::Settings;
 pub use metadata::{remote_storage, zookeeper};
-pub use probe::{api_versions_request, cluster_id_request, read_cluster_id, refuse_outdated_controller};
+pub use probe::{
+    MemberRequest, api_versions_request, cluster_id_request, read_cluster_id, read_member_request,
+    refuse_outdated_controller,
+};
 pub use recovery::{PartitionFate, Recovery};
 pub use takeover::{
     Found, LastUser, begin_from, begin_in_zookeeper, catch_up, give_back, has_metadata, inspect, inspect_with,

@@ -4,7 +4,7 @@
 //! cordoned.
 
 use super::{Outcome, Request, Shard, ShardOp, Step};
-use log::Disk;
+use log::{Disk, ErrorKind};
 use std::collections::{BTreeMap, BTreeSet};
 use types::{ErrorCode, PartitionIndex, Text};
 use wire::describe_log_dirs_response::{DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic};
@@ -39,22 +39,35 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: DescribeLogDirsRe
         }
         let directories = &shard.replicas.directories;
         let all = (0..directories.iter().len()).filter(|directory| directories[*directory].takes_replicas);
-        let results = all.map(|directory| result(shard, directory, found.remove(&directory).unwrap_or_default()));
+        let results = Vec::from_iter(all)
+            .into_iter()
+            .map(|directory| result(shard, directory, found.remove(&directory).unwrap_or_default()));
         request.reply(&DescribeLogDirsResponse { results: results.collect(), ..Default::default() })
     })
 }
 
 type Topics = BTreeMap<Text, Vec<DescribeLogDirsPartition>>;
 
-fn result(shard: &Shard, directory: usize, topics: Topics) -> DescribeLogDirsResult {
-    let directories = &shard.replicas.directories;
-    let log_dir = directories[directory].path.clone();
-    if !directories.is_online(directory) {
-        let error_code = ErrorCode::KAFKA_STORAGE_ERROR;
-        return DescribeLogDirsResult { error_code, log_dir, total_bytes: -1, usable_bytes: -1, ..Default::default() };
+fn result(shard: &mut Shard, directory: usize, topics: Topics) -> DescribeLogDirsResult {
+    let log_dir = shard.replicas.directories[directory].path.clone();
+    let offline = |log_dir| DescribeLogDirsResult {
+        error_code: ErrorCode::KAFKA_STORAGE_ERROR,
+        log_dir,
+        total_bytes: -1,
+        usable_bytes: -1,
+        ..Default::default()
+    };
+    if !shard.replicas.directories.is_online(directory) {
+        return offline(log_dir);
     }
     let bytes = |bytes: u64| i64::try_from(bytes).unwrap_or(i64::MAX);
-    let space = directories.disk(directory).space().ok();
+    let space = match shard.replicas.directories.disk(directory).space() {
+        Err(error) if error.kind == ErrorKind::Failed => {
+            shard.replicas.disk_failed(&mut shard.context, directory, &error.message);
+            return offline(log_dir);
+        }
+        space => space.ok(),
+    };
     let topic = |(name, partitions)| DescribeLogDirsTopic { name, partitions, ..Default::default() };
     DescribeLogDirsResult {
         log_dir,

@@ -34,7 +34,7 @@ pub(super) fn remove_replica_dir(
 /// The name of a replica's directory that awaits deletion.
 pub(super) fn deleted_name(context: &mut Context, partition: TopicPartition) -> String {
     let unique = context.rng.next_u64();
-    format!("{}-{}.{unique:016x}{}", partition.topic, partition.partition, log::DELETED_FOLDER)
+    format!("{}-{}.{unique:016x}{}", partition.topic, partition.partition, log::DELETED_DIRECTORY_SUFFIX)
 }
 
 /// One shard does it for all.
@@ -43,7 +43,9 @@ pub(super) fn finish_earlier_deletions(context: &mut Context, directories: &Dire
         return;
     }
     for disk in directories.online().map(|directory| directories.disk(directory)) {
-        for path in disk.list("").unwrap_or_default().into_iter().filter(|name| name.ends_with(log::DELETED_FOLDER)) {
+        for path in
+            disk.list("").unwrap_or_default().into_iter().filter(|name| name.ends_with(log::DELETED_DIRECTORY_SUFFIX))
+        {
             context.start_job(JobFor::Nobody, Job::RemoveFolder { disk: disk.clone(), path });
         }
     }

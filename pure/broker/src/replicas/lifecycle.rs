@@ -10,7 +10,7 @@ use crate::replicas::futures::Future;
 use crate::replicas::metadata_updates::{Placed, placed_one};
 use crate::replicas::placement::{assigned, evidence_of_loss, is_only_replica};
 use crate::replicas::state::{Cause, Loading, Missing, Offline, State, current_row};
-use crate::replicas::{Event, Phase, Replicas};
+use crate::replicas::{Event, Phase, Replicas, retention_pause};
 use log::{Disk, Evidence, Identity, Log, Recovery, Report};
 use metadata::names;
 use replica::Replica;
@@ -108,14 +108,10 @@ impl Replicas {
         let identity =
             Identity { folder: replica_dirs::name(&topic, partition.partition).into(), topic: partition.topic };
         let log = Log::create(self.directories.disk(directory).clone(), identity, config, context.now);
-        let replica = self.open_replica(context, log, Offset::ZERO);
+        let replica = open_replica(context, log, Offset::ZERO);
         self.table.insert(partition, topic, directory, State::Online(replica));
         self.placement.forget(partition);
         self.take_role(context, partition);
-    }
-
-    fn open_replica(&self, context: &Context, log: Log, high_watermark: Offset) -> Box<Replica> {
-        Box::new(Replica::open(log, context.node.id, high_watermark))
     }
 
     fn begin_offline(&mut self, context: &mut Context, place: Placed, directory: usize, offline: Offline) {
@@ -193,7 +189,7 @@ impl Replicas {
                 if is_retry {
                     context.log_about(about, Level::Info, format!("{name} is online again"));
                 }
-                let replica = self.open_replica(context, log, stored.high_watermark);
+                let replica = open_replica(context, log, stored.high_watermark);
                 self.table.insert(partition, place.topic, directory, State::Online(replica));
                 future.into_iter().for_each(|future| self.resume_move(context, future));
                 self.take_offline_with_directory(context, partition);
@@ -395,6 +391,12 @@ impl Replicas {
             self.reconcile(context, partition);
         }
     }
+}
+
+fn open_replica(context: &Context, log: Log, high_watermark: Offset) -> Box<Replica> {
+    let mut replica = Box::new(Replica::open(log, context.node.id, high_watermark));
+    retention_pause::apply(context, &mut replica);
+    replica
 }
 
 fn log_offline(context: &mut Context, Placed { partition, topic }: &Placed, reason: Option<&str>, until: &str) {

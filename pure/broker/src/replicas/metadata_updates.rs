@@ -4,7 +4,7 @@
 //! change of many idle partitions does not delay the busy ones. Until then a replica acts as if the metadata had arrived later.
 
 use crate::context::Context;
-use crate::replicas::{Event, Replicas};
+use crate::replicas::{Event, Replicas, retention_pause};
 use coordinator::group::DeletedTopic;
 use metadata::config::ResourceKind;
 use metadata::names;
@@ -145,6 +145,7 @@ impl Replicas {
             }
             if let Some(replica) = self.table.replica(partition) {
                 replica.set_config(config);
+                retention_pause::apply(context, replica);
                 self.touch(partition);
             }
         }

@@ -23,6 +23,7 @@ mod partitions;
 mod phases;
 mod placement;
 mod remote_storage;
+mod retention_pause;
 mod state;
 mod strays;
 mod table;

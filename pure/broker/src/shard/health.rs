@@ -1,5 +1,6 @@
 //! Collects metrics and health issues from the shard's modules.
 
+use crate::health;
 use crate::interface::metrics::{ClusterMetrics, HealthIssue, MetricsSnapshot, ShareMetrics, SharePosition};
 use crate::shard::Shard;
 use types::ShardId;
@@ -21,11 +22,13 @@ impl Shard {
         all.extend(self.policies.warning());
         if self.context.me == ShardId(0) {
             all.extend(self.backups.health_issues(&self.context));
+            all.extend(health::paused_retention(&self.context));
         }
         all.extend(self.groups.health_issues(&self.context));
         all.extend(self.transactions.health_issues(&self.context));
         all.extend(self.shares.health_issues(&self.context));
         all.extend(self.health.advertised_address.health_issue(self.context.now.at));
+        all.extend(self.health.foreign_cluster.health_issue(&self.context));
         all.extend(self.health.unauthenticated.health_issues(self.context.now.at));
         all
     }

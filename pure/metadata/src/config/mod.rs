@@ -7,6 +7,7 @@ mod consistency;
 mod definition;
 mod describe;
 mod group;
+mod kafka_reconfiguration;
 mod listener;
 mod resource;
 mod settings;
@@ -20,6 +21,7 @@ pub use definition::{Definition, Kind, Status, UpdateMode, Valid, Value};
 pub(crate) use describe::topic_entries;
 pub use describe::{ConfigEntry, Synonym, describe};
 pub use group::{GroupConfig, Membership, OffsetReset, ShareDelivery};
+pub use kafka_reconfiguration::{KafkaRejection, check_change_for_kafka, check_defaults_for_kafka};
 pub use listener::{LISTENER_PREFIX, split_listener};
 pub use resource::{Overrides, Resource, ResourceKind, Source};
 pub use settings::Settings;
@@ -29,6 +31,9 @@ pub use validate::{Operation, alter, check_consistency, replace, validate};
 
 /// Selects the metadata store. It is cluster-wide only, and cannot be a static broker setting.
 pub const METADATA_HOME: &str = "vltava.metadata.home";
+
+/// Keeps a restored cluster from deleting what has expired since its backup.
+pub const RETENTION_PAUSED: &str = "vltava.log.retention.paused";
 
 /// A default that differs from Kafka's, and why.
 #[derive(Clone, Copy, Debug)]

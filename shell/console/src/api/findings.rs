@@ -61,12 +61,14 @@ pub async fn collect(call: &Call, evidence: &Evidence<'_>) -> Value {
 fn remedy(kind: &str) -> &'static str {
     match kind {
         "fenced" => "Check the network between this broker and the controller.",
+        "foreign_cluster" => "Join this node to its cluster again, or correct the other cluster's addresses.",
         "refused_writes" => "Free disk space: lower the retention of large topics, or delete records.",
         "offline_replicas" => "Repair the replica that the broker's log names; see the manual's page on disks.",
         "stuck" | "slow_disk" => "Check the disk, and what else uses it.",
         "congested_disk" => "Limit the producers with a quota, or move partitions to other disks.",
         "starting" | "stopping" => "Wait for it to finish.",
         "unlisted_node" => "Add the node's user to `super.users`.",
+        "retention_paused" => "Remove `vltava.log.retention.paused` once the restored records are safe.",
         "stray_replicas" => "Delete their directories if their records are not needed.",
         "advertised_address" => "Set `advertised.listeners` to an address that clients can reach.",
         "certificate" => "Replace the file at `ssl.keystore.location`. No restart is needed.",

@@ -3,6 +3,7 @@
 
 use crate::config::{Address, Config, Listener};
 use crate::network::discovery;
+use crate::network::former_cluster;
 use crate::network::listener;
 use crate::observability::logging;
 use crate::observability::watchdog::Watchdog;
@@ -10,7 +11,7 @@ use crate::offline::inspect::reimport;
 use crate::platform::descriptors;
 use crate::remote::{self, Location, ObjectBucket};
 use crate::runtime::clock::Clock;
-use crate::storage::disk::{DirectoryLock, LocalDisk, Unclaimed};
+use crate::storage::disk::{DirectoryLock, LocalDisk, Root, Unclaimed};
 use crate::storage::write_back;
 use crate::zookeeper::metadata_store;
 use broker::types::{NodeId, SecurityProtocol, Text};
@@ -30,6 +31,7 @@ pub(super) struct Prepared {
     pub addresses: Vec<SocketAddr>,
     pub peer: Option<SocketAddr>,
     pub data_dirs: Vec<PathBuf>,
+    pub metadata_dir: Option<Arc<Root>>,
     pub locks: Vec<DirectoryLock>,
     pub clock: Clock,
     pub shards: Vec<Shard<LocalDisk>>,
@@ -46,7 +48,7 @@ pub(super) fn prepare(config: &Config) -> Result<Prepared, String> {
     let addresses: Vec<SocketAddr> = listeners.iter().filter_map(|listener| listener.local_addr().ok()).collect();
     let peer_listener = config.peer.as_ref().map(|peer| bind(peer, "--peer-listen", config)).transpose()?;
     let peer = peer_listener.as_ref().and_then(|listener| listener.local_addr().ok());
-    let listeners = listeners.into_iter().chain(peer_listener).collect();
+    let listeners: Vec<TcpListener> = listeners.into_iter().chain(peer_listener).collect();
     let disks = config.data_dirs.iter().map(|path| claim(path)).collect::<Result<Vec<_>, String>>()?;
     let data_dirs = disks
         .iter()
@@ -67,8 +69,7 @@ pub(super) fn prepare(config: &Config) -> Result<Prepared, String> {
     let zookeeper_id = zookeeper.map(|to| metadata_store::prepare(to, &config.settings)).transpose()?;
     let clock = Clock::start();
     let shards = config.shards.unwrap_or_else(cores);
-    let sockets: Vec<SocketAddr> = addresses.iter().copied().chain(peer).collect();
-    let (join, join_cluster_id) = find_cluster(config, &sockets, broker::is_new(&disks), zookeeper_id)?;
+    let (join, join_cluster_id) = find_cluster(config, &listeners, broker::is_new(&disks), zookeeper_id)?;
     broker::takeover::reimport::fence_zookeeper_mode(&present, import)?;
     let start = broker::Start {
         disks,
@@ -106,7 +107,9 @@ pub(super) fn prepare(config: &Config) -> Result<Prepared, String> {
     let watchdog =
         Watchdog::new(present.iter().map(|disk| disk.latency().clone()).collect(), advertised).with_bucket(bucket);
     let locks = present.iter().map(LocalDisk::lock).collect();
-    Ok(Prepared { listeners, addresses, peer, data_dirs, locks, clock, shards: booted.shards, watchdog })
+    let with_metadata = present.iter().find(|disk| broker::has_metadata(std::slice::from_ref(*disk)));
+    let metadata_dir = with_metadata.or(present.first()).map(LocalDisk::identity);
+    Ok(Prepared { listeners, addresses, peer, data_dirs, metadata_dir, locks, clock, shards: booted.shards, watchdog })
 }
 
 fn open_bucket(
@@ -141,12 +144,16 @@ fn open_bucket(
 /// The bootstrap servers to join, and the cluster id if it comes from them or from ZooKeeper.
 fn find_cluster(
     config: &Config,
-    sockets: &[SocketAddr],
+    listeners: &[TcpListener],
     is_new: bool,
     zookeeper_id: Option<Text>,
 ) -> Result<(Vec<Address>, Option<Text>), String> {
     let may_create_cluster = config.voters.len() > 1 && !config.must_join && is_new;
-    let join = if may_create_cluster { Vec::new() } else { discovery::others(&config.join, sockets) };
+    let sockets: Vec<SocketAddr> = listeners.iter().filter_map(|listener| listener.local_addr().ok()).collect();
+    let mut join = if may_create_cluster { Vec::new() } else { discovery::others(&config.join, &sockets) };
+    if is_new && join.is_empty() && former_cluster::may_exist(config) {
+        join.extend(former_cluster::find(config, listeners)?);
+    }
     // Several voters derive the id from their addresses unless one of them is running. A single voter has generated it.
     let nodes = match config.voters.as_slice() {
         [(id, address)] if *id != config.settings.node_id().0 => vec![address.clone()],

@@ -40,7 +40,7 @@ impl Replicas {
                 return self.read_remote(context, partition, PartitionOp::Fetch(read), until, to);
             }
             Err(failure) => {
-                if failure.code == ErrorCode::NOT_LEADER_OR_FOLLOWER && replica.is_in_doubt() {
+                if failure.code == ErrorCode::NOT_LEADER_OR_FOLLOWER && replica.is_checking_leadership() {
                     self.work.followed.insert(partition);
                     return self.await_leadership(context, partition, read, now.at.plus_ms(LEADERSHIP_WAIT_MS), to);
                 }

@@ -131,7 +131,7 @@ impl Replicas {
         let logs = self.table.replicas().filter_map(|(partition, replica)| Some((partition, replica.log()?)));
         let (resting, used): (Vec<_>, Vec<_>) = logs
             .filter(|(_, log)| log.has_open_files())
-            .map(|(partition, log)| (log.is_resting(), log.used_at(), partition))
+            .map(|(partition, log)| (log.is_closing_files(), log.used_at(), partition))
             .partition(|(resting, ..)| *resting);
         // Every shard has its share of the files.
         let count = too_many.div_ceil(usize::from(context.node.data_shard_count())).saturating_sub(resting.len());
@@ -139,7 +139,7 @@ impl Replicas {
         used.sort_unstable();
         for (_, partition) in used.into_iter().take(count) {
             if let Some(replica) = self.table.replica(partition) {
-                replica.rest();
+                replica.close_files();
                 self.schedule_flush(context, partition);
             }
         }

@@ -91,7 +91,7 @@ impl Replicas {
             return context.done.extend(outcome.map(|outcome| (to, outcome)));
         }
         if let Wait::Leadership { partition, read, until, .. } = wait {
-            let outcome = match self.table.replica(partition).map(|replica| replica.is_in_doubt()) {
+            let outcome = match self.table.replica(partition).map(|replica| replica.is_checking_leadership()) {
                 Some(true) => self.await_leadership(context, partition, read, until, to),
                 Some(false) => self.fetch(context, partition, &read, to),
                 None => Some(Outcome::refused(

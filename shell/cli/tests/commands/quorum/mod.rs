@@ -4,7 +4,9 @@
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod first_node;
 mod settings;
+mod vanished_directories;
 
 use std::collections::BTreeMap;
 use std::fs;
