@@ -63,6 +63,8 @@ struct Report {
     notes: Vec<String>,
     /// Problems that must be fixed first.
     blockers: Vec<String>,
+    /// What the first start will do with the log directories.
+    plan: Vec<String>,
 }
 
 impl Takeover {
@@ -101,6 +103,12 @@ impl Takeover {
                 report.notes.extend(earlier.map(|path| format!("the earlier import is kept in {path}")));
             }
             report.in_zookeeper = false;
+        }
+        if !self.back && !report.in_zookeeper && report.blockers.is_empty() {
+            match server::describe_startup(&config) {
+                Ok(plan) => report.plan = plan,
+                Err(refusal) => report.blockers.push(refusal),
+            }
         }
         write_out(if self.json { report.json(&found) } else { self.text(&report, &found) })?;
         match report.blockers.len() {
@@ -170,6 +178,7 @@ impl Takeover {
         );
         report.blockers.iter().for_each(|blocker| text.push_str(&format!("TO CHANGE  {blocker}\n")));
         report.notes.iter().for_each(|note| text.push_str(&format!("note  {note}\n")));
+        report.plan.iter().for_each(|line| text.push_str(&format!("plan  {line}\n")));
         if report.blockers.is_empty() {
             text.push_str(&format!("\n{}\n", self.next_steps(report, found)));
             if report.is_rolling {
@@ -355,6 +364,7 @@ impl Report {
             "archiving_records": found.archiving.values().copied().fold(0, i64::saturating_add),
             "notes": self.notes,
             "to_change": self.blockers,
+            "plan": self.plan,
         });
         format!("{report}\n")
     }
