@@ -162,8 +162,8 @@ mod tests {
     use types::{Offset, Rng, Timestamp};
 
     fn index_of(bytes: &[u8], piece_bytes: usize) -> Vec<(Offset, u32)> {
-        let mut writer = ChunkWriter::new(MemoryDisk::new(1).temporary_file("chunk").expect("the disk has room"));
-        bytes.chunks(piece_bytes).for_each(|piece| writer.append(piece).expect("the disk has room"));
+        let mut writer = ChunkWriter::new(MemoryDisk::new(1).temporary_file("chunk").expect("the disk has space"));
+        bytes.chunks(piece_bytes).for_each(|piece| writer.append(piece).expect("the disk has space"));
         writer.index
     }
 

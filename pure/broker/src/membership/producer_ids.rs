@@ -71,13 +71,13 @@ mod tests {
     fn a_low_pool_prefetches_and_an_empty_one_leaves_the_request_to_its_caller() {
         let mut pool = ProducerIdPool::default();
         assert_eq!(pool.next(), None);
-        assert!(!pool.begin_request(), "the request that found none asks itself");
+        assert!(!pool.begin_request(), "the request that found the pool empty refills it");
         pool.add(&ProducerIds { first: ProducerId(7), count: 102 });
         assert_eq!(pool.next(), Some(7));
         assert!(!pool.begin_request(), "101 are left");
         assert_eq!(pool.next(), Some(8));
         assert!(pool.begin_request(), "100 are left");
         assert_eq!(pool.next(), Some(9));
-        assert!(!pool.begin_request(), "the answer to the first question is not there");
+        assert!(!pool.begin_request(), "the first request has no response yet");
     }
 }

@@ -15,13 +15,13 @@ fn disk(format: u8) -> MemoryDisk {
     let disk = MemoryDisk::new(1);
     let dirs = [("new-0", MAGIC), ("old-times-3", format), ("empty-0", 0), ("torn-0", 0), ("old-0.x-stray", 0)];
     for (dir, magic) in dirs {
-        disk.create_folder(dir).expect("there is room");
-        let file = disk.open(&format!("{dir}/00000000000000000000.log"), Open::Create).expect("there is room");
+        disk.create_folder(dir).expect("the disk has space");
+        let file = disk.open(&format!("{dir}/00000000000000000000.log"), Open::Create).expect("the disk has space");
         if dir != "empty-0" {
             let (body, mut crc) = ([&[magic][..], &[0; 23]].concat(), record::Crc32::default());
             crc.update(&body);
             let stored = if dir == "torn-0" { 5 } else { crc.finish() };
-            file.write_at(0, &[&[0; 11], &[28], &stored.to_be_bytes(), &body]).expect("there is room");
+            file.write_at(0, &[&[0; 11], &[28], &stored.to_be_bytes(), &body]).expect("the disk has space");
         }
     }
     disk
@@ -39,7 +39,7 @@ fn topics_with_messages_of_an_old_format_are_named() {
 #[test]
 fn metadata_that_vltava_stores_in_zookeeper_is_not_imported() {
     let disk = MemoryDisk::new(1);
-    disk.write_small(MetaProperties::FILE, b"version=1\nnode.id=4\ncluster.id=a\n", false).expect("there is room");
+    disk.write_small(MetaProperties::FILE, b"version=1\nnode.id=4\ncluster.id=a\n", false).expect("the disk has space");
     let mut cluster = Cluster { id: "a".to_owned(), records: Vec::new(), is_kept: true, notes: Vec::new() };
     let disks = [disk];
     let found = inspect_with(&disks, &cluster).expect("it is of this cluster");
@@ -73,7 +73,7 @@ fn every_feature_level_counts_for_the_oldest_kafka() {
 fn rollback_converts_meta_properties_to_version_0() {
     let disk = MemoryDisk::new(1);
     let ours = "version=1\ncluster.id=a\nnode.id=4\ndirectory.id=R3AYIRt4TJ-3Myh-uDwpCQ\n";
-    disk.write_small(MetaProperties::FILE, ours.as_bytes(), false).expect("there is room");
+    disk.write_small(MetaProperties::FILE, ours.as_bytes(), false).expect("the disk has space");
     let disks = [disk];
     let wanted = "version=0\ncluster.id=a\nbroker.id=4\ndirectory.id=R3AYIRt4TJ-3Myh-uDwpCQ\n";
     for _ in 0..2 {
@@ -128,6 +128,6 @@ fn catch_up_brings_the_mirrored_znodes_to_the_end_of_the_log() {
 fn inspecting_a_directory_without_metadata_reports_what_is_missing() {
     let disk = MemoryDisk::new(1);
     assert!(inspect(std::slice::from_ref(&disk)).is_err_and(|error| error.contains("no Kafka or Vltava data found")));
-    disk.write_small("meta.properties", b"version=0\nbroker.id=1\n", false).expect("there is room");
+    disk.write_small("meta.properties", b"version=0\nbroker.id=1\n", false).expect("the disk has space");
     assert!(inspect(&[disk]).is_err_and(|error| error.contains("if the metadata is in ZooKeeper")));
 }

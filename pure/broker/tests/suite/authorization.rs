@@ -28,7 +28,7 @@ const SETTINGS: &[(&str, &str)] = &[
 
 /// A broker with two clients: the admin from 127.0.0.1, and the guest from 127.0.0.2.
 pub trait Peer {
-    fn ask<C: Call>(&mut self, is_guest: bool, version: i16, request: &C) -> C::Response;
+    fn exchange<C: Call>(&mut self, is_guest: bool, version: i16, request: &C) -> C::Response;
     /// Waits until an ACL change has propagated.
     fn settle(&mut self);
 }
@@ -36,8 +36,8 @@ pub trait Peer {
 pub struct Ours(pub Brokers, pub [ConnId; 2]);
 
 impl Peer for Ours {
-    fn ask<C: Call>(&mut self, is_guest: bool, version: i16, request: &C) -> C::Response {
-        self.0.ask(self.1[usize::from(is_guest)], version, request)
+    fn exchange<C: Call>(&mut self, is_guest: bool, version: i16, request: &C) -> C::Response {
+        self.0.exchange(self.1[usize::from(is_guest)], version, request)
     }
 
     fn settle(&mut self) {}
@@ -93,13 +93,13 @@ fn topic_names(names: &[&str]) -> Vec<metadata_request::MetadataRequestTopic> {
 /// Sends every request as the guest. The topic `river` exists and has the id `id`; `dry` does not exist.
 fn send_all(peer: &mut impl Peer, id: Uuid) -> BTreeMap<String, String> {
     let mut responses: BTreeMap<String, String> = BTreeMap::new();
-    macro_rules! ask {
+    macro_rules! call {
         ($version:literal, $request:expr) => {
-            ask!($version, $request, "")
+            call!($version, $request, "")
         };
         ($version:literal, $request:expr, $what:literal) => {{
             let (request, what): (_, &str) = ($request, $what);
-            let response = peer.ask(true, $version, &request);
+            let response = peer.exchange(true, $version, &request);
             let key = format!("{:02} {}{what}", responses.len(), key_of(&request));
             responses.insert(key, summary(&response, id));
         }};
@@ -108,11 +108,11 @@ fn send_all(peer: &mut impl Peer, id: Uuid) -> BTreeMap<String, String> {
     let mut builder = Builder::new(Template::default());
     builder.append(Timestamp(1_700_000_000_000), None, Some(b"x"), &[]);
     let records = Bytes::from(builder.finish().to_vec());
-    ask!(12, produce("river", 0, -1, records.clone()));
-    ask!(12, produce("dry", 0, -1, records.clone()), " dry");
+    call!(12, produce("river", 0, -1, records.clone()));
+    call!(12, produce("dry", 0, -1, records.clone()), " dry");
     let mut by_id = produce("", 0, -1, records);
     by_id.topic_data[0].topic_id = id;
-    ask!(13, by_id, " by id");
+    call!(13, by_id, " by id");
     let part = fetch_request::FetchPartition {
         current_leader_epoch: -1,
         last_fetched_epoch: -1,
@@ -128,11 +128,11 @@ fn send_all(peer: &mut impl Peer, id: Uuid) -> BTreeMap<String, String> {
         };
         FetchRequest { replica_id, max_bytes: 1000, session_epoch: -1, topics: vec![topic], ..Default::default() }
     };
-    ask!(12, fetch("river", Uuid::ZERO, -1));
-    ask!(12, fetch("dry", Uuid::ZERO, -1), " dry");
-    ask!(13, fetch("", id, -1), " by id");
-    ask!(13, fetch("", Uuid([7; 16]), -1), " by a strange id");
-    ask!(12, fetch("dry", Uuid::ZERO, 7), " as a replica");
+    call!(12, fetch("river", Uuid::ZERO, -1));
+    call!(12, fetch("dry", Uuid::ZERO, -1), " dry");
+    call!(13, fetch("", id, -1), " by id");
+    call!(13, fetch("", Uuid([7; 16]), -1), " by a strange id");
+    call!(12, fetch("dry", Uuid::ZERO, 7), " as a replica");
     let list = |name: &str| {
         let part = list_offsets_request::ListOffsetsPartition {
             timestamp: -1,
@@ -143,8 +143,8 @@ fn send_all(peer: &mut impl Peer, id: Uuid) -> BTreeMap<String, String> {
             list_offsets_request::ListOffsetsTopic { name: text(name), partitions: vec![part], ..Default::default() };
         ListOffsetsRequest { replica_id: -1, topics: vec![topic], ..Default::default() }
     };
-    ask!(7, list("river"));
-    ask!(7, list("dry"), " dry");
+    call!(7, list("river"));
+    call!(7, list("dry"), " dry");
     let metadata = |topics, include_topic_authorized_operations| MetadataRequest {
         topics,
         include_topic_authorized_operations,
@@ -152,11 +152,11 @@ fn send_all(peer: &mut impl Peer, id: Uuid) -> BTreeMap<String, String> {
         allow_auto_topic_creation: false,
         ..Default::default()
     };
-    ask!(10, metadata(None, true), " all");
-    ask!(10, metadata(Some(topic_names(&["river"])), true));
-    ask!(10, metadata(Some(topic_names(&["dry"])), true), " dry");
+    call!(10, metadata(None, true), " all");
+    call!(10, metadata(Some(topic_names(&["river"])), true));
+    call!(10, metadata(Some(topic_names(&["dry"])), true), " dry");
     let by_id = metadata_request::MetadataRequestTopic { topic_id: id, name: None, ..Default::default() };
-    ask!(12, metadata(Some(vec![by_id]), false), " by id");
+    call!(12, metadata(Some(vec![by_id]), false), " by id");
     let commit = |name: &str, topic_id| {
         let part = offset_commit_request::OffsetCommitRequestPartition {
             committed_leader_epoch: -1,
@@ -176,9 +176,9 @@ fn send_all(peer: &mut impl Peer, id: Uuid) -> BTreeMap<String, String> {
             ..Default::default()
         }
     };
-    ask!(8, commit("river", Uuid::ZERO));
-    ask!(8, commit("dry", Uuid::ZERO), " dry");
-    ask!(10, commit("", id), " by id");
+    call!(8, commit("river", Uuid::ZERO));
+    call!(8, commit("dry", Uuid::ZERO), " dry");
+    call!(10, commit("", id), " by id");
     let offsets = |name: Option<&str>| {
         let topic = |name: &str| offset_fetch_request::OffsetFetchRequestTopics {
             name: text(name),
@@ -193,15 +193,15 @@ fn send_all(peer: &mut impl Peer, id: Uuid) -> BTreeMap<String, String> {
         };
         OffsetFetchRequest { groups: vec![group], ..Default::default() }
     };
-    ask!(8, offsets(Some("river")));
-    ask!(8, offsets(None), " all");
+    call!(8, offsets(Some("river")));
+    call!(8, offsets(None), " all");
     let find =
         |key_type| FindCoordinatorRequest { key_type, coordinator_keys: vec![text("team")], ..Default::default() };
-    ask!(4, find(0), " of a group");
-    ask!(4, find(1), " of a transaction");
+    call!(4, find(0), " of a group");
+    call!(4, find(1), " of a transaction");
     // An invalid session timeout.
     let protocol = join_group_request::JoinGroupRequestProtocol { name: text("range"), ..Default::default() };
-    ask!(
+    call!(
         5,
         JoinGroupRequest {
             group_id: text("team"),
@@ -212,31 +212,31 @@ fn send_all(peer: &mut impl Peer, id: Uuid) -> BTreeMap<String, String> {
             ..Default::default()
         }
     );
-    ask!(4, HeartbeatRequest { group_id: text("team"), member_id: text("m"), ..Default::default() });
-    ask!(2, LeaveGroupRequest { group_id: text("team"), member_id: text("m"), ..Default::default() });
-    ask!(4, SyncGroupRequest { group_id: text("team"), member_id: text("m"), ..Default::default() });
-    ask!(
+    call!(4, HeartbeatRequest { group_id: text("team"), member_id: text("m"), ..Default::default() });
+    call!(2, LeaveGroupRequest { group_id: text("team"), member_id: text("m"), ..Default::default() });
+    call!(4, SyncGroupRequest { group_id: text("team"), member_id: text("m"), ..Default::default() });
+    call!(
         5,
         DescribeGroupsRequest { groups: vec![text("team")], include_authorized_operations: true, ..Default::default() }
     );
-    ask!(4, ListGroupsRequest::default());
+    call!(4, ListGroupsRequest::default());
     let new = create_topics_request::CreatableTopic {
         name: text("lake"),
         num_partitions: 1,
         replication_factor: 1,
         ..Default::default()
     };
-    ask!(7, CreateTopicsRequest { topics: vec![new], timeout_ms: 1000, validate_only: true, ..Default::default() });
-    ask!(5, DeleteTopicsRequest { topic_names: vec![text("dry")], timeout_ms: 1000, ..Default::default() });
+    call!(7, CreateTopicsRequest { topics: vec![new], timeout_ms: 1000, validate_only: true, ..Default::default() });
+    call!(5, DeleteTopicsRequest { topic_names: vec![text("dry")], timeout_ms: 1000, ..Default::default() });
     let by_id = delete_topics_request::DeleteTopicState { topic_id: Uuid([7; 16]), ..Default::default() };
-    ask!(6, DeleteTopicsRequest { topics: vec![by_id], timeout_ms: 1000, ..Default::default() }, " by a strange id");
+    call!(6, DeleteTopicsRequest { topics: vec![by_id], timeout_ms: 1000, ..Default::default() }, " by a strange id");
     let before = delete_records_request::DeleteRecordsPartition::default();
     let topic = delete_records_request::DeleteRecordsTopic {
         name: text("river"),
         partitions: vec![before],
         ..Default::default()
     };
-    ask!(2, DeleteRecordsRequest { topics: vec![topic], timeout_ms: 1000, ..Default::default() });
+    call!(2, DeleteRecordsRequest { topics: vec![topic], timeout_ms: 1000, ..Default::default() });
     let init = |id: Option<&str>| InitProducerIdRequest {
         transactional_id: id.map(text),
         transaction_timeout_ms: 60_000,
@@ -244,9 +244,9 @@ fn send_all(peer: &mut impl Peer, id: Uuid) -> BTreeMap<String, String> {
         producer_epoch: -1,
         ..Default::default()
     };
-    ask!(4, init(None));
+    call!(4, init(None));
     // An invalid transaction timeout.
-    ask!(4, InitProducerIdRequest { transaction_timeout_ms: i32::MAX, ..init(Some("pay")) }, " of a transaction");
+    call!(4, InitProducerIdRequest { transaction_timeout_ms: i32::MAX, ..init(Some("pay")) }, " of a transaction");
     let topic = |name: &str| add_partitions_to_txn_request::AddPartitionsToTxnTopic {
         name: text(name),
         partitions: partition(0),
@@ -258,8 +258,8 @@ fn send_all(peer: &mut impl Peer, id: Uuid) -> BTreeMap<String, String> {
         v3_and_below_topics: vec![topic(name)],
         ..Default::default()
     };
-    ask!(3, add("river"));
-    ask!(3, add("dry"), " dry");
+    call!(3, add("river"));
+    call!(3, add("dry"), " dry");
     let transaction = add_partitions_to_txn_request::AddPartitionsToTxnTransaction {
         transactional_id: text("pay"),
         producer_id: 7000,
@@ -267,8 +267,8 @@ fn send_all(peer: &mut impl Peer, id: Uuid) -> BTreeMap<String, String> {
         topics: vec![topic("river")],
         ..Default::default()
     };
-    ask!(4, AddPartitionsToTxnRequest { transactions: vec![transaction], ..Default::default() }, " for a node");
-    ask!(
+    call!(4, AddPartitionsToTxnRequest { transactions: vec![transaction], ..Default::default() }, " for a node");
+    call!(
         3,
         AddOffsetsToTxnRequest {
             transactional_id: text("pay"),
@@ -277,7 +277,7 @@ fn send_all(peer: &mut impl Peer, id: Uuid) -> BTreeMap<String, String> {
             ..Default::default()
         }
     );
-    ask!(4, EndTxnRequest { transactional_id: text("pay"), producer_id: 7000, ..Default::default() });
+    call!(4, EndTxnRequest { transactional_id: text("pay"), producer_id: 7000, ..Default::default() });
     let topic = write_txn_markers_request::WritableTxnMarkerTopic {
         name: text("dry"),
         partition_indexes: partition(0),
@@ -285,7 +285,7 @@ fn send_all(peer: &mut impl Peer, id: Uuid) -> BTreeMap<String, String> {
     };
     let marker =
         write_txn_markers_request::WritableTxnMarker { producer_id: 7000, topics: vec![topic], ..Default::default() };
-    ask!(1, WriteTxnMarkersRequest { markers: vec![marker], ..Default::default() });
+    call!(1, WriteTxnMarkersRequest { markers: vec![marker], ..Default::default() });
     let part = txn_offset_commit_request::TxnOffsetCommitRequestPartition {
         committed_metadata: Some(text("")),
         ..Default::default()
@@ -295,7 +295,7 @@ fn send_all(peer: &mut impl Peer, id: Uuid) -> BTreeMap<String, String> {
         partitions: vec![part],
         ..Default::default()
     };
-    ask!(
+    call!(
         3,
         TxnOffsetCommitRequest {
             transactional_id: text("pay"),
@@ -313,7 +313,7 @@ fn send_all(peer: &mut impl Peer, id: Uuid) -> BTreeMap<String, String> {
         partitions: vec![part],
         ..Default::default()
     };
-    ask!(3, OffsetForLeaderEpochRequest { replica_id: -1, topics: vec![topic], ..Default::default() });
+    call!(3, OffsetForLeaderEpochRequest { replica_id: -1, topics: vec![topic], ..Default::default() });
     let any = |name: &str| DescribeAclsRequest {
         principal_filter: None,
         host_filter: None,
@@ -324,7 +324,7 @@ fn send_all(peer: &mut impl Peer, id: Uuid) -> BTreeMap<String, String> {
         permission_type: 1,
         ..Default::default()
     };
-    ask!(2, any("nothing"));
+    call!(2, any("nothing"));
     // An invalid name for the cluster resource.
     let acl = create_acls_request::AclCreation {
         resource_type: 4,
@@ -336,7 +336,7 @@ fn send_all(peer: &mut impl Peer, id: Uuid) -> BTreeMap<String, String> {
         permission_type: 3,
         ..Default::default()
     };
-    ask!(2, CreateAclsRequest { creations: vec![acl], ..Default::default() });
+    call!(2, CreateAclsRequest { creations: vec![acl], ..Default::default() });
     let filter = delete_acls_request::DeleteAclsFilter {
         principal_filter: None,
         host_filter: None,
@@ -347,29 +347,29 @@ fn send_all(peer: &mut impl Peer, id: Uuid) -> BTreeMap<String, String> {
         permission_type: 1,
         ..Default::default()
     };
-    ask!(2, DeleteAclsRequest { filters: vec![filter], ..Default::default() });
+    call!(2, DeleteAclsRequest { filters: vec![filter], ..Default::default() });
     let resource = |resource_type, name: &str, key: &str| describe_configs_request::DescribeConfigsResource {
         resource_type,
         resource_name: text(name),
         configuration_keys: Some(vec![text(key)]),
         ..Default::default()
     };
-    ask!(
+    call!(
         4,
         DescribeConfigsRequest { resources: vec![resource(2, "river", "retention.ms")], ..Default::default() },
         " of a topic"
     );
-    ask!(
+    call!(
         4,
         DescribeConfigsRequest { resources: vec![resource(2, "dry", "retention.ms")], ..Default::default() },
         " dry"
     );
-    ask!(
+    call!(
         4,
         DescribeConfigsRequest { resources: vec![resource(4, "1", "num.partitions")], ..Default::default() },
         " of a broker"
     );
-    ask!(
+    call!(
         4,
         DescribeConfigsRequest {
             resources: vec![resource(32, "team", "consumer.session.timeout.ms")],
@@ -382,7 +382,7 @@ fn send_all(peer: &mut impl Peer, id: Uuid) -> BTreeMap<String, String> {
         resource_name: text(name),
         ..Default::default()
     };
-    ask!(2, AlterConfigsRequest { resources: vec![resource(2, "river")], validate_only: true, ..Default::default() });
+    call!(2, AlterConfigsRequest { resources: vec![resource(2, "river")], validate_only: true, ..Default::default() });
     let resource = |resource_type, name: &str| incremental_alter_configs_request::AlterConfigsResource {
         resource_type,
         resource_name: text(name),
@@ -393,10 +393,10 @@ fn send_all(peer: &mut impl Peer, id: Uuid) -> BTreeMap<String, String> {
         validate_only: true,
         ..Default::default()
     };
-    ask!(1, alter(resource(2, "river")), " of a topic");
-    ask!(1, alter(resource(4, "")), " of brokers");
-    ask!(1, alter(resource(8, "1")), " of a log");
-    ask!(1, alter(resource(32, "team")), " of a group");
+    call!(1, alter(resource(2, "river")), " of a topic");
+    call!(1, alter(resource(4, "")), " of brokers");
+    call!(1, alter(resource(8, "1")), " of a log");
+    call!(1, alter(resource(32, "team")), " of a group");
     let topic = alter_replica_log_dirs_request::AlterReplicaLogDirTopic {
         name: text("river"),
         partitions: partition(0),
@@ -407,19 +407,19 @@ fn send_all(peer: &mut impl Peer, id: Uuid) -> BTreeMap<String, String> {
         topics: vec![topic],
         ..Default::default()
     };
-    ask!(2, AlterReplicaLogDirsRequest { dirs: vec![dir], ..Default::default() });
-    ask!(4, DescribeLogDirsRequest { topics: Some(Vec::new()), ..Default::default() });
+    call!(2, AlterReplicaLogDirsRequest { dirs: vec![dir], ..Default::default() });
+    call!(4, DescribeLogDirsRequest { topics: Some(Vec::new()), ..Default::default() });
     let topic =
         create_partitions_request::CreatePartitionsTopic { name: text("river"), count: 2, ..Default::default() };
-    ask!(
+    call!(
         3,
         CreatePartitionsRequest { topics: vec![topic], timeout_ms: 1000, validate_only: true, ..Default::default() }
     );
-    ask!(2, DeleteGroupsRequest { groups_names: vec![text("nobody")], ..Default::default() });
+    call!(2, DeleteGroupsRequest { groups_names: vec![text("nobody")], ..Default::default() });
     let part = offset_delete_request::OffsetDeleteRequestPartition { partition_index: 7 };
     let topic = offset_delete_request::OffsetDeleteRequestTopic { name: text("river"), partitions: vec![part] };
-    ask!(0, OffsetDeleteRequest { group_id: text("team"), topics: vec![topic] });
-    ask!(
+    call!(0, OffsetDeleteRequest { group_id: text("team"), topics: vec![topic] });
+    call!(
         1,
         DescribeClusterRequest { include_cluster_authorized_operations: true, endpoint_type: 1, ..Default::default() }
     );
@@ -428,10 +428,10 @@ fn send_all(peer: &mut impl Peer, id: Uuid) -> BTreeMap<String, String> {
         partition_indexes: partition(0),
         ..Default::default()
     };
-    ask!(0, DescribeProducersRequest { topics: vec![topic], ..Default::default() });
-    ask!(0, DescribeTransactionsRequest { transactional_ids: vec![text("pay")], ..Default::default() });
-    ask!(1, ListTransactionsRequest { duration_filter: -1, ..Default::default() });
-    ask!(1, ListConfigResourcesRequest { resource_types: vec![16], ..Default::default() });
+    call!(0, DescribeProducersRequest { topics: vec![topic], ..Default::default() });
+    call!(0, DescribeTransactionsRequest { transactional_ids: vec![text("pay")], ..Default::default() });
+    call!(1, ListTransactionsRequest { duration_filter: -1, ..Default::default() });
+    call!(1, ListConfigResourcesRequest { resource_types: vec![16], ..Default::default() });
     let topics = |names: &[&str]| DescribeTopicPartitionsRequest {
         topics: names
             .iter()
@@ -440,27 +440,27 @@ fn send_all(peer: &mut impl Peer, id: Uuid) -> BTreeMap<String, String> {
         response_partition_limit: 100,
         ..Default::default()
     };
-    ask!(0, topics(&[]), " all");
-    ask!(0, topics(&["river"]));
-    ask!(0, topics(&["dry"]), " dry");
+    call!(0, topics(&[]), " all");
+    call!(0, topics(&["river"]));
+    call!(0, topics(&["dry"]), " dry");
     let topic =
         elect_leaders_request::TopicPartitions { topic: text("river"), partitions: partition(0), ..Default::default() };
-    ask!(2, ElectLeadersRequest { topic_partitions: Some(vec![topic]), timeout_ms: 1000, ..Default::default() });
+    call!(2, ElectLeadersRequest { topic_partitions: Some(vec![topic]), timeout_ms: 1000, ..Default::default() });
     let part = alter_partition_reassignments_request::ReassignablePartition { replicas: None, ..Default::default() };
     let topic = alter_partition_reassignments_request::ReassignableTopic {
         name: text("river"),
         partitions: vec![part],
         ..Default::default()
     };
-    ask!(0, AlterPartitionReassignmentsRequest { topics: vec![topic], timeout_ms: 1000, ..Default::default() });
-    ask!(0, ListPartitionReassignmentsRequest { topics: None, timeout_ms: 1000, ..Default::default() });
+    call!(0, AlterPartitionReassignmentsRequest { topics: vec![topic], timeout_ms: 1000, ..Default::default() });
+    call!(0, ListPartitionReassignmentsRequest { topics: None, timeout_ms: 1000, ..Default::default() });
     let feature = update_features_request::FeatureUpdateKey {
         feature: text("no.such"),
         max_version_level: 1,
         upgrade_type: 1,
         ..Default::default()
     };
-    ask!(
+    call!(
         1,
         UpdateFeaturesRequest {
             feature_updates: vec![feature],
@@ -469,33 +469,33 @@ fn send_all(peer: &mut impl Peer, id: Uuid) -> BTreeMap<String, String> {
             ..Default::default()
         }
     );
-    ask!(0, UnregisterBrokerRequest { broker_id: 99, ..Default::default() });
+    call!(0, UnregisterBrokerRequest { broker_id: 99, ..Default::default() });
     let topic = describe_quorum_request::TopicData {
         topic_name: text("__cluster_metadata"),
         partitions: vec![Default::default()],
         ..Default::default()
     };
-    ask!(1, DescribeQuorumRequest { topics: vec![topic], ..Default::default() });
-    ask!(
+    call!(1, DescribeQuorumRequest { topics: vec![topic], ..Default::default() });
+    call!(
         0,
         AddRaftVoterRequest { cluster_id: Some(text("another")), voter_id: 9, timeout_ms: 1000, ..Default::default() }
     );
-    ask!(0, RemoveRaftVoterRequest { cluster_id: Some(text("another")), voter_id: 9, ..Default::default() });
+    call!(0, RemoveRaftVoterRequest { cluster_id: Some(text("another")), voter_id: 9, ..Default::default() });
     let user = describe_user_scram_credentials_request::UserName { name: text("nobody"), ..Default::default() };
-    ask!(0, DescribeUserScramCredentialsRequest { users: Some(vec![user]), ..Default::default() });
+    call!(0, DescribeUserScramCredentialsRequest { users: Some(vec![user]), ..Default::default() });
     let deletion = alter_user_scram_credentials_request::ScramCredentialDeletion {
         name: text("nobody"),
         mechanism: 1,
         ..Default::default()
     };
-    ask!(0, AlterUserScramCredentialsRequest { deletions: vec![deletion], ..Default::default() });
-    ask!(1, DescribeClientQuotasRequest::default());
+    call!(0, AlterUserScramCredentialsRequest { deletions: vec![deletion], ..Default::default() });
+    call!(1, DescribeClientQuotasRequest::default());
     let (entity_type, entity_name) = (text("user"), Some(text("nobody")));
     let entity = alter_client_quotas_request::EntityData { entity_type, entity_name, ..Default::default() };
     let op =
         alter_client_quotas_request::OpData { key: text("producer_byte_rate"), remove: true, ..Default::default() };
     let entry = alter_client_quotas_request::EntryData { entity: vec![entity], ops: vec![op], ..Default::default() };
-    ask!(1, AlterClientQuotasRequest { entries: vec![entry], validate_only: true, ..Default::default() });
+    call!(1, AlterClientQuotasRequest { entries: vec![entry], validate_only: true, ..Default::default() });
 
     // The group does not exist and the member has an epoch, so an authorized request changes nothing.
     let (group_id, member_id, member_epoch) = (|| text("nobody"), || text("AAAAAAAAAAAAAAAAAAAAEA"), 1);
@@ -508,15 +508,15 @@ fn send_all(peer: &mut impl Peer, id: Uuid) -> BTreeMap<String, String> {
     let share =
         ShareGroupHeartbeatRequest { group_id: group_id(), member_id: member_id(), member_epoch, ..Default::default() };
     let subscribed_topic_names = Some(vec![text("river")]);
-    ask!(1, consumer.clone());
-    ask!(
+    call!(1, consumer.clone());
+    call!(
         1,
         ConsumerGroupHeartbeatRequest { subscribed_topic_names: subscribed_topic_names.clone(), ..consumer },
         " to a topic"
     );
-    ask!(1, share.clone());
-    ask!(1, ShareGroupHeartbeatRequest { subscribed_topic_names, ..share }, " to a topic");
-    ask!(
+    call!(1, share.clone());
+    call!(1, ShareGroupHeartbeatRequest { subscribed_topic_names, ..share }, " to a topic");
+    call!(
         0,
         StreamsGroupHeartbeatRequest {
             group_id: group_id(),
@@ -525,12 +525,12 @@ fn send_all(peer: &mut impl Peer, id: Uuid) -> BTreeMap<String, String> {
             ..Default::default()
         }
     );
-    ask!(1, ConsumerGroupDescribeRequest { group_ids: vec![group_id()], ..Default::default() });
-    ask!(1, ShareGroupDescribeRequest { group_ids: vec![group_id()], ..Default::default() });
-    ask!(0, StreamsGroupDescribeRequest { group_ids: vec![group_id()], ..Default::default() });
+    call!(1, ConsumerGroupDescribeRequest { group_ids: vec![group_id()], ..Default::default() });
+    call!(1, ShareGroupDescribeRequest { group_ids: vec![group_id()], ..Default::default() });
+    call!(0, StreamsGroupDescribeRequest { group_ids: vec![group_id()], ..Default::default() });
     let (group, member, share_session_epoch) = (|| Some(group_id()), || Some(member_id()), 1);
-    ask!(2, ShareFetchRequest { group_id: group(), member_id: member(), share_session_epoch, ..Default::default() });
-    ask!(
+    call!(2, ShareFetchRequest { group_id: group(), member_id: member(), share_session_epoch, ..Default::default() });
+    call!(
         2,
         ShareAcknowledgeRequest { group_id: group(), member_id: member(), share_session_epoch, ..Default::default() }
     );
@@ -539,27 +539,27 @@ fn send_all(peer: &mut impl Peer, id: Uuid) -> BTreeMap<String, String> {
         topics: None,
         ..Default::default()
     };
-    ask!(1, DescribeShareGroupOffsetsRequest { groups: vec![group], ..Default::default() });
-    ask!(0, AlterShareGroupOffsetsRequest { group_id: text("team"), ..Default::default() });
+    call!(1, DescribeShareGroupOffsetsRequest { groups: vec![group], ..Default::default() });
+    call!(0, AlterShareGroupOffsetsRequest { group_id: text("team"), ..Default::default() });
     let topic = delete_share_group_offsets_request::DeleteShareGroupOffsetsRequestTopic {
         topic_name: text("river"),
         ..Default::default()
     };
-    ask!(0, DeleteShareGroupOffsetsRequest { group_id: group_id(), topics: vec![topic], ..Default::default() });
-    ask!(6, FindCoordinatorRequest { coordinator_keys: vec![text("no key")], ..find(2) }, " of share state");
+    call!(0, DeleteShareGroupOffsetsRequest { group_id: group_id(), topics: vec![topic], ..Default::default() });
+    call!(6, FindCoordinatorRequest { coordinator_keys: vec![text("no key")], ..find(2) }, " of share state");
     // A negative partition, which the share coordinator rejects.
-    macro_rules! ask_share_state {
+    macro_rules! call_share_state {
         ($request:ident, $module:ident :: $topic:ident) => {
             let partitions = vec![$module::PartitionData { partition: -1, ..Default::default() }];
             let topics = vec![$module::$topic { topic_id: id, partitions, ..Default::default() }];
-            ask!(0, $request { group_id: group_id(), topics, ..Default::default() });
+            call!(0, $request { group_id: group_id(), topics, ..Default::default() });
         };
     }
-    ask_share_state!(InitializeShareGroupStateRequest, initialize_share_group_state_request::InitializeStateData);
-    ask_share_state!(ReadShareGroupStateRequest, read_share_group_state_request::ReadStateData);
-    ask_share_state!(WriteShareGroupStateRequest, write_share_group_state_request::WriteStateData);
-    ask_share_state!(DeleteShareGroupStateRequest, delete_share_group_state_request::DeleteStateData);
-    ask_share_state!(ReadShareGroupStateSummaryRequest, read_share_group_state_summary_request::ReadStateSummaryData);
+    call_share_state!(InitializeShareGroupStateRequest, initialize_share_group_state_request::InitializeStateData);
+    call_share_state!(ReadShareGroupStateRequest, read_share_group_state_request::ReadStateData);
+    call_share_state!(WriteShareGroupStateRequest, write_share_group_state_request::WriteStateData);
+    call_share_state!(DeleteShareGroupStateRequest, delete_share_group_state_request::DeleteStateData);
+    call_share_state!(ReadShareGroupStateSummaryRequest, read_share_group_state_summary_request::ReadStateSummaryData);
     responses
 }
 
@@ -617,7 +617,7 @@ fn record_responses(peer: &mut impl Peer) -> String {
         configs: vec![forever.clone()],
         ..Default::default()
     };
-    let created = peer.ask(
+    let created = peer.exchange(
         false,
         7,
         &CreateTopicsRequest { topics: vec![new("river")], timeout_ms: 10_000, ..Default::default() },
@@ -625,7 +625,7 @@ fn record_responses(peer: &mut impl Peer) -> String {
     let id = created.topics[0].topic_id;
     for (key_type, key) in [(0, text("team")), (1, text("team")), (2, text(&format!("team:{id}:0")))] {
         let find = FindCoordinatorRequest { key_type, coordinator_keys: vec![key], ..Default::default() };
-        while !peer.ask(false, 6, &find).coordinators[0].error_code.is_ok() {
+        while !peer.exchange(false, 6, &find).coordinators[0].error_code.is_ok() {
             peer.settle();
         }
     }
@@ -646,17 +646,17 @@ fn record_responses(peer: &mut impl Peer) -> String {
         topics: vec![topic],
         ..Default::default()
     };
-    while !peer.ask(false, 8, &commit).topics[0].partitions[0].error_code.is_ok() {
+    while !peer.exchange(false, 8, &commit).topics[0].partitions[0].error_code.is_ok() {
         peer.settle();
     }
     let init =
         InitProducerIdRequest { transactional_id: None, producer_id: -1, producer_epoch: -1, ..Default::default() };
-    while !peer.ask(false, 4, &init).error_code.is_ok() {
+    while !peer.exchange(false, 4, &init).error_code.is_ok() {
         peer.settle();
     }
     // From here on the guest has no permissions.
     let creations = RULES.iter().map(|rule| allow(rule, 2, "127.0.0.1")).collect();
-    peer.ask(false, 2, &CreateAclsRequest { creations, ..Default::default() });
+    peer.exchange(false, 2, &CreateAclsRequest { creations, ..Default::default() });
     peer.settle();
     let nothing = send_all(peer, id);
     let mut transcript = "nothing\n".to_owned();
@@ -667,7 +667,7 @@ fn record_responses(peer: &mut impl Peer) -> String {
     for (rule, kind) in RULES.iter().zip(types) {
         for operation in rule.2 {
             let creations = vec![allow(rule, *operation, "127.0.0.2")];
-            peer.ask(false, 2, &CreateAclsRequest { creations, ..Default::default() });
+            peer.exchange(false, 2, &CreateAclsRequest { creations, ..Default::default() });
             peer.settle();
             writeln!(transcript, "{} {kind}", OPERATIONS[usize::try_from(*operation).expect("few")])
                 .expect("writing to a string does not fail");
@@ -684,7 +684,7 @@ fn record_responses(peer: &mut impl Peer) -> String {
                 permission_type: 1,
                 ..Default::default()
             };
-            peer.ask(false, 2, &DeleteAclsRequest { filters: vec![filter], ..Default::default() });
+            peer.exchange(false, 2, &DeleteAclsRequest { filters: vec![filter], ..Default::default() });
             peer.settle();
         }
     }
@@ -714,7 +714,7 @@ fn closed() -> Ours {
     let connections = [world.connect(1), world.connect_from(2, "127.0.0.2:1000")];
     let mut ours = Ours(world, connections);
     let creations = RULES.iter().map(|rule| allow(rule, 2, "127.0.0.1")).collect();
-    ours.ask(false, 2, &CreateAclsRequest { creations, ..Default::default() });
+    ours.exchange(false, 2, &CreateAclsRequest { creations, ..Default::default() });
     ours
 }
 
@@ -724,9 +724,9 @@ fn acl_requests_fail_without_an_authorizer() {
     let connection = world.connect(1);
     let requested =
         DescribeAclsRequest { resource_type_filter: 1, operation: 1, permission_type: 1, ..Default::default() };
-    assert_eq!(world.ask(connection, 2, &requested).error_code, ErrorCode::SECURITY_DISABLED);
+    assert_eq!(world.exchange(connection, 2, &requested).error_code, ErrorCode::SECURITY_DISABLED);
     let create = CreateAclsRequest { creations: vec![allow(&RULES[0], 3, "*")], ..Default::default() };
-    assert_eq!(world.ask(connection, 2, &create).results[0].error_code, ErrorCode::SECURITY_DISABLED);
+    assert_eq!(world.exchange(connection, 2, &create).results[0].error_code, ErrorCode::SECURITY_DISABLED);
 }
 
 #[test]
@@ -735,8 +735,8 @@ fn automatic_topic_creation_needs_create_permission() {
     let requested = MetadataRequest { topics: Some(topic_names(&["spring"])), ..Default::default() };
     let mut under = |operation| {
         let creations = vec![allow(&RULES[0], operation, "127.0.0.2")];
-        ours.ask(false, 2, &CreateAclsRequest { creations, ..Default::default() });
-        ours.ask(true, 9, &requested).topics[0].error_code
+        ours.exchange(false, 2, &CreateAclsRequest { creations, ..Default::default() });
+        ours.exchange(true, 9, &requested).topics[0].error_code
     };
     assert_eq!([8, 5].map(&mut under), [ErrorCode::TOPIC_AUTHORIZATION_FAILED, ErrorCode::NONE]);
 }
@@ -760,15 +760,15 @@ fn a_forwarded_request_does_not_get_the_permissions_of_the_forwarding_node() {
             client_host_address: Bytes::copy_from_slice(&host),
             ..Default::default()
         };
-        let answer = ours.ask(is_guest, 0, &envelope);
+        let answer = ours.exchange(is_guest, 0, &envelope);
         let Some(data) = answer.response_data.filter(|_| answer.error_code.is_ok()) else { return answer.error_code };
         let mut reader = types::codec::Reader::new(data);
         wire::ResponseHeader::decode(&mut reader, 1).expect("a header");
         CreateTopicsRequest::decode_response(&mut reader, 7).expect("a response").topics[0].error_code
     };
-    assert_eq!(ask(false, [127, 0, 0, 1]), ErrorCode::NONE);
-    assert_eq!(ask(false, [127, 0, 0, 2]), ErrorCode::TOPIC_AUTHORIZATION_FAILED);
-    assert_eq!(ask(true, [127, 0, 0, 1]), ErrorCode::CLUSTER_AUTHORIZATION_FAILED);
+    assert_eq!(exchange(false, [127, 0, 0, 1]), ErrorCode::NONE);
+    assert_eq!(exchange(false, [127, 0, 0, 2]), ErrorCode::TOPIC_AUTHORIZATION_FAILED);
+    assert_eq!(exchange(true, [127, 0, 0, 1]), ErrorCode::CLUSTER_AUTHORIZATION_FAILED);
 }
 
 #[expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "requests to a real Kafka need sockets")]
@@ -779,7 +779,7 @@ pub mod recorder {
     pub struct Kafka(pub [std::net::TcpStream; 2], pub i32);
 
     impl Peer for Kafka {
-        fn ask<C: Call>(&mut self, is_guest: bool, version: i16, request: &C) -> C::Response {
+        fn exchange<C: Call>(&mut self, is_guest: bool, version: i16, request: &C) -> C::Response {
             use std::io::{Read, Write};
             self.1 += 1;
             let stream = &mut self.0[usize::from(is_guest)];

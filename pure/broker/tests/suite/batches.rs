@@ -46,14 +46,14 @@ fn offset_at(world: &mut Brokers, timestamp: i64) -> (ErrorCode, i64) {
         list_offsets_request::ListOffsetsTopic { name: Text::from("t"), partitions: vec![part], ..Default::default() };
     let request = ListOffsetsRequest { replica_id: -1, topics: vec![topic], ..Default::default() };
     let connection = world.connect(3);
-    let response = world.ask(connection, 7, &request);
+    let response = world.exchange(connection, 7, &request);
     let part = &response.topics[0].partitions[0];
     (part.error_code, part.offset)
 }
 
 fn send(world: &mut Brokers, batch: Vec<u8>) -> (ErrorCode, i64) {
     let connection = world.connect(4);
-    let response = world.ask(connection, 9, &produce("t", 0, -1, Bytes::from(batch)));
+    let response = world.exchange(connection, 9, &produce("t", 0, -1, Bytes::from(batch)));
     let part = &response.responses[0].partition_responses[0];
     (part.error_code, part.base_offset)
 }
@@ -71,7 +71,7 @@ fn an_unreadable_batch_fails_only_its_timestamp_lookup() {
     }
     assert_eq!(send(&mut world, keyed(Codec::Gzip, &[("k", "two")])), (ErrorCode::NONE, 1));
     let connection = world.connect(5);
-    let fetched = world.ask(connection, 12, &fetch("t", 1, 1, 0));
+    let fetched = world.exchange(connection, 12, &fetch("t", 1, 1, 0));
     assert_eq!(crate::requests::values(&fetched), ["two"]);
     assert!(!world.lines.iter().any(|line| line.contains("offline")), "{:?}", world.lines);
 }
@@ -90,13 +90,13 @@ fn compaction_leaves_an_unreadable_batch_unchanged() {
     }
     world.sleep_ms(120_000);
     let connection = world.connect(5);
-    let fetched = world.ask(connection, 12, &fetch("t", 1, 2, 0));
+    let fetched = world.exchange(connection, 12, &fetch("t", 1, 2, 0));
     assert_eq!(
         crate::requests::values(&fetched),
         ["newer"],
         "the others are gone, and the newest is in the next segment"
     );
-    let fetched = world.ask(connection, 12, &fetch("t", 1, 0, 0));
+    let fetched = world.exchange(connection, 12, &fetch("t", 1, 0, 0));
     let Some(Records::Bytes(bytes)) = &fetched.responses[0].partitions[0].records else { panic!("no records") };
     assert_eq!(Batches::new(bytes).next().expect("a batch").expect("a whole one").0.record_count, 2);
     assert!(!world.lines.iter().any(|line| line.contains("offline")), "{:?}", world.lines);
@@ -167,7 +167,7 @@ fn lookups_and_retention_use_record_timestamps_despite_a_wrong_max_timestamp() {
         assert_eq!(offset_at(&mut world, NOW), (ErrorCode::NONE, 0), "{claimed}");
         assert_eq!(offset_at(&mut world, NOW + 1), (ErrorCode::NONE, -1), "{claimed}");
         let connection = world.connect(5);
-        assert_eq!(crate::requests::values(&world.ask(connection, 12, &fetch("t", 1, 0, 0))), ["fresh", "fresh"]);
+        assert_eq!(crate::requests::values(&world.exchange(connection, 12, &fetch("t", 1, 0, 0))), ["fresh", "fresh"]);
     }
 }
 
@@ -182,7 +182,7 @@ fn a_batch_may_decompress_to_more_than_the_memory_limit() {
     assert_eq!(send(&mut world, batch.to_vec()), (ErrorCode::NONE, 0));
     assert_eq!(offset_at(&mut world, NOW + 1), (ErrorCode::NONE, 1));
     let connection = world.connect(5);
-    let fetched = world.ask(connection, 12, &fetch("t", 1, 0, 0));
+    let fetched = world.exchange(connection, 12, &fetch("t", 1, 0, 0));
     let Some(Records::Bytes(bytes)) = &fetched.responses[0].partitions[0].records else { panic!("no records") };
     assert_eq!(bytes[HEADER_BYTES..], batch[HEADER_BYTES..]);
 }

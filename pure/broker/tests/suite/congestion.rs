@@ -42,7 +42,7 @@ fn response(brokers: &mut Brokers, connection: ConnId) -> Option<ErrorCode> {
 }
 
 fn warns(brokers: &mut Brokers) -> bool {
-    brokers.ailments(1).iter().any(|issue| issue.kind == "congested_disk" && !issue.hinders)
+    brokers.health_issues(1).iter().any(|issue| issue.kind == "congested_disk" && !issue.hinders)
 }
 
 #[test]

@@ -60,8 +60,8 @@ pub fn describe() -> ConsumerGroupDescribeRequest {
 
 fn start(partitions: i32, settings: &[(&str, &str)]) -> Brokers {
     let mut brokers = Brokers::start(1, 1, 2, &[&[ONE_PARTITION], settings].concat());
-    assert_eq!(brokers.ask(1, 7, &create("t", partitions)).topics[0].error_code, ErrorCode::NONE);
-    brokers.ask(1, 3, &find());
+    assert_eq!(brokers.exchange(1, 7, &create("t", partitions)).topics[0].error_code, ErrorCode::NONE);
+    brokers.exchange(1, 3, &find());
     brokers.sleep_ms(1000);
     brokers
 }
@@ -84,7 +84,7 @@ impl Members {
         while !is_done(self) && brokers.now.at.ms_since(start) < ms {
             let (due, member) = self.all.iter_mut().min_by_key(|(due, _)| *due).expect("there are members");
             brokers.sleep_ms((*due).max(brokers.now.at).ms_since(brokers.now.at));
-            let response = brokers.ask(1, 1, &*member);
+            let response = brokers.exchange(1, 1, &*member);
             let wait_ms = if follow(member, &response) { 0 } else { response.heartbeat_interval_ms };
             *due = brokers.now.at.plus_ms(wait_ms.try_into().expect("an interval is not negative"));
             self.heartbeats += 1;
@@ -116,22 +116,22 @@ fn a_51st_member_has_partitions_in_a_third_of_kafkas_time() {
 fn a_group_survives_a_restart_and_follows_new_partitions() {
     let mut brokers = start(2, &[]);
     let mut member = ConsumerGroupHeartbeatRequest { member_id: Text::default(), ..join("") };
-    assert_eq!(brokers.ask(1, 1, &member).error_code, ErrorCode::INVALID_REQUEST);
-    let response = brokers.ask(1, 0, &member);
+    assert_eq!(brokers.exchange(1, 1, &member).error_code, ErrorCode::INVALID_REQUEST);
+    let response = brokers.exchange(1, 0, &member);
     follow(&mut member, &response);
     member.member_id = response.member_id.unwrap();
-    let before = brokers.ask(1, 1, &describe());
+    let before = brokers.exchange(1, 1, &describe());
     assert_eq!((&*before.groups[0].group_state, before.groups[0].members[0].member_type), ("Stable", 1));
     brokers.restart(1, &[0]);
     brokers.sleep_ms(10_000);
-    assert_eq!(brokers.ask(1, 1, &describe()), before);
-    assert_eq!(brokers.ask(1, 0, &member).member_epoch, member.member_epoch);
+    assert_eq!(brokers.exchange(1, 1, &describe()), before);
+    assert_eq!(brokers.exchange(1, 0, &member).member_epoch, member.member_epoch);
 
     let (name, assignments) = ("t".into(), None);
     let topic = create_partitions_request::CreatePartitionsTopic { name, count: 3, assignments, ..Default::default() };
-    brokers.ask(1, 3, &CreatePartitionsRequest { topics: vec![topic], timeout_ms: 1000, ..Default::default() });
+    brokers.exchange(1, 3, &CreatePartitionsRequest { topics: vec![topic], timeout_ms: 1000, ..Default::default() });
     brokers.sleep_ms(100);
-    let response = brokers.ask(1, 0, &member);
+    let response = brokers.exchange(1, 0, &member);
     follow(&mut member, &response);
     assert_eq!(owned(&member), 3);
 }
@@ -152,9 +152,9 @@ fn topics_need_describe_permission_by_name_and_by_pattern() {
     let settings = [ONE_PARTITION, authorizer, ("allow.everyone.if.no.acl.found", "true")];
     let mut world = Brokers::single(MemoryDisk::new(1), 2, &settings);
     let (admin, user) = (world.connect(1), world.connect_from(2, "127.0.0.2:1000"));
-    world.ask(admin, 7, &create("t", 1));
-    world.ask(admin, 7, &create("u", 2));
-    world.ask(admin, 3, &find());
+    world.exchange(admin, 7, &create("t", 1));
+    world.exchange(admin, 7, &create("u", 2));
+    world.exchange(admin, 3, &find());
     let only_admin = create_acls_request::AclCreation {
         resource_type: 2,
         resource_name: "t".into(),
@@ -165,20 +165,20 @@ fn topics_need_describe_permission_by_name_and_by_pattern() {
         permission_type: 3,
         ..Default::default()
     };
-    world.ask(admin, 2, &CreateAclsRequest { creations: vec![only_admin], ..Default::default() });
-    assert_eq!(world.ask(user, 1, &join("a")).error_code, ErrorCode::TOPIC_AUTHORIZATION_FAILED);
+    world.exchange(admin, 2, &CreateAclsRequest { creations: vec![only_admin], ..Default::default() });
+    assert_eq!(world.exchange(user, 1, &join("a")).error_code, ErrorCode::TOPIC_AUTHORIZATION_FAILED);
 
     let mut member = join("a");
     (member.subscribed_topic_names, member.subscribed_topic_regex) = (None, Some("[tu]".into()));
     for _ in 0..2 {
-        let response = world.ask(user, 1, &member);
+        let response = world.exchange(user, 1, &member);
         follow(&mut member, &response);
         world.sleep_ms(1000);
     }
     assert_eq!(owned(&member), 2);
-    assert_eq!(world.ask(user, 1, &describe()).groups[0].error_code, ErrorCode::NONE);
-    assert_eq!(world.ask(admin, 1, &join("b")).error_code, ErrorCode::NONE);
-    let hidden = &world.ask(user, 1, &describe()).groups[0];
+    assert_eq!(world.exchange(user, 1, &describe()).groups[0].error_code, ErrorCode::NONE);
+    assert_eq!(world.exchange(admin, 1, &join("b")).error_code, ErrorCode::NONE);
+    let hidden = &world.exchange(user, 1, &describe()).groups[0];
     assert_eq!((hidden.error_code, hidden.members.len()), (ErrorCode::TOPIC_AUTHORIZATION_FAILED, 0));
 }
 
@@ -186,14 +186,14 @@ fn topics_need_describe_permission_by_name_and_by_pattern() {
 fn an_existing_group_is_described_while_the_protocol_is_disabled() {
     let mut world = Brokers::single(MemoryDisk::new(1), 2, &[ONE_PARTITION]);
     let connection = world.connect(1);
-    world.ask(connection, 3, &find());
+    world.exchange(connection, 3, &find());
     world.sleep_ms(1000);
-    assert_eq!(world.ask(connection, 1, &join("a")).error_code, ErrorCode::NONE);
+    assert_eq!(world.exchange(connection, 1, &join("a")).error_code, ErrorCode::NONE);
     let world = &mut Brokers::single(world.shut_down(), 2, &[("group.coordinator.rebalance.protocols", "classic")]);
     let connection = world.connect(1);
     world.sleep_ms(1000);
     let request = ConsumerGroupDescribeRequest { group_ids: vec!["g".into(), "unknown".into()], ..describe() };
-    let groups = world.ask(connection, 1, &request).groups;
+    let groups = world.exchange(connection, 1, &request).groups;
     assert_eq!((groups[0].error_code, groups[0].members.len()), (ErrorCode::NONE, 1));
     assert_eq!(groups[1].error_code, ErrorCode::UNSUPPORTED_VERSION);
 }

@@ -65,9 +65,9 @@ fn a_pause_of_the_whole_process_is_not_a_stuck_shard() {
 fn leaders_of_new_topic(brokers: &mut Brokers, name: &'static str) -> Vec<i32> {
     let topic = CreatableTopic { name: name.into(), num_partitions: 2, replication_factor: 1, ..Default::default() };
     let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 1000, ..Default::default() };
-    assert_eq!(brokers.ask(1, 7, &request).topics[0].error_code, ErrorCode::NONE);
+    assert_eq!(brokers.exchange(1, 7, &request).topics[0].error_code, ErrorCode::NONE);
     let topic = MetadataRequestTopic { name: Some(name.into()), ..Default::default() };
-    let response = brokers.ask(1, 12, &MetadataRequest { topics: Some(vec![topic]), ..Default::default() });
+    let response = brokers.exchange(1, 12, &MetadataRequest { topics: Some(vec![topic]), ..Default::default() });
     let mut leaders: Vec<i32> = response.topics[0].partitions.iter().map(|partition| partition.leader_id).collect();
     leaders.sort_unstable();
     leaders

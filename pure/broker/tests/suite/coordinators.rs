@@ -28,9 +28,9 @@ fn cluster() -> Brokers {
         replication_factor: 2,
         ..Default::default()
     };
-    brokers.ask(1, 7, &CreateTopicsRequest { topics: vec![topic], timeout_ms: 1000, ..Default::default() });
+    brokers.exchange(1, 7, &CreateTopicsRequest { topics: vec![topic], timeout_ms: 1000, ..Default::default() });
     for key_type in [0, 1] {
-        brokers.ask(1, 3, &FindCoordinatorRequest { key: ID, key_type, ..Default::default() });
+        brokers.exchange(1, 3, &FindCoordinatorRequest { key: ID, key_type, ..Default::default() });
     }
     brokers.sleep_ms(1000);
     for topic in [&TOPIC, OFFSETS, TRANSACTIONS] {
@@ -44,11 +44,11 @@ fn assign(brokers: &mut Brokers, topic: &str, replicas: &[i32]) -> i32 {
     use alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
     let partitions = vec![ReassignablePartition { replicas: Some(replicas.to_vec()), ..Default::default() }];
     let topics = vec![ReassignableTopic { name: topic.into(), partitions, ..Default::default() }];
-    brokers.ask(1, 0, &AlterPartitionReassignmentsRequest { topics, ..Default::default() });
+    brokers.exchange(1, 0, &AlterPartitionReassignmentsRequest { topics, ..Default::default() });
     brokers.sleep_ms(1000);
-    brokers.ask(1, 2, &ElectLeadersRequest { topic_partitions: None, ..Default::default() });
+    brokers.exchange(1, 2, &ElectLeadersRequest { topic_partitions: None, ..Default::default() });
     brokers.sleep_ms(1000);
-    let topics = brokers.ask(1, 12, &MetadataRequest { topics: None, ..Default::default() }).topics;
+    let topics = brokers.exchange(1, 12, &MetadataRequest { topics: None, ..Default::default() }).topics;
     let found = topics.iter().find(|known| known.name.as_deref() == Some(topic)).expect("the topic exists");
     assert_eq!(found.partitions[0].leader_id, replicas[0]);
     found.partitions[0].leader_epoch
@@ -61,7 +61,7 @@ fn commit(brokers: &mut Brokers, node: i32, group: &str, metadata: &str) -> Erro
         vec![OffsetCommitRequestPartition { committed_offset: 42, committed_metadata, ..Default::default() }];
     let topics = vec![OffsetCommitRequestTopic { name: TOPIC, partitions, ..Default::default() }];
     let request = OffsetCommitRequest { group_id: group.into(), topics, ..Default::default() };
-    brokers.ask(node, 8, &request).topics[0].partitions[0].error_code
+    brokers.exchange(node, 8, &request).topics[0].partitions[0].error_code
 }
 
 fn init() -> InitProducerIdRequest {
@@ -81,13 +81,13 @@ fn add_partition(brokers: &mut Brokers, node: i32, (id, epoch): (i64, i16)) -> E
         v3_and_below_topics: vec![topic],
         ..Default::default()
     };
-    let response = brokers.ask(node, 3, &request);
+    let response = brokers.exchange(node, 3, &request);
     ErrorCode(response.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code)
 }
 
 /// Returns the producer id and epoch.
 fn begin_transaction(brokers: &mut Brokers) -> (i64, i16) {
-    let response = brokers.ask(1, 4, &init());
+    let response = brokers.exchange(1, 4, &init());
     let producer = (response.producer_id, response.producer_epoch);
     assert_eq!(add_partition(brokers, 1, producer), ErrorCode::NONE);
     producer
@@ -112,16 +112,16 @@ fn loading_cluster() -> Brokers {
 fn heartbeats_succeed_while_the_coordinator_loads() {
     let mut brokers = loading_cluster();
     let heartbeat = HeartbeatRequest { group_id: ID, member_id: "unknown".into(), ..Default::default() };
-    assert_eq!(brokers.ask(2, 4, &heartbeat).error_code, ErrorCode::NONE);
-    assert_eq!(brokers.ask(2, 4, &HeartbeatRequest::default()).error_code, ErrorCode::INVALID_GROUP_ID);
-    assert_eq!(brokers.ask(1, 4, &heartbeat).error_code, ErrorCode::NOT_COORDINATOR);
+    assert_eq!(brokers.exchange(2, 4, &heartbeat).error_code, ErrorCode::NONE);
+    assert_eq!(brokers.exchange(2, 4, &HeartbeatRequest::default()).error_code, ErrorCode::INVALID_GROUP_ID);
+    assert_eq!(brokers.exchange(1, 4, &heartbeat).error_code, ErrorCode::NOT_COORDINATOR);
     while brokers.finish_read() {}
-    assert_eq!(brokers.ask(2, 4, &heartbeat).error_code, ErrorCode::UNKNOWN_MEMBER_ID);
+    assert_eq!(brokers.exchange(2, 4, &heartbeat).error_code, ErrorCode::UNKNOWN_MEMBER_ID);
 }
 
 #[test]
 fn sync_group_restarts_the_rebalance_while_the_coordinator_loads() {
-    let response = loading_cluster().ask(2, 3, &SyncGroupRequest { group_id: ID, ..Default::default() });
+    let response = loading_cluster().exchange(2, 3, &SyncGroupRequest { group_id: ID, ..Default::default() });
     assert_eq!(response.error_code, ErrorCode::REBALANCE_IN_PROGRESS);
 }
 
@@ -132,7 +132,7 @@ fn old_txn_offset_commits_get_an_error_they_retry_while_the_coordinator_loads() 
     let topics =
         vec![txn_offset_commit_request::TxnOffsetCommitRequestTopic { name: TOPIC, partitions, ..Default::default() }];
     let request = TxnOffsetCommitRequest { transactional_id: ID, group_id: ID, topics, ..Default::default() };
-    let errors = [1, 2].map(|version| brokers.ask(2, version, &request).topics[0].partitions[0].error_code);
+    let errors = [1, 2].map(|version| brokers.exchange(2, version, &request).topics[0].partitions[0].error_code);
     assert_eq!(errors, [ErrorCode::COORDINATOR_NOT_AVAILABLE, LOADING]);
 }
 
@@ -144,16 +144,16 @@ fn other_requests_report_that_the_coordinator_loads() {
     let describe = DescribeTransactionsRequest { transactional_ids: vec![ID], ..Default::default() };
     let add_offsets = AddOffsetsToTxnRequest { transactional_id: ID, group_id: ID, ..Default::default() };
     let errors = [
-        brokers.ask(2, 5, &join).error_code,
-        brokers.ask(2, 2, &LeaveGroupRequest { group_id: ID, ..Default::default() }).error_code,
+        brokers.exchange(2, 5, &join).error_code,
+        brokers.exchange(2, 2, &LeaveGroupRequest { group_id: ID, ..Default::default() }).error_code,
         commit(&mut brokers, 2, &ID, ""),
-        brokers.ask(2, 0, &OffsetDeleteRequest { group_id: ID, ..Default::default() }).error_code,
-        brokers.ask(2, 4, &init()).error_code,
+        brokers.exchange(2, 0, &OffsetDeleteRequest { group_id: ID, ..Default::default() }).error_code,
+        brokers.exchange(2, 4, &init()).error_code,
         add_partition(&mut brokers, 2, (0, 0)),
-        brokers.ask(2, 3, &add_offsets).error_code,
-        brokers.ask(2, 5, &end((0, 0), true)).error_code,
-        brokers.ask(2, 0, &describe).transaction_states[0].error_code,
-        brokers.ask(2, 0, &ListTransactionsRequest::default()).error_code,
+        brokers.exchange(2, 3, &add_offsets).error_code,
+        brokers.exchange(2, 5, &end((0, 0), true)).error_code,
+        brokers.exchange(2, 0, &describe).transaction_states[0].error_code,
+        brokers.exchange(2, 0, &ListTransactionsRequest::default()).error_code,
     ];
     assert_eq!(errors, [LOADING; 10]);
 }
@@ -164,7 +164,7 @@ fn an_offset_fetch_that_times_out_gets_not_coordinator() {
     brokers.hold(2, 3000);
     assert_eq!(commit(&mut brokers, 1, &ID, ""), ErrorCode::COORDINATOR_NOT_AVAILABLE);
     let fetch = OffsetFetchRequest { group_id: ID, topics: None, ..Default::default() };
-    assert_eq!(brokers.ask(1, 7, &fetch).error_code, ErrorCode::NOT_COORDINATOR);
+    assert_eq!(brokers.exchange(1, 7, &fetch).error_code, ErrorCode::NOT_COORDINATOR);
 }
 
 #[test]
@@ -179,11 +179,11 @@ fn a_read_from_an_earlier_leadership_does_not_skip_records() {
     brokers.slow_reader = Some(2);
     assign(&mut brokers, OFFSETS, &[2, 1]);
     assert!(brokers.finish_read());
-    assert_eq!(brokers.ask(2, 4, &ListGroupsRequest::default()).error_code, LOADING);
+    assert_eq!(brokers.exchange(2, 4, &ListGroupsRequest::default()).error_code, LOADING);
     assign(&mut brokers, OFFSETS, &[1, 2]);
     assign(&mut brokers, OFFSETS, &[2, 1]);
     while brokers.finish_read() {}
-    let listed = brokers.ask(2, 4, &ListGroupsRequest::default());
+    let listed = brokers.exchange(2, 4, &ListGroupsRequest::default());
     assert_eq!((listed.error_code, listed.groups.len()), (ErrorCode::NONE, GROUPS));
 }
 
@@ -199,7 +199,7 @@ fn a_log_that_ends_in_a_compacted_gap_loads() {
     disk.write_small(".kafka_cleanshutdown", br#"{"version":0,"brokerEpoch":1}"#, true).expect("the disk has space");
     brokers.restart(2, &[0]);
     brokers.sleep_ms(5000);
-    let listed = brokers.ask(2, 4, &ListGroupsRequest::default());
+    let listed = brokers.exchange(2, 4, &ListGroupsRequest::default());
     assert_eq!((listed.error_code, listed.groups.len()), (ErrorCode::NONE, 1));
 }
 
@@ -210,11 +210,11 @@ fn markers_carry_the_current_leader_epoch() {
     let current = assign(&mut brokers, TRANSACTIONS, &[1]);
     assert!(current > loaded_in, "removing a replica bumps the epoch and keeps the leader");
     let producer = begin_transaction(&mut brokers);
-    assert_eq!(brokers.ask(1, 5, &end(producer, true)).error_code, ErrorCode::NONE);
+    assert_eq!(brokers.exchange(1, 5, &end(producer, true)).error_code, ErrorCode::NONE);
     brokers.sleep_ms(100);
     let topic =
         describe_producers_request::TopicRequest { name: TOPIC, partition_indexes: vec![0], ..Default::default() };
-    let described = brokers.ask(1, 0, &DescribeProducersRequest { topics: vec![topic], ..Default::default() });
+    let described = brokers.exchange(1, 0, &DescribeProducersRequest { topics: vec![topic], ..Default::default() });
     assert_eq!(described.topics[0].partitions[0].active_producers[0].coordinator_epoch, current);
 }
 
@@ -223,8 +223,8 @@ fn a_producer_aborts_its_timed_out_transaction_and_continues() {
     let mut brokers = cluster();
     let (id, epoch) = begin_transaction(&mut brokers);
     brokers.sleep_ms(6000);
-    let aborted = brokers.ask(1, 5, &end((id, epoch), false));
+    let aborted = brokers.exchange(1, 5, &end((id, epoch), false));
     assert_eq!((aborted.error_code, aborted.producer_id, aborted.producer_epoch), (ErrorCode::NONE, id, epoch + 1));
     assert_eq!(add_partition(&mut brokers, 1, (id, epoch + 1)), ErrorCode::NONE);
-    assert_eq!(brokers.ask(1, 5, &end((id, epoch + 1), true)).error_code, ErrorCode::NONE);
+    assert_eq!(brokers.exchange(1, 5, &end((id, epoch + 1), true)).error_code, ErrorCode::NONE);
 }

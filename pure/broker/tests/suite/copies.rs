@@ -28,7 +28,7 @@ fn create(brokers: &mut Brokers, replicas: &[i32]) {
         ..Default::default()
     };
     let request = CreateTopicsRequest { topics: vec![wanted], timeout_ms: 1000, ..Default::default() };
-    assert_eq!(brokers.ask(1, 7, &request).topics[0].error_code, ErrorCode::NONE);
+    assert_eq!(brokers.exchange(1, 7, &request).topics[0].error_code, ErrorCode::NONE);
     brokers.sleep_ms(1000);
 }
 
@@ -39,7 +39,7 @@ fn produce(brokers: &mut Brokers, node: i32) -> ErrorCode {
     let data = PartitionProduceData { index: 0, records: Some(Records::Bytes(builder.finish())), ..Default::default() };
     let topic = TopicProduceData { name: Text::from("t"), partition_data: vec![data], ..Default::default() };
     let request = ProduceRequest { acks: -1, timeout_ms: 5000, topic_data: vec![topic], ..Default::default() };
-    brokers.ask(node, 9, &request).responses[0].partition_responses[0].error_code
+    brokers.exchange(node, 9, &request).responses[0].partition_responses[0].error_code
 }
 
 /// The leader's high watermark.
@@ -47,14 +47,14 @@ fn count(brokers: &mut Brokers, node: i32) -> Result<i64, ErrorCode> {
     let part = ListOffsetsPartition { timestamp: -1, current_leader_epoch: -1, ..Default::default() };
     let topics = vec![ListOffsetsTopic { name: Text::from("t"), partitions: vec![part], ..Default::default() }];
     let request = ListOffsetsRequest { replica_id: -1, topics, ..Default::default() };
-    let response = brokers.ask(node, 5, &request).topics[0].partitions[0].clone();
+    let response = brokers.exchange(node, 5, &request).topics[0].partitions[0].clone();
     if response.error_code.is_ok() { Ok(response.offset) } else { Err(response.error_code) }
 }
 
 fn partition(brokers: &mut Brokers) -> MetadataResponsePartition {
     let topic = MetadataRequestTopic { name: Some(Text::from("t")), ..Default::default() };
     let request = MetadataRequest { topics: Some(vec![topic]), ..Default::default() };
-    brokers.ask(1, 12, &request).topics.remove(0).partitions.remove(0)
+    brokers.exchange(1, 12, &request).topics.remove(0).partitions.remove(0)
 }
 
 fn set_minimum(brokers: &mut Brokers, kind: i8, name: &str, value: &str) -> (ErrorCode, Option<Text>) {
@@ -70,7 +70,7 @@ fn set_minimum(brokers: &mut Brokers, kind: i8, name: &str, value: &str) -> (Err
         ..Default::default()
     };
     let request = IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() };
-    let response = brokers.ask(1, 1, &request).responses.remove(0);
+    let response = brokers.exchange(1, 1, &request).responses.remove(0);
     (response.error_code, response.error_message)
 }
 
@@ -78,7 +78,7 @@ fn reassign(brokers: &mut Brokers, replicas: &[i32]) {
     let partition = ReassignablePartition { replicas: Some(replicas.to_vec()), ..Default::default() };
     let topics = vec![ReassignableTopic { name: Text::from("t"), partitions: vec![partition], ..Default::default() }];
     let request = AlterPartitionReassignmentsRequest { topics, timeout_ms: 5000, ..Default::default() };
-    let response = brokers.ask(1, 0, &request);
+    let response = brokers.exchange(1, 0, &request);
     assert_eq!(response.responses[0].partitions[0].error_code, ErrorCode::NONE);
     brokers.sleep_ms(1000);
 }

@@ -23,7 +23,7 @@ pub fn create(brokers: &mut Brokers, topic: &str, partitions: i32, replicas: i16
         ..Default::default()
     };
     let request = CreateTopicsRequest { topics: vec![wanted], timeout_ms: 1000, ..Default::default() };
-    let response = brokers.ask(1, 7, &request);
+    let response = brokers.exchange(1, 7, &request);
     assert_eq!(response.topics[0].error_code, ErrorCode::NONE, "{:?}", response.topics[0].error_message);
     brokers.sleep_ms(1000);
 }
@@ -48,7 +48,7 @@ fn produce_record(
     };
     let topic = TopicProduceData { name: Text::from(topic), partition_data: vec![data], ..Default::default() };
     let request = ProduceRequest { acks: -1, timeout_ms: 5000, topic_data: vec![topic], ..Default::default() };
-    brokers.ask(node, 9, &request).responses[0].partition_responses[0].error_code
+    brokers.exchange(node, 9, &request).responses[0].partition_responses[0].error_code
 }
 
 /// All values of a partition.
@@ -79,7 +79,7 @@ pub fn fetch_from(
     };
     let topics = vec![FetchTopic { topic: Text::from(topic), partitions: vec![part], ..Default::default() }];
     let request = FetchRequest { max_bytes: 1 << 24, session_epoch: -1, topics, ..Default::default() };
-    let response = brokers.ask(node, 12, &request);
+    let response = brokers.exchange(node, 12, &request);
     let part = &response.responses[0].partitions[0];
     if !part.error_code.is_ok() {
         return Err(part.error_code);
@@ -97,7 +97,7 @@ pub fn fetch_from(
 }
 
 fn directories(brokers: &mut Brokers, node: i32) -> Vec<DescribeLogDirsResult> {
-    brokers.ask(node, 4, &DescribeLogDirsRequest { topics: None, ..Default::default() }).results
+    brokers.exchange(node, 4, &DescribeLogDirsRequest { topics: None, ..Default::default() }).results
 }
 
 /// The log directory of each of a topic's current replicas, or of its future replicas.
@@ -116,7 +116,7 @@ fn places(brokers: &mut Brokers, node: i32, topic: &str, future: bool) -> BTreeM
 
 pub fn partitions(brokers: &mut Brokers, node: i32, topic: &str) -> Vec<MetadataResponsePartition> {
     let topic = MetadataRequestTopic { name: Some(Text::from(topic)), ..Default::default() };
-    let mut response = brokers.ask(node, 12, &MetadataRequest { topics: Some(vec![topic]), ..Default::default() });
+    let mut response = brokers.exchange(node, 12, &MetadataRequest { topics: Some(vec![topic]), ..Default::default() });
     let mut partitions = response.topics.remove(0).partitions;
     partitions.sort_by_key(|partition| partition.partition_index);
     partitions
@@ -347,7 +347,7 @@ fn move_to(brokers: &mut Brokers, node: i32, topic: &str, partitions: &[i32], lo
         ..Default::default()
     }];
     let dirs = vec![AlterReplicaLogDir { path: log_dir.clone(), topics, ..Default::default() }];
-    let response = brokers.ask(node, 2, &AlterReplicaLogDirsRequest { dirs, ..Default::default() });
+    let response = brokers.exchange(node, 2, &AlterReplicaLogDirsRequest { dirs, ..Default::default() });
     response.results.iter().flat_map(|topic| &topic.partitions).map(|part| part.error_code).collect()
 }
 
@@ -364,7 +364,7 @@ fn set_rate(brokers: &mut Brokers, bytes: &str) {
         ..Default::default()
     };
     let request = IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() };
-    assert_eq!(brokers.ask(1, 1, &request).responses[0].error_code, ErrorCode::NONE);
+    assert_eq!(brokers.exchange(1, 1, &request).responses[0].error_code, ErrorCode::NONE);
 }
 
 /// Creates a topic with one partition. Returns its values, its log directory and the other one.
@@ -621,7 +621,7 @@ fn invalid_moves_are_rejected() {
     let partition = ReassignablePartition { replicas: Some(vec![leader, guest]), ..Default::default() };
     let topics = vec![ReassignableTopic { name: Text::from("t"), partitions: vec![partition], ..Default::default() }];
     let request = AlterPartitionReassignmentsRequest { topics, timeout_ms: 5000, ..Default::default() };
-    assert_eq!(brokers.ask(1, 0, &request).error_code, ErrorCode::NONE);
+    assert_eq!(brokers.exchange(1, 0, &request).error_code, ErrorCode::NONE);
     brokers.sleep_ms(2000);
     assert_eq!(places(&mut brokers, guest, "t", false)[&0], path(there));
 }
@@ -634,7 +634,7 @@ fn deleting_a_topic_removes_its_future_replicas() {
     assert_eq!(move_to(&mut brokers, 1, "t", &[0], &path(there)), [ErrorCode::NONE]);
     brokers.sleep_ms(500);
     let request = DeleteTopicsRequest { topic_names: vec![Text::from("t")], timeout_ms: 1000, ..Default::default() };
-    assert_eq!(brokers.ask(1, 5, &request).responses[0].error_code, ErrorCode::NONE);
+    assert_eq!(brokers.exchange(1, 5, &request).responses[0].error_code, ErrorCode::NONE);
     brokers.sleep_ms(1000);
     assert_eq!((folders(&brokers, here), folders(&brokers, there)), (vec![], vec![]));
 }
@@ -697,7 +697,7 @@ pub fn delete_records(brokers: &mut Brokers, topic: &str, before: i64) {
     let partition = DeleteRecordsPartition { partition_index: 0, offset: before, ..Default::default() };
     let topic = DeleteRecordsTopic { name: Text::from(topic), partitions: vec![partition], ..Default::default() };
     let request = DeleteRecordsRequest { topics: vec![topic], timeout_ms: 1000, ..Default::default() };
-    assert_eq!(brokers.ask(1, 2, &request).topics[0].partitions[0].error_code, ErrorCode::NONE);
+    assert_eq!(brokers.exchange(1, 2, &request).topics[0].partitions[0].error_code, ErrorCode::NONE);
     // The checkpoints are written soon.
     brokers.sleep_ms(100);
 }
@@ -717,7 +717,7 @@ fn a_recreated_topic_does_not_inherit_the_old_checkpoints() {
     delete_records(&mut brokers, "t", 2);
     assert_eq!(checkpoint(&brokers, "log-start-offset-checkpoint"), ["t 0 2"]);
     let request = DeleteTopicsRequest { topic_names: vec![Text::from("t")], timeout_ms: 1000, ..Default::default() };
-    assert_eq!(brokers.ask(1, 5, &request).responses[0].error_code, ErrorCode::NONE);
+    assert_eq!(brokers.exchange(1, 5, &request).responses[0].error_code, ErrorCode::NONE);
     create(&mut brokers, "t", 1, 1);
     for value in ["d", "e", "f"] {
         assert_eq!(produce(&mut brokers, 1, "t", 0, value), ErrorCode::NONE);

@@ -59,7 +59,7 @@ fn finalizing_replaces_the_markers_with_the_state_file() {
 
     let update = FeatureUpdateKey { feature: Text::from("vltava.version"), max_version_level: 4, ..Default::default() };
     let request = UpdateFeaturesRequest { feature_updates: vec![update], ..Default::default() };
-    assert_eq!(brokers.ask(1, 2, &request).error_code, ErrorCode::NONE);
+    assert_eq!(brokers.exchange(1, 2, &request).error_code, ErrorCode::NONE);
     brokers.sleep_ms(100);
     assert_eq!(private_files(&disk), [STATE]);
     assert_restarts_unchanged(&mut brokers);

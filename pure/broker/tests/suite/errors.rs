@@ -32,7 +32,7 @@ pub fn create(
         ..Default::default()
     };
     let request = CreateTopicsRequest { topics: vec![wanted], timeout_ms: 1000, ..Default::default() };
-    world.ask(connection, 7, &request).topics.remove(0)
+    world.exchange(connection, 7, &request).topics.remove(0)
 }
 
 fn start(topics: &[&str]) -> Brokers {
@@ -55,7 +55,7 @@ fn produce(world: &mut Brokers, version: i16, topic: &str, id: TopicId, records:
     }];
     let request =
         ProduceRequest { acks: -1, timeout_ms: 1000, topic_data, transactional_id: None, ..Default::default() };
-    world.ask(connection, version, &request).responses[0].partition_responses[0].error_code
+    world.exchange(connection, version, &request).responses[0].partition_responses[0].error_code
 }
 
 #[test]
@@ -94,7 +94,7 @@ fn a_zero_topic_id_is_unknown_in_versions_that_use_ids() {
     let partitions = vec![fetch_request::FetchPartition { current_leader_epoch: -1, ..Default::default() }];
     let topics = vec![fetch_request::FetchTopic { partitions, ..Default::default() }];
     let request = FetchRequest { max_bytes: 1000, session_epoch: -1, topics, ..Default::default() };
-    let fetched = world.ask(connection, 13, &request);
+    let fetched = world.exchange(connection, 13, &request);
     let part = &fetched.responses[0].partitions[0];
     assert_eq!((part.error_code, &part.aborted_transactions), (ErrorCode::UNKNOWN_TOPIC_ID, &None));
 }
@@ -119,7 +119,7 @@ fn delete_records_needs_the_delete_cleanup_policy() {
             ..Default::default()
         }];
         let request = DeleteRecordsRequest { topics, timeout_ms: 1000, ..Default::default() };
-        let deleted = world.ask(connection, 2, &request);
+        let deleted = world.exchange(connection, 2, &request);
         assert_eq!(deleted.topics[0].partitions[0].error_code, code, "{topic}");
     }
 }
@@ -143,7 +143,7 @@ fn offsets_of_unknown_partitions_are_neither_committed_nor_deleted() {
         }],
         ..Default::default()
     };
-    let committed = world.ask(connection, 8, &request);
+    let committed = world.exchange(connection, 8, &request);
     let codes: Vec<_> =
         committed.topics[0].partitions.iter().map(|part| (part.partition_index, part.error_code)).collect();
     assert_eq!(
@@ -155,7 +155,7 @@ fn offsets_of_unknown_partitions_are_neither_committed_nor_deleted() {
         name: Text::from("t"),
         partitions: vec![part(7), part(0)],
     }];
-    let deleted = world.ask(connection, 0, &OffsetDeleteRequest { group_id: Text::from("g"), topics });
+    let deleted = world.exchange(connection, 0, &OffsetDeleteRequest { group_id: Text::from("g"), topics });
     let codes: Vec<_> =
         deleted.topics[0].partitions.iter().map(|part| (part.partition_index, part.error_code)).collect();
     assert_eq!(
@@ -175,7 +175,7 @@ fn a_producer_id_without_an_epoch_is_rejected() {
             producer_epoch: epoch,
             ..Default::default()
         };
-        assert_eq!(world.ask(connection, 4, &request).error_code, code);
+        assert_eq!(world.exchange(connection, 4, &request).error_code, code);
     }
 }
 
@@ -191,7 +191,7 @@ fn an_empty_list_of_names_describes_every_configuration() {
             ..Default::default()
         };
         let request = DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
-        assert!(world.ask(connection, 4, &request).results[0].configs.len() > 25);
+        assert!(world.exchange(connection, 4, &request).results[0].configs.len() > 25);
     }
 }
 
@@ -200,7 +200,7 @@ fn a_group_that_is_named_twice_is_deleted_once() {
     let mut world = start(&["__consumer_offsets"]);
     let connection = world.connect(1);
     let request = DeleteGroupsRequest { groups_names: vec![Text::from("g"), Text::from("g")], ..Default::default() };
-    assert_eq!(world.ask(connection, 2, &request).results.len(), 1);
+    assert_eq!(world.exchange(connection, 2, &request).results.len(), 1);
 }
 
 #[test]
@@ -211,7 +211,7 @@ fn only_known_endpoint_types_are_described() {
         [(1, ErrorCode::NONE), (2, ErrorCode::MISMATCHED_ENDPOINT_TYPE), (3, ErrorCode::UNSUPPORTED_ENDPOINT_TYPE)];
     for (endpoint_type, code) in expected {
         let request = DescribeClusterRequest { endpoint_type, ..Default::default() };
-        assert_eq!(world.ask(connection, 1, &request).error_code, code);
+        assert_eq!(world.exchange(connection, 1, &request).error_code, code);
     }
 }
 
@@ -226,7 +226,7 @@ fn a_negative_cursor_is_rejected_without_closing_the_connection() {
         ..Default::default()
     };
     let request = DescribeTopicPartitionsRequest { topics, cursor: Some(cursor), ..Default::default() };
-    assert_eq!(world.ask(connection, 0, &request).topics[0].error_code, ErrorCode::INVALID_REQUEST);
+    assert_eq!(world.exchange(connection, 0, &request).topics[0].error_code, ErrorCode::INVALID_REQUEST);
 }
 
 #[test]
@@ -249,7 +249,7 @@ fn offset_metadata_is_measured_in_characters() {
             topics,
             ..Default::default()
         };
-        let committed = world.ask(connection, 8, &request);
+        let committed = world.exchange(connection, 8, &request);
         assert_eq!(committed.topics[0].partitions[0].error_code, code, "{characters}");
     }
 }

@@ -8,7 +8,7 @@ use wire::*;
 
 fn metadata(brokers: &mut Brokers) -> MetadataResponse {
     let topic = MetadataRequestTopic { name: Some(Text::from("t")), ..Default::default() };
-    brokers.ask(3, 12, &MetadataRequest { topics: Some(vec![topic]), ..Default::default() })
+    brokers.exchange(3, 12, &MetadataRequest { topics: Some(vec![topic]), ..Default::default() })
 }
 
 /// Three brokers, the second of which leads the only partition.
@@ -33,7 +33,7 @@ fn led_by_the_second(configs: &[(&str, &str)]) -> Brokers {
         ..Default::default()
     };
     let request = CreateTopicsRequest { topics: vec![wanted], timeout_ms: 1000, ..Default::default() };
-    assert_eq!(brokers.ask(1, 7, &request).topics[0].error_code, ErrorCode::NONE);
+    assert_eq!(brokers.exchange(1, 7, &request).topics[0].error_code, ErrorCode::NONE);
     brokers.sleep_ms(1000);
     brokers
 }
@@ -56,7 +56,7 @@ fn a_dead_broker_loses_its_leaderships_before_metadata_omits_it() {
     let gone = metadata(&mut brokers);
     assert_eq!((ids(&gone), gone.topics[0].partitions[0].leader_id), (vec![1, 3], 3));
     // DescribeCluster omits it too.
-    let cluster = brokers.ask(1, 0, &DescribeClusterRequest::default());
+    let cluster = brokers.exchange(1, 0, &DescribeClusterRequest::default());
     assert_eq!(cluster.brokers.len(), 2);
 }
 
@@ -82,7 +82,7 @@ fn acks_1_does_not_wait_for_followers() {
         let partition_data = vec![produce_request::PartitionProduceData { records, ..Default::default() }];
         let topic = produce_request::TopicProduceData { name: Text::from("t"), partition_data, ..Default::default() };
         let request = ProduceRequest { acks, timeout_ms: 1000, topic_data: vec![topic], ..Default::default() };
-        let produced = brokers.ask(2, 9, &request);
+        let produced = brokers.exchange(2, 9, &request);
         assert_eq!(produced.responses[0].partition_responses[0].error_code, expected, "acks={acks}");
     }
 }
@@ -95,7 +95,7 @@ fn a_new_node_that_restarts_before_joining_the_voters_still_joins() {
         let partitions = vec![describe_quorum_request::PartitionData::default()];
         let topic_name = Text::from("__cluster_metadata");
         let topics = vec![describe_quorum_request::TopicData { topic_name, partitions, ..Default::default() }];
-        let response = brokers.ask(1, 2, &DescribeQuorumRequest { topics, ..Default::default() });
+        let response = brokers.exchange(1, 2, &DescribeQuorumRequest { topics, ..Default::default() });
         let mut ids: Vec<i32> =
             response.topics[0].partitions[0].current_voters.iter().map(|voter| voter.replica_id).collect();
         ids.sort_unstable();
@@ -120,7 +120,7 @@ fn producers_get_ids_while_there_is_no_controller() {
     for _ in 0..200 {
         let request =
             InitProducerIdRequest { transactional_id: None, producer_id: -1, producer_epoch: -1, ..Default::default() };
-        let begun = brokers.ask(2, 4, &request);
+        let begun = brokers.exchange(2, 4, &request);
         assert_eq!(begun.error_code, ErrorCode::NONE);
         ids.push(begun.producer_id);
     }
@@ -146,13 +146,13 @@ fn a_fetch_beyond_the_log_end_is_out_of_range_in_the_first_response() {
             fetch_request::FetchTopic { topic: Text::from("t"), partitions: vec![partition], ..Default::default() };
         FetchRequest { replica_id: -1, max_bytes: 1000, session_epoch: -1, topics: vec![topic], ..Default::default() }
     };
-    let requested = brokers.ask(2, 11, &fetch(1));
+    let requested = brokers.exchange(2, 11, &fetch(1));
     assert_eq!(requested.responses[0].partitions[0].error_code, ErrorCode::OFFSET_OUT_OF_RANGE);
     // The leadership can no longer be confirmed, and OFFSET_OUT_OF_RANGE would make the consumer lose its position.
     brokers.sleep_ms(6000);
     brokers.kill(1);
     brokers.kill(3);
-    let alone = brokers.ask(2, 11, &fetch(1));
+    let alone = brokers.exchange(2, 11, &fetch(1));
     assert_eq!(alone.responses[0].partitions[0].error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
 }
 
@@ -165,11 +165,15 @@ fn a_paused_broker_keeps_its_open_logs() {
     let records = Some(Records::Bytes(builder.finish()));
     let partition_data = vec![produce_request::PartitionProduceData { records, ..Default::default() }];
     let topic = produce_request::TopicProduceData { name: Text::from("t"), partition_data, ..Default::default() };
-    brokers.ask(2, 9, &ProduceRequest { acks: -1, timeout_ms: 1000, topic_data: vec![topic], ..Default::default() });
+    brokers.exchange(
+        2,
+        9,
+        &ProduceRequest { acks: -1, timeout_ms: 1000, topic_data: vec![topic], ..Default::default() },
+    );
     let partitions = vec![delete_records_request::DeleteRecordsPartition { offset: 8, ..Default::default() }];
     let topic = delete_records_request::DeleteRecordsTopic { name: Text::from("t"), partitions, ..Default::default() };
     let deleted =
-        brokers.ask(2, 2, &DeleteRecordsRequest { topics: vec![topic], timeout_ms: 1000, ..Default::default() });
+        brokers.exchange(2, 2, &DeleteRecordsRequest { topics: vec![topic], timeout_ms: 1000, ..Default::default() });
     assert_eq!(deleted.topics[0].partitions[0].low_watermark, 8);
     brokers.hold(2, 8000);
     for number in 0..40 {
@@ -181,7 +185,7 @@ fn a_paused_broker_keeps_its_open_logs() {
             ..Default::default()
         };
         let request = CreateTopicsRequest { topics: vec![wanted], timeout_ms: 1000, ..Default::default() };
-        assert_eq!(brokers.ask(1, 7, &request).topics[0].error_code, ErrorCode::NONE);
+        assert_eq!(brokers.exchange(1, 7, &request).topics[0].error_code, ErrorCode::NONE);
     }
     brokers.sleep_ms(12_000);
     brokers.kill(3);
@@ -192,7 +196,8 @@ fn a_paused_broker_keeps_its_open_logs() {
         ..Default::default()
     }];
     let topic = list_offsets_request::ListOffsetsTopic { name: Text::from("t"), partitions, ..Default::default() };
-    let earliest = brokers.ask(2, 6, &ListOffsetsRequest { replica_id: -1, topics: vec![topic], ..Default::default() });
+    let earliest =
+        brokers.exchange(2, 6, &ListOffsetsRequest { replica_id: -1, topics: vec![topic], ..Default::default() });
     let earliest = &earliest.topics[0].partitions[0];
     assert_eq!((earliest.error_code, earliest.offset), (ErrorCode::NONE, 8), "deleted records stay deleted");
 }

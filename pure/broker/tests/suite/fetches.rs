@@ -65,7 +65,7 @@ impl Reader {
             ..Default::default()
         };
         let request = CreateTopicsRequest { topics: vec![wanted], timeout_ms: 1000, ..Default::default() };
-        let created = world.ask(connection, 7, &request).topics.remove(0);
+        let created = world.exchange(connection, 7, &request).topics.remove(0);
         assert_eq!(created.error_code, ErrorCode::NONE, "{:?}", created.error_message);
         Reader { world, connection, topic: created.topic_id }
     }
@@ -76,7 +76,7 @@ impl Reader {
         let topic = TopicProduceData { name: Text::from("t"), partition_data: vec![data], ..Default::default() };
         let request = ProduceRequest { acks: 1, timeout_ms: 1000, topic_data: vec![topic], ..Default::default() };
         let writer = self.world.connect(2);
-        let response = self.world.ask(writer, 9, &request);
+        let response = self.world.exchange(writer, 9, &request);
         assert_eq!(response.responses[0].partition_responses[0].error_code, ErrorCode::NONE);
     }
 
@@ -87,7 +87,7 @@ impl Reader {
     }
 
     /// Fetches, and requires an immediate response.
-    fn ask(&mut self, request: &FetchRequest) -> FetchResponse {
+    fn exchange(&mut self, request: &FetchRequest) -> FetchResponse {
         self.world.send(self.connection, 13, request);
         assert!(!self.world.is_waiting(self.connection), "a completed response is held back");
         self.world.take::<FetchRequest>(self.connection, 13)
@@ -110,11 +110,11 @@ fn a_partition_gets_a_whole_batch_or_none() {
         ] {
             request.max_bytes = i32::try_from(max_bytes).expect("a few bytes");
             let expected: Vec<_> = (0..3).zip(expected).collect();
-            assert_eq!(lengths(&reader.ask(&request)), expected, "max_bytes={max_bytes} on {shards} shards");
+            assert_eq!(lengths(&reader.exchange(&request)), expected, "max_bytes={max_bytes} on {shards} shards");
         }
         // The partition limit is just as strict, except for the first partition.
         request.topics[0].partitions.iter_mut().for_each(|part| part.partition_max_bytes = 100);
-        assert_eq!(lengths(&reader.ask(&request)), [(0, size), (1, 0), (2, 0)]);
+        assert_eq!(lengths(&reader.exchange(&request)), [(0, size), (1, 0), (2, 0)]);
     }
 }
 
@@ -129,7 +129,7 @@ fn no_partition_of_a_session_starves_behind_smaller_ones() {
         (request.session_epoch, request.max_bytes) = (0, 500);
         let mut served = [0; 4];
         for epoch in 1..=8 {
-            let response = reader.ask(&request);
+            let response = reader.exchange(&request);
             for (partition, length) in lengths(&response) {
                 served[usize::try_from(partition).expect("an index")] += usize::from(length > 0);
             }
@@ -147,10 +147,10 @@ fn a_fetch_that_reaches_the_partition_limit_does_not_wait_for_min_bytes() {
     let mut request = reader.request(vec![wanted(0)]);
     // No number of whole batches has exactly this length.
     (request.min_bytes, request.topics[0].partitions[0].partition_max_bytes) = (1000, 1000);
-    assert!(lengths(&reader.ask(&request))[0].1 > 0);
+    assert!(lengths(&reader.exchange(&request))[0].1 > 0);
     // `min_bytes` is capped at `max_bytes`.
     (request.min_bytes, request.max_bytes) = (i32::MAX, 1000);
-    assert!(lengths(&reader.ask(&request))[0].1 > 0);
+    assert!(lengths(&reader.exchange(&request))[0].1 > 0);
 }
 
 #[test]
@@ -159,7 +159,7 @@ fn a_fetch_at_the_end_of_an_older_segment_does_not_wait() {
     (0..4).for_each(|_| reader.produce(0, 400_000));
     let mut request = reader.request(vec![wanted(0)]);
     request.min_bytes = 1 << 20;
-    assert_eq!(lengths(&reader.ask(&request)), [(0, 2 * batch(400_000).len())]);
+    assert_eq!(lengths(&reader.exchange(&request)), [(0, 2 * batch(400_000).len())]);
     request.topics[0].partitions[0].fetch_offset = 2;
     reader.world.send(reader.connection, 13, &request);
     assert!(reader.world.is_waiting(reader.connection), "the newest segment may grow");
@@ -171,7 +171,7 @@ fn a_diverging_epoch_is_returned_at_once() {
     reader.produce(0, 1);
     let position = FetchPartition { fetch_offset: 9, last_fetched_epoch: 0, ..wanted(0) };
     let request = reader.request(vec![position]);
-    let response = reader.ask(&request);
+    let response = reader.exchange(&request);
     let diverging = &response.responses[0].partitions[0].diverging_epoch;
     assert_eq!((diverging.epoch, diverging.end_offset), (0, 1));
 }
@@ -193,7 +193,7 @@ fn a_waiting_fetch_completes_as_soon_as_its_topic_is_deleted() {
         let delete = delete_topics_request::DeleteTopicState { name: Some(Text::from("t")), ..Default::default() };
         let delete = DeleteTopicsRequest { topics: vec![delete], timeout_ms: 1000, ..Default::default() };
         let admin = reader.world.connect(2);
-        assert_eq!(reader.world.ask(admin, 6, &delete).responses[0].error_code, ErrorCode::NONE);
+        assert_eq!(reader.world.exchange(admin, 6, &delete).responses[0].error_code, ErrorCode::NONE);
         assert!(!reader.world.is_waiting(reader.connection), "{partitions} partitions on {shards} shards");
         let response = reader.world.take::<FetchRequest>(reader.connection, 13);
         assert!(!response.responses[0].partitions[0].error_code.is_ok());

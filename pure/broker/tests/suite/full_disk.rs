@@ -17,7 +17,7 @@ fn create(world: &mut Brokers, connection: ConnId, name: &str) {
         ..Default::default()
     };
     let request = CreateTopicsRequest { topics: vec![wanted], timeout_ms: 1000, ..Default::default() };
-    assert_eq!(world.ask(connection, 7, &request).topics[0].error_code, ErrorCode::NONE);
+    assert_eq!(world.exchange(connection, 7, &request).topics[0].error_code, ErrorCode::NONE);
 }
 
 fn produce(world: &mut Brokers, connection: ConnId, topic: &str, bytes: usize) -> ErrorCode {
@@ -26,7 +26,7 @@ fn produce(world: &mut Brokers, connection: ConnId, topic: &str, bytes: usize) -
     let data = PartitionProduceData { records: Some(Records::Bytes(builder.finish())), ..Default::default() };
     let topic = TopicProduceData { name: Text::from(topic), partition_data: vec![data], ..Default::default() };
     let request = ProduceRequest { acks: -1, timeout_ms: 5000, topic_data: vec![topic], ..Default::default() };
-    world.ask(connection, 9, &request).responses[0].partition_responses[0].error_code
+    world.exchange(connection, 9, &request).responses[0].partition_responses[0].error_code
 }
 
 /// How many bytes a consumer gets from the beginning.
@@ -34,7 +34,7 @@ fn fetch(world: &mut Brokers, connection: ConnId, topic: &str) -> Result<usize, 
     let part = FetchPartition { partition_max_bytes: 1 << 20, current_leader_epoch: -1, ..Default::default() };
     let topics = vec![FetchTopic { topic: Text::from(topic), partitions: vec![part], ..Default::default() }];
     let request = FetchRequest { max_bytes: 1 << 20, session_epoch: -1, topics, ..Default::default() };
-    let response = world.ask(connection, 12, &request).responses.remove(0).partitions.remove(0);
+    let response = world.exchange(connection, 12, &request).responses.remove(0).partitions.remove(0);
     match response.records {
         Some(Records::Bytes(bytes)) if response.error_code.is_ok() => Ok(bytes.len()),
         _ => Err(response.error_code),
@@ -64,7 +64,7 @@ fn starts_and_makes_room(is_clean: bool) {
     assert_eq!(produce(&mut world, connection, "large", 5_000), ErrorCode::KAFKA_STORAGE_ERROR);
     let request =
         DeleteTopicsRequest { topic_names: vec![Text::from("large")], timeout_ms: 5000, ..Default::default() };
-    assert_eq!(world.ask(connection, 5, &request).responses[0].error_code, ErrorCode::NONE);
+    assert_eq!(world.exchange(connection, 5, &request).responses[0].error_code, ErrorCode::NONE);
     world.sleep_ms(120_000);
     assert_eq!(produce(&mut world, connection, "kept", 200_000), ErrorCode::NONE);
 }

@@ -45,9 +45,9 @@ fn a_loading_coordinator_returns_load_in_progress_for_its_groups() {
     for shards in [1, 3] {
         let mut world = Brokers::single(MemoryDisk::new(1), shards, &[]);
         let connection = world.connect(1);
-        world.ask(connection, 7, &topic(1));
-        world.ask(connection, 4, &find("g"));
-        assert_eq!(world.ask(connection, 8, &commit("g")).topics[0].partitions[0].error_code, ErrorCode::NONE);
+        world.exchange(connection, 7, &topic(1));
+        world.exchange(connection, 4, &find("g"));
+        assert_eq!(world.exchange(connection, 8, &commit("g")).topics[0].partitions[0].error_code, ErrorCode::NONE);
         let mut world = Brokers::begin_single(world.shut_down(), shards, &[]);
         let connections: Vec<_> = (1..=5).map(|number| world.dial(number)).collect();
         let group = || vec![Text::from("g")];
@@ -65,7 +65,7 @@ fn a_loading_coordinator_returns_load_in_progress_for_its_groups() {
         let oldest = world.take::<OffsetFetchRequest>(connections[3], 1);
         assert_eq!(oldest.topics[0].partitions[0].error_code, LOADS);
         assert_eq!(world.take::<OffsetFetchRequest>(connections[4], 5).error_code, LOADS);
-        let listed = world.ask(connections[0], 4, &ListGroupsRequest::default());
+        let listed = world.exchange(connections[0], 4, &ListGroupsRequest::default());
         assert_eq!((listed.error_code, listed.groups.len()), (ErrorCode::NONE, 1));
     }
 }
@@ -74,17 +74,17 @@ fn a_loading_coordinator_returns_load_in_progress_for_its_groups() {
 fn a_coordinator_without_its_log_does_not_return_empty_offsets() {
     let mut brokers = Brokers::start(1, 2, 1, &[]);
     let groups: Vec<String> = (0..8).map(|number| format!("g{number}")).collect();
-    assert_eq!(brokers.ask(1, 7, &topic(1)).topics[0].error_code, ErrorCode::NONE);
-    brokers.ask(1, 4, &find("g0"));
+    assert_eq!(brokers.exchange(1, 7, &topic(1)).topics[0].error_code, ErrorCode::NONE);
+    brokers.exchange(1, 4, &find("g0"));
     brokers.sleep_ms(1000);
     for group in &groups {
-        assert_eq!(brokers.ask(1, 8, &commit(group)).topics[0].partitions[0].error_code, ErrorCode::NONE);
+        assert_eq!(brokers.exchange(1, 8, &commit(group)).topics[0].partitions[0].error_code, ErrorCode::NONE);
     }
     brokers.restart(1, &[0]);
     let (mut found, mut refused) = (0, 0);
     for _ in 0..50 {
         for group in &groups {
-            let fetched = brokers.ask(1, 5, &fetch_one(group));
+            let fetched = brokers.exchange(1, 5, &fetch_one(group));
             match fetched.error_code {
                 ErrorCode::NONE => {
                     found += 1;
@@ -101,14 +101,14 @@ fn a_coordinator_without_its_log_does_not_return_empty_offsets() {
 #[test]
 fn list_groups_fails_rather_than_omit_unreadable_groups() {
     let mut brokers = Brokers::start(2, 1, 1, &[("offsets.topic.replication.factor", "1")]);
-    assert_eq!(brokers.ask(1, 7, &topic(1)).topics[0].error_code, ErrorCode::NONE);
-    brokers.ask(1, 4, &find("g0"));
+    assert_eq!(brokers.exchange(1, 7, &topic(1)).topics[0].error_code, ErrorCode::NONE);
+    brokers.exchange(1, 4, &find("g0"));
     brokers.sleep_ms(1000);
     let mut names = (0..100).map(|number| format!("g{number}"));
-    let group = names.find(|name| brokers.ask(1, 4, &find(name)).coordinators[0].node_id == 2);
+    let group = names.find(|name| brokers.exchange(1, 4, &find(name)).coordinators[0].node_id == 2);
     let group = group.expect("one of so many groups is the second broker's");
-    assert_eq!(brokers.ask(2, 8, &commit(&group)).topics[0].partitions[0].error_code, ErrorCode::NONE);
-    assert_eq!(brokers.ask(2, 4, &ListGroupsRequest::default()).groups.len(), 1);
+    assert_eq!(brokers.exchange(2, 8, &commit(&group)).topics[0].partitions[0].error_code, ErrorCode::NONE);
+    assert_eq!(brokers.exchange(2, 4, &ListGroupsRequest::default()).groups.len(), 1);
     brokers.kill(2);
     let disk = &brokers.disks[1][0];
     let has_records = |path: &String| {
@@ -119,25 +119,25 @@ fn list_groups_fails_rather_than_omit_unreadable_groups() {
     spoil(disk, &logs.find(has_records).expect("the group is stored"));
     brokers.restart(2, &[0]);
     brokers.sleep_ms(5000);
-    let listed = brokers.ask(2, 4, &ListGroupsRequest::default());
+    let listed = brokers.exchange(2, 4, &ListGroupsRequest::default());
     assert_eq!((listed.error_code, listed.groups.len()), (ErrorCode::COORDINATOR_NOT_AVAILABLE, 0));
 }
 
 #[test]
 fn group_requests_fail_if_their_records_are_not_committed_in_time() {
     let mut brokers = Brokers::start(3, 1, 1, &[]);
-    assert_eq!(brokers.ask(1, 7, &topic(3)).topics[0].error_code, ErrorCode::NONE);
-    brokers.ask(1, 4, &find("g"));
+    assert_eq!(brokers.exchange(1, 7, &topic(3)).topics[0].error_code, ErrorCode::NONE);
+    brokers.exchange(1, 4, &find("g"));
     brokers.sleep_ms(1000);
-    let coordinator = brokers.ask(1, 4, &find("g")).coordinators[0].node_id;
-    assert_eq!(brokers.ask(coordinator, 8, &commit("g")).topics[0].partitions[0].error_code, ErrorCode::NONE);
+    let coordinator = brokers.exchange(1, 4, &find("g")).coordinators[0].node_id;
+    assert_eq!(brokers.exchange(coordinator, 8, &commit("g")).topics[0].partitions[0].error_code, ErrorCode::NONE);
     let names = (0..100).map(|number| format!("new{number}"));
-    let mut beside = names.filter(|name| brokers.ask(1, 4, &find(name)).coordinators[0].node_id == coordinator);
+    let mut beside = names.filter(|name| brokers.exchange(1, 4, &find(name)).coordinators[0].node_id == coordinator);
     let new = beside.next().expect("one of so many groups has the same coordinator");
     // Without a quorum majority the ISR cannot shrink, so nothing more is committed.
     (1..=3).filter(|node| *node != coordinator).for_each(|node| brokers.kill(node));
     let begun = brokers.now.at;
-    let refused = brokers.ask(coordinator, 8, &commit("g")).topics[0].partitions[0].error_code;
+    let refused = brokers.exchange(coordinator, 8, &commit("g")).topics[0].partitions[0].error_code;
     let took_ms = brokers.now.at.ms_since(begun);
     assert_eq!(refused, ErrorCode::COORDINATOR_NOT_AVAILABLE);
     assert!((5000..5100).contains(&took_ms), "{took_ms} ms");
@@ -152,9 +152,9 @@ fn group_requests_fail_if_their_records_are_not_committed_in_time() {
         }],
         ..Default::default()
     };
-    assert_eq!(brokers.ask(coordinator, 5, &join).error_code, ErrorCode::COORDINATOR_NOT_AVAILABLE);
+    assert_eq!(brokers.exchange(coordinator, 5, &join).error_code, ErrorCode::COORDINATOR_NOT_AVAILABLE);
     let delete = DeleteGroupsRequest { groups_names: vec![Text::from("g")], ..Default::default() };
-    assert_eq!(brokers.ask(coordinator, 2, &delete).results[0].error_code, ErrorCode::COORDINATOR_NOT_AVAILABLE);
+    assert_eq!(brokers.exchange(coordinator, 2, &delete).results[0].error_code, ErrorCode::COORDINATOR_NOT_AVAILABLE);
 }
 
 #[test]
@@ -165,10 +165,10 @@ fn disabled_protocols_and_unknown_apis_are_rejected() {
         &[("vltava.initial.features", "group.version=0,share.version=0,streams.version=0")],
     );
     let connection = world.connect(1);
-    world.ask(connection, 7, &topic(1));
-    let consumer = world.ask(connection, 1, &ConsumerGroupHeartbeatRequest::default()).error_code;
-    let share = world.ask(connection, 1, &ShareGroupHeartbeatRequest::default()).error_code;
-    let streams = world.ask(connection, 0, &StreamsGroupHeartbeatRequest::default()).error_code;
+    world.exchange(connection, 7, &topic(1));
+    let consumer = world.exchange(connection, 1, &ConsumerGroupHeartbeatRequest::default()).error_code;
+    let share = world.exchange(connection, 1, &ShareGroupHeartbeatRequest::default()).error_code;
+    let streams = world.exchange(connection, 0, &StreamsGroupHeartbeatRequest::default()).error_code;
     assert_eq!([consumer, share, streams], [ErrorCode::UNSUPPORTED_VERSION; 3]);
     world.send_raw(connection, &[0, 250, 0, 1, 0, 0, 0, 5, 0, 2, b'm', b'e', 0]);
     assert!(world.closed[0].as_deref().is_some_and(|reason| reason.contains("\"me\"")), "{:?}", world.closed);

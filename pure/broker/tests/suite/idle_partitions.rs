@@ -28,21 +28,21 @@ pub fn create(brokers: &mut Brokers, configs: &[(&str, &str)]) {
         ..Default::default()
     };
     let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 1000, ..Default::default() };
-    assert_eq!(brokers.ask(1, 7, &request).topics[0].error_code, ErrorCode::NONE);
+    assert_eq!(brokers.exchange(1, 7, &request).topics[0].error_code, ErrorCode::NONE);
     brokers.sleep_ms(1000);
 }
 
 pub fn write(brokers: &mut Brokers, leader: i32, acks: i16) {
     let mut builder = Builder::new(Template::default());
     builder.append(brokers.now.wall, None, Some(b"v"), &[]);
-    let response = brokers.ask(leader, 9, &produce("t", 0, acks, builder.finish()));
+    let response = brokers.exchange(leader, 9, &produce("t", 0, acks, builder.finish()));
     assert_eq!(response.responses[0].partition_responses[0].error_code, ErrorCode::NONE);
 }
 
 /// The leader and the sorted ISR.
 pub fn leadership(brokers: &mut Brokers) -> (i32, Vec<i32>) {
     let topic = MetadataRequestTopic { name: Some("t".into()), ..Default::default() };
-    let mut response = brokers.ask(1, 12, &MetadataRequest { topics: Some(vec![topic]), ..Default::default() });
+    let mut response = brokers.exchange(1, 12, &MetadataRequest { topics: Some(vec![topic]), ..Default::default() });
     let mut partition = response.topics.remove(0).partitions.remove(0);
     partition.isr_nodes.sort_unstable();
     (partition.leader_id, partition.isr_nodes)
@@ -57,7 +57,7 @@ fn idle_cluster(configs: &[(&str, &str)]) -> Brokers {
 }
 
 fn is_under_replicated(brokers: &mut Brokers) -> bool {
-    brokers.ailments(2).iter().any(|issue| issue.kind == "under_replicated")
+    brokers.health_issues(2).iter().any(|issue| issue.kind == "under_replicated")
 }
 
 #[test]
@@ -128,7 +128,7 @@ fn followers_report_a_new_log_start_offset_without_a_write() {
     brokers.requests = Some(Vec::new());
     let partitions = vec![delete_records_request::DeleteRecordsPartition { offset: 1, ..Default::default() }];
     let topic = delete_records_request::DeleteRecordsTopic { name: "t".into(), partitions, ..Default::default() };
-    brokers.ask(2, 2, &DeleteRecordsRequest { topics: vec![topic], timeout_ms: 1000, ..Default::default() });
+    brokers.exchange(2, 2, &DeleteRecordsRequest { topics: vec![topic], timeout_ms: 1000, ..Default::default() });
     brokers.sleep_ms(1000);
     let has_new_start = |request: &FetchRequest| {
         request.topics.iter().flat_map(|topic| &topic.partitions).any(|partition| partition.log_start_offset == 1)
@@ -157,7 +157,7 @@ fn a_follower_that_restarts_at_once_rejoins_the_isr_without_a_write() {
 fn a_follower_that_drops_the_partition_from_its_session_leaves_the_isr_at_the_next_write() {
     let mut brokers = Brokers::start(3, 1, 2, SETTINGS);
     create(&mut brokers, &[]);
-    let topic_id = brokers.ask(1, 12, &MetadataRequest { topics: None, ..Default::default() }).topics[0].topic_id;
+    let topic_id = brokers.exchange(1, 12, &MetadataRequest { topics: None, ..Default::default() }).topics[0].topic_id;
     // The test fetches in the place of broker 3.
     brokers.hold(3, 10 * LAG_MS);
     brokers.sleep_ms(1000);
@@ -169,7 +169,7 @@ fn a_follower_that_drops_the_partition_from_its_session_leaves_the_isr_at_the_ne
     for epoch in 0..30 {
         request.session_epoch = epoch;
         request.forgotten_topics_data = Vec::from_iter((epoch == 3).then(|| forgotten.clone()));
-        let response = brokers.ask(2, 13, &request);
+        let response = brokers.exchange(2, 13, &request);
         assert_eq!(response.error_code, ErrorCode::NONE);
         (request.session_id, request.topics) = (response.session_id, Vec::new());
         brokers.sleep_ms(500);

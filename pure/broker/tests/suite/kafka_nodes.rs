@@ -31,7 +31,7 @@ impl Cluster {
         let features = [("vltava.initial.features", "metadata.version=21,transaction.version=0")];
         let mut world = Brokers::single(MemoryDisk::new(1), 1, &[&features, settings].concat());
         world.connect(CONNECTION.0);
-        let cluster_id = world.ask(CONNECTION, 0, &DescribeClusterRequest::default()).cluster_id;
+        let cluster_id = world.exchange(CONNECTION, 0, &DescribeClusterRequest::default()).cluster_id;
         Cluster { world, cluster_id, runs: 0 }
     }
 
@@ -58,7 +58,7 @@ impl Cluster {
     /// Returns the broker epoch.
     fn register(&mut self, id: u8, features: Features, previous_epoch: i64) -> i64 {
         let request = self.registration(id, features, previous_epoch);
-        let response = self.world.ask(CONNECTION, 4, &request);
+        let response = self.world.exchange(CONNECTION, 4, &request);
         assert_eq!(response.error_code, ErrorCode::NONE);
         response.broker_epoch
     }
@@ -71,7 +71,7 @@ impl Cluster {
             want_fence,
             ..Default::default()
         };
-        assert_eq!(self.world.ask(CONNECTION, 1, &request).is_fenced, want_fence);
+        assert_eq!(self.world.exchange(CONNECTION, 1, &request).is_fenced, want_fence);
     }
 
     fn metadata_log_end(&mut self) -> i64 {
@@ -82,7 +82,7 @@ impl Cluster {
             ..Default::default()
         };
         let request = DescribeQuorumRequest { topics: vec![topic], ..Default::default() };
-        self.world.ask(CONNECTION, 2, &request).topics[0].partitions[0].high_watermark
+        self.world.exchange(CONNECTION, 2, &request).topics[0].partitions[0].high_watermark
     }
 }
 
@@ -95,7 +95,8 @@ fn stays_eligible(release: Features, claim: fn(i64) -> i64) -> bool {
         ..Default::default()
     };
     let feature_updates = vec![update("metadata.version", 23), update(ELIGIBLE_REPLICAS.0, 1)];
-    let updated = cluster.world.ask(CONNECTION, 1, &UpdateFeaturesRequest { feature_updates, ..Default::default() });
+    let updated =
+        cluster.world.exchange(CONNECTION, 1, &UpdateFeaturesRequest { feature_updates, ..Default::default() });
     assert_eq!(updated.error_code, ErrorCode::NONE);
 
     let epoch = cluster.register(2, release, -1);
@@ -107,10 +108,10 @@ fn stays_eligible(release: Features, claim: fn(i64) -> i64) -> bool {
         assignments: vec![CreatableReplicaAssignment { broker_ids: vec![1, 2], ..Default::default() }],
         ..Default::default()
     };
-    cluster.world.ask(CONNECTION, 7, &CreateTopicsRequest { topics: vec![topic], ..Default::default() });
+    cluster.world.exchange(CONNECTION, 7, &CreateTopicsRequest { topics: vec![topic], ..Default::default() });
     cluster.heartbeat(2, epoch, true);
     cluster.register(2, release, claim(epoch));
-    let described = cluster.world.ask(CONNECTION, 0, &DescribeTopicPartitionsRequest::default());
+    let described = cluster.world.exchange(CONNECTION, 0, &DescribeTopicPartitionsRequest::default());
     described.topics[0].partitions[0].eligible_leader_replicas == Some(vec![2])
 }
 
@@ -125,7 +126,7 @@ fn a_shutdown_is_clean_only_with_the_registered_epoch() {
 fn a_broker_in_zookeeper_mode_cannot_register() {
     let mut cluster = Cluster::start(&[]);
     let request = BrokerRegistrationRequest { is_migrating_zk_broker: true, ..cluster.registration(2, KAFKA_3_9, -1) };
-    assert_eq!(cluster.world.ask(CONNECTION, 4, &request).error_code, ErrorCode::BROKER_ID_NOT_REGISTERED);
+    assert_eq!(cluster.world.exchange(CONNECTION, 4, &request).error_code, ErrorCode::BROKER_ID_NOT_REGISTERED);
 }
 
 #[test]
@@ -144,7 +145,7 @@ fn the_idle_log_advances_only_beside_kafka() {
 #[test]
 fn a_controller_listener_describes_the_registered_controllers() {
     let describe = DescribeClusterRequest { endpoint_type: 2, ..Default::default() };
-    let on_client_listener = Cluster::start(&[]).world.ask(CONNECTION, 1, &describe);
+    let on_client_listener = Cluster::start(&[]).world.exchange(CONNECTION, 1, &describe);
     assert_eq!(on_client_listener.error_code, ErrorCode::MISMATCHED_ENDPOINT_TYPE);
 
     let mut cluster = Cluster::start(&[CONTROLLER_LISTENER]);
@@ -156,8 +157,8 @@ fn a_controller_listener_describes_the_registered_controllers() {
     };
     let listeners = vec![listener("OTHER", 9094), listener("PLAINTEXT", 9093)];
     let register = ControllerRegistrationRequest { controller_id: 7, listeners, ..Default::default() };
-    assert_eq!(cluster.world.ask(CONNECTION, 0, &register).error_code, ErrorCode::NONE);
-    let described = cluster.world.ask(CONNECTION, 1, &describe);
+    assert_eq!(cluster.world.exchange(CONNECTION, 0, &register).error_code, ErrorCode::NONE);
+    let described = cluster.world.exchange(CONNECTION, 1, &describe);
     assert_eq!((described.endpoint_type, &described.cluster_id), (2, &cluster.cluster_id));
     let node = described.brokers.iter().find(|node| node.broker_id == 7).expect("it has registered");
     assert_eq!((node.host.as_str(), node.port), ("seven", 9093));
@@ -167,7 +168,7 @@ fn a_controller_listener_describes_the_registered_controllers() {
 fn forwarded_apis_are_advertised_in_the_versions_of_the_oldest_kafka() {
     let mut cluster = Cluster::start(&[]);
     let advertised = |cluster: &mut Cluster| {
-        let listed = cluster.world.ask(CONNECTION, 0, &ApiVersionsRequest::default()).api_keys;
+        let listed = cluster.world.exchange(CONNECTION, 0, &ApiVersionsRequest::default()).api_keys;
         let max = |key: ApiKey| listed.iter().find(|api| api.api_key == key as i16).expect("served").max_version;
         [ApiKey::UpdateFeatures, ApiKey::AlterPartitionReassignments, ApiKey::AddRaftVoter].map(max)
     };
@@ -184,7 +185,7 @@ fn cluster_defaults_that_kafka_could_not_apply_are_rejected_beside_it() {
         let configs = vec![AlterableConfig { name: name.into(), value: Some(value.into()), ..Default::default() }];
         let resources = vec![AlterConfigsResource { resource_type: 4, configs, ..Default::default() }];
         let request = IncrementalAlterConfigsRequest { resources, ..Default::default() };
-        cluster.world.ask(CONNECTION, 1, &request).responses[0].error_code
+        cluster.world.exchange(CONNECTION, 1, &request).responses[0].error_code
     };
     let cluster = &mut Cluster::start(&[]);
     assert_eq!(set(cluster, "background.threads", "99"), ErrorCode::NONE);
@@ -201,14 +202,14 @@ fn an_envelope_with_an_unknown_version_is_unsupported() {
     // CreateTopics version 99, correlation id 1, no client id.
     let request_data = Bytes::from_static(&[0, 19, 0, 99, 0, 0, 0, 1, 0xff, 0xff, 0]);
     let envelope = EnvelopeRequest { request_data, ..Default::default() };
-    assert_eq!(Cluster::start(&[]).world.ask(CONNECTION, 0, &envelope).error_code, ErrorCode::UNSUPPORTED_VERSION);
+    assert_eq!(Cluster::start(&[]).world.exchange(CONNECTION, 0, &envelope).error_code, ErrorCode::UNSUPPORTED_VERSION);
 }
 
 #[test]
 fn transaction_records_follow_a_change_of_the_transaction_version() {
     let mut world = Cluster::start(&[("transaction.state.log.num.partitions", "1")]).world;
     let find = FindCoordinatorRequest { key_type: 1, key: "x".into(), ..Default::default() };
-    while !world.ask(CONNECTION, 3, &find).error_code.is_ok() {
+    while !world.exchange(CONNECTION, 3, &find).error_code.is_ok() {
         world.sleep_ms(100);
     }
     world.sleep_ms(100);
@@ -220,14 +221,14 @@ fn transaction_records_follow_a_change_of_the_transaction_version() {
             ..Default::default()
         };
         let request = UpdateFeaturesRequest { feature_updates: vec![update], ..Default::default() };
-        assert_eq!(world.ask(CONNECTION, 1, &request).error_code, ErrorCode::NONE);
+        assert_eq!(world.exchange(CONNECTION, 1, &request).error_code, ErrorCode::NONE);
         let init = InitProducerIdRequest {
             transactional_id: Some("x".into()),
             transaction_timeout_ms: 1000,
             ..Default::default()
         };
-        assert_eq!(world.ask(CONNECTION, 4, &init).error_code, ErrorCode::NONE);
-        let fetched = world.ask(CONNECTION, 11, &fetch("__transaction_state", 1, offset, 0));
+        assert_eq!(world.exchange(CONNECTION, 4, &init).error_code, ErrorCode::NONE);
+        let fetched = world.exchange(CONNECTION, 11, &fetch("__transaction_state", 1, offset, 0));
         let versions: Vec<u8> = values(&fetched).iter().map(|value| value.as_bytes()[1]).collect();
         assert_eq!(versions, [record_version]);
     }

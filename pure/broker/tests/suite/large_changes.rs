@@ -35,7 +35,7 @@ fn a_recreated_topic_starts_empty() {
     create(&mut brokers, "t", PARTITIONS, 1);
     write(&mut brokers, "old");
     let request = DeleteTopicsRequest { topic_names: vec![Text::from("t")], timeout_ms: 1000, ..Default::default() };
-    assert_eq!(brokers.ask(1, 5, &request).responses[0].error_code, ErrorCode::NONE);
+    assert_eq!(brokers.exchange(1, 5, &request).responses[0].error_code, ErrorCode::NONE);
     assert!(brokers.disks[0][0].files().iter().all(|(path, _)| !path.starts_with("t-")));
     create(&mut brokers, "t", PARTITIONS, 1);
     write(&mut brokers, "new");
@@ -53,7 +53,7 @@ fn the_topics_of_one_request_are_led_evenly() {
         ..Default::default()
     };
     let request = CreateTopicsRequest { topics: (0..10).map(topic).collect(), timeout_ms: 1000, ..Default::default() };
-    brokers.ask(1, 7, &request);
+    brokers.exchange(1, 7, &request);
     let mut leaderships = [0; 3];
     for name in (0..10).map(|number| format!("t{number}")).chain(["t".to_owned()]) {
         for state in partitions(&mut brokers, 1, &name) {

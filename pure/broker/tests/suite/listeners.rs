@@ -25,7 +25,7 @@ const OUTSIDE: u16 = 19001;
 fn metadata(brokers: &mut Brokers, port: u16, version: i16) -> MetadataResponse {
     let topic = MetadataRequestTopic { name: Some(Text::from("t")), ..Default::default() };
     let request = MetadataRequest { topics: Some(vec![topic]), ..Default::default() };
-    brokers.ask_at(1, port, version, &request)
+    brokers.exchange_at(1, port, version, &request)
 }
 
 fn create(brokers: &mut Brokers) {
@@ -42,7 +42,7 @@ fn create(brokers: &mut Brokers) {
         ..Default::default()
     };
     let request = CreateTopicsRequest { topics: vec![wanted], timeout_ms: 1000, ..Default::default() };
-    assert_eq!(brokers.ask_at(1, INSIDE, 7, &request).topics[0].error_code, ErrorCode::NONE);
+    assert_eq!(brokers.exchange_at(1, INSIDE, 7, &request).topics[0].error_code, ErrorCode::NONE);
     brokers.sleep_ms(1000);
 }
 
@@ -66,7 +66,7 @@ fn each_client_gets_the_addresses_of_its_own_listener() {
     };
     assert_eq!(third(&outside), (ErrorCode::LISTENER_NOT_FOUND, -1, vec![3]));
     assert_eq!(third(&metadata(&mut brokers, OUTSIDE, 5)).0, ErrorCode::LEADER_NOT_AVAILABLE);
-    let cluster = brokers.ask_at(2, 19002, 0, &DescribeClusterRequest::default());
+    let cluster = brokers.exchange_at(2, 19002, 0, &DescribeClusterRequest::default());
     let told: Vec<_> = cluster.brokers.iter().map(|broker| (broker.host.to_string(), broker.port)).collect();
     assert_eq!(told, [("localhost".to_owned(), 19001), ("localhost".to_owned(), 19002)]);
 }
@@ -84,10 +84,10 @@ fn the_controller_id_is_one_of_the_listed_brokers() {
     for (node, port, controller, told) in
         [(2, 9002, 1, vec![1, 2, 3]), (2, 19002, 2, vec![2, 3]), (3, 19003, 3, vec![2, 3])]
     {
-        let response = brokers.ask_at(node, port, 12, &MetadataRequest::default());
+        let response = brokers.exchange_at(node, port, 12, &MetadataRequest::default());
         assert_eq!(response.brokers.iter().map(|broker| broker.node_id).collect::<Vec<_>>(), told);
         assert_eq!(response.controller_id, controller, "at {port}");
-        let cluster = brokers.ask_at(node, port, 0, &DescribeClusterRequest::default());
+        let cluster = brokers.exchange_at(node, port, 0, &DescribeClusterRequest::default());
         assert_eq!(cluster.controller_id, controller, "at {port}");
     }
 }
@@ -98,7 +98,7 @@ fn find_coordinator_returns_the_endpoint_of_the_clients_listener() {
     let mut find = |group: &str, port| {
         let coordinator_keys = vec![Text::from(group)];
         let request = FindCoordinatorRequest { coordinator_keys, ..Default::default() };
-        let response = brokers.ask_at(1, port, 4, &request).coordinators.remove(0);
+        let response = brokers.exchange_at(1, port, 4, &request).coordinators.remove(0);
         brokers.sleep_ms(1000);
         (response.error_code, response.node_id, format!("{}:{}", response.host, response.port))
     };

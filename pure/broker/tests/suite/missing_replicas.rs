@@ -14,7 +14,7 @@ fn stopped(has_elr: bool, settings: &[(&str, &str)]) -> (Brokers, i32) {
         let feature = Text::from("eligible.leader.replicas.version");
         let update = FeatureUpdateKey { feature, max_version_level: 0, upgrade_type: 2, ..Default::default() };
         let request = UpdateFeaturesRequest { feature_updates: vec![update], ..Default::default() };
-        assert_eq!(brokers.ask(1, 2, &request).error_code, ErrorCode::NONE);
+        assert_eq!(brokers.exchange(1, 2, &request).error_code, ErrorCode::NONE);
     }
     create(&mut brokers, "t", 2, 1);
     (0..2).for_each(|partition| assert_eq!(produce(&mut brokers, 1, "t", partition, "kept"), ErrorCode::NONE));
@@ -35,12 +35,12 @@ fn unmount(brokers: &mut Brokers) -> MemoryDisk {
 
 pub fn elect_unclean(brokers: &mut Brokers) {
     let request = ElectLeadersRequest { election_type: 1, topic_partitions: None, ..Default::default() };
-    assert_eq!(brokers.ask(1, 2, &request).error_code, ErrorCode::NONE);
+    assert_eq!(brokers.exchange(1, 2, &request).error_code, ErrorCode::NONE);
     brokers.sleep_ms(1000);
 }
 
 fn health(brokers: &mut Brokers) -> Vec<&'static str> {
-    brokers.ailments(1).into_iter().map(|issue| issue.kind).collect()
+    brokers.health_issues(1).into_iter().map(|issue| issue.kind).collect()
 }
 
 #[track_caller]
@@ -110,6 +110,6 @@ fn a_node_with_a_log_that_cannot_be_opened_finishes_starting_and_is_healthy_once
     restart(&mut brokers);
     assert_offline(&mut brokers, partition);
     let request = DeleteTopicsRequest { topic_names: vec![Text::from("t")], timeout_ms: 1000, ..Default::default() };
-    assert_eq!(brokers.ask(1, 5, &request).responses[0].error_code, ErrorCode::NONE);
+    assert_eq!(brokers.exchange(1, 5, &request).responses[0].error_code, ErrorCode::NONE);
     assert_eq!(health(&mut brokers), [""; 0]);
 }

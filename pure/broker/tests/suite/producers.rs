@@ -12,7 +12,7 @@ fn send(world: &mut Brokers, producer_id: ProducerId, sequence: i32) {
     let mut builder = Builder::new(Template { producer_id, producer_epoch, base_sequence, ..Template::default() });
     builder.append(Timestamp(1_700_000_000_000), None, Some(b"v"), &[]);
     let connection = world.connect(1);
-    let produced = world.ask(connection, 9, &produce("t", 0, -1, builder.finish()));
+    let produced = world.exchange(connection, 9, &produce("t", 0, -1, builder.finish()));
     assert_eq!(produced.responses[0].partition_responses[0].error_code, ErrorCode::NONE);
 }
 
@@ -30,7 +30,7 @@ fn idle_producers_expire() {
             ..Default::default()
         };
         let request = DescribeProducersRequest { topics: vec![topic], ..Default::default() };
-        let known = world.ask(connection, 0, &request).topics[0].partitions[0].active_producers.len();
+        let known = world.exchange(connection, 0, &request).topics[0].partitions[0].active_producers.len();
         world.sleep_ms(60_000);
         known
     };

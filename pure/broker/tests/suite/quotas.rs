@@ -28,7 +28,7 @@ fn limit(world: &mut Brokers, kind: &str, name: Option<&str>, key: &str, value: 
     let ops = vec![OpData { key: Text::from(key), value, remove: false, ..Default::default() }];
     let entries = vec![EntryData { entity, ops, ..Default::default() }];
     let requested = AlterClientQuotasRequest { entries, ..Default::default() };
-    assert_eq!(world.ask(admin, 1, &requested).entries[0].error_code, ErrorCode::NONE);
+    assert_eq!(world.exchange(admin, 1, &requested).entries[0].error_code, ErrorCode::NONE);
 }
 
 fn create(world: &mut Brokers, connection: ConnId, version: i16, topics: &[(&str, i32)]) -> (Vec<ErrorCode>, i32) {
@@ -43,7 +43,7 @@ fn create(world: &mut Brokers, connection: ConnId, version: i16, topics: &[(&str
     };
     let requested =
         CreateTopicsRequest { topics: topics.iter().map(topic).collect(), timeout_ms: 1000, ..Default::default() };
-    let response = world.ask(connection, version, &requested);
+    let response = world.exchange(connection, version, &requested);
     (response.topics.iter().map(|topic| topic.error_code).collect(), response.throttle_time_ms)
 }
 
@@ -71,8 +71,8 @@ fn a_producer_over_its_quota_gets_a_throttle_time_and_is_muted() {
     let mut world = start(2);
     limit(&mut world, "client-id", Some("test"), "producer_byte_rate", 10_000.0);
     let [one, other] = [1, 2].map(|number| world.connect(number));
-    assert_eq!(world.ask(one, 9, &produce(50_000)).throttle_time_ms, 0);
-    let response = world.ask(other, 9, &produce(70_000));
+    assert_eq!(world.exchange(one, 9, &produce(50_000)).throttle_time_ms, 0);
+    let response = world.exchange(other, 9, &produce(70_000));
     assert!((1_000..=2_050).contains(&response.throttle_time_ms), "{}", response.throttle_time_ms);
     // The client ignores the throttle time.
     world.send(other, 9, &produce(10));
@@ -88,7 +88,7 @@ fn a_consumer_over_its_quota_gets_empty_responses() {
     let mut world = start(2);
     let connection = world.connect(1);
     for _ in 0..6 {
-        world.ask(connection, 9, &produce(50_000));
+        world.exchange(connection, 9, &produce(50_000));
     }
     limit(&mut world, "user", None, "consumer_byte_rate", 10_000.0);
     let (mut offset, mut nothing, begun) = (0, 0, world.now.at);
@@ -148,7 +148,7 @@ fn an_address_over_its_connection_rate_is_disconnected() {
     assert!(world.is_waiting(last));
     assert!(world.closed[0].as_ref().is_some_and(|why| why.contains("connection_creation_rate")));
     let other = world.connect_from(201, "10.0.0.8:1000");
-    world.ask(other, 9, &MetadataRequest::default());
+    world.exchange(other, 9, &MetadataRequest::default());
     world.push(0, Input::Closed { connection: last });
     world.settle();
 }
@@ -161,7 +161,7 @@ fn produce_is_rejected_below_the_free_space_minimum() {
     let connection = world.connect(1);
     let send = |world: &mut Brokers| {
         world.sleep_ms(1_000);
-        let mut response = world.ask(connection, 9, &produce(500_000));
+        let mut response = world.exchange(connection, 9, &produce(500_000));
         let part = response.responses.remove(0).partition_responses.remove(0);
         (part.error_code, part.error_message.map(|message| message.to_string()).unwrap_or_default())
     };
@@ -169,10 +169,10 @@ fn produce_is_rejected_below_the_free_space_minimum() {
     assert!((80..100).contains(&sent), "{sent}");
     let (code, why) = send(&mut world);
     assert!(code == ErrorCode::KAFKA_STORAGE_ERROR && why.contains("vltava.log.free.bytes.min"), "{code} {why}");
-    let response = world.ask(connection, 12, &fetch(0));
+    let response = world.exchange(connection, 12, &fetch(0));
     assert_eq!(response.responses[0].partitions[0].error_code, ErrorCode::NONE);
     let gone = DeleteTopicsRequest { topic_names: vec![Text::from("t")], timeout_ms: 1000, ..Default::default() };
-    assert_eq!(world.ask(connection, 5, &gone).responses[0].error_code, ErrorCode::NONE);
+    assert_eq!(world.exchange(connection, 5, &gone).responses[0].error_code, ErrorCode::NONE);
     world.sleep_ms(120_000);
     assert_eq!(create(&mut world, ConnId(91), 7, &[("t", 1)]), (vec![ErrorCode::NONE], 0));
     assert_eq!(send(&mut world), (ErrorCode::NONE, String::new()));

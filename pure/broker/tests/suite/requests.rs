@@ -50,7 +50,7 @@ fn wanted(topic: &str, partitions: i32) -> CreateTopicsRequest {
 
 pub fn create(world: &mut Brokers, topic: &str, partitions: i32) {
     let connection = world.connect(900);
-    let response = world.ask(connection, 7, &wanted(topic, partitions));
+    let response = world.exchange(connection, 7, &wanted(topic, partitions));
     assert_eq!(response.topics[0].error_code, ErrorCode::NONE, "{:?}", response.topics[0].error_message);
 }
 
@@ -90,12 +90,12 @@ fn a_created_topic_is_visible_on_every_shard_before_the_response() {
     for (number, asks) in connections.iter().enumerate() {
         let name = format!("t{number}");
         world.enqueue(*asks, 7, &wanted(&name, 1));
-        world.settle_until_answered(*asks);
+        world.settle_until_response(*asks);
         assert_eq!(world.take::<CreateTopicsRequest>(*asks, 7).topics[0].error_code, ErrorCode::NONE);
         for other in &connections {
             let topic = metadata_request::MetadataRequestTopic { name: Some(Text::from(&*name)), ..Default::default() };
             let request = MetadataRequest { topics: Some(vec![topic]), ..Default::default() };
-            let found = world.ask_ahead(*other, 9, &request);
+            let found = world.exchange_ahead(*other, 9, &request);
             assert_eq!(found.topics[0].error_code, ErrorCode::NONE, "{name} for connection {other:?}");
         }
         world.settle();
@@ -109,11 +109,11 @@ fn produced_records_are_fetched_with_any_number_of_shards() {
         create(&mut world, "t", 4);
         let connection = world.connect(1);
         for partition in 0..4 {
-            let response = world.ask(connection, 9, &produce("t", partition, -1, batch(&["a", "b"])));
+            let response = world.exchange(connection, 9, &produce("t", partition, -1, batch(&["a", "b"])));
             let part = &response.responses[0].partition_responses[0];
             assert_eq!((part.error_code, part.base_offset), (ErrorCode::NONE, 0));
         }
-        let response = world.ask(connection, 12, &fetch("t", 4, 0, 0));
+        let response = world.exchange(connection, 12, &fetch("t", 4, 0, 0));
         assert_eq!(values(&response), ["a", "a", "a", "a", "b", "b", "b", "b"]);
     }
 }
@@ -126,9 +126,9 @@ fn a_fetch_waits_for_records_up_to_max_wait_ms() {
         let (reader, writer) = (world.connect(1), world.connect(2));
         world.send(reader, 12, &fetch("t", 2, 0, 500));
         assert!(world.is_waiting(reader));
-        world.ask(writer, 9, &produce("t", 1, 1, batch(&["late"])));
+        world.exchange(writer, 9, &produce("t", 1, 1, batch(&["late"])));
         assert_eq!(values(&world.take::<FetchRequest>(reader, 12)), ["late"]);
-        world.ask(writer, 9, &produce("t", 0, 1, batch(&["first"])));
+        world.exchange(writer, 9, &produce("t", 0, 1, batch(&["first"])));
         world.send(reader, 12, &fetch("t", 2, 1, 500));
         world.sleep_ms(499);
         assert!(world.is_waiting(reader));
@@ -143,7 +143,7 @@ fn metadata_requests_create_topics_automatically() {
     let connection = world.connect(1);
     let topic = MetadataRequestTopic { name: Some(Text::from("new")), ..Default::default() };
     let request = MetadataRequest { topics: Some(vec![topic]), allow_auto_topic_creation: true, ..Default::default() };
-    let response = world.ask(connection, 12, &request);
+    let response = world.exchange(connection, 12, &request);
     assert_eq!(response.topics[0].error_code, ErrorCode::NONE);
     assert_eq!(response.topics[0].partitions[0].leader_id, 1);
     assert_eq!((&*response.brokers[0].host, response.brokers[0].port), ("127.0.0.1", 9092));
@@ -154,17 +154,17 @@ fn records_survive_a_clean_stop_and_a_kill() {
     let mut world = Brokers::single(MemoryDisk::new(1), 2, &[]);
     create(&mut world, "t", 2);
     let connection = world.connect(1);
-    world.ask(connection, 9, &produce("t", 0, -1, batch(&["one"])));
+    world.exchange(connection, 9, &produce("t", 0, -1, batch(&["one"])));
     let disk = world.shut_down();
     let mut world = Brokers::single(disk, 2, &[]);
     let connection = world.connect(1);
-    let response = world.ask(connection, 12, &fetch("t", 2, 0, 0));
+    let response = world.exchange(connection, 12, &fetch("t", 2, 0, 0));
     assert_eq!(values(&response), ["one"]);
-    let response = world.ask(connection, 9, &produce("t", 0, -1, batch(&["two"])));
+    let response = world.exchange(connection, 9, &produce("t", 0, -1, batch(&["two"])));
     assert_eq!(response.responses[0].partition_responses[0].base_offset, 1);
     let mut world = Brokers::single(world.disks[0][0].clone(), 3, &[]);
     let connection = world.connect(1);
-    let response = world.ask(connection, 12, &fetch("t", 2, 0, 0));
+    let response = world.exchange(connection, 12, &fetch("t", 2, 0, 0));
     assert_eq!(values(&response), ["one", "two"]);
 }
 
@@ -186,7 +186,7 @@ fn committed_offsets_survive_a_restart() {
     create(&mut world, "t", 1);
     let connection = world.connect(1);
     let find = FindCoordinatorRequest { coordinator_keys: vec![Text::from("g")], ..Default::default() };
-    let found = world.ask(connection, 4, &find);
+    let found = world.exchange(connection, 4, &find);
     assert_eq!(found.coordinators[0].error_code, ErrorCode::NONE);
     let commit = OffsetCommitRequest {
         group_id: Text::from("g"),
@@ -201,7 +201,7 @@ fn committed_offsets_survive_a_restart() {
         }],
         ..Default::default()
     };
-    let committed = world.ask(connection, 8, &commit);
+    let committed = world.exchange(connection, 8, &commit);
     assert_eq!(committed.topics[0].partitions[0].error_code, ErrorCode::NONE);
     let disk = world.shut_down();
     let mut world = Brokers::single(disk, 3, &[]);
@@ -209,7 +209,7 @@ fn committed_offsets_survive_a_restart() {
     let group =
         offset_fetch_request::OffsetFetchRequestGroup { group_id: Text::from("g"), topics: None, ..Default::default() };
     let request = OffsetFetchRequest { groups: vec![group], ..Default::default() };
-    let fetched = world.ask(connection, 8, &request);
+    let fetched = world.exchange(connection, 8, &request);
     assert_eq!(fetched.groups[0].topics[0].partitions[0].committed_offset, 42);
 }
 
@@ -219,15 +219,15 @@ fn a_full_disk_rejects_produce_serves_fetches_and_recovers_automatically() {
     let mut world = Brokers::single(disk.clone(), 1, &[]);
     create(&mut world, "t", 1);
     let connection = world.connect(1);
-    world.ask(connection, 9, &produce("t", 0, 1, batch(&["kept"])));
+    world.exchange(connection, 9, &produce("t", 0, 1, batch(&["kept"])));
     disk.set_capacity_bytes(0);
     for _ in 0..2 {
-        let refused = world.ask(connection, 9, &produce("t", 0, 1, batch(&["refused"])));
+        let refused = world.exchange(connection, 9, &produce("t", 0, 1, batch(&["refused"])));
         assert_eq!(refused.responses[0].partition_responses[0].error_code, ErrorCode::KAFKA_STORAGE_ERROR);
     }
-    assert_eq!(values(&world.ask(connection, 12, &fetch("t", 1, 0, 0))), ["kept"]);
+    assert_eq!(values(&world.exchange(connection, 12, &fetch("t", 1, 0, 0))), ["kept"]);
     disk.set_capacity_bytes(u64::MAX);
-    let response = world.ask(connection, 9, &produce("t", 0, 1, batch(&["later"])));
+    let response = world.exchange(connection, 9, &produce("t", 0, 1, batch(&["later"])));
     assert_eq!(response.responses[0].partition_responses[0].base_offset, 1);
     let told = world.lines.iter().filter(|line| line.contains("rejecting") || line.contains("again")).count();
     assert_eq!(told, 2, "{:?}", world.lines);

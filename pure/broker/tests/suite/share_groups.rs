@@ -30,7 +30,7 @@ pub struct Client<'a> {
 
 impl Client<'_> {
     pub fn of(brokers: &mut Brokers) -> Client<'_> {
-        let topics = brokers.ask(1, 12, &message!(MetadataRequest { topics: None })).topics;
+        let topics = brokers.exchange(1, 12, &message!(MetadataRequest { topics: None })).topics;
         let topic_id = topics.iter().find(|topic| topic.name == Some(TOPIC)).expect("the topic exists").topic_id;
         Client { brokers, bootstrap: 1, topic_id }
     }
@@ -38,7 +38,7 @@ impl Client<'_> {
     fn find(&mut self, key_type: i8, key: &str) -> i32 {
         let request = message!(FindCoordinatorRequest { key_type, coordinator_keys: vec![key.into()] });
         for _ in 0..1_000 {
-            match &self.brokers.ask(self.bootstrap, 6, &request).coordinators[0] {
+            match &self.brokers.exchange(self.bootstrap, 6, &request).coordinators[0] {
                 found if found.error_code.is_ok() => return found.node_id,
                 found => assert_eq!(found.error_code, ErrorCode::COORDINATOR_NOT_AVAILABLE),
             }
@@ -49,7 +49,7 @@ impl Client<'_> {
 
     fn call_coordinator<C: Call>(&mut self, version: i16, request: &C) -> C::Response {
         let node = self.find(0, &GROUP);
-        self.brokers.ask(node, version, request)
+        self.brokers.exchange(node, version, request)
     }
 
     pub fn state_node(&mut self, partition: i32) -> i32 {
@@ -128,7 +128,8 @@ impl Client<'_> {
         })];
         let topics = vec![message!(WriteStateData { topic_id: self.topic_id, partitions })];
         let node = self.state_node(partition);
-        let response = self.brokers.ask(node, 1, &message!(WriteShareGroupStateRequest { group_id: GROUP, topics }));
+        let response =
+            self.brokers.exchange(node, 1, &message!(WriteShareGroupStateRequest { group_id: GROUP, topics }));
         response.results[0].partitions[0].error_code
     }
 
@@ -136,7 +137,8 @@ impl Client<'_> {
         use read_share_group_state_request::{PartitionData, ReadStateData};
         let partitions = vec![message!(PartitionData { partition, leader_epoch: -1 })];
         let topics = vec![message!(ReadStateData { topic_id: self.topic_id, partitions })];
-        let response = self.brokers.ask(node, 0, &message!(ReadShareGroupStateRequest { group_id: GROUP, topics }));
+        let response =
+            self.brokers.exchange(node, 0, &message!(ReadShareGroupStateRequest { group_id: GROUP, topics }));
         let result = &response.results[0].partitions[0];
         let batches =
             result.state_batches.iter().map(|b| (b.first_offset, b.last_offset, b.delivery_state, b.delivery_count));
@@ -153,7 +155,8 @@ impl Client<'_> {
         use list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
         let partitions = vec![message!(ListOffsetsPartition { timestamp: -2, current_leader_epoch: -1 })];
         let topics = vec![message!(ListOffsetsTopic { name: STATE.into(), partitions })];
-        self.brokers.ask(1, 7, &message!(ListOffsetsRequest { replica_id: -1, topics })).topics[0].partitions[0].offset
+        self.brokers.exchange(1, 7, &message!(ListOffsetsRequest { replica_id: -1, topics })).topics[0].partitions[0]
+            .offset
     }
 
     fn restart(&mut self) {
@@ -199,7 +202,7 @@ fn single_broker(settings: &[(&str, &str)]) -> Brokers {
 
 fn delete_topic(brokers: &mut Brokers, name: &str) {
     let request = message!(DeleteTopicsRequest { topic_names: vec![name.into()], timeout_ms: 1_000 });
-    assert_eq!(brokers.ask(1, 5, &request).responses[0].error_code, NONE);
+    assert_eq!(brokers.exchange(1, 5, &request).responses[0].error_code, NONE);
     brokers.sleep_ms(1_000);
 }
 
@@ -317,7 +320,7 @@ fn a_compacted_state_topic_gets_only_snapshots() {
         configs
     })];
     assert_eq!(
-        brokers.ask(1, 7, &message!(CreateTopicsRequest { topics, timeout_ms: 1_000 })).topics[0].error_code,
+        brokers.exchange(1, 7, &message!(CreateTopicsRequest { topics, timeout_ms: 1_000 })).topics[0].error_code,
         NONE
     );
     let mut client = Client::of(&mut brokers);
@@ -383,9 +386,9 @@ fn invalid_coordinator_keys_create_no_topic() {
     let valid = format!("g:{}:0", Uuid([1; 16]));
     for (version, key) in [(5, valid.as_str()), (6, "g"), (6, "g:t:0")] {
         let request = message!(FindCoordinatorRequest { key_type: 2, coordinator_keys: vec![key.into()] });
-        assert_eq!(brokers.ask(1, version, &request).coordinators[0].error_code, ErrorCode::INVALID_REQUEST);
+        assert_eq!(brokers.exchange(1, version, &request).coordinators[0].error_code, ErrorCode::INVALID_REQUEST);
     }
-    assert_eq!(brokers.ask(1, 12, &message!(MetadataRequest { topics: None })).topics.len(), 1);
+    assert_eq!(brokers.exchange(1, 12, &message!(MetadataRequest { topics: None })).topics.len(), 1);
 }
 
 #[test]
@@ -406,11 +409,11 @@ fn every_change_of_offsets_is_audited() {
         })
     };
     let topics = vec![topic("t"), topic(STATE), topic("__consumer_offsets")];
-    world.ask(connection, 7, &message!(CreateTopicsRequest { topics, timeout_ms: 1_000 }));
+    world.exchange(connection, 7, &message!(CreateTopicsRequest { topics, timeout_ms: 1_000 }));
     world.lines.clear();
-    world.ask(connection, 0, &reset_request(&[(0, 41)]));
-    world.ask(connection, 0, &reset_request(&[(0, 42)]));
-    world.ask(connection, 0, &delete_request(&["t"]));
+    world.exchange(connection, 0, &reset_request(&[(0, 41)]));
+    world.exchange(connection, 0, &reset_request(&[(0, 42)]));
+    world.exchange(connection, 0, &delete_request(&["t"]));
     let events: Vec<&String> = world.lines.iter().filter(|line| line.starts_with("AuditEvent")).collect();
     let expected = [
         ["AlterShareGroupOffsets", "start_offset", "41"],

@@ -76,7 +76,7 @@ fn recovery(disk: &MemoryDisk) -> &'static str {
 
 fn delete_topic(brokers: &mut Brokers, topic: &str) {
     let request = DeleteTopicsRequest { topic_names: vec![Text::from(topic)], timeout_ms: 1000, ..Default::default() };
-    assert_eq!(brokers.ask(1, 5, &request).responses[0].error_code, ErrorCode::NONE);
+    assert_eq!(brokers.exchange(1, 5, &request).responses[0].error_code, ErrorCode::NONE);
 }
 
 #[test]
@@ -252,7 +252,7 @@ fn a_broker_that_waits_for_its_quorum_keeps_its_checkpoints() {
 fn reassign(brokers: &mut Brokers, topic: &str, replicas: &[i32]) {
     let partitions = vec![ReassignablePartition { replicas: Some(replicas.to_vec()), ..Default::default() }];
     let topics = vec![ReassignableTopic { name: Text::from(topic), partitions, ..Default::default() }];
-    let response = brokers.ask(1, 0, &AlterPartitionReassignmentsRequest { topics, ..Default::default() });
+    let response = brokers.exchange(1, 0, &AlterPartitionReassignmentsRequest { topics, ..Default::default() });
     assert_eq!(response.responses[0].partitions[0].error_code, ErrorCode::NONE);
     brokers.sleep_ms(2000);
 }
@@ -277,7 +277,12 @@ fn replicas_removed_while_their_broker_was_down_become_reported_strays() {
     disk.create_folder("notes-2024").expect("the disk works");
     let strays = || disk.list("").expect("the disk works").into_iter().filter(|name| name.ends_with("-stray"));
     let warnings = |brokers: &mut Brokers| -> String {
-        brokers.ailments(3).into_iter().filter(|found| found.kind == "stray_replicas").map(|found| found.text).collect()
+        brokers
+            .health_issues(3)
+            .into_iter()
+            .filter(|found| found.kind == "stray_replicas")
+            .map(|found| found.text)
+            .collect()
     };
     for _ in 0..2 {
         restart(&mut brokers, 3);
@@ -319,7 +324,7 @@ fn a_fetch_lists_only_the_aborts_that_overlap_its_batches() {
         let part = FetchPartition { fetch_offset, partition_max_bytes: 1 << 20, ..Default::default() };
         let topics = vec![FetchTopic { topic: Text::from("t"), partitions: vec![part], ..Default::default() }];
         let request = FetchRequest { max_bytes, isolation_level: 1, session_epoch: -1, topics, ..Default::default() };
-        let part = brokers.ask(1, 12, &request).responses.remove(0).partitions.remove(0);
+        let part = brokers.exchange(1, 12, &request).responses.remove(0).partitions.remove(0);
         let Some(Records::Bytes(bytes)) = &part.records else { panic!("records are never null") };
         let end = Batches::new(bytes).map_while(Result::ok).last().expect("a batch").0.next_offset().0;
         let overlapping = aborts.iter().filter(|(first, last)| *first < end && *last >= fetch_offset);
@@ -338,7 +343,7 @@ fn refused_writes_ends_when_space_is_freed_even_without_traffic() {
     assert_eq!(produce(&mut brokers, 1, "t", 0, &"x".repeat(10_000)), ErrorCode::KAFKA_STORAGE_ERROR);
     for is_full in [true, false] {
         brokers.sleep_ms(15_000);
-        assert_eq!(brokers.ailments(1).iter().any(|found| found.kind == "refused_writes"), is_full);
+        assert_eq!(brokers.health_issues(1).iter().any(|found| found.kind == "refused_writes"), is_full);
         disk.set_capacity_bytes(u64::MAX);
     }
 }
@@ -353,7 +358,7 @@ fn followers_checkpoint_a_deletion_without_waiting_for_the_interval() {
     let partitions = vec![DeleteRecordsPartition { offset: 1, ..Default::default() }];
     let topics = vec![DeleteRecordsTopic { name: "t".into(), partitions, ..Default::default() }];
     let request = wire::DeleteRecordsRequest { topics, timeout_ms: 5000, ..Default::default() };
-    assert_eq!(brokers.ask(leader, 2, &request).topics[0].partitions[0].error_code, ErrorCode::NONE);
+    assert_eq!(brokers.exchange(leader, 2, &request).topics[0].partitions[0].error_code, ErrorCode::NONE);
     brokers.sleep_ms(1000);
     for disks in &brokers.disks {
         let checkpoint = disks[0].read_small("log-start-offset-checkpoint", 1024).expect("it was written");

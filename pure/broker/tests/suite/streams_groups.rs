@@ -52,9 +52,9 @@ pub fn join(member: &str, subtopology: Subtopology) -> StreamsGroupHeartbeatRequ
 /// Creates `__consumer_offsets` if necessary.
 pub fn coordinator(brokers: &mut Brokers, node: i32, group: &str) -> i32 {
     let find = FindCoordinatorRequest { coordinator_keys: vec![group.into()], ..Default::default() };
-    brokers.ask(node, 4, &find);
+    brokers.exchange(node, 4, &find);
     brokers.sleep_ms(1000);
-    brokers.ask(node, 4, &find).coordinators[0].node_id
+    brokers.exchange(node, 4, &find).coordinators[0].node_id
 }
 
 pub fn describe(brokers: &mut Brokers, node: i32, group: &str) -> DescribedGroup {
@@ -63,7 +63,7 @@ pub fn describe(brokers: &mut Brokers, node: i32, group: &str) -> DescribedGroup
         include_authorized_operations: true,
         ..Default::default()
     };
-    brokers.ask(node, 0, &request).groups.remove(0)
+    brokers.exchange(node, 0, &request).groups.remove(0)
 }
 
 fn start(count: usize, settings: &[(&str, &str)]) -> Brokers {
@@ -75,7 +75,7 @@ fn start(count: usize, settings: &[(&str, &str)]) -> Brokers {
         ..Default::default()
     };
     let created =
-        brokers.ask(1, 7, &CreateTopicsRequest { topics: vec![topic], timeout_ms: 1000, ..Default::default() });
+        brokers.exchange(1, 7, &CreateTopicsRequest { topics: vec![topic], timeout_ms: 1000, ..Default::default() });
     assert_eq!(created.topics[0].error_code, ErrorCode::NONE);
     coordinator(&mut brokers, 1, "g");
     brokers
@@ -98,12 +98,15 @@ fn any_coordinator_creates_internal_topics_with_their_configs() {
         let (mut subtopology, name) = (stateful(), format!("{group}-changelog"));
         let changelog = &mut subtopology.state_changelog_topics[0];
         (changelog.name, changelog.replication_factor) = (name.as_str().into(), 2);
-        let joined =
-            brokers.ask(node, 0, &StreamsGroupHeartbeatRequest { group_id: group.into(), ..join("m", subtopology) });
+        let joined = brokers.exchange(
+            node,
+            0,
+            &StreamsGroupHeartbeatRequest { group_id: group.into(), ..join("m", subtopology) },
+        );
         assert_eq!(statuses(&joined), [(MISSING_INTERNAL_TOPICS, &*format!("Internal topics are missing: {name}"))]);
         brokers.sleep_ms(joined.heartbeat_interval_ms.unsigned_abs().into());
         let request = StreamsGroupHeartbeatRequest { group_id: group.into(), ..heartbeat("m", joined.member_epoch) };
-        let ready = brokers.ask(node, 0, &request);
+        let ready = brokers.exchange(node, 0, &request);
         assert_eq!((statuses(&ready), active(&ready)), (vec![], vec![0, 1]));
 
         let replicas: Vec<_> = partitions(&mut brokers, node, &name).iter().map(|it| it.replica_nodes.len()).collect();
@@ -114,7 +117,8 @@ fn any_coordinator_creates_internal_topics_with_their_configs() {
             configuration_keys: Some(vec!["cleanup.policy".into()]),
             ..Default::default()
         };
-        let configs = brokers.ask(node, 4, &DescribeConfigsRequest { resources: vec![resource], ..Default::default() });
+        let configs =
+            brokers.exchange(node, 4, &DescribeConfigsRequest { resources: vec![resource], ..Default::default() });
         assert_eq!(configs.results[0].configs[0].value.as_deref(), Some("compact"));
         coordinators.push(node);
     }
@@ -127,7 +131,7 @@ fn a_failed_creation_is_reported_and_retried_at_the_full_interval() {
     let mut brokers = start(1, &[]);
     let mut subtopology = stateful();
     subtopology.state_changelog_topics[0].replication_factor = 2;
-    let joined = brokers.ask(1, 0, &join("m", subtopology));
+    let joined = brokers.exchange(1, 0, &join("m", subtopology));
     let detail = statuses(&joined)[0].1;
     assert!(detail.starts_with("Internal topics are missing: changelog; Creation failed: changelog ("), "{detail}");
     assert!(detail.contains("replication factor"), "{detail}");
@@ -145,16 +149,16 @@ fn creation_counts_against_the_mutation_quota() {
         ..Default::default()
     };
     let entry = alter_client_quotas_request::EntryData { entity: vec![entity], ops: vec![limit], ..Default::default() };
-    brokers.ask(1, 1, &AlterClientQuotasRequest { entries: vec![entry], ..Default::default() });
+    brokers.exchange(1, 1, &AlterClientQuotasRequest { entries: vec![entry], ..Default::default() });
     let mut subtopology = stateful();
     subtopology.state_changelog_topics.push(TopicInfo { name: "second".into(), ..Default::default() });
-    let joined = brokers.ask(1, 0, &join("m", subtopology));
+    let joined = brokers.exchange(1, 0, &join("m", subtopology));
     assert!(
         statuses(&joined)[0].1.ends_with("; Creation failed: second (The throttling quota has been exceeded.)."),
         "{joined:?}"
     );
     brokers.sleep_ms(20_000);
-    let retried = brokers.ask(1, 0, &heartbeat("m", joined.member_epoch));
+    let retried = brokers.exchange(1, 0, &heartbeat("m", joined.member_epoch));
     assert_eq!(statuses(&retried), [(MISSING_INTERNAL_TOPICS, "Internal topics are missing: second")]);
 }
 
@@ -178,7 +182,7 @@ fn each_step_needs_its_acl() {
             permission_type: 3,
             ..Default::default()
         };
-        let created = brokers.ask(1, 2, &CreateAclsRequest { creations: vec![acl], ..Default::default() });
+        let created = brokers.exchange(1, 2, &CreateAclsRequest { creations: vec![acl], ..Default::default() });
         assert_eq!(created.results[0].error_code, ErrorCode::NONE);
     };
     // A resource with an ACL is closed to everybody else. The cluster comes last, and keeps `Alter` for the test.
@@ -188,24 +192,24 @@ fn each_step_needs_its_acl() {
     allow(&mut brokers, "User:*", 4, "kafka-cluster", 7);
 
     let request = join("m", stateful());
-    assert_eq!(brokers.ask(1, 0, &request).error_code, ErrorCode::GROUP_AUTHORIZATION_FAILED);
+    assert_eq!(brokers.exchange(1, 0, &request).error_code, ErrorCode::GROUP_AUTHORIZATION_FAILED);
     assert_eq!(describe(&mut brokers, 1, "g").error_code, ErrorCode::GROUP_AUTHORIZATION_FAILED);
     allow(&mut brokers, "User:*", GROUP, "g", READ);
     for topic in ["t", "changelog"] {
-        assert_eq!(brokers.ask(1, 0, &request).error_code, ErrorCode::TOPIC_AUTHORIZATION_FAILED);
+        assert_eq!(brokers.exchange(1, 0, &request).error_code, ErrorCode::TOPIC_AUTHORIZATION_FAILED);
         allow(&mut brokers, "User:*", TOPIC, topic, DESCRIBE);
     }
     let denied = "Internal topics are missing: changelog; Unauthorized to CREATE on topics changelog.";
-    assert_eq!(statuses(&brokers.ask(1, 0, &request)), [(MISSING_INTERNAL_TOPICS, denied)]);
-    assert_eq!(statuses(&brokers.ask(1, 0, &request)), [(MISSING_INTERNAL_TOPICS, denied)]);
+    assert_eq!(statuses(&brokers.exchange(1, 0, &request)), [(MISSING_INTERNAL_TOPICS, denied)]);
+    assert_eq!(statuses(&brokers.exchange(1, 0, &request)), [(MISSING_INTERNAL_TOPICS, denied)]);
     allow(&mut brokers, "User:*", TOPIC, "changelog", CREATE);
-    brokers.ask(1, 0, &request);
-    assert_eq!(active(&brokers.ask(1, 0, &request)), [0, 1]);
+    brokers.exchange(1, 0, &request);
+    assert_eq!(active(&brokers.exchange(1, 0, &request)), [0, 1]);
     assert_eq!(describe(&mut brokers, 1, "g").authorized_operations, 1 << READ | 1 << DESCRIBE);
 
     let mut private = stateless();
     private.source_topics = vec!["private".into()];
-    brokers.ask(1, 0, &StreamsGroupHeartbeatRequest { group_id: "h".into(), ..join("m", private) });
+    brokers.exchange(1, 0, &StreamsGroupHeartbeatRequest { group_id: "h".into(), ..join("m", private) });
     allow(&mut brokers, "User:other", TOPIC, "private", READ);
     let hidden = describe(&mut brokers, 1, "h");
     assert_eq!(
@@ -226,13 +230,13 @@ fn a_group_continues_on_the_next_coordinator() {
         rack_id: Some("r".into()),
         ..join("m", stateless())
     };
-    let joined = brokers.ask(first, 0, &request);
+    let joined = brokers.exchange(first, 0, &request);
     let before = describe(&mut brokers, first, "g");
     let member = &before.members[0];
     assert_eq!((&*before.group_state, member.rack_id.as_deref(), &*member.process_id), ("Stable", Some("r"), "m"));
     assert_eq!((&*member.client_tags[0].value, &*member.assignment.active_tasks[0].partitions), ("a", &[0, 1][..]));
     let other = first % 3 + 1;
-    assert_eq!(brokers.ask(other, 0, &heartbeat("m", joined.member_epoch)).error_code, ErrorCode::NOT_COORDINATOR);
+    assert_eq!(brokers.exchange(other, 0, &heartbeat("m", joined.member_epoch)).error_code, ErrorCode::NOT_COORDINATOR);
 
     brokers.kill(first);
     brokers.sleep_ms(20_000);
@@ -245,7 +249,7 @@ fn a_group_continues_on_the_next_coordinator() {
         topology: None,
         ..request
     };
-    let resumed = brokers.ask(second, 0, &request);
+    let resumed = brokers.exchange(second, 0, &request);
     assert_eq!(
         (resumed.error_code, resumed.member_epoch, resumed.active_tasks),
         (ErrorCode::NONE, joined.member_epoch, None)
@@ -254,7 +258,7 @@ fn a_group_continues_on_the_next_coordinator() {
     let served = &endpoint.active_partitions[0];
     assert_eq!((endpoint.user_endpoint.port, &*served.topic, &*served.partitions), (8080, "t", &[0, 1][..]));
     let listed =
-        brokers.ask(second, 5, &ListGroupsRequest { types_filter: vec!["streams".into()], ..Default::default() });
+        brokers.exchange(second, 5, &ListGroupsRequest { types_filter: vec!["streams".into()], ..Default::default() });
     assert_eq!((&*listed.groups[0].protocol_type, &*listed.groups[0].group_state), ("streams", "Stable"));
 }
 
@@ -269,21 +273,21 @@ fn a_classic_member_can_join_only_an_empty_streams_group() {
         protocols: vec![join_group_request::JoinGroupRequestProtocol { name: "stream".into(), ..Default::default() }],
         ..Default::default()
     };
-    brokers.ask(1, 0, &join("m", stateless()));
-    assert_eq!(brokers.ask(1, 3, &classic).error_code, ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
-    assert_eq!(brokers.ask(1, 0, &heartbeat("m", -1)).member_epoch, -1);
-    assert_eq!(brokers.ask(1, 3, &classic).error_code, ErrorCode::NONE);
-    let rejected = brokers.ask(1, 0, &join("m", stateless()));
+    brokers.exchange(1, 0, &join("m", stateless()));
+    assert_eq!(brokers.exchange(1, 3, &classic).error_code, ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
+    assert_eq!(brokers.exchange(1, 0, &heartbeat("m", -1)).member_epoch, -1);
+    assert_eq!(brokers.exchange(1, 3, &classic).error_code, ErrorCode::NONE);
+    let rejected = brokers.exchange(1, 0, &join("m", stateless()));
     assert_eq!(rejected.error_message.as_deref(), Some("Group g is not a streams group."));
     brokers.sleep_ms(30_000);
-    assert_eq!(active(&brokers.ask(1, 0, &join("m", stateless()))), [0, 1]);
+    assert_eq!(active(&brokers.exchange(1, 0, &join("m", stateless()))), [0, 1]);
 }
 
 #[test]
 fn unsupported_and_invalid_requests_are_rejected() {
     let mut brokers = start(1, &[]);
     let mut check = |request: StreamsGroupHeartbeatRequest, code, message: &str| {
-        let response = brokers.ask(1, 0, &request);
+        let response = brokers.exchange(1, 0, &request);
         assert_eq!(response.error_code, code);
         assert!(response.error_message.as_ref().is_some_and(|it| it.starts_with(message)), "{response:?}");
     };
@@ -310,6 +314,6 @@ fn unsupported_and_invalid_requests_are_rejected() {
 #[test]
 fn the_protocol_can_be_disabled() {
     let mut brokers = start(1, &[("group.coordinator.rebalance.protocols", "classic,consumer")]);
-    assert_eq!(brokers.ask(1, 0, &join("m", stateless())).error_code, ErrorCode::UNSUPPORTED_VERSION);
+    assert_eq!(brokers.exchange(1, 0, &join("m", stateless())).error_code, ErrorCode::UNSUPPORTED_VERSION);
     assert_eq!(describe(&mut brokers, 1, "g").error_code, ErrorCode::UNSUPPORTED_VERSION);
 }

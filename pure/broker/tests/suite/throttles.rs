@@ -33,7 +33,7 @@ fn create(brokers: &mut Brokers, partitions: i32, replicas: &[i32]) {
         ..Default::default()
     };
     let request = CreateTopicsRequest { topics: vec![wanted], timeout_ms: 1000, ..Default::default() };
-    let response = brokers.ask(1, 7, &request);
+    let response = brokers.exchange(1, 7, &request);
     assert_eq!(response.topics[0].error_code, ErrorCode::NONE, "{:?}", response.topics[0].error_message);
 }
 
@@ -42,7 +42,7 @@ fn produce(brokers: &mut Brokers, partition: i32, bytes: usize) {
         PartitionProduceData { index: partition, records: Some(Records::Bytes(batch(bytes))), ..Default::default() };
     let topic = TopicProduceData { name: Text::from("t"), partition_data: vec![data], ..Default::default() };
     let request = ProduceRequest { acks: -1, timeout_ms: 5000, topic_data: vec![topic], ..Default::default() };
-    let response = brokers.ask(1, 9, &request);
+    let response = brokers.exchange(1, 9, &request);
     assert_eq!(response.responses[0].partition_responses[0].error_code, ErrorCode::NONE);
 }
 
@@ -59,7 +59,7 @@ fn configure(brokers: &mut Brokers, kind: i8, name: &str, configs: &[(&str, &str
         ..Default::default()
     };
     let request = IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() };
-    let response = brokers.ask(1, 1, &request);
+    let response = brokers.exchange(1, 1, &request);
     assert_eq!(response.responses[0].error_code, ErrorCode::NONE, "{:?}", response.responses[0].error_message);
 }
 
@@ -72,13 +72,13 @@ fn reassign(brokers: &mut Brokers, partitions: i32, replicas: &[i32]) {
     let partitions = (0..partitions).map(partition).collect();
     let topics = vec![ReassignableTopic { name: Text::from("t"), partitions, ..Default::default() }];
     let request = AlterPartitionReassignmentsRequest { topics, timeout_ms: 5000, ..Default::default() };
-    assert_eq!(brokers.ask(1, 0, &request).error_code, ErrorCode::NONE);
+    assert_eq!(brokers.exchange(1, 0, &request).error_code, ErrorCode::NONE);
 }
 
 /// The number of partitions with this broker in the ISR.
 fn in_sync(brokers: &mut Brokers, node: i32) -> usize {
     let topic = MetadataRequestTopic { name: Some(Text::from("t")), ..Default::default() };
-    let response = brokers.ask(1, 12, &MetadataRequest { topics: Some(vec![topic]), ..Default::default() });
+    let response = brokers.exchange(1, 12, &MetadataRequest { topics: Some(vec![topic]), ..Default::default() });
     response.topics[0].partitions.iter().filter(|partition| partition.isr_nodes.contains(&node)).count()
 }
 

@@ -49,7 +49,7 @@ fn create(
         max_lifetime_ms: -1,
         ..Default::default()
     };
-    peer.ask(is_bob, 3, &request)
+    peer.exchange(is_bob, 3, &request)
 }
 
 fn describe(peer: &mut impl Peer, is_bob: bool, owners: Option<&[&str]>) -> DescribeDelegationTokenResponse {
@@ -59,13 +59,13 @@ fn describe(peer: &mut impl Peer, is_bob: bool, owners: Option<&[&str]>) -> Desc
         ..Default::default()
     };
     let owners = owners.map(|owners| owners.iter().map(owner).collect());
-    peer.ask(is_bob, 3, &DescribeDelegationTokenRequest { owners, ..Default::default() })
+    peer.exchange(is_bob, 3, &DescribeDelegationTokenRequest { owners, ..Default::default() })
 }
 
 fn expire(peer: &mut impl Peer, is_bob: bool, hmac: &Bytes, period_ms: i64) -> ErrorCode {
     let request =
         ExpireDelegationTokenRequest { hmac: hmac.clone(), expiry_time_period_ms: period_ms, ..Default::default() };
-    peer.ask(is_bob, 2, &request).error_code
+    peer.exchange(is_bob, 2, &request).error_code
 }
 
 /// The principals of the described tokens, and whether their HMACs are shown.
@@ -110,7 +110,7 @@ fn send_all(peer: &mut impl Peer, [closed, open]: [&Bytes; 2]) -> String {
     {
         let request =
             RenewDelegationTokenRequest { hmac: hmac.clone(), renew_period_ms: HOUR_MS, ..Default::default() };
-        say(&format!("renew {what}"), format!("{:?}", peer.ask(true, 2, &request).error_code));
+        say(&format!("renew {what}"), format!("{:?}", peer.exchange(true, 2, &request).error_code));
         say(&format!("expire {what}"), format!("{:?}", expire(peer, true, hmac, HOUR_MS)));
     }
     transcript
@@ -141,7 +141,7 @@ fn record_responses(peer: &mut impl Peer) -> String {
                 permission_type: 3,
                 ..Default::default()
             };
-            let made = peer.ask(false, 3, &CreateAclsRequest { creations: vec![creation], ..Default::default() });
+            let made = peer.exchange(false, 3, &CreateAclsRequest { creations: vec![creation], ..Default::default() });
             assert_eq!(made.results[0].error_code, ErrorCode::NONE);
             peer.settle();
         }
@@ -164,7 +164,7 @@ fn record_responses(peer: &mut impl Peer) -> String {
             permission_type: 1,
             ..Default::default()
         };
-        peer.ask(false, 3, &DeleteAclsRequest { filters: vec![filter], ..Default::default() });
+        peer.exchange(false, 3, &DeleteAclsRequest { filters: vec![filter], ..Default::default() });
         peer.settle();
     }
     transcript
@@ -199,11 +199,11 @@ fn pretty(ours: &str, kafka: &str) {
 fn kafka_says_of_tokens() {
     let mut kafka = Kafka([recorder::connect("KAFKA"), recorder::connect("KAFKA")], 0);
     for (is_bob, message) in [(false, "\0alice\0secret"), (true, "\0bob\0secret")] {
-        let begun = kafka.ask(is_bob, 1, &SaslHandshakeRequest { mechanism: "PLAIN".into() });
+        let begun = kafka.exchange(is_bob, 1, &SaslHandshakeRequest { mechanism: "PLAIN".into() });
         assert_eq!(begun.error_code, ErrorCode::NONE);
         let request =
             SaslAuthenticateRequest { auth_bytes: Bytes::from_static(message.as_bytes()), ..Default::default() };
-        assert_eq!(kafka.ask(is_bob, 2, &request).error_code, ErrorCode::NONE);
+        assert_eq!(kafka.exchange(is_bob, 2, &request).error_code, ErrorCode::NONE);
     }
     std::fs::write(KAFKA, record_responses(&mut kafka)).expect("the sources can be written");
 }

@@ -18,7 +18,7 @@ fn create(world: &mut Brokers, connection: broker::ConnId) -> types::Uuid {
         ..Default::default()
     };
     let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 1000, ..Default::default() };
-    world.ask(connection, 7, &request).topics[0].topic_id
+    world.exchange(connection, 7, &request).topics[0].topic_id
 }
 
 fn batch(producer: (i64, i16), sequence: i32, count: i32) -> Bytes {
@@ -44,7 +44,7 @@ fn batches_keep_their_order_during_transaction_verification() {
         let topic_id = create(&mut world, connection);
         let find =
             FindCoordinatorRequest { key_type: 1, coordinator_keys: vec![Text::from("x")], ..Default::default() };
-        while !world.ask(connection, 4, &find).coordinators[0].error_code.is_ok() {
+        while !world.exchange(connection, 4, &find).coordinators[0].error_code.is_ok() {
             world.sleep_ms(100);
         }
         let init = InitProducerIdRequest {
@@ -54,7 +54,7 @@ fn batches_keep_their_order_during_transaction_verification() {
             producer_epoch: -1,
             ..Default::default()
         };
-        let begun = world.ask(connection, 4, &init);
+        let begun = world.exchange(connection, 4, &init);
         assert_eq!(begun.error_code, ErrorCode::NONE);
         let mut producer = (begun.producer_id, begun.producer_epoch);
         for round in 0..3 {
@@ -86,7 +86,7 @@ fn batches_keep_their_order_during_transaction_verification() {
                 committed: true,
                 ..Default::default()
             };
-            let ended = world.ask(connection, 5, &end);
+            let ended = world.exchange(connection, 5, &end);
             assert_eq!(ended.error_code, ErrorCode::NONE);
             producer = (ended.producer_id, ended.producer_epoch);
         }

@@ -18,7 +18,7 @@ fn start() -> Brokers {
     };
     let connection = world.connect(1);
     let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 1000, ..Default::default() };
-    assert_eq!(world.ask(connection, 7, &request).topics[0].error_code, ErrorCode::NONE);
+    assert_eq!(world.exchange(connection, 7, &request).topics[0].error_code, ErrorCode::NONE);
     world
 }
 
@@ -35,7 +35,7 @@ fn authorized_operations_are_returned_for_unknown_topics_too() {
         include_topic_authorized_operations: true,
         ..Default::default()
     };
-    let response = world.ask(connection, 12, &request);
+    let response = world.exchange(connection, 12, &request);
     let operations: Vec<i32> = response.topics.iter().map(|topic| topic.topic_authorized_operations).collect();
     assert_eq!(operations, [TOPIC_OPERATIONS, TOPIC_OPERATIONS, i32::MIN]);
 
@@ -46,10 +46,14 @@ fn authorized_operations_are_returned_for_unknown_topics_too() {
         response_partition_limit: 10,
         ..Default::default()
     };
-    assert_eq!(world.ask(connection, 0, &request).topics[0].topic_authorized_operations, TOPIC_OPERATIONS);
+    assert_eq!(world.exchange(connection, 0, &request).topics[0].topic_authorized_operations, TOPIC_OPERATIONS);
     let cursor = describe_topic_partitions_request::Cursor { topic_name: Text::from("a"), ..Default::default() };
     request.cursor = Some(cursor);
-    assert_eq!(world.ask(connection, 0, &request).topics[0].error_code, ErrorCode::INVALID_REQUEST, "not in the list");
+    assert_eq!(
+        world.exchange(connection, 0, &request).topics[0].error_code,
+        ErrorCode::INVALID_REQUEST,
+        "not in the list"
+    );
 }
 
 #[test]
@@ -64,7 +68,7 @@ fn list_offsets_rejects_a_duplicate_partition() {
     let partitions = vec![partition(0, -1), partition(1, -1), partition(0, -2), partition(9, -7)];
     let topic = list_offsets_request::ListOffsetsTopic { name: Text::from("t"), partitions, ..Default::default() };
     let request = ListOffsetsRequest { replica_id: -1, topics: vec![topic], ..Default::default() };
-    let response = world.ask(connection, 7, &request);
+    let response = world.exchange(connection, 7, &request);
     let codes: Vec<_> = response.topics[0].partitions.iter().map(|one| (one.partition_index, one.error_code)).collect();
     let expected = [(0, ErrorCode::INVALID_REQUEST), (1, ErrorCode::NONE), (9, ErrorCode::UNSUPPORTED_VERSION)];
     assert_eq!(codes, expected);
@@ -81,7 +85,7 @@ fn delete_topics_rejects_a_duplicate_topic() {
     };
     let codes = |world: &mut Brokers, topics| {
         let request = DeleteTopicsRequest { topics, timeout_ms: 1000, ..Default::default() };
-        let response = world.ask(connection, 6, &request);
+        let response = world.exchange(connection, 6, &request);
         response.responses.iter().map(|one| one.error_code).collect::<Vec<_>>()
     };
     let (invalid, both) = (ErrorCode::INVALID_REQUEST, topic(Some("t"), 7));
@@ -100,11 +104,11 @@ fn unknown_election_types_and_quorums_are_rejected_per_partition() {
         elect_leaders_request::TopicPartitions { topic: Text::from("t"), partitions: vec![0, 1], ..Default::default() };
     let request =
         ElectLeadersRequest { election_type: 2, topic_partitions: Some(vec![partitions]), ..Default::default() };
-    let response = world.ask(connection, 2, &request);
+    let response = world.exchange(connection, 2, &request);
     assert_eq!(response.error_code, ErrorCode::INVALID_REQUEST);
     assert_eq!(response.replica_election_results[0].partition_result[1].error_code, ErrorCode::INVALID_REQUEST);
 
-    let response = world.ask(connection, 2, &DescribeQuorumRequest::default());
+    let response = world.exchange(connection, 2, &DescribeQuorumRequest::default());
     assert_eq!((response.error_code, response.topics.len()), (ErrorCode::NONE, 0));
 }
 
@@ -125,12 +129,12 @@ fn one_transactional_batch_without_a_transactional_id_fails_the_whole_request() 
         let name = Text::from("t");
         let topic_data = vec![produce_request::TopicProduceData { name, partition_data, ..Default::default() }];
         let request = ProduceRequest { acks, timeout_ms: 1000, topic_data, ..Default::default() };
-        let response = world.ask(connection, 12, &request);
+        let response = world.exchange(connection, 12, &request);
         response.responses[0].partition_responses.iter().map(|one| one.error_code).collect::<Vec<_>>()
     };
     let refused = ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
-    assert_eq!(ask(1, vec![data(0, false), data(1, true)]), [refused, refused]);
+    assert_eq!(exchange(1, vec![data(0, false), data(1, true)]), [refused, refused]);
     // An unknown partition takes precedence over invalid acks.
     let codes = [ErrorCode::INVALID_REQUIRED_ACKS, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION];
-    assert_eq!(ask(2, vec![data(0, false), data(9, false)]), codes);
+    assert_eq!(exchange(2, vec![data(0, false), data(9, false)]), codes);
 }

@@ -33,11 +33,11 @@ fn transactional_writes(world: &mut Brokers, connection: broker::ConnId) -> [Err
     let markers = vec![WritableTxnMarker { producer_id: 7, topics, ..Default::default() }];
     let mark = WriteTxnMarkersRequest { markers, ..Default::default() };
     [
-        world.ask(connection, 3, &find).error_code,
-        world.ask(connection, 4, &init).error_code,
-        world.ask(connection, 9, &write).responses[0].partition_responses[0].error_code,
-        world.ask(connection, 3, &commit).topics[0].partitions[0].error_code,
-        world.ask(connection, 1, &mark).markers[0].topics[0].partitions[0].error_code,
+        world.exchange(connection, 3, &find).error_code,
+        world.exchange(connection, 4, &init).error_code,
+        world.exchange(connection, 9, &write).responses[0].partition_responses[0].error_code,
+        world.exchange(connection, 3, &commit).topics[0].partitions[0].error_code,
+        world.exchange(connection, 1, &mark).markers[0].topics[0].partitions[0].error_code,
     ]
 }
 
@@ -53,7 +53,7 @@ fn no_transactional_data_is_written_before_finalizing() {
 
     let update = FeatureUpdateKey { feature: Text::from("vltava.version"), max_version_level: 3, ..Default::default() };
     let finalize = UpdateFeaturesRequest { feature_updates: vec![update], ..Default::default() };
-    assert_eq!(world.ask(connection, 2, &finalize).error_code, ErrorCode::NONE);
+    assert_eq!(world.exchange(connection, 2, &finalize).error_code, ErrorCode::NONE);
     assert!(!transactional_writes(&mut world, connection).contains(&ErrorCode::UNSUPPORTED_VERSION));
 }
 
@@ -63,9 +63,9 @@ fn group_protocols(world: &mut Brokers, connection: broker::ConnId) -> [bool; 3]
     let share = ShareGroupHeartbeatRequest { group_id: NAME, ..Default::default() };
     let streams = StreamsGroupHeartbeatRequest { group_id: NAME, ..Default::default() };
     let errors = [
-        world.ask(connection, 1, &consumer).error_code,
-        world.ask(connection, 1, &share).error_code,
-        world.ask(connection, 0, &streams).error_code,
+        world.exchange(connection, 1, &consumer).error_code,
+        world.exchange(connection, 1, &share).error_code,
+        world.exchange(connection, 0, &streams).error_code,
     ];
     errors.map(|error| error != ErrorCode::UNSUPPORTED_VERSION)
 }
@@ -74,7 +74,9 @@ fn set_feature(world: &mut Brokers, connection: broker::ConnId, feature: &str, l
     let upgrade_type = if level == 0 { 2 } else { 1 };
     let update =
         FeatureUpdateKey { feature: Text::from(feature), max_version_level: level, upgrade_type, ..Default::default() };
-    world.ask(connection, 2, &UpdateFeaturesRequest { feature_updates: vec![update], ..Default::default() }).error_code
+    world
+        .exchange(connection, 2, &UpdateFeaturesRequest { feature_updates: vec![update], ..Default::default() })
+        .error_code
 }
 
 #[test]
@@ -112,7 +114,7 @@ fn the_features_epoch_is_the_metadata_offset() {
         client_software_version: "1".into(),
         ..Default::default()
     };
-    let before = world.ask(connection, 4, &request).finalized_features_epoch;
+    let before = world.exchange(connection, 4, &request).finalized_features_epoch;
     let update = FeatureUpdateKey {
         feature: "transaction.version".into(),
         max_version_level: 1,
@@ -120,7 +122,7 @@ fn the_features_epoch_is_the_metadata_offset() {
         ..Default::default()
     };
     let downgrade = UpdateFeaturesRequest { feature_updates: vec![update], ..Default::default() };
-    assert_eq!(world.ask(connection, 2, &downgrade).error_code, ErrorCode::NONE);
-    let after = world.ask(connection, 4, &request).finalized_features_epoch;
+    assert_eq!(world.exchange(connection, 2, &downgrade).error_code, ErrorCode::NONE);
+    let after = world.exchange(connection, 4, &request).finalized_features_epoch;
     assert!(0 < before && before < after, "{before}, then {after}");
 }

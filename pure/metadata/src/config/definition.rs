@@ -203,7 +203,7 @@ impl Definition {
         let value = match self.kind {
             Kind::Boolean if given.eq_ignore_ascii_case("true") => Value::Boolean(true),
             Kind::Boolean if given.eq_ignore_ascii_case("false") => Value::Boolean(false),
-            Kind::Boolean => return Err(self.refuse(given, "Expected value to be either true or false")),
+            Kind::Boolean => return Err(self.refuse(given, "expected true or false")),
             Kind::Int => Value::Integer(self.number::<i32>(given)?.into()),
             Kind::Short => Value::Integer(self.number::<i16>(given)?.into()),
             Kind::Long => Value::Integer(self.number::<i64>(given)?),
@@ -281,8 +281,7 @@ impl Definition {
                 Err(self.refuse(given, "String must be non-empty"))
             }
             (Valid::ThrottledReplicas, Value::List(words)) if !are_throttled_replicas(words) => {
-                let shape = "the literal '*' or a list of replicas in the following format: \
-                    [partitionId]:[brokerId],[partitionId]:[brokerId],...";
+                let shape = "'*' or a comma-separated list of PARTITION:BROKER";
                 Err(self.refuse(&format!("[{given}]"), &format!("{} must be {shape}", self.name)))
             }
             (Valid::OffsetReset, Value::Text(text)) if super::OffsetReset::parse(text).is_none() => {

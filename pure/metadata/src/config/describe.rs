@@ -68,15 +68,13 @@ fn check(resource: &Resource, image: &Image, settings: &Settings) -> Result<(), 
             return Ok(());
         }
         ResourceKind::Broker if !name.is_empty() && name.parse() != Ok(own) => {
-            format!("Unexpected broker id, expected {own} or empty string, but received {name}")
+            format!("This is broker {own}; it cannot describe broker {name}.")
         }
         // Only the broker itself knows its loggers.
         ResourceKind::BrokerLogger if name.parse() != Ok(own) => {
             "The name of a broker logger resource must be the id of the broker that receives the request".to_owned()
         }
-        ResourceKind::ClientMetrics if name.is_empty() => {
-            "Client metrics subscription name must not be empty".to_owned()
-        }
+        ResourceKind::ClientMetrics if name.is_empty() => "A client metrics subscription needs a name.".to_owned(),
         ResourceKind::Group if name.is_empty() => "Group name must not be empty".to_owned(),
         _ => return Ok(()),
     };

@@ -273,7 +273,7 @@ impl Values<'_> {
     }
 
     fn i32(&self, name: &str) -> i32 {
-        i32::try_from(self.i64(name)).expect("asked of INT configurations alone")
+        i32::try_from(self.i64(name)).expect("it is called only for INT settings")
     }
 
     fn f64(&self, name: &str) -> f64 {

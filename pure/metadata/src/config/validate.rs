@@ -54,7 +54,7 @@ pub fn alter(
             Operation::Append(value) | Operation::Subtract(value) => {
                 let verb = if matches!(operation, Operation::Append(_)) { "APPEND" } else { "SUBTRACT" };
                 if definition.kind != super::Kind::List {
-                    return refuse!(INVALID_CONFIG, "Can't {verb} to key {name} because its type is not LIST.");
+                    return refuse!(INVALID_CONFIG, "Cannot {verb}: {name} is not a list.");
                 }
                 check_length(name, value)?;
                 let base = values.get(name).cloned().or_else(|| default_text(settings, resource, definition));
@@ -214,11 +214,11 @@ fn check_dynamic<'a>(resource: &Resource, names: impl Iterator<Item = &'a Text>)
             ["ssl.key.", "ssl.keystore.", "ssl.truststore."].iter().any(|start| name.starts_with(start));
         let reason = match known(resource, name)?.mode {
             UpdateMode::PerBroker if is_of_listener => {
-                "These security configs can be dynamically updated only per-listener using the listener prefix"
+                "These security settings need a listener.name.NAME. prefix to change at runtime"
             }
             UpdateMode::ReadOnly => "Cannot update these configs dynamically",
             UpdateMode::PerBroker if resource.name.is_empty() => {
-                "Cannot update these configs at default cluster level, broker id must be specified"
+                "These settings can be changed only for one broker, not as a cluster default"
             }
             UpdateMode::PerBroker | UpdateMode::ClusterWide => continue,
         };

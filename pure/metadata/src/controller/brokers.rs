@@ -88,7 +88,7 @@ fn check(image: &Image, registration: &Registration, previous: Option<&Broker>) 
     let broker = &registration.broker;
     let other_incarnation = previous.filter(|previous| previous.incarnation != broker.incarnation);
     if other_incarnation.is_some_and(|previous| registration.replaces_living && !previous.in_controlled_shutdown) {
-        let message = format!("Another broker is registered with that broker id: {}.", broker.id);
+        let message = format!("Another running process is registered as broker {}.", broker.id);
         return Err(Refused::new(ErrorCode::DUPLICATE_BROKER_REGISTRATION, message));
     }
     if image.has_run_vltava() && broker.is_vltava() {
@@ -100,10 +100,8 @@ fn check(image: &Image, registration: &Registration, previous: Option<&Broker>) 
         let range = broker.features.iter().find(|(supported, _, _)| supported == name);
         let (low, high) = range.map_or((0, 0), |(_, low, high)| (*low, *high));
         if !(low..=high).contains(&level) {
-            let message = format!(
-                "Unable to register because the broker does not support finalized version {level} of {name}. The \
-                 broker wants a version between {low} and {high}, inclusive."
-            );
+            let message =
+                format!("The cluster has finalized {name}={level}, but the broker supports only {low} to {high}.");
             return Err(Refused::new(ErrorCode::UNSUPPORTED_VERSION, message));
         }
     }

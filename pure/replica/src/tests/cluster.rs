@@ -101,7 +101,7 @@ impl Fixture {
                 };
                 let is_applied = self.node(1).become_leader(now.at, &leadership);
                 if !is_applied {
-                    self.print("no news");
+                    self.print("no event");
                 }
             }
             "follow" => {
@@ -353,7 +353,7 @@ fn a_sequence_gap_is_retriable_after_a_leader_change() {
     fixture.run("lead 3.0 1,2");
     assert_eq!(append_in_sequence(&mut fixture, 0), ErrorCode::NONE);
     let gap = append_in_sequence(&mut fixture, 2);
-    assert_eq!(gap, ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER, "nobody else led before");
+    assert_eq!(gap, ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER, "there was no earlier leader");
     fixture.run("follow 2");
     fixture.run("lead 5.0 1,2");
     assert_eq!(append_in_sequence(&mut fixture, 2), ErrorCode::NOT_ENOUGH_REPLICAS);
@@ -500,7 +500,7 @@ fn losing_leadership_fails_the_waiters() {
         waiter 1 fails: NOT_LEADER_OR_FOLLOWER
         NOT_LEADER_OR_FOLLOWER: the partition leader is node 2, not node 1
         waiter 2 fails: NOT_LEADER_OR_FOLLOWER
-        no news
+        no event
         NOT_LEADER_OR_FOLLOWER: the partition leader is node 2, not node 1
     "#]],
     );
@@ -908,7 +908,7 @@ fn a_leader_confirms_its_leadership_before_returning_out_of_range() {
     );
     assert_eq!(fetch_result(&mut fixture), ErrorCode::NOT_LEADER_OR_FOLLOWER);
     fixture.run("error timeout");
-    assert_eq!(fetch_result(&mut fixture), ErrorCode::NOT_LEADER_OR_FOLLOWER, "nobody has answered");
+    assert_eq!(fetch_result(&mut fixture), ErrorCode::NOT_LEADER_OR_FOLLOWER, "no response has arrived");
     for command in ["ms 100", "isr", "done"] {
         fixture.run(command);
     }

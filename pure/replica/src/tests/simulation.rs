@@ -645,7 +645,7 @@ impl World {
             }
             self.ms += 50;
         }
-        let leader = self.state.leader.expect("somebody leads");
+        let leader = self.state.leader.expect("there is a leader");
         let replica = self.node(leader).replica.as_ref().unwrap();
         let (end, start) = (replica.log().unwrap().end_offset(), replica.log().unwrap().start_offset());
         assert_eq!(replica.high_watermark(), end);

@@ -149,6 +149,7 @@ fn format(given: &Arguments, config: &Config) -> Result<(), CliError> {
     let users = scram_users(given)?;
     let empty = unformatted(given, config, cluster_id)?;
     if empty.is_empty() {
+        // Kafka's exact text: scripts parse this output.
         return say("All of the log directories are already formatted.");
     }
     let levels = feature_levels(given)?;
@@ -203,6 +204,7 @@ fn unformatted<'a>(given: &Arguments, config: &'a Config, cluster_id: &str) -> R
             }
         }
         if !given.has("ignore-formatted") {
+            // Kafka's exact text: init scripts match it.
             return Err(CliError::failed(format!(
                 "Log directory {path} is already formatted. Use --ignore-formatted to ignore this directory and format the others."
             )));

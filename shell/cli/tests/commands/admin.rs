@@ -237,7 +237,7 @@ fn offsets_of_groups() {
     world.run("consume rivers --group readers --exit-at-end");
     let member = world.spawn("consume rivers --group readers");
     while !world.run("group describe readers").contains("Stable") {
-        assert!(world.is_patient(), "the member does not join");
+        assert!(world.is_within_timeout(), "the member does not join");
     }
     check(
         &world,

@@ -15,7 +15,7 @@ fn wait_for(world: &World, what: &str, is_it: impl Fn(&Value) -> bool) -> Value 
         if let Some(line) = lines.into_iter().find(&is_it) {
             return line;
         }
-        assert!(world.is_patient(), "no line reports {what}: {log}");
+        assert!(world.is_within_timeout(), "no line reports {what}: {log}");
         std::thread::sleep(Duration::from_millis(20));
     }
 }

@@ -375,7 +375,7 @@ fn writes_to_more_partitions_than_descriptors_are_not_rejected() {
 }
 
 #[test]
-fn limits_of_connections_change_while_the_broker_runs() {
+fn connection_limits_change_at_runtime() {
     let world = World::start();
     world.run("config alter --broker default max.connections.per.ip=20");
     let is_closed = |mut stream: &TcpStream| {
@@ -390,7 +390,7 @@ fn limits_of_connections_change_while_the_broker_runs() {
         if closed >= 10 {
             return;
         }
-        assert!(world.is_patient(), "all connections stay");
+        assert!(world.is_within_timeout(), "all connections stay");
     }
 }
 
@@ -515,7 +515,7 @@ fn groups() {
     world.run("produce rivers < 5");
     assert_eq!(lines.next().expect("it prints").expect("a pipe can be read"), "5");
     while !world.run("group describe readers").contains("lag          0\n") {
-        assert!(world.is_patient(), "the printed records are not committed");
+        assert!(world.is_within_timeout(), "the printed records are not committed");
     }
     check(
         &world,

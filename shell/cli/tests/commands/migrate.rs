@@ -128,7 +128,7 @@ fn a_rollback_warns_of_archiving_records_and_vltavas_own_configs() {
 
     world.start_node(0);
     while !world.run("topic list").contains("jobs") {
-        assert!(world.is_patient(), "the node did not start");
+        assert!(world.is_within_timeout(), "the node did not start");
     }
     world.run("config delete --group workers errors.deadletterqueue.topic.name");
     for value in ["c", "d"] {
@@ -145,7 +145,7 @@ fn dynamic_configs_that_kafka_would_discard_block_the_rollback() {
     assert_output(&world, "config alter --broker default num.io.threads=32 log.retention.ms=-1", &["num.io.threads"]);
     let reason = "num.io.threads can be at most halved or doubled, not changed from 8 to 32";
     while !world.run("migrate check").contains(reason) {
-        assert!(world.is_patient(), "{}", world.run("migrate check"));
+        assert!(world.is_within_timeout(), "{}", world.run("migrate check"));
     }
     // The only voter is never safe to stop.
     let rollback = &report(&world, "migrate status", 1)["rollback"];

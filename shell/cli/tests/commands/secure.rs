@@ -39,7 +39,7 @@ fn restart_all(world: &mut World, credentials: &str, files: &[String]) {
             && is_healthy(&world.run(&described))
             && is_healthy(&world.run(&described)))
         {
-            assert!(world.is_patient(), "node {node}: {}", world.run(&described));
+            assert!(world.is_within_timeout(), "node {node}: {}", world.run(&described));
         }
         writing.push(world.spawn(&writes));
     }
@@ -53,7 +53,7 @@ fn restart_all(world: &mut World, credentials: &str, files: &[String]) {
 fn a_cluster_is_secured_while_it_runs() {
     let mut world = World::of_files(&[&node(0), &node(1), &node(2)]);
     while !world.run("topic create rivers --partitions 6").contains("created topic") {
-        assert!(world.is_patient(), "the nodes find no leader: {}", world.run("cluster describe"));
+        assert!(world.is_within_timeout(), "the nodes find no leader: {}", world.run("cluster describe"));
     }
     let first = world.file("secure-0");
     for node in 0..3 {

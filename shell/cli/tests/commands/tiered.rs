@@ -18,7 +18,7 @@ const RETENTION: Duration = Duration::from_secs(1);
 
 fn wait(world: &World, what: &str, condition: impl Fn() -> bool) {
     while !condition() {
-        assert!(world.is_patient(), "timed out waiting for {what}");
+        assert!(world.is_within_timeout(), "timed out waiting for {what}");
         std::thread::sleep(Duration::from_millis(50));
     }
 }

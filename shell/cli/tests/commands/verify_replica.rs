@@ -57,7 +57,7 @@ fn copy(world: &mut World, damage: &str) {
 
 fn wait(world: &World, condition: impl Fn() -> bool) {
     while !condition() {
-        assert!(world.is_patient(), "timed out");
+        assert!(world.is_within_timeout(), "timed out");
         std::thread::sleep(Duration::from_millis(50));
     }
 }

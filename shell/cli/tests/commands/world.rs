@@ -173,7 +173,7 @@ impl World {
     }
 
     /// False once the test has exceeded its timeout.
-    pub fn is_patient(&self) -> bool {
+    pub fn is_within_timeout(&self) -> bool {
         self.started.elapsed() < TIMEOUT_MAX
     }
 

@@ -106,7 +106,7 @@ impl SendQueue {
                         }
                     });
                     let Some(sent) = sent? else { return Ok(()) };
-                    let sent = u32::try_from(sent).expect("no more is sent than was asked for");
+                    let sent = u32::try_from(sent).expect("no more is sent than was requested");
                     *position += u64::from(sent);
                     *length -= sent;
                     self.unsent -= u64::from(sent);
@@ -191,7 +191,7 @@ impl SendQueue {
                         file.doubt();
                     }
                     let read = read.map_err(|error| io::Error::other(error.to_string()))?;
-                    let read = u32::try_from(read).expect("no more is read than was asked for");
+                    let read = u32::try_from(read).expect("no more is read than was requested");
                     if read == 0 {
                         return Err(truncated_error());
                     }

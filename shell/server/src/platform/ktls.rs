@@ -107,7 +107,7 @@ mod tests {
             let (head, rest) = left.split_at_mut(5);
             let (piece, rest) = rest.split_at_mut(usize::from(u16::from_be_bytes([head[3], head[4]])));
             let message = InboundOpaqueMessage::new(ContentType::ApplicationData, ProtocolVersion::TLSv1_2, piece);
-            let decrypted = decrypter.decrypt(message, number).expect("it is sealed as it was told");
+            let decrypted = decrypter.decrypt(message, number).expect("it is encrypted as configured");
             records.push((decrypted.typ, decrypted.payload.to_vec()));
             left = rest;
         }

@@ -189,7 +189,7 @@ mod tests {
         assert_eq!((&line["principal"], &line["name"]), (&json!("User:al\"ice\n"), &json!("one")));
         std::fs::remove_file(&path).expect("it is there");
         audit.note(&act("two"));
-        assert!(read(1).contains("two"), "a log that was moved away begins anew");
+        assert!(read(1).contains("two"), "a rotated log is reopened");
         std::fs::remove_file(&path).expect("it is there");
         assert!(Audit::open("/nowhere/at/all").is_err_and(|why| why.contains("vltava.audit.log=/nowhere")));
     }

@@ -12,7 +12,7 @@ impl TempDir {
     }
 
     fn disk(&self) -> LocalDisk {
-        LocalDisk::claim(&self.0).expect("nobody else has it")
+        LocalDisk::claim(&self.0).expect("no other process has locked it")
     }
 }
 

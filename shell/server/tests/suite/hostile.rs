@@ -49,8 +49,8 @@ impl Broker {
         stream.set_read_timeout(Some(TIMEOUT)).expect("a duration");
         stream.write_all(b"GET /metrics HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n").expect("sent");
         let mut page = String::new();
-        stream.read_to_string(&mut page).expect("an answer");
-        let line = page.lines().find_map(|line| line.strip_prefix(name)).expect("the figure is there");
+        stream.read_to_string(&mut page).expect("a response");
+        let line = page.lines().find_map(|line| line.strip_prefix(name)).expect("the metric exists");
         line.trim().parse().expect("a number")
     }
 }
@@ -94,9 +94,9 @@ impl Client {
     /// Reads the next response and returns its correlation id.
     fn response(&mut self) -> u32 {
         let mut four = [0; 4];
-        self.stream.read_exact(&mut four).expect("an answer");
+        self.stream.read_exact(&mut four).expect("a response");
         let mut response = vec![0; u32::from_be_bytes(four) as usize];
-        self.stream.read_exact(&mut response).expect("a whole answer");
+        self.stream.read_exact(&mut response).expect("a complete response");
         u32::from_be_bytes(*response.first_chunk().expect("it begins with the correlation id"))
     }
 

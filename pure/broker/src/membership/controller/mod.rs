@@ -188,7 +188,7 @@ impl ControllerHost {
         };
         let mut replies = Vec::new();
         while active.waiting.front().is_some_and(|first| first.end_offset <= self.applied) {
-            let decided = active.waiting.pop_front().expect("it was just looked at");
+            let decided = active.waiting.pop_front().expect("it was just checked");
             replies.extend(decided.to.map(|to| (to, decided.reply)));
         }
         replies

@@ -89,7 +89,7 @@ impl Membership {
             self.decide(context, &Command::RetryElections, None);
             if context.settings.values.boolean("auto.leader.rebalance.enable") {
                 let now = context.now;
-                let controller_host = self.controller_host.as_mut().expect("it was just looked at");
+                let controller_host = self.controller_host.as_mut().expect("it was just checked");
                 let (decision, _) = controller_host.decide(now, &Command::BalanceLeaders, None, &mut context.rng);
                 if matches!(decision.reply, Reply::BalanceLeaders { more: true, .. }) {
                     again_ms = BALANCE_AGAIN_MS;

@@ -25,18 +25,18 @@ pub fn whole(image: &Image, znodes: &mut Vec<Shown>) {
     let patterns: BTreeSet<Pattern> = image.rules().iter().map(pattern).collect();
     let mut names: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for (resource, kind, name) in &patterns {
-        if let Some(folder) = rule::parent_znode(*resource, *kind) {
-            names.entry(folder).or_default().insert(name.to_string());
+        if let Some(parent) = rule::parent_znode(*resource, *kind) {
+            names.entry(parent).or_default().insert(name.to_string());
         }
     }
-    for folder in rule::parent_znodes() {
-        znodes.extend(rule::with_ancestors(&folder).into_iter().map(|path| Shown::Put { path, data: Bytes::new() }));
-        znodes.push(Shown::Keep { names: names.remove(&folder).unwrap_or_default(), folder });
+    for parent in rule::parent_znodes() {
+        znodes.extend(rule::with_ancestors(&parent).into_iter().map(|path| Shown::Put { path, data: Bytes::new() }));
+        znodes.push(Shown::Keep { names: names.remove(&parent).unwrap_or_default(), parent });
     }
     rules(image, &patterns, znodes);
     let entities: BTreeSet<Entity> = image.quotas().iter().map(|(entity, _)| entity.clone()).collect();
     let users: BTreeSet<Text> = image.users().credentials().map(|known| known.name.clone()).collect();
-    for (kind, folder) in PARENTS {
+    for (kind, parent) in PARENTS {
         // A user's clients are stored under that user.
         let top = |entity: &Entity| {
             let is_here = entity.len() == 1 || kind == USER;
@@ -47,8 +47,8 @@ pub fn whole(image: &Image, znodes: &mut Vec<Shown>) {
         if kind == USER {
             names.extend(users.iter().map(|name| node(Some(name))));
         }
-        znodes.push(Shown::Put { path: folder.to_owned(), data: Bytes::new() });
-        znodes.push(Shown::Keep { folder: folder.to_owned(), names });
+        znodes.push(Shown::Put { path: parent.to_owned(), data: Bytes::new() });
+        znodes.push(Shown::Keep { parent: parent.to_owned(), names });
     }
     limits(image, &entities, &users, znodes);
 }
@@ -76,8 +76,8 @@ fn rules(image: &Image, patterns: &BTreeSet<Pattern>, znodes: &mut Vec<Shown>) {
     }
     for pattern in patterns {
         let (resource, kind, name) = pattern;
-        let Some(folder) = rule::parent_znode(*resource, *kind).filter(|_| rule::is_znode_name(name)) else { continue };
-        let path = format!("{folder}/{name}");
+        let Some(parent) = rule::parent_znode(*resource, *kind).filter(|_| rule::is_znode_name(name)) else { continue };
+        let path = format!("{parent}/{name}");
         znodes.push(match found.remove(pattern) {
             Some(acls) => put(path, &json!({ "version": 1, "acls": acls })),
             None => Shown::Remove { path },

@@ -57,7 +57,7 @@ fn only_a_complete_exchange_authenticates_and_no_other_connection_waits() {
             ..ListenerSecurity::default()
         };
         let (client, is_raw) = (connect(&mut world, seed, Arc::new(gate)), rng.below(2) == 0);
-        world.ask(client, i16::from(!is_raw), &SaslHandshakeRequest { mechanism: Text::from("GSSAPI") });
+        world.exchange(client, i16::from(!is_raw), &SaslHandshakeRequest { mechanism: Text::from("GSSAPI") });
         let mut messages: Vec<&[u8]> = match rng.below(2) {
             0 => vec![b"ticket proof", b"", b"w\x01\0\0\0"],
             _ => vec![b"ticket ", b"w\x01\0\0\0bob"],

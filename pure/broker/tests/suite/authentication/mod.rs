@@ -42,7 +42,7 @@ fn open(world: &mut Brokers, number: u64, entrance: ConnectionSecurity) -> ConnI
 }
 
 fn handshake(world: &mut Brokers, connection: ConnId, mechanism: &str) -> SaslHandshakeResponse {
-    world.ask(connection, 1, &SaslHandshakeRequest { mechanism: Text::from(mechanism) })
+    world.exchange(connection, 1, &SaslHandshakeRequest { mechanism: Text::from(mechanism) })
 }
 
 pub fn credentials(user: &str, password: &str, is_delegation_token: bool) -> Credentials {
@@ -91,7 +91,7 @@ fn world() -> (Brokers, ConnId) {
         ..Default::default()
     };
     let response =
-        world.ask(admin, 0, &AlterUserScramCredentialsRequest { upsertions: vec![bob], ..Default::default() });
+        world.exchange(admin, 0, &AlterUserScramCredentialsRequest { upsertions: vec![bob], ..Default::default() });
     assert_eq!((response.results[0].error_code, &response.results[0].error_message), (ErrorCode::NONE, &None));
     (world, admin)
 }
@@ -100,14 +100,14 @@ fn world() -> (Brokers, ConnId) {
 fn no_request_is_served_before_authentication() {
     let (mut world, _) = world();
     let client = connect(&mut world, 2, gate(None));
-    let versions: ApiVersionsResponse = world.ask(client, 0, &ApiVersionsRequest::default());
+    let versions: ApiVersionsResponse = world.exchange(client, 0, &ApiVersionsRequest::default());
     assert!(versions.api_keys.iter().any(|known| known.api_key == SaslAuthenticateRequest::KEY));
     let response = log_in(&mut world, client, SCRAM, credentials("bob", "secret", false));
     assert_eq!((response.error_code, response.session_lifetime_ms), (ErrorCode::NONE, 0));
-    assert!(world.ask(client, 1, &MetadataRequest::default()).topics.is_empty());
+    assert!(world.exchange(client, 1, &MetadataRequest::default()).topics.is_empty());
     // It is already authenticated.
     assert_eq!(handshake(&mut world, client, "PLAIN").error_code, ErrorCode::ILLEGAL_SASL_STATE);
-    let again = world.ask(client, 0, &SaslAuthenticateRequest::default());
+    let again = world.exchange(client, 0, &SaslAuthenticateRequest::default());
     assert_eq!(again.error_code, ErrorCode::ILLEGAL_SASL_STATE);
     for early in [connect(&mut world, 3, gate(None)), connect(&mut world, 4, gate(None))] {
         if early == ConnId(4) {
@@ -152,7 +152,7 @@ fn sasl_tokens_are_raw_after_handshake_version_0() {
     let (mut world, _) = world();
     for (number, password, is_right) in [(2, "pencil", true), (3, "wrong", false)] {
         let client = connect(&mut world, number, gate(None));
-        let response = world.ask(client, 0, &SaslHandshakeRequest { mechanism: Text::from("PLAIN") });
+        let response = world.exchange(client, 0, &SaslHandshakeRequest { mechanism: Text::from("PLAIN") });
         assert_eq!(response.error_code, ErrorCode::NONE);
         world.send_raw(client, format!("\0alice\0{password}").as_bytes());
         if !is_right {
@@ -165,7 +165,7 @@ fn sasl_tokens_are_raw_after_handshake_version_0() {
         assert_eq!((world.closed.len(), world.is_waiting(client)), (usize::from(!is_right), !is_right));
         if is_right {
             assert_eq!(world.take_raw(client).len(), 4, "the response reveals nothing");
-            assert!(world.ask(client, 1, &MetadataRequest::default()).topics.is_empty());
+            assert!(world.exchange(client, 1, &MetadataRequest::default()).topics.is_empty());
         }
     }
 }
@@ -182,7 +182,7 @@ fn a_session_with_a_lifetime_must_reauthenticate() {
     let again = log_in(&mut world, client, SCRAM, credentials("bob", "secret", false));
     assert_eq!(again.session_lifetime_ms, 10_000);
     world.sleep_ms(9_000);
-    world.ask(client, 1, &MetadataRequest::default());
+    world.exchange(client, 1, &MetadataRequest::default());
     world.sleep_ms(1_001);
     world.send(client, 1, &MetadataRequest::default());
     let why = world.closed.pop().flatten().expect("a reason is logged");
@@ -192,39 +192,40 @@ fn a_session_with_a_lifetime_must_reauthenticate() {
 #[test]
 fn a_delegation_token_authenticates_until_it_expires() {
     let (mut world, admin) = world();
-    let not_allowed = world.ask(admin, 3, &CreateDelegationTokenRequest::default());
+    let not_allowed = world.exchange(admin, 3, &CreateDelegationTokenRequest::default());
     assert_eq!(not_allowed.error_code, ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED);
     let owner = connect(&mut world, 2, gate(None));
     log_in(&mut world, owner, SCRAM, credentials("bob", "secret", false));
-    let token = world.ask(owner, 3, &CreateDelegationTokenRequest { max_lifetime_ms: 60_000, ..Default::default() });
+    let token =
+        world.exchange(owner, 3, &CreateDelegationTokenRequest { max_lifetime_ms: 60_000, ..Default::default() });
     assert_eq!((token.error_code, token.principal_name.as_str()), (ErrorCode::NONE, "bob"));
     assert_eq!(token.max_timestamp_ms - token.issue_timestamp_ms, 60_000);
     let secret = <base64ct::Base64 as base64ct::Encoding>::encode_string(&token.hmac);
     let holder = connect(&mut world, 3, gate(None));
     let response = log_in(&mut world, holder, SCRAM, credentials(&token.token_id, &secret, true));
     assert_eq!((response.error_code, response.session_lifetime_ms), (ErrorCode::NONE, 60_000));
-    let another = world.ask(holder, 3, &CreateDelegationTokenRequest::default());
+    let another = world.exchange(holder, 3, &CreateDelegationTokenRequest::default());
     assert_eq!(
         another.error_code,
         ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED,
         "a token cannot create another token"
     );
     let all = DescribeDelegationTokenRequest { owners: None, ..Default::default() };
-    assert_eq!(world.ask(owner, 3, &all).tokens[0].hmac, token.hmac);
+    assert_eq!(world.exchange(owner, 3, &all).tokens[0].hmac, token.hmac);
     let strange = RenewDelegationTokenRequest { hmac: Bytes::from_static(b"x"), ..Default::default() };
-    assert_eq!(world.ask(owner, 2, &strange).error_code, ErrorCode::DELEGATION_TOKEN_NOT_FOUND);
+    assert_eq!(world.exchange(owner, 2, &strange).error_code, ErrorCode::DELEGATION_TOKEN_NOT_FOUND);
     let alice = connect(&mut world, 4, gate(None));
     log_in(&mut world, alice, SaslMechanism::Plain, credentials("alice", "pencil", false));
     let mut renew =
         RenewDelegationTokenRequest { hmac: token.hmac.clone(), renew_period_ms: 5_000, ..Default::default() };
-    assert_eq!(world.ask(alice, 2, &renew).error_code, ErrorCode::DELEGATION_TOKEN_OWNER_MISMATCH);
-    let renewed = world.ask(owner, 2, &renew);
+    assert_eq!(world.exchange(alice, 2, &renew).error_code, ErrorCode::DELEGATION_TOKEN_OWNER_MISMATCH);
+    let renewed = world.exchange(owner, 2, &renew);
     assert_eq!(renewed.expiry_timestamp_ms, world.now.wall.0 + 5_000);
     renew.renew_period_ms = -1;
-    assert_eq!(world.ask(owner, 2, &renew).expiry_timestamp_ms, token.max_timestamp_ms, "never beyond its end");
+    assert_eq!(world.exchange(owner, 2, &renew).expiry_timestamp_ms, token.max_timestamp_ms, "never beyond its end");
     let expire = ExpireDelegationTokenRequest { hmac: token.hmac, expiry_time_period_ms: -1, ..Default::default() };
-    assert_eq!(world.ask(owner, 2, &expire).error_code, ErrorCode::NONE);
-    assert!(world.ask(owner, 3, &all).tokens.is_empty());
+    assert_eq!(world.exchange(owner, 2, &expire).error_code, ErrorCode::NONE);
+    assert!(world.exchange(owner, 3, &all).tokens.is_empty());
     let late = connect(&mut world, 5, gate(None));
     let late = log_in(&mut world, late, SCRAM, credentials(&token.token_id, &secret, true));
     assert_eq!(late.error_code, ErrorCode::SASL_AUTHENTICATION_FAILED);
@@ -233,20 +234,20 @@ fn a_delegation_token_authenticates_until_it_expires() {
 #[test]
 fn scram_users_are_described_and_deleted() {
     let (mut world, admin) = world();
-    let mut ask = |users: &[&str]| {
+    let mut describe = |users: &[&str]| {
         let user = |name: &&str| UserName { name: Text::from(*name), ..Default::default() };
         let users = Some(users.iter().map(user).collect());
-        let response = world.ask(admin, 0, &DescribeUserScramCredentialsRequest { users, ..Default::default() });
+        let response = world.exchange(admin, 0, &DescribeUserScramCredentialsRequest { users, ..Default::default() });
         let told = response.results.into_iter().map(|of| {
             let infos = of.credential_infos.iter().map(|info| (info.mechanism, info.iterations)).collect::<Vec<_>>();
             format!("{} {} {infos:?}", of.user, of.error_code.0)
         });
         told.collect::<Vec<_>>()
     };
-    assert_eq!(ask(&[]), ["bob 0 [(1, 4096)]"]);
-    assert_eq!(ask(&["bob", "bob", "eve"]), ["bob 92 []", "eve 91 []"]);
+    assert_eq!(describe(&[]), ["bob 0 [(1, 4096)]"]);
+    assert_eq!(describe(&["bob", "bob", "eve"]), ["bob 92 []", "eve 91 []"]);
     let deletions = vec![ScramCredentialDeletion { name: Text::from("bob"), mechanism: 1, ..Default::default() }];
-    let gone = world.ask(admin, 0, &AlterUserScramCredentialsRequest { deletions, ..Default::default() });
+    let gone = world.exchange(admin, 0, &AlterUserScramCredentialsRequest { deletions, ..Default::default() });
     assert_eq!(gone.results[0].error_code, ErrorCode::NONE);
     let client = connect(&mut world, 2, gate(None));
     let response = log_in(&mut world, client, SCRAM, credentials("bob", "secret", false));
@@ -267,12 +268,12 @@ fn the_audit_log_records_principals_and_their_actions() {
         replication_factor: 1,
         ..Default::default()
     };
-    world.ask(right, 7, &CreateTopicsRequest { topics: vec![topic], timeout_ms: 1000, ..Default::default() });
+    world.exchange(right, 7, &CreateTopicsRequest { topics: vec![topic], timeout_ms: 1000, ..Default::default() });
     // Repeated access produces only one event.
     for _ in 0..3 {
         let mut builder = Builder::new(Template::default());
         builder.append(world.now.wall, None, Some(b"v"), &[]);
-        world.ask(right, 9, &crate::requests::produce("rivers", 0, 1, builder.finish()));
+        world.exchange(right, 9, &crate::requests::produce("rivers", 0, 1, builder.finish()));
     }
     let told: Vec<&String> = world.lines.iter().filter(|line| line.starts_with("AuditEvent")).collect();
     assert_eq!(told.len(), 5, "{told:#?}");
@@ -298,7 +299,7 @@ fn a_delegation_token_does_not_make_its_holder_a_node() {
         owner_principal_name: Some("bob".into()),
         ..Default::default()
     };
-    let token = world.ask(alice, 3, &for_bob);
+    let token = world.exchange(alice, 3, &for_bob);
     let secret = <base64ct::Base64 as base64ct::Encoding>::encode_string(&token.hmac);
     let policy = Arc::new(ListenerPolicy { nodes: Some(vec!["User:bob".into()]), ..ListenerPolicy::default() });
     for (number, user, password, is_token) in [(3, "bob", "secret", false), (4, token.token_id.as_str(), &secret, true)]

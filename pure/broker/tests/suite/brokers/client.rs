@@ -12,33 +12,33 @@ use wire::Call;
 
 const CLIENT_ADDRESS: &str = "127.0.0.1:1000";
 
-/// Where `ask` sends its request.
+/// Where `exchange` sends its request.
 pub trait Target {
-    fn ask<C: Call>(self, brokers: &mut Brokers, version: i16, request: &C) -> C::Response;
+    fn exchange<C: Call>(self, brokers: &mut Brokers, version: i16, request: &C) -> C::Response;
 }
 
 /// A node id. The request gets a new connection, and time advances until the response arrives.
 impl Target for i32 {
-    fn ask<C: Call>(self, brokers: &mut Brokers, version: i16, request: &C) -> C::Response {
-        brokers.ask_at(self, PORT, version, request)
+    fn exchange<C: Call>(self, brokers: &mut Brokers, version: i16, request: &C) -> C::Response {
+        brokers.exchange_at(self, PORT, version, request)
     }
 }
 
 /// A connection to a single broker, which must respond without time advancing.
 impl Target for ConnId {
-    fn ask<C: Call>(self, brokers: &mut Brokers, version: i16, request: &C) -> C::Response {
+    fn exchange<C: Call>(self, brokers: &mut Brokers, version: i16, request: &C) -> C::Response {
         brokers.send(self, version, request);
         brokers.take::<C>(self, version)
     }
 }
 
 impl Brokers {
-    pub fn ask<C: Call>(&mut self, target: impl Target, version: i16, request: &C) -> C::Response {
-        target.ask(self, version, request)
+    pub fn exchange<C: Call>(&mut self, target: impl Target, version: i16, request: &C) -> C::Response {
+        target.exchange(self, version, request)
     }
 
     /// Sends a request to the listener at this port, and waits for the response.
-    pub fn ask_at<C: Call>(&mut self, node: i32, port: u16, version: i16, request: &C) -> C::Response {
+    pub fn exchange_at<C: Call>(&mut self, node: i32, port: u16, version: i16, request: &C) -> C::Response {
         let connection = self.open((index(node), 0), port);
         self.send(connection, version, request);
         for _ in 0..10_000 {
@@ -147,14 +147,14 @@ impl Brokers {
     }
 
     /// Handles inputs until a response arrives, and leaves the others queued.
-    pub fn settle_until_answered(&mut self, connection: ConnId) {
+    pub fn settle_until_response(&mut self, connection: ConnId) {
         while self.is_waiting(connection) {
             assert!(self.step(0), "the response never arrives");
         }
     }
 
     /// Sends a request that overtakes all queued inputs, and must get its response in one step.
-    pub fn ask_ahead<C: Call>(&mut self, connection: ConnId, version: i16, request: &C) -> C::Response {
+    pub fn exchange_ahead<C: Call>(&mut self, connection: ConnId, version: i16, request: &C) -> C::Response {
         let (_, shard) = self.network.server(connection).expect("the connection is open");
         let frame = self.encode(version, request);
         self.driver(0).push_front(shard, Input::Received { connection, frame });

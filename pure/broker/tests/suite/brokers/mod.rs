@@ -254,7 +254,7 @@ impl Brokers {
     }
 
     /// The health issues of all shards of a broker.
-    pub fn ailments(&mut self, node: i32) -> Vec<HealthIssue> {
+    pub fn health_issues(&mut self, node: i32) -> Vec<HealthIssue> {
         self.observe(node).into_iter().flat_map(|metrics| metrics.ailments).collect()
     }
 

@@ -14,7 +14,7 @@ const COMPACTED: &[(&str, &str)] =
 fn write_key(brokers: &mut Brokers, key: &str, value: Option<&[u8]>) {
     let mut builder = Builder::new(Template::default());
     builder.append(brokers.now.wall, Some(key.as_bytes()), value, &[]);
-    let response = brokers.ask(1, 9, &crate::requests::produce("t", 0, -1, builder.finish()));
+    let response = brokers.exchange(1, 9, &crate::requests::produce("t", 0, -1, builder.finish()));
     assert_eq!(response.responses[0].partition_responses[0].error_code, ErrorCode::NONE);
 }
 

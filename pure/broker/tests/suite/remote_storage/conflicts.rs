@@ -75,7 +75,7 @@ fn older_disks_stay_in_conflict_after_they_pass_the_uploaded_offsets() {
     let local_start = brokers.offset(EARLIEST_LOCAL);
     delete_records(&mut brokers, "t", local_start);
     assert_eq!(brokers.offload(0).offload(0).consume(), Vec::from_iter(local_start..12));
-    assert_eq!((brokers.offset(LATEST_TIERED), brokers.ailments(1)), (11, Vec::new()));
+    assert_eq!((brokers.offset(LATEST_TIERED), brokers.health_issues(1)), (11, Vec::new()));
 }
 
 #[test]
@@ -157,7 +157,7 @@ fn a_corrupt_manifest_is_an_error_for_consumers() {
     assert_eq!(brokers.fetch_at(0).error_code, ErrorCode::UNKNOWN_SERVER_ERROR);
     assert!(brokers.warning("remote_object_damaged").contains(&key));
     brokers.bucket.memory.objects().insert(key, intact);
-    assert_eq!((brokers.offload(0).offload(0).consume(), brokers.ailments(1)), (Vec::from_iter(0..7), Vec::new()));
+    assert_eq!((brokers.offload(0).offload(0).consume(), brokers.health_issues(1)), (Vec::from_iter(0..7), Vec::new()));
 }
 
 #[test]
@@ -196,7 +196,7 @@ fn a_broker_with_another_bucket_than_its_controller_reports_it_and_uploads_nothi
     brokers.offload(0).restart(2, &[0]);
     create_topic(brokers.offload(0), "t", &[&[2]], &[TIERED]);
     assert_eq!(produce(&mut brokers, 2, "t", 0, "value"), ErrorCode::NONE);
-    let issues = brokers.offload(0).ailments(2);
+    let issues = brokers.offload(0).health_issues(2);
     assert!(issues.iter().any(|issue| issue.text.contains("the same bucket and prefix on every node")), "{issues:?}");
     assert_eq!(other.keys(""), [""; 0]);
 }
@@ -257,7 +257,8 @@ fn records_deleted_from_the_bucket_stay_deleted_after_an_unclean_election() {
     brokers.offload(0).kill(1);
     brokers.restart(2, &[0]);
     brokers.offload(0).offload(0);
-    let offsets = [EARLIEST, LATEST].map(|at| brokers.ask(2, 11, &list_request(at)).topics[0].partitions[0].offset);
+    let offsets =
+        [EARLIEST, LATEST].map(|at| brokers.exchange(2, 11, &list_request(at)).topics[0].partitions[0].offset);
     assert_eq!(offsets, [2, 3]);
 }
 
@@ -268,16 +269,17 @@ fn an_eligible_replica_that_missed_a_delete_records_takes_the_log_start_offset_o
     for _ in 0..3 {
         let mut builder = record::Builder::new(Default::default());
         builder.append(brokers.now.wall, None, Some(b"value"), &[]);
-        brokers.ask(2, 9, &crate::requests::produce("t", 0, -1, builder.finish()));
+        brokers.exchange(2, 9, &crate::requests::produce("t", 0, -1, builder.finish()));
     }
     brokers.offload(0).stop(3);
     let partitions = vec![message!(delete_records_request::DeleteRecordsPartition { offset: 2 })];
     let topics = vec![message!(delete_records_request::DeleteRecordsTopic { name: "t".into(), partitions })];
-    brokers.offload(0).ask(2, 2, &message!(DeleteRecordsRequest { topics, timeout_ms: 1000 }));
+    brokers.offload(0).exchange(2, 2, &message!(DeleteRecordsRequest { topics, timeout_ms: 1000 }));
     brokers.offload(0).kill(2);
     brokers.restart(3, &[0]);
     brokers.offload(0).offload(0);
-    let offsets = [EARLIEST, LATEST].map(|at| brokers.ask(3, 11, &list_request(at)).topics[0].partitions[0].offset);
+    let offsets =
+        [EARLIEST, LATEST].map(|at| brokers.exchange(3, 11, &list_request(at)).topics[0].partitions[0].offset);
     assert_eq!(offsets, [2, 3]);
 }
 

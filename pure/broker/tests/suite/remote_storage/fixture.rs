@@ -53,7 +53,7 @@ impl Brokers {
             self.sleep_ms(10);
             let (mut builder, timestamp) = (Builder::new(Template::default()), self.now.wall);
             builder.append(timestamp, Some(b"key"), Some(&[b'x'; 400]), &[]);
-            let response = self.ask(1, 9, &crate::requests::produce("t", 0, -1, builder.finish()));
+            let response = self.exchange(1, 9, &crate::requests::produce("t", 0, -1, builder.finish()));
             assert_eq!(response.responses[0].partition_responses[0].error_code, ErrorCode::NONE);
             timestamp.0
         };
@@ -68,7 +68,7 @@ impl Brokers {
     }
 
     pub fn offset(&mut self, timestamp: i64) -> i64 {
-        let listed = self.ask(1, 11, &list_request(timestamp)).topics.remove(0).partitions.remove(0);
+        let listed = self.exchange(1, 11, &list_request(timestamp)).topics.remove(0).partitions.remove(0);
         assert_eq!(listed.error_code, ErrorCode::NONE);
         listed.offset
     }
@@ -77,7 +77,7 @@ impl Brokers {
     pub fn fetch_at(&mut self, offset: i64) -> PartitionData {
         let mut request = crate::requests::fetch("t", 1, offset, 0);
         (request.isolation_level, request.topics[0].partitions[0].partition_max_bytes) = (1, 1 << 20);
-        self.ask(1, 12, &request).responses.remove(0).partitions.remove(0)
+        self.exchange(1, 12, &request).responses.remove(0).partitions.remove(0)
     }
 
     /// The offsets that a `read_committed` consumer gets, from the log start to the last stable offset.
@@ -101,13 +101,13 @@ impl Brokers {
                 position = end;
             }
         }
-        panic!("the consumer is stuck at {position}: {:?}", self.ailments(1));
+        panic!("the consumer is stuck at {position}: {:?}", self.health_issues(1));
     }
 
     /// The keys of the objects of `t`, in ascending order.
     pub fn objects(&mut self, suffix: &str) -> Vec<String> {
         let topics = Some(vec![message!(metadata_request::MetadataRequestTopic { name: Some("t".into()) })]);
-        let id = self.ask(1, 12, &message!(MetadataRequest { topics })).topics[0].topic_id.to_string();
+        let id = self.exchange(1, 12, &message!(MetadataRequest { topics })).topics[0].topic_id.to_string();
         self.bucket.keys(suffix).into_iter().filter(|key| key.contains(&id)).collect()
     }
 
@@ -118,7 +118,7 @@ impl Brokers {
 
     /// The text of a health issue, which must not make the broker unready. Empty if there is none.
     pub fn warning(&mut self, kind: &str) -> String {
-        let found = self.ailments(1).into_iter().find(|issue| issue.kind == kind);
+        let found = self.health_issues(1).into_iter().find(|issue| issue.kind == kind);
         found.inspect(|issue| assert!(!issue.hinders, "{issue:?}")).map(|issue| issue.text).unwrap_or_default()
     }
 

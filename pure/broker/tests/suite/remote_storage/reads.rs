@@ -66,7 +66,7 @@ fn total_retention_and_topic_deletion_remove_objects() {
     brokers.sleep_ms(SETTLE_MS);
     assert_eq!((brokers.consume(), brokers.objects(".index").len()), (Vec::from_iter(16..21), 2));
     let request = message!(DeleteTopicsRequest { topic_names: vec!["t".into()], timeout_ms: 1000 });
-    assert_eq!(brokers.ask(1, 5, &request).responses[0].error_code, ErrorCode::NONE);
+    assert_eq!(brokers.exchange(1, 5, &request).responses[0].error_code, ErrorCode::NONE);
     brokers.sleep_ms(70_000);
     assert_eq!(brokers.bucket.keys(""), brokers.bucket.keys(".metadata"));
 }
@@ -128,7 +128,7 @@ fn a_missing_or_corrupt_object_is_named_and_never_skipped() {
         }
         let data = brokers.fetch_at(4);
         assert_eq!((data.error_code, headers(&data).len()), (ErrorCode::UNKNOWN_SERVER_ERROR, 0), "{key}");
-        let listed = brokers.ask(1, 11, &list_request(timestamps[4]));
+        let listed = brokers.exchange(1, 11, &list_request(timestamps[4]));
         assert_eq!(listed.topics[0].partitions[0].error_code, ErrorCode::UNKNOWN_SERVER_ERROR, "{key}");
         let warning = brokers.warning("remote_object_damaged");
         assert!(warning.contains(&key) && warning.contains("t-0"), "{key}: {warning}");
@@ -156,5 +156,5 @@ fn an_outage_delays_only_uploads_and_remote_reads() {
     brokers.bucket.set_down(false);
     brokers.sleep_ms(40_000);
     assert_eq!((brokers.offset(EARLIEST_LOCAL), brokers.consume()), (12, Vec::from_iter(0..13)));
-    assert_eq!(brokers.ailments(1), []);
+    assert_eq!(brokers.health_issues(1), []);
 }

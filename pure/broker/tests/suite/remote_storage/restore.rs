@@ -38,16 +38,16 @@ pub fn restore_disk(brokers: &mut Brokers, selection: Selection, mode: Mode) {
 }
 
 fn commit(brokers: &mut Brokers, group: &str, committed_offset: i64) {
-    brokers.ask(1, 4, &message!(FindCoordinatorRequest { coordinator_keys: vec![group.into()] }));
+    brokers.exchange(1, 4, &message!(FindCoordinatorRequest { coordinator_keys: vec![group.into()] }));
     brokers.sleep_ms(1000);
     let partitions = vec![message!(offset_commit_request::OffsetCommitRequestPartition { committed_offset })];
     let topics = vec![message!(offset_commit_request::OffsetCommitRequestTopic { name: "t".into(), partitions })];
     let request = message!(OffsetCommitRequest { group_id: group.into(), generation_id_or_member_epoch: -1, topics });
-    assert_eq!(brokers.ask(1, 8, &request).topics[0].partitions[0].error_code, ErrorCode::NONE);
+    assert_eq!(brokers.exchange(1, 8, &request).topics[0].partitions[0].error_code, ErrorCode::NONE);
 }
 
 fn committed(brokers: &mut Brokers, group: &str) -> i64 {
-    let response = brokers.ask(1, 7, &message!(OffsetFetchRequest { group_id: group.into(), topics: None }));
+    let response = brokers.exchange(1, 7, &message!(OffsetFetchRequest { group_id: group.into(), topics: None }));
     assert_eq!(response.error_code, ErrorCode::NONE);
     response.topics[0].partitions[0].committed_offset
 }
@@ -68,7 +68,7 @@ fn records_return_at_their_offsets_up_to_the_recovery_point() {
 
         brokers.offload(3);
         restore(&mut brokers, Selection::default(), Mode::Replace);
-        assert_eq!((brokers.consume(), brokers.ailments(1)), (Vec::from_iter(0..16), Vec::new()), "{configs:?}");
+        assert_eq!((brokers.consume(), brokers.health_issues(1)), (Vec::from_iter(0..16), Vec::new()), "{configs:?}");
     }
 }
 
@@ -120,7 +120,7 @@ fn a_read_only_restore_never_changes_the_bucket() {
         delete_records(&mut brokers, "t", 2);
         assert_eq!(brokers.offload(4).consume(), Vec::from_iter(2..11));
         let request = message!(DeleteTopicsRequest { topic_names: vec!["t".into()], timeout_ms: 1000 });
-        assert_eq!(brokers.ask(1, 5, &request).responses[0].error_code, ErrorCode::NONE);
+        assert_eq!(brokers.exchange(1, 5, &request).responses[0].error_code, ErrorCode::NONE);
         brokers.sleep_ms(SETTLE_MS);
         assert!(*brokers.bucket.memory.objects() == before, "{:#?}", brokers.bucket.keys(""));
     }

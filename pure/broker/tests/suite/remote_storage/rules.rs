@@ -111,7 +111,7 @@ fn alter_all<const N: usize>(
             })]
         })
     });
-    let response = brokers.ask(node, 1, &message!(IncrementalAlterConfigsRequest { resources: resources.into() }));
+    let response = brokers.exchange(node, 1, &message!(IncrementalAlterConfigsRequest { resources: resources.into() }));
     response.responses.iter().map(|response| response.error_code).collect()
 }
 
@@ -139,10 +139,10 @@ fn nothing_is_uploaded_or_tiered_before_finalizing() {
     let update =
         message!(update_features_request::FeatureUpdateKey { feature: "vltava.version".into(), max_version_level: 3 });
     let finalize = message!(UpdateFeaturesRequest { feature_updates: vec![update] });
-    assert_eq!(brokers.ask(1, 2, &finalize).error_code, ErrorCode::NONE);
+    assert_eq!(brokers.exchange(1, 2, &finalize).error_code, ErrorCode::NONE);
     assert_eq!(brokers.offload(0).objects(".index").len(), 3);
     brokers.try_alter(Topic, "t", &[TIERED, KEEPS_ACTIVE]).unwrap();
-    assert_eq!((brokers.offload(0).offset(EARLIEST_LOCAL), brokers.ailments(1)), (6, Vec::new()));
+    assert_eq!((brokers.offload(0).offset(EARLIEST_LOCAL), brokers.health_issues(1)), (6, Vec::new()));
 }
 
 #[test]
@@ -188,7 +188,7 @@ fn the_backup_config_is_described_once_it_is_set() {
             ..Default::default()
         };
         let request = wire::DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
-        let described = start(&[], configs).ask(1, 4, &request).results.remove(0).configs;
+        let described = start(&[], configs).exchange(1, 4, &request).results.remove(0).configs;
         assert_eq!(described.iter().filter(|config| config.name == BACKUP).count(), configs.len());
     }
 }
@@ -207,13 +207,13 @@ fn a_node_at_a_new_address_only_reads_the_bucket() {
     assert!(*brokers.bucket.memory.objects() == before, "{:#?}", brokers.bucket.keys(""));
 
     brokers.try_alter(Broker, "", &[("vltava.remote.read.only", "false")]).unwrap();
-    assert_eq!((brokers.offload(0).offset(EARLIEST_LOCAL), brokers.ailments(1)), (12, Vec::new()));
+    assert_eq!((brokers.offload(0).offset(EARLIEST_LOCAL), brokers.health_issues(1)), (12, Vec::new()));
 }
 
 #[test]
 fn a_broker_warns_while_its_controller_has_no_bucket() {
     let mut brokers = crate::brokers::Brokers::start_with(2, 1, 2, &[], &[(2, URL.0, URL.1)]);
-    let issues = brokers.offload(0).offload(0).ailments(2);
+    let issues = brokers.offload(0).offload(0).health_issues(2);
     assert!(issues.iter().any(|issue| issue.text.contains("controller does not use the bucket")), "{issues:?}");
 }
 
@@ -223,7 +223,7 @@ fn a_broker_warns_while_its_controller_writes_no_backups() {
     let mut brokers =
         crate::brokers::Brokers::start_with(2, 1, 2, &[("remote.log.manager.task.interval.ms", "2000")], &own);
     let warnings = |brokers: &mut crate::brokers::Brokers| {
-        let issues = brokers.offload(0).offload(0).ailments(2).into_iter();
+        let issues = brokers.offload(0).offload(0).health_issues(2).into_iter();
         Vec::from_iter(issues.filter(|issue| issue.kind.starts_with("remote")).map(|issue| issue.text)).join("; ")
     };
     assert_eq!(warnings(&mut brokers), "");

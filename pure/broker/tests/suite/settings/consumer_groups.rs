@@ -20,49 +20,49 @@ pub fn cases() -> Vec<Case> {
         )
         .given(KAFKA_TIMING),
         case("group.consumer.session.timeout.ms=50000 consumer.session.timeout.ms=50000", 1..=1, |f| {
-            ready(f).ask(1, 1, &join("a"));
-            f.wait(49_000).ask(1, 1, &describe()).groups[0].members.len().try_into().expect("a small number")
+            ready(f).exchange(1, 1, &join("a"));
+            f.wait(49_000).exchange(1, 1, &describe()).groups[0].members.len().try_into().expect("a small number")
         }),
         case("group.consumer.assignment.interval.ms=0 consumer.assignment.interval.ms=0", 3..=3, |f| {
-            ready(f).ask(1, 1, &join("a"));
-            f.ask(1, 1, &join("b")).member_epoch.into()
+            ready(f).exchange(1, 1, &join("a"));
+            f.exchange(1, 1, &join("b")).member_epoch.into()
         }),
         case("group.consumer.max.size=1", error(ErrorCode::GROUP_MAX_SIZE_REACHED), |f| {
-            ready(f).ask(1, 1, &join("a"));
-            f.ask(1, 1, &join("b")).error_code.0.into()
+            ready(f).exchange(1, 1, &join("a"));
+            f.exchange(1, 1, &join("b")).error_code.0.into()
         }),
         case("group.consumer.assignors=range group.consumer.assignors=range,uniform", 1..=1, |f| {
-            ready(f).ask(1, 1, &join("a"));
-            (f.ask(1, 1, &describe()).groups[0].assignor_name == "range").into()
+            ready(f).exchange(1, 1, &join("a"));
+            (f.exchange(1, 1, &describe()).groups[0].assignor_name == "range").into()
         }),
         case(
             "group.consumer.migration.policy=disabled group.consumer.migration.policy=DOWNGRADE",
             error(ErrorCode::GROUP_ID_NOT_FOUND),
             |f| {
                 join_classic(ready(f));
-                f.ask(1, 1, &join("a")).error_code.0.into()
+                f.exchange(1, 1, &join("a")).error_code.0.into()
             },
         ),
         case("group.consumer.migration.policy=upgrade", 0..=0, |f| {
-            ready(f).ask(1, 1, &join("a"));
+            ready(f).exchange(1, 1, &join("a"));
             join_classic(f);
-            f.ask(1, 1, &wire::ConsumerGroupHeartbeatRequest { member_epoch: -1, ..join("a") });
-            f.ask(1, 1, &describe()).groups[0].error_code.0.into()
+            f.exchange(1, 1, &wire::ConsumerGroupHeartbeatRequest { member_epoch: -1, ..join("a") });
+            f.exchange(1, 1, &describe()).groups[0].error_code.0.into()
         }),
         case("group.consumer.regex.refresh.interval.ms=10000", 1..=1, |f| {
             let mut member =
                 wire::ConsumerGroupHeartbeatRequest { subscribed_topic_regex: Some("t".into()), ..join("a") };
-            let response = ready(f).ask(1, 1, &member);
+            let response = ready(f).exchange(1, 1, &member);
             follow(&mut member, &response);
-            let response = f.wait(2000).ask(1, 1, &member);
+            let response = f.wait(2000).exchange(1, 1, &member);
             follow(&mut member, &response);
             let before = f.wait(11_000).stored_batches("__consumer_offsets").len();
-            f.ask(1, 1, &member);
+            f.exchange(1, 1, &member);
             let after_heartbeat = f.wait(100).stored_batches("__consumer_offsets").len();
             (after_heartbeat - before).try_into().expect("a small number")
         }),
         case("group.coordinator.rebalance.protocols=classic", error(ErrorCode::UNSUPPORTED_VERSION), |f| {
-            ready(f).ask(1, 1, &join("a")).error_code.0.into()
+            ready(f).exchange(1, 1, &join("a")).error_code.0.into()
         }),
         case("group.consumer.min.session.timeout.ms=1000", 0..=0, |f| alter(f, "consumer.session.timeout.ms", "9000")),
         case("group.consumer.max.session.timeout.ms=90000", 0..=0, |f| {
@@ -89,12 +89,12 @@ fn settings_have_their_effects() {
 }
 
 fn ready(f: &mut Fixture) -> &mut Fixture {
-    f.ask(1, 3, &find());
+    f.exchange(1, 3, &find());
     f.wait(1000)
 }
 
 fn heartbeat_interval_ms(f: &mut Fixture) -> i64 {
-    ready(f).ask(1, 1, &join("a")).heartbeat_interval_ms.into()
+    ready(f).exchange(1, 1, &join("a")).heartbeat_interval_ms.into()
 }
 
 fn join_classic(f: &mut Fixture) {
@@ -106,7 +106,7 @@ fn join_classic(f: &mut Fixture) {
         protocol_type: "consumer".into(),
         protocols: vec![message!(join_group_request::JoinGroupRequestProtocol { name: "range".into(), metadata })]
     });
-    assert_eq!(f.ask(1, 3, &request).error_code, ErrorCode::NONE);
+    assert_eq!(f.exchange(1, 3, &request).error_code, ErrorCode::NONE);
 }
 
 /// Sets a config of the group `g`, and returns the error code.
@@ -117,5 +117,5 @@ fn alter(f: &mut Fixture, name: &str, value: &str) -> i64 {
         resource_name: "g".into(),
         configs: vec![message!(incremental_alter_configs_request::AlterableConfig { name, value })]
     })];
-    f.ask(1, 1, &message!(IncrementalAlterConfigsRequest { resources })).responses[0].error_code.0.into()
+    f.exchange(1, 1, &message!(IncrementalAlterConfigsRequest { resources })).responses[0].error_code.0.into()
 }

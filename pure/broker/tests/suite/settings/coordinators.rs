@@ -102,7 +102,7 @@ fn transactions() -> Vec<Case> {
 /// Creates both internal topics.
 fn ready(f: &mut Fixture) -> &mut Fixture {
     for key_type in [0, 1] {
-        f.ask(1, 3, &message!(FindCoordinatorRequest { key: "id".into(), key_type }));
+        f.exchange(1, 3, &message!(FindCoordinatorRequest { key: "id".into(), key_type }));
     }
     f.wait(1000)
 }
@@ -113,7 +113,7 @@ fn config(f: &mut Fixture, topic: &str, name: &str) -> i64 {
         resource_name: topic.into(),
         configuration_keys: Some(vec![name.into()])
     })];
-    let response = ready(f).ask(1, 4, &message!(DescribeConfigsRequest { resources }));
+    let response = ready(f).exchange(1, 4, &message!(DescribeConfigsRequest { resources }));
     response.results[0].configs[0].value.as_deref().and_then(|value| value.parse().ok()).expect("a number")
 }
 
@@ -125,14 +125,14 @@ fn join(f: &mut Fixture) -> i64 {
         protocol_type: "test".into(),
         protocols: vec![message!(join_group_request::JoinGroupRequestProtocol { name: "range".into() })]
     });
-    f.ask(1, 3, &request).error_code.0.into()
+    f.exchange(1, 3, &request).error_code.0.into()
 }
 
 fn commit(f: &mut Fixture) -> i64 {
     let committed_metadata = Some("x".repeat(1000).into());
     let partitions = vec![message!(offset_commit_request::OffsetCommitRequestPartition { committed_metadata })];
     let topics = vec![message!(offset_commit_request::OffsetCommitRequestTopic { name: "t".into(), partitions })];
-    f.ask(1, 8, &message!(OffsetCommitRequest { group_id: "id".into(), topics })).topics[0].partitions[0]
+    f.exchange(1, 8, &message!(OffsetCommitRequest { group_id: "id".into(), topics })).topics[0].partitions[0]
         .error_code
         .0
         .into()
@@ -140,11 +140,11 @@ fn commit(f: &mut Fixture) -> i64 {
 
 fn groups_after_a_minute(f: &mut Fixture) -> i64 {
     assert_eq!(commit(ready(f)), 0);
-    count(f.wait(63_000).ask(1, 4, &ListGroupsRequest::default()).groups.len())
+    count(f.wait(63_000).exchange(1, 4, &ListGroupsRequest::default()).groups.len())
 }
 
 fn init(f: &mut Fixture, coordinator: i32) -> InitProducerIdResponse {
-    f.ask(
+    f.exchange(
         coordinator,
         4,
         &message!(InitProducerIdRequest { transactional_id: Some("id".into()), transaction_timeout_ms: 1000 }),
@@ -160,12 +160,12 @@ fn produce(f: &mut Fixture, version: i16, producer: &InitProducerIdResponse) -> 
         ..Template::default()
     };
     let request = ProduceRequest { transactional_id: Some("id".into()), ..produce_request(f.batch(template, 0, None)) };
-    f.ask(1, version, &request).responses[0].partition_responses[0].error_code.0.into()
+    f.exchange(1, version, &request).responses[0].partition_responses[0].error_code.0.into()
 }
 
 fn idle_transactional_ids(f: &mut Fixture) -> i64 {
     assert_eq!(init(ready(f), 1).error_code, ErrorCode::NONE);
-    count(f.wait(3000).ask(1, 0, &ListTransactionsRequest::default()).transaction_states.len())
+    count(f.wait(3000).exchange(1, 0, &ListTransactionsRequest::default()).transaction_states.len())
 }
 
 /// How often the leader tries to add its partition while a stalled follower delays the previous transaction's marker.
@@ -176,6 +176,6 @@ fn attempts_while_committing(f: &mut Fixture) -> i64 {
     f.hold(3, 5000);
     let (producer_id, producer_epoch) = (producer.producer_id, producer.producer_epoch);
     let end = message!(EndTxnRequest { transactional_id: "id".into(), producer_id, producer_epoch, committed: true });
-    producer.producer_epoch = f.ask(2, 5, &end).producer_epoch;
+    producer.producer_epoch = f.exchange(2, 5, &end).producer_epoch;
     count(f.sent::<AddPartitionsToTxnRequest>(|f| _ = produce(f.wait(50), 12, &producer)).len())
 }

@@ -57,7 +57,7 @@ impl Fixture {
             replication_factor: -1,
             assignments
         })];
-        let response = fixture.ask(1, 7, &message!(CreateTopicsRequest { topics, timeout_ms: 5000 }));
+        let response = fixture.exchange(1, 7, &message!(CreateTopicsRequest { topics, timeout_ms: 5000 }));
         assert_eq!(response.topics[0].error_code, ErrorCode::NONE);
         fixture.sleep_ms(1000);
         fixture
@@ -71,7 +71,7 @@ impl Fixture {
             configs: vec![message!(incremental_alter_configs_request::AlterableConfig { name, value })]
         })];
         let node = resource.parse().unwrap_or(1);
-        let response = self.ask(node, 1, &message!(IncrementalAlterConfigsRequest { resources }));
+        let response = self.exchange(node, 1, &message!(IncrementalAlterConfigsRequest { resources }));
         assert_eq!(response.responses[0].error_code, ErrorCode::NONE, "{response:?}");
         self.sleep_ms(100);
     }
@@ -85,7 +85,7 @@ impl Fixture {
 
     /// Returns the error code.
     pub fn send(&mut self, batch: Bytes) -> i64 {
-        self.ask(1, 9, &produce_request(batch)).responses[0].partition_responses[0].error_code.0.into()
+        self.exchange(1, 9, &produce_request(batch)).responses[0].partition_responses[0].error_code.0.into()
     }
 
     /// Returns the error code.
@@ -145,14 +145,18 @@ impl Fixture {
         let partitions = vec![message!(alter_partition_reassignments_request::ReassignablePartition { replicas })];
         let topics =
             vec![message!(alter_partition_reassignments_request::ReassignableTopic { name: topic.into(), partitions })];
-        let response = self.ask(1, 0, &message!(AlterPartitionReassignmentsRequest { topics }));
+        let response = self.exchange(1, 0, &message!(AlterPartitionReassignmentsRequest { topics }));
         assert_eq!(response.responses[0].partitions[0].error_code, ErrorCode::NONE);
         self
     }
 
     /// Reassigns partition 0 and elects its first replica.
     pub fn lead(&mut self, topic: &str, replicas: &[i32]) {
-        self.reassign(topic, replicas).wait(1000).ask(1, 2, &message!(ElectLeadersRequest { topic_partitions: None }));
+        self.reassign(topic, replicas).wait(1000).exchange(
+            1,
+            2,
+            &message!(ElectLeadersRequest { topic_partitions: None }),
+        );
         assert_eq!(self.wait(1000).partitions(topic)[0].leader_id, replicas[0]);
     }
 

@@ -17,7 +17,11 @@ pub fn cases() -> Vec<Case> {
         case("controller.quorum.auto.join.enable=false", 1..=1, |f| {
             let (topic_name, partitions) = ("__cluster_metadata".into(), vec![Default::default()]);
             let topics = vec![message!(describe_quorum_request::TopicData { topic_name, partitions })];
-            count(f.ask(1, 1, &message!(DescribeQuorumRequest { topics })).topics[0].partitions[0].current_voters.len())
+            count(
+                f.exchange(1, 1, &message!(DescribeQuorumRequest { topics })).topics[0].partitions[0]
+                    .current_voters
+                    .len(),
+            )
         }),
         case("controller.quorum.fetch.max.bytes=7000", 1..=100, |f| {
             count(f.sent::<FetchRequest>(|f| f.sleep_ms(1000)).iter().filter(|fetch| fetch.max_bytes == 7000).count())

@@ -30,7 +30,7 @@ fn fetchers() -> Vec<Case> {
         }),
         case("replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector", 2..=2, |f| {
             let request = FetchRequest { rack_id: "east".into(), ..fetch_request() };
-            f.fill(1, 1).ask(1, 12, &request).responses[0].partitions[0].preferred_read_replica.into()
+            f.fill(1, 1).exchange(1, 12, &request).responses[0].partitions[0].preferred_read_replica.into()
         }),
     ]
 }
@@ -83,7 +83,7 @@ fn throttles() -> Vec<Case> {
 
 /// A fetch of the follower.
 fn fetch(f: &mut Fixture) -> FetchRequest {
-    let id = f.ask(1, 12, &message!(MetadataRequest { topics: None })).topics[0].topic_id;
+    let id = f.exchange(1, 12, &message!(MetadataRequest { topics: None })).topics[0].topic_id;
     let sent = f.sent::<FetchRequest>(|f| _ = f.fill(2, 100));
     sent.into_iter().rfind(|fetch| fetch.topics.iter().any(|topic| topic.topic_id == id)).expect("the follower fetches")
 }
@@ -105,6 +105,6 @@ fn ms_to_move(f: &mut Fixture) -> i64 {
     })];
     let dirs =
         vec![message!(alter_replica_log_dirs_request::AlterReplicaLogDir { path: ROOTS[target].into(), topics })];
-    f.ask(1, 2, &message!(AlterReplicaLogDirsRequest { dirs }));
+    f.exchange(1, 2, &message!(AlterReplicaLogDirsRequest { dirs }));
     f.ms_until(|f| f.disks[0][target].exists("t-0"))
 }

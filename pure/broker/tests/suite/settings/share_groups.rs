@@ -158,7 +158,7 @@ fn set(f: &mut Fixture, name: &str, value: &str) -> i64 {
         resource_name: "g".into(),
         configs: vec![message!(incremental_alter_configs_request::AlterableConfig { name, value })]
     })];
-    f.ask(1, 1, &message!(IncrementalAlterConfigsRequest { resources })).responses[0].error_code.0.into()
+    f.exchange(1, 1, &message!(IncrementalAlterConfigsRequest { resources })).responses[0].error_code.0.into()
 }
 
 fn topic_config(f: &mut Fixture, name: &str) -> i64 {
@@ -167,6 +167,6 @@ fn topic_config(f: &mut Fixture, name: &str) -> i64 {
         resource_name: STATE.into(),
         configuration_keys: Some(vec![name.into()])
     })];
-    let response = client(f).brokers.ask(1, 4, &message!(DescribeConfigsRequest { resources }));
+    let response = client(f).brokers.exchange(1, 4, &message!(DescribeConfigsRequest { resources }));
     response.results[0].configs[0].value.as_deref().and_then(|value| value.parse().ok()).expect("a number")
 }

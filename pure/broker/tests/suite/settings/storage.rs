@@ -113,7 +113,7 @@ fn retention() -> Vec<Case> {
             assert_eq!(f.send(f.batch(template, 0, None)), 0);
             let topic =
                 message!(describe_producers_request::TopicRequest { name: "t".into(), partition_indexes: vec![0] });
-            let response = f.skip(HOUR_MS).ask(1, 0, &message!(DescribeProducersRequest { topics: vec![topic] }));
+            let response = f.skip(HOUR_MS).exchange(1, 0, &message!(DescribeProducersRequest { topics: vec![topic] }));
             count(response.topics[0].partitions[0].active_producers.len())
         }),
     ]

@@ -26,19 +26,19 @@ pub fn cases() -> Vec<Case> {
         }),
         case("group.streams.assignment.interval.ms=4000 streams.assignment.interval.ms=4000", 3_900..=4_200, |f| {
             first(f, &join("a", stateless()));
-            let joined = f.ask(1, 0, &join("b", stateless()));
+            let joined = f.exchange(1, 0, &join("b", stateless()));
             delay_ms(f, "b", &joined)
         })
         .given(NO_DELAY),
         case("group.streams.num.standby.replicas=1 streams.num.standby.replicas=1", 1..=1, |f| {
             first(f, &join("a", stateful()));
-            f.wait(1000).ask(1, 0, &join("b", stateful()));
+            f.wait(1000).exchange(1, 0, &join("b", stateful()));
             let members = describe(f.wait(3000), 1, "g").members;
             count(members.iter().flat_map(|member| &member.target_assignment.standby_tasks).count())
         }),
         case("group.streams.max.size=1", error(ErrorCode::GROUP_MAX_SIZE_REACHED), |f| {
             first(f, &join("a", stateless()));
-            f.ask(1, 0, &join("b", stateless())).error_code.0.into()
+            f.exchange(1, 0, &join("b", stateless())).error_code.0.into()
         }),
         case("group.streams.min.session.timeout.ms=10000", accepted.clone(), |f| set(f, "session.timeout.ms", "10000")),
         case("group.streams.max.session.timeout.ms=90000", accepted.clone(), |f| set(f, "session.timeout.ms", "90000")),
@@ -64,7 +64,7 @@ fn settings_have_their_effects() {
 /// The first heartbeat of the group.
 fn first(fixture: &mut Fixture, request: &StreamsGroupHeartbeatRequest) -> StreamsGroupHeartbeatResponse {
     coordinator(fixture, 1, "g");
-    let response = fixture.ask(1, 0, request);
+    let response = fixture.exchange(1, 0, request);
     assert_eq!(response.error_code, ErrorCode::NONE);
     response
 }
@@ -72,7 +72,7 @@ fn first(fixture: &mut Fixture, request: &StreamsGroupHeartbeatRequest) -> Strea
 /// How long a member's heartbeats say that the assignment is delayed.
 fn delay_ms(fixture: &mut Fixture, member: &str, joined: &StreamsGroupHeartbeatResponse) -> i64 {
     fixture.ms_until(|fixture| {
-        let response = fixture.ask(1, 0, &heartbeat(member, joined.member_epoch));
+        let response = fixture.exchange(1, 0, &heartbeat(member, joined.member_epoch));
         assert_eq!(response.error_code, ErrorCode::NONE);
         response.status.iter().flatten().all(|status| status.status_code != ASSIGNMENT_DELAYED)
     })
@@ -86,5 +86,5 @@ fn set(fixture: &mut Fixture, name: &str, value: &str) -> i64 {
         resource_name: "g".into(),
         configs: vec![message!(incremental_alter_configs_request::AlterableConfig { name, value })]
     })];
-    fixture.ask(1, 1, &message!(IncrementalAlterConfigsRequest { resources })).responses[0].error_code.0.into()
+    fixture.exchange(1, 1, &message!(IncrementalAlterConfigsRequest { resources })).responses[0].error_code.0.into()
 }

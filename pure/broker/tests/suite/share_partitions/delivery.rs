@@ -11,7 +11,7 @@ fn reassign(queue: &mut Queue<'_>, node: i32) {
         vec![message!(alter_partition_reassignments_request::ReassignablePartition { replicas: Some(vec![node]) })];
     let topics =
         vec![message!(alter_partition_reassignments_request::ReassignableTopic { name: "t".into(), partitions })];
-    queue.ask(1, 0, &message!(AlterPartitionReassignmentsRequest { topics }));
+    queue.exchange(1, 0, &message!(AlterPartitionReassignmentsRequest { topics }));
 }
 
 #[test]

@@ -78,7 +78,7 @@ pub fn create_topic(brokers: &mut Brokers, name: &str, replicas: &[&[i32]], conf
         assignments: (0..).zip(replicas).map(assignment).collect(),
         configs: configs.iter().map(config).collect()
     })];
-    let response = brokers.ask(1, 7, &message!(CreateTopicsRequest { topics, timeout_ms: 5000 }));
+    let response = brokers.exchange(1, 7, &message!(CreateTopicsRequest { topics, timeout_ms: 5000 }));
     assert_eq!(response.topics[0].error_code, ErrorCode::NONE, "{response:?}");
     brokers.sleep_ms(1000);
 }
@@ -98,7 +98,8 @@ pub fn alter_configs(
         resource_name: resource.into(),
         configs: configs.iter().map(config).collect()
     })];
-    let response = brokers.ask(node, 1, &message!(IncrementalAlterConfigsRequest { resources })).responses.remove(0);
+    let response =
+        brokers.exchange(node, 1, &message!(IncrementalAlterConfigsRequest { resources })).responses.remove(0);
     brokers.sleep_ms(100);
     let (code, message) = (response.error_code, response.error_message.unwrap_or_default());
     if code.is_ok() { Ok(()) } else { Err(format!("{}: {message}", code.name().unwrap_or_default())) }
@@ -135,7 +136,7 @@ impl<'a> Queue<'a> {
     /// A start offset of -1 leaves the choice to `share.auto.offset.reset`.
     pub fn open(brokers: &'a mut Brokers, start_offset: i64) -> Queue<'a> {
         let topics = Some(vec![message!(metadata_request::MetadataRequestTopic { name: Some("t".into()) })]);
-        let topic = brokers.ask(1, 12, &message!(MetadataRequest { topics })).topics.remove(0);
+        let topic = brokers.exchange(1, 12, &message!(MetadataRequest { topics })).topics.remove(0);
         let partitions = topic.partitions.len().try_into().expect("a few");
         let mut queue = Queue { brokers, topic_id: topic.topic_id, partitions, node: topic.partitions[0].leader_id };
         queue.initialize(1, start_offset);
@@ -146,7 +147,7 @@ impl<'a> Queue<'a> {
         let coordinator_keys = vec![format!("g:{}:0", self.topic_id).into()];
         let (request, node) = (message!(FindCoordinatorRequest { key_type: 2, coordinator_keys }), self.node);
         for _ in 0..100 {
-            let found = self.ask(node, 6, &request).coordinators.remove(0);
+            let found = self.exchange(node, 6, &request).coordinators.remove(0);
             self.sleep_ms(200);
             if found.error_code.is_ok() {
                 return found.node_id;
@@ -164,7 +165,7 @@ impl<'a> Queue<'a> {
         let request = message!(InitializeShareGroupStateRequest { group_id: "g".into(), topics });
         let node = self.coordinator();
         for _ in 0..50 {
-            if self.ask(node, 0, &request).results[0].partitions.iter().all(|result| result.error_code.is_ok()) {
+            if self.exchange(node, 0, &request).results[0].partitions.iter().all(|result| result.error_code.is_ok()) {
                 return;
             }
             self.sleep_ms(200);
@@ -179,7 +180,8 @@ impl<'a> Queue<'a> {
         let topics =
             vec![message!(read_share_group_state_summary_request::ReadStateSummaryData { topic_id, partitions })];
         let node = self.coordinator();
-        let response = self.ask(node, 1, &message!(ReadShareGroupStateSummaryRequest { group_id: "g".into(), topics }));
+        let response =
+            self.exchange(node, 1, &message!(ReadShareGroupStateSummaryRequest { group_id: "g".into(), topics }));
         let result = &response.results[0].partitions[0];
         assert_eq!(result.error_code, ErrorCode::NONE);
         (result.start_offset, result.delivery_complete_count)
@@ -204,7 +206,7 @@ impl<'a> Queue<'a> {
         let topic_data = vec![message!(produce_request::TopicProduceData { name: "t".into(), partition_data })];
         let (request, node) =
             (message!(ProduceRequest { acks: -1, timeout_ms: 9000, transactional_id, topic_data }), self.node);
-        assert_eq!(self.ask(node, 9, &request).responses[0].partition_responses[0].error_code, ErrorCode::NONE);
+        assert_eq!(self.exchange(node, 9, &request).responses[0].partition_responses[0].error_code, ErrorCode::NONE);
     }
 
     /// Appends one batch of each size to partition 0.
@@ -234,7 +236,7 @@ impl<'a> Queue<'a> {
         let markers =
             vec![message!(write_txn_markers_request::WritableTxnMarker { producer_id, transaction_result, topics })];
         let node = self.node;
-        let response = self.ask(node, 1, &message!(WriteTxnMarkersRequest { markers }));
+        let response = self.exchange(node, 1, &message!(WriteTxnMarkersRequest { markers }));
         assert_eq!(response.markers[0].topics[0].partitions[0].error_code, ErrorCode::NONE);
     }
 
@@ -242,7 +244,7 @@ impl<'a> Queue<'a> {
         let partitions = vec![message!(delete_records_request::DeleteRecordsPartition { offset })];
         let topics = vec![message!(delete_records_request::DeleteRecordsTopic { name: "t".into(), partitions })];
         let node = self.node;
-        let response = self.ask(node, 2, &message!(DeleteRecordsRequest { topics, timeout_ms: 5000 }));
+        let response = self.exchange(node, 2, &message!(DeleteRecordsRequest { topics, timeout_ms: 5000 }));
         assert_eq!(response.topics[0].partitions[0].low_watermark, offset);
     }
 
@@ -326,7 +328,7 @@ impl<'a> Queue<'a> {
     pub fn letters(&mut self, node: i32, topic: &str) -> Vec<Letter> {
         let mut request = crate::requests::fetch(topic, 1, 0, 0);
         request.topics[0].partitions[0].partition_max_bytes = 1 << 24;
-        let response = self.ask(node, 12, &request);
+        let response = self.exchange(node, 12, &request);
         let Some(Records::Bytes(bytes)) = &response.responses[0].partitions[0].records else { return Vec::new() };
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         let mut letters = Vec::new();
@@ -343,6 +345,6 @@ impl<'a> Queue<'a> {
 
     pub fn health_issue(&mut self, kind: &str) -> Option<String> {
         let node = self.node;
-        self.ailments(node).into_iter().find(|issue| issue.kind == kind).map(|issue| issue.text)
+        self.health_issues(node).into_iter().find(|issue| issue.kind == kind).map(|issue| issue.text)
     }
 }

@@ -146,7 +146,10 @@ fn the_fetch_quota_delays_the_next_request_and_drops_no_records() {
         vec![message!(alter_client_quotas_request::EntityData { entity_type: "client-id".into(), entity_name: None })];
     let ops = vec![message!(alter_client_quotas_request::OpData { key: "consumer_byte_rate".into(), value: 20_000.0 })];
     let entries = vec![message!(alter_client_quotas_request::EntryData { entity, ops })];
-    assert_eq!(queue.ask(1, 1, &message!(AlterClientQuotasRequest { entries })).entries[0].error_code, ErrorCode::NONE);
+    assert_eq!(
+        queue.exchange(1, 1, &message!(AlterClientQuotasRequest { entries })).entries[0].error_code,
+        ErrorCode::NONE
+    );
     let mut builder = Builder::new(Template::default());
     builder.append(queue.now.wall, None, Some(&vec![7; 100_000]), &[]);
     let batch = builder.finish();
@@ -180,7 +183,10 @@ fn revoking_an_acl_affects_a_waiting_fetch_and_acknowledgements() {
             operation: 4,
             permission_type: 3
         })];
-        assert_eq!(queue.ask(1, 3, &message!(CreateAclsRequest { creations })).results[0].error_code, ErrorCode::NONE);
+        assert_eq!(
+            queue.exchange(1, 3, &message!(CreateAclsRequest { creations })).results[0].error_code,
+            ErrorCode::NONE
+        );
     };
     queue.produce(&[1]);
     let (mut a, mut b) = (queue.consumer("a", 0), queue.consumer("b", 1));

@@ -98,7 +98,7 @@ fn invalid_values_are_rejected_with_kafkas_messages() {
         expect![[r#"
             INVALID_CONFIG: Invalid value 0 for configuration compression.gzip.level: Value must be between 1 and 9 or equal to -1
             INVALID_CONFIG: Invalid value 23 for configuration compression.zstd.level: Value must be no more than 22
-            INVALID_CONFIG: Invalid value x for configuration preallocate: Expected value to be either true or false
+            INVALID_CONFIG: Invalid value x for configuration preallocate: expected true or false
             INVALID_CONFIG: Invalid value 2 for configuration min.cleanable.dirty.ratio: Value must be no more than 1"#]],
     );
     check(
@@ -115,7 +115,7 @@ fn invalid_values_are_rejected_with_kafkas_messages() {
     check(
         &["leader.replication.throttled.replicas=foo", "remote.storage.enable=true"],
         expect![[r#"
-            INVALID_CONFIG: Invalid value [foo] for configuration leader.replication.throttled.replicas: leader.replication.throttled.replicas must be the literal '*' or a list of replicas in the following format: [partitionId]:[brokerId],[partitionId]:[brokerId],...
+            INVALID_CONFIG: Invalid value [foo] for configuration leader.replication.throttled.replicas: leader.replication.throttled.replicas must be '*' or a comma-separated list of PARTITION:BROKER
             INVALID_CONFIG: Remote storage is not configured, so the topic cannot be tiered. Set vltava.remote.storage.url on every node."#]],
     );
     check(
@@ -349,14 +349,7 @@ fn described_configs_have_sources_and_synonyms() {
     );
     check(Broker, "", &[], &[], threads, expect![""]);
     check(Broker, "1", &[], &[], "log.dirs", expect!["log.dirs=null Default read-only []"]);
-    check(
-        Broker,
-        "2",
-        &[],
-        &[],
-        threads,
-        expect!["INVALID_REQUEST: Unexpected broker id, expected 1 or empty string, but received 2"],
-    );
+    check(Broker, "2", &[], &[], threads, expect!["INVALID_REQUEST: This is broker 1; it cannot describe broker 2."]);
     check(
         Broker,
         "1",

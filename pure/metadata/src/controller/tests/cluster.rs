@@ -288,7 +288,7 @@ fn registrations_are_checked() {
         Scenario::of(2),
         "register 1 twice; register 3 wiped; register 4 wiped; beat 9",
         expect![[r#"
-            DUPLICATE_BROKER_REGISTRATION: Another broker is registered with that broker id: 1.
+            DUPLICATE_BROKER_REGISTRATION: Another running process is registered as broker 1.
             INVALID_REGISTRATION: Broker 4 has the log directory TU1NTU1NTU1NTU1NTU1NTQ of broker 3: a data directory must not be copied to another node.
             BROKER_ID_NOT_REGISTERED: Broker 9 is not registered."#]],
     );

@@ -395,7 +395,7 @@ impl World {
     }
 
     fn reply(&mut self, by: NodeId, token: u64, mut response: Response) {
-        let sent = self.in_flight.remove(&token).expect("an answer comes once");
+        let sent = self.in_flight.remove(&token).expect("each request gets one response");
         if let Call::Vote(vote) = &sent.call {
             self.checker.on_vote_response(sent.to, vote, &response);
         }

@@ -148,7 +148,7 @@ fn a_lost_quorum_is_reported_within_ten_seconds() {
         nodes.map(|node| node.join().expect("it starts"))
     });
     while world.run("broker list").matches("  alive  ").count() < 3 {
-        assert!(world.is_patient(), "not all records arrived");
+        assert!(world.is_within_timeout(), "not all records arrived");
     }
     world.run("topic create rivers --partitions 3 --replication-factor 3");
     world.run("produce rivers < a|b|c");
@@ -156,7 +156,7 @@ fn a_lost_quorum_is_reported_within_ten_seconds() {
     drop((second, third));
     // The quorum's leader needs a moment to notice that it has no followers.
     while !world.run("cluster describe").contains("controller  none") {
-        assert!(world.is_patient(), "a controller without a majority stays");
+        assert!(world.is_within_timeout(), "a controller without a majority stays");
     }
     let check = |(command, printed, code): (&str, &str, &str)| {
         let begun = Instant::now();
@@ -210,7 +210,7 @@ fn a_controller_can_be_a_dedicated_node() {
     );
     let world = World::of_files(&[&controller, &broker]);
     while !world.run("topic create rivers --partitions 4").contains("created topic") {
-        assert!(world.is_patient(), "the broker does not join: {}", world.run("cluster describe"));
+        assert!(world.is_within_timeout(), "the broker does not join: {}", world.run("cluster describe"));
     }
     let sent = world.run("produce rivers < one|two");
     assert!(sent.contains("sent 2 records"), "{sent}");

@@ -21,7 +21,7 @@ fn await_output(world: &World, command: &str, wanted: &str) {
         if output.contains(wanted) {
             return;
         }
-        assert!(world.is_patient(), "expected `{wanted}`: {output}");
+        assert!(world.is_within_timeout(), "expected `{wanted}`: {output}");
         std::thread::sleep(Duration::from_millis(100));
     }
 }
@@ -48,7 +48,7 @@ fn finalizing_waits_for_brokers_and_controller_only_nodes() {
     await_output(&world, "cluster upgrade", "supports only");
     // Another node becomes the active controller, and has to query this one.
     while !world.run("cluster upgrade --finalize").contains("controller 3 supports only vltava.version 1") {
-        assert!(world.is_patient(), "{}", world.run("cluster upgrade"));
+        assert!(world.is_within_timeout(), "{}", world.run("cluster upgrade"));
         world.restart(3, &world.file("3.properties"));
         await_output(&world, "cluster upgrade", "supports only");
     }
@@ -90,7 +90,7 @@ fn doctor_flags_damaged_internal_topics_and_the_repair_clears_them() {
     assert_output(&world, "topic set-replication-factor __consumer_offsets 4", "only 3 running brokers");
     assert_output(&world, "topic set-replication-factor __consumer_offsets 3", "done: 1 partitions moved");
     while world.run("doctor").contains("__consumer_offsets") {
-        assert!(world.is_patient(), "{}", world.run("doctor"));
+        assert!(world.is_within_timeout(), "{}", world.run("doctor"));
     }
 }
 

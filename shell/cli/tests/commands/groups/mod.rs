@@ -26,7 +26,7 @@ fn check(world: &World, script: &str, expected: Expect) {
 fn await_match(world: &World, command: &str, pattern: &str) {
     let pattern = Regex::new(pattern).expect("the pattern is valid");
     while let Some(output) = Some(world.run(command)).filter(|output| !pattern.is_match(output)) {
-        assert!(world.is_patient(), "expected `{pattern}`: {output}");
+        assert!(world.is_within_timeout(), "expected `{pattern}`: {output}");
         std::thread::sleep(Duration::from_millis(50));
     }
 }

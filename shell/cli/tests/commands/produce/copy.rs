@@ -24,7 +24,7 @@ async fn an_export_warns_of_aborted_and_open_transactions() -> Result<(), Error>
 
     producer.abort_transaction().await?;
     while !committed().contains("later") {
-        assert!(world.is_patient(), "the transaction does not end");
+        assert!(world.is_within_timeout(), "the transaction does not end");
     }
     let (committed, all) = (committed(), world.run(EXPORT));
     assert!(!committed.contains("undone") && !committed.contains("warning"), "{committed}");

@@ -21,7 +21,7 @@ fn read(text: &str) -> Result<Config, String> {
 fn listener_uses_its_configured_sasl_settings() {
     let config =
         read(&format!("{SCRAM}{NODE}listener.name.SASL_PLAINTEXT.connections.max.reauth.ms=9000")).expect("right");
-    let gate = config.listeners[0].door.gate.as_ref().expect("it asks who comes");
+    let gate = config.listeners[0].door.gate.as_ref().expect("the listener requires authentication");
     assert_eq!(format!("{:?}", gate.mechanisms), "[(ScramSha512, Some(9000))]");
     let credentials = &config.security.badges[&PeerListener::Brokers];
     assert_eq!((credentials.username.as_str(), credentials.password.as_str()), ("node", "pencil"));
@@ -29,7 +29,7 @@ fn listener_uses_its_configured_sasl_settings() {
     let users = "listener.name.clients.plain.sasl.jaas.config=\
                  org.apache.kafka.common.security.plain.PlainLoginModule required user_alice=\"a;b\";";
     let config = read(&format!("{PLAIN}{users}")).expect("right");
-    let gate = config.listeners[0].door.gate.as_ref().expect("it asks who comes");
+    let gate = config.listeners[0].door.gate.as_ref().expect("the listener requires authentication");
     assert_eq!(gate.passwords.get("alice").map(String::as_str), Some("a;b"));
     assert!(config.listeners[1].door.gate.is_none() && config.security.badges.is_empty());
 }

@@ -34,7 +34,7 @@ impl LinkOwner for Shard {
                 line
             }
             Input::LinkClosed { link, reason } => format!("{} closed: {reason}", link.0),
-            _ => panic!("links tell of links"),
+            _ => panic!("links report only link events"),
         };
         self.events.borrow_mut().push_back(line);
         self.has_event.notify_one();

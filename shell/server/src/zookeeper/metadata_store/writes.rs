@@ -147,7 +147,7 @@ mod tests {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("there are threads");
         let failed = runtime.block_on(async {
             let client = Client::connect(&servers).await.expect("it takes sessions");
-            client.get_data("/").await.expect_err("nobody answers")
+            client.get_data("/").await.expect_err("no server responds")
         });
         peer.join().expect("it was asked");
         assert_eq!(failure(&failed), Failure::Lost, "{failed:?}");

@@ -46,7 +46,7 @@ impl Authority {
         static COUNT: AtomicU32 = AtomicU32::new(0);
         let number = COUNT.fetch_add(1, Ordering::Relaxed);
         let folder = std::env::temp_dir().join(format!("vltava-authority-{}-{number}", std::process::id()));
-        std::fs::create_dir_all(&folder).expect("the temporary folder can be written to");
+        std::fs::create_dir_all(&folder).expect("the temporary directory is writable");
         let authority = Authority { issuer, folder };
         std::fs::write(authority.path("ca.pem"), authority.issuer.pem()).expect("it can be written");
         authority

@@ -18,7 +18,7 @@ use vltava_client::{
 };
 
 /// Long enough for any response, short enough to fail a hanging test.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT_MAX: Duration = Duration::from_secs(30);
 
 /// A broker for one test, with its CA and directory.
 struct Broker {
@@ -63,7 +63,7 @@ impl Broker {
 
     fn connect(&self) -> TcpStream {
         let stream = TcpStream::connect(self.server().addresses()[0]).expect("the broker listens");
-        stream.set_read_timeout(Some(PATIENCE)).expect("a duration");
+        stream.set_read_timeout(Some(TIMEOUT_MAX)).expect("a duration");
         stream
     }
 
@@ -80,11 +80,11 @@ impl Broker {
 
     fn page(&self, path: &str) -> String {
         let mut stream = TcpStream::connect(self.server().http().expect("it is on")).expect("HTTP listens");
-        stream.set_read_timeout(Some(PATIENCE)).expect("a duration");
+        stream.set_read_timeout(Some(TIMEOUT_MAX)).expect("a duration");
         let request = format!("GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
         stream.write_all(request.as_bytes()).expect("sent");
         let mut page = String::new();
-        stream.read_to_string(&mut page).expect("an answer");
+        stream.read_to_string(&mut page).expect("a response");
         page
     }
 
@@ -92,7 +92,7 @@ impl Broker {
     fn metric(&self, name: &str) -> u64 {
         let page = self.page("/metrics");
         let labelled = format!("{name}{{listener=\"SSL\"}}");
-        let line = page.lines().find_map(|line| line.strip_prefix(&labelled)).expect("the figure is there");
+        let line = page.lines().find_map(|line| line.strip_prefix(&labelled)).expect("the metric exists");
         line.trim().parse().expect("a number")
     }
 }
@@ -127,7 +127,7 @@ async fn work(options: &Given, values: &[Vec<u8>]) -> Result<(), Error> {
     consumer.assign([((topic, PartitionIndex(0)), Some(Offset(0)))]).await?;
     let mut read = Vec::new();
     while read.len() < values.len() {
-        let records = consumer.poll(PATIENCE).await?;
+        let records = consumer.poll(TIMEOUT_MAX).await?;
         read.extend(records.iter().map(|(_, record)| record.value.as_deref().unwrap_or_default().to_vec()));
     }
     assert!(read == values, "they come back as they were");
@@ -240,13 +240,13 @@ fn a_replaced_certificate_is_reloaded_without_a_restart() {
     assert_eq!(run(work(&broker.options(old, None), &[noise(10)])), Ok(()));
     std::fs::write(old.path("broker.pem"), "half of it").expect("it can be written");
     std::thread::sleep(Duration::from_millis(1500));
-    assert_eq!(run(work(&broker.options(old, None), &[noise(10)])), Ok(()), "it goes on with what it had");
+    assert_eq!(run(work(&broker.options(old, None), &[noise(10)])), Ok(()), "it keeps the previous certificate");
     new.issue("broker", &Kind::default());
     std::fs::copy(new.path("broker.pem"), old.path("broker.pem")).expect("it can be written");
     let started = Instant::now();
     while let Err(refused) = run(work(&broker.options(&new, None), &[noise(10)])) {
         assert!(refused.to_string().contains("not signed by a trusted CA"), "{refused}");
-        assert!(started.elapsed() < PATIENCE, "the new one is shown in time");
+        assert!(started.elapsed() < TIMEOUT_MAX, "the new one is shown in time");
     }
 }
 
@@ -283,7 +283,7 @@ fn plaintext_and_incomplete_handshakes_do_not_affect_others() {
     assert_eq!(run(work(&options, &[noise(1000)])), Ok(()));
     let begun = Instant::now();
     assert_eq!(halves[0].read(&mut [0; 100]).unwrap_or(0), 0, "it is closed");
-    assert!(begun.elapsed() < PATIENCE);
+    assert!(begun.elapsed() < TIMEOUT_MAX);
 }
 
 #[test]
@@ -312,7 +312,7 @@ fn nodes_communicate_with_only_tls_listeners() {
         let client = Client::new(AdminConfig::from_map(given(&options))?).await?;
         let started = Instant::now();
         while client.overview().await?.brokers.len() < 3 {
-            assert!(started.elapsed() < PATIENCE, "the others join in time");
+            assert!(started.elapsed() < TIMEOUT_MAX, "the others join in time");
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
         let topic =
@@ -351,7 +351,7 @@ fn metrics_require_the_password() {
         ("Authorization: Basic cHJvbWV0aGV1czpzZWNyZXQ=\r\n", "200 OK"),
     ] {
         let stream = TcpStream::connect(at).expect("HTTP listens");
-        stream.set_read_timeout(Some(PATIENCE)).expect("a duration");
+        stream.set_read_timeout(Some(TIMEOUT_MAX)).expect("a duration");
         let mut stream = sealed(&broker.authority, stream);
         let request = format!("GET /metrics HTTP/1.1\r\nHost: x\r\nConnection: close\r\n{credentials}\r\n");
         stream.write_all(request.as_bytes()).expect("sent");
@@ -363,7 +363,7 @@ fn metrics_require_the_password() {
         assert_eq!(page.contains("vltava_connections"), expected == "200 OK", "{credentials}: {page}");
     }
     let mut plain = TcpStream::connect(at).expect("HTTP listens");
-    plain.set_read_timeout(Some(PATIENCE)).expect("a duration");
+    plain.set_read_timeout(Some(TIMEOUT_MAX)).expect("a duration");
     plain.write_all(b"GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n").expect("sent");
     let mut response = Vec::new();
     let _ = plain.read_to_end(&mut response);
@@ -375,7 +375,7 @@ fn optional_security_admits_plaintext_clients() {
     let broker = Broker::start(&["vltava.security.optional=true", "ssl.client.auth=required"]);
     let (tls, plain) = (broker.options(&broker.authority, None), [("bootstrap.servers", broker.address())]);
     assert_eq!(run(work(&plain, &[noise(100_000)])), Ok(()));
-    assert!(run(work(&tls, &[])).is_err(), "who speaks it is asked for all of it");
+    assert!(run(work(&tls, &[])).is_err(), "a TLS client must present its certificate");
     broker.authority.issue("client", &Kind::default());
     assert_eq!(run(work(&broker.options(&broker.authority, Some("client")), &[noise(100_000)])), Ok(()));
 }

@@ -25,13 +25,13 @@ impl Ends {
         let CertifiedKey { cert, signing_key } = generate_simple_self_signed(["localhost".to_owned()]).expect("a name");
         let key = PrivateKeyDer::Pkcs8(signing_key.serialize_der().into());
         let config = ServerConfig::builder_with_provider(provider.clone()).with_protocol_versions(&[version]);
-        let config = config.expect("it is spoken").with_no_client_auth();
+        let config = config.expect("the version is supported").with_no_client_auth();
         let mut config = config.with_single_cert(vec![cert.der().clone()], key).expect("they go together");
         config.enable_secret_extraction = true;
         let mut roots = RootCertStore::empty();
         roots.add(cert.der().clone()).expect("a certificate");
         let trusting = ClientConfig::builder_with_provider(provider).with_protocol_versions(&[version]);
-        let trusting = trusting.expect("it is spoken").with_root_certificates(roots).with_no_client_auth();
+        let trusting = trusting.expect("the version is supported").with_root_certificates(roots).with_no_client_auth();
         let name = ServerName::try_from("localhost").expect("a name");
         let client = ClientConnection::new(Arc::new(trusting), name).expect("a client");
         let server = UnbufferedServerConnection::new(Arc::new(config)).expect("a server");
@@ -67,11 +67,10 @@ impl Ends {
         let mut got = Vec::new();
         while !ciphertext.is_empty() {
             self.client.read_tls(&mut ciphertext).expect("it reads");
-            let available =
-                self.client.process_new_packets().expect("it is sealed as it should be").plaintext_bytes_to_read();
+            let available = self.client.process_new_packets().expect("it decrypts").plaintext_bytes_to_read();
             let before = got.len();
             got.resize(before + available, 0);
-            self.client.reader().read_exact(&mut got[before..]).expect("it said that so much is there");
+            self.client.reader().read_exact(&mut got[before..]).expect("the reported length is available");
         }
         got
     }
@@ -102,7 +101,7 @@ impl Ends {
 
     fn client_send(&mut self, request: &[u8]) {
         self.client.writer().write_all(request).expect("memory takes all");
-        assert_eq!(self.server_receive().expect("it is sealed as it should be"), request);
+        assert_eq!(self.server_receive().expect("it decrypts"), request);
     }
 }
 

@@ -39,7 +39,7 @@ const WRONG_SCOPE: &[&str] = &[
     "does not depend on the SASL mechanism",
     "for the whole broker",
     "Cannot update these configs",
-    "only per-listener using the listener prefix",
+    "need a listener.name.NAME. prefix",
     "Unknown broker config",
 ];
 
@@ -100,7 +100,7 @@ impl Case {
         loop {
             match (self.probe)(node) {
                 found if found == expected => return Ok(()),
-                found if started.elapsed() > crate::tls::PATIENCE => {
+                found if started.elapsed() > crate::tls::TIMEOUT_MAX => {
                     return Err(format!("{scope}: {found}, not {expected}"));
                 }
                 _ => std::thread::sleep(Duration::from_millis(50)),

@@ -2,7 +2,7 @@
 
 use crate::tls::authority::{Authority, Kind};
 use crate::tls::enforcement::exchange;
-use crate::tls::{Broker, PATIENCE};
+use crate::tls::{Broker, TIMEOUT_MAX};
 use base64ct::{Base64UrlUnpadded, Encoding};
 use rcgen::{KeyPair, PublicKeyData};
 use serde_json::json;
@@ -125,7 +125,7 @@ impl Node {
 
     pub fn connect(&self) -> TcpStream {
         let stream = TcpStream::connect(self.broker.server().addresses()[1]).expect("TEST listens");
-        stream.set_read_timeout(Some(PATIENCE)).and_then(|()| stream.set_nodelay(true)).expect("it is open");
+        stream.set_read_timeout(Some(TIMEOUT_MAX)).and_then(|()| stream.set_nodelay(true)).expect("it is open");
         stream
     }
 

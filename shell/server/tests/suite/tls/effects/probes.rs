@@ -1,7 +1,7 @@
 //! What a client or another node observes on the listener TEST.
 
 use super::node::{Node, SET, string};
-use crate::tls::PATIENCE;
+use crate::tls::TIMEOUT_MAX;
 use crate::tls::enforcement::exchange;
 use jsonwebtoken::{Algorithm, EncodingKey, Header};
 use rustls::{ClientConnection, StreamOwned};
@@ -37,7 +37,7 @@ fn wait_for<T>(what: &str, check: impl Fn() -> Option<T>) -> T {
         if let Some(found) = check() {
             return found;
         }
-        assert!(started.elapsed() < PATIENCE, "timed out waiting for {what}");
+        assert!(started.elapsed() < TIMEOUT_MAX, "timed out waiting for {what}");
         sleep(Duration::from_millis(50));
     }
 }
