@@ -411,7 +411,6 @@ impl Replicas {
         let Some(replica) = self.table.replica(partition) else { return };
         // The end of a sync may write to the log's directory, so the log must know its new name first.
         replica.replace_log(now.at, log, &swap.dir_name);
-        super::retention_pause::apply(context, replica);
         replica.sync_done(now, synced);
         if !self.directories.is_online(swap.from) {
             // The replica went offline with the source directory, but the copy is complete.

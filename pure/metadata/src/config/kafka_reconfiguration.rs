@@ -211,7 +211,7 @@ mod tests {
             "file:num.io.threads=32 all:num.io.threads=32",
             "all:num.io.threads=16 own:num.io.threads=4",
             "all:num.io.threads=16 own:num.io.threads=32",
-            "all:log.cleaner.threads=0",
+            "all:log.cleaner.threads=3",
             "all:remote.log.manager.copier.thread.pool.size=4",
             "file:process.roles=controller all:num.replica.fetchers=8",
             "own:listener.name.a.num.network.threads=7",
@@ -225,7 +225,33 @@ mod tests {
             let found = settings(line).kafka_rejections(30);
             format!("{line}\n{}", found.iter().map(|rejection| format!("    {rejection:?}\n")).collect::<String>())
         };
-        expect![[r#""#]].assert_eq(&lines.iter().map(result).collect::<String>());
+        expect![[r#"
+            all:num.io.threads=16 all:log.retention.ms=-1
+            all:num.io.threads=32 all:log.retention.ms=-1
+                Certain("num.io.threads can be at most halved or doubled, not changed from 8 to 32")
+            file:num.io.threads=32 all:num.io.threads=32
+            all:num.io.threads=16 own:num.io.threads=4
+                Certain("num.io.threads can be at most halved or doubled, not changed from 16 to 4")
+            all:num.io.threads=16 own:num.io.threads=32
+                Certain("num.io.threads can be at most halved or doubled, not changed from 8 to 32")
+            all:log.cleaner.threads=3
+                Certain("log.cleaner.threads can be at most halved or doubled, not changed from 1 to 3")
+            all:remote.log.manager.copier.thread.pool.size=4
+                Certain("remote.log.manager.copier.thread.pool.size can be at most halved or doubled, not changed from 10 to 4")
+            file:process.roles=controller all:num.replica.fetchers=8
+            own:listener.name.a.num.network.threads=7
+                Certain("listener.name.a.num.network.threads can be at most halved or doubled, not changed from 3 to 7")
+            file:log.retention.hours=1 all:log.local.retention.ms=-1
+                Certain("log.local.retention.ms=-1 must not exceed log.retention.ms=3600000")
+            file:log.retention.hours=1 file:log.local.retention.ms=-1 all:max.connections=9
+            file:log.retention.hours=1 file:log.local.retention.ms=-1 all:message.max.bytes=9
+                Certain("log.local.retention.ms=-1 must not exceed log.retention.ms=3600000")
+            own:listener.name.a.plain.sasl.jaas.config=x own:max.connections=9
+                Certain("listener.name.a.plain.sasl.jaas.config cannot change together with max.connections")
+            all:metric.reporters=a.B own:listener.name.a.ssl.keystore.location=x
+                Possible("the class a.B in metric.reporters must be on Kafka's class path")
+                Possible("the certificate in listener.name.a.ssl.keystore.location must have the subject and the names of the one that it replaces")
+        "#]].assert_eq(&lines.iter().map(result).collect::<String>());
         let recovery = settings("all:num.recovery.threads.per.data.dir=4");
         assert_eq!([21, 22].map(|level| recovery.kafka_rejections(level).len()), [1, 0]);
     }

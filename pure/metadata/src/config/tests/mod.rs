@@ -189,7 +189,7 @@ fn append_and_subtract_start_from_the_default() {
     assert_eq!(step(&one, Operation::Delete), Overrides::new());
     let number = [(Text::from("retention.ms"), Operation::Append(Text::from("1")))];
     let refused = alter(&settings, &resource, &Overrides::new(), &number).expect_err("not a list");
-    assert_eq!(refused.message, "Can't APPEND to key retention.ms because its type is not LIST.");
+    assert_eq!(refused.message, "Cannot APPEND: retention.ms is not a list.");
 }
 
 #[test]

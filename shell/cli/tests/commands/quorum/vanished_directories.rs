@@ -2,6 +2,7 @@
 
 use super::Cluster;
 use std::fs;
+use std::time::{Duration, Instant};
 
 /// One node with the metadata log in `1`, and records in `1` and `extra`.
 fn start() -> Cluster {
@@ -42,7 +43,9 @@ fn a_removed_directory_is_reported_at_once_and_not_created_again() {
 fn an_unmounted_directory_goes_offline_without_a_request() {
     let mut cluster = start();
     unmount(&cluster, "extra");
+    let unmounted = Instant::now();
     cluster.until(|| cluster.health(1).contains("failed_directory"));
+    assert!(unmounted.elapsed() < Duration::from_secs(30), "only the next checkpoint noticed it");
     assert!(cluster.log(1).contains("was removed, unmounted or replaced"));
     assert_eq!(errors(&cluster), [false, true]);
     cluster.processes.get_mut(&1).unwrap().stop(vltava_process::DEADLINE).unwrap();
