@@ -88,7 +88,7 @@ pub fn differences(updates: Vec<MirrorChange>, tree: &Tree) -> Vec<Change> {
                 None => puts.push(Change::Create { path, data, is_ephemeral: false }),
             },
             MirrorChange::Remove { path } => remove(&path),
-            MirrorChange::Keep { parent, names } => {
+            MirrorChange::Keep { folder: parent, names } => {
                 let obsolete = below(tree, &parent).filter(|(name, _)| !names.contains(*name));
                 obsolete.for_each(|(name, _)| remove(&format!("{parent}/{name}")));
             }
@@ -154,7 +154,7 @@ mod tests {
     fn znodes_are_deleted_bottom_up_and_created_top_down() {
         let tree = tree(&[("/t", ""), ("/t/a", "1"), ("/t/a/b", ""), ("/t/a-b", ""), ("/t/c", "3"), ("/u", "")]);
         let put = |path: &str, data: &'static str| MirrorChange::Put { path: path.to_owned(), data: Bytes::from(data) };
-        let kept = MirrorChange::Keep { parent: "/t".to_owned(), names: ["c".to_owned()].into() };
+        let kept = MirrorChange::Keep { folder: "/t".to_owned(), names: ["c".to_owned()].into() };
         let changes =
             differences(vec![kept, put("/t/c", "4"), put("/u", ""), put("/t/d", ""), put("/t/d/e", "")], &tree);
         let reported: Vec<String> =

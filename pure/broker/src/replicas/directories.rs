@@ -5,7 +5,7 @@
 
 use crate::interface::metrics::{DirectoryMetrics, HealthIssue};
 use crate::log_dir::{CheckpointRow, Directory, replica_dirs};
-use log::{Disk, DiskResult, DynDisk};
+use log::{Disk, DiskError, DiskResult, DynDisk, ErrorKind};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use types::{Text, TopicId, TopicPartition, Uuid};
@@ -45,6 +45,13 @@ impl Directories {
 
     pub(super) fn online(&self) -> impl Iterator<Item = usize> + '_ {
         (0..self.all.len()).filter(|directory| self.is_online(*directory))
+    }
+
+    /// The online directories that no longer respond. Appends to the open files of a removed or unmounted directory
+    /// succeed, so they never reveal that it is gone.
+    pub fn probe(&self) -> Vec<(usize, DiskError)> {
+        let errors = self.online().filter_map(|directory| Some((directory, self.disk(directory).space().err()?)));
+        errors.filter(|(_, error)| error.kind == ErrorKind::Failed).collect()
     }
 
     pub(super) fn first_offline(&self) -> Option<usize> {

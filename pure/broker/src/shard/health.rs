@@ -3,27 +3,17 @@
 use crate::health;
 use crate::interface::metrics::{ClusterMetrics, HealthIssue, MetricsSnapshot, ShareMetrics, SharePosition};
 use crate::shard::Shard;
-use log::{Disk, ErrorKind};
 use types::ShardId;
 
 impl Shard {
     pub(crate) fn check_health(&mut self) {
         if self.context.me == self.context.node.first_data_shard() {
-            self.probe_directories();
-        }
-        let issues = self.health_issues();
-        self.health.update(&mut self.context, issues);
-    }
-
-    /// Appends to the open files of a removed or unmounted directory succeed, so they never reveal that it is gone.
-    fn probe_directories(&mut self) {
-        for directory in self.replicas.online_directories().collect::<Vec<_>>() {
-            if let Err(error) = self.replicas.disk(directory).space()
-                && error.kind == ErrorKind::Failed
-            {
+            for (directory, error) in self.replicas.directories.probe() {
                 self.replicas.disk_failed(&mut self.context, directory, &error.message);
             }
         }
+        let issues = self.health_issues();
+        self.health.update(&mut self.context, issues);
     }
 
     /// Empty if the shard is healthy.

@@ -752,7 +752,7 @@ fn a_forwarded_request_does_not_get_the_permissions_of_the_forwarding_node() {
         ..Default::default()
     };
     let create = CreateTopicsRequest { topics: vec![new], timeout_ms: 1000, validate_only: true, ..Default::default() };
-    let mut ask = |is_guest, host: [u8; 4]| {
+    let mut send = |is_guest, host: [u8; 4]| {
         let principal = b"\0\0\x05User\x0aANONYMOUS\0\0";
         let envelope = EnvelopeRequest {
             request_data: wire::encode_request(7, Some(&text("test")), 7, &create).slice(4..),
@@ -766,9 +766,9 @@ fn a_forwarded_request_does_not_get_the_permissions_of_the_forwarding_node() {
         wire::ResponseHeader::decode(&mut reader, 1).expect("a header");
         CreateTopicsRequest::decode_response(&mut reader, 7).expect("a response").topics[0].error_code
     };
-    assert_eq!(exchange(false, [127, 0, 0, 1]), ErrorCode::NONE);
-    assert_eq!(exchange(false, [127, 0, 0, 2]), ErrorCode::TOPIC_AUTHORIZATION_FAILED);
-    assert_eq!(exchange(true, [127, 0, 0, 1]), ErrorCode::CLUSTER_AUTHORIZATION_FAILED);
+    assert_eq!(send(false, [127, 0, 0, 1]), ErrorCode::NONE);
+    assert_eq!(send(false, [127, 0, 0, 2]), ErrorCode::TOPIC_AUTHORIZATION_FAILED);
+    assert_eq!(send(true, [127, 0, 0, 1]), ErrorCode::CLUSTER_AUTHORIZATION_FAILED);
 }
 
 #[expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "requests to a real Kafka need sockets")]

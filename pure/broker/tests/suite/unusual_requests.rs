@@ -125,7 +125,7 @@ fn one_transactional_batch_without_a_transactional_id_fails_the_whole_request() 
             ..Default::default()
         }
     };
-    let mut ask = |acks, partition_data| {
+    let mut send = |acks, partition_data| {
         let name = Text::from("t");
         let topic_data = vec![produce_request::TopicProduceData { name, partition_data, ..Default::default() }];
         let request = ProduceRequest { acks, timeout_ms: 1000, topic_data, ..Default::default() };
@@ -133,8 +133,8 @@ fn one_transactional_batch_without_a_transactional_id_fails_the_whole_request() 
         response.responses[0].partition_responses.iter().map(|one| one.error_code).collect::<Vec<_>>()
     };
     let refused = ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
-    assert_eq!(exchange(1, vec![data(0, false), data(1, true)]), [refused, refused]);
+    assert_eq!(send(1, vec![data(0, false), data(1, true)]), [refused, refused]);
     // An unknown partition takes precedence over invalid acks.
     let codes = [ErrorCode::INVALID_REQUIRED_ACKS, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION];
-    assert_eq!(exchange(2, vec![data(0, false), data(9, false)]), codes);
+    assert_eq!(send(2, vec![data(0, false), data(9, false)]), codes);
 }

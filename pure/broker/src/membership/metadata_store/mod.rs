@@ -7,7 +7,7 @@ use local_copy::CopyWriter;
 use log::{Disk, DynDisk, Trust};
 use quorum::{AppendError, Description, Output, Quorum, SnapshotId, Voter};
 use types::{ErrorCode, Instant, LeaderEpoch, Now, Offset, Rng};
-use zookeeper_log::{Operation, Shown, ZooKeeperLog};
+use zookeeper_log::{MirrorChange, Operation, ZooKeeperLog};
 
 pub(crate) struct MetadataStore {
     backend: Backend,
@@ -301,7 +301,7 @@ impl MetadataStore {
     }
 
     /// Mirrors changes to Kafka's layout, if ZooKeeper is the store.
-    pub fn show(&mut self, shown: impl FnOnce(LeaderEpoch) -> Vec<Shown>) {
+    pub fn show(&mut self, shown: impl FnOnce(LeaderEpoch) -> Vec<MirrorChange>) {
         if let Backend::ZooKeeper(zookeeper_log) = &mut self.backend {
             zookeeper_log.show(shown(zookeeper_log.epoch()));
         }

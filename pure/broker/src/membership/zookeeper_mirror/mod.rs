@@ -8,21 +8,21 @@ use metadata::zookeeper::{is_encrypted, is_password};
 use metadata::{Delta, Image, Partition, Topic, TopicChange};
 use serde_json::{Map, Value, json};
 use types::{LeaderEpoch, NodeId};
-use zookeeper_log::Shown;
+use zookeeper_log::MirrorChange;
 
 const TOPICS: &str = "/brokers/topics";
 const TOPIC_CONFIGS: &str = "/config/topics";
 const BROKER_CONFIGS: &str = "/config/brokers";
 
 /// The complete mirror, for a controller that does not know what its predecessor wrote.
-pub fn whole(image: &Image, epoch: LeaderEpoch) -> Vec<Shown> {
+pub fn whole(image: &Image, epoch: LeaderEpoch) -> Vec<MirrorChange> {
     let names = || image.topics().map(|topic| topic.name.to_string()).collect();
     let configured = image.configured().filter(|(resource, _)| resource.kind == ResourceKind::Broker);
     let brokers = configured.map(|(resource, _)| broker_name(resource).to_owned()).collect();
     let mut znodes = vec![
-        Shown::Keep { folder: TOPICS.to_owned(), names: names() },
-        Shown::Keep { folder: TOPIC_CONFIGS.to_owned(), names: names() },
-        Shown::Keep { folder: BROKER_CONFIGS.to_owned(), names: brokers },
+        MirrorChange::Keep { folder: TOPICS.to_owned(), names: names() },
+        MirrorChange::Keep { folder: TOPIC_CONFIGS.to_owned(), names: names() },
+        MirrorChange::Keep { folder: BROKER_CONFIGS.to_owned(), names: brokers },
     ];
     for current in image.topics() {
         topic(current, epoch, &mut znodes);
@@ -37,7 +37,7 @@ pub fn whole(image: &Image, epoch: LeaderEpoch) -> Vec<Shown> {
 }
 
 /// The znode changes for a metadata delta.
-pub fn changes(image: &Image, delta: &Delta, epoch: LeaderEpoch) -> Vec<Shown> {
+pub fn changes(image: &Image, delta: &Delta, epoch: LeaderEpoch) -> Vec<MirrorChange> {
     let mut znodes = Vec::new();
     for (id, change) in &delta.topics {
         match (change, image.topic(*id)) {
@@ -46,7 +46,7 @@ pub fn changes(image: &Image, delta: &Delta, epoch: LeaderEpoch) -> Vec<Shown> {
                 // The topic may have been created again.
                 if image.topic_by_name(name).is_none() {
                     znodes.extend(
-                        [TOPICS, TOPIC_CONFIGS].map(|parent| Shown::Remove { path: format!("{parent}/{name}") }),
+                        [TOPICS, TOPIC_CONFIGS].map(|parent| MirrorChange::Remove { path: format!("{parent}/{name}") }),
                     );
                 }
             }
@@ -74,15 +74,15 @@ pub fn changes(image: &Image, delta: &Delta, epoch: LeaderEpoch) -> Vec<Shown> {
     znodes
 }
 
-fn put(path: String, value: &Value) -> Shown {
-    Shown::Put { path, data: Bytes::from(value.to_string()) }
+fn put(path: String, value: &Value) -> MirrorChange {
+    MirrorChange::Put { path, data: Bytes::from(value.to_string()) }
 }
 
 fn ids(nodes: &[NodeId]) -> Value {
     nodes.iter().map(|node| node.0).collect()
 }
 
-fn assignment(topic: &Topic) -> Shown {
+fn assignment(topic: &Topic) -> MirrorChange {
     let each = |of: fn(&Partition) -> &Vec<NodeId>, always: bool| -> Map<String, Value> {
         let all = topic.partitions.iter().enumerate().filter(|(_, partition)| always || !of(partition).is_empty());
         all.map(|(index, partition)| (index.to_string(), ids(of(partition)))).collect()
@@ -97,18 +97,18 @@ fn assignment(topic: &Topic) -> Shown {
     put(format!("{TOPICS}/{}", topic.name), &value)
 }
 
-fn topic(topic: &Topic, epoch: LeaderEpoch, znodes: &mut Vec<Shown>) {
+fn topic(topic: &Topic, epoch: LeaderEpoch, znodes: &mut Vec<MirrorChange>) {
     znodes.push(assignment(topic));
-    znodes.push(Shown::Put { path: format!("{TOPICS}/{}/partitions", topic.name), data: Bytes::new() });
+    znodes.push(MirrorChange::Put { path: format!("{TOPICS}/{}/partitions", topic.name), data: Bytes::new() });
     for index in 0..i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX) {
         partition(topic, index, epoch, znodes);
     }
 }
 
-fn partition(topic: &Topic, index: i32, epoch: LeaderEpoch, znodes: &mut Vec<Shown>) {
+fn partition(topic: &Topic, index: i32, epoch: LeaderEpoch, znodes: &mut Vec<MirrorChange>) {
     let Some(state) = usize::try_from(index).ok().and_then(|index| topic.partitions.get(index)) else { return };
     let path = format!("{TOPICS}/{}/partitions/{index}", topic.name);
-    znodes.push(Shown::Put { path: path.clone(), data: Bytes::new() });
+    znodes.push(MirrorChange::Put { path: path.clone(), data: Bytes::new() });
     // Kafka has no ELR in ZooKeeper mode, and considers a partition with an empty ISR lost.
     let in_sync = [&state.isr, &state.eligible_leader_replicas, &state.last_known_elr];
     let in_sync = in_sync.into_iter().find(|nodes| !nodes.is_empty()).unwrap_or(&state.isr);
@@ -126,7 +126,7 @@ fn broker_name(resource: &Resource) -> &str {
     if resource.name.is_empty() { "<default>" } else { &resource.name }
 }
 
-fn settings(image: &Image, resource: &Resource, znodes: &mut Vec<Shown>) {
+fn settings(image: &Image, resource: &Resource, znodes: &mut Vec<MirrorChange>) {
     let (parent, name) = match resource.kind {
         ResourceKind::Topic => (TOPIC_CONFIGS, resource.name.as_str()),
         ResourceKind::Broker => (BROKER_CONFIGS, broker_name(resource)),
@@ -164,7 +164,7 @@ mod tests {
         let znodes = whole(&image, LeaderEpoch(1));
         let mut seen = 0;
         for put in &znodes {
-            let Shown::Put { path, data } = put else { continue };
+            let MirrorChange::Put { path, data } = put else { continue };
             // The fixture has only a few partitions of large topics.
             let Some(there) = tree.get(path).filter(|_| !data.is_empty()) else { continue };
             let mut there: Value = serde_json::from_slice(there).expect("it is JSON");
@@ -198,7 +198,7 @@ mod tests {
         image.apply_all(&[Record::Topic(topic), setting(Some("1"))]).expect("they fit");
         let removed = Record::RemoveTopic(RemoveTopicRecord { topic_id, ..Default::default() });
         let delta = image.apply_all(&[setting(None), removed]).expect("they fit");
-        let gone = [TOPICS, TOPIC_CONFIGS].map(|parent| Shown::Remove { path: format!("{parent}/rivers") });
+        let gone = [TOPICS, TOPIC_CONFIGS].map(|parent| MirrorChange::Remove { path: format!("{parent}/rivers") });
         assert_eq!(changes(&image, &delta, LeaderEpoch(1)), gone);
     }
 
@@ -219,7 +219,7 @@ mod tests {
             let mut image = Image::default();
             image.apply_all(&[Record::Topic(topic), Record::Partition(partition)]).expect("they fit");
             let state = whole(&image, LeaderEpoch(1)).into_iter().find_map(|znodes| match znodes {
-                Shown::Put { path, data } if path == "/brokers/topics/rivers/partitions/0/state" => Some(data),
+                MirrorChange::Put { path, data } if path == "/brokers/topics/rivers/partitions/0/state" => Some(data),
                 _ => None,
             });
             serde_json::from_slice::<Value>(&state.expect("it has one")).expect("it is JSON")["isr"].to_string()

@@ -8,7 +8,7 @@ use metadata::{Delta, Image};
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use types::Text;
-use zookeeper_log::Shown;
+use zookeeper_log::MirrorChange;
 
 const USERS: &str = "/config/users";
 const CLIENTS: &str = "/config/clients";
@@ -21,7 +21,7 @@ const DEFAULT_ENTITY: &str = "<default>";
 type Pattern = (i8, i8, Text);
 
 /// The complete mirror.
-pub fn whole(image: &Image, znodes: &mut Vec<Shown>) {
+pub fn whole(image: &Image, znodes: &mut Vec<MirrorChange>) {
     let patterns: BTreeSet<Pattern> = image.rules().iter().map(pattern).collect();
     let mut names: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for (resource, kind, name) in &patterns {
@@ -30,8 +30,10 @@ pub fn whole(image: &Image, znodes: &mut Vec<Shown>) {
         }
     }
     for parent in rule::parent_znodes() {
-        znodes.extend(rule::with_ancestors(&parent).into_iter().map(|path| Shown::Put { path, data: Bytes::new() }));
-        znodes.push(Shown::Keep { names: names.remove(&parent).unwrap_or_default(), parent });
+        znodes.extend(
+            rule::with_ancestors(&parent).into_iter().map(|path| MirrorChange::Put { path, data: Bytes::new() }),
+        );
+        znodes.push(MirrorChange::Keep { names: names.remove(&parent).unwrap_or_default(), folder: parent });
     }
     rules(image, &patterns, znodes);
     let entities: BTreeSet<Entity> = image.quotas().iter().map(|(entity, _)| entity.clone()).collect();
@@ -47,14 +49,14 @@ pub fn whole(image: &Image, znodes: &mut Vec<Shown>) {
         if kind == USER {
             names.extend(users.iter().map(|name| node(Some(name))));
         }
-        znodes.push(Shown::Put { path: parent.to_owned(), data: Bytes::new() });
-        znodes.push(Shown::Keep { parent: parent.to_owned(), names });
+        znodes.push(MirrorChange::Put { path: parent.to_owned(), data: Bytes::new() });
+        znodes.push(MirrorChange::Keep { folder: parent.to_owned(), names });
     }
     limits(image, &entities, &users, znodes);
 }
 
 /// The znode changes for a metadata delta.
-pub fn changes(image: &Image, delta: &Delta, znodes: &mut Vec<Shown>) {
+pub fn changes(image: &Image, delta: &Delta, znodes: &mut Vec<MirrorChange>) {
     rules(image, &delta.acls, znodes);
     limits(image, &delta.quotas, &delta.users, znodes);
 }
@@ -63,7 +65,7 @@ fn pattern(acl: &metadata::acl::Acl) -> Pattern {
     (acl.resource_type, acl.pattern_type, acl.resource_name.clone())
 }
 
-fn rules(image: &Image, patterns: &BTreeSet<Pattern>, znodes: &mut Vec<Shown>) {
+fn rules(image: &Image, patterns: &BTreeSet<Pattern>, znodes: &mut Vec<MirrorChange>) {
     if patterns.is_empty() {
         return;
     }
@@ -80,7 +82,7 @@ fn rules(image: &Image, patterns: &BTreeSet<Pattern>, znodes: &mut Vec<Shown>) {
         let path = format!("{parent}/{name}");
         znodes.push(match found.remove(pattern) {
             Some(acls) => put(path, &json!({ "version": 1, "acls": acls })),
-            None => Shown::Remove { path },
+            None => MirrorChange::Remove { path },
         });
     }
 }
@@ -90,7 +92,7 @@ fn node(name: Option<&Text>) -> String {
     name.map_or_else(|| DEFAULT_ENTITY.to_owned(), |name| escaped(name))
 }
 
-fn limits(image: &Image, entities: &BTreeSet<Entity>, users: &BTreeSet<Text>, znodes: &mut Vec<Shown>) {
+fn limits(image: &Image, entities: &BTreeSet<Entity>, users: &BTreeSet<Text>, znodes: &mut Vec<MirrorChange>) {
     let user = |name: &Text| vec![(Text::from_static(USER), Some(name.clone()))];
     // A user's znode is the parent of its clients'.
     let above =
@@ -103,7 +105,7 @@ fn limits(image: &Image, entities: &BTreeSet<Entity>, users: &BTreeSet<Text>, zn
         let path = match (part(USER), part(CLIENT_ID), part(IP)) {
             (Some(user), Some(client), _) => {
                 let above = format!("{USERS}/{user}");
-                znodes.push(Shown::Put { path: format!("{above}/clients"), data: Bytes::new() });
+                znodes.push(MirrorChange::Put { path: format!("{above}/clients"), data: Bytes::new() });
                 format!("{above}/clients/{client}")
             }
             (Some(user), None, _) => format!("{USERS}/{user}"),
@@ -127,7 +129,7 @@ fn limits(image: &Image, entities: &BTreeSet<Entity>, users: &BTreeSet<Text>, zn
             }));
         }
         znodes.push(match set.is_empty() {
-            true => Shown::Put { path, data: Bytes::new() },
+            true => MirrorChange::Put { path, data: Bytes::new() },
             false => put(path, &json!({ "version": 1, "config": set })),
         });
     }

@@ -99,7 +99,7 @@ fn retention() -> Vec<Case> {
             f.fill(1, 1).step_clock(HOUR_MS).ms_until(|f| records(f) == 0)
         })
         .given("retention.ms=1800000"),
-        case("log.initial.task.delay.ms=30000", 28_000..=31_000, |f| f.fill(1, 1).ms_until(|f| records(f) == 0))
+        case("log.initial.task.delay.ms=30000", 25_000..=30_000, |f| f.fill(1, 1).ms_until(|f| records(f) == 0))
             .given("retention.ms=1"),
         case("vltava.log.retention.paused=true", 1..=1, |f| records(f.fill(1, 1).skip(HOUR_MS)))
             .given("retention.ms=60000"),

@@ -5,7 +5,7 @@ use crate::zookeeper::{import, metadata_store};
 use broker::LastUser;
 use broker::takeover::last_user;
 use broker::takeover::repair::{self, LOCAL_COPY, ROOTS, Source, decode_local_copy};
-use broker::types::{NodeId, Offset};
+use broker::types::Offset;
 use broker::zookeeper_log::repair::missing_parents;
 use std::fs;
 use std::path::Path;
