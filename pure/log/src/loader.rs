@@ -1,7 +1,7 @@
 //! The part of recovery that loads the segments: finds where each ends, and tells compaction gaps, preallocated space, lost
 //! tails and corruption apart.
 
-use crate::audit::{self, Audit};
+use crate::audit::{self, Audit, Strictness};
 use crate::discard::Permit;
 use crate::index::Index;
 use crate::index_check::StoredIndexes;
@@ -295,6 +295,14 @@ impl<'a, D: Disk> Loader<'a, D> {
         self.refuse_legacy_messages(file, segment.base, position.into())?;
         let promised = self.recovery.trust != Trust::PowerLost || end < synced;
         let has_batches = tail::batch_follows(file, position + 1, length, end)?;
+        if self.audit.strictness == Strictness::Exact {
+            return Err(audit::loss(
+                self.dir,
+                segment.base,
+                position,
+                &format!("{why}, although the node stopped cleanly"),
+            ));
+        }
         if promised && (has_batches || !later.is_empty()) && !self.audit.accepts_loss() {
             let why = format!("{why}; more batches follow, so this is not an incomplete write");
             return Err(match self.audit.summary {

@@ -117,6 +117,13 @@ impl<D: Disk> Log<D> {
         self.disk.describe(&self.identity.folder)
     }
 
+    /// The full path of the segment that holds `offset`, or would.
+    #[must_use]
+    pub fn describe_segment(&self, offset: Offset) -> String {
+        let base = self.segments[self.segment_of(offset)].base;
+        crate::segment::log_path(Self::partition_dir(&self.disk, &self.identity), base)
+    }
+
     /// The epoch of the newest record.
     #[must_use]
     pub fn latest_epoch(&self) -> Option<LeaderEpoch> {

@@ -7,15 +7,16 @@ use crate::storage::PARTITION_DIRECTORY;
 use log::{Disk, DiskFile, DiskResult, Open};
 use types::Offset;
 
-const NAME: &str = ".vltava_committed";
+pub(crate) fn path() -> String {
+    format!("{PARTITION_DIRECTORY}/.vltava_committed")
+}
 
 pub(crate) fn load<D: Disk>(disk: &D) -> Offset {
-    let bytes = disk.read_small(&format!("{PARTITION_DIRECTORY}/{NAME}"), 32).unwrap_or_default();
+    let bytes = disk.read_small(&path(), 32).unwrap_or_default();
     Offset(String::from_utf8_lossy(&bytes).parse().unwrap_or(0))
 }
 
 /// Overwrites a fixed width in place. Replacing the file would wait for a busy disk, on the thread that runs elections.
 pub(crate) fn store<D: Disk>(disk: &D, offset: Offset) -> DiskResult<()> {
-    disk.open(&format!("{PARTITION_DIRECTORY}/{NAME}"), Open::Create)?
-        .write_at(0, &[format!("{:020}", offset.0).as_bytes()])
+    disk.open(&path(), Open::Create)?.write_at(0, &[format!("{:020}", offset.0).as_bytes()])
 }

@@ -125,7 +125,8 @@ impl<D: Disk> Storage<D> {
         reserve.fill();
         let names_voters = content.as_ref().is_some_and(|content| content.voters.is_some());
         let base = content.as_ref().and_then(|content| content.voters.clone()).unwrap_or(voters);
-        let committed = committed::load(&disk).min(log.end_offset());
+        let checkpointed = committed::load(&disk);
+        let committed = checkpointed.min(log.end_offset());
         let mut storage = Storage {
             disk,
             log,
@@ -141,7 +142,22 @@ impl<D: Disk> Storage<D> {
         storage.find_voters().map_err(|failure| match failure {
             StorageError::Fatal(why) | StorageError::Retriable(why) => why,
         })?;
+        storage.refuse_lost_records(given, checkpointed)?;
         Ok(Opened { storage, snapshot: content, notes: report.notes })
+    }
+
+    /// The only voter cannot fetch committed records again. Without them, topics would vanish or lose their settings.
+    fn refuse_lost_records(&self, config: &Config, committed: Offset) -> Result<(), String> {
+        let (voters, end) = (self.voters.latest(), self.log.end_offset());
+        if committed <= end || voters.len() != 1 || voters.get(config.node).is_none() {
+            return Ok(());
+        }
+        Err(format!(
+            "{} ends at offset {end}, but the records below {committed} were committed, and there is no other voter. Restore \
+             the metadata log, or delete {} to accept the loss",
+            self.log.describe_segment(end),
+            self.disk.describe(&committed::path())
+        ))
     }
 
     /// Reconciles the log with the snapshot: a crash may have happened between installing a snapshot and truncating the
@@ -308,6 +324,10 @@ impl<D: Disk> Storage<D> {
                 break;
             }
             next = header.next_offset();
+            if !record::crc_matches(batch) {
+                let (path, offset) = (self.log.describe_segment(header.base_offset), header.base_offset);
+                return Err(StorageError::Fatal(format!("the batch at offset {offset} of {path} has a wrong CRC")));
+            }
             if !header.attributes.is_control() {
                 let bad = |error: record::Invalid| unreadable(&header, &error);
                 let mut records = record::records(batch, DECOMPRESSED_BATCH_BYTES_MAX).map_err(bad)?;

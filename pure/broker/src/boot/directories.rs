@@ -209,7 +209,9 @@ fn metadata_dir(disks: &[Result<DynDisk, Missing>]) -> Result<usize, BootError> 
 /// Whether the node has replicas but no metadata, which it fetches from other nodes. Without any, it must not start an empty
 /// cluster, in which all of its replicas would be strays.
 fn has_lost_metadata(start: &Start, first: (&DynDisk, &Scan), others: &[Scanned]) -> Result<bool, BootError> {
-    if start.in_zookeeper.is_some() || first.1.overview.has_metadata_log {
+    let is_content = |file: &String| matches!(file.rsplit('.').next(), Some("log" | "checkpoint"));
+    let is_emptied = || first.0.list("__cluster_metadata-0").is_ok_and(|files| !files.iter().any(is_content));
+    if start.in_zookeeper.is_some() || first.1.overview.has_metadata_log && !is_emptied() {
         return Ok(false);
     }
     let all = [first].into_iter().chain(others.iter().flatten().map(|(disk, scan)| (disk, scan)));

@@ -17,7 +17,7 @@ use crate::replicas::futures::Future;
 use crate::replicas::state::{Cause, State};
 use crate::replicas::{Event, Replicas};
 use bytes::Bytes;
-use log::{DiskError, Identity, Log, Synced};
+use log::{Disk, DiskError, Identity, Log, Synced};
 use replica::Replica;
 use std::sync::Arc;
 use types::{ErrorCode, TopicPartition};
@@ -391,8 +391,9 @@ impl Replicas {
                 let text = format!("failed to move {} to another log directory: {error}", context.title(partition));
                 context.log_about(context.about(partition), Level::Error, text);
                 // A source that has failed may be unreadable from now on.
-                for dir in copies.into_iter().filter(|_| self.directories.is_online(swap.from)) {
-                    remove_replica_dir(context, &self.directories, dir, partition);
+                if self.directories.is_online(swap.from) {
+                    copies.into_iter().for_each(|dir| remove_replica_dir(context, &self.directories, dir, partition));
+                    self.stop_unless_copy_is_gone(swap);
                 }
             }
         }
@@ -402,6 +403,17 @@ impl Replicas {
         self.touch(partition);
         self.perform_parked(context, partition, parked);
         self.reopen_partitions(context);
+    }
+
+    /// The metadata names the destination, so a restart would prefer a copy that is left there to any later writes.
+    fn stop_unless_copy_is_gone(&mut self, swap: &Swapping) {
+        let disk = self.directories.disk(swap.to);
+        let names = disk.sync_folder("").and_then(|()| disk.list(""));
+        if !names.is_ok_and(|names| !names.contains(&swap.dir_name))
+            && let Some(replica) = self.table.replica(swap.partition)
+        {
+            replica.go_offline(format!("its move may have left {}; restart the broker", disk.describe(&swap.dir_name)));
+        }
     }
 
     /// Makes the future replica the current one.

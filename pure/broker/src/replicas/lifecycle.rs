@@ -42,11 +42,17 @@ impl Replicas {
                 context.set_timer(context.now.at.plus_ms(NAME_RETRY_MS), Deadline::Names);
                 return self.table.insert(place.partition, place.topic, directory, State::Waiting { since });
             } else {
+                let path = self.directories.disk(directory).describe(&format!("{name}/partition.metadata"));
+                context.log(Level::Warn, format!("{path} does not have the topic's id, {}", place.partition.topic));
                 self.strays.set_aside(context, &self.directories, directory, &name);
             }
         }
-        let assigned = self.directories.by_id(assigned(context, place.partition)).filter(|at| found.contains(at));
-        let Some(directory) = assigned.or(found.first().copied()) else {
+        let assigned = self.directories.by_id(assigned(context, place.partition));
+        // An interrupted move can leave an outdated copy, and only the assigned directory can show that.
+        if let Some(offline) = assigned.filter(|at| !found.is_empty() && !self.directories.is_online(*at)) {
+            return self.open_in_offline_directory(context, place, offline, future);
+        }
+        let Some(directory) = assigned.filter(|at| found.contains(at)).or(found.first().copied()) else {
             return self.open_absent(context, place, future);
         };
         for other in found.into_iter().filter(|other| *other != directory) {
@@ -73,12 +79,7 @@ impl Replicas {
         let is_in_doubt = is_opening && (assigned(context, partition).is_zero() || future.is_some());
         let directory = match self.placement.choose(context, (&self.directories, &self.table), partition, is_in_doubt) {
             Ok(directory) => directory,
-            Err(offline) => {
-                let reason = format!("log directory {} is offline", self.directories[offline].path);
-                let replica = Box::new(Replica::offline(reason, context.node.id));
-                let state = Offline { replica, cause: Cause::Directory, stored: None, future };
-                return self.begin_offline(context, place, offline, state);
-            }
+            Err(offline) => return self.open_in_offline_directory(context, place, offline, future),
         };
         let has_copy = !is_only_replica(context, partition)
             || future.as_ref().is_some_and(|future| future.has_caught_up(context, &self.directories));
@@ -100,6 +101,15 @@ impl Replicas {
             Some(stored) => self.load(context, Loading { parked: Vec::new(), stored, future: None, is_retry: false }),
             None => self.create(context, place, directory),
         }
+    }
+
+    fn open_in_offline_directory(&mut self, context: &mut Context, place: Placed, at: usize, future: Option<Future>) {
+        let reason = format!("log directory {} is offline", self.directories[at].path);
+        let replica = Box::new(Replica::offline(reason, context.node.id));
+        // A copy elsewhere keeps its offsets, because it is used if that directory never returns.
+        let last_row = |at: usize| self.directories[at].last_run.row(at, &place.topic, place.partition);
+        let stored = self.directories.online().filter(|_| future.is_none()).find_map(last_row);
+        self.begin_offline(context, place, at, Offline { replica, cause: Cause::Directory, stored, future });
     }
 
     /// Nothing is written before the first append.

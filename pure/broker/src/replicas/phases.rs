@@ -22,6 +22,8 @@ pub(super) enum Phase {
     Recovered,
     /// Shard 0 knows that the next start need not assume a power loss for this shard's replicas.
     Reported,
+    /// A clean shutdown has reported the final rows, so no log may change.
+    Closed,
 }
 
 /// A clean shutdown that waits for these logs to be synced up to these offsets.
@@ -87,7 +89,7 @@ impl Replicas {
         self.closing = Some(Closing(unsynced));
     }
 
-    /// Once the logs are synced, closes them. Returns their rows, and whether all are recovered. No input may follow that.
+    /// Once the logs are synced, closes them. Returns their rows, and whether all are recovered.
     pub(crate) fn finish_closing(&mut self, context: &mut Context) -> Option<(Vec<CheckpointRow>, bool)> {
         let Closing(mut unsynced) = self.closing.take()?;
         while let Some((partition, end)) = unsynced.last().copied() {
@@ -103,16 +105,21 @@ impl Replicas {
         self.apply_removals(context);
         self.stop_logs(context);
         let mut rows = self.checkpoint_rows();
-        for row in rows.iter_mut().filter(|row| self.is_closed(context, row)) {
+        for row in rows.iter_mut().filter(|row| self.is_final(context, row)) {
             row.freshness = Freshness::Closed;
         }
         // A log in the last step of a move is closed in one place and opened in another.
         let is_swapping = self.table.all_moving().into_iter().any(|partition| self.is_held(partition));
-        Some((rows, self.phase >= Phase::Recovered && !is_swapping))
+        let phase = std::mem::replace(&mut self.phase, Phase::Closed);
+        Some((rows, phase >= Phase::Recovered && !is_swapping))
+    }
+
+    pub(crate) fn is_closed(&self) -> bool {
+        self.phase == Phase::Closed
     }
 
     /// Whether the row describes a log that is synced and that nothing will change.
-    fn is_closed(&self, context: &Context, row: &CheckpointRow) -> bool {
+    fn is_final(&self, context: &Context, row: &CheckpointRow) -> bool {
         let Some(State::Online(replica)) = self.table.get(row.partition).map(|entry| entry.state()) else {
             return false;
         };

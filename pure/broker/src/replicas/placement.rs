@@ -103,7 +103,10 @@ pub(super) fn evidence_of_loss(
     let is_elsewhere = if assigned.is_zero() { replaced.is_some() } else { directories.by_id(assigned).is_none() };
     let reason = match replaced {
         Some(directory) => format!("it may have been in log directory {}, which is empty now", directory.path),
-        None => "it is in none of this node's log directories".to_owned(),
+        None => {
+            let paths: Vec<&str> = directories.iter().map(|directory| directory.path.as_str()).collect();
+            format!("it is in none of the log directories ({})", paths.join(", "))
+        }
     };
     (is_elsewhere && rows.is_empty()).then_some((reason, None))
 }

@@ -125,8 +125,11 @@ impl Shard {
         }
     }
 
-    /// Handles one input, and appends its outputs to `out` in order.
+    /// Handles one input, and appends its outputs to `out` in order. Inputs after `Output::Stopped` are ignored.
     pub fn handle(&mut self, now: Now, input: Input, out: &mut Outbox) {
+        if self.replicas.is_closed() {
+            return;
+        }
         self.context.now = now;
         std::mem::swap(&mut self.context.out, out);
         match input {
@@ -198,7 +201,8 @@ impl Shard {
     /// When `Input::Wake` is due at the latest.
     #[must_use]
     pub fn next_wake(&self) -> Option<Instant> {
-        self.context.next_wake().into_iter().chain(self.connections.next_unmuted()).min()
+        let wakes = self.context.next_wake().into_iter().chain(self.connections.next_unmuted());
+        wakes.min().filter(|_| !self.replicas.is_closed())
     }
 
     /// Processes follow-up work until nothing more can progress.

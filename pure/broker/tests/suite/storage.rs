@@ -300,7 +300,8 @@ fn replicas_removed_while_their_broker_was_down_become_reported_strays() {
 
 #[test]
 fn a_fetch_lists_only_the_aborts_that_overlap_its_batches() {
-    let (mut brokers, disk) = stopped();
+    // Without a summary, recovery accepts a segment that was added.
+    let (mut brokers, disk) = stopped_at("3");
     let of = |id| Template {
         producer_id: ProducerId(id),
         producer_epoch: ProducerEpoch(0),

@@ -295,7 +295,11 @@ fn unsupported_and_invalid_requests_are_rejected() {
     check(StreamsGroupHeartbeatRequest { instance_id: Some("i".into()), ..valid() }, invalid, "Static membership");
     check(StreamsGroupHeartbeatRequest { task_offsets: Some(Vec::new()), ..valid() }, invalid, "TaskOffsets");
     check(StreamsGroupHeartbeatRequest { task_end_offsets: Some(Vec::new()), ..valid() }, invalid, "TaskEndOffsets");
-    check(StreamsGroupHeartbeatRequest { standby_tasks: None, ..valid() }, invalid, "must be sent together");
+    check(
+        StreamsGroupHeartbeatRequest { standby_tasks: None, ..valid() },
+        invalid,
+        "Active, standby and warm-up tasks must",
+    );
     let reading = |topic: &str| join("m", Subtopology { source_topics: vec![topic.into()], ..stateless() });
     let invalid = ErrorCode::STREAMS_INVALID_TOPOLOGY;
     check(reading("__consumer_offsets"), invalid, "Use of Kafka internal topics __consumer_offsets in");

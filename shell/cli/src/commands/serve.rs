@@ -24,6 +24,15 @@ const ZOOKEEPER_WAIT_MAX: Duration = Duration::from_secs(60);
 /// With VLTAVA_KAFKA_ENV=apache, confluent or bitnami, the KAFKA_* variables of that container image are read too.
 #[derive(Debug, Args)]
 pub struct Serve {
+    #[command(flatten)]
+    node: NodeFlags,
+    /// Print what a start would do with the log directories, and exit
+    #[arg(long)]
+    dry_run: bool,
+}
+
+#[derive(Debug, Args)]
+pub struct NodeFlags {
     /// The id of this node (node.id) [default: 1]
     #[arg(long, value_name = "ID")]
     node_id: Option<i32>,
@@ -49,9 +58,6 @@ pub struct Serve {
     /// Override a setting; may be repeated
     #[arg(long, alias = "override", value_name = "KEY=VALUE")]
     set: Vec<String>,
-    /// Print what a start would do with the log directories, and exit
-    #[arg(long)]
-    dry_run: bool,
     /// The log level: error, warn, info, debug, or a filter such as info,server=debug
     #[arg(long, value_name = "LEVEL", env = "VLTAVA_LOG", default_value = "info")]
     pub log_level: String,
@@ -60,7 +66,7 @@ pub struct Serve {
     pub log_format: Option<logging::Format>,
 }
 
-impl Serve {
+impl NodeFlags {
     pub fn options(&self) -> Options {
         Options {
             node_id: self.node_id,
@@ -73,14 +79,17 @@ impl Serve {
             set: self.set.clone(),
         }
     }
+}
 
+impl Serve {
     pub fn run(self) -> Result<(), CliError> {
-        let mut config = read_config(&self.options())?;
+        let mut config = read_config(&self.node.options())?;
         if self.dry_run {
             return write_out(server::describe_startup(&config).map_err(CliError::failed)?.join("\n") + "\n");
         }
         config.signals = true;
-        logging::start(&self.log_level, self.log_format.unwrap_or(config.log_format)).map_err(CliError::failed)?;
+        logging::start(&self.node.log_level, self.node.log_format.unwrap_or(config.log_format))
+            .map_err(CliError::failed)?;
         if let Some(zookeeper) = config.zookeeper.as_ref().filter(|_| std::env::var_os("VLTAVA_KAFKA_ENV").is_some()) {
             wait_for_zookeeper(&zookeeper.servers);
         }

@@ -55,6 +55,11 @@ fn copy(world: &mut World, damage: &str) {
     offline(world, &format!("mkdir copy; cp -a 0/lakes-0 0/*-checkpoint copy; cd 0; {damage}"));
 }
 
+/// Copies the replica, and lets the broker lead without one of its segments.
+fn lose_segment(world: &mut World, base_offset: u32) {
+    copy(world, &format!("rm lakes-0/{base_offset:020}.*; touch lakes-0/vltava_accept_loss"));
+}
+
 fn wait(world: &World, condition: impl Fn() -> bool) {
     while !condition() {
         assert!(world.is_within_timeout(), "timed out");
@@ -119,7 +124,13 @@ fn damage_in_the_replica_is_skipped() {
 fn an_empty_leader_fails_even_after_new_writes() {
     let mut world = start("");
     produce(&world, "a b c", "x");
-    copy(&mut world, "rm -r lakes-0");
+    world.stop_node(0);
+    shell(&world, "mkdir copy; cp 0/*-checkpoint copy; mv 0/lakes-0 copy");
+    world.start_node(0);
+    wait(&world, || {
+        world.run("cluster elect-leaders lakes:0 --unclean");
+        !world.run("topic offsets lakes --timeout 1").contains("\nexit ")
+    });
     check(
         &world,
         "copy/lakes-0",
@@ -182,7 +193,7 @@ fn an_empty_leader_fails_even_after_new_writes() {
 fn a_leader_that_lost_a_middle_segment_fails() {
     let mut world = start("");
     produce(&world, "a b c d e f", "x");
-    copy(&mut world, "rm lakes-0/*2.*");
+    lose_segment(&mut world, 2);
     check(
         &world,
         "copy/lakes-0",
@@ -225,7 +236,7 @@ fn a_leader_that_lost_a_middle_segment_fails() {
 fn a_leader_that_lost_its_first_segment_fails() {
     let mut world = start("");
     produce(&world, "a b c d", "x");
-    copy(&mut world, "rm lakes-0/*0.*");
+    lose_segment(&mut world, 0);
     check(
         &world,
         "copy/lakes-0",
@@ -390,7 +401,7 @@ fn compaction_does_not_excuse_a_lost_segment() {
     produce(&world, "c", "x");
     transact(&world, "d", Some("aborted"), false);
     // Only `c` has a later committed record. Without the tombstone, `a` is back.
-    copy(&mut world, "rm lakes-0/*2.*");
+    lose_segment(&mut world, 2);
     check(
         &world,
         "copy/lakes-0",
@@ -407,7 +418,7 @@ fn compaction_does_not_excuse_a_lost_segment() {
 fn the_checkpoints_of_a_deleted_topic_excuse_nothing() {
     let mut world = start("");
     produce(&world, "a b c d", "x");
-    copy(&mut world, "rm lakes-0/*0.*");
+    lose_segment(&mut world, 0);
     let expected = || {
         expect![[r#"
             records    2 matching, 0 deleted, 0 compacted
@@ -419,7 +430,7 @@ fn the_checkpoints_of_a_deleted_topic_excuse_nothing() {
     shell(&world, r"printf '0\n1\nlakes 0 45\n' > copy/log-start-offset-checkpoint");
     check(&world, "copy/lakes-0", expected());
     shell(&world, r"printf '0\n1\nlakes 0 1\n' > copy/log-start-offset-checkpoint");
-    shell(&world, "sed -E 's/^[^ ]+ lakes$/AAAAAAAAAAAAAAAAAAAAAw lakes/' 0/.vltava_topics > copy/.vltava_topics");
+    shell(&world, "echo AAAAAAAAAAAAAAAAAAAAAw lakes > copy/.vltava_topics");
     check(&world, "copy/lakes-0", expected());
 }
 
@@ -442,6 +453,30 @@ fn retention_does_not_excuse_records_of_a_later_epoch() {
         exit 1
     "#]],
     );
+}
+
+#[test]
+fn damage_in_a_range_that_the_leader_wrote_in_another_epoch_is_inconclusive() {
+    let mut world = start("");
+    produce(&world, "a b c d", "x");
+    copy(&mut world, "");
+    damage(&world, 2, 1000..1001);
+    shell(&world, r"printf '0\n2\n0 0\n7 2\n' > copy/lakes-0/leader-epoch-checkpoint");
+    check(&world, "copy/lakes-0", expect![[""]]);
+}
+
+#[test]
+fn quarantined_records_that_the_leader_lacks_are_named() {
+    let mut world = start("");
+    produce(&world, "a b", "x");
+    copy(&mut world, "");
+    // The same offsets with other records, as a follower quarantines them when it diverges.
+    succeed(&world, "topic create ponds");
+    assert!(world.feed("produce ponds", b"diverged").status.success());
+    shell(&world, "cp 0/ponds-0/*0.log copy/lakes-0/00000000000000000000.log.1.quarantined");
+    check(&world, "copy/lakes-0", expect![[""]]);
+    shell(&world, "mv copy/lakes-0/*.quarantined copy");
+    check(&world, "copy/lakes-0", expect![[""]]);
 }
 
 #[test]

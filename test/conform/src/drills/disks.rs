@@ -19,7 +19,12 @@ pub const DRILLS: &[Drill] = &[
     },
     Drill { name: "second-disk", covers: &[(PAGE, "Replace an additional disk")], is_quick: false, run: second_disk },
     Drill { name: "unmounted-disk", covers: &[(PAGE, "Recover a missing replica")], is_quick: true, run: unmounted },
-    Drill { name: "damaged-replica", covers: &[REPAIR], is_quick: false, run: damaged },
+    Drill {
+        name: "damaged-replica",
+        covers: &[REPAIR, ("durability.md", "Accept a loss")],
+        is_quick: false,
+        run: damaged,
+    },
     Drill { name: "empty-leader-disk", covers: &[REPAIR, RECOVER], is_quick: true, run: empty_disk },
     Drill { name: "empty-leader-directory", covers: &[REPAIR, RECOVER], is_quick: false, run: missing_directory },
     Drill { name: "full-disk", covers: &[(PAGE, "Free a full disk")], is_quick: false, run: full },
@@ -181,6 +186,11 @@ fn leader_with_gap(cluster: &mut Cluster) -> Outcome {
     cluster.accept_changes(&["ponds"])?;
     cluster.stop(&[3])?;
     cluster.run("segments=(data/3/ponds-0/*.log) && rm \"${segments[1]%log}\"*")?;
+    cluster.start(3)?;
+    cluster.wait_unhealthy(3, "offline_replicas")?;
+    // Mistake: the loss is accepted although other replicas have the records.
+    cluster.stop(&[3])?;
+    cluster.step("touch data/3")?;
     cluster.start_all()?;
     cluster.admin("vltava cluster elect-leaders ponds")?;
 

@@ -109,10 +109,18 @@ impl<M: HostedCoordinator> Host<M> {
         };
         match replayed {
             Ok(()) => self.load(context, replicas, partition),
-            Err(reason) => self.fail_loading(context, partition, &reason),
+            Err(reason) => {
+                let log = replicas.get(partition).and_then(|replica| replica.log());
+                let reason = match (log, self.hosted.get(&partition.partition).map(|hosted| &hosted.state)) {
+                    (Some(log), Some(State::Loading(offset))) => format!("{}: {reason}", log.describe_segment(*offset)),
+                    _ => reason,
+                };
+                self.fail_loading(context, partition, &reason);
+            }
         }
     }
 
+    /// Stops at the offset of a batch that it cannot replay.
     fn replay_loaded(&mut self, partition: PartitionIndex, bytes: &Bytes) -> Result<(), String> {
         let Some(hosted) = self.hosted.get_mut(&partition) else {
             return Ok(());
@@ -126,7 +134,9 @@ impl<M: HostedCoordinator> Host<M> {
             let Ok((header, batch)) = batch else {
                 break;
             };
-            next = header.last_offset().next();
+            if !record::crc_matches(batch) {
+                return Err(format!("the batch at offset {} has a wrong CRC", header.base_offset));
+            }
             hosted.machine.begin_batch(header.base_offset);
             let (is_control, producer) = (header.attributes.is_control(), header.producer_id);
             let of = header.attributes.is_transactional().then_some(producer);
@@ -148,11 +158,12 @@ impl<M: HostedCoordinator> Host<M> {
                 let value = record.value.map(Bytes::copy_from_slice);
                 hosted.machine.replay(of, &key, value.as_ref()).map_err(|error| error.to_string())?;
             }
+            next = header.last_offset().next();
+            hosted.state = State::Loading(next);
         }
         if next == from {
             return Err(format!("incomplete batch at offset {from}"));
         }
-        hosted.state = State::Loading(next);
         Ok(())
     }
 

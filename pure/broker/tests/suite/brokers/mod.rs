@@ -156,6 +156,7 @@ impl Brokers {
             ..in_memory::standalone(disks, settings, listeners, self.now)
         };
         let driver = self.drivers[at].insert(Driver::boot(start, storage)?);
+        self.lines.extend(driver.notes.drain(..).map(|(_, text)| format!("broker {}: {text}", at + 1)));
         self.cluster_id = Some(driver.cluster_id.clone());
         self.stopped.retain(|place| place.0 != at);
         (0..self.shard_count(at)).for_each(|shard| self.transmit(0, Delivery::Input((at, shard), Input::Started)));

@@ -219,6 +219,12 @@ fn committed_offsets(node: &mut Node) -> Result<BTreeSet<String>, Failure> {
 }
 
 fn transactions(node: &mut Node) -> Result<BTreeSet<String>, Failure> {
+    // A listing omits the partitions that have no leader.
+    let probe = message!(DescribeTransactionsRequest { transactional_ids: vec!["unused".into()] });
+    let code = node.request(0, &probe)?.transaction_states[0].error_code;
+    if code != types::ErrorCode::TRANSACTIONAL_ID_NOT_FOUND {
+        check(code)?;
+    }
     let response = node.request(0, &wire::ListTransactionsRequest::default())?;
     check(response.error_code)?;
     let listed = response.transaction_states.iter();

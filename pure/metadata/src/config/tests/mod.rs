@@ -135,7 +135,7 @@ fn only_dynamic_broker_configs_can_be_altered() {
     let all = Resource::new(ResourceKind::Broker, "");
     let operations = [(Text::from("cordoned.log.dirs"), Operation::Set(Text::from("*")))];
     let refused = alter(&Settings::default(), &all, &Overrides::new(), &operations).expect_err("per broker");
-    assert!(refused.message.contains("broker id must be specified"), "{}", refused.message);
+    assert!(refused.message.contains("only for one broker"), "{}", refused.message);
 }
 
 #[test]

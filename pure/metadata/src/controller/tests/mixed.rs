@@ -147,7 +147,8 @@ fn kafkas_features_are_usable_while_no_level_is_stored() {
     for brokers in [[KAFKA_4_3, VLTAVA], [VLTAVA_UNDER_KAFKA, VLTAVA]] {
         let mut cluster = Cluster::continuing(image(30, &brokers, &[]));
         assert_eq!(cluster.replace(running(1, VLTAVA)), None);
-        assert_eq!(upgrade::stored_level(&cluster.committed), Some(LATEST));
+        // The cluster may also have nodes of f2c0cdb, so later levels need a finalized upgrade.
+        assert_eq!(upgrade::stored_level(&cluster.committed), Some(3));
         assert_eq!(cluster.replace(running(1, KAFKA_4_3)), None, "rollback to Kafka");
     }
 }

@@ -6,7 +6,7 @@ mod directory;
 mod listeners;
 mod rotate;
 
-use super::serve::{Serve, read_config};
+use super::serve::{NodeFlags, read_config};
 use crate::error::CliError;
 use crate::output::{shell_words, write_out};
 use certificates::Authority;
@@ -61,7 +61,7 @@ pub struct Secure {
     #[arg(long)]
     dry_run: bool,
     #[command(flatten, next_help_heading = "Node options (as for serve)")]
-    node: Serve,
+    node: NodeFlags,
 }
 
 #[derive(Debug, Subcommand)]

@@ -31,6 +31,50 @@ const LIST: &[Entry] = &[
         damages: FLIPS,
         class: Class::CorruptBatch,
     },
+    // After a clean shutdown, startup reads only the headers of the active segment.
+    Entry {
+        stops: &["clean"],
+        targets: &["events-0/last.log", "orders-0/last.log"],
+        damages: FLIPS,
+        class: Class::CorruptBatch,
+    },
+    Entry { stops: &["clean"], targets: &["table-0/last.log"], damages: &["flip-last"], class: Class::CorruptBatch },
+    // A flipped bit in a base offset, which no CRC covers.
+    Entry {
+        stops: BOTH,
+        targets: &["table-0/first.log", "table-0/middle.log", "table-0/last.log", "orders-0/middle.log"],
+        damages: &["flip-0", "flip-7"],
+        class: Class::LostRecords,
+    },
+    Entry {
+        stops: BOTH,
+        targets: &["table-0/middle.log", "table-0/last.log"],
+        damages: &["flip-middle"],
+        class: Class::LostRecords,
+    },
+    Entry {
+        stops: BOTH,
+        targets: &["__consumer_offsets-0/first.log"],
+        damages: &["flip-7"],
+        class: Class::ChangedState,
+    },
+    Entry { stops: &["killed"], targets: &["events-0/last.log"], damages: &["flip-7"], class: Class::LostRecords },
+    Entry { stops: &["killed"], targets: &["orders-0/last.log"], damages: &["flip-7"], class: Class::Stalled },
+    // All files of the first segment. Retention may have removed them after the last checkpoint.
+    Entry {
+        stops: &["killed"],
+        targets: &["events-0/first-segment", "orders-0/first-segment", "table-0/first-segment"],
+        damages: &["missing"],
+        class: Class::LostRecords,
+    },
+    Entry {
+        stops: &["killed"],
+        targets: &["__consumer_offsets-0/first-segment", "__transaction_state-0/first-segment"],
+        damages: &["missing"],
+        class: Class::ChangedState,
+    },
+    // A consistent older copy of the only voter's metadata.
+    Entry { stops: BOTH, targets: &["__cluster_metadata-0"], damages: &["older0"], class: Class::LostRecords },
     // The batch that a killed node wrote after its last checkpoint. Its loss looks like a write that never completed.
     Entry {
         stops: &["killed"],

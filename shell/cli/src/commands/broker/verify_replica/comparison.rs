@@ -5,7 +5,7 @@ use super::directory::ReplicaDirectory;
 use super::inconclusive;
 use super::leader::Leader;
 use super::record::{Record, decode};
-use super::report::Report;
+use super::report::{Report, Source};
 use super::retention::Retention;
 use super::segment::{Entry, SegmentReader};
 use crate::error::CliError;
@@ -33,8 +33,11 @@ impl<'a> Comparison<'a> {
 
     pub async fn run(mut self) -> Result<Report, CliError> {
         for (base_offset, path) in &self.replica.segments {
+            let is_quarantined = path.extension().is_some_and(|extension| extension == "quarantined");
+            self.report.source = if is_quarantined { Source::Quarantine } else { Source::Log };
             self.compare_segment(*base_offset, path).await?;
         }
+        self.report.source = Source::Log;
         if let Some(from) = self.damaged_from {
             let end = Offset(from.0.saturating_add(1)).max(self.replica.high_watermark.unwrap_or_default());
             self.check_damage(from, end).await?;

@@ -14,6 +14,14 @@ enum Verdict {
     Inconclusive,
 }
 
+/// Where the records that are being compared come from.
+#[derive(Clone, Copy, Default)]
+pub enum Source {
+    #[default]
+    Log,
+    Quarantine,
+}
+
 /// A number of records, and their lowest and highest offset.
 #[derive(Default)]
 pub struct Tally {
@@ -35,6 +43,9 @@ pub struct Report {
     different: Tally,
     /// Missing or different, at or above the replica's high watermark.
     possibly_committed: Tally,
+    /// Missing or different, and found in a quarantined file.
+    quarantined: Tally,
+    pub source: Source,
     /// Below the leader's log start offset, for no known reason.
     pub before_log_start: Tally,
     pub damaged_bytes: u64,
@@ -55,15 +66,25 @@ impl Report {
     }
 
     pub fn add_missing(&mut self, offset: Offset) {
-        if self.is_committed(offset) { self.missing.add(offset) } else { self.possibly_committed.add(offset) }
+        match self.unverified(offset) {
+            Some(tally) => tally.add(offset),
+            None => self.missing.add(offset),
+        }
     }
 
     pub fn add_different(&mut self, offset: Offset) {
-        if self.is_committed(offset) { self.different.add(offset) } else { self.possibly_committed.add(offset) }
+        match self.unverified(offset) {
+            Some(tally) => tally.add(offset),
+            None => self.different.add(offset),
+        }
     }
 
-    fn is_committed(&self, offset: Offset) -> bool {
-        self.high_watermark.is_none_or(|high_watermark| offset < high_watermark)
+    /// The tally of a record that is not known to be committed.
+    fn unverified(&mut self, offset: Offset) -> Option<&mut Tally> {
+        match self.source {
+            Source::Quarantine => Some(&mut self.quarantined),
+            Source::Log => self.high_watermark.filter(|end| offset >= *end).map(|_| &mut self.possibly_committed),
+        }
     }
 
     fn verdict(&self) -> Verdict {
@@ -87,6 +108,7 @@ impl Report {
             self.missing.describe("missing on the leader"),
             self.different.describe("different on the leader"),
             self.possibly_committed.describe("missing or different on the leader, and possibly committed"),
+            self.quarantined.describe("only in quarantined files; move those elsewhere, and compare again"),
             self.before_log_start.describe(&before_start),
             self.damaged_and_missing.map(|offset| format!("offset {offset} is damaged here and missing on the leader")),
             self.high_watermark
@@ -120,7 +142,7 @@ impl Report {
                 "compacted": self.compacted,
                 "missing": self.missing.records,
                 "different": self.different.records,
-                "unverified": self.possibly_committed.records + self.before_log_start.records,
+                "unverified": self.possibly_committed.records + self.quarantined.records + self.before_log_start.records,
             },
             "damaged_bytes": self.damaged_bytes,
             "problems": self.problems(),

@@ -39,6 +39,7 @@ const WRONG_SCOPE: &[&str] = &[
     "does not depend on the SASL mechanism",
     "for the whole broker",
     "Cannot update these configs",
+    "only for one broker",
     "need a listener.name.NAME. prefix",
     "Unknown broker config",
 ];
