@@ -76,8 +76,8 @@ pub(crate) fn load<D: Disk>(disk: &D, partition_directory: &str) -> Result<Elect
     match disk.read_small(&path, BYTES_MAX) {
         Ok(bytes) => std::str::from_utf8(&bytes).ok().and_then(ElectionState::decode).ok_or_else(|| {
             format!(
-                "{} is corrupt, so this node's last vote is unknown. Remove the node from the quorum and restart \
-                 it with an empty data directory.",
+                "{} is corrupt, so this node's last vote is unknown. If it is the only voter, delete the file. Otherwise \
+                 remove the node from the quorum and restart it with an empty data directory.",
                 disk.describe(&path)
             )
         }),

@@ -138,6 +138,10 @@ impl<D: Disk> Storage<D> {
             syncing: false,
             reserve,
         };
+        if newest.is_some_and(|id| id.end_offset > storage.end()) {
+            // Settling would replace the segment that the error must name.
+            storage.refuse_lost_records(given, checkpointed)?;
+        }
         storage.settle(now)?;
         storage.find_voters().map_err(|failure| match failure {
             StorageError::Fatal(why) | StorageError::Retriable(why) => why,
@@ -149,7 +153,8 @@ impl<D: Disk> Storage<D> {
     /// The only voter cannot fetch committed records again. Without them, topics would vanish or lose their settings.
     fn refuse_lost_records(&self, config: &Config, committed: Offset) -> Result<(), String> {
         let (voters, end) = (self.voters.latest(), self.log.end_offset());
-        if committed <= end || voters.len() != 1 || voters.get(config.node).is_none() {
+        let held = self.snapshot.map_or(end, |id| id.end_offset.max(end));
+        if committed <= held || voters.len() != 1 || voters.get(config.node).is_none() {
             return Ok(());
         }
         Err(format!(

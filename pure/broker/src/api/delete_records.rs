@@ -14,26 +14,39 @@ use wire::{DeleteRecordsRequest, DeleteRecordsResponse};
 
 pub(crate) fn start(shard: &mut Shard, request: Request, body: DeleteRecordsRequest) -> Step {
     let caller = Caller::of(shard, &request);
-    let shard_op = |topic: &Text, part: &DeleteRecordsPartition| {
+    let resolve = |topic: &Text, part: &DeleteRecordsPartition| {
         let may = caller.may(shard, Operation::Delete, ResourceType::Topic, topic);
         let resolved = may.and_then(|()| shard.resolve(Uuid::ZERO, topic, PartitionIndex(part.partition_index)));
-        let resolved = resolved.and_then(|partition| allowed(shard, topic).map(|()| partition));
-        ShardOp::of_partition(resolved, PartitionOp::DeleteRecords { before: Offset(part.offset) })
+        (resolved.and_then(|partition| allowed(shard, topic).map(|()| partition)), Offset(part.offset))
     };
-    let shard_ops =
-        body.topics.iter().flat_map(|topic| topic.partitions.iter().map(|part| shard_op(&topic.name, part)));
-    Step::all(shard_ops.collect(), move |shard, outcomes| {
-        if !outcomes.iter().any(|outcome| matches!(outcome, Outcome::Deleted { .. })) {
+    let targets: Vec<_> =
+        body.topics.iter().flat_map(|topic| topic.partitions.iter().map(|part| resolve(&topic.name, part))).collect();
+    let delete = |(resolved, before): &(_, Offset)| {
+        ShardOp::of_partition(*resolved, PartitionOp::DeleteRecords { before: *before })
+    };
+    let until = shard.context.now.at.plus_ms(body.timeout_ms.max(0).unsigned_abs().into());
+    Step::all(targets.iter().map(delete).collect(), move |shard, mut outcomes| {
+        // A crash would bring the records back until the log start offsets are durable, and an election until the
+        // followers have them.
+        let mut deleted = Vec::new();
+        let mut waits = vec![ShardOp::AwaitCheckpoint];
+        for (at, (outcome, (resolved, _))) in outcomes.iter().zip(targets).enumerate() {
+            if let Outcome::Deleted { log_start_offset: offset } = *outcome {
+                deleted.push(at);
+                waits.push(ShardOp::of_partition(resolved, PartitionOp::AwaitLogStart { offset, until }));
+            }
+        }
+        if deleted.is_empty() {
             return respond(shard, &request, body, outcomes);
         }
-        // Until the log start offsets are durable, a crash would bring the records back.
-        Step::one(ShardOp::AwaitCheckpoint, move |shard, checkpointed| {
-            let is_durable = matches!(checkpointed, Outcome::Changed);
-            let confirm = |outcome| match outcome {
-                Outcome::Deleted { .. } if !is_durable => Outcome::refused(ErrorCode::KAFKA_STORAGE_ERROR, ""),
-                other => other,
-            };
-            respond(shard, &request, body, outcomes.into_iter().map(confirm).collect())
+        Step::all(waits, move |shard, waited| {
+            let mut waited = waited.into_iter();
+            let is_durable = matches!(waited.next(), Some(Outcome::Changed));
+            for (at, replicated) in deleted.into_iter().zip(waited) {
+                outcomes[at] =
+                    if is_durable { replicated } else { Outcome::refused(ErrorCode::KAFKA_STORAGE_ERROR, "") };
+            }
+            respond(shard, &request, body, outcomes)
         })
     })
 }

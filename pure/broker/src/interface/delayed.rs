@@ -6,7 +6,7 @@
 use crate::interface::operation::{CallId, ChangeWatch, PartitionOp, ReplyTo};
 use replica::Slice;
 use std::collections::{BTreeMap, BTreeSet};
-use types::{HashMap, Instant, ShardId, TopicPartition};
+use types::{HashMap, Instant, Offset, ShardId, TopicPartition};
 
 /// A delayed operation.
 pub(crate) enum Wait {
@@ -22,6 +22,8 @@ pub(crate) enum Wait {
     Leadership { partition: TopicPartition, read: replica::Read, until: Instant, again_at: Instant },
     /// A fetch or a lookup by time that waits for a download.
     Remote { partition: TopicPartition, op: PartitionOp, until: Instant },
+    /// A DeleteRecords request that waits for the followers.
+    LogStart { partition: TopicPartition, offset: Offset, until: Instant },
     /// A command that a coordinator holds (a join, a sync) or whose records are not committed yet.
     Coordinator,
     /// A share fetch that waits for records.

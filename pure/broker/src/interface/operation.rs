@@ -197,6 +197,11 @@ pub enum PartitionOp {
     DeleteRecords {
         before: Offset,
     },
+    /// Waits until the logs of the in-sync replicas start at `offset` or later.
+    AwaitLogStart {
+        offset: Offset,
+        until: types::Instant,
+    },
     Producers,
     /// Moves this broker's replica to another log directory.
     MoveTo {
@@ -227,6 +232,7 @@ impl PartitionOp {
             | PartitionOp::Mark { .. }
             | PartitionOp::ListOffset { .. }
             | PartitionOp::EpochEnd { .. }
+            | PartitionOp::AwaitLogStart { .. }
             | PartitionOp::DeleteRecords { .. } => false,
         }
     }

@@ -47,6 +47,12 @@ impl LastRun {
         }
     }
 
+    /// The directory names of the replicas that had records at a clean shutdown.
+    pub(super) fn closed_replicas(&self) -> impl Iterator<Item = String> {
+        let closed = self.rows.values().filter(|row| row.is_final() && row.recovery_point > Offset::ZERO);
+        closed.map(|row| replica_dirs::name(&row.topic, row.partition.partition))
+    }
+
     /// The checkpointed offsets of a partition, unless they belong to a deleted topic of the same name.
     pub fn row(&self, directory: usize, topic: &Text, partition: TopicPartition) -> Option<CheckpointRow> {
         let row = self.rows.get(&(topic.clone(), partition.partition))?;
@@ -94,7 +100,9 @@ pub(super) fn find(scan: &Scan) -> Result<Found, String> {
             let id_of = |dir: &super::scan::ReplicaDir| dir.topic_id.unwrap_or(Uuid::ZERO);
             let ids: BTreeMap<_, _> =
                 scan.topic_replicas().map(|dir| ((dir.topic.clone(), dir.index), id_of(dir))).collect();
-            scan.checkpoints.rows(|key| ids.get(key).copied())
+            // Without the state file, only these rows show that a replica is missing.
+            let of_missing = (!has_kafka_run && !has_markers(scan)).then_some(Uuid::ZERO);
+            scan.checkpoints.rows(|key| ids.get(key).copied().or(of_missing))
         }
     };
     if !has_kafka_run && !has_markers(scan) && !replicas.is_empty() {

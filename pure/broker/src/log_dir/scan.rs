@@ -73,6 +73,8 @@ pub(super) struct ReplicaDir {
     pub topic_id: Option<TopicId>,
     /// `partition.metadata` was read, and has no id.
     pub lacks_topic_id: bool,
+    /// It has a topic id or a segment.
+    pub is_log: bool,
     pub is_created_by_kafka: bool,
     /// Kafka had it open when it died.
     pub has_padded_indexes: bool,
@@ -121,6 +123,7 @@ impl ReplicaDir {
             name,
             topic_id: None,
             lacks_topic_id: false,
+            is_log: false,
             is_created_by_kafka: false,
             has_padded_indexes: false,
         })
@@ -131,6 +134,7 @@ impl ReplicaDir {
         let Ok(metadata) = replica_dirs::partition_metadata(disk, &self.name) else { return };
         self.topic_id = decode_partition_metadata(&metadata);
         self.lacks_topic_id = self.topic_id.is_none();
+        self.is_log = self.topic_id.is_some() || replica_dirs::has_segments(disk, &self.name);
         // Vltava ends this file with a newline, Kafka does not.
         self.is_created_by_kafka = self.topic_id.is_some() && !metadata.ends_with(b"\n");
     }

@@ -4,7 +4,7 @@ use super::kafka_checkpoints::File;
 use super::last_run::{self, Found};
 use super::{Format, Header, Joining, LastRun, MetaProperties, Scan, State, Step, replica_dirs};
 use log::Trust;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use types::{NodeId, Rng, Text, Uuid};
 
 /// The node that all log directories must belong to.
@@ -74,7 +74,11 @@ impl<'a> Startup<'a> {
                 self.scan.overview.path(&metadata)
             )
         };
-        self.found.warnings.iter().cloned().chain(self.strays.iter().map(stray))
+        let present: BTreeSet<&String> = self.scan.replicas.iter().map(|dir| &dir.name).collect();
+        let missing = self.last_run.closed_replicas().filter(move |name| !present.contains(name));
+        let missing = missing
+            .map(|name| format!("{} is missing, but had records at the last shutdown", self.scan.overview.path(&name)));
+        self.found.warnings.iter().cloned().chain(self.strays.iter().map(stray)).chain(missing)
     }
 
     /// For the metadata directory.
@@ -120,13 +124,20 @@ impl<'a> Startup<'a> {
 
 /// Only a directory without logs is formatted. New ids would separate any other from its cluster.
 fn unformatted(scan: &Scan) -> Result<Found, Refusal> {
-    match scan.replicas.iter().find(|dir| dir.topic_id.is_some() || dir.topic == metadata::names::CLUSTER_METADATA) {
+    let ids = match &scan.state_file {
+        Some(Ok(file)) => {
+            let Header { cluster_id, directory_id, .. } = &file.state.header;
+            format!("cluster.id={cluster_id}, directory.id={directory_id} and the node.id")
+        }
+        Some(Err(_)) | None => "the node's cluster.id and node.id".to_owned(),
+    };
+    match scan.replicas.iter().find(|dir| dir.is_log || dir.topic == metadata::names::CLUSTER_METADATA) {
         None => {
             Ok(Found { state: State::default(), format: Format::Markers, has_kafka_run: false, warnings: Vec::new() })
         }
         Some(dir) => Err(Refusal::Damaged(format!(
-            "{} is missing, but the directory holds {}. Restore the file, or write it with version=1 and the node's cluster.id \
-             and node.id; nothing was changed",
+            "{} is missing, but the directory holds {}. Restore the file, or write it with version=1 and {ids}; nothing \
+             was changed",
             scan.overview.path(MetaProperties::FILE),
             dir.name
         ))),

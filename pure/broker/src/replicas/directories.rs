@@ -86,6 +86,27 @@ impl Directories {
         stored.unwrap_or_else(|| CheckpointRow::empty(directory, topic.clone(), partition))
     }
 
+    /// As `last_row`, for a replica that the operator may have moved here from another directory.
+    pub(super) fn row_of_replica(
+        &self,
+        directory: usize,
+        topic: &Text,
+        partition: TopicPartition,
+    ) -> Option<CheckpointRow> {
+        let row = |at: usize| self.all[at].last_run.row(at, topic, partition);
+        row(directory).or_else(|| {
+            let other = self.online().filter_map(row).max_by_key(|row| (row.is_final(), row.log_start_offset))?;
+            // Unless the row is final, it may describe a copy that was deleted since.
+            let (log_start_offset, empty) =
+                (other.log_start_offset, CheckpointRow::empty(directory, topic.clone(), partition));
+            Some(if other.is_final() {
+                CheckpointRow { directory, ..other }
+            } else {
+                CheckpointRow { log_start_offset, ..empty }
+            })
+        })
+    }
+
     pub fn metrics(&self) -> Vec<DirectoryMetrics> {
         let metrics = |(at, directory): (usize, &Directory)| {
             let space = directory.disk.as_ref().and_then(|disk| disk.space().ok()).unwrap_or_default();

@@ -11,10 +11,10 @@ use crate::replicas::metadata_updates::{Placed, placed_one};
 use crate::replicas::placement::{assigned, evidence_of_loss, is_only_replica};
 use crate::replicas::state::{Cause, Loading, Missing, Offline, State, current_row};
 use crate::replicas::{Event, Phase, Replicas, retention_pause};
-use log::{Disk, Evidence, Identity, Log, Recovery, Report};
+use log::{Disk, Evidence, Identity, Log, Recovery, Report, Trust};
 use metadata::names;
 use replica::Replica;
-use types::{ErrorCode, Offset, TopicPartition};
+use types::{ErrorCode, Offset, TopicPartition, Uuid};
 
 /// How long to wait for the directory of a deleted topic of the same name to disappear, and the polling interval. The wait is
 /// bounded, in case nothing removes the directory.
@@ -36,7 +36,10 @@ impl Replicas {
         for directory in self.directories.online().filter(|at| self.directories.disk(*at).exists(&name)) {
             // A read error is left to log recovery, which reports it and loses no data.
             let stored = self.directories.topic_id(directory, &name).unwrap_or(None);
-            if stored.is_none_or(|topic| topic == place.partition.topic) {
+            // So is a wrong id in a directory to which this very replica has synced records.
+            let row = self.directories.last_row(directory, &place.topic, place.partition);
+            let is_damaged = self.phase == Phase::Opening && row.summary.is_some() && row.recovery_point > Offset::ZERO;
+            if stored.is_none_or(|topic| topic == place.partition.topic) || is_damaged {
                 found.push(directory);
             } else if may_wait {
                 context.set_timer(context.now.at.plus_ms(NAME_RETRY_MS), Deadline::Names);
@@ -58,8 +61,26 @@ impl Replicas {
         for other in found.into_iter().filter(|other| *other != directory) {
             self.strays.set_aside(context, &self.directories, other, &name);
         }
-        let stored = self.directories.last_row(directory, &place.topic, place.partition);
+        let stored = self.directories.row_of_replica(directory, &place.topic, place.partition);
+        self.warn_of_unexpected_copy(context, &place, directory, stored.is_some());
+        let stored = stored.unwrap_or_else(|| CheckpointRow::empty(directory, place.topic, place.partition));
         self.load(context, Loading { parked: Vec::new(), stored, future, is_retry: false });
+    }
+
+    /// For a replica that an operator has brought back, or whose disk has returned after it was replaced.
+    fn warn_of_unexpected_copy(&self, context: &mut Context, place: &Placed, directory: usize, has_row: bool) {
+        let (last_run, assigned) = (&self.directories[directory].last_run, assigned(context, place.partition));
+        let is_reserved = [Uuid::ZERO, metadata::MISSING, context.image.lost_directory()].contains(&assigned);
+        let problem = if !is_reserved && self.directories.by_id(assigned).is_none() {
+            format!("was last assigned to the log directory with id {assigned}, so this copy may be outdated")
+        } else if !has_row && last_run.trust == Trust::Stopped && !last_run.is_takeover {
+            "is in no checkpoint, so deleted records in its first segment are visible again".to_owned()
+        } else {
+            return;
+        };
+        let path =
+            self.directories.disk(directory).describe(&replica_dirs::name(&place.topic, place.partition.partition));
+        context.log_about(context.about(place.partition), Level::Warn, format!("{path} {problem}"));
     }
 
     pub(crate) fn retry_names(&mut self, context: &mut Context) {

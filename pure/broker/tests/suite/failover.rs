@@ -1,6 +1,7 @@
 //! Responses to clients during broker failover.
 
 use crate::brokers::Brokers;
+use crate::directories::{fetch, produce};
 use record::{Builder, Template};
 use types::{ErrorCode, Text, Timestamp};
 use wire::metadata_request::MetadataRequestTopic;
@@ -154,6 +155,27 @@ fn a_fetch_beyond_the_log_end_is_out_of_range_in_the_first_response() {
     brokers.kill(3);
     let alone = brokers.exchange(2, 11, &fetch(1));
     assert_eq!(alone.responses[0].partitions[0].error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
+}
+
+#[test]
+fn delete_records_waits_for_the_followers() {
+    let mut brokers = led_by_the_second(&[]);
+    for value in ["deleted", "kept"] {
+        assert_eq!(produce(&mut brokers, 2, "t", 0, value), ErrorCode::NONE);
+    }
+    let delete = |brokers: &mut Brokers, timeout_ms| {
+        let partitions = vec![delete_records_request::DeleteRecordsPartition { offset: 1, ..Default::default() }];
+        let topic =
+            delete_records_request::DeleteRecordsTopic { name: Text::from("t"), partitions, ..Default::default() };
+        let request = DeleteRecordsRequest { topics: vec![topic], timeout_ms, ..Default::default() };
+        brokers.exchange(2, 2, &request).topics[0].partitions[0].error_code
+    };
+    brokers.hold(3, 500);
+    assert_eq!(delete(&mut brokers, 100), ErrorCode::REQUEST_TIMED_OUT);
+    assert_eq!(delete(&mut brokers, 5000), ErrorCode::NONE);
+    brokers.kill(2);
+    brokers.sleep_ms(15_000);
+    assert_eq!(fetch(&mut brokers, 3, "t", 0), Err(ErrorCode::OFFSET_OUT_OF_RANGE));
 }
 
 /// It then receives the metadata as a snapshot, which must not reopen its partitions.

@@ -1,7 +1,7 @@
 //! A partition's only replica does not start again empty when its directory or its disk is gone.
 
 use crate::brokers::{Brokers, ROOTS};
-use crate::directories::{create, fetch, partitions, produce};
+use crate::directories::{create, delete_records, fetch, fetch_from, partitions, produce};
 use log::{Disk, MemoryDisk};
 use types::{ErrorCode, Text};
 use wire::update_features_request::FeatureUpdateKey;
@@ -112,4 +112,39 @@ fn a_node_with_a_log_that_cannot_be_opened_finishes_starting_and_is_healthy_once
     let request = DeleteTopicsRequest { topic_names: vec![Text::from("t")], timeout_ms: 1000, ..Default::default() };
     assert_eq!(brokers.exchange(1, 5, &request).responses[0].error_code, ErrorCode::NONE);
     assert_eq!(health(&mut brokers), [""; 0]);
+}
+
+#[test]
+fn a_replica_stays_missing_without_the_state_file() {
+    let (mut brokers, partition) = stopped(true, &[]);
+    let disk = brokers.disks[0][1].clone();
+    disk.remove_folder(&format!("t-{partition}")).unwrap();
+    disk.remove(".vltava_state").unwrap();
+    for _ in 0..2 {
+        restart(&mut brokers);
+        assert_offline(&mut brokers, partition);
+    }
+}
+
+#[test]
+fn a_replica_that_was_moved_by_hand_keeps_its_log_start_offset() {
+    let mut brokers = Brokers::start(1, 2, 1, &[]);
+    create(&mut brokers, "t", 1, 1);
+    for value in ["deleted", "kept"] {
+        assert_eq!(produce(&mut brokers, 1, "t", 0, value), ErrorCode::NONE);
+    }
+    delete_records(&mut brokers, "t", 1);
+    brokers.stop(1);
+    let source = usize::from(brokers.disks[0][1].exists("t-0"));
+    let (from, to) = (brokers.disks[0][source].clone(), brokers.disks[0][1 - source].clone());
+    to.create_folder("t-0").unwrap();
+    for (path, bytes) in from.files().into_iter().filter(|(path, _)| path.starts_with("t-0/")) {
+        to.write_small(&path, &bytes, true).unwrap();
+    }
+    from.remove_folder("t-0").unwrap();
+    for _ in 0..2 {
+        restart(&mut brokers);
+        assert_eq!(fetch(&mut brokers, 1, "t", 0), Err(ErrorCode::OFFSET_OUT_OF_RANGE));
+        assert_eq!(fetch_from(&mut brokers, 1, "t", 0, 1), Ok(vec!["kept".to_owned()]));
+    }
 }

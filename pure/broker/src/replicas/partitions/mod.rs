@@ -112,6 +112,9 @@ impl Replicas {
                 PartitionOp::Mark { marker, by } => self.mark(context, partition, marker, by, to),
                 PartitionOp::Fetch(read) => self.fetch(context, partition, &read, to),
                 PartitionOp::Watch { seen, isolation } => self.watch(context, partition, seen, isolation, to),
+                PartitionOp::AwaitLogStart { offset, until } => {
+                    waiters::await_log_start(context, (partition, replica), offset, until, to)
+                }
                 other => Some(self.perform_immediate(context, partition, other)),
             },
         }
@@ -149,6 +152,7 @@ impl Replicas {
             | PartitionOp::Deny { .. }
             | PartitionOp::Fetch(_)
             | PartitionOp::Watch { .. }
+            | PartitionOp::AwaitLogStart { .. }
             | PartitionOp::MoveTo { .. } => {
                 unreachable!("these have their own functions")
             }

@@ -3,10 +3,13 @@
 use crate::context::{Context, Deadline};
 use crate::interface::Level;
 use crate::interface::delayed::{Wait, Waiting};
-use crate::interface::operation::Outcome;
+use crate::interface::operation::{Outcome, PartitionOp, ReplyTo};
 use crate::replicas::{Event, Replicas};
 use replica::Fired;
-use types::{ErrorCode, TopicPartition};
+use types::{ErrorCode, Instant, Offset, TopicPartition};
+
+/// How often a DeleteRecords request checks the followers. Polling also notices a changed ISR or leader.
+const LOG_START_POLL_MS: u64 = 20;
 
 impl Replicas {
     /// Marks a partition that may have fired waiters, or need a sync or maintenance.
@@ -73,6 +76,7 @@ impl Replicas {
             | Wait::Checkpoint
             | Wait::Changes(_)
             | Wait::Leadership { .. }
+            | Wait::LogStart { .. }
             | Wait::Remote { .. } => {
                 unreachable!("no replica holds these")
             }
@@ -88,6 +92,10 @@ impl Replicas {
         if let Wait::Remote { partition, op, until } = wait {
             self.work.remote_waiters.remove(&(partition, waiter));
             let outcome = self.read_remote(context, partition, op, until, to);
+            return context.done.extend(outcome.map(|outcome| (to, outcome)));
+        }
+        if let Wait::LogStart { partition, offset, until } = wait {
+            let outcome = self.perform_partition(context, partition, PartitionOp::AwaitLogStart { offset, until }, to);
             return context.done.extend(outcome.map(|outcome| (to, outcome)));
         }
         if let Wait::Leadership { partition, read, until, .. } = wait {
@@ -131,7 +139,7 @@ impl Replicas {
                 }
                 Wait::Changes(_) => self.changes.forget_waiter(waiter),
                 Wait::Share => self.events.push(Event::Fired { waiter, code: ErrorCode::REQUEST_TIMED_OUT }),
-                Wait::Warm { .. } | Wait::Coordinator | Wait::Checkpoint => {}
+                Wait::Warm { .. } | Wait::LogStart { .. } | Wait::Coordinator | Wait::Checkpoint => {}
             }
         }
     }
@@ -141,4 +149,26 @@ impl Replicas {
             replica.cancel(waiter);
         }
     }
+}
+
+/// A replica outside the ISR adopts the leader's log start offset before it can join.
+pub(super) fn await_log_start(
+    context: &mut Context,
+    (partition, replica): (TopicPartition, &replica::Replica),
+    offset: Offset,
+    until: Instant,
+    to: ReplyTo,
+) -> Option<Outcome> {
+    let isr = context.image.partition(partition).map(|state| &state.isr);
+    let log_start_offset = replica.low_watermark(|node| isr.is_some_and(|isr| isr.contains(&node)));
+    if log_start_offset >= offset {
+        return Some(Outcome::Deleted { log_start_offset });
+    }
+    if context.now.at >= until {
+        return Some(Outcome::refused(ErrorCode::REQUEST_TIMED_OUT, "timed out waiting for the followers to delete"));
+    }
+    let waiter = context.next_id();
+    context.set_timer(context.now.at.plus_ms(LOG_START_POLL_MS).min(until), Deadline::Waiter(waiter));
+    context.waits.insert(waiter, Waiting { to, wait: Wait::LogStart { partition, offset, until } });
+    None
 }
