@@ -182,6 +182,7 @@ fn an_empty_leader_fails_even_after_new_writes() {
         expect![[r#"
         records    0 matching, 0 deleted, 0 compacted
         damaged    1200219 bytes
+        problem    offset 0 is damaged here and missing on the leader
         problem    the replica is damaged and has no intact record in common with the leader
         verdict    inconclusive
         exit 5
@@ -462,7 +463,17 @@ fn damage_in_a_range_that_the_leader_wrote_in_another_epoch_is_inconclusive() {
     copy(&mut world, "");
     damage(&world, 2, 1000..1001);
     shell(&world, r"printf '0\n2\n0 0\n7 2\n' > copy/lakes-0/leader-epoch-checkpoint");
-    check(&world, "copy/lakes-0", expect![[""]]);
+    check(
+        &world,
+        "copy/lakes-0",
+        expect![[r#"
+        records    3 matching, 0 deleted, 0 compacted
+        damaged    400073 bytes
+        problem    offset 2 is damaged here and missing on the leader
+        verdict    inconclusive
+        exit 5
+    "#]],
+    );
 }
 
 #[test]
@@ -474,9 +485,25 @@ fn quarantined_records_that_the_leader_lacks_are_named() {
     succeed(&world, "topic create ponds");
     assert!(world.feed("produce ponds", b"diverged").status.success());
     shell(&world, "cp 0/ponds-0/*0.log copy/lakes-0/00000000000000000000.log.1.quarantined");
-    check(&world, "copy/lakes-0", expect![[""]]);
+    check(
+        &world,
+        "copy/lakes-0",
+        expect![[r#"
+        records    2 matching, 0 deleted, 0 compacted
+        problem    the record at offset 0 is only in quarantined files; move those elsewhere, and compare again
+        verdict    inconclusive
+        exit 5
+    "#]],
+    );
     shell(&world, "mv copy/lakes-0/*.quarantined copy");
-    check(&world, "copy/lakes-0", expect![[""]]);
+    check(
+        &world,
+        "copy/lakes-0",
+        expect![[r#"
+        records    2 matching, 0 deleted, 0 compacted
+        verdict    complete
+    "#]],
+    );
 }
 
 #[test]

@@ -317,7 +317,10 @@ fn takeover_suggests_no_file_for_a_node_configured_by_the_environment() {
     cluster.start(1, "");
     cluster.until(|| cluster.log(1).contains("is ready"));
     cluster.kill(1);
+    let properties = std::fs::read_to_string(cluster.root.join("1/meta.properties")).unwrap();
+    let cluster_id = properties.lines().find_map(|line| line.strip_prefix("cluster.id=")).unwrap();
     let environment = [
+        ("CLUSTER_ID", cluster_id),
         ("VLTAVA_KAFKA_ENV", "apache"),
         ("KAFKA_NODE_ID", "1"),
         ("KAFKA_LOG_DIRS", "1"),
