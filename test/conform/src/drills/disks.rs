@@ -131,6 +131,8 @@ fn unmounted(cluster: &mut Cluster) -> Outcome {
         let records = cluster.admin("vltava consume ponds --from-beginning --exit-at-end")?;
         ensure(records.lines().count() == if is_given_up { 0 } else { 40 }, records)?;
     }
+    // The final checks stop a node, and expect every topic to stay available.
+    cluster.admin("vltava topic delete ponds")?;
     cluster.accept_changes(&["ponds"])
 }
 

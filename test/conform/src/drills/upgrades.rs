@@ -63,7 +63,12 @@ fn upgrade(cluster: &mut Cluster, commit: &str) -> Outcome {
     cluster.wait_output(&status, "\nready")?;
     use_features(cluster)?;
     (1..=3).try_for_each(|id| switch(cluster, id, &old))?;
-    cluster.refuse(&finalize, "not upgraded")?;
+    // f2c0cdb stores its level, so after the rollback there is nothing to finalize.
+    if commit == "f2c0cdb" {
+        cluster.wait_output(&finalize, "(vltava.version): 3")?;
+    } else {
+        cluster.refuse(&finalize, "not upgraded")?;
+    }
     cluster.change_metadata()?;
     cluster.verify()?;
 
