@@ -39,6 +39,8 @@ pub struct Needs {
     pub leadership: bool,
     /// The log was discarded, and restarts after the remote records.
     pub has_restarted: bool,
+    /// The follower has committed records that differ from the remote ones, so it can never continue.
+    pub has_diverged: bool,
 }
 
 /// A follower's log cannot continue, because the leader has the next records only in the bucket.
@@ -114,7 +116,11 @@ impl<D: Disk> Partition<D> {
         let mut needs = Needs::default();
         let mut recalls = may_recall && !log.config().remote.is_tiered;
         match role {
-            Role::Follower { epoch } => needs.has_restarted = self.follow(context, log, epoch)?,
+            Role::Follower { epoch } => {
+                needs.has_restarted = self.follow(context, log, epoch)?;
+                let is_conflict = context.problems.contains_key(&(ProblemKind::Conflict, context.partition));
+                needs.has_diverged = self.restart.is_some() && is_conflict;
+            }
             Role::Elected { epoch, needs_local_records } => {
                 needs.has_restarted = self.catch_up(context, log, epoch)?;
                 recalls &= self.caught_up == Some(epoch);

@@ -100,7 +100,9 @@ pub(super) fn evidence_of_loss(
         return Some((format!("{path} is missing, but held the records below offset {}", end(row)), Some(row.clone())));
     }
     let replaced = directories.iter().find(|directory| directory.is_replacement);
-    let is_elsewhere = if assigned.is_zero() { replaced.is_some() } else { directories.by_id(assigned).is_none() };
+    // A replica that failed names no directory either, and may have failed before its first record.
+    let is_unplaced = assigned.is_zero() || assigned == context.image.lost_directory();
+    let is_elsewhere = if is_unplaced { replaced.is_some() } else { directories.by_id(assigned).is_none() };
     let reason = match replaced {
         Some(directory) => format!("it may have been in log directory {}, which is empty now", directory.path),
         None => {

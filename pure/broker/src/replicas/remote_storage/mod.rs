@@ -68,7 +68,13 @@ impl Replicas {
         if needs.sync {
             replica.request_sync();
         }
-        if needs.has_restarted || replica.log().map(Log::start_offset) != start {
+        if let Some(path) = replica.log().filter(|_| needs.has_diverged).map(Log::describe) {
+            replica.go_offline(format!(
+                "{path}: refusing to truncate, because remote storage lacks its committed records. Keep this directory, \
+                 which may be their only copy, and see \"Recover from an incomplete leader\" in docs/disks.md"
+            ));
+        }
+        if needs.has_restarted || needs.has_diverged || replica.log().map(Log::start_offset) != start {
             self.checkpoint_soon(context);
             self.touch(partition);
         }
