@@ -32,7 +32,7 @@ fn assert_restarts_unchanged(brokers: &mut Brokers) {
 
 fn private_files(disk: &MemoryDisk) -> Vec<String> {
     let is_state = |name: &String| name.starts_with(".vltava_") && name != ".vltava_reserve";
-    disk.list("").unwrap().into_iter().filter(is_state).collect()
+    disk.list("").expect("the disk works").into_iter().filter(is_state).collect()
 }
 
 #[test]
