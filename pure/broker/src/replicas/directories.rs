@@ -86,6 +86,15 @@ impl Directories {
         stored.unwrap_or_else(|| CheckpointRow::empty(directory, topic.clone(), partition))
     }
 
+    /// The rows that the last run checkpointed for a partition in the online directories.
+    pub(super) fn last_rows<'a>(
+        &'a self,
+        topic: &'a Text,
+        partition: TopicPartition,
+    ) -> impl Iterator<Item = CheckpointRow> + 'a {
+        self.online().filter_map(move |at| self.all[at].last_run.row(at, topic, partition))
+    }
+
     /// As `last_row`, for a replica that the operator may have moved here from another directory.
     pub(super) fn row_of_replica(
         &self,
@@ -93,18 +102,16 @@ impl Directories {
         topic: &Text,
         partition: TopicPartition,
     ) -> Option<CheckpointRow> {
-        let row = |at: usize| self.all[at].last_run.row(at, topic, partition);
-        row(directory).or_else(|| {
-            let other = self.online().filter_map(row).max_by_key(|row| (row.is_final(), row.log_start_offset))?;
-            // Unless the row is final, it may describe a copy that was deleted since.
-            let (log_start_offset, empty) =
-                (other.log_start_offset, CheckpointRow::empty(directory, topic.clone(), partition));
-            Some(if other.is_final() {
-                CheckpointRow { directory, ..other }
-            } else {
-                CheckpointRow { log_start_offset, ..empty }
-            })
-        })
+        if let Some(own) = self.all[directory].last_run.row(directory, topic, partition) {
+            return Some(own);
+        }
+        let other = self.last_rows(topic, partition).max_by_key(|row| (row.is_final(), row.log_start_offset))?;
+        if other.is_final() {
+            return Some(CheckpointRow { directory, ..other });
+        }
+        // It may describe a copy that was deleted since.
+        let empty = CheckpointRow::empty(directory, other.topic, partition);
+        Some(CheckpointRow { log_start_offset: other.log_start_offset, ..empty })
     }
 
     pub fn metrics(&self) -> Vec<DirectoryMetrics> {

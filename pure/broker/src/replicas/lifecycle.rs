@@ -37,9 +37,11 @@ impl Replicas {
             // A read error is left to log recovery, which reports it and loses no data.
             let stored = self.directories.topic_id(directory, &name).unwrap_or(None);
             // So is a wrong id in a directory to which this very replica has synced records.
-            let row = self.directories.last_row(directory, &place.topic, place.partition);
-            let is_damaged = self.phase == Phase::Opening && row.summary.is_some() && row.recovery_point > Offset::ZERO;
-            if stored.is_none_or(|topic| topic == place.partition.topic) || is_damaged {
+            let is_damaged = || {
+                let row = self.directories.last_row(directory, &place.topic, place.partition);
+                self.phase == Phase::Opening && row.summary.is_some() && row.recovery_point > Offset::ZERO
+            };
+            if stored.is_none_or(|topic| topic == place.partition.topic) || is_damaged() {
                 found.push(directory);
             } else if may_wait {
                 context.set_timer(context.now.at.plus_ms(NAME_RETRY_MS), Deadline::Names);
@@ -128,8 +130,7 @@ impl Replicas {
         let reason = format!("log directory {} is offline", self.directories[at].path);
         let replica = Box::new(Replica::offline(reason, context.node.id));
         // A copy elsewhere keeps its offsets, because it is used if that directory never returns.
-        let last_row = |at: usize| self.directories[at].last_run.row(at, &place.topic, place.partition);
-        let stored = self.directories.online().filter(|_| future.is_none()).find_map(last_row);
+        let stored = self.directories.last_rows(&place.topic, place.partition).next().filter(|_| future.is_none());
         self.begin_offline(context, place, at, Offline { replica, cause: Cause::Directory, stored, future });
     }
 

@@ -88,8 +88,7 @@ pub(super) fn evidence_of_loss(
     partition: TopicPartition,
 ) -> Option<(String, Option<CheckpointRow>)> {
     let assigned = assigned(context, partition);
-    let rows: Vec<_> =
-        directories.online().filter_map(|at| directories[at].last_run.row(at, topic, partition)).collect();
+    let rows: Vec<_> = directories.last_rows(topic, partition).collect();
     // A power loss explains the loss of a log of which nothing was synced.
     let end = |row: &CheckpointRow| match directories[row.directory].last_run.trust {
         Trust::PowerLost => row.recovery_point,
