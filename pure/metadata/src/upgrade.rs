@@ -62,6 +62,8 @@ pub(crate) const KAFKA_DIRECTORY_IDS: Capability = Capability { name: "Kafka's r
 pub const REMOTE_STORAGE: Capability = Capability { name: "remote storage", level: 3 };
 /// Older releases would find neither the topic ids of their checkpoints nor the ids of the log directories.
 pub const DIRECTORY_STATE: Capability = Capability { name: "the state file of log directories", level: 4 };
+/// Older releases would read only the snapshot of a broker's copy of the metadata in ZooKeeper.
+pub const ZOOKEEPER_CONTINUATIONS: Capability = Capability { name: "continuation frames", level: 4 };
 const KAFKA_4_4_METADATA: Capability = Capability { name: "a metadata.version above 30", level: 3 };
 const KAFKA_RECORDS: Capability = Capability { name: "this metadata record", level: SECOND_RELEASE };
 

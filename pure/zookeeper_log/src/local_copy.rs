@@ -8,6 +8,8 @@ use types::codec::{DecodeError, Reader, Writer};
 use types::{LeaderEpoch, Offset};
 
 const FORMAT: i8 = 0;
+/// The same contents, in a frame that cannot be the first.
+const CONTINUATION: i8 = 1;
 
 /// Records, and the position that applying them leads to.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,8 +22,18 @@ impl LocalCopy {
     /// One frame.
     #[must_use]
     pub fn encode(&self) -> Bytes {
+        self.encode_as(FORMAT)
+    }
+
+    /// A later frame, which never passes for the snapshot if that is lost. Releases before `vltava.version` 4 stop at it.
+    #[must_use]
+    pub fn encode_continuation(&self) -> Bytes {
+        self.encode_as(CONTINUATION)
+    }
+
+    fn encode_as(&self, format: i8) -> Bytes {
         let mut body = Writer::default();
-        body.i8(FORMAT);
+        body.i8(format);
         body.i64(self.position.end_offset.0);
         body.i32(self.position.epoch.0);
         body.text(true, &self.position.path);
@@ -37,8 +49,8 @@ impl LocalCopy {
     #[must_use]
     pub fn decode(file: Bytes) -> Option<LocalCopy> {
         let mut reader = Reader::new(file);
-        let mut copy = frame(&mut reader).ok()??;
-        while let Ok(Some(next)) = frame(&mut reader)
+        let mut copy = frame(&mut reader, &[FORMAT]).ok()??;
+        while let Ok(Some(next)) = frame(&mut reader, &[FORMAT, CONTINUATION])
             && next.position.end_offset == after(copy.position.end_offset, next.records.len())
         {
             copy.position = next.position;
@@ -48,10 +60,10 @@ impl LocalCopy {
     }
 }
 
-fn frame(file: &mut Reader) -> Result<Option<LocalCopy>, DecodeError> {
+fn frame(file: &mut Reader, formats: &[i8]) -> Result<Option<LocalCopy>, DecodeError> {
     let (expected, body) = (file.i64()?.cast_unsigned(), file.bytes(false)?);
     let mut reader = Reader::new(body.clone());
-    if checksum(&body) != expected || reader.i8()? != FORMAT {
+    if checksum(&body) != expected || !formats.contains(&reader.i8()?) {
         return Ok(None);
     }
     let position = Position {

@@ -19,7 +19,8 @@ pub fn run(case: u64) {
         };
         all.extend(records.clone());
         states.push(LocalCopy { position: position.clone(), records: all.clone() });
-        file.extend(LocalCopy { position, records }.encode());
+        let copy = LocalCopy { position, records };
+        file.extend(if frame == 0 { copy.encode() } else { copy.encode_continuation() });
     }
     assert_eq!(LocalCopy::decode(file.clone().into()).as_ref(), states.last());
     damage::damage(rng, &mut file, 0);
@@ -32,4 +33,9 @@ pub fn run(case: u64) {
 #[test]
 fn damage_is_detected() {
     (0..2_000).for_each(run);
+}
+
+#[test]
+fn a_later_frame_does_not_pass_for_the_snapshot() {
+    run(30_173_182_304_877_824);
 }

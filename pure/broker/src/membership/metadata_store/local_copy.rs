@@ -6,7 +6,7 @@ use crate::interface::Level;
 use crate::membership::Membership;
 use bytes::Bytes;
 use log::{Disk, DiskError, DiskFile, DynDisk, Open};
-use metadata::wire_version;
+use metadata::{upgrade, wire_version};
 use quorum::Entry;
 use types::{Instant, Offset};
 use zookeeper_log::{LocalCopy, Position};
@@ -63,7 +63,11 @@ impl Membership {
         let mut writer = std::mem::take(&mut controller_host.store.local_copy);
         let snapshot =
             || controller_host.image().snapshot().iter().map(|record| record.encode(wire_version(record))).collect();
-        if let Err(error) = writer.write((&disk, now), position, snapshot) {
+        let encode_later = match controller_host.image().require(upgrade::ZOOKEEPER_CONTINUATIONS) {
+            Ok(()) => LocalCopy::encode_continuation,
+            Err(_) => LocalCopy::encode,
+        };
+        if let Err(error) = writer.write((&disk, now), position, snapshot, encode_later) {
             context.log(
                 Level::Warn,
                 format!("failed to update the local copy of the metadata in ZooKeeper, retrying: {error}"),
@@ -105,6 +109,7 @@ impl CopyWriter {
         (disk, now): (&DynDisk, Instant),
         position: Position,
         snapshot: impl FnOnce() -> Vec<Bytes>,
+        encode_later: fn(&LocalCopy) -> Bytes,
     ) -> Result<(), DiskError> {
         let (records, end_offset) = (std::mem::take(&mut self.pending), position.end_offset);
         let can_append = |file: &Written| {
@@ -112,7 +117,7 @@ impl CopyWriter {
                 && file.bytes < 2 * file.snapshot_bytes + SLACK_BYTES
         };
         let written = if let Some(file) = self.file.take().filter(can_append) {
-            let frame = LocalCopy { position, records }.encode();
+            let frame = encode_later(&LocalCopy { position, records });
             let appended = disk.open(FILE, Open::Write).and_then(|open| open.write_at(file.bytes, &[&frame]));
             appended.map(|()| Written { end_offset, bytes: file.bytes + frame.len() as u64, ..file })
         } else {
