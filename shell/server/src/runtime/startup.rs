@@ -11,7 +11,7 @@ use crate::offline::inspect::reimport;
 use crate::platform::descriptors;
 use crate::remote::{self, Location, ObjectBucket};
 use crate::runtime::clock::Clock;
-use crate::storage::disk::{DirectoryLock, LocalDisk, Root, Unclaimed};
+use crate::storage::disk::{DirectoryLock, LOCK, LocalDisk, Root, Unclaimed};
 use crate::storage::write_back;
 use crate::zookeeper::metadata_store;
 use broker::types::{NodeId, SecurityProtocol, Text};
@@ -173,9 +173,23 @@ fn bind_all(config: &Config) -> Result<Vec<TcpListener>, String> {
 fn bind(Listener { address, .. }: &Listener, flag: &str, config: &Config) -> Result<TcpListener, String> {
     listener::bind(&address.host, address.port, config.sockets).map_err(|error| match error.kind() {
         ErrorKind::AddrInUse => {
-            format!("port {} is already in use; choose another with {flag} HOST:PORT (or `listeners`)", address.port)
+            let port = address.port;
+            match locked_directory(config) {
+                Some(holder) => format!(
+                    "port {port} is already in use, and {holder}; stop it, or choose another --data-dir and {flag} HOST:PORT"
+                ),
+                None => format!("port {port} is already in use; choose another with {flag} HOST:PORT (or `listeners`)"),
+            }
         }
         _ => format!("cannot listen on {address} ({flag}, or `listeners`): {error}"),
+    })
+}
+
+/// Which process has locked one of the log directories, if any. It usually has the port too.
+fn locked_directory(config: &Config) -> Option<String> {
+    config.data_dirs.iter().filter(|path| path.join(LOCK).exists()).find_map(|path| match LocalDisk::claim(path) {
+        Err(Unclaimed::Taken(reason)) => Some(reason),
+        Ok(_) | Err(Unclaimed::Unusable(_)) => None,
     })
 }
 

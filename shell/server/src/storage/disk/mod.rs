@@ -23,7 +23,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 
 /// Kafka's name for the lock file of a log directory.
-const LOCK: &str = ".lock";
+pub(crate) const LOCK: &str = ".lock";
 
 /// A locked log directory. The lock is released when the last clone is dropped.
 #[derive(Clone, Debug)]
