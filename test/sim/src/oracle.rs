@@ -98,7 +98,7 @@ pub struct Oracle {
     pub first_full: Option<(usize, u64)>,
     /// It has restarted since, which can undo such a DeleteRecords (F11).
     pub has_full_disk_restarted: bool,
-    /// A flipped bit may not have been found yet.
+    /// A flipped bit may not have been found yet (F17).
     pub has_damage: bool,
     pub natures: BTreeMap<Text, Nature>,
     /// The minimum partition count of each topic.
@@ -266,10 +266,15 @@ impl Oracle {
             self.saw(topic_partition, *offset, *id);
         }
         if nature.compacted {
+            let remains = records.iter().map(|(offset, id)| (*offset, (*id, self.sent[id].key.clone()))).collect();
+            if let Some(facts) = self.facts.get(topic_partition).filter(|_| !nature.has_retention) {
+                self.check_keys(topic_partition, facts, &remains, start);
+            }
             return self.check_tombstones(replica, topic_partition, records);
         }
         let first = records.keys().next().copied().unwrap_or(end);
-        let start = if nature.trimmed || nature.tiered { start.max(first) } else { start };
+        // Retention goes on after the final read.
+        let start = if nature.has_retention || nature.tiered { start.max(first) } else { start };
         let count = i64::try_from(records.range(start..end).count()).expect("few");
         assert!(
             count == end.minus(start).max(0),
@@ -525,8 +530,9 @@ impl Oracle {
                 self.check_keys(topic_partition, facts, last, start);
                 continue;
             }
-            // During the final read, old records may be deleted and unacknowledged ones may be committed.
-            let start = if nature.trimmed { last.keys().next().map_or(end, |first| start.max(*first)) } else { start };
+            // During the final read, retention may delete old records and unacknowledged ones may be committed.
+            let start =
+                if nature.has_retention { last.keys().next().map_or(end, |first| start.max(*first)) } else { start };
             let end = last.keys().next_back().map_or(end, |newest| end.max(newest.next()));
             let count = i64::try_from(last.range(start..).count()).expect("few");
             assert_eq!(count, end.minus(start), "{topic}-{partition} has gaps between {start} and {end}");
