@@ -273,8 +273,9 @@ impl Oracle {
             return self.check_tombstones(replica, topic_partition, records);
         }
         let first = records.keys().next().copied().unwrap_or(end);
-        // Retention goes on after the final read.
-        let start = if nature.has_retention || nature.tiered { start.max(first) } else { start };
+        // Retention goes on after the final read, and a deposed leader keeps a DeleteRecords that failed (F16).
+        let requested = self.facts.get(topic_partition).map_or(start, |facts| facts.deletion_requested);
+        let start = start.max(if nature.has_retention || nature.tiered { first } else { first.min(requested) });
         let count = i64::try_from(records.range(start..end).count()).expect("few");
         assert!(
             count == end.minus(start).max(0),

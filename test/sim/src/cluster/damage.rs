@@ -12,6 +12,7 @@ use record::Batches;
 use types::Rng;
 
 const SALT: u64 = 0x0072_6f74;
+const SCRUB_INTERVAL_MS_MAX: u64 = 3500;
 const START_OFFSETS: &str = "log-start-offset-checkpoint";
 const ROOT_FILES: [&str; 3] = ["meta.properties", ".vltava_state", "recovery-point-offset-checkpoint"];
 
@@ -46,7 +47,7 @@ impl Damage {
 
     /// Scrubs also race with truncation, compaction, retention and moves, and must find nothing there.
     pub fn settings(&mut self) -> (String, String) {
-        ("vltava.log.scrub.interval.ms".to_owned(), (500 + self.0.below(3000)).to_string())
+        ("vltava.log.scrub.interval.ms".to_owned(), (500 + self.0.below(SCRUB_INTERVAL_MS_MAX - 500)).to_string())
     }
 
     fn below(&mut self, bound: usize) -> usize {
@@ -210,7 +211,7 @@ impl Cluster {
         for _ in 0..=damage.below(2) {
             self.wait_until_healthy(world);
             world.run(world.now().at.plus_ms(damage.0.below(3_000)));
-            let flips = if damage.0.one_in(3) {
+            let flips = if damage.0.one_in(2) {
                 self.flip_on_all(world, &mut damage)
             } else {
                 self.damage_one(world, &mut damage)
@@ -259,7 +260,7 @@ impl Cluster {
         if damage.0.one_in(4) {
             damage.damage_root_file(world, victim, !loses_metadata && !self.has(Part::ZooKeeper));
         }
-        for _ in 0..=damage.below(3) {
+        for _ in 0..=damage.below(12) {
             match damage.pick(world, victim, |_| true).filter(|_| damage.0.one_in(2)) {
                 Some(segment) => flips.extend(damage.flip(world, victim, segment, |_| true)),
                 None => damage.lose_records(world, victim),
@@ -275,13 +276,18 @@ impl Cluster {
         let oracle = self.scenario.oracle.borrow();
         let topics =
             oracle.natures.iter().filter(|(name, it)| !it.compacted && !it.fleeting && !name.starts_with("__"));
-        let prefixes: Vec<String> = topics.map(|(name, _)| format!("{name}-0/")).collect();
-        let Some(prefix) = prefixes.get(damage.below(prefixes.len().max(1))) else { return Vec::new() };
-        let count = i64::try_from(self.count()).expect("few");
-        let flip = |(process, residue)| {
-            let segment = damage.pick(world, process, |path| path.starts_with(prefix))?;
-            damage.flip(world, process, segment, |offset| offset % count == residue)
-        };
-        (0..self.count()).zip(0..).filter_map(flip).collect()
+        let (count, mut flips) = (i64::try_from(self.count()).expect("few"), Vec::new());
+        for prefix in topics.flat_map(|(name, _)| [0, 1].map(|partition| format!("{name}-{partition}/"))) {
+            let flip = |(process, residue)| {
+                let segment = damage.pick(world, process, |path| path.starts_with(&prefix))?;
+                damage.flip(world, process, segment, |offset| offset % count == residue)
+            };
+            flips.extend((0..self.count()).zip(0..).filter_map(flip));
+        }
+        // Afterwards their scrubs are due at once, so that no intact replica is left to lead.
+        if damage.0.one_in(2) {
+            (0..self.count()).for_each(|process| world.pause(process, 1000 * SCRUB_INTERVAL_MS_MAX));
+        }
+        flips
     }
 }
