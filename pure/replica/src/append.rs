@@ -56,6 +56,17 @@ fn rules(config: &Config, now: Now, origin: Origin) -> Rules {
     }
 }
 
+/// The default of `message.timestamp.after.max.ms`. The topic's own value would make the markers of a transaction differ.
+const MARKER_AHEAD_MAX_MS: i64 = 3_600_000;
+
+/// Falls back to the local clock where the decision's time would do harm. A producer's state, and with it the epoch that
+/// fences its predecessor, expires by the timestamp of its last marker, and a future timestamp blocks retention.
+fn marker_timestamp(config: &Config, now: Now, decided_at: Timestamp) -> Timestamp {
+    let harmless_ages = -MARKER_AHEAD_MAX_MS..=within_i64(config.producer_id_expiration_ms / 2);
+    let is_harmless = decided_at >= Timestamp(0) && harmless_ages.contains(&now.wall.0.saturating_sub(decided_at.0));
+    if is_harmless { decided_at } else { now.wall }
+}
+
 impl<D: Disk> Replica<D> {
     /// Checks whether a client's batch may be appended to its producer's transaction. `None` unless this is the leader.
     pub fn admit(&mut self, header: &Header, verified: Option<u64>, guard: u64) -> Option<Admission> {
@@ -78,8 +89,19 @@ impl<D: Disk> Replica<D> {
     pub fn end_transaction(
         &mut self,
         now: Now,
-        (id, epoch): (ProducerId, ProducerEpoch),
+        producer: (ProducerId, ProducerEpoch),
         end: EndTransaction,
+        bumped: bool,
+    ) -> Result<Appended, Rejected> {
+        self.end_transaction_at(now, producer, (end, now.wall), bumped)
+    }
+
+    /// As `end_transaction`, with the time of the coordinator's decision as the marker's timestamp.
+    pub fn end_transaction_at(
+        &mut self,
+        now: Now,
+        (id, epoch): (ProducerId, ProducerEpoch),
+        (end, decided_at): (EndTransaction, Timestamp),
         bumped: bool,
     ) -> Result<Appended, Rejected> {
         let (log, _) = self.leading().map_err(|failure| Rejected::new(failure.code, failure.message))?;
@@ -88,7 +110,8 @@ impl<D: Disk> Replica<D> {
             return Err(Rejected::new(ErrorCode::INVALID_PRODUCER_EPOCH, message));
         }
         let template = Template { producer_id: id, producer_epoch: epoch, ..Template::default() };
-        let appended = self.append(now, end.batch(template, now.wall), Origin::Coordinator, Acks::All)?;
+        let timestamp = marker_timestamp(log.config(), now, decided_at);
+        let appended = self.append(now, end.batch(template, timestamp), Origin::Coordinator, Acks::All)?;
         let ended = if bumped { ProducerEpoch(epoch.0 - 1) } else { epoch };
         if let Ok((log, _)) = self.leading() {
             log.cancel_verification(id, ended);

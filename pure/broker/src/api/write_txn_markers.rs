@@ -7,9 +7,10 @@ use super::authorization::Caller;
 use super::transactions::producer;
 use super::{Outcome, PartitionOp, Request, Shard, ShardOp, Step};
 use crate::interface::operation::Marker;
+use crate::interface::rpc::DECIDED_AT_TAG;
 use ::metadata::acl::Operation;
 use ::metadata::upgrade::TRANSACTIONS;
-use types::{ErrorCode, LeaderEpoch, PartitionIndex, TopicId};
+use types::{ErrorCode, LeaderEpoch, PartitionIndex, Timestamp, TopicId};
 use wire::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
 use wire::write_txn_markers_response::{
     WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
@@ -34,6 +35,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: WriteTxnMarkersRe
             commit: entry.transaction_result,
             coordinator_epoch: LeaderEpoch(entry.coordinator_epoch),
             bumped_epoch: entry.transaction_version >= 2,
+            decided_at: decided_at(entry),
         };
         for topic in &entry.topics {
             let shard_op = |index: &i32| {
@@ -68,4 +70,9 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: WriteTxnMarkersRe
         let markers = body.markers.into_iter().map(marker).collect();
         request.reply(&WriteTxnMarkersResponse { markers, ..Default::default() })
     })
+}
+
+fn decided_at(marker: &WritableTxnMarker) -> Option<Timestamp> {
+    let (_, bytes) = marker.unknown_tagged_fields.iter().find(|(tag, _)| *tag == DECIDED_AT_TAG)?;
+    Some(Timestamp(i64::from_be_bytes(bytes[..].try_into().ok()?)))
 }

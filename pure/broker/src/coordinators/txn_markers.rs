@@ -6,11 +6,11 @@ use crate::coordinators::Transactions;
 use crate::coordinators::host;
 use crate::coordinators::transactions::{Event, by_topic, find};
 use crate::interface::operation::{Marker, Outcome, PartitionOp, ShardOp};
-use crate::interface::rpc::{Rpc, RpcChannel, decode_result};
+use crate::interface::rpc::{DECIDED_AT_TAG, Rpc, RpcChannel, decode_result};
 use crate::replicas::Replicas;
 use coordinator::transaction::{Coordinator, MarkerRequest, NamedPartition, Next, Producer};
 use std::collections::{BTreeMap, BTreeSet};
-use types::{ErrorCode, Instant, NodeId, PartitionIndex, Text};
+use types::{ErrorCode, Instant, NodeId, PartitionIndex, Text, Timestamp};
 use wire::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
 use wire::{WriteTxnMarkersRequest, WriteTxnMarkersResponse};
 
@@ -32,6 +32,8 @@ pub(super) struct Markers {
 struct InFlight {
     /// With the partitions that have no marker yet.
     marking: MarkerRequest,
+    /// Set only in a cluster with a bucket.
+    decided_at: Option<Timestamp>,
     /// The number of nodes that have not responded.
     pending_nodes: usize,
 }
@@ -48,7 +50,9 @@ impl Transactions {
     pub(super) fn begin_marking(&mut self, context: &mut Context, replicas: &mut Replicas) {
         for (partition, marking) in self.host.take_effects() {
             let key = (partition, marking.id.clone());
-            self.markers.in_flight.insert(key.clone(), InFlight { marking, pending_nodes: 0 });
+            let coordinator = self.host.active(partition).filter(|_| context.image.has_used_bucket());
+            let decided_at = coordinator.and_then(|coordinator| coordinator.decided_at(&marking.id));
+            self.markers.in_flight.insert(key.clone(), InFlight { marking, decided_at, pending_nodes: 0 });
             self.mark(context, replicas, key);
         }
     }
@@ -65,7 +69,7 @@ impl Transactions {
 
     /// Sends a transaction's markers to the leaders of all partitions that have none yet.
     fn mark(&mut self, context: &mut Context, replicas: &mut Replicas, key: Key) {
-        let Some(InFlight { marking, pending_nodes }) = self.markers.in_flight.get_mut(&key) else {
+        let Some(InFlight { marking, decided_at, pending_nodes }) = self.markers.in_flight.get_mut(&key) else {
             return;
         };
         // The leader epoch can advance while the coordinator stays loaded. If another broker led in between and wrote
@@ -86,29 +90,24 @@ impl Transactions {
         if by_leader.is_empty() {
             return self.marked(context, replicas, &key, Vec::new());
         }
-        let marking = marking.clone();
+        let MarkerRequest { producer, commit, coordinator_epoch, bumped_epoch, .. } = *marking;
+        let marker = Marker { producer, commit, coordinator_epoch, bumped_epoch, decided_at: *decided_at };
         for (leader, places) in by_leader {
             match leader == context.node.id {
-                true => self.mark_here(context, &key, &marking, places),
-                false => self.mark_at(context, &key, &marking, leader, places),
+                true => self.mark_here(context, &key, marker, places),
+                false => self.mark_at(context, &key, marker, leader, places),
             }
         }
     }
 
-    fn mark_here(&mut self, context: &Context, key: &Key, marking: &MarkerRequest, places: Vec<NamedPartition>) {
-        let marker = Marker {
-            producer: marking.producer,
-            commit: marking.commit,
-            coordinator_epoch: marking.coordinator_epoch,
-            bumped_epoch: marking.bumped_epoch,
-        };
+    fn mark_here(&mut self, context: &Context, key: &Key, marker: Marker, places: Vec<NamedPartition>) {
         let by = context.now.at.plus_ms(TIMEOUT_MS);
         let shard_op = |place: &NamedPartition| match find(context, place) {
             Some(partition) => ShardOp::Partition { partition, op: PartitionOp::Mark { marker, by } },
             None => ShardOp::refused(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, String::new()),
         };
         let shard_ops = places.iter().map(shard_op).collect();
-        let (key, producer) = (key.clone(), marking.producer);
+        let (key, producer) = (key.clone(), marker.producer);
         let then = Box::new(move |it: &mut Transactions, context: &mut Context, replicas: &mut Replicas, outcomes| {
             let outcomes: Vec<Outcome> = outcomes;
             let codes = outcomes.into_iter().map(|outcome| match outcome {
@@ -124,12 +123,12 @@ impl Transactions {
         &mut self,
         context: &mut Context,
         key: &Key,
-        marking: &MarkerRequest,
+        marker: Marker,
         leader: NodeId,
         places: Vec<NamedPartition>,
     ) {
-        let (key, producer) = (key.clone(), marking.producer);
-        let request = request(marking, &places);
+        let (key, producer) = (key.clone(), marker.producer);
+        let request = request(marker, &places);
         let Some(to) = context.broker_address(leader) else {
             // The broker has just left, and its partitions are about to get another leader.
             if let Some(in_flight) = self.markers.in_flight.get_mut(&key) {
@@ -170,7 +169,7 @@ impl Transactions {
         key: &Key,
         results: Vec<(NamedPartition, ErrorCode)>,
     ) {
-        let Some(InFlight { marking, pending_nodes }) = self.markers.in_flight.get_mut(key) else {
+        let Some(InFlight { marking, pending_nodes, .. }) = self.markers.in_flight.get_mut(key) else {
             return;
         };
         // The partition can have a newer producer epoch only if this transaction has already ended there.
@@ -194,19 +193,22 @@ impl Transactions {
     }
 }
 
-fn request(marking: &MarkerRequest, places: &[NamedPartition]) -> WriteTxnMarkersRequest {
+fn request(marker: Marker, places: &[NamedPartition]) -> WriteTxnMarkersRequest {
     let topic = |(name, partition_indexes)| WritableTxnMarkerTopic { name, partition_indexes, ..Default::default() };
     let topics = by_topic(places).into_iter().map(topic).collect();
-    let marker = WritableTxnMarker {
-        producer_id: marking.producer.id.0,
-        producer_epoch: marking.producer.epoch.0,
-        transaction_result: marking.commit,
+    let mut entry = WritableTxnMarker {
+        producer_id: marker.producer.id.0,
+        producer_epoch: marker.producer.epoch.0,
+        transaction_result: marker.commit,
         topics,
-        coordinator_epoch: marking.coordinator_epoch.0,
-        transaction_version: if marking.bumped_epoch { 2 } else { 0 },
+        coordinator_epoch: marker.coordinator_epoch.0,
+        transaction_version: if marker.bumped_epoch { 2 } else { 0 },
         ..Default::default()
     };
-    WriteTxnMarkersRequest { markers: vec![marker], ..Default::default() }
+    if let Some(decided_at) = marker.decided_at {
+        entry.unknown_tagged_fields.push(DECIDED_AT_TAG, bytes::Bytes::copy_from_slice(&decided_at.0.to_be_bytes()));
+    }
+    WriteTxnMarkersRequest { markers: vec![entry], ..Default::default() }
 }
 
 fn results(response: WriteTxnMarkersResponse) -> Vec<(NamedPartition, ErrorCode)> {

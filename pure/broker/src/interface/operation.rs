@@ -160,6 +160,9 @@ pub struct Marker {
     /// The producer's epoch was bumped after the transaction, so the marker must not end a transaction of its own
     /// epoch.
     pub bumped_epoch: bool,
+    /// The timestamp that the transaction's markers share, so that a restore keeps all or none. Without it, each leader uses
+    /// its clock.
+    pub decided_at: Option<types::Timestamp>,
 }
 
 #[derive(Debug)]

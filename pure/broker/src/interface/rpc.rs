@@ -25,6 +25,8 @@ impl fmt::Display for Address {
 pub(crate) const FULL_TAG: u32 = 10_000;
 /// The tagged field of a fetched partition with the leader's purged offset. Apache Kafka ignores it.
 pub(crate) const PURGED_TAG: u32 = 10_001;
+/// The tagged field of a marker in WriteTxnMarkers with the time of the coordinator's decision. Apache Kafka ignores it.
+pub(crate) const DECIDED_AT_TAG: u32 = 10_002;
 
 /// Selects the connection to a node, so that slow requests do not delay urgent ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

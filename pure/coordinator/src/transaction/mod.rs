@@ -121,6 +121,13 @@ impl Coordinator {
         self.config = config;
     }
 
+    /// The time in the PrepareCommit or PrepareAbort record of a transaction that awaits its markers.
+    #[must_use]
+    pub fn decided_at(&self, id: &Text) -> Option<Timestamp> {
+        let metadata = &self.transactions.get(id)?.metadata;
+        metadata.state.is_decided().then_some(metadata.updated_at)
+    }
+
     /// Writes the record of a state change, which takes effect on replay.
     fn change(&mut self, out: &mut Decision, id: &Text, next: Metadata) {
         out.records.push(records::record(id, &next, self.config.version > 0));

@@ -69,6 +69,9 @@ pub(super) struct Metadata {
     pub bumps_epoch: bool,
 }
 
+/// An update time that is further ahead came from a wrong clock, and is discarded.
+const CLOCK_SKEW_MAX_MS: i64 = 15 * 60_000;
+
 fn next(epoch: ProducerEpoch) -> ProducerEpoch {
     ProducerEpoch(epoch.0.saturating_add(1))
 }
@@ -138,7 +141,7 @@ impl Metadata {
             state: State::Empty,
             partitions: BTreeSet::new(),
             started_at: Timestamp::NONE,
-            updated_at: now,
+            updated_at: self.next_update_time(now),
             bumps_epoch: false,
         })
     }
@@ -154,7 +157,7 @@ impl Metadata {
             state: State::Ongoing,
             partitions: self.partitions.union(partitions).cloned().collect(),
             started_at: if is_open { self.started_at } else { now },
-            updated_at: now,
+            updated_at: self.next_update_time(now),
             previous_id: self.producer.id,
             bumps_epoch,
             ..self.clone()
@@ -172,7 +175,7 @@ impl Metadata {
             next_id,
             state: if commit { State::PrepareCommit } else { State::PrepareAbort },
             started_at: if self.state == State::Ongoing { self.started_at } else { now },
-            updated_at: now,
+            updated_at: self.next_update_time(now),
             bumps_epoch,
             ..self.clone()
         }
@@ -195,6 +198,11 @@ impl Metadata {
         Metadata { producer: self.bumped(), last_epoch: self.producer.epoch, ..aborted }
     }
 
+    /// A restore orders transactions by the times of their decisions, so these do not follow a clock backwards.
+    fn next_update_time(&self, now: Timestamp) -> Timestamp {
+        if self.updated_at.0.saturating_sub(now.0) > CLOCK_SKEW_MAX_MS { now } else { now.max(self.updated_at) }
+    }
+
     fn bumped(&self) -> Producer {
         Producer { epoch: next(self.producer.epoch), ..self.producer }
     }
@@ -209,7 +217,7 @@ impl Metadata {
             last_epoch: if rotates { self.producer.epoch } else { self.last_epoch },
             state: if self.state == State::PrepareCommit { State::CompleteCommit } else { State::CompleteAbort },
             partitions: BTreeSet::new(),
-            updated_at: now,
+            updated_at: self.next_update_time(now),
             ..self.clone()
         }
     }

@@ -124,10 +124,11 @@ impl Replicas {
         by: Instant,
         to: ReplyTo,
     ) -> Option<Outcome> {
-        let Marker { producer, commit, coordinator_epoch, bumped_epoch } = marker;
+        let Marker { producer, commit, coordinator_epoch, bumped_epoch, decided_at } = marker;
         let replica = self.table.leader(partition)?;
         let end = EndTransaction { commit, coordinator_epoch: coordinator_epoch.0 };
-        let appended = match replica.end_transaction(context.now, (producer.id, producer.epoch), end, bumped_epoch) {
+        let end = (end, decided_at.unwrap_or(context.now.wall));
+        let appended = match replica.end_transaction_at(context.now, (producer.id, producer.epoch), end, bumped_epoch) {
             Ok(appended) => appended,
             Err(rejected) => {
                 self.note_refused(context, partition, &rejected);

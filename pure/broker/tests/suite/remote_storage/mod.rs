@@ -4,6 +4,7 @@ pub mod bucket;
 mod compaction;
 mod conflicts;
 pub mod fixture;
+mod markers;
 mod reads;
 mod restore;
 mod rules;
