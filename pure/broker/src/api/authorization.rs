@@ -50,7 +50,11 @@ const NEEDS: &[(ApiKey, Needs)] = &[
     // A client has no principal before it authenticates.
     (ApiKey::SaslHandshake, Nothing),
     (ApiKey::SaslAuthenticate, Nothing),
-    (ApiKey::CreateTopics, Each(&[(Create, TheCluster), (Create, Topic), (DescribeConfigs, Topic)])),
+    // Adopting records from the bucket requires Alter.
+    (
+        ApiKey::CreateTopics,
+        Each(&[(Create, TheCluster), (Create, Topic), (DescribeConfigs, Topic), (Alter, TheCluster)]),
+    ),
     (ApiKey::DeleteTopics, Each(&[(Delete, TheCluster), (Delete, Topic), (Describe, Topic)])),
     (ApiKey::DeleteRecords, Each(&[(Delete, Topic)])),
     (ApiKey::InitProducerId, Each(&[(Write, TransactionalId), (IdempotentWrite, TheCluster), (Write, Topic)])),

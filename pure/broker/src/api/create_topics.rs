@@ -7,7 +7,7 @@ use super::authorization::Caller;
 use super::{Outcome, Request, Shard, ShardOp, Step};
 use ::metadata::Refused;
 use ::metadata::acl::{Operation, ResourceType};
-use ::metadata::config::ConfigEntry;
+use ::metadata::config::{ConfigEntry, REMOTE_TOPIC_ID};
 use ::metadata::controller::{Command, CreatedTopic, NewTopic, Reply};
 use types::{ErrorCode, NodeId, PartitionIndex, Text};
 use wire::create_topics_request::CreatableTopic;
@@ -25,6 +25,14 @@ pub(crate) fn start(shard: &mut Shard, request: Request, mut body: CreateTopicsR
         });
     } else {
         body.topics.iter().for_each(|topic| caller.changes_topic(shard, Operation::Create, &topic.name));
+    }
+    // The records may be those of a deleted topic that the caller could not read.
+    let adopts = |topic: &CreatableTopic| topic.configs.iter().any(|config| config.name == REMOTE_TOPIC_ID);
+    if body.topics.iter().any(adopts)
+        && let Err(code) = caller.may_on_cluster(shard, Operation::Alter)
+    {
+        let denial = || Err(Refused::new(code, format!("{REMOTE_TOPIC_ID} requires ALTER on the cluster.")));
+        refused.extend(body.topics.extract_if(.., |topic| adopts(topic)).map(|topic| (topic.name, denial())));
     }
     let names: Vec<Text> = body.topics.iter().map(|topic| topic.name.clone()).collect();
     let topics = body.topics.into_iter().map(new_topic).collect();

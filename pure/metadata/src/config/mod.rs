@@ -35,6 +35,9 @@ pub const METADATA_HOME: &str = "vltava.metadata.home";
 /// Keeps a restored cluster from deleting what has expired since its backup.
 pub const RETENTION_PAUSED: &str = "vltava.log.retention.paused";
 
+/// Gives a new topic this id, and the records that the bucket holds under it. Only CreateTopics accepts it, and it is not stored.
+pub const REMOTE_TOPIC_ID: &str = "vltava.remote.topic.id";
+
 /// A default that differs from Kafka's, and why.
 #[derive(Clone, Copy, Debug)]
 pub struct OurDefault {

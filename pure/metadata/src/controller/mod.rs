@@ -5,6 +5,7 @@
 //! fails, the caller creates a new controller from the committed image.
 
 mod acls;
+mod adoption;
 mod brokers;
 mod command;
 mod configs;

@@ -1,8 +1,8 @@
 //! CreateTopics and automatic topic creation.
 
-use super::{CreatedTopic, NewTopic, config_changes, internal_replication, repeated};
+use super::{CreatedTopic, NewTopic, adoption, config_changes, internal_replication, repeated};
 use crate::api_error::refuse;
-use crate::config::{Overrides, Resource, Settings, replace, topic_entries};
+use crate::config::{Overrides, REMOTE_TOPIC_ID, Resource, Settings, replace, topic_entries};
 use crate::generated::{Record, TopicRecord};
 use crate::image::{Image, Partition};
 use crate::names::{self, collision_key};
@@ -29,6 +29,7 @@ pub(super) fn create(
         kafka,
         repeated: repeated(topics.iter().map(|topic| &topic.name)),
         taken: BTreeMap::new(),
+        ids: BTreeSet::new(),
         budget: PartitionBudget::default(),
         placer: Placer::new(image),
         records: Vec::new(),
@@ -155,6 +156,7 @@ struct Batch<'a> {
     repeated: BTreeSet<&'a Text>,
     /// The topics that this request creates, by their collision keys.
     taken: BTreeMap<Text, Text>,
+    ids: BTreeSet<TopicId>,
     budget: PartitionBudget,
     placer: Placer<'a>,
     records: Vec<Record>,
@@ -167,16 +169,27 @@ impl Batch<'_> {
         }
         self.check_name(&topic.name)?;
         let resource = Resource::topic(topic.name.detached());
-        let set = replace(self.settings, &resource, &given_configs(topic)?)?;
+        let mut given = given_configs(topic)?;
+        let adopted_id = given.extract_if(.., |(name, _)| *name == REMOTE_TOPIC_ID).find_map(|(_, id)| id);
+        let adopted_id = adopted_id.map(|id| self.given_id(&id)).transpose()?;
+        let set = replace(self.settings, &resource, &given)?;
+        if adopted_id.is_some() {
+            adoption::check_cluster(self.image, self.settings, self.kafka)?;
+            adoption::check_topic(self.settings, &topic.name, &set)?;
+        }
         let configs = config_changes(&resource, &Overrides::new(), &set);
         self.kafka.map_or(Ok(()), |kafka| kafka.check_configs(&resource, &Overrides::new(), &set))?;
         remote_storage::check_change(self.settings, self.kafka, &resource, (&Overrides::new(), &set))?;
         upgrade::check_topic(self.image, &topic.name)?;
         upgrade::check_records(self.image.finalized_level(), &configs)?;
-        let partitions = if topic.assignments.is_empty() { self.automatic(topic, rng)? } else { self.manual(topic)? };
+        let mut partitions =
+            if topic.assignments.is_empty() { self.automatic(topic, rng)? } else { self.manual(topic)? };
+        if adopted_id.is_some() {
+            partitions.iter_mut().for_each(adoption::begin_recovery);
+        }
         let replicas = partitions.first().map_or(0, |partition| partition.replicas.len());
         let created = CreatedTopic {
-            id: self.new_id(rng),
+            id: adopted_id.unwrap_or_else(|| self.new_id(rng)),
             partitions: i32::try_from(partitions.len()).expect("at most PARTITIONS_PER_TOPIC_MAX"),
             replication_factor: i16::try_from(replicas).unwrap_or(i16::MAX),
             configs: topic_entries(self.settings, &set),
@@ -193,6 +206,7 @@ impl Batch<'_> {
             replicas,
         ));
         self.taken.extend(collision_key(&topic.name).map(|key| (key, topic.name.clone())));
+        self.ids.insert(created.id);
         Ok(created)
     }
 
@@ -211,13 +225,24 @@ impl Batch<'_> {
         Ok(())
     }
 
+    fn given_id(&self, text: &str) -> Result<TopicId, Refused> {
+        match adoption::parse_id(text)? {
+            id if self.is_unused(id) => Ok(id),
+            id => refuse!(INVALID_CONFIG, "{REMOTE_TOPIC_ID}: another topic has the id {id}."),
+        }
+    }
+
     fn new_id(&self, rng: &mut Rng) -> TopicId {
         loop {
             let id = TopicId::random(rng);
-            if self.image.topic(id).is_none() {
+            if self.is_unused(id) {
                 return id;
             }
         }
+    }
+
+    fn is_unused(&self, id: TopicId) -> bool {
+        self.image.topic(id).is_none() && !self.ids.contains(&id)
     }
 
     fn automatic(&mut self, topic: &NewTopic, rng: &mut Rng) -> Result<Vec<Partition>, Refused> {

@@ -7,6 +7,7 @@ use crate::interface::operation::{ControllerOp, ShardOp};
 use crate::requests::calls::{Call, Until};
 use crate::requests::quotas::Client;
 use ::metadata::acl::{Operation, ResourceType};
+use ::metadata::config::REMOTE_TOPIC_ID;
 use ::metadata::controller::{NewTopic, Reply};
 use coordinator::group::streams::{HeartbeatReply, InternalTopic, StatusCode};
 use types::{ErrorCode, Text};
@@ -72,6 +73,10 @@ impl Creation {
 
 /// As in Kafka, no topic is created unless the caller may create all.
 fn authorize(shard: &Shard, caller: &Caller, topics: &[InternalTopic]) -> Result<(), String> {
+    // The controller would check this broker's permission for it, and not the caller's.
+    if topics.iter().any(|topic| topic.configs.iter().any(|(name, _)| *name == REMOTE_TOPIC_ID)) {
+        return Err(format!("A topology cannot set {REMOTE_TOPIC_ID}"));
+    }
     let names = topics.iter().map(|topic| &topic.name);
     if caller.runs(shard, Operation::Create) {
         names.for_each(|name| caller.changes_topic(shard, Operation::Create, name));

@@ -1,5 +1,6 @@
 //! Tiered storage and restore, over a bucket in memory.
 
+mod adoption;
 pub mod bucket;
 mod compaction;
 mod conflicts;
