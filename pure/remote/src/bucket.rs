@@ -15,6 +15,15 @@ pub trait Bucket: Send + Sync + 'static {
     fn get_range(&self, key: &str, range: Range<u64>, visit: &mut dyn FnMut(&[u8]) -> Result<()>) -> Result<()>;
     /// Visits the key and size of every object below `directory`, in any order.
     fn list(&self, directory: &str, visit: &mut dyn FnMut(&str, u64) -> ControlFlow<()>) -> Result<()>;
+    /// As `list`, for the objects whose whole keys are within `keys`.
+    fn list_range(&self, directory: &str, keys: Range<&str>, visit: &mut dyn FnMut(&str, u64)) -> Result<()> {
+        self.list(directory, &mut |key, size| {
+            if keys.start <= key && key < keys.end {
+                visit(key, size);
+            }
+            ControlFlow::Continue(())
+        })
+    }
     /// The names of the directories directly below `directory`; "" is the root.
     fn list_directories(&self, directory: &str) -> Result<Vec<String>>;
     /// A key that does not exist is no error.

@@ -1,6 +1,7 @@
 //! Checks at startup that the bucket exists, and that this node may list, write, read and delete its objects.
 
 use super::ObjectBucket;
+use super::errors::is_bucket_missing;
 use broker::remote::{Bucket, Error, ErrorKind, Result};
 use bytes::Bytes;
 use std::ops::ControlFlow;
@@ -11,7 +12,7 @@ const DIRECTORY: &str = "access-checks";
 /// How long a restart waits for a bucket that does not respond. A new node waits for the request's own error.
 const RESTART_WAIT_MAX: Duration = Duration::from_secs(5);
 
-/// A node that has run before starts during an outage too, because it has local records to serve.
+/// A node that has run before starts during an outage or without valid credentials too, because it has local records to serve.
 pub(crate) fn check_access(
     bucket: &Arc<ObjectBucket>,
     is_new: bool,
@@ -28,7 +29,7 @@ pub(crate) fn check_access(
     let result = if is_new { results.recv().ok() } else { results.recv_timeout(RESTART_WAIT_MAX).ok() };
     let (error, is_fatal) = match result.unwrap_or_else(|| Err(timed_out())) {
         Ok(Ok(())) => return Ok(()),
-        Err(error) => (error.clone(), is_new || error.kind == ErrorKind::Denied),
+        Err(error) => (error.clone(), is_new || is_bucket_missing(&error.message)),
         // The metadata, which is not loaded yet, may say that this cluster only reads.
         Ok(Err(error)) => (error, is_new),
     };

@@ -2,6 +2,7 @@
 //! connections.
 
 use super::Location;
+use super::errors::{cause, classify, is_beyond_end, is_bucket_missing};
 use broker::remote::{Bucket, Error, ErrorKind, Result};
 use bytes::Bytes;
 use futures_core::Stream;
@@ -11,14 +12,13 @@ use std::future::poll_fn;
 use std::ops::{ControlFlow, Range};
 use std::os::unix::fs::FileExt;
 use std::pin::Pin;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
 
-/// The most characters of a server's response that go into a message.
-const CAUSE_CHARS_MAX: usize = 600;
 /// A staging file of the directory back end that is this old belongs to a process that has died.
 const STAGING_AGE_MAX: Duration = Duration::from_secs(3600);
 const FILE_PIECE_BYTES: usize = 256 << 10;
@@ -48,7 +48,8 @@ pub(crate) struct Totals {
 }
 
 pub(crate) struct ObjectBucket {
-    store: Box<dyn ObjectStore>,
+    /// Built by the first request that can, so that an unreadable key file is an outage and does not prevent a start.
+    store: OnceLock<Box<dyn ObjectStore>>,
     pub location: Location,
     runtime: Handle,
     totals: [Totals; 4],
@@ -67,13 +68,17 @@ impl ObjectBucket {
             let _ = runtime.block_on(stopped);
         };
         std::thread::Builder::new().name("bucket".to_owned()).spawn(run).map_err(failed)?;
-        Ok(ObjectBucket {
-            store: location.connect()?,
-            location,
-            runtime: handle,
-            totals: Default::default(),
-            _stop: stop,
-        })
+        let store = if location.directory().is_some() { location.connect()?.into() } else { OnceLock::new() };
+        Ok(ObjectBucket { store, location, runtime: handle, totals: Default::default(), _stop: stop })
+    }
+
+    fn store(&self) -> object_store::Result<&dyn ObjectStore> {
+        if let Some(store) = self.store.get() {
+            return Ok(store.as_ref());
+        }
+        let unusable = |why: String| object_store::Error::Generic { store: "client", source: why.into() };
+        let store = self.location.connect().map_err(unusable)?;
+        Ok(self.store.get_or_init(|| store).as_ref())
     }
 
     pub fn totals(&self, operation: Operation) -> &Totals {
@@ -99,16 +104,37 @@ impl ObjectBucket {
         self.runtime.block_on(request).map_err(|error| {
             self.totals(operation).errors.fetch_add(1, Relaxed);
             let (cause, url) = (cause(&error), self.describe(key));
-            match classify(&error, &cause) {
-                // A missing bucket or endpoint looks the same as a missing object, except for the response's body.
-                ErrorKind::NotFound if operation == Operation::Get && !cause.contains("NoSuchBucket") => {
+            match classify(&error) {
+                ErrorKind::NotFound if operation == Operation::Get => {
                     Error { kind: ErrorKind::NotFound, message: format!("{url} does not exist") }
                 }
-                ErrorKind::NotFound => {
+                kind if kind == ErrorKind::NotFound || is_bucket_missing(&cause) => {
                     Error { kind: ErrorKind::Denied, message: format!("the bucket of {url} does not exist: {cause}") }
                 }
                 kind => Error { kind, message: format!("failed to {} {url}: {cause}", operation.name()) },
             }
+        })
+    }
+
+    /// Some servers ignore `after`.
+    fn list_after(
+        &self,
+        directory: &str,
+        after: Option<&str>,
+        visit: &mut dyn FnMut(&str, u64) -> ControlFlow<()>,
+    ) -> Result<()> {
+        self.request(Operation::List, directory, async {
+            let (store, prefix) = (self.store()?, self.path(directory)?);
+            let mut objects = match after {
+                Some(after) => store.list_with_offset(Some(&prefix), &self.path(after)?),
+                None => store.list(Some(&prefix)),
+            };
+            while let Some(object) = poll_fn(|context| objects.as_mut().poll_next(context)).await.transpose()? {
+                if visit(self.key(&object.location), object.size).is_break() {
+                    break;
+                }
+            }
+            Ok(())
         })
     }
 
@@ -136,14 +162,14 @@ impl ObjectBucket {
 impl Bucket for ObjectBucket {
     fn put(&self, key: &str, bytes: Bytes) -> Result<()> {
         let length = bytes.len() as u64;
-        self.request(Operation::Put, key, async { self.store.put(&self.path(key)?, bytes.into()).await })?;
+        self.request(Operation::Put, key, async { self.store()?.put(&self.path(key)?, bytes.into()).await })?;
         self.totals(Operation::Put).bytes.fetch_add(length, Relaxed);
         Ok(())
     }
 
     fn get(&self, key: &str, bytes_max: u64) -> Result<Bytes> {
         let bytes = self.request(Operation::Get, key, async {
-            let object = self.store.get(&self.path(key)?).await?;
+            let object = self.store()?.get(&self.path(key)?).await?;
             if object.meta.size > bytes_max { Ok(None) } else { object.bytes().await.map(Some) }
         })?;
         let too_large = || Error {
@@ -156,13 +182,17 @@ impl Bucket for ObjectBucket {
     }
 
     fn get_range(&self, key: &str, range: Range<u64>, visit: &mut dyn FnMut(&[u8]) -> Result<()>) -> Result<()> {
+        // HTTP cannot express an empty range.
+        if range.is_empty() {
+            return Ok(());
+        }
         let start = range.start;
         let mut visit = |piece: &[u8]| {
             self.totals(Operation::Get).bytes.fetch_add(piece.len() as u64, Relaxed);
             visit(piece)
         };
         self.request(Operation::Get, key, async {
-            match self.store.get_opts(&self.path(key)?, GetOptions::new().with_range(Some(range))).await {
+            match self.store()?.get_opts(&self.path(key)?, GetOptions::new().with_range(Some(range))).await {
                 Ok(object) => visit_body(object, &mut visit).await,
                 // Each back end has its own error for a range beyond the end.
                 Err(object_store::Error::Generic { source, .. }) if is_beyond_end(&source.to_string(), start) => {
@@ -174,20 +204,27 @@ impl Bucket for ObjectBucket {
     }
 
     fn list(&self, directory: &str, visit: &mut dyn FnMut(&str, u64) -> ControlFlow<()>) -> Result<()> {
-        self.request(Operation::List, directory, async {
-            let mut objects = self.store.list(Some(&self.path(directory)?));
-            while let Some(object) = poll_fn(|context| objects.as_mut().poll_next(context)).await.transpose()? {
-                if visit(self.key(&object.location), object.size).is_break() {
-                    break;
-                }
+        self.list_after(directory, None, visit)
+    }
+
+    fn list_range(&self, directory: &str, keys: Range<&str>, visit: &mut dyn FnMut(&str, u64)) -> Result<()> {
+        let (after, stop) =
+            if self.location.lists_in_order() { listing_bounds(directory, &keys) } else { (None, None) };
+        self.list_after(directory, after.as_deref(), &mut |key, size| {
+            if keys.start <= key && key < keys.end {
+                visit(key, size);
             }
-            Ok(())
+            if stop.as_deref().is_some_and(|stop| key >= stop) {
+                ControlFlow::Break(())
+            } else {
+                ControlFlow::Continue(())
+            }
         })
     }
 
     fn list_directories(&self, directory: &str) -> Result<Vec<String>> {
         let listed = self.request(Operation::List, directory, async {
-            self.store.list_with_delimiter(Some(&self.path(directory)?)).await
+            self.store()?.list_with_delimiter(Some(&self.path(directory)?)).await
         })?;
         Ok(listed.common_prefixes.iter().filter_map(|prefix| Some(prefix.filename()?.to_owned())).collect())
     }
@@ -199,10 +236,11 @@ impl Bucket for ObjectBucket {
         directories.into_iter().for_each(|directory| self.remove_abandoned_uploads(directory));
         let paths: Vec<_> = keys.iter().map(|key| self.path(key)).collect();
         self.request(Operation::Delete, first, async {
-            let mut deleted = self.store.delete_stream(Box::pin(Ready(paths.into_iter())));
+            let mut deleted = self.store()?.delete_stream(Box::pin(Ready(paths.into_iter())));
             while let Some(result) = poll_fn(|context| deleted.as_mut().poll_next(context)).await {
                 match result {
-                    Ok(_) | Err(object_store::Error::NotFound { .. }) => {}
+                    Ok(_) => {}
+                    Err(error) if classify(&error) == ErrorKind::NotFound => {}
                     Err(error) => return Err(error),
                 }
             }
@@ -213,6 +251,21 @@ impl Bucket for ObjectBucket {
     fn describe(&self, key: &str) -> String {
         format!("{}/{key}", self.location.url)
     }
+}
+
+/// The key after which an ordered listing of `keys` can start, and the one at which it can stop. Stores with real directories,
+/// such as Azure's hierarchical namespace, sort `/` before `-` and `.`, so the bounds are widened until they have none of these.
+fn listing_bounds(directory: &str, keys: &Range<&str>) -> (Option<String>, Option<String>) {
+    let prefix = if directory.is_empty() { String::new() } else { format!("{directory}/") };
+    let after = keys.start.strip_prefix(&prefix).and_then(|name| {
+        let stem = name.strip_suffix(|_: char| true)?.split(|letter| letter < '0').next()?;
+        (!stem.is_empty()).then(|| format!("{prefix}{stem}"))
+    });
+    let stop = keys.end.strip_prefix(&prefix).map(|name| match name.split_once(|letter| letter < '0') {
+        Some((stem, _)) => format!("{prefix}{stem}0"),
+        None => keys.end.to_owned(),
+    });
+    (after, stop)
 }
 
 /// The inner result is that of `visit`.
@@ -249,62 +302,5 @@ impl<I: Iterator + Unpin> Stream for Ready<I> {
 
     fn poll_next(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Option<I::Item>> {
         Poll::Ready(self.0.next())
-    }
-}
-
-fn is_beyond_end(message: &str, start: u64) -> bool {
-    message.contains("416 Range Not Satisfiable") || message.contains(&format!("range starting at {start}, but"))
-}
-
-/// The library classifies the errors of single objects, but not those of listings.
-fn classify(error: &object_store::Error, cause: &str) -> ErrorKind {
-    let has = |phrases: &[&str]| phrases.iter().any(|phrase| cause.contains(phrase));
-    match error {
-        object_store::Error::NotFound { .. } => ErrorKind::NotFound,
-        object_store::Error::PermissionDenied { .. } | object_store::Error::Unauthenticated { .. } => ErrorKind::Denied,
-        _ if has(&["404 Not Found"]) => ErrorKind::NotFound,
-        _ if has(&[
-            "400 Bad Request",
-            "401 Unauthorized",
-            "403 Forbidden",
-            "redirect without LOCATION",
-            "Permission denied",
-        ]) =>
-        {
-            ErrorKind::Denied
-        }
-        _ => ErrorKind::Unavailable,
-    }
-}
-
-/// One line, which ends with the innermost cause, such as a refused connection.
-fn cause(error: &object_store::Error) -> String {
-    let text = error.to_string();
-    let innermost =
-        std::iter::successors(std::error::Error::source(error), |error| error.source()).last().map(ToString::to_string);
-    let innermost = innermost.filter(|innermost| !text.contains(innermost)).map(|innermost| format!(": {innermost}"));
-    let text = without_error_document(&text).unwrap_or(text);
-    let shown: String =
-        text.chars().take(CAUSE_CHARS_MAX).chain(innermost.unwrap_or_default().chars().take(CAUSE_CHARS_MAX)).collect();
-    shown.split(char::is_control).collect::<Vec<_>>().join(" ")
-}
-
-/// Replaces the XML error document that ends `text` with its code and message.
-fn without_error_document(text: &str) -> Option<String> {
-    let (before, document) = text.split_once("<?xml").or_else(|| text.split_once("<Error>"))?;
-    let element = |name: &str| Some(document.split_once(&format!("<{name}>"))?.1.split_once('<')?.0);
-    Some(format!("{before}{}: {}", element("Code")?, element("Message").unwrap_or_default()))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::without_error_document;
-
-    #[test]
-    fn an_error_document_is_reduced_to_its_code_and_message() {
-        let text = "403 Forbidden: <?xml version=\"1.0\"?>\n<Error><Code>AccessDenied</Code><Message>No.</Message><HostId>1</HostId></Error>";
-        assert_eq!(without_error_document(text).as_deref(), Some("403 Forbidden: AccessDenied: No."));
-        assert_eq!(without_error_document("connection refused"), None);
-        assert_eq!(without_error_document("502: <?xml version=\"1.0\"?><html/>"), None);
     }
 }

@@ -1,14 +1,16 @@
 //! Parses `vltava.remote.storage.url` with its related settings, and builds the client of the object store.
 
+use super::timeouts::Timeouts;
 use broker::Settings;
-use object_store::aws::AmazonS3Builder;
-use object_store::azure::MicrosoftAzureBuilder;
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, AwsCredential};
+use object_store::azure::{AzureConfigKey, MicrosoftAzureBuilder};
 use object_store::gcp::GoogleCloudStorageBuilder;
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
-use object_store::{BackoffConfig, ObjectStore, RetryConfig};
+use object_store::{BackoffConfig, ObjectStore, RetryConfig, StaticCredentialProvider};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 const URL: &str = "vltava.remote.storage.url";
@@ -91,42 +93,73 @@ impl Location {
         created.map_err(|error| format!("{URL}: cannot create the directory {}: {error}", path.display()))
     }
 
+    /// S3's directory buckets (Express One Zone) and their access points list in any order, as file systems do.
+    pub fn lists_in_order(&self) -> bool {
+        match &self.service {
+            Service::S3 { bucket } => !is_directory_bucket(bucket),
+            Service::Google { .. } | Service::Azure { .. } => true,
+            Service::Directory(_) => false,
+        }
+    }
+
     /// Whatever is not set comes from the provider's usual environment variables.
     pub fn connect(&self) -> Result<Box<dyn ObjectStore>, String> {
-        let is_plain = self.endpoint.as_ref().is_some_and(|endpoint| endpoint.starts_with("http://"));
         let built: object_store::Result<Box<dyn ObjectStore>> = match &self.service {
-            Service::S3 { bucket } => {
-                let mut builder = AmazonS3Builder::from_env().with_bucket_name(bucket).with_retry(RETRY);
-                if let Some(endpoint) = &self.endpoint {
-                    builder = builder.with_endpoint(endpoint).with_allow_http(is_plain);
-                }
-                if let Some(region) = &self.region {
-                    builder = builder.with_region(region);
-                }
-                if let Some((id, secret)) = &self.keys {
-                    builder = builder.with_access_key_id(id).with_secret_access_key(secret);
-                }
-                builder.build().map(|store| Box::new(store) as _)
-            }
+            Service::S3 { bucket } => self.s3(bucket).build().map(|store| Box::new(store) as _),
             Service::Google { bucket } => {
                 let builder = GoogleCloudStorageBuilder::from_env().with_bucket_name(bucket).with_retry(RETRY);
-                builder.build().map(|store| Box::new(store) as _)
+                builder.with_http_connector(Timeouts::DEFAULT).build().map(|store| Box::new(store) as _)
             }
-            Service::Azure { container } => {
-                let mut builder = MicrosoftAzureBuilder::from_env().with_container_name(container).with_retry(RETRY);
-                if let Some(endpoint) = &self.endpoint {
-                    builder = builder.with_endpoint(endpoint.clone()).with_allow_http(is_plain);
-                }
-                if let Some((account, key)) = &self.keys {
-                    builder = builder.with_account(account).with_access_key(key);
-                }
-                builder.build().map(|store| Box::new(store) as _)
-            }
+            Service::Azure { container } => self.azure(container).build().map(|store| Box::new(store) as _),
             Service::Directory(path) => LocalFileSystem::new_with_prefix(path)
                 .map(|store| Box::new(store.with_fsync(true).with_automatic_cleanup(true)) as _),
         };
         built.map_err(|error| format!("cannot use {} ({URL}): {error}", self.url))
     }
+
+    /// The library ranks several variables above the plain endpoint and keys, so those are overridden too.
+    fn s3(&self, bucket: &str) -> AmazonS3Builder {
+        let mut builder = AmazonS3Builder::from_env().with_bucket_name(bucket);
+        if !is_directory_bucket(bucket) {
+            builder = builder.with_s3_express(false);
+        }
+        if let Some(endpoint) = &self.endpoint {
+            builder = builder.with_config(AmazonS3ConfigKey::S3Endpoint, endpoint).with_allow_http(is_plain(endpoint));
+            // In that style the library sends no bucket name of its own.
+            if !endpoint.contains(&format!("://{bucket}.")) {
+                builder = builder.with_virtual_hosted_style_request(false);
+            }
+        }
+        if let Some(region) = &self.region {
+            builder = builder.with_region(region);
+        }
+        if let Some((key_id, secret_key)) = self.keys.clone() {
+            let credentials = StaticCredentialProvider::new(AwsCredential { key_id, secret_key, token: None });
+            builder = builder.with_credentials(Arc::new(credentials)).with_skip_signature(false);
+        }
+        builder.with_retry(RETRY).with_http_connector(Timeouts::DEFAULT)
+    }
+
+    fn azure(&self, container: &str) -> MicrosoftAzureBuilder {
+        let mut builder = MicrosoftAzureBuilder::from_env().with_container_name(container);
+        if let Some(endpoint) = &self.endpoint {
+            builder =
+                builder.with_endpoint(endpoint.clone()).with_allow_http(is_plain(endpoint)).with_use_emulator(false);
+        }
+        if let Some((account, key)) = &self.keys {
+            builder = builder.with_account(account).with_access_key(key);
+            builder = builder.with_config(AzureConfigKey::CredentialType, "access_key").with_skip_signature(false);
+        }
+        builder.with_retry(RETRY).with_http_connector(Timeouts::DEFAULT)
+    }
+}
+
+fn is_plain(endpoint: &str) -> bool {
+    endpoint.starts_with("http://")
+}
+
+fn is_directory_bucket(bucket: &str) -> bool {
+    bucket.ends_with("--x-s3") || bucket.ends_with("--xa-s3")
 }
 
 /// The errors do not repeat the URL, which may have a password in it by mistake.

@@ -2,7 +2,11 @@
 
 mod access;
 mod bucket;
+mod errors;
 mod location;
+#[cfg(test)]
+mod tests;
+mod timeouts;
 
 pub(crate) use access::check_access;
 pub(crate) use bucket::{ObjectBucket, Operation, Totals};

@@ -69,7 +69,7 @@ fn a_failed_start_names_its_cause() {
             (serve.replace("key.id=", "key.id=other"), "InvalidAccessKeyId"),
             (serve.replace(&format!("s3://{BUCKET}"), "s3://absent"), "NoSuchBucket"),
         ];
-        let refuse_all = |cluster: &Cluster| {
+        let refuse_all = |cluster: &Cluster, mistakes: &[(String, &str)]| {
             mistakes.iter().try_for_each(|(command, cause)| {
                 let (has_started, output) = cluster.attempt(&format!("exec {command}"))?;
                 ensure(!has_started && output.contains(cause), format!("expected {cause}: {output}"))?;
@@ -79,18 +79,25 @@ fn a_failed_start_names_its_cause() {
                 )
             })
         };
-        refuse_all(cluster)?;
+        refuse_all(cluster, &mistakes)?;
         cluster.serve(1, &serve)?;
         cluster.wait_healthy()?;
         cluster.admin("vltava topic create rivers")?;
         cluster.admin("echo local | vltava produce rivers")?;
         cluster.stop_all()?;
-        refuse_all(cluster)?;
+        let (wrong_keys, missing_bucket) = mistakes.split_at(2);
+        refuse_all(cluster, missing_bucket)?;
+        for (command, cause) in wrong_keys {
+            cluster.serve(1, command)?;
+            cluster.wait_log(1, cause)?;
+            cluster.wait_output("vltava consume rivers --from-beginning --exit-at-end", "local")?;
+            cluster.kill(1)?;
+        }
 
         // An outage stops only a new node.
         minio.kill();
         cluster.refuse(&format!("exec {}", serve.replace("data/1", "data/new")), "cannot use the bucket")?;
-        cluster.start(1)?;
+        cluster.serve(1, &serve)?;
         cluster.wait_output("vltava consume rivers --from-beginning --exit-at-end", "local")
     });
 }
