@@ -121,6 +121,8 @@ pub(crate) enum Deadline {
     Remote,
     /// The active controller backs up the metadata.
     Backup,
+    /// A shutdown checks whether the uploads are complete.
+    FlushUploads,
     /// The periodic health check.
     Health,
 }
@@ -217,8 +219,20 @@ impl Context {
             cache_bytes: settings.unsigned("vltava.remote.cache.bytes"),
             is_read_only: self.is_bucket_read_only() || !self.image.has_used_bucket(),
             expects_backup: self.image.has_used_bucket(),
+            backup_offset: self.image.backed_up_offset().unwrap_or(0),
+            grace_ms: if settings.values.pauses_retention() {
+                u64::MAX
+            } else {
+                self.image.deletion_grace_ms(&settings.values)
+            },
+            expects_manifests: self.awaits_confirmation(),
             skips_uploaded: settings.values.boolean("follower.fetch.last.tiered.offset.enable"),
         }
+    }
+
+    /// Whether the cluster was restored, and the operator has not resumed retention yet.
+    pub fn awaits_confirmation(&self) -> bool {
+        self.settings.values.pauses_retention() && self.image.forks().next().is_some()
     }
 
     pub fn is_bucket_read_only(&self) -> bool {

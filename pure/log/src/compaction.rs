@@ -81,7 +81,7 @@ impl<D: Disk> Log<D> {
         if self.is_cleaning_due(now.wall, first_dirty, self.first_uncleanable(now.wall, first_dirty)) {
             return Some(earliest.max(now.at));
         }
-        let (min_lag_ms, max_lag_ms) = (self.config.min_compaction_lag_ms, self.config.max_compaction_lag_ms);
+        let (min_lag_ms, max_lag_ms) = (self.min_compaction_lag_ms(), self.config.max_compaction_lag_ms);
         let sealed = &self.segments[..self.segments.len() - 1];
         let deadlines = sealed.iter().filter(|segment| segment.base >= first_dirty).flat_map(|segment| {
             let old_enough = min_lag_ms.checked_sub(1).and_then(|ms| older_than(now, segment.newest_time(), ms));
@@ -90,12 +90,19 @@ impl<D: Disk> Log<D> {
         deadlines.flatten().min()
     }
 
+    fn min_compaction_lag_ms(&self) -> u64 {
+        let has_transactions = || self.producers.iter().any(|(_, producer)| producer.coordinator_epoch >= 0);
+        let for_restore =
+            self.remote.as_ref().map(|it| it.transaction_lag_ms).filter(|ms| *ms > 0 && has_transactions());
+        self.config.min_compaction_lag_ms.max(for_restore.unwrap_or(0).min(self.config.max_compaction_lag_ms))
+    }
+
     /// The first uncleanable segment: the active one, one with records at or above the last stable offset, or one with
     /// records younger than `min.compaction.lag.ms`.
     fn first_uncleanable(&self, now: Timestamp, first_dirty: Offset) -> Offset {
         let stable =
             self.producers.first_unstable().map_or(self.high_watermark, |first| first.min(self.high_watermark));
-        let lag = i64::try_from(self.config.min_compaction_lag_ms).unwrap_or(i64::MAX);
+        let lag = i64::try_from(self.min_compaction_lag_ms()).unwrap_or(i64::MAX);
         let last = self.segments.len() - 1;
         for (at, segment) in self.segments.iter().enumerate() {
             let end = self.segments.get(at + 1).map_or(self.end, |next| next.base);

@@ -1,11 +1,11 @@
 //! Describes a run of local batches for upload: their chunks, checksums, leader epochs, aborted transactions and producers.
 
 use crate::epochs::Epochs;
-use crate::producers::{Producers, read_marker};
+use crate::producers::{Completed, Producers, read_marker};
 use crate::segment::log_path;
-use crate::{AbortedRange, Disk, DiskFile, Error, Log, Range, producer_snapshot, txn_index};
-use record::{Batches, HEADER_BYTES, Header};
-use types::{LeaderEpoch, Offset, Timestamp};
+use crate::{AbortedRange, Disk, DiskFile, Error, Log, Producer, Range, producer_snapshot, txn_index};
+use record::{Batches, EndTransaction, HEADER_BYTES, Header};
+use types::{LeaderEpoch, Offset, ProducerId, Timestamp};
 
 /// A job that reads batches of one segment. It holds the file open, so retention and compaction can continue.
 #[derive(Debug)]
@@ -49,6 +49,41 @@ pub struct Exported<F> {
     pub fingerprint: Option<u32>,
     /// Compaction has removed a record of the range.
     pub has_gaps: bool,
+    /// The largest timestamp of a transaction marker, or `NONE`.
+    pub newest_marker: Timestamp,
+}
+
+/// The producer state along a run of batches that are not in a log.
+pub struct ProducerReplay(Producers);
+
+impl ProducerReplay {
+    /// `snapshot` is the state before the first batch, or empty.
+    #[must_use]
+    pub fn new(snapshot: &[u8]) -> ProducerReplay {
+        ProducerReplay(producer_snapshot::decode(snapshot.to_vec()).unwrap_or_default())
+    }
+
+    /// If the batch ends a transaction, returns its marker and its offsets.
+    pub fn apply(&mut self, header: &Header, batch: &[u8]) -> Option<(EndTransaction, AbortedRange)> {
+        if !header.attributes.is_control() {
+            self.0.note(header);
+            return None;
+        }
+        let marker = read_marker(batch).filter(|_| header.has_producer())?;
+        let Completed { producer_id, first_offset, last_offset, .. } = self.0.note_marker(header, marker)?;
+        self.0.set_high_watermark(header.next_offset());
+        Some((marker, AbortedRange { producer_id, first_offset, last_offset }))
+    }
+
+    /// The open transactions, each with its first offset.
+    pub fn open(&self) -> impl Iterator<Item = (ProducerId, Offset, &Producer)> {
+        self.0.iter().filter_map(|(id, producer)| Some((id, producer.transaction_start?, producer)))
+    }
+
+    #[must_use]
+    pub fn snapshot(&self) -> Vec<u8> {
+        producer_snapshot::encode(&self.0)
+    }
 }
 
 /// A batch's checksum, unless compaction has rewritten it. Every replica that has the batch intact gets the same value.
@@ -97,16 +132,19 @@ impl<D: Disk> Log<D> {
 impl<F: DiskFile> Export<F> {
     /// Verifies every batch. `producers` is the snapshot before the first one, or empty if there is none.
     pub fn run(self, producers: &[u8], chunk_bytes: u32) -> Result<Exported<F>, Error> {
-        let mut producers = producer_snapshot::decode(producers.to_vec()).unwrap_or_default();
+        let mut producers = ProducerReplay::new(producers);
         let (mut chunks, mut epochs, mut last) = (Vec::new(), Vec::new(), None);
         let (mut position, mut buffer) = (self.positions.start, Vec::new());
         let (mut next, mut has_gaps) = (self.from, false);
-        let mut stray_epoch = None;
+        let (mut stray_epoch, mut newest_marker) = (None, Timestamp::NONE);
         while self.read_chunk(position, chunk_bytes, &mut buffer)? {
             let chunk = self.summarize(position, &buffer, &mut producers, &mut epochs)?;
             for (header, _) in Batches::new(&buffer).map_while(Result::ok) {
                 self.check_unprotected(position, last.as_ref(), &header, &mut stray_epoch)?;
                 has_gaps |= header.base_offset > next || !has_all_records(&header);
+                if header.attributes.is_control() {
+                    newest_marker = newest_marker.max(header.max_timestamp);
+                }
                 (next, last) = (header.next_offset(), Some(header));
             }
             position += u64::from(chunk.bytes);
@@ -118,8 +156,8 @@ impl<F: DiskFile> Export<F> {
         if chunks.is_empty() {
             return Err(self.corrupt(position, "the batch is incomplete".to_owned()));
         }
-        producers.expire(self.now, self.producer_id_expiration_ms);
-        let producers = producer_snapshot::encode(&producers);
+        producers.0.expire(self.now, self.producer_id_expiration_ms);
+        let producers = producers.snapshot();
         Ok(Exported {
             file: self.file,
             position: self.positions.start,
@@ -129,6 +167,7 @@ impl<F: DiskFile> Export<F> {
             producers,
             fingerprint: last.as_ref().and_then(fingerprint),
             has_gaps,
+            newest_marker,
         })
     }
 
@@ -180,7 +219,7 @@ impl<F: DiskFile> Export<F> {
         &self,
         position: u64,
         buffer: &[u8],
-        producers: &mut Producers,
+        producers: &mut ProducerReplay,
         epochs: &mut Vec<(LeaderEpoch, Offset)>,
     ) -> Result<ChunkSummary, Error> {
         let (mut end, mut max_timestamp, mut bytes) = (Offset::NONE, Timestamp::NONE, 0);
@@ -191,15 +230,10 @@ impl<F: DiskFile> Export<F> {
             if epochs.last().is_none_or(|(epoch, _)| *epoch < header.leader_epoch) {
                 epochs.push((header.leader_epoch, header.base_offset));
             }
-            if !header.attributes.is_control() {
-                producers.note(&header);
-            } else if let Some(marker) = read_marker(batch).filter(|_| header.has_producer()) {
-                producers.note_marker(&header, marker);
-            }
+            producers.apply(&header, batch);
             (end, max_timestamp, bytes) =
                 (header.next_offset(), max_timestamp.max(header.max_timestamp), bytes + batch.len());
         }
-        producers.set_high_watermark(end);
         let crc = record::crc32c(&buffer[..bytes]);
         Ok(ChunkSummary { end, bytes: u32::try_from(bytes).expect("a segment is below 4 GiB"), max_timestamp, crc })
     }

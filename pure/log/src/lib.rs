@@ -60,7 +60,7 @@ pub use discard::{Discard, Reason, Resume, Span};
 pub use disk::{Disk, DiskError, DiskFile, DiskResult, ErrorKind, Open, Space};
 pub use dyn_disk::{DynDisk, DynFile};
 pub use error::Error;
-pub use export::{ChunkSummary, Export, Exported, fingerprint};
+pub use export::{ChunkSummary, Export, Exported, ProducerReplay, fingerprint};
 pub use job::{Job, JobDone, RemoveJob};
 pub use legacy::has_legacy_messages;
 pub use log::{Identity, Log};

@@ -14,6 +14,10 @@ pub(crate) struct RemoteState<F> {
     pub marker: Option<Offset>,
     /// Everything below is durably recorded in remote storage.
     uploaded: Offset,
+    /// Local retention keeps the segments from here on, although they are uploaded.
+    pub unverified_from: Option<Offset>,
+    /// The least compaction lag while the log has transactional producers.
+    pub transaction_lag_ms: u64,
     /// Compaction keeps the tombstones and transaction markers from here on.
     pub tombstones_from: Option<Offset>,
     pub has_begun_recall: bool,
@@ -85,6 +89,18 @@ impl<D: Disk> Log<D> {
         }
     }
 
+    /// Limits local retention further, to the segments whose objects were found intact.
+    pub fn set_verified_offset(&mut self, offset: Offset) {
+        self.remote_state().unverified_from = Some(offset);
+    }
+
+    /// A restore rolls back the newest transactions, and then needs the values that they replaced.
+    pub fn delay_compaction_of_transactions(&mut self, ms: u64) {
+        if ms > 0 || self.remote.is_some() {
+            self.remote_state().transaction_lag_ms = ms;
+        }
+    }
+
     /// A power loss can destroy the leader epoch checkpoint, and recovery finds only the epochs of local records.
     #[must_use]
     pub fn lacks_remote_epochs(&self) -> bool {
@@ -150,6 +166,8 @@ impl<D: Disk> Log<D> {
             Box::new(RemoteState {
                 marker: None,
                 uploaded: Offset::ZERO,
+                unverified_from: None,
+                transaction_lag_ms: 0,
                 tombstones_from: None,
                 has_begun_recall: false,
                 chunks: BTreeMap::new(),

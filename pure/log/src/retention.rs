@@ -2,8 +2,17 @@
 
 use crate::discard::Permit;
 use crate::maintenance::older_than;
+use crate::segment::Segment;
 use crate::{Disk, Error, Job, Log, Open, Reason, RemoveJob, Span, names};
 use types::{Instant, Now, Offset, Timestamp};
+
+/// The time from which a segment's age counts.
+type AgedFrom<F> = fn(&Segment<F>) -> Timestamp;
+
+/// Local retention loses no record, so a timestamp in the future must not hold it back.
+fn local_time<F: crate::DiskFile>(segment: &Segment<F>) -> Timestamp {
+    segment.newest_time().min(segment.changed)
+}
 
 impl<D: Disk> Log<D> {
     /// Deletes the oldest segments that are no longer retained.
@@ -59,11 +68,15 @@ impl<D: Disk> Log<D> {
         if now.at < self.retention_paused_until() {
             return self.end_of_pause().filter(|_| self.size_bytes() > 0);
         }
-        let limits = [self.total_retention_ms(), self.local_retention().0];
         let first_used = self.segments.iter().position(|segment| segment.bytes > 0);
         let candidates = &self.segments[..first_used.map_or(self.segments.len() - 1, |at| at + 1)];
-        let deadline = |ms| candidates.iter().filter_map(|segment| older_than(now, segment.newest_time(), ms)).min();
-        limits.into_iter().flatten().filter_map(deadline).min()
+        let deadline = |ms: Option<u64>, time: AgedFrom<D::File>| {
+            candidates.iter().filter_map(|segment| older_than(now, time(segment), ms?)).min()
+        };
+        [deadline(self.total_retention_ms(), Segment::newest_time), deadline(self.local_retention().0, local_time)]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     /// `None` if retention is paused until further notice.
@@ -86,12 +99,30 @@ impl<D: Disk> Log<D> {
     fn past_local_retention(&self, now: Timestamp) -> usize {
         match self.local_retention() {
             (None, None) => 0,
-            (ms, bytes) => self.past_limits(now, ms.map(|ms| (ms, self.end)), bytes),
+            (ms, bytes) => self.past_limits(now, ms.map(|ms| (ms, self.end, local_time as AgedFrom<D::File>)), bytes),
         }
     }
 
-    /// How many of those are sealed, durable and uploaded.
     fn offloadable(&self, now: Now) -> usize {
+        let unverified = self.remote.as_ref().and_then(|remote| remote.unverified_from);
+        let ends = self.segments[1..].iter().take(self.uploaded_past_retention(now));
+        ends.take_while(|next| unverified.is_none_or(|from| next.base <= from)).count()
+    }
+
+    /// The offsets that local retention deletes once their objects are verified: one segment, or up to about `bytes_max`.
+    #[must_use]
+    pub fn offsets_to_offload(&self, now: Now, bytes_max: u64) -> std::ops::Range<Offset> {
+        let mut bytes = 0;
+        let count = self.segments[..self.uploaded_past_retention(now)].iter().take_while(|segment| {
+            let fits = bytes < bytes_max;
+            bytes += u64::from(segment.bytes);
+            fits
+        });
+        self.local_start_offset()..self.segments[count.count()].base
+    }
+
+    /// How many segments past local retention are sealed, durable and uploaded.
+    fn uploaded_past_retention(&self, now: Now) -> usize {
         if now.at < self.retention_paused_until() {
             return 0;
         }
@@ -118,13 +149,18 @@ impl<D: Disk> Log<D> {
         let expires_below = if self.gate.peers.has_other_leader { self.start } else { self.end };
         self.past_limits(
             now.wall,
-            self.total_retention_ms().map(|ms| (ms, expires_below)),
+            self.total_retention_ms().map(|ms| (ms, expires_below, Segment::newest_time as AgedFrom<D::File>)),
             self.config.retention_bytes.filter(|_| self.config.cleanup.delete),
         )
     }
 
     /// `retention_ms` applies below its offset.
-    fn past_limits(&self, now: Timestamp, retention_ms: Option<(u64, Offset)>, retention_bytes: Option<u64>) -> usize {
+    fn past_limits(
+        &self,
+        now: Timestamp,
+        retention_ms: Option<(u64, Offset, AgedFrom<D::File>)>,
+        retention_bytes: Option<u64>,
+    ) -> usize {
         let mut excess = retention_bytes.and_then(|bytes| self.size_bytes().checked_sub(bytes));
         let mut count = 0;
         for (at, segment) in self.segments.iter().enumerate() {
@@ -133,8 +169,8 @@ impl<D: Disk> Log<D> {
             if (active && segment.bytes == 0) || end > self.high_watermark {
                 break;
             }
-            let age = u64::try_from(now.0.saturating_sub(segment.newest_time().0)).unwrap_or(0);
-            let expired = retention_ms.is_some_and(|(ms, below)| age > ms && end <= below);
+            let age = |time: AgedFrom<D::File>| u64::try_from(now.0.saturating_sub(time(segment).0)).unwrap_or(0);
+            let expired = retention_ms.is_some_and(|(ms, below, time)| age(time) > ms && end <= below);
             excess = excess.and_then(|excess| excess.checked_sub(u64::from(segment.bytes)));
             let below_start = !active && end <= self.start;
             if expired || excess.is_some() || below_start {

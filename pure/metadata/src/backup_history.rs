@@ -15,6 +15,8 @@ const WRITERS: &str = "vltava.remote.writers";
 const WRITERS_MAX: usize = 16;
 /// The controller whose backups fail. Brokers report it, because clients and `vltava doctor` may not reach that node.
 const FAILING: &str = "vltava.remote.backup.failing";
+/// The offset of a backup that the latest writer has completed.
+const BACKED_UP: &str = "vltava.remote.backed.up";
 /// Followed by a number from 0: the last metadata offset that each recovery or restore knew of its predecessor.
 const FORKED_AT: &str = "vltava.remote.forked.at";
 /// How far the metadata offsets skip ahead at such a fork.
@@ -61,6 +63,19 @@ impl Image {
     #[must_use]
     pub fn lacks_backup_writer(&self, controller: Option<NodeId>) -> bool {
         self.backup_writer().is_none() || controller.is_some_and(|id| self.is_kafka_controller(id))
+    }
+
+    /// A bucket whose backups are all below this offset is another one, or an older copy.
+    #[must_use]
+    pub fn backed_up_offset(&self) -> Option<i64> {
+        cluster_state::get_long(self, BACKED_UP)
+    }
+
+    /// Whether the current writer has completed a backup.
+    #[must_use]
+    pub fn has_current_backup(&self) -> bool {
+        let ended = self.writers().map(|writer| writer.last_offset).filter(|offset| *offset < i64::MAX).max();
+        self.backup_writer().is_some() && self.backed_up_offset() > ended
     }
 
     /// The controller whose backups have failed, until any controller has written one.
@@ -123,7 +138,12 @@ pub(crate) fn claim(image: &Image, settings: &Settings, claim: Claim) -> Vec<Rec
         number + WRITERS_MAX >= writers.len() || newest.is_some_and(|backup| backup.writer == writer.id)
     };
     let record = writers_record(writers.iter().enumerate().filter(is_kept).map(|(_, writer)| *writer));
-    remote_storage::protect(image, settings).filter(|_| !is_owned).into_iter().chain([record]).collect()
+    remote_storage::protect(image, settings)
+        .filter(|_| !is_owned)
+        .into_iter()
+        .chain([record])
+        .chain(remote_storage::default_grace_record(image))
+        .collect()
 }
 
 /// For metadata that continues from a copy that ends at `offset`. A newer backup in the bucket is then not this
@@ -144,6 +164,38 @@ fn writers_record(writers: impl Iterator<Item = Writer>) -> Record {
 
 pub(crate) fn failing_record(image: &Image, node: Option<NodeId>) -> Option<Record> {
     (image.failing_backup_node() != node).then(|| cluster_state::long_record(FAILING, node.map(|node| node.0.into())))
+}
+
+/// Only a writer's first backup is recorded, because each record causes another.
+pub(crate) fn backed_up_record(image: &Image, offset: i64) -> Option<Record> {
+    (!image.has_current_backup() && image.backed_up_offset() != Some(offset))
+        .then(|| cluster_state::long_record(BACKED_UP, Some(offset)))
+}
+
+/// An operator who makes the bucket writable accepts it as it is, even without the earlier backups.
+pub(crate) fn acceptance_record(image: &Image, records: &[Record]) -> Option<Record> {
+    let enables = |record: &Record| matches!(record, Record::Config(config) if config.name == remote_storage::READ_ONLY && !config.value.as_deref().is_some_and(remote_storage::is_true));
+    (records.iter().any(enables) && image.backed_up_offset().is_some())
+        .then(|| cluster_state::long_record(BACKED_UP, None))
+}
+
+/// For a restore of `image` from a bucket whose newest backup is at `newest`: all metadata in between is lost.
+#[must_use]
+pub fn fork_records(image: &Image, newest: i64) -> Vec<Record> {
+    let offsets = std::iter::successors(Some(image.offset), |at| {
+        (*at < newest).then(|| at.saturating_add(FORK_OFFSETS - 1).min(newest))
+    });
+    offsets
+        .zip(image.forks().count()..)
+        .map(|(offset, number)| cluster_state::long_record(&format!("{FORKED_AT}.{number}"), Some(offset)))
+        .collect()
+}
+
+/// Makes the backup that a restore writes the restored cluster's own.
+#[must_use]
+pub fn restored_records(image: &Image, backup: BackupId) -> [Record; 2] {
+    let writers = ended_writers(image, image.offset).chain([Writer { id: backup.writer, last_offset: backup.offset }]);
+    [writers_record(writers), cluster_state::long_record(BACKED_UP, Some(backup.offset))]
 }
 
 /// Records that the metadata after `offset` is lost, so that the objects of topics created then are never deleted.

@@ -9,10 +9,14 @@ use types::Text;
 
 pub const URL: &str = "vltava.remote.storage.url";
 pub const READ_ONLY: &str = "vltava.remote.read.only";
+pub const GRACE: &str = "vltava.remote.deletion.grace.ms";
 pub const ENABLE: &str = "remote.storage.enable";
 
 /// Set while the cluster has tiered topics that Vltava tiered. Without it, they are those of a Kafka plugin.
 const TIERED: &str = "vltava.remote.tiered";
+/// The grace period without a setting. It is stored at the first use of the bucket, so that an upgrade does not change it.
+const DEFAULT_GRACE: &str = "vltava.remote.default.grace.ms";
+const DEFAULT_GRACE_MS: i64 = 86_400_000;
 /// Set permanently in a cluster that was restored alongside its source.
 const BORROWED: &str = "vltava.remote.borrowed";
 
@@ -49,6 +53,13 @@ impl Image {
         self.require(upgrade::REMOTE_STORAGE).is_ok() && (!is_mixed || self.owns_tiered_topics())
     }
 
+    /// How long objects stay after their records were removed.
+    #[must_use]
+    pub fn deletion_grace_ms(&self, settings: &Settings) -> u64 {
+        let default = || cluster_state::get_long(self, DEFAULT_GRACE).map_or(0, i64::unsigned_abs);
+        u64::try_from(settings.i64(GRACE)).unwrap_or_else(|_| default())
+    }
+
     /// Whether the bucket belongs to the cluster from which this one was restored.
     #[must_use]
     pub fn borrows_bucket(&self) -> bool {
@@ -70,6 +81,11 @@ pub(crate) fn mentions(record: &Bytes, name: &str) -> bool {
 #[must_use]
 pub fn borrowed_record() -> Record {
     cluster_state::record(BORROWED, Some(1))
+}
+
+pub(crate) fn default_grace_record(image: &Image) -> Option<Record> {
+    let is_new = !image.has_used_bucket() && image.require(upgrade::RESTORE_POINTS).is_ok();
+    is_new.then(|| cluster_state::long_record(DEFAULT_GRACE, Some(DEFAULT_GRACE_MS)))
 }
 
 /// Keeps `owns_tiered_topics` in step with the records that led from `before` to `after`.

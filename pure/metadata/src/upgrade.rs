@@ -66,6 +66,8 @@ pub const DIRECTORY_STATE: Capability = Capability { name: "the state file of lo
 pub const ZOOKEEPER_CONTINUATIONS: Capability = Capability { name: "continuation frames", level: 4 };
 /// Older releases neither report their logs nor serve repairs, and would elect a replica without a comparison.
 pub const REPLICA_REPAIR: Capability = Capability { name: "the comparison and repair of replicas", level: 4 };
+/// Older releases neither report their uploads nor keep objects for a grace period.
+pub const RESTORE_POINTS: Capability = Capability { name: "restore points and undeleting", level: 4 };
 const KAFKA_4_4_METADATA: Capability = Capability { name: "a metadata.version above 30", level: 3 };
 const KAFKA_RECORDS: Capability = Capability { name: "this metadata record", level: SECOND_RELEASE };
 
@@ -98,6 +100,7 @@ const CONFIGS: &[Capability] = &[
     Capability { name: "streams.rack.aware.assignment.tags", level: 3 },
     Capability { name: "streams.task.offset.interval.ms", level: 3 },
     Capability { name: crate::config::RETENTION_PAUSED, level: 4 },
+    Capability { name: remote_storage::GRACE, level: 4 },
     Capability { name: "vltava.log.scrub.bytes.per.second", level: 4 },
     Capability { name: "vltava.log.scrub.interval.ms", level: 4 },
 ];

@@ -4,14 +4,19 @@
 
 use crate::bucket::delete_where;
 use crate::document::{self, Writer};
-use crate::{Bucket, Error, ErrorKind, Result, keys};
+use crate::{Bucket, Error, ErrorKind, Inventory, Result, age_ms, keys};
 use bytes::Bytes;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use types::{Timestamp, TopicId};
 
 const BYTES_MAX: u64 = 4 << 30;
 /// Older backups are kept in case the newest one is damaged.
 const BACKUPS_KEPT: usize = 3;
+/// Besides those, this many restore points are spread over the grace period.
+const POINTS_KEPT: u64 = 24;
+/// Their distance while retention is paused.
+const PAUSED_POINT_MS: u64 = 3_600_000;
 
 /// The cluster's metadata at an offset of its log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -20,6 +25,7 @@ pub struct Backup {
     pub created_at: Timestamp,
     /// The records of a KRaft snapshot.
     pub records: Vec<Bytes>,
+    pub inventory: Inventory,
 }
 
 impl Backup {
@@ -28,6 +34,7 @@ impl Backup {
         let mut out = Writer::default();
         out.line(format_args!("taken {} {}", self.offset, self.created_at.0));
         self.records.iter().for_each(|record| out.binary("record", record));
+        self.inventory.encode(&mut out);
         out.finish("metadata")
     }
 
@@ -38,7 +45,7 @@ impl Backup {
             match name {
                 "taken" => (backup.offset, backup.created_at) = (fields.next()?, Timestamp(fields.next()?)),
                 "record" => backup.records.push(fields.binary()?),
-                _ => {}
+                _ => backup.inventory.decode(name, fields)?,
             }
             Ok(())
         })?;
@@ -58,16 +65,69 @@ impl Backup {
         writer: i64,
         supersedes: &dyn Fn(i64) -> bool,
     ) -> Result<i64> {
-        let key = format!("{}/{:020}-{}-{writer}.metadata", directory(cluster_id), self.offset, self.created_at.0);
-        bucket.put(&key, self.encode())?;
+        let key = self.put(bucket, cluster_id, writer)?;
         let all = backups(bucket, cluster_id)?;
-        let own = all.iter().filter(|(offset, other)| *other <= key && supersedes(*offset));
-        let older: Vec<String> = own.skip(BACKUPS_KEPT).map(|(_, key)| key.clone()).collect();
-        if !older.is_empty() {
-            bucket.delete(&older)?;
-        }
+        prune(bucket, &all, &key, 0, supersedes)?;
         Ok(all.first().map_or(self.offset, |(offset, _)| *offset))
     }
+
+    /// Returns its key.
+    pub fn put(&self, bucket: &dyn Bucket, cluster_id: &str, writer: i64) -> Result<String> {
+        let key = format!("{}/{:020}-{}-{writer}.metadata", directory(cluster_id), self.offset, self.created_at.0);
+        bucket.put(&key, self.encode()).map(|()| key)
+    }
+
+    /// Stores the metadata of a deleted topic, which starts its grace period. Returns its key.
+    pub fn put_deletion(&self, bucket: &dyn Bucket, cluster_id: &str, topic: TopicId) -> Result<String> {
+        let key =
+            format!("{}/{topic}/{:020}-{}.metadata", deleted_directory(cluster_id), self.offset, self.created_at.0);
+        bucket.put(&key, self.encode()).map(|()| key)
+    }
+}
+
+/// Deletes the backups before `newest` whose offsets it `supersedes`, except a few. Without an end to the grace period, it deletes
+/// only those of its own writer.
+pub fn prune(
+    bucket: &dyn Bucket,
+    all: &[(i64, String)],
+    newest: &str,
+    grace_ms: u64,
+    supersedes: &dyn Fn(i64) -> bool,
+) -> Result<()> {
+    let (now, is_paused) = (created_at(newest), grace_ms == u64::MAX);
+    let distance_ms = if is_paused { PAUSED_POINT_MS } else { grace_ms.div_ceil(POINTS_KEPT) };
+    let own = Vec::from_iter(
+        all.iter().filter(|(offset, key)| key.as_str() <= newest && supersedes(*offset)).skip(BACKUPS_KEPT),
+    );
+    let (mut slots, mut older) = (BTreeSet::new(), Vec::new());
+    for (_, key) in own.into_iter().rev().filter(|(_, key)| !is_paused || writer(key) == writer(newest)) {
+        let is_point =
+            age_ms(now, created_at(key)) < grace_ms && slots.insert(created_at(key).0.unsigned_abs() / distance_ms);
+        older.extend((!is_point).then(|| key.clone()));
+    }
+    if older.is_empty() { Ok(()) } else { bucket.delete(&older) }
+}
+
+/// The time in the key of a backup.
+#[must_use]
+pub fn created_at(key: &str) -> Timestamp {
+    let time = key.rsplit('/').next().and_then(|name| name.split(['-', '.']).nth(1)?.parse().ok());
+    Timestamp(time.unwrap_or(0))
+}
+
+fn deleted_directory(cluster_id: &str) -> String {
+    format!("{}/deleted", keys::escape(cluster_id))
+}
+
+/// The offsets and keys of what `Backup::put_deletion` has stored, newest first.
+pub fn deletions(bucket: &dyn Bucket, cluster_id: &str) -> Result<BTreeMap<TopicId, Vec<(i64, String)>>> {
+    let mut by_topic: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for (offset, key) in list_backups(bucket, &deleted_directory(cluster_id))? {
+        if let Some(topic) = key.rsplit('/').nth(1).and_then(TopicId::parse) {
+            by_topic.entry(topic).or_default().push((offset, key));
+        }
+    }
+    Ok(by_topic)
 }
 
 fn directory(cluster_id: &str) -> String {
@@ -76,8 +136,12 @@ fn directory(cluster_id: &str) -> String {
 
 /// The offsets and keys of a cluster's backups, newest first.
 pub fn backups(bucket: &dyn Bucket, cluster_id: &str) -> Result<Vec<(i64, String)>> {
+    list_backups(bucket, &directory(cluster_id))
+}
+
+fn list_backups(bucket: &dyn Bucket, directory: &str) -> Result<Vec<(i64, String)>> {
     let mut found = Vec::new();
-    bucket.list(&directory(cluster_id), &mut |key, _| {
+    bucket.list(directory, &mut |key, _| {
         let name = key.rsplit('/').next().and_then(|name| name.strip_suffix(".metadata"));
         found.extend(name.and_then(|name| name.split_once('-')?.0.parse().ok()).map(|offset| (offset, key.to_owned())));
         ControlFlow::Continue(())
@@ -88,11 +152,18 @@ pub fn backups(bucket: &dyn Bucket, cluster_id: &str) -> Result<Vec<(i64, String
 
 /// Fails with `NotFound` if the cluster has no backup in this bucket.
 pub fn require_backup(bucket: &dyn Bucket, cluster_id: &str) -> Result<()> {
-    if !backups(bucket, cluster_id)?.is_empty() {
-        return Ok(());
-    }
+    require_backup_from(bucket, cluster_id, 0)
+}
+
+/// The same if all its backups are below `offset`, as in an older copy of the bucket.
+pub fn require_backup_from(bucket: &dyn Bucket, cluster_id: &str, offset: i64) -> Result<()> {
+    let what = match backups(bucket, cluster_id)?.first() {
+        Some((newest, _)) if *newest >= offset => return Ok(()),
+        Some(_) => "only outdated metadata backups",
+        None => "no metadata backup",
+    };
     let message = format!(
-        "{} has no metadata backup of this cluster; vltava.remote.storage.url must name the same bucket and prefix on every node",
+        "{} has {what} of this cluster; vltava.remote.storage.url must name the same bucket and prefix on every node",
         bucket.describe(&directory(cluster_id))
     );
     Err(Error { kind: ErrorKind::NotFound, message })
@@ -128,11 +199,49 @@ pub fn delete_topic(
     topic: TopicId,
     was_known: &dyn Fn(u64) -> bool,
 ) -> Result<()> {
-    let directory = format!("{}/{topic}", keys::topics(cluster_id));
-    let mut is_deleted = false;
-    bucket.list(&directory, &mut |key, _| {
-        is_deleted = keys::parse(key).is_some_and(|(id, _)| was_known(id.term.metadata_offset));
-        if is_deleted { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    match has_metadata_offset(bucket, cluster_id, topic, was_known)? {
+        true => delete_where(bucket, &topic_directory(cluster_id, topic), &|key| keys::parse(key).is_some()),
+        false => Ok(()),
+    }
+}
+
+/// Whether any key of the topic has a metadata offset that `matches`.
+pub fn has_metadata_offset(
+    bucket: &dyn Bucket,
+    cluster_id: &str,
+    topic: TopicId,
+    matches: &dyn Fn(u64) -> bool,
+) -> Result<bool> {
+    has_object(bucket, &topic_directory(cluster_id, topic), &|id, _| matches(id.term.metadata_offset))
+}
+
+/// Whether any leader has claimed a partition. None does so in a bucket without backups.
+pub fn has_claim(bucket: &dyn Bucket, cluster_id: &str) -> Result<bool> {
+    has_object(bucket, &keys::topics(cluster_id), &|_, suffix| suffix == keys::CLAIM)
+}
+
+/// The partitions of a topic that have objects.
+pub fn partitions(bucket: &dyn Bucket, cluster_id: &str, topic: TopicId) -> Result<BTreeSet<i32>> {
+    Ok(bucket
+        .list_directories(&topic_directory(cluster_id, topic))?
+        .iter()
+        .filter_map(|name| name.parse().ok())
+        .collect())
+}
+
+fn topic_directory(cluster_id: &str, topic: TopicId) -> String {
+    format!("{}/{topic}", keys::topics(cluster_id))
+}
+
+pub(crate) fn has_object(
+    bucket: &dyn Bucket,
+    directory: &str,
+    matches: &dyn Fn(crate::ObjectId, &str) -> bool,
+) -> Result<bool> {
+    let mut is_found = false;
+    bucket.list(directory, &mut |key, _| {
+        is_found = keys::parse(key).is_some_and(|(id, suffix)| matches(id, suffix));
+        if is_found { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     })?;
-    if is_deleted { delete_where(bucket, &directory, &|key| keys::parse(key).is_some()) } else { Ok(()) }
+    Ok(is_found)
 }

@@ -8,7 +8,7 @@ use log::Disk;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
-use types::{Instant, Now, TopicPartition};
+use types::{Instant, Now, Timestamp, TopicPartition};
 
 /// The most segments that a shard uploads at once. Each holds a file open.
 const UPLOADS_MAX: usize = 16;
@@ -29,6 +29,20 @@ pub enum ProblemKind {
     Damage,
     /// Remote records cannot be written to the local disk.
     Recall,
+    /// The sweep has found a missing or truncated object that is not uploaded again yet.
+    Missing,
+    /// Local retention waits, because the objects are damaged or cannot be read.
+    Unverified,
+    /// A deletion has failed, and is retried.
+    Deletion,
+}
+
+impl ProblemKind {
+    /// They end with the leadership.
+    pub(crate) const OF_WRITER: [ProblemKind; 6] = {
+        use ProblemKind::*;
+        [Manifest, Upload, Lag, Conflict, Missing, Deletion]
+    };
 }
 
 #[derive(Clone, Debug)]
@@ -42,6 +56,8 @@ pub(crate) struct Shared<D: Disk> {
     pub storage: Arc<Storage>,
     pub tuning: Tuning,
     pub now: Now,
+    /// The broker is about to stop, so every upload is due.
+    pub is_flushing: bool,
     pub started_at: Instant,
     pub metadata_offset: u64,
     /// The prefix of this shard's temporary file names.
@@ -111,6 +127,12 @@ impl<D: Disk> Context<'_, D> {
             self.wake_at(at);
         }
         self.now.at >= at
+    }
+
+    /// As `is_due`, for `after_ms` after a wall-clock time. It checks again early, because the clock may be set.
+    pub fn has_elapsed(&mut self, since: Timestamp, after_ms: u64) -> bool {
+        let left_ms = after_ms.saturating_sub(crate::age_ms(self.now.wall, since));
+        self.is_due(self.now.at.plus_ms(left_ms.min(crate::retention::RECHECK_MS)))
     }
 
     pub fn delay(&self, backoff: &mut Backoff) {

@@ -7,7 +7,7 @@ use log::{AbortedRange, ChunkSummary, Exported};
 use std::ops::Range;
 use types::{Offset, ProducerId, Timestamp};
 
-const BYTES_MAX: u64 = 512 << 20;
+pub(crate) const BYTES_MAX: u64 = 512 << 20;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Index {
@@ -16,6 +16,8 @@ pub struct Index {
     pub aborted: Vec<AbortedRange>,
     /// Kafka's producer snapshot at the segment's end.
     pub producers: Bytes,
+    /// The largest timestamp of a transaction marker, or `NONE`. Older releases did not record it.
+    pub newest_marker: Option<Timestamp>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,7 +38,12 @@ impl Index {
             }))
         };
         let chunks = exported.chunks.chunks(part_chunks).zip(0..).flat_map(locate).collect();
-        Index { chunks, aborted: exported.aborted.clone(), producers: Bytes::copy_from_slice(&exported.producers) }
+        Index {
+            chunks,
+            aborted: exported.aborted.clone(),
+            producers: Bytes::copy_from_slice(&exported.producers),
+            newest_marker: Some(exported.newest_marker),
+        }
     }
 
     /// The manifest's entry for this segment.
@@ -76,6 +83,7 @@ impl Index {
         for AbortedRange { producer_id, first_offset, last_offset } in &self.aborted {
             out.line(format_args!("aborted {producer_id} {first_offset} {last_offset}"));
         }
+        self.newest_marker.iter().for_each(|at| out.line(format_args!("marker {}", at.0)));
         out.binary("producers", &self.producers);
         out.finish("index")
     }
@@ -98,6 +106,7 @@ impl Index {
                     first_offset: Offset(fields.next()?),
                     last_offset: Offset(fields.next()?),
                 }),
+                "marker" => index.newest_marker = Some(Timestamp(fields.next()?)),
                 "producers" => index.producers = fields.binary()?,
                 _ => {}
             }
@@ -108,6 +117,13 @@ impl Index {
 
     pub(crate) fn read(bucket: &dyn Bucket, keys: &PartitionKeys, segment: &Extent) -> Result<Index> {
         document::read(bucket, &keys.document(segment), BYTES_MAX, |bytes| Index::decode(bytes)?.matching(segment))
+    }
+
+    /// Compares the checksum of every chunk, with one request per part.
+    pub(crate) fn verify_parts(&self, bucket: &dyn Bucket, keys: &PartitionKeys, segment: &Extent) -> Result<()> {
+        self.chunks
+            .chunk_by(|one, next| one.part == next.part)
+            .try_for_each(|chunks| read_chunks(chunks, bucket, &keys.part(segment, chunks[0].part), &mut |_| Ok(())))
     }
 
     fn matching(self, segment: &Extent) -> Decoded<Index> {
@@ -129,14 +145,44 @@ impl ChunkLocation {
         key: &str,
         visit: &mut dyn FnMut(&[u8]) -> Result<()>,
     ) -> Result<()> {
-        let (start, end) = (u64::from(self.position), u64::from(self.position) + u64::from(self.summary.bytes));
-        let mismatch = || Error::corrupt(bucket, key, format_args!("checksum mismatch in bytes {start} to {end}"));
-        let (mut left, mut crc) = (self.summary.bytes as usize, record::Crc32c::default());
-        bucket.get_range(key, start..end, &mut |piece| {
-            left = left.checked_sub(piece.len()).ok_or_else(mismatch)?;
-            crc.update(piece);
-            visit(piece)
-        })?;
-        if left == 0 && crc.finish() == self.summary.crc { Ok(()) } else { Err(mismatch()) }
+        read_chunks(std::slice::from_ref(self), bucket, key, visit)
     }
+
+    fn positions(&self) -> Range<u64> {
+        u64::from(self.position)..u64::from(self.position) + u64::from(self.summary.bytes)
+    }
+}
+
+/// `chunks` are consecutive ones of a part.
+fn read_chunks(
+    chunks: &[ChunkLocation],
+    bucket: &dyn Bucket,
+    key: &str,
+    visit: &mut dyn FnMut(&[u8]) -> Result<()>,
+) -> Result<()> {
+    let last = &chunks[chunks.len() - 1];
+    let mismatch = |at: usize| {
+        let Range { start, end } = chunks.get(at).unwrap_or(last).positions();
+        Error::corrupt(bucket, key, format_args!("checksum mismatch in bytes {start} to {end}"))
+    };
+    let start = chunks[0].positions().start;
+    let (mut at, mut seen, mut crc) = (0, 0, record::Crc32c::default());
+    bucket.get_range(key, start..last.positions().end.max(start), &mut |piece| {
+        visit(piece)?;
+        let mut rest = piece;
+        while !rest.is_empty() {
+            let summary = chunks.get(at).ok_or_else(|| mismatch(at))?.summary;
+            let (own, later) = rest.split_at(rest.len().min(summary.bytes as usize - seen));
+            crc.update(own);
+            (seen, rest) = (seen + own.len(), later);
+            if seen == summary.bytes as usize {
+                if std::mem::take(&mut crc).finish() != summary.crc {
+                    return Err(mismatch(at));
+                }
+                (at, seen) = (at + 1, 0);
+            }
+        }
+        Ok(())
+    })?;
+    if at == chunks.len() { Ok(()) } else { Err(mismatch(at)) }
 }

@@ -45,6 +45,8 @@ pub struct Done<D: Disk = log::DynDisk> {
 
 pub(crate) enum Outcome<D: Disk> {
     Loaded(Result<View>),
+    /// With the offset up to which the objects were checked.
+    Verified(types::Offset, Result<Vec<crate::audit::Finding>>),
     Fetched(Request, Result<Document>),
     Downloaded(Request, Result<Chunk<D::File>>),
     /// With the writer's token.

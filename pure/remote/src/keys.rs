@@ -4,7 +4,7 @@ use crate::Extent;
 use std::fmt::{self, Write};
 use std::str::FromStr;
 use std::sync::Arc;
-use types::{LeaderEpoch, TopicPartition};
+use types::{LeaderEpoch, Offset, TopicPartition};
 
 /// One leader's right to write a partition's objects. It is part of every name, and the highest one wins.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -25,6 +25,14 @@ pub struct ObjectId {
 
 /// Manifests are numbered from the same counter.
 pub type ManifestId = ObjectId;
+
+impl ObjectId {
+    /// Counts up, and returns the new value.
+    pub(crate) fn advance(&mut self) -> ObjectId {
+        self.number += 1;
+        *self
+    }
+}
 
 impl Term {
     /// The term after `newest` for a leader, unless a later leader has claimed the partition.
@@ -118,8 +126,13 @@ impl PartitionKeys {
         (0..extent.parts).map(|part| self.part(extent, part)).chain([self.document(extent)]).collect()
     }
 
+    /// The prefix of the extents that begin at `base`. Keys sort by it.
+    pub(crate) fn at(&self, base: Offset) -> String {
+        format!("{}/{:020}", self.segments(), base.0)
+    }
+
     fn object(&self, extent: &Extent, suffix: impl fmt::Display) -> String {
-        format!("{}/{:020}-{}.{suffix}", self.segments(), extent.base.0, extent.id)
+        format!("{}-{}.{suffix}", self.at(extent.base), extent.id)
     }
 }
 

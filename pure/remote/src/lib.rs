@@ -3,6 +3,7 @@
 //! Objects are immutable and never share a name, so a bucket needs no conditional writes. Every request runs in a `Job`.
 //! docs/bucket-format.md describes the objects, and docs/internals.md why the protocol is safe.
 
+mod audit;
 mod backoff;
 mod bucket;
 mod cache;
@@ -10,13 +11,17 @@ pub mod cluster;
 mod context;
 mod document;
 mod index;
+mod inventory;
 mod job;
 mod keys;
 mod manager;
 mod manifest;
 mod memory;
 pub mod offline;
+mod offload;
+mod parallel;
 mod partition;
+mod progress;
 mod reader;
 mod recall;
 mod retention;
@@ -31,13 +36,22 @@ mod tests;
 pub use bucket::{Bucket, Error, ErrorKind, Result};
 pub use context::{Problem, ProblemKind};
 pub use index::Index;
+pub use inventory::{Inventory, Uploaded};
 pub use job::{Done, Job, JobClass};
 pub use keys::{ManifestId, ObjectId, PartitionKeys, Term};
 pub use manager::{Manager, PartitionStatus};
-pub use manifest::{Extent, Manifest, Retention};
+pub use manifest::{Extent, Manifest, Retention, Retired};
 pub use memory::MemoryBucket;
+pub use parallel::Parallel;
 pub use partition::{Needs, Role};
+pub use progress::Progress;
 pub use reader::Wait;
 pub use salvage::Salvage;
 pub use storage::{Layout, Storage, Tuning};
 pub use view::View;
+
+/// Zero for a time in the future.
+#[must_use]
+pub fn age_ms(now: types::Timestamp, at: types::Timestamp) -> u64 {
+    u64::try_from(now.0.saturating_sub(at.0)).unwrap_or(0)
+}

@@ -3,7 +3,7 @@
 use crate::context::{Context, Problem, ProblemKind, Shared};
 use crate::job::{Done, Job, JobClass, Outcome};
 use crate::partition::{Needs, Partition, Restart, Role};
-use crate::{PartitionKeys, Storage, Tuning, Wait};
+use crate::{PartitionKeys, Progress, Storage, Tuning, Wait};
 use log::{Chunk, Dated, Disk, Error, Log};
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -41,6 +41,7 @@ impl<D: Disk> Manager<D> {
             storage,
             tuning: Tuning::default(),
             now,
+            is_flushing: false,
             started_at: now.at,
             metadata_offset: 0,
             file_prefix: format!(".vltava_download_{shard}_"),
@@ -76,6 +77,15 @@ impl<D: Disk> Manager<D> {
         role: Role,
         may_recall: bool,
     ) -> Result<Needs, Error> {
+        let tuning = &self.shared.tuning;
+        // A restore point is normally younger than this.
+        let lag_ms =
+            tuning.upload_interval_ms.saturating_mul(2).saturating_add(tuning.backup_interval_ms().saturating_mul(4));
+        log.delay_compaction_of_transactions(if log.config().cleanup.compact && log.config().remote.uploads {
+            lag_ms
+        } else {
+            0
+        });
         let has_work = match role {
             Role::Follower { .. } => log.awaits_upload(now.wall) || log.has_remote_records(),
             Role::Elected { .. } => true,
@@ -141,6 +151,12 @@ impl<D: Disk> Manager<D> {
         self.open(now, partition).1.wake_at(now.at);
     }
 
+    /// From now on, records do not wait for the upload interval.
+    pub fn flush(&mut self, now: Now, pending: impl Iterator<Item = TopicPartition>) {
+        self.shared.is_flushing = true;
+        pending.for_each(|partition| self.wake(now, partition));
+    }
+
     /// Removes a replica. The results of its jobs are ignored.
     pub fn remove(&mut self, partition: TopicPartition) {
         if self.partitions.remove(&partition).is_some() {
@@ -203,6 +219,29 @@ impl<D: Disk> Manager<D> {
     pub fn status(&self, partition: TopicPartition) -> Option<PartitionStatus> {
         let manifest = &self.partitions.get(&partition)?.reader.loader.view.as_ref()?.manifest;
         Some(PartitionStatus { end: manifest.end, bytes: manifest.bytes() })
+    }
+
+    /// Samples a leader's log, and returns how far the bucket has followed it.
+    pub fn progress(
+        &mut self,
+        now: Instant,
+        partition: TopicPartition,
+        log: &Log<D>,
+        (epoch, stable): (LeaderEpoch, Offset),
+    ) -> Progress {
+        let writer = self.partitions.get_mut(&partition).and_then(|state| state.writer.as_mut());
+        let progress = writer
+            .filter(|writer| writer.epoch == epoch)
+            .map(|writer| writer.progress(now, log, stable))
+            .unwrap_or_default();
+        Progress { age_ms: if log.end_offset() == Offset::ZERO { Some(0) } else { progress.age_ms }, ..progress }
+    }
+
+    /// Whether waiting for the partition's uploads is pointless at the moment.
+    #[must_use]
+    pub fn is_failing(&self, partition: TopicPartition) -> bool {
+        let kinds = [ProblemKind::Manifest, ProblemKind::Upload, ProblemKind::Conflict];
+        kinds.iter().any(|kind| self.shared.problems.contains_key(&(*kind, partition)))
     }
 
     #[must_use]

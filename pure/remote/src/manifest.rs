@@ -10,7 +10,7 @@ use types::{LeaderEpoch, Offset, Text, Timestamp};
 
 pub(crate) const BYTES_MAX: u64 = 64 << 20;
 /// A segment is below 4 GiB, so it cannot have more parts. Bounds the keys that a manifest can name.
-const PARTS_MAX: u32 = 1 << 16;
+pub(crate) const PARTS_MAX: u32 = 1 << 16;
 
 /// A remote segment, or a page of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,7 +47,25 @@ pub struct Manifest {
     pub epochs: Vec<(LeaderEpoch, Offset)>,
     /// Contiguous, and up to `end`.
     pub extents: Vec<Extent>,
+    /// Compaction may have removed records from the extents in favour of any below this offset.
+    pub cleaned_offset: Offset,
+    /// In the order of their removal.
+    pub retired: Vec<Retired>,
+    /// Objects that a restore could not account for. They may still arrive, so no sweep deletes them.
+    pub kept: Vec<std::ops::RangeInclusive<ObjectId>>,
 }
+
+/// An extent that has left the log, and whose objects stay for the grace period.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Retired {
+    pub at: Timestamp,
+    /// The last manifest that had it.
+    pub manifest: ObjectId,
+    pub extent: Extent,
+}
+
+/// Every offset.
+pub(crate) const ALL: std::ops::Range<Offset> = Offset::ZERO..Offset(i64::MAX);
 
 /// `None` is no limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,12 +97,16 @@ impl Extent {
         self.parts == 0
     }
 
-    fn encode(&self, out: &mut Writer) {
+    fn entry(&self) -> String {
         let Extent { id, base, end, bytes, max_timestamp: Timestamp(max_timestamp), parts } = self;
         match self.is_page() {
-            true => out.line(format_args!("page {id} {base} {end} {bytes} {max_timestamp}")),
-            false => out.line(format_args!("segment {id} {base} {end} {bytes} {max_timestamp} {parts}")),
+            true => format!("page {id} {base} {end} {bytes} {max_timestamp}"),
+            false => format!("segment {id} {base} {end} {bytes} {max_timestamp} {parts}"),
         }
+    }
+
+    fn encode(&self, out: &mut Writer) {
+        out.line(format_args!("{}", self.entry()));
     }
 
     /// Appends the entry to `extents`, if it is a page or segment.
@@ -128,6 +150,15 @@ impl Manifest {
     #[must_use]
     pub fn epoch_at(&self, offset: Offset) -> Option<LeaderEpoch> {
         self.epochs.iter().rev().find(|(_, first)| *first <= offset).map(|(epoch, _)| *epoch)
+    }
+
+    #[must_use]
+    pub fn keeps(&self, id: ObjectId) -> bool {
+        self.kept.iter().any(|ids| ids.contains(&id))
+    }
+
+    pub(crate) fn retired_extents(&self) -> Vec<Extent> {
+        self.retired.iter().map(|retired| retired.extent).collect()
     }
 
     /// Raises the start, and returns the extents that end at or below it.
@@ -186,6 +217,13 @@ impl Manifest {
         }
         self.epochs.iter().for_each(|(epoch, first)| out.line(format_args!("epoch {epoch} {first}")));
         self.extents.iter().for_each(|extent| extent.encode(&mut out));
+        if self.cleaned_offset > Offset::ZERO {
+            out.line(format_args!("cleaned {}", self.cleaned_offset));
+        }
+        for Retired { at, manifest, extent } in &self.retired {
+            out.line(format_args!("retired {} {manifest} {}", at.0, extent.entry()));
+        }
+        self.kept.iter().for_each(|ids| out.line(format_args!("kept {} {}", ids.start(), ids.end())));
         out.finish("manifest")
     }
 
@@ -204,6 +242,13 @@ impl Manifest {
                 "retention" => manifest.retention = Some(Retention::decode(fields)?),
                 "compacted" => manifest.is_compacted = fields.next()?,
                 "epoch" => manifest.epochs.push((LeaderEpoch(fields.next()?), Offset(fields.next()?))),
+                "cleaned" => manifest.cleaned_offset = Offset(fields.next()?),
+                "kept" => manifest.kept.push(fields.next()?..=fields.next()?),
+                "retired" => {
+                    let (at, last, mut extent) = (Timestamp(fields.next()?), fields.next()?, Vec::new());
+                    Extent::decode(&fields.next::<String>()?, fields, &mut extent)?;
+                    manifest.retired.extend(extent.pop().map(|extent| Retired { at, manifest: last, extent }));
+                }
                 _ => Extent::decode(name, fields, &mut manifest.extents)?,
             }
             Ok(())

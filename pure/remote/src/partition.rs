@@ -3,6 +3,7 @@
 use crate::cache::Document;
 use crate::context::{Context, ProblemKind};
 use crate::job::Outcome;
+use crate::offload::Offload;
 use crate::reader::{Lookup, Reader, Wait};
 use crate::recall::Recalling;
 use crate::writer::{Leader, Writer};
@@ -71,6 +72,7 @@ pub(crate) struct Partition<D: Disk> {
     pub reader: Reader,
     pub writer: Option<Box<Writer<D::File>>>,
     pub restart: Option<Restart>,
+    offload: Offload,
     recalling: Recalling<D>,
     /// The running recall has read from a manifest that was replaced, and must begin again.
     is_recall_outdated: bool,
@@ -86,6 +88,7 @@ impl<D: Disk> Partition<D> {
             reader: Reader::default(),
             writer: None,
             restart: None,
+            offload: Offload::default(),
             recalling: Recalling::Idle,
             is_recall_outdated: false,
             caught_up: None,
@@ -137,6 +140,7 @@ impl<D: Disk> Partition<D> {
                 needs.sync = writer.drive(context, &mut self.reader, log, Some(leader))?;
             }
         }
+        self.offload.drive(context, &self.reader.loader, log);
         log.keep_tombstones_from(self.writer.as_ref().and_then(|writer| writer.tombstones_needed_from(&self.reader)));
         let was_recalling = !self.recalling.is_idle();
         self.is_recall_outdated &= was_recalling;
@@ -160,7 +164,7 @@ impl<D: Disk> Partition<D> {
         {
             self.writer = epoch.map(|epoch| Box::new(Writer::new(context.next_token(), epoch, is_read_only)));
             self.reader.loader.invalidate();
-            for kind in [ProblemKind::Manifest, ProblemKind::Upload, ProblemKind::Lag, ProblemKind::Conflict] {
+            for kind in ProblemKind::OF_WRITER {
                 context.resolve(kind);
             }
         }
@@ -271,6 +275,10 @@ impl<D: Disk> Partition<D> {
                     self.reader.abandon_requests();
                     self.is_recall_outdated = true;
                 }
+            }
+            Outcome::Verified(end, result) => {
+                let findings = self.offload.job_done(context, &mut self.reader.loader, end, result);
+                self.writer.iter_mut().for_each(|writer| writer.repair(&findings));
             }
             Outcome::Fetched(request, result) => {
                 if let Some((id, document)) = self.reader.finish::<D, Document>(context, request, result) {

@@ -1,6 +1,6 @@
 //! What the shards of a broker share: the bucket, its rate limits and the size of the cache.
 
-use crate::{Bucket, PartitionKeys, cluster};
+use crate::{Bucket, cluster};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use types::Instant;
@@ -24,13 +24,21 @@ impl Storage {
         Arc::new(Storage { bucket, layout, uploads, downloads, cached_bytes, has_seen_backup })
     }
 
-    /// Fails until this node has seen a backup by its controller. With a wrong URL, every partition would look empty. It blocks.
-    pub(crate) fn require_backup(&self, keys: &PartitionKeys) -> crate::Result<()> {
-        if !self.has_seen_backup.load(Relaxed) {
-            cluster::require_backup(&*self.bucket, &keys.cluster_id())?;
-            self.has_seen_backup.store(true, Relaxed);
-        }
+    /// Fails unless the bucket has a backup from `offset` on. With a wrong URL, every partition would look empty. It blocks.
+    pub fn check_backup(&self, cluster_id: &str, offset: i64) -> crate::Result<()> {
+        cluster::require_backup_from(&*self.bucket, cluster_id, offset)?;
+        self.note_backup();
         Ok(())
+    }
+
+    pub fn note_backup(&self) {
+        self.has_seen_backup.store(true, Relaxed);
+    }
+
+    /// Whether the URL is known to name the cluster's bucket.
+    #[must_use]
+    pub fn has_seen_backup(&self) -> bool {
+        self.has_seen_backup.load(Relaxed)
     }
 }
 
@@ -41,7 +49,7 @@ types::with_defaults! {
         /// The unit of checksums, downloads and the cache.
         pub chunk_bytes: u32 = 4 << 20,
         /// Chunks per data object. An object is written with one request, so no multipart upload can be left behind.
-        pub part_chunks: usize = 2,
+        pub part_chunks: usize = 4,
         /// A longer local segment becomes several remote ones, so that it is read twice from the page cache, not the disk.
         pub segment_bytes: u32 = 256 << 20,
         /// Segments per page of the manifest.
@@ -64,6 +72,25 @@ pub struct Tuning {
     pub expects_backup: bool,
     /// `follower.fetch.last.tiered.offset.enable`.
     pub skips_uploaded: bool,
+    /// The metadata offset of a backup that was written. A bucket without one from there on is not the cluster's.
+    pub backup_offset: i64,
+    /// How long objects stay after their records were removed. `u64::MAX` while retention is paused.
+    pub grace_ms: u64,
+    /// A restore has given every partition a manifest, and the operator has not confirmed it yet.
+    pub expects_manifests: bool,
+}
+
+impl Tuning {
+    #[must_use]
+    pub fn may_delete(&self) -> bool {
+        self.grace_ms < u64::MAX
+    }
+
+    /// How often leaders report their uploads, and the controller may write a backup.
+    #[must_use]
+    pub fn backup_interval_ms(&self) -> u64 {
+        self.task_interval_ms.min(self.upload_interval_ms)
+    }
 }
 
 /// Admits a transfer once the previous one has been paid for at the current rate.

@@ -43,11 +43,47 @@ fn any_manifest(rng: &mut Rng) -> Manifest {
     let [ms, bytes] = [(); 2].map(|()| rng.one_in(2).then(|| number(rng, 63)));
     let cleanup = log::Cleanup { delete: rng.one_in(2), compact: rng.one_in(2) };
     let retention = rng.one_in(2).then_some(crate::Retention { ms, bytes, cleanup });
-    Manifest { fingerprint: rng.one_in(2).then(|| number(rng, 32)), retention, is_compacted: rng.one_in(2), ..manifest }
+    for extent in manifest.extents.clone() {
+        manifest.retired.extend(rng.one_in(3).then(|| crate::Retired {
+            at: Timestamp(number(rng, 63)),
+            manifest: extent.id,
+            extent,
+        }));
+        manifest.kept.extend(rng.one_in(5).then_some(ObjectId::default()..=extent.id));
+    }
+    Manifest {
+        cleaned_offset: Offset(number(rng, 63)),
+        fingerprint: rng.one_in(2).then(|| number(rng, 32)),
+        retention,
+        is_compacted: rng.one_in(2),
+        ..manifest
+    }
+}
+
+fn any_inventory(rng: &mut Rng) -> crate::Inventory {
+    let extents = any_manifest(rng).extents;
+    let entry = |it: &Extent| {
+        let partition = types::TopicPartition {
+            topic: types::TopicId::random(rng),
+            partition: types::PartitionIndex(number(rng, 31)),
+        };
+        (partition, crate::Uploaded { manifest: it.id, start: it.base, end: it.end })
+    };
+    crate::Inventory {
+        partitions: extents.iter().map(entry).collect(),
+        complete_at: rng.one_in(2).then(|| Timestamp(number(rng, 63))),
+    }
 }
 
 fn any_index(rng: &mut Rng) -> Index {
-    let (mut index, mut end) = (Index { producers: noise(rng), ..Index::default() }, Offset::ZERO);
+    let (mut index, mut end) = (
+        Index {
+            producers: noise(rng),
+            newest_marker: rng.one_in(2).then(|| Timestamp(number(rng, 63))),
+            ..Index::default()
+        },
+        Offset::ZERO,
+    );
     for _ in 0..rng.below(4) {
         end = end.plus(1 + number::<i64>(rng, 60));
         let max_timestamp = Timestamp(number::<i64>(rng, 63) - 1);
@@ -111,7 +147,12 @@ fn indexes_and_backups_round_trip_and_detect_damage() {
         let index = any_index(rng);
         check("index", &index, &index.encode(), &Index::decode);
         let records = (0..rng.below(4)).map(|_| noise(rng)).collect();
-        let backup = Backup { offset: number(rng, 63), created_at: Timestamp(number(rng, 63)), records };
+        let backup = Backup {
+            offset: number(rng, 63),
+            created_at: Timestamp(number(rng, 63)),
+            records,
+            inventory: any_inventory(rng),
+        };
         check("metadata", &backup, &backup.encode(), &Backup::decode);
     }
 }
@@ -131,11 +172,13 @@ fn golden_encodings() {
     let (page, page_bytes) = manifest.make_page(0..2, id(4));
     let summary = ChunkSummary { end: Offset(30), bytes: 500, max_timestamp: Timestamp(1020), crc: 12345 };
     let index = Index {
+        newest_marker: None,
         chunks: vec![ChunkLocation { part: 1, position: 64, summary }],
         aborted: vec![AbortedRange { producer_id: ProducerId(7), first_offset: Offset(21), last_offset: Offset(40) }],
         producers: "snapshot".into(),
     };
-    let backup = Backup { offset: 77, created_at: uploaded_at, records: vec!["one".into(), "two".into()] };
+    let backup =
+        Backup { offset: 77, created_at: uploaded_at, records: vec!["one".into(), "two".into()], ..Backup::default() };
     expect![[r#"
         vltava-manifest 1 6369cce5
         topic rivers

@@ -11,14 +11,16 @@ use std::sync::Arc;
 use types::Instant;
 
 /// A manifest may be replaced and deleted between its listing and its download.
-const LOAD_ATTEMPTS: usize = 3;
+const LOAD_ATTEMPTS: usize = 8;
+/// A listing is not a snapshot, and may miss both a manifest and its replacement.
+const LISTING_ATTEMPTS: usize = 3;
 /// A new cluster's first backup takes a moment, so its absence is reported only after this many loads.
 const FIRST_BACKUP_ATTEMPTS: u32 = 5;
 
 /// What a partition's manifest directory holds.
 #[derive(Debug, Default)]
 pub(crate) struct Listing {
-    manifests: Vec<ManifestId>,
+    pub manifests: Vec<ManifestId>,
     claims: Vec<Term>,
 }
 
@@ -45,10 +47,18 @@ impl Listing {
         self.claims.iter().any(|term| *term >= manifest.term)
     }
 
-    /// The keys that a confirmed manifest supersedes.
-    pub fn older_than(&self, current: ManifestId, keys: &PartitionKeys) -> Vec<String> {
-        let manifests = self.manifests.iter().filter(|id| **id < current).map(|id| keys.manifest(*id));
-        manifests.chain(self.claims.iter().filter(|term| **term < current.term).map(|term| keys.claim(*term))).collect()
+    /// The keys that a confirmed manifest supersedes. Those of earlier terms only with `may_delete`: a restore can be repeated from them.
+    pub fn older_than(
+        &self,
+        (current, manifest): (ManifestId, &Manifest),
+        keys: &PartitionKeys,
+        may_delete: bool,
+    ) -> Vec<String> {
+        let is_superseded =
+            |id: &&ManifestId| **id < current && (may_delete || id.term == current.term) && !manifest.keeps(**id);
+        let claims =
+            self.claims.iter().filter(|term| may_delete && **term < current.term).map(|term| keys.claim(*term));
+        self.manifests.iter().filter(is_superseded).map(|id| keys.manifest(*id)).chain(claims).collect()
     }
 }
 
@@ -88,9 +98,9 @@ impl View {
             attempts += 1;
             let Some(newest) = id else {
                 // A leader commits a manifest before its first segment.
-                match has_segments(bucket, keys)? {
+                match crate::cluster::has_object(bucket, &keys.segments(), &|_, _| true)? {
                     false => return Ok(View { newest_term: listing.newest_term(), ..View::default() }),
-                    true if attempts < LOAD_ATTEMPTS => continue,
+                    true if attempts < LISTING_ATTEMPTS => continue,
                     true => {
                         return Err(Error::corrupt(
                             bucket,
@@ -116,15 +126,6 @@ impl View {
             }
         }
     }
-}
-
-fn has_segments(bucket: &dyn Bucket, keys: &PartitionKeys) -> Result<bool> {
-    let mut is_found = false;
-    bucket.list(&keys.segments(), &mut |key, _| {
-        is_found = keys::parse(key).is_some();
-        if is_found { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-    })?;
-    Ok(is_found)
 }
 
 /// Loads views one at a time, and less often while they do not change.
@@ -169,11 +170,11 @@ impl Loader {
         }
         self.is_loading = true;
         let (keys, known) = (context.keys.clone(), self.view.clone().unwrap_or_default());
-        let (storage, expects_backup) = (context.storage.clone(), context.tuning.expects_backup);
+        let (storage, tuning) = (context.storage.clone(), context.tuning);
         context.start(JobClass::Control, move |bucket| {
             let load = || {
-                if expects_backup {
-                    storage.require_backup(&keys)?;
+                if tuning.expects_backup && !storage.has_seen_backup() {
+                    storage.check_backup(&keys.cluster_id(), tuning.backup_offset)?;
                 }
                 View::refresh(bucket, &keys, &known)
             };

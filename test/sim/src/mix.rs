@@ -38,10 +38,12 @@ pub enum Part {
     Congestion,
     /// Flipped bits, and truncated or removed files.
     Damage,
+    /// Missing, late, empty and truncated objects in the bucket.
+    ObjectDamage,
 }
 
 impl Part {
-    const ALL: [Part; 22] = {
+    const ALL: [Part; 23] = {
         use Part::*;
         [
             Records,
@@ -66,6 +68,7 @@ impl Part {
             FailedDirectory,
             Congestion,
             Damage,
+            ObjectDamage,
         ]
     };
 }

@@ -140,6 +140,7 @@ const NEEDS: &[(ApiKey, Needs)] = &[
     (ApiKey::UpdateRaftVoter, Cluster(ClusterAction)),
     (ApiKey::AssignReplicasToDirs, Cluster(ClusterAction)),
     (ApiKey::ReportLogs, Cluster(ClusterAction)),
+    (ApiKey::ReportUploads, Cluster(ClusterAction)),
     (ApiKey::ReadReplica, Cluster(ClusterAction)),
 ];
 
@@ -386,6 +387,7 @@ pub(super) fn refuse(shard: &mut Shard, request: &Request) -> Option<Step> {
         UpdateRaftVoter => UpdateRaftVoterResponse,
         AssignReplicasToDirs => AssignReplicasToDirsResponse,
         ReportLogs => ReportLogsResponse,
+        ReportUploads => ReportUploadsResponse,
         ReadReplica => ReadReplicaResponse,
         PlanElections => PlanElectionsResponse,
     ))

@@ -63,6 +63,7 @@ mod produce_in_transaction;
 mod quorum;
 mod read_replica;
 mod report_logs;
+mod report_uploads;
 mod request_limits;
 mod sasl;
 mod scram_users;
@@ -225,6 +226,7 @@ serve! {
     pub(crate) const UNADVERTISED = [
         (ScrubReplicas, 0, 0) => decoded(scrub_replicas::start),
         (PlanElections, 0, 0) => decoded(plan_elections::start),
+        (ReportUploads, 0, 0) => decoded(report_uploads::start),
     ];
 }
 

@@ -1,63 +1,231 @@
-//! The job that backs up the cluster's metadata and deletes the objects of deleted topics.
+//! The job that backs up the cluster's metadata and deletes the objects of deleted topics, and the reports that it is based on.
 
-use metadata::Image;
 use metadata::backup_history::BackupId;
+use metadata::config::ResourceKind;
+use metadata::{Image, Record};
 use remote::cluster::{self, Backup};
+use remote::{ErrorKind, Inventory, Progress, Result};
 use std::sync::Arc;
-use types::{Text, Timestamp};
+use types::{LeaderEpoch, NodeId, Text, Timestamp, TopicId, TopicPartition};
+
+#[derive(Clone, Debug)]
+pub struct UploadReport {
+    pub broker: NodeId,
+    /// The broker's clock, from which the ages count.
+    pub wall: Timestamp,
+    pub partitions: Vec<PartitionUploads>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct PartitionUploads {
+    pub partition: TopicPartition,
+    pub leader_epoch: LeaderEpoch,
+    /// False if the topic's configuration excludes it.
+    pub is_uploaded: bool,
+    pub progress: Progress,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct ShardUploads {
+    pub partitions: Vec<PartitionUploads>,
+    /// A shutdown should wait.
+    pub is_flushing: bool,
+}
 
 pub struct BackupJob {
     pub(crate) storage: Arc<remote::Storage>,
     pub(crate) cluster_id: Text,
     pub(crate) image: Arc<Image>,
-    pub(crate) writer: i64,
-    pub(crate) now: Timestamp,
-    pub(crate) deletes_topics: bool,
+    /// `None` on a node that only checks that it has the cluster's bucket.
+    pub(crate) task: Option<BackupTask>,
+}
+
+pub(crate) struct BackupTask {
+    pub writer: i64,
+    pub now: Timestamp,
+    pub inventory: Inventory,
+    pub deletes_topics: bool,
+    pub grace_ms: u64,
 }
 
 #[derive(Clone, Copy, Debug)]
 pub enum BackedUp {
+    /// The bucket is the cluster's.
+    Checked,
     /// The metadata does not name this writer yet, or the newest backup is not this cluster's. Nothing was written or deleted.
     Unclaimed { writer: i64, newest: Option<BackupId> },
     Done {
         offset: i64,
         /// Higher than `offset` if another controller or cluster is ahead. Nothing was deleted then.
         newest_offset: i64,
+        complete_at: Option<Timestamp>,
+        /// The earliest deletion of a topic whose objects stay for the grace period.
+        oldest_deletion: Option<Timestamp>,
     },
 }
 
 /// What the controller publishes about its backups.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum BackupStatus {
-    Written,
+    Written {
+        offset: i64,
+    },
     /// At least twice in a row.
     Failing,
 }
 
+/// A topic that has objects but no metadata, and the keys that record its deletion, newest first.
+type Deletion = (TopicId, Vec<String>);
+
 impl BackupJob {
-    /// The backup comes first, so that a restore never finds a topic whose objects are gone.
-    pub(crate) fn run(self) -> remote::Result<BackedUp> {
-        let BackupJob { storage, cluster_id, image, writer, now, deletes_topics } = self;
-        let (bucket, offset) = (&*storage.bucket, image.offset);
-        let id =
-            |(offset, key): &(i64, String)| BackupId { offset: *offset, writer: cluster::writer(key).unwrap_or(-1) };
-        let newest = cluster::backups(bucket, &cluster_id)?.first().map(id);
+    pub(crate) fn run(mut self) -> Result<BackedUp> {
+        match self.task.take() {
+            Some(task) => self.back_up(task),
+            None => self.check_bucket().map(|()| BackedUp::Checked),
+        }
+    }
+
+    fn check_bucket(&self) -> Result<()> {
+        self.storage.check_backup(&self.cluster_id, self.image.backed_up_offset().unwrap_or(0))
+    }
+
+    /// The backup precedes the deletions, so that a restore never finds a topic whose objects are gone.
+    fn back_up(&self, task: BackupTask) -> Result<BackedUp> {
+        let BackupTask { writer, now, mut inventory, deletes_topics, grace_ms } = task;
+        let (bucket, cluster_id, image, offset) =
+            (&*self.storage.bucket, &*self.cluster_id, &self.image, self.image.offset);
+        let all = cluster::backups(bucket, cluster_id)?;
+        let newest =
+            all.first().map(|(offset, key)| BackupId { offset: *offset, writer: cluster::writer(key).unwrap_or(-1) });
+        self.check_lost_backups(newest)?;
         if image.backup_writer() != Some(writer) || newest.is_some_and(|newest| !image.owns_backup(newest)) {
             return Ok(BackedUp::Unclaimed { writer, newest });
         }
-        let newest_offset =
-            match newest {
-                Some(newest) if newest.offset >= offset => newest.offset,
-                Some(_) | None => Backup { offset, created_at: now, records: image.encoded_snapshot().collect() }
-                    .write(bucket, &cluster_id, writer, &|older| image.descends_from(older))?,
-            };
-        if deletes_topics && newest_offset == offset {
-            let was_known = |offset: u64| i64::try_from(offset).is_ok_and(|offset| image.descends_from(offset));
-            for topic in cluster::topics(bucket, &cluster_id)?.into_iter().filter(|topic| image.topic(*topic).is_none())
-            {
-                cluster::delete_topic(bucket, &cluster_id, topic, &was_known)?;
+        let previous = self.previous(&all)?;
+        // A leader that has not reported to this controller has still uploaded what it reported to the last.
+        for (partition, uploaded) in
+            previous.inventory.partitions.iter().filter(|(it, _)| image.partition(**it).is_some())
+        {
+            inventory.partitions.entry(*partition).or_insert(*uploaded);
+        }
+        let complete_at = inventory.complete_at.or(previous.inventory.complete_at);
+        let deletions = if deletes_topics { self.record_deletions(&previous, now, grace_ms)? } else { Vec::new() };
+        // Backups of one offset are ordered by their times, and the clock may have been set back.
+        let after = all
+            .first()
+            .filter(|(newest, _)| *newest == offset)
+            .map(|(_, key)| Timestamp(cluster::created_at(key).0.saturating_add(1)));
+        drop(previous);
+        let backup = Backup {
+            offset,
+            created_at: after.unwrap_or(now).max(now),
+            records: image.encoded_snapshot().collect(),
+            inventory: Inventory { complete_at, ..inventory },
+        };
+        let key = backup.put(bucket, cluster_id, writer)?;
+        self.storage.note_backup();
+        let all = cluster::backups(bucket, cluster_id)?;
+        cluster::prune(bucket, &all, &key, grace_ms, &|older| image.descends_from(older))?;
+        let newest_offset = all.first().map_or(offset, |(offset, _)| *offset);
+        let oldest_deletion =
+            if newest_offset == offset { self.delete_topics(deletions, now, grace_ms)? } else { None };
+        Ok(BackedUp::Done { offset, newest_offset, complete_at, oldest_deletion })
+    }
+
+    /// Lost backups are written again only into a bucket that has this cluster's partitions and is not an older copy.
+    fn check_lost_backups(&self, newest: Option<BackupId>) -> Result<()> {
+        if newest.map(|it| it.offset) >= self.image.backed_up_offset()
+            || self.image.topic_count() == 0 && self.storage.has_seen_backup()
+            || (newest.is_none() || self.storage.has_seen_backup())
+                && cluster::has_claim(&*self.storage.bucket, &self.cluster_id)?
+        {
+            return Ok(());
+        }
+        self.check_bucket().map_err(|error| remote::Error {
+            message: format!("{error}. If the bucket is lost, see \"Replace a lost bucket\" in docs/tiered-storage.md"),
+            ..error
+        })
+    }
+
+    /// The newest intact backup of this cluster's own past, or an empty one.
+    fn previous(&self, all: &[(i64, String)]) -> Result<Backup> {
+        for (_, key) in all.iter().filter(|(offset, _)| self.image.descends_from(*offset)) {
+            match Backup::read(&*self.storage.bucket, key) {
+                Err(error) if matches!(error.kind, ErrorKind::NotFound | ErrorKind::Corrupt) => {}
+                read => return read,
             }
         }
-        Ok(BackedUp::Done { offset, newest_offset })
+        Ok(Backup::default())
     }
+
+    fn was_known(&self, offset: u64) -> bool {
+        i64::try_from(offset).is_ok_and(|offset| self.image.descends_from(offset))
+    }
+
+    /// Starts the grace period of each newly deleted topic.
+    fn record_deletions(&self, previous: &Backup, now: Timestamp, grace_ms: u64) -> Result<Vec<Deletion>> {
+        let (bucket, cluster_id, offset) = (&*self.storage.bucket, &*self.cluster_id, self.image.offset);
+        let mut recorded = cluster::deletions(bucket, cluster_id)?;
+        for topic in cluster::topics(bucket, cluster_id)? {
+            recorded.entry(topic).or_default();
+        }
+        let mut deletions = Vec::new();
+        for (topic, all) in recorded.into_iter().filter(|(topic, _)| self.image.topic(*topic).is_none()) {
+            // A restore may have undone an earlier deletion.
+            let is_recorded = all.first().is_some_and(|(offset, _)| self.image.descends_from(*offset));
+            let mut keys = Vec::from_iter(all.into_iter().map(|(_, key)| key));
+            if !is_recorded && !cluster::has_metadata_offset(bucket, cluster_id, topic, &|it| self.was_known(it))? {
+                continue;
+            }
+            if !is_recorded && grace_ms > 0 {
+                let deletion = Backup {
+                    offset,
+                    created_at: now,
+                    records: topic_records(previous, topic),
+                    inventory: topic_inventory(previous, topic),
+                };
+                keys.insert(0, deletion.put_deletion(bucket, cluster_id, topic)?);
+            }
+            deletions.push((topic, keys));
+        }
+        Ok(deletions)
+    }
+
+    /// Returns the earliest of the deletions that have to wait.
+    fn delete_topics(&self, deletions: Vec<Deletion>, now: Timestamp, grace_ms: u64) -> Result<Option<Timestamp>> {
+        let mut waiting = Vec::new();
+        for (topic, keys) in deletions {
+            let deleted_at = keys.first().map_or(now, |key| cluster::created_at(key));
+            if remote::age_ms(now, deleted_at) < grace_ms {
+                waiting.push(deleted_at);
+                continue;
+            }
+            cluster::delete_topic(&*self.storage.bucket, &self.cluster_id, topic, &|_| true)?;
+            self.storage.bucket.delete(&keys)?;
+        }
+        Ok(waiting.into_iter().min())
+    }
+}
+
+/// A topic's name, partitions and configs.
+fn topic_records(backup: &Backup, id: TopicId) -> Vec<bytes::Bytes> {
+    let decoded = || backup.records.iter().filter_map(|bytes| Some((bytes, Record::decode(bytes.clone()).ok()?)));
+    let name = decoded().find_map(|(_, record)| match record {
+        Record::Topic(topic) if topic.topic_id == id => Some(topic.name),
+        _ => None,
+    });
+    let own = decoded().filter(|(_, record)| match record {
+        Record::Topic(topic) => topic.topic_id == id,
+        Record::Partition(partition) => partition.topic_id == id,
+        Record::Config(config) => {
+            config.resource_type == ResourceKind::Topic.code() && Some(&config.resource_name) == name.as_ref()
+        }
+        _ => false,
+    });
+    own.map(|(bytes, _)| bytes.clone()).collect()
+}
+
+fn topic_inventory(backup: &Backup, id: TopicId) -> Inventory {
+    let own = backup.inventory.partitions.iter().filter(|(partition, _)| partition.topic == id);
+    Inventory { partitions: own.map(|(partition, uploaded)| (*partition, *uploaded)).collect(), complete_at: None }
 }

@@ -237,6 +237,8 @@ pub struct MetricsSnapshot {
     pub shares: ShareMetrics,
     /// Downloaded records on disk.
     pub remote_cache_bytes: u64,
+    /// On the active controller: how much a restore from the bucket would lose.
+    pub restore_point_age_ms: Option<u64>,
     pub repairs: RepairMetrics,
 }
 

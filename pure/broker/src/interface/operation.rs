@@ -72,6 +72,11 @@ pub enum ShardOp {
     },
     /// Waits until the log directories have durably stored every change that preceded it.
     AwaitCheckpoint,
+    /// How far a shard's leaders have uploaded. With `flushes`, they upload what is pending at once.
+    Uploads {
+        shard: ShardId,
+        flushes: bool,
+    },
     /// The sizes of all partitions of a shard.
     Sizes {
         shard: ShardId,
@@ -110,6 +115,7 @@ pub enum ControllerOp {
     AutoCreate(Vec<Text>),
     /// Creates topics with the broker's own permissions, on whichever node is the active controller.
     CreateInternal(Vec<controller::NewTopic>),
+    ReportUploads(super::backup::UploadReport),
 }
 
 /// When to acknowledge a produce request.
@@ -294,6 +300,7 @@ pub enum Outcome<D: Disk = DynDisk> {
     QuorumView(Option<Box<quorum::Description>>),
     Sizes(Vec<ReplicaSize>),
     Checkpoint(Vec<CheckpointRow>),
+    Uploads(super::backup::ShardUploads),
     Scrub(ScrubState),
     Salvaged(Box<Salvaged>),
 }
@@ -354,6 +361,7 @@ impl Outcome {
             | Outcome::Sizes(_)
             | Outcome::Scrub(_)
             | Outcome::Salvaged(_)
+            | Outcome::Uploads(_)
             | Outcome::Checkpoint(_) => foreign(),
         }
     }

@@ -1,7 +1,8 @@
 //! Requests to an active controller on another node: registration, heartbeats, ISR changes, directory assignments,
-//! log reports, producer ids and automatic topic creation. All but the log reports use Kafka's APIs.
+//! reports of logs and uploads, producer ids and automatic topic creation. All but the reports use Kafka's APIs.
 
 use crate::context::Context;
+use crate::interface::backup::{PartitionUploads, UploadReport};
 use crate::interface::operation::{ControllerOp, Outcome, ReplyTo};
 use crate::interface::rpc::{Rpc, RpcChannel, RpcError};
 use crate::membership::Membership;
@@ -22,10 +23,11 @@ use wire::assign_replicas_to_dirs_request::{
 use wire::broker_registration_request::{Feature, Listener};
 use wire::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use wire::report_logs_request::{DamagedRange, EpochStart, ReportedLog};
+use wire::report_uploads_request::ReportedUploads;
 use wire::{
     AllocateProducerIdsRequest, AlterPartitionRequest, AlterPartitionResponse, AssignReplicasToDirsRequest,
     AssignReplicasToDirsResponse, BrokerHeartbeatRequest, BrokerRegistrationRequest, CreateTopicsRequest,
-    CreateTopicsResponse, ReportLogsRequest, ReportLogsResponse,
+    CreateTopicsResponse, ReportLogsRequest, ReportLogsResponse, ReportUploadsRequest,
 };
 
 const TIMEOUT_MS: u64 = 10_000;
@@ -67,7 +69,7 @@ impl Membership {
                 self.send_assign_replicas_to_dirs(context, broker, epoch, &assignments, to);
             }
             // Kafka would close the connection, which other requests share.
-            ControllerOp::Decide(Command::ReportLogs { .. })
+            ControllerOp::Decide(Command::ReportLogs { .. }) | ControllerOp::ReportUploads(_)
                 if self.controller().is_some_and(|id| context.image.is_kafka_controller(id)) =>
             {
                 return Some(refusal(ErrorCode::UNSUPPORTED_VERSION));
@@ -77,6 +79,25 @@ impl Membership {
                 let request =
                     ReportLogsRequest { broker_id: broker.0, broker_epoch: epoch, logs, ..Default::default() };
                 self.call_controller(context, RpcChannel::Controller, 0, &request, to, logs_reported);
+            }
+            // A forwarded report would look newer than it is.
+            ControllerOp::ReportUploads(report) if report.broker != context.node.id => {
+                return Some(refusal(ErrorCode::NOT_CONTROLLER));
+            }
+            ControllerOp::ReportUploads(UploadReport { broker, wall, partitions }) => {
+                let partitions = partitions.iter().map(reported_uploads).collect();
+                let request = ReportUploadsRequest {
+                    broker_id: broker.0,
+                    timestamp_ms: wall.0,
+                    partitions,
+                    ..Default::default()
+                };
+                self.call_controller(context, RpcChannel::Controller, 0, &request, to, |response| {
+                    match response.error_code {
+                        ErrorCode::NONE => Outcome::Changed,
+                        code => refusal(code),
+                    }
+                });
             }
             ControllerOp::AlterPartition(proposals) => {
                 let image = context.image.clone();
@@ -345,6 +366,22 @@ fn reported_log(report: LogReport) -> ReportedLog {
         committed_offset: report.committed_offset.0,
         epochs: epochs.collect(),
         damage: damage.collect(),
+        ..Default::default()
+    }
+}
+
+fn reported_uploads(
+    &PartitionUploads { partition, leader_epoch, is_uploaded, progress }: &PartitionUploads,
+) -> ReportedUploads {
+    ReportedUploads {
+        topic_id: partition.topic,
+        partition_index: partition.partition.0,
+        leader_epoch: leader_epoch.0,
+        is_uploaded,
+        age_ms: progress.age_ms.and_then(|ms| ms.try_into().ok()).unwrap_or(-1),
+        manifest_id: progress.uploaded.map(|it| it.manifest.to_string().into()).unwrap_or_default(),
+        start_offset: progress.uploaded.map_or(-1, |it| it.start.0),
+        end_offset: progress.uploaded.map_or(-1, |it| it.end.0),
         ..Default::default()
     }
 }

@@ -1,28 +1,32 @@
 //! Rebuilds a cluster from its bucket, on one empty node that the others then join.
 //!
-//! It writes only metadata. Every partition starts as after an unclean election, so its leader adopts the records in the bucket
+//! It deletes nothing. Every partition starts as after an unclean election, so its leader adopts the records in the bucket
 //! (`replicas/remote_storage/elections`). Every function blocks.
 
 mod group_offsets;
+mod partitions;
 mod retention;
 mod snapshot;
+mod undelete;
 
 use crate::log_dir::{self, offline};
 use crate::recovery::{SKIPPED_EPOCHS, unknown_endpoint};
 use crate::takeover::{compatibility, image_of};
 use log::{Disk, DynDisk};
-use metadata::backup_history::FORK_OFFSETS;
+use metadata::backup_history::{BackupId, FORK_OFFSETS};
 use metadata::config::Settings;
 use metadata::names::TRANSACTION_STATE;
 use metadata::{Image, Topic, wire_version};
+pub use partitions::PartitionReport;
 use quorum::{SnapshotId, Voter};
 use remote::cluster::{self, Backup};
-pub use remote::offline::Damage;
-use remote::{Bucket, ErrorKind, PartitionKeys, View};
+pub use remote::offline::{Damage, Depth};
+use remote::{Bucket, ErrorKind, Inventory, Parallel};
 pub use retention::KeptConfig;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use types::{LeaderEpoch, NodeId, Now, Offset, PartitionIndex, Rng, Text, Timestamp, TopicPartition, Uuid};
+pub use undelete::{StoredPartition, StoredTopic, TopicState};
 
 /// What to restore.
 #[derive(Clone, Debug, Default)]
@@ -46,29 +50,32 @@ pub enum Mode {
     ReadOnly,
 }
 
-/// What the bucket holds of a partition.
-#[derive(Clone, Debug)]
-pub struct PartitionReport {
-    pub topic: Text,
-    pub partition: TopicPartition,
-    /// `None` if no record was ever uploaded.
-    pub uploaded_at: Option<Timestamp>,
-    pub offsets: std::ops::Range<Offset>,
-    pub bytes: u64,
-    /// Committed records that are known not to be uploaded. Any written after the last manifest are lost too.
-    pub lost_records: i64,
-    pub damage: Vec<Damage>,
-    /// Above every epoch that the source may have used.
-    epoch: LeaderEpoch,
-    retention: Option<remote::Retention>,
+/// How to restore it.
+#[derive(Clone, Copy, Debug)]
+pub struct Options {
+    /// The time of a metadata backup, instead of the newest.
+    pub point: Option<Timestamp>,
+    /// Aborts the transactions that may be incomplete. It needs `Mode::Replace`.
+    pub is_consistent: bool,
+    /// `Depth::Listing` serves only for a report.
+    pub depth: Depth,
+    pub parallel: Parallel,
 }
 
-impl PartitionReport {
-    /// If so, its offsets are unknown.
-    #[must_use]
-    pub fn has_damaged_manifest(&self) -> bool {
-        self.damage.iter().any(|damage| damage.offsets.is_empty())
+impl Default for Options {
+    fn default() -> Options {
+        Options { point: None, is_consistent: false, depth: Depth::Indexes, parallel: Parallel::SERIAL }
     }
+}
+
+/// A metadata backup.
+#[derive(Clone, Debug)]
+pub struct Point {
+    pub created_at: Timestamp,
+    /// See `Restore::complete_at`.
+    pub complete_at: Option<Timestamp>,
+    /// Their number, or why the backup cannot be read.
+    pub topics: Result<usize, String>,
 }
 
 /// A planned restore. Nothing is written before `apply`.
@@ -77,6 +84,12 @@ pub struct Restore {
     pub backed_up_at: Timestamp,
     /// What the operator should know, such as a damaged backup that was skipped.
     pub notes: Vec<String>,
+    /// Newer backups that were passed over. Their topics, configs and ACLs are lost.
+    pub damaged_backups: Vec<String>,
+    options: Options,
+    inventory: Inventory,
+    /// The partitions return to the inventory's offsets.
+    is_earlier_point: bool,
     bucket: Arc<dyn Bucket>,
     image: Image,
     /// Of the newest backup, even if that is damaged.
@@ -87,10 +100,18 @@ pub struct Restore {
 
 impl Restore {
     pub fn plan(bucket: Arc<dyn Bucket>, selection: Selection) -> Result<Restore, String> {
+        Restore::plan_with(bucket, selection, Options::default())
+    }
+
+    pub fn plan_with(bucket: Arc<dyn Bucket>, selection: Selection, options: Options) -> Result<Restore, String> {
         let cluster_id = choose_cluster(&*bucket, selection.cluster_id.as_deref())?;
         let backups = cluster::backups(&*bucket, &cluster_id).map_err(|error| error.message)?;
         let mut notes = Vec::new();
-        for (_, key) in &backups {
+        for (at, (offset, key)) in backups
+            .iter()
+            .enumerate()
+            .filter(|(_, (_, key))| options.point.is_none_or(|at| at == cluster::created_at(key)))
+        {
             let backup = match Backup::read(&*bucket, key) {
                 Ok(backup) => backup,
                 Err(error) if matches!(error.kind, ErrorKind::Corrupt | ErrorKind::NotFound) => {
@@ -102,7 +123,12 @@ impl Restore {
             compatibility::check_records(&backup.records)?;
             let mut image = image_of(backup.records)?;
             image.offset = backup.offset;
+            let has_successor = backups[..at].last().is_some_and(|(next, _)| *next < lineage_end(*offset));
             let mut restore = Restore {
+                damaged_backups: notes.clone(),
+                options,
+                is_earlier_point: options.point.is_some() && has_successor && backup.inventory.complete_at.is_some(),
+                inventory: backup.inventory,
                 cluster_id,
                 backed_up_at: backup.created_at,
                 notes,
@@ -115,7 +141,44 @@ impl Restore {
             restore.check_topics()?;
             return Ok(restore);
         }
-        Err(format!("cluster {cluster_id} has no readable metadata backup: {}", notes.join("; ")))
+        match options.point.filter(|_| notes.is_empty()) {
+            Some(Timestamp(point)) => {
+                Err(format!("cluster {cluster_id} has no restore point {point}; `vltava restore --list` shows them"))
+            }
+            None => Err(format!("cluster {cluster_id} has no readable metadata backup: {}", notes.join("; "))),
+        }
+    }
+
+    /// Newest first.
+    pub fn points(&self) -> Result<Vec<Point>, String> {
+        let mut points = Vec::new();
+        for (_, key) in cluster::backups(&*self.bucket, &self.cluster_id).map_err(|error| error.message)? {
+            let (complete_at, topics) = match Backup::read(&*self.bucket, &key) {
+                Ok(backup) => (backup.inventory.complete_at, image_of(backup.records).map(|image| image.topic_count())),
+                Err(error) if error.kind == ErrorKind::Corrupt => (None, Err(error.message)),
+                Err(error) if error.kind == ErrorKind::NotFound => continue,
+                Err(error) => return Err(error.message),
+            };
+            points.push(Point { created_at: cluster::created_at(&key), complete_at, topics });
+        }
+        Ok(points)
+    }
+
+    /// Until when the bucket has every record and transaction. Backups below `vltava.version` 4 do not say.
+    #[must_use]
+    pub fn complete_at(&self) -> Option<Timestamp> {
+        self.inventory.complete_at
+    }
+
+    #[must_use]
+    pub fn has_transactions(&self) -> bool {
+        self.image.topic_by_name(TRANSACTION_STATE).is_some()
+    }
+
+    /// The transactions that were committed later are aborted.
+    #[must_use]
+    pub fn rolls_back_after(&self) -> Option<Timestamp> {
+        self.complete_at().filter(|_| self.options.is_consistent)
     }
 
     /// Makes the restored cluster keep what has expired since the backup, until the operator resumes retention.
@@ -133,10 +196,13 @@ impl Restore {
                 self.cluster_id
             ));
         }
+        if self.options.point.is_some() && self.complete_at().is_none() {
+            self.notes.push("this restore point has no offsets, so the partitions get their newest records".to_owned());
+        }
         let stored = cluster::topics(&*self.bucket, &self.cluster_id).map_err(|error| error.message)?;
         for id in stored.into_iter().filter(|id| self.image.topic(*id).is_none()) {
             self.notes.push(format!(
-                "the objects of topic id {id} are not restored: it was deleted, or created after the metadata backup"
+                "the objects of topic id {id} are not restored: it was deleted, or created after the metadata backup; `vltava bucket undelete` can bring it back"
             ));
         }
         Ok(())
@@ -185,41 +251,9 @@ impl Restore {
         (self.image.rules().len(), self.image.users().credentials().count(), self.image.quotas().records().count())
     }
 
-    /// Reads the manifest of one of `partitions`, and checks that its objects exist. Several threads may call it.
-    pub fn inspect(&self, partition: TopicPartition) -> Result<PartitionReport, String> {
-        let (bucket, keys) = (&*self.bucket, PartitionKeys::new(&self.cluster_id, partition));
-        let topic = self.image.topic(partition.topic).expect("the partition is from the backup");
-        let (view, damage) = match View::read(bucket, &keys) {
-            Ok(view) => {
-                let damage = remote::offline::audit(bucket, &keys, &view.manifest).map_err(|error| error.message)?;
-                (view, damage)
-            }
-            Err(error) if error.kind != ErrorKind::Corrupt => return Err(error.message),
-            Err(error) => {
-                (View::default(), vec![Damage { offsets: Offset::ZERO..Offset::ZERO, reason: error.message }])
-            }
-        };
-        let known = topic
-            .partition(partition.partition)
-            .map(|state| state.leader_epoch)
-            .max(view.newest_term.map(|term| term.leader_epoch));
-        let manifest = &view.manifest;
-        Ok(PartitionReport {
-            topic: topic.name.clone(),
-            partition,
-            uploaded_at: (manifest.end > Offset::ZERO).then_some(manifest.uploaded_at),
-            offsets: manifest.start..manifest.next_offset(),
-            bytes: manifest.bytes(),
-            lost_records: manifest.high_watermark.minus(manifest.next_offset()).max(0),
-            damage,
-            retention: manifest.retention,
-            epoch: LeaderEpoch(known.unwrap_or_default().0.saturating_add(SKIPPED_EPOCHS)),
-        })
-    }
-
     /// How many committed offsets are beyond the restored end of their partition. `Mode::Replace` lowers them.
     pub fn offsets_ahead(&self, reports: &[PartitionReport]) -> Result<usize, String> {
-        Ok(group_offsets::corrections(self, reports)?.iter().map(|(_, records)| records.len()).sum())
+        Ok(group_offsets::corrections(reports)?.values().map(Vec::len).sum())
     }
 
     /// Makes an empty directory the only voter of the restored cluster. `reports` are those of all `partitions`.
@@ -238,21 +272,32 @@ impl Restore {
                 "a cluster with only some topics cannot replace its source: it would delete the others".to_owned()
             );
         }
+        assert!(self.options.depth > Depth::Listing, "the group offsets must have been read");
+        if mode == Mode::ReadOnly && (self.is_earlier_point || self.options.is_consistent) {
+            return Err("a read-only restore cannot change the bucket, so it always has the newest records".to_owned());
+        }
         check_empty(disk)?;
-        let records = snapshot::records(self, reports, mode);
+        let (offset, writer) = (self.newest_offset.saturating_add(FORK_OFFSETS), now.wall.0.max(0));
+        let records = snapshot::records(self, reports, (mode == Mode::Replace).then_some(BackupId { offset, writer }));
         Image::default().apply_all(&records).map_err(|error| error.to_string())?;
-        let offset = self.newest_offset.saturating_add(FORK_OFFSETS);
+        let encoded = Vec::from_iter(records.iter().map(|record| record.encode(wire_version(record))));
         if mode == Mode::Replace {
-            group_offsets::lower(self, reports, now)?;
+            let inventory = self.publish(reports, offset.unsigned_abs(), now.wall)?;
+            let backup = Backup { offset, created_at: now.wall, records: encoded.clone(), inventory };
+            backup.put(&*self.bucket, &self.cluster_id, writer).map_err(|error| error.message)?;
         }
         let directory = Uuid::random(rng);
         log_dir::apply(disk, &offline::format(&self.cluster_id, node, directory)).map_err(|error| error.message)?;
         // The backup has no quorum epoch, but each earlier fork has skipped as many.
         let forks = i32::try_from(self.image.forks().count() + 1).unwrap_or(i32::MAX);
         let id = SnapshotId { end_offset: Offset(offset), epoch: LeaderEpoch(SKIPPED_EPOCHS.saturating_mul(forks)) };
-        let encoded = records.iter().map(|record| record.encode(wire_version(record)));
         quorum::begin_at(disk, id, [Voter { id: node, directory, endpoint: unknown_endpoint() }], encoded)
     }
+}
+
+/// The metadata offsets from here on belong to a later recovery or restore.
+fn lineage_end(offset: i64) -> i64 {
+    offset.saturating_add(FORK_OFFSETS / 2)
 }
 
 /// Fails unless no node has used the directory.

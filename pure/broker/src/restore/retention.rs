@@ -1,11 +1,11 @@
-//! Keeps the retention that the source's configuration files had set. They are not in the bucket, and with the defaults the
-//! restored cluster would delete its history at once.
+//! Keeps the retention that the source's configuration files had set, or a change after the metadata backup. Otherwise the
+//! restored cluster would delete its history.
 
 use super::{PartitionReport, Restore};
 use crate::replicas::log_config::cleanup;
 use metadata::config::{Overrides, Resource, TopicConfig};
 use remote::Retention;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use types::Text;
 
 /// A config that the restore sets on a topic.
@@ -22,14 +22,20 @@ impl Restore {
     pub fn kept_configs(&self, reports: &[PartitionReport]) -> Vec<KeptConfig> {
         let mut by_topic: BTreeMap<&Text, Vec<Retention>> = BTreeMap::new();
         for report in reports.iter().filter(|report| report.bytes > 0) {
-            by_topic.entry(&report.topic).or_default().extend(report.retention);
+            by_topic.entry(&report.topic).or_default().extend(report.plan.manifest.retention);
         }
+        let uploaded_later = BTreeSet::from_iter(
+            reports.iter().filter(|it| it.uploaded_at > Some(self.backed_up_at)).map(|it| &it.topic),
+        );
         let (settings, none) = (self.selection.settings.with_dynamic(&self.image), Overrides::new());
         let of_topic = |(topic, applied): (&Text, Vec<Retention>)| {
             let overrides = self.image.overrides(&Resource::topic(topic.clone())).unwrap_or(&none);
             let differences = differences(&applied, &TopicConfig::effective(&settings, overrides));
-            let unset = differences.into_iter().filter(|(name, _)| overrides.get(*name).is_none());
-            Vec::from_iter(unset.map(|(name, value)| KeptConfig { topic: topic.clone(), name, value }))
+            // The higher limit is always safe. Either policy can remove records, so the later one applies.
+            let is_later = !self.damaged_backups.is_empty() || uploaded_later.contains(topic);
+            let takes_policy = overrides.get("cleanup.policy").is_none() || is_later && !self.is_earlier_point;
+            let kept = differences.into_iter().filter(|(name, _)| *name != "cleanup.policy" || takes_policy);
+            Vec::from_iter(kept.map(|(name, value)| KeptConfig { topic: topic.clone(), name, value }))
         };
         by_topic.into_iter().flat_map(of_topic).collect()
     }

@@ -1,13 +1,18 @@
 //! The metadata of a restored cluster: the backup without its nodes, and with every partition awaiting its first leader.
 
-use super::{Mode, PartitionReport, Restore};
+use super::{PartitionReport, Restore};
 use crate::recovery::skip_ahead;
 use metadata::config::{METADATA_HOME, RETENTION_PAUSED, ResourceKind};
 use metadata::{Partition, PartitionRecord, Record, backup_history, config_record, remote_storage};
 use std::collections::{BTreeMap, BTreeSet};
 use types::{NodeId, TopicId};
 
-pub(super) fn records(restore: &Restore, reports: &[PartitionReport], mode: Mode) -> Vec<Record> {
+/// `backup` is the one that the restore writes, unless it is read-only.
+pub(super) fn records(
+    restore: &Restore,
+    reports: &[PartitionReport],
+    backup: Option<backup_history::BackupId>,
+) -> Vec<Record> {
     let names: BTreeSet<&str> = restore.topics().map(|topic| &*topic.name).collect();
     let mut partitions: BTreeMap<TopicId, Vec<Record>> = BTreeMap::new();
     for (number, report) in reports.iter().enumerate() {
@@ -40,8 +45,11 @@ pub(super) fn records(restore: &Restore, reports: &[PartitionReport], mode: Mode
     let pause = || config_record(ResourceKind::Broker, &"".into(), &RETENTION_PAUSED.into(), Some(&"true".into()));
     records.extend(restore.pauses_retention.then(pause));
     skip_ahead(&restore.image, &mut records);
-    records.push(backup_history::fork_record(&restore.image, restore.image.offset));
-    records.extend((mode == Mode::ReadOnly).then(remote_storage::borrowed_record));
+    records.extend(backup_history::fork_records(&restore.image, restore.newest_offset));
+    match backup {
+        Some(backup) => records.extend(backup_history::restored_records(&restore.image, backup)),
+        None => records.push(remote_storage::borrowed_record()),
+    }
     records
 }
 

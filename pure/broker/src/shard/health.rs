@@ -72,6 +72,7 @@ impl Shard {
             telemetry_bytes: metrics.telemetry_bytes,
             partitions: self.replicas.partition_metrics(&self.context),
             remote_cache_bytes: self.replicas.remote_cache_bytes(),
+            restore_point_age_ms: self.backups.restore_point_age_ms(self.context.now.wall),
             repairs: metrics.repairs,
             groups: self.groups.metrics(),
             transactions: self.transactions.metrics(),

@@ -15,6 +15,7 @@ impl Shard {
         self.membership.know_image();
         self.checkpoints.choose_format(&self.context);
         if self.context.me == ShardId(0) {
+            self.backups.check_url(&mut self.context);
             health::warn_of_ignored_min_isr(&mut self.context);
         }
         self.context.opened_at = self.context.now.at;

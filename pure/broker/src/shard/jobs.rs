@@ -55,7 +55,7 @@ impl Shard {
                 if let Ok(BackedUp::Unclaimed { writer, newest }) = result {
                     self.membership.claim_backups(&mut self.context, writer, newest);
                 }
-                if let Some(status) = self.backups.job_done(&self.context, result) {
+                if let Some(status) = self.backups.job_done(&mut self.context, result) {
                     self.membership.report_backups(&mut self.context, status);
                 }
             }

@@ -14,6 +14,7 @@ mod repair;
 pub(crate) mod requests;
 pub(crate) mod share;
 pub(crate) mod share_state;
+mod uploads;
 
 use crate::backup::Backups;
 use crate::checkpoints::Checkpoints;
@@ -71,6 +72,7 @@ pub(crate) struct Shard {
     pub(crate) membership: Membership,
     pub(crate) health: Health,
     backups: Backups,
+    reporter: uploads::Reporter,
     checkpoints: Checkpoints,
     /// The images to acknowledge to shard 0 once all their slices are applied.
     unacknowledged_images: Vec<u64>,
@@ -104,6 +106,7 @@ impl Shard {
             checkpoints: Checkpoints::new(me, &parts.directories),
             replicas: Replicas::new(&context, parts.directories, parts.storage.clone()),
             backups: Backups::new(parts.storage),
+            reporter: Default::default(),
             context,
             api: parts.api,
             connections: Connections::default(),
@@ -185,7 +188,7 @@ impl Shard {
                 let observation = Box::new(MetricsSnapshot { ailments: self.health_issues(), ..Default::default() });
                 self.context.out.push(Output::Observed { ticket, observation });
             }
-            Input::Stop => self.membership.begin_shutdown(&mut self.context),
+            Input::Stop => self.request_stop(),
         }
         self.settle();
         self.replicas.flush_remote(&mut self.context);
@@ -264,11 +267,10 @@ impl Shard {
                 Deadline::Fetchers => self.replication.retry_fetchers(),
                 Deadline::Remote => self.replicas.drive_due_remote(&mut self.context),
                 Deadline::Backup => {
-                    let is_active =
-                        self.membership.knows_image() && self.membership.is_active_controller(&self.context);
-                    let epoch = self.membership.active_epoch().filter(|_| is_active);
-                    self.backups.tick(&mut self.context, self.membership.controller(), epoch);
+                    self.backups.set_timer(&mut self.context);
+                    self.drive_backups();
                 }
+                Deadline::FlushUploads => self.flush_uploads(),
                 Deadline::Health => self.check_health(),
                 Deadline::Moves => self.replicas.retry_moves(&mut self.context),
                 Deadline::Names => self.replicas.retry_names(&mut self.context),
@@ -356,6 +358,7 @@ impl Shard {
             }
             ShardOp::Sizes { shard }
             | ShardOp::Checkpoint { shard }
+            | ShardOp::Uploads { shard, .. }
             | ShardOp::Changes { shard, .. }
             | ShardOp::WatchChanges { shard, .. } => *shard,
             ShardOp::Refused { .. } => self.context.me,
@@ -382,7 +385,15 @@ impl Shard {
             }
             ShardOp::ShareState(op) => self.perform_share_state(*op, to),
             ShardOp::Share(op) => self.shares.perform(&mut self.context, &mut self.replicas, *op, to),
-            ShardOp::Controller(shard_op) => self.membership.perform_controller(&mut self.context, *shard_op, to),
+            ShardOp::Controller(shard_op) => {
+                if let crate::interface::operation::ControllerOp::ReportUploads(report) = &*shard_op {
+                    self.backups.receive(&self.context, report);
+                }
+                self.membership.perform_controller(&mut self.context, *shard_op, to)
+            }
+            ShardOp::Uploads { flushes, .. } => {
+                Some(Outcome::Uploads(self.replicas.uploads(&mut self.context, flushes)))
+            }
             ShardOp::Quorum(request) => self.membership.perform_quorum(&mut self.context, *request, to),
             ShardOp::DescribeQuorum => Some(self.membership.describe_quorum(&self.context)),
             ShardOp::Sizes { .. } => Some(Outcome::Sizes(self.replicas.partition_sizes())),

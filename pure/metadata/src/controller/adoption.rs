@@ -16,7 +16,7 @@ pub(super) fn parse_id(text: &str) -> Result<TopicId, Refused> {
 }
 
 pub(super) fn check_cluster(image: &Image, settings: &Settings, kafka: Option<KafkaRelease>) -> Result<(), Refused> {
-    image.require(upgrade::REPLICA_REPAIR)?;
+    image.require(upgrade::RESTORE_POINTS)?;
     if !remote_storage::is_configured(settings) || !image.has_used_bucket() {
         return refuse!(INVALID_CONFIG, "{REMOTE_TOPIC_ID} needs a bucket that is in use. Set {URL} on every node.");
     }

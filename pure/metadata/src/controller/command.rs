@@ -53,6 +53,10 @@ pub enum Command {
     ReportBackups {
         failing: Option<NodeId>,
     },
+    /// The active controller has completed a backup.
+    BackedUp {
+        offset: i64,
+    },
     /// The only broker of a cluster shuts down. It keeps its leaderships.
     Rest {
         broker: NodeId,

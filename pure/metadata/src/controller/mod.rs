@@ -112,6 +112,7 @@ impl Controller {
     /// Handles a command, and applies its records to the controller's image before they are committed.
     pub fn decide(&mut self, command: &Command, rng: &mut Rng) -> Decision {
         let (mut records, reply) = self.dispatch(command, rng);
+        records.extend(crate::backup_history::acceptance_record(&self.image, &records));
         let (level, had_vltava) = (self.image.finalized_level(), self.image.has_run_vltava());
         let before = records.iter().any(|record| matches!(record, Record::Config(_))).then(|| self.image.clone());
         self.apply(&records);
@@ -175,6 +176,9 @@ impl Controller {
             }
             Command::ReportBackups { failing } => {
                 (Vec::from_iter(crate::backup_history::failing_record(image, *failing)), Reply::FenceBroker)
+            }
+            Command::BackedUp { offset } => {
+                (Vec::from_iter(crate::backup_history::backed_up_record(image, *offset)), Reply::FenceBroker)
             }
             Command::ClaimBackups(claim) => (crate::backup_history::claim(image, settings, *claim), Reply::FenceBroker),
             Command::Rest { broker, epoch } => {

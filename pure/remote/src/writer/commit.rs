@@ -1,11 +1,11 @@
 //! Commits a manifest: writes it, then lists the claims to confirm it.
 
-use super::{Leader, Outcome, Phase, Writer, describe_lost_claim, is_discarded};
+use super::{Leader, Outcome, Phase, Writer, is_discarded};
 use crate::backoff::Backoff;
 use crate::context::{Context, ProblemKind};
 use crate::reader::Reader;
 use crate::view::Listing;
-use crate::{Extent, Manifest, ManifestId, Retention, View};
+use crate::{Extent, Manifest, ManifestId, Retention, Retired, View};
 use bytes::Bytes;
 use log::{Disk, Log};
 use std::sync::Arc;
@@ -16,9 +16,9 @@ pub(super) struct Commit {
     /// In order, the manifest last. Empty once they are written.
     objects: Vec<(String, Bytes)>,
     /// The keys that the previous manifest refers to and this one does not.
-    garbage: Vec<String>,
+    pub garbage: Vec<String>,
     /// There is more garbage than the known keys.
-    needs_sweep: bool,
+    pub needs_sweep: bool,
 }
 
 impl Commit {
@@ -28,7 +28,8 @@ impl Commit {
 }
 
 impl<F: log::DiskFile> Writer<F> {
-    /// Commits a manifest without new records if the log start or the retention has changed, or its pages need work.
+    /// Commits a manifest without new records if the log start or the retention has changed, a grace period has ended, or its
+    /// pages need work.
     pub(super) fn tidy<D: Disk<File = F>>(
         &mut self,
         context: &mut Context<'_, D>,
@@ -37,6 +38,14 @@ impl<F: log::DiskFile> Writer<F> {
         current: &Manifest,
         leader: Leader,
     ) {
+        // The commits of an active partition come first.
+        let grace_ms = context.tuning.grace_ms;
+        let overdue_ms = grace_ms.saturating_add(grace_ms.min(context.tuning.upload_interval_ms));
+        let oldest = current.retired.iter().map(|retired| retired.at).min();
+        if self.garbage.take_lost_manifest() || oldest.is_some_and(|at| context.has_elapsed(at, overdue_ms)) {
+            self.begin_commit(context, log, current.clone(), Some(leader));
+            return;
+        }
         if is_discarded(log) {
             self.rebuild = None;
             if !current.extents.is_empty() {
@@ -71,35 +80,56 @@ impl<F: log::DiskFile> Writer<F> {
         manifest: Manifest,
         leader: Leader,
     ) {
-        self.begin_commit(context, log, manifest, Some(leader)).needs_sweep = true;
+        let removed = self.previous.manifest.extents.clone();
+        self.commit_without(context, log, (manifest, removed), Some(leader)).needs_sweep = true;
     }
 
-    /// The log of a replica that does not lead yet says nothing about the manifest.
     pub(super) fn begin_commit<D: Disk<File = F>>(
         &mut self,
         context: &mut Context<'_, D>,
         log: &Log<D>,
-        mut manifest: Manifest,
+        manifest: Manifest,
+        leader: Option<Leader>,
+    ) -> &mut Commit {
+        self.commit_without(context, log, (manifest, Vec::new()), leader)
+    }
+
+    /// Retires `removed` and what the log start has passed. The log of a replica that does not lead yet says nothing about the manifest.
+    pub(super) fn commit_without<D: Disk<File = F>>(
+        &mut self,
+        context: &mut Context<'_, D>,
+        log: &Log<D>,
+        (mut manifest, mut removed): (Manifest, Vec<Extent>),
         leader: Option<Leader>,
     ) -> &mut Commit {
         let directory = &log.identity().folder;
         manifest.topic = directory.rsplit_once('-').map_or("", |(topic, _)| topic).into();
-        let mut expired = Vec::new();
         if let Some(leader) = leader {
             manifest.high_watermark = leader.high_watermark;
-            expired = manifest.trim(log.start_offset());
+            removed.extend(manifest.trim(log.start_offset()));
             (manifest.retention, manifest.is_compacted) =
                 (Some(Retention::of(log.config())), is_compacted(log, &manifest));
         }
+        let (now, previous) = (context.now.wall, &self.previous);
+        let retire = |extent| Retired { at: now, manifest: previous.id.unwrap_or_default(), extent };
+        let expired: Vec<Retired>;
+        (expired, manifest.retired) = previous
+            .manifest
+            .retired
+            .iter()
+            .copied()
+            .chain(removed.into_iter().map(retire))
+            .partition(|it| crate::age_ms(now, it.at) >= context.tuning.grace_ms);
+        manifest.kept.clone_from(&previous.manifest.kept);
         let mut objects = Vec::new();
         if let Some(segments) = manifest.next_page(context.storage.layout.page_segments) {
-            let (page, bytes) = manifest.make_page(segments, self.next_id());
+            let (page, bytes) = manifest.make_page(segments, self.last_id.advance());
             objects.push((context.keys.document(&page), bytes));
         }
-        let id = self.next_id();
+        let id = self.last_id.advance();
         objects.push((context.keys.manifest(id), manifest.encode()));
-        let garbage = expired.iter().flat_map(|extent| context.keys.all(extent)).collect();
-        let needs_sweep = expired.iter().any(Extent::is_page);
+        let garbage = expired.iter().flat_map(|it| context.keys.all(&it.extent)).collect();
+        let needs_sweep = expired.iter().any(|it| it.extent.is_page());
         self.commit.insert(Commit { id, manifest: Arc::new(manifest), objects, garbage, needs_sweep })
     }
 
@@ -127,13 +157,16 @@ impl<F: log::DiskFile> Writer<F> {
             return reader.loader.invalidate();
         }
         if !listing.is_claimed(id) {
-            context.report(ProblemKind::Conflict, describe_lost_claim(context));
-            (self.phase, self.rebuild) = (Phase::Survey { is_passive: true }, None);
+            // The manifest is not confirmed without its claim.
+            (self.phase, self.rebuild) = (Phase::Survey { is_passive: false }, None);
             return reader.loader.invalidate();
         }
         self.backoff = Backoff::default();
-        reader.loader.view = Some(View { id: Some(id), manifest, newest_term, is_claimed: true });
-        self.garbage.add(garbage.into_iter().chain(listing.older_than(id, &context.keys)));
+        let may_delete = context.tuning.may_delete();
+        let superseded = listing.older_than((id, &manifest), &context.keys, may_delete);
+        self.garbage.add(garbage.into_iter().filter(|_| may_delete).chain(superseded));
+        self.previous = View { id: Some(id), manifest, newest_term, is_claimed: true };
+        reader.loader.view = Some(self.previous.clone());
         if needs_sweep {
             self.garbage.request_sweep();
         }

@@ -1,16 +1,16 @@
-//! Deletes the objects that no confirmed manifest refers to.
+//! Deletes the objects that no confirmed manifest refers to, and finds those that are missing.
 //!
 //! Known keys are deleted at once. A sweep finds the rest: what failed uploads, crashes and earlier leaders have left. It runs after
-//! each claim, after a failure, and periodically for writes that arrived late.
+//! each claim, after a failure, and periodically.
 
 use super::{Outcome, start};
+use crate::audit::{Depth, Finding, Objects, or_damage};
 use crate::backoff::Backoff;
-use crate::bucket::delete_where;
-use crate::context::Context;
+use crate::context::{Context, ProblemKind};
 use crate::job::JobClass;
-use crate::manifest::read_segments;
+use crate::manifest::{ALL, BYTES_MAX};
 use crate::view::Listing;
-use crate::{Bucket, Manifest, ManifestId, ObjectId, PartitionKeys, Result, keys};
+use crate::{Manifest, ManifestId, ObjectId, Result, document, keys};
 use log::Disk;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,13 +19,28 @@ use types::Instant;
 /// More keys than these are left to a sweep.
 const KEYS_MAX: usize = 10_000;
 
+/// While an object is missing, the sweep repeats after at most this many task intervals.
+const RECHECK_INTERVALS: u64 = 10;
+
+pub(crate) struct Swept {
+    manifest: ManifestId,
+    /// The manifest and its claim.
+    is_manifest_intact: bool,
+    findings: Vec<Finding>,
+    deletion: Result<()>,
+}
+
 #[derive(Default)]
 pub(super) struct Garbage {
     keys: Vec<String>,
     is_deleting: bool,
     is_sweeping: bool,
     wants_sweep: bool,
-    swept_at: Instant,
+    /// The last sweep, and whether it was allowed to delete.
+    last: (Instant, bool),
+    /// The first damaged extent of the last sweep.
+    suspect: Option<ObjectId>,
+    is_manifest_lost: bool,
     backoff: Backoff,
 }
 
@@ -47,9 +62,17 @@ impl Garbage {
         }
     }
 
-    pub fn deleted(&mut self, has_succeeded: bool) {
+    pub fn deleted<D: Disk>(&mut self, context: &mut Context<'_, D>, result: Result<()>) {
         self.is_deleting = false;
-        self.wants_sweep |= !has_succeeded;
+        if let Err(error) = result {
+            self.wants_sweep = true;
+            context.report(ProblemKind::Deletion, error.message);
+        }
+    }
+
+    /// Whether the manifest has to be written again.
+    pub fn take_lost_manifest(&mut self) -> bool {
+        std::mem::take(&mut self.is_manifest_lost)
     }
 
     /// `current` must refer to every object up to `last_id` that will ever be needed.
@@ -60,41 +83,82 @@ impl Garbage {
         current: Option<(ManifestId, &Arc<Manifest>)>,
         last_id: ObjectId,
     ) {
-        let periodic = self.swept_at.plus_ms(context.tuning.sweep_interval_ms);
-        let due = if self.wants_sweep { self.backoff.until } else { periodic };
+        let ((swept_at, has_deleted), may_delete) = (self.last, context.tuning.may_delete());
+        let periodic = swept_at.plus_ms(context.tuning.sweep_interval_ms);
+        let due =
+            if self.wants_sweep || may_delete && !has_deleted { self.backoff.until.min(periodic) } else { periodic };
         let Some((id, manifest)) = current.filter(|_| !self.is_sweeping && context.is_due(due)) else { return };
-        (self.is_sweeping, self.wants_sweep, self.swept_at) = (true, false, context.now.at);
+        (self.is_sweeping, self.wants_sweep, self.last) = (true, false, (context.now.at, may_delete));
         let (keys, manifest) = (context.keys.clone(), manifest.clone());
         start(context, token, JobClass::Sweep, move |bucket| {
-            Outcome::Swept(sweep(bucket, &keys, (id, &manifest), last_id))
+            Outcome::Swept(sweep(Objects::serial(bucket, &keys), (id, &manifest), may_delete.then_some(last_id)))
         });
     }
 
-    pub fn swept<D: Disk>(&mut self, context: &Context<'_, D>, has_succeeded: bool) {
+    /// Returns what has to be uploaded again.
+    pub fn swept<D: Disk>(
+        &mut self,
+        context: &mut Context<'_, D>,
+        result: Result<Swept>,
+        current: Option<ManifestId>,
+    ) -> Vec<Finding> {
         self.is_sweeping = false;
-        self.wants_sweep |= !has_succeeded;
-        match has_succeeded {
-            true => self.backoff = Backoff::default(),
-            false => context.delay(&mut self.backoff),
+        let Ok(Swept { manifest, is_manifest_intact, findings, deletion }) = result else {
+            self.wants_sweep = true;
+            context.delay(&mut self.backoff);
+            return Vec::new();
+        };
+        self.is_manifest_lost = !is_manifest_intact && current == Some(manifest);
+        let suspect = std::mem::replace(&mut self.suspect, findings.first().map(|first| first.extent.id));
+        // A later commit may have deleted the object during the sweep, but not during two.
+        match findings.first().filter(|_| current == Some(manifest) || suspect == self.suspect) {
+            Some(first) => context.report(ProblemKind::Missing, first.reason.clone()),
+            None => context.resolve(ProblemKind::Missing),
         }
+        self.wants_sweep |= deletion.is_err() || !findings.is_empty();
+        if let Err(error) = deletion {
+            context.report(ProblemKind::Deletion, error.message);
+            context.delay(&mut self.backoff);
+            return findings;
+        }
+        context.resolve(ProblemKind::Deletion);
+        match findings.is_empty() {
+            true => self.backoff = Backoff::default(),
+            false => {
+                self.backoff.delay(context.now.at, context.tuning.task_interval_ms.saturating_mul(RECHECK_INTERVALS))
+            }
+        }
+        findings
     }
 }
 
-/// Later leaders build on `manifest` or a later one of this term, so this is safe even after its leader was deposed.
-fn sweep(
-    bucket: &dyn Bucket,
-    keys: &PartitionKeys,
-    (id, manifest): (ManifestId, &Manifest),
-    last_id: ObjectId,
-) -> Result<()> {
-    let mut live = BTreeSet::new();
-    for extent in &manifest.extents {
-        live.insert(extent.id);
-        live.extend(read_segments(bucket, keys, extent)?.iter().map(|segment| segment.id));
-    }
-    delete_where(bucket, &keys.segments(), &|key| {
-        keys::parse(key).is_some_and(|(id, _)| id <= last_id && !live.contains(&id))
-    })?;
-    let superseded = Listing::read(bucket, keys)?.older_than(id, keys);
-    if superseded.is_empty() { Ok(()) } else { bucket.delete(&superseded) }
+/// Deletes up to `last_id`. Later leaders build on `manifest` or a later one of this term, so this is safe even after its leader was deposed.
+fn sweep(objects: Objects<'_>, (id, manifest): (ManifestId, &Manifest), last_id: Option<ObjectId>) -> Result<Swept> {
+    let (Objects { bucket, keys, .. }, retired) = (objects, manifest.retired_extents());
+    let (segments, mut findings) = objects.segments(&manifest.extents, &ALL)?;
+    let (retired_segments, retired_pages) = objects.segments(&retired, &ALL)?;
+    let (sizes, listing) = (objects.sizes()?, Listing::read(bucket, keys)?);
+    findings.extend(objects.check(
+        &segments[segments.partition_point(|it| it.end <= manifest.start)..],
+        &sizes,
+        Depth::Listing,
+    )?);
+    let stored = or_damage(document::read(bucket, &keys.manifest(id), BYTES_MAX, Manifest::decode))?;
+    let is_manifest_intact = stored.is_ok() && listing.is_claimed(id);
+
+    let live = BTreeSet::from_iter(
+        [&manifest.extents, &segments, &retired, &retired_segments].into_iter().flatten().map(|it| it.id),
+    );
+    // An object among damaged offsets may be listed in a lost page, or be another copy of their records.
+    let damaged =
+        Vec::from_iter(findings.iter().chain(&retired_pages).map(|it| keys.at(it.extent.base)..keys.at(it.extent.end)));
+    let is_garbage = |key: &String| {
+        keys::parse(key).is_some_and(|(id, _)| Some(id) <= last_id && !live.contains(&id) && !manifest.keeps(id))
+            && !damaged.iter().any(|keys| keys.contains(key))
+    };
+    let superseded =
+        listing.older_than((id, manifest), keys, last_id.is_some()).into_iter().filter(|_| is_manifest_intact);
+    let garbage = Vec::from_iter(sizes.into_keys().filter(is_garbage).chain(superseded));
+    let deletion = garbage.chunks(KEYS_MAX).try_for_each(|keys| bucket.delete(keys));
+    Ok(Swept { manifest: id, is_manifest_intact, findings, deletion })
 }

@@ -6,19 +6,22 @@
 
 mod commit;
 mod garbage;
+mod splice;
 mod upload;
 
 use crate::backoff::Backoff;
 use crate::context::{Context, ProblemKind};
 use crate::job::{self, JobClass};
 use crate::partition::{Agreement, compare};
+use crate::progress::Samples;
 use crate::reader::Reader;
 use crate::view::Listing;
-use crate::{Bucket, Manifest, ObjectId, Result, Term, View};
+use crate::{Bucket, ErrorKind, Extent, Manifest, ObjectId, Progress, Result, Term, Uploaded, View};
 use bytes::Bytes;
 use commit::Commit;
-use garbage::Garbage;
+use garbage::{Garbage, Swept};
 use log::{Disk, Error, Exported, Log, Reason, Span};
+use splice::Splice;
 use types::{Instant, LeaderEpoch, Offset};
 use upload::{Schedule, Upload};
 
@@ -51,11 +54,12 @@ pub(crate) enum Outcome<F> {
     Claimed(Result<()>),
     /// With the number of the segment.
     Scanned(u64, std::result::Result<Exported<F>, Error>),
-    Uploaded(u64, Result<()>),
+    /// With the numbers of the segment and the part.
+    Uploaded(u64, u32, Result<()>),
     Written(Result<()>),
     Listed(Result<Listing>),
     Deleted(Result<()>),
-    Swept(Result<()>),
+    Swept(Result<Swept>),
 }
 
 pub(crate) struct Writer<F> {
@@ -68,7 +72,15 @@ pub(crate) struct Writer<F> {
     /// A step of the claim or of a commit is running.
     is_busy: bool,
     backoff: Backoff,
+    /// The manifest that the next commit replaces.
+    previous: View,
     commit: Option<Commit>,
+    splice: Option<Splice>,
+    /// The segments and pages to upload again.
+    damaged: Vec<Extent>,
+    /// The last segment whose index an upload could not build on.
+    unreadable: Option<ObjectId>,
+    samples: Samples,
     upload: Option<Upload<F>>,
     schedule: Schedule,
     /// The copy of a compacted log that replaces the manifest once it is complete.
@@ -91,7 +103,12 @@ impl<F: log::DiskFile> Writer<F> {
             last_id: ObjectId::default(),
             is_busy: false,
             backoff: Backoff::default(),
+            previous: View::default(),
             commit: None,
+            splice: None,
+            damaged: Vec::new(),
+            unreadable: None,
+            samples: Samples::default(),
             upload: None,
             schedule: Schedule::default(),
             rebuild: None,
@@ -104,6 +121,14 @@ impl<F: log::DiskFile> Writer<F> {
     /// Whether no earlier leader can add to the manifest any more, or this one will not write at all.
     pub fn is_settled(&self) -> bool {
         self.phase == Phase::Write && self.commit.is_none() || self.phase == Phase::Survey { is_passive: true }
+    }
+
+    pub fn progress<D: Disk>(&mut self, now: Instant, log: &Log<D>, stable: Offset) -> Progress {
+        self.samples.add(now, stable..log.end_offset());
+        let is_confirmed = |it: &Uploaded| self.phase == Phase::Write && it.manifest.term == self.last_id.term;
+        let uploaded = Uploaded::of(&self.previous).filter(is_confirmed);
+        let complete_at = self.samples.complete_at(uploaded.map_or(Offset::ZERO, |it| it.end));
+        Progress { uploaded, age_ms: complete_at.map(|at| now.ms_since(at)) }
     }
 
     /// `leader` is `None` for an elected replica that does not lead yet. Returns whether the log needs a sync.
@@ -127,8 +152,19 @@ impl<F: log::DiskFile> Writer<F> {
         match self.phase {
             Phase::Survey { .. } | Phase::Adopt => {}
             Phase::Claim => {
-                let key = context.keys.claim(self.last_id.term);
-                self.step(context, move |bucket| Outcome::Claimed(bucket.put(&key, Bytes::new())));
+                let (keys, term, storage, tuning) =
+                    (context.keys.clone(), self.last_id.term, context.storage.clone(), context.tuning);
+                // Without an earlier claim, only a backup tells a lost object from an unmounted or replaced bucket.
+                let is_doubtful =
+                    tuning.expects_backup && reader.loader.view.as_ref().is_none_or(|view| !view.is_claimed);
+                self.step(context, move |bucket| {
+                    let checked = if is_doubtful {
+                        storage.check_backup(&keys.cluster_id(), tuning.backup_offset)
+                    } else {
+                        Ok(())
+                    };
+                    Outcome::Claimed(checked.and_then(|()| bucket.put(&keys.claim(term), Bytes::new())))
+                });
             }
             Phase::Write => return self.write(context, reader, log, leader),
             Phase::Fenced { since, by } if context.is_due(since.plus_ms(DEPOSED_MS)) => {
@@ -167,10 +203,19 @@ impl<F: log::DiskFile> Writer<F> {
         }
         let base = match (agreement, leader) {
             (None, _) => None,
-            (Some(_), Some(_)) if view.id.is_some() && !view.is_claimed => {
-                context.report(ProblemKind::Conflict, describe_lost_claim(context));
+            (Some(_), None)
+                if view.id.is_none() && context.tuning.expects_manifests && log.end_offset() == Offset::ZERO =>
+            {
+                let directory = context.storage.bucket.describe(&context.keys.manifests());
+                context.report(
+                    ProblemKind::Missing,
+                    format!(
+                        "{directory} has no manifest; put it back, or resume retention to start the partition empty"
+                    ),
+                );
+                self.phase = Phase::Survey { is_passive: false };
                 reader.loader.request(context);
-                None
+                return Ok(());
             }
             (Some(Agreement::Agrees), _) | (Some(Agreement::Behind | Agreement::Diverged), None) => {
                 Some(Manifest::clone(&view.manifest))
@@ -192,8 +237,10 @@ impl<F: log::DiskFile> Writer<F> {
                     // This replica may have missed a DeleteRecords. An empty manifest does not prove that it had the same records.
                     log.discard(context.now, Span::Before(base.start), Reason::RemoteStart)?;
                 }
+                self.previous = view.clone();
                 self.schedule = Schedule::after(context, &base);
-                self.begin_commit(context, log, base, leader);
+                let removed = if base.extents.is_empty() { view.manifest.extents.clone() } else { Vec::new() };
+                self.commit_without(context, log, (base, removed), leader);
                 self.garbage.request_sweep();
             }
             (Some(_), Some(term)) => (self.phase, self.last_id) = (Phase::Claim, ObjectId { term, number: 0 }),
@@ -215,7 +262,7 @@ impl<F: log::DiskFile> Writer<F> {
         if let Some((View { id: Some(id), manifest, .. }, leader)) = view.zip(leader) {
             log.set_uploaded_offset(manifest.tiered_end());
             self.continue_upload(context, log, &manifest, leader);
-            if self.commit.is_none() && self.upload.is_none() {
+            if self.commit.is_none() && self.upload.is_none() && self.splice.is_none() {
                 let may_sweep = self.rebuild.is_none().then_some((id, &manifest));
                 self.garbage.sweep(context, self.token, may_sweep, self.last_id);
                 self.tidy(context, reader, log, &manifest, leader);
@@ -239,11 +286,6 @@ impl<F: log::DiskFile> Writer<F> {
         }
     }
 
-    fn next_id(&mut self) -> ObjectId {
-        self.last_id.number += 1;
-        self.last_id
-    }
-
     pub fn job_done<D: Disk<File = F>>(
         &mut self,
         context: &mut Context<'_, D>,
@@ -256,15 +298,22 @@ impl<F: log::DiskFile> Writer<F> {
                 (self.phase, self.backoff) = (Phase::Adopt, Backoff::default());
                 reader.loader.invalidate();
             }
+            Outcome::Claimed(Err(error)) if error.kind == ErrorKind::NotFound => {
+                context.report(ProblemKind::Conflict, describe_lost_claim(context));
+                context.delay(&mut self.backoff);
+            }
             Outcome::Written(Ok(())) => self.commit.iter_mut().for_each(Commit::written),
             Outcome::Listed(Ok(listing)) => self.confirm(context, reader, &listing),
             Outcome::Claimed(Err(error)) | Outcome::Written(Err(error)) | Outcome::Listed(Err(error)) => {
                 self.failed(context, error.message)
             }
             Outcome::Scanned(number, scanned) => return self.scanned(context, number, scanned),
-            Outcome::Uploaded(number, result) => self.uploaded(context, number, result),
-            Outcome::Deleted(result) => self.garbage.deleted(result.is_ok()),
-            Outcome::Swept(result) => self.garbage.swept(context, result.is_ok()),
+            Outcome::Uploaded(number, part, result) => self.uploaded(context, (number, part), result),
+            Outcome::Deleted(result) => self.garbage.deleted(context, result),
+            Outcome::Swept(result) => {
+                let findings = self.garbage.swept(context, result, self.previous.id);
+                self.repair(&findings);
+            }
         }
         Ok(())
     }
@@ -292,7 +341,9 @@ fn is_discarded<D: Disk>(log: &Log<D>) -> bool {
 
 fn describe_lost_claim<D: Disk>(context: &Context<'_, D>) -> String {
     let directory = context.storage.bucket.describe(&context.keys.manifests());
-    format!("the claim has disappeared from {directory}; the bucket was emptied, replaced or unmounted")
+    format!(
+        "{directory} has no claim, and the metadata backups have disappeared; the bucket was emptied, replaced or unmounted"
+    )
 }
 
 fn describe_conflict<D: Disk>(

@@ -1,9 +1,11 @@
 //! Decides when records are uploaded, and uploads them as one remote segment: a scan, then its parts and index in parallel.
 
-use super::{Leader, Outcome, Writer, start};
+use super::{Leader, Outcome, Splice, Writer, start};
+use crate::backoff::Backoff;
 use crate::cache::Document;
 use crate::context::{Context, ProblemKind};
 use crate::job::JobClass;
+use crate::manifest::covering;
 use crate::reader::{Reader, Wait};
 use crate::{Bucket, Error, Extent, Index, Manifest, ObjectId, Result};
 use bytes::Bytes;
@@ -13,6 +15,8 @@ use types::{Instant, Offset};
 
 /// The maximum number of concurrent requests per upload.
 const IN_FLIGHT_MAX: usize = 4;
+/// After this many failed requests in a row, an upload is abandoned, so that it cannot keep its slot from other partitions.
+const FAILURES_MAX: u32 = 8;
 /// How long an overdue upload may take before it counts as lag, unless the upload interval is longer.
 const LAG_MIN_MS: u64 = 30_000;
 
@@ -30,8 +34,9 @@ struct Transfer<F> {
     exported: Exported<F>,
     index: Arc<Index>,
     segment: Extent,
-    /// The number of requests started: the parts, and then the index.
-    started: u32,
+    /// The requests to start, from the end. The number after the last part stands for the index.
+    waiting: Vec<u32>,
+    failures: u32,
     in_flight: usize,
 }
 
@@ -54,7 +59,7 @@ struct Pending {
 impl Schedule {
     /// Frequent leader changes must not delay the recovery point.
     pub fn after<D: Disk>(context: &Context<'_, D>, manifest: &Manifest) -> Schedule {
-        let age_ms = u64::try_from(context.now.wall.0.saturating_sub(manifest.uploaded_at.0)).unwrap_or(0);
+        let age_ms = crate::age_ms(context.now.wall, manifest.uploaded_at);
         let due = context.now.at.plus_ms(context.tuning.upload_interval_ms.saturating_sub(age_ms));
         Schedule { pending: None, inherited: (manifest.end > Offset::ZERO).then_some(due) }
     }
@@ -62,7 +67,7 @@ impl Schedule {
     /// The offset up to which an upload is due by time. `from` is the first offset that is not uploaded.
     fn due_offset<D: Disk>(&mut self, context: &mut Context<'_, D>, from: Offset, stable: Offset) -> Option<Offset> {
         let (interval_ms, inherited) = (context.tuning.upload_interval_ms, self.inherited.take());
-        let latest = context.now.at.plus_ms(interval_ms);
+        let latest = context.now.at.plus_ms(if context.is_flushing { 0 } else { interval_ms });
         let fresh =
             (from < stable).then_some(Pending { offset: stable, due: inherited.unwrap_or(latest), is_due: false });
         self.pending = self.pending.filter(|pending| from < pending.offset).or(fresh);
@@ -100,6 +105,16 @@ impl<F: DiskFile> Writer<F> {
         if self.upload.is_some() || self.commit.is_some() {
             return Ok(false);
         }
+        let upper = stable.min(log.synced_offset());
+        if current.end <= upper {
+            self.plan_repair(context, reader, log, current);
+        }
+        if let Some(left) = self.splice.as_ref().map(|splice| splice.left.clone()) {
+            if left.start >= log.local_start_offset() && left.end <= upper {
+                return self.begin_upload(context, reader, log, left, false).map(|()| false);
+            }
+            self.abandon_upload();
+        }
         self.plan_rebuild(context, log, current, stable);
         let base = self.rebuild.as_ref().unwrap_or(current);
         let from = base.next_offset().max(log.start_offset());
@@ -107,39 +122,76 @@ impl<F: DiskFile> Writer<F> {
             .rebuild
             .as_ref()
             .map_or(due, |_| Some(self.required_end(log, current, stable).max(from.next()).min(stable)));
-        let upper = stable.min(log.synced_offset());
         let is_ready = |end: Offset| from < end && end <= upper;
         if !log.sealed_end(from).is_some_and(is_ready) && !due.is_some_and(is_ready) {
-            return Ok(due.is_some_and(|due| log.synced_offset() < due));
+            let needed = due.or(self.damaged.first().map(|_| current.end.min(stable)));
+            return Ok(needed.is_some_and(|due| log.synced_offset() < due));
         }
-        if log.is_remote(from) || !context.is_due(self.backoff.until) {
+        if log.is_remote(from) {
             return Ok(false);
         }
-        let previous = base.extents.last().filter(|last| last.end == from).copied();
-        let producers = match previous.map(|segment| reader.index(context, &segment)) {
+        let is_unprotected = from < self.unprotected_end && self.rebuild.is_none() && may_rebuild(log, current, stable);
+        if self.rebuild.is_none() && !is_unprotected && from == current.end {
+            let first =
+                log.local_start_offset().max(if current.is_compacted { self.unprotected_end } else { Offset::ZERO });
+            self.splice = Splice::merge(context, log, current, first);
+        }
+        let from = self.splice.as_ref().map_or(from, |merge| merge.left.start);
+        let begun = self.begin_upload(context, reader, log, from..upper, is_unprotected);
+        self.splice.take_if(|_| self.upload.is_none());
+        begun.map(|()| false)
+    }
+
+    /// Starts the scan of the next segment within `offsets`, unless it has to wait.
+    fn begin_upload<D: Disk<File = F>>(
+        &mut self,
+        context: &mut Context<'_, D>,
+        reader: &mut Reader,
+        log: &mut Log<D>,
+        offsets: std::ops::Range<Offset>,
+        is_unprotected: bool,
+    ) -> std::result::Result<(), log::Error> {
+        let (from, upper, layout) = (offsets.start, offsets.end, context.storage.layout);
+        if !context.is_due(self.backoff.until) {
+            return Ok(());
+        }
+        let spliced = self.splice.as_ref().and_then(|splice| splice.before.last().copied());
+        let previous = spliced
+            .or_else(|| covering(&self.rebuild.as_ref().unwrap_or(&self.previous.manifest).extents, from.plus(-1)));
+        let previous = previous
+            .filter(|previous| previous.end == from)
+            .map(|previous| if previous.is_page() { reader.segment_at(context, from.plus(-1)) } else { Ok(previous) });
+        let producers = match previous.clone().map(|segment| reader.index(context, &segment?)) {
             Some(Ok(index)) => index.producers.clone(),
-            Some(Err(Wait::Pending)) => return Ok(false),
+            Some(Err(Wait::Pending)) => return Ok(()),
+            // A restore needs the open transactions of each snapshot, so the damaged one is repaired first.
+            Some(Err(Wait::Failed(_)))
+                if let Some(Ok(segment)) = previous
+                    && self.unreadable.replace(segment.id) != Some(segment.id) =>
+            {
+                self.abandon_upload();
+                self.damaged.push(segment);
+                let now = context.now.at;
+                context.wake_at(now);
+                return Ok(());
+            }
             // Without the old snapshot, producers are learned from their next batches. That is better than no upload.
             Some(Err(Wait::Failed(_))) | None => Bytes::new(),
         };
-        let Some(slot) = context.shared.uploads.acquire(context.partition) else { return Ok(false) };
-        let layout = context.storage.layout;
-        match log
-            .export(context.now.wall, &Range { from, upper, max_bytes: layout.segment_bytes, min_one_batch: true })?
-        {
-            Some(export) => {
-                let id = self.next_id();
-                let is_unprotected =
-                    from < self.unprotected_end && self.rebuild.is_none() && may_rebuild(log, current, stable);
-                self.upload = Some(Upload { id, base: from, is_unprotected, transfer: None, _slot: slot });
-                start(context, self.token, JobClass::Upload, move |_| {
-                    Outcome::Scanned(id.number, export.run(&producers, layout.chunk_bytes))
-                });
-            }
-            // Compaction has left nothing there.
-            None => self.schedule.pending = None,
-        }
-        Ok(false)
+        let Some(slot) = context.shared.uploads.acquire(context.partition) else { return Ok(()) };
+        let range = Range { from, upper, max_bytes: layout.segment_bytes, min_one_batch: true };
+        let Some(export) = log.export(context.now.wall, &range)? else {
+            // Compaction has left nothing there, so only a whole new copy can replace a damaged segment.
+            self.schedule.pending = None;
+            self.splice.take().into_iter().for_each(|_| self.rebuild = Some(Manifest::default()));
+            return Ok(());
+        };
+        let id = self.last_id.advance();
+        self.upload = Some(Upload { id, base: from, is_unprotected, transfer: None, _slot: slot });
+        start(context, self.token, JobClass::Upload, move |_| {
+            Outcome::Scanned(id.number, export.run(&producers, layout.chunk_bytes))
+        });
+        Ok(())
     }
 
     /// The bucket's copy of a compacted log is never compacted. It is uploaded again when it has grown too large, when
@@ -186,32 +238,50 @@ impl<F: DiskFile> Writer<F> {
             Ok(exported) => {
                 let index = Arc::new(Index::of(&exported, context.storage.layout.part_chunks));
                 let segment = index.extent(upload.id, upload.base, context.now.wall);
-                upload.transfer = Some(Transfer { exported, index, segment, started: 0, in_flight: 0 });
+                upload.transfer = Some(Transfer {
+                    exported,
+                    index,
+                    segment,
+                    waiting: (0..=segment.parts).rev().collect(),
+                    failures: 0,
+                    in_flight: 0,
+                });
                 Ok(())
             }
             Err(error) => {
-                self.uploaded(context, number, Err(Error::local(&error)));
+                self.abandon_upload();
+                self.failed(context, error.to_string());
                 Err(error)
             }
         }
     }
 
-    /// A failed upload is abandoned, so that it cannot keep its slot from other partitions.
     pub(super) fn uploaded<D: Disk<File = F>>(
         &mut self,
         context: &mut Context<'_, D>,
-        number: u64,
+        (number, part): (u64, u32),
         result: Result<()>,
     ) {
-        match (result, self.upload.as_mut().filter(|upload| upload.id.number == number)) {
-            (Ok(()), Some(upload)) => upload.transfer.iter_mut().for_each(|transfer| transfer.in_flight -= 1),
-            (Err(error), Some(_)) => {
-                self.upload = None;
-                self.garbage.request_sweep();
-                self.failed(context, error.message);
-            }
-            (_, None) => self.garbage.request_sweep(),
+        let upload = self.upload.as_mut().filter(|upload| upload.id.number == number);
+        let Some(transfer) = upload.and_then(|upload| upload.transfer.as_mut()) else {
+            return self.garbage.request_sweep();
+        };
+        transfer.in_flight -= 1;
+        let Err(error) = result else {
+            (transfer.failures, self.backoff) = (0, Backoff::default());
+            return;
+        };
+        transfer.waiting.push(part);
+        transfer.failures += 1;
+        if transfer.failures >= FAILURES_MAX {
+            self.abandon_upload();
         }
+        self.failed(context, error.message);
+    }
+
+    fn abandon_upload(&mut self) {
+        (self.upload, self.splice) = (None, None);
+        self.garbage.request_sweep();
     }
 
     /// Starts the next requests of the upload, or the commit once all have succeeded.
@@ -223,8 +293,13 @@ impl<F: DiskFile> Writer<F> {
         leader: Leader,
     ) {
         let Some(transfer) = self.upload.as_mut().and_then(|upload| upload.transfer.as_mut()) else { return };
-        while transfer.in_flight < IN_FLIGHT_MAX && transfer.started <= transfer.segment.parts {
-            if let Err(at) = transfer.start_next(context, self.token) {
+        while transfer.in_flight < IN_FLIGHT_MAX
+            && let Some(&part) = transfer.waiting.last()
+        {
+            if !context.is_due(self.backoff.until) {
+                return;
+            }
+            if let Err(at) = transfer.start_part(context, self.token, part) {
                 return context.wake_at(at);
             }
         }
@@ -234,6 +309,9 @@ impl<F: DiskFile> Writer<F> {
         let Transfer { exported, index, segment, .. } =
             self.upload.take().and_then(|upload| upload.transfer).expect("it was just used");
         context.shared.documents.insert(context.partition, segment.id, Document::Index(index));
+        if self.splice.is_some() {
+            return self.continue_splice(context, log, (segment, &exported), leader);
+        }
         let is_rebuild = self.rebuild.is_some();
         let mut manifest = self.rebuild.take().unwrap_or_else(|| current.clone());
         if manifest.extents.last().is_none_or(|last| last.end != segment.base) {
@@ -243,6 +321,9 @@ impl<F: DiskFile> Writer<F> {
         let is_replacement = is_rebuild || manifest.extents.is_empty() && !current.extents.is_empty();
         manifest.push(segment, &exported.epochs);
         (manifest.uploaded_at, manifest.fingerprint) = (context.now.wall, exported.fingerprint);
+        if exported.has_gaps {
+            manifest.cleaned_offset = manifest.cleaned_offset.max(log.cleaned_offset());
+        }
         if is_rebuild && manifest.end < self.required_end(log, current, leader.last_stable_offset) {
             self.rebuild = Some(manifest);
         } else if is_replacement {
@@ -264,16 +345,17 @@ fn may_rebuild<D: Disk>(log: &Log<D>, current: &Manifest, stable: Offset) -> boo
 
 impl<F: DiskFile> Transfer<F> {
     /// The error is the time at which the rate limit allows it.
-    fn start_next<D: Disk<File = F>>(
+    fn start_part<D: Disk<File = F>>(
         &mut self,
         context: &mut Context<'_, D>,
         token: u64,
+        part: u32,
     ) -> std::result::Result<(), Instant> {
-        let (number, part) = (self.segment.id.number, self.started);
+        let number = self.segment.id.number;
         if part == self.segment.parts {
             let (key, index) = (context.keys.document(&self.segment), self.index.clone());
             start(context, token, JobClass::Control, move |bucket| {
-                Outcome::Uploaded(number, bucket.put(&key, index.encode()))
+                Outcome::Uploaded(number, part, bucket.put(&key, index.encode()))
             });
         } else {
             let of = |wanted: &dyn Fn(u32) -> bool| -> Vec<ChunkSummary> {
@@ -283,10 +365,11 @@ impl<F: DiskFile> Transfer<F> {
             context.storage.uploads.admit(context.now.at, size(&chunks), context.tuning.upload_bytes_per_second)?;
             let (key, file) = (context.keys.part(&self.segment, part), self.exported.file.clone());
             start(context, token, JobClass::Upload, move |bucket| {
-                Outcome::Uploaded(number, put_part(bucket, &key, &file, position, &chunks))
+                Outcome::Uploaded(number, part, put_part(bucket, &key, &file, position, &chunks))
             });
         }
-        (self.started, self.in_flight) = (self.started + 1, self.in_flight + 1);
+        self.waiting.pop();
+        self.in_flight += 1;
         Ok(())
     }
 }

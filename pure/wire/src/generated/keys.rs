@@ -95,5 +95,6 @@ ReportLogs ReportLogsRequest ReportLogsResponse = 10000, 0..=0, 0, false;
 ReadReplica ReadReplicaRequest ReadReplicaResponse = 10001, 0..=0, 0, false;
 ScrubReplicas ScrubReplicasRequest ScrubReplicasResponse = 10002, 0..=0, 0, false;
 PlanElections PlanElectionsRequest PlanElectionsResponse = 10003, 0..=0, 0, false;
+ReportUploads ReportUploadsRequest ReportUploadsResponse = 10004, 0..=0, 0, false;
 } } }
 pub(crate) use for_each_key;

@@ -170,6 +170,8 @@ pub mod renew_delegation_token_request;
 pub mod renew_delegation_token_response;
 pub mod report_logs_request;
 pub mod report_logs_response;
+pub mod report_uploads_request;
+pub mod report_uploads_response;
 pub mod request_header;
 pub mod response_header;
 #[doc(hidden)]
@@ -368,6 +370,8 @@ pub use renew_delegation_token_request::RenewDelegationTokenRequest;
 pub use renew_delegation_token_response::RenewDelegationTokenResponse;
 pub use report_logs_request::ReportLogsRequest;
 pub use report_logs_response::ReportLogsResponse;
+pub use report_uploads_request::ReportUploadsRequest;
+pub use report_uploads_response::ReportUploadsResponse;
 pub use request_header::RequestHeader;
 pub use response_header::ResponseHeader;
 pub use sasl_authenticate_request::SaslAuthenticateRequest;

@@ -2827,4 +2827,23 @@ pub static MESSAGES: &[Message] = &[
             &[field(Fixed(8), 0, 0), field(Fixed(8), 0, 0)],
         ],
     },
+    Message {
+        name: "ReportUploadsRequest",
+        versions: 0..=0,
+        flexible: 0,
+        structs: &[
+            &[field(Fixed(4), 0, 0), field(Fixed(8), 0, 0), field(Struct(1), 0, 0).list()],
+            &[
+                field(Fixed(16), 0, 0),
+                field(Fixed(4), 0, 0),
+                field(Fixed(4), 0, 0),
+                field(Bool, 0, 0),
+                field(Fixed(8), 0, 0),
+                field(Text, 0, 0),
+                field(Fixed(8), 0, 0),
+                field(Fixed(8), 0, 0),
+            ],
+        ],
+    },
+    Message { name: "ReportUploadsResponse", versions: 0..=0, flexible: 0, structs: &[&[field(Fixed(2), 0, 0)]] },
 ];

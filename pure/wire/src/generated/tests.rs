@@ -239,4 +239,6 @@ const CASES: &[(&str, Rewrite)] = &[
     case!(scrub_replicas_response::ScrubReplicasResponse),
     case!(plan_elections_request::PlanElectionsRequest),
     case!(plan_elections_response::PlanElectionsResponse),
+    case!(report_uploads_request::ReportUploadsRequest),
+    case!(report_uploads_response::ReportUploadsResponse),
 ];

@@ -34,6 +34,7 @@ macro_rules! actions {
 
 pub mod acl;
 pub mod broker;
+pub mod bucket;
 pub mod cluster;
 pub mod completion;
 pub mod config;

@@ -1,6 +1,6 @@
 //! `vltava restore`: rebuilds a cluster, or some of its topics, from the bucket on an empty node.
 
-use crate::commands::serve::read_config;
+use crate::commands::bucket::{Source, inspect, time};
 use crate::error::CliError;
 use crate::output::write_out;
 use crate::table::{Table, count, size};
@@ -8,14 +8,14 @@ use clap::Args;
 use serde_json::{Value, json};
 use server::config::{Config, Options};
 use server::inspect::RETENTION_PAUSED;
-use server::restore::{self, Mode, PartitionReport, Selection};
+use server::restore::{self, Depth, Mode, PartitionReport, Selection};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use vltava_client::{NodeId, Timestamp};
 
 /// Rebuild a cluster, or some of its topics, from its bucket on one empty node.
 #[derive(Debug, Args)]
-#[command(after_help = "Without --replace or --read-only this is a dry run that reports what the bucket holds.
+#[command(after_help = "Without --replace or --read-only this is a dry run that reads every object.
 Afterwards, start this node, then the other brokers with empty directories and --join.
 
 Examples:
@@ -24,24 +24,26 @@ Examples:
   vltava restore --from s3://backups/kafka --data-dir scratch \\
     --topic rivers --brokers 1 --read-only")]
 pub struct Restore {
-    /// The bucket [default: vltava.remote.storage.url]
-    #[arg(long, value_name = "URL")]
-    from: Option<String>,
-    /// The new node's configuration file, as given to `serve`
-    #[arg(long, value_name = "FILE")]
-    config: Option<PathBuf>,
-    /// Set a broker setting, such as the bucket's endpoint; may be repeated
-    #[arg(long, value_name = "KEY=VALUE")]
-    set: Vec<String>,
+    #[command(flatten)]
+    source: Source,
     /// The new node's data directories, as given to `serve`
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
     /// The new node's id, as given to `serve`
     #[arg(long, value_name = "ID")]
     node_id: Option<i32>,
-    /// The cluster to restore, if the bucket holds several
-    #[arg(long, value_name = "ID", allow_hyphen_values = true)]
-    cluster_id: Option<String>,
+    /// List the restore points
+    #[arg(long, conflicts_with_all = ["replace", "read_only", "point"])]
+    list: bool,
+    /// Return the metadata and the partitions to this restore point [default: the latest]
+    #[arg(long, value_name = "POINT")]
+    point: Option<i64>,
+    /// Keep each partition's newest transactions, although some may be incomplete
+    #[arg(long)]
+    newest: bool,
+    /// In a dry run, read only what the restore itself would
+    #[arg(long, conflicts_with_all = ["replace", "read_only"])]
+    quick: bool,
     /// Restore only this topic; may be repeated
     #[arg(long, value_name = "TOPIC", conflicts_with = "replace")]
     topic: Vec<String>,
@@ -54,7 +56,10 @@ pub struct Restore {
     /// Restore a cluster that never writes to the bucket: the original may still run
     #[arg(long)]
     read_only: bool,
-    /// Proceed although objects are missing, or the original's addresses accept connections
+    /// The original has stopped, although something accepts connections at its addresses
+    #[arg(long)]
+    original_stopped: bool,
+    /// Leave out what is missing or corrupt, and restore the rest
     #[arg(long)]
     force: bool,
     /// Print JSON
@@ -73,22 +78,33 @@ struct Report {
 
 impl Restore {
     pub fn run(self) -> Result<(), CliError> {
-        let set = self
-            .set
-            .iter()
-            .cloned()
-            .chain(self.from.iter().map(|url| format!("vltava.remote.storage.url={url}")))
-            .collect();
-        let (data_dir, config) = (self.data_dir.clone(), self.config.clone());
-        let config = read_config(&Options { data_dir, config, set, node_id: self.node_id, ..Options::default() })?;
+        let config = self.source.config(Options {
+            data_dir: self.data_dir.clone(),
+            node_id: self.node_id,
+            ..Options::default()
+        })?;
         let brokers = self.brokers.iter().copied().map(NodeId).collect::<BTreeSet<_>>().into_iter().collect();
         let selection = Selection {
-            cluster_id: self.cluster_id.clone(),
+            cluster_id: self.source.cluster_id.clone(),
             topics: self.topic.iter().cloned().collect(),
             brokers,
             settings: config.settings.clone(),
         };
-        let (plan, partitions) = restore::plan(&config, selection).map_err(CliError::failed)?;
+        let options = restore::Options {
+            point: self.point.map(Timestamp),
+            is_consistent: !self.newest && !self.read_only,
+            depth: if self.quick || (self.replace || self.read_only) && !self.force {
+                Depth::Indexes
+            } else {
+                Depth::Records
+            },
+            ..Default::default()
+        };
+        let plan = restore::open(&config, selection, options).map_err(CliError::failed)?;
+        if self.list {
+            return self.list_points(&plan);
+        }
+        let partitions = inspect(&plan)?;
         let offsets_ahead = plan.offsets_ahead(&partitions).map_err(CliError::failed)?;
         let mut report = Report { plan, partitions, offsets_ahead, node: config.settings.node_id(), applied: None };
         let result = self.apply(&config, &mut report);
@@ -96,13 +112,23 @@ impl Restore {
         result
     }
 
+    fn list_points(&self, plan: &restore::Restore) -> Result<(), CliError> {
+        let mut table = Table::new("point, backed_up_at=METADATA, complete_at=RECORDS, >topics, damage");
+        for it in plan.points().map_err(CliError::failed)? {
+            table.row(json!([
+                it.created_at.0.to_string(),
+                time(it.created_at),
+                it.complete_at.map(time),
+                it.topics.as_ref().ok(),
+                it.topics.as_ref().err()
+            ]));
+        }
+        write_out(if self.json { format!("{}\n", table.json()) } else { table.to_string() })
+    }
+
     fn apply(&self, config: &Config, report: &mut Report) -> Result<(), CliError> {
-        let damaged = report.partitions.iter().filter(|partition| !partition.damage.is_empty()).count();
-        if damaged > 0 && !self.force {
-            return Err(CliError::failed(format!(
-                "objects of {} are missing or corrupt; nothing was changed. Put them back, or add --force to restore the rest",
-                count(damaged, "partition")
-            )));
+        if let Some(obstacle) = report.obstacle().filter(|_| !self.force) {
+            return Err(CliError::failed(obstacle));
         }
         let Some(mode) = self.replace.then_some(Mode::Replace).or(self.read_only.then_some(Mode::ReadOnly)) else {
             return Ok(());
@@ -120,12 +146,15 @@ impl Restore {
                  {advice}"
             )));
         }
-        let running =
-            if mode == Mode::Replace && !self.force { restore::running_brokers(&report.plan) } else { Vec::new() };
+        let running = if mode == Mode::Replace && !self.original_stopped {
+            restore::running_brokers(&report.plan)
+        } else {
+            Vec::new()
+        };
         if !running.is_empty() {
             return Err(CliError::failed(format!(
                 "the original cluster seems to be running at {}; nothing was changed. Stop it, or use --read-only. If something else \
-                 listens there, add --force",
+                 listens there, add --original-stopped",
                 list(&running)
             )));
         }
@@ -136,6 +165,37 @@ impl Restore {
 }
 
 impl Report {
+    /// What `--force` accepts.
+    fn obstacle(&self) -> Option<String> {
+        let damaged = self.partitions.iter().filter(|partition| !partition.damage.is_empty()).count();
+        if let Some(backup) = self.plan.damaged_backups.first() {
+            Some(format!(
+                "{backup}; nothing was changed. Put it back, or add --force to restore older topics, configs and ACLs"
+            ))
+        } else if damaged > 0 {
+            Some(format!(
+                "objects of {} are missing or corrupt; nothing was changed. Put them back, or add --force to restore the rest",
+                count(damaged, "partition")
+            ))
+        } else {
+            let it = self.partitions.iter().find(|it| it.may_lack_compacted_values())?;
+            Some(format!(
+                "{}-{} was compacted after the restore point, so keys may lack their values of that time; nothing was changed. \
+                 Use --newest without --point, or add --force",
+                it.topic, it.partition.partition
+            ))
+        }
+    }
+
+    fn transactions_note(&self) -> Option<String> {
+        match self.plan.rolls_back_after() {
+Some(at) => self.partitions.iter().any(|it| it.rolled_back().is_some()).then(|| format!(
+"transactions that were committed after {} may be incomplete, so they are aborted in every partition, with their \
+                 group offsets; --newest keeps what is there of them", time(at))),
+None => self.plan.has_transactions().then(|| "each partition gets its newest records, so the last transactions may be restored in part".to_owned()),
+}
+    }
+
     fn json(&self) -> Value {
         let partition = |it: &PartitionReport| {
             let damage = it
@@ -145,7 +205,8 @@ impl Report {
             json!({
                 "topic": it.topic.as_str(), "partition": it.partition.partition.0, "start": it.offsets.start.0, "end": it.offsets.end.0,
                 "size_bytes": it.bytes, "uploaded_at": it.uploaded_at.map(time), "lost_records": it.lost_records,
-                "damage": damage.collect::<Value>(),
+                "damage": damage.collect::<Value>(), "aborted_transactions": it.rolled_back().map_or(0, |(count, _)| count),
+                "aborted_from": it.rolled_back().map(|(_, first)| first.0),
             })
         };
         let kept = self.plan.kept_configs(&self.partitions);
@@ -154,7 +215,8 @@ impl Report {
         json!({
             "cluster": self.plan.cluster_id, "backed_up_at": time(self.plan.backed_up_at), "node": self.node.0,
             "applied": self.applied.is_some(), "read_only": self.applied == Some(Mode::ReadOnly),
-            "retention_paused": self.applied.is_some(),
+            "retention_paused": self.applied.is_some(), "point": self.plan.backed_up_at.0.to_string(),
+            "complete_at": self.plan.complete_at().map(time), "consistent": self.plan.rolls_back_after().is_some(),
             "brokers": self.plan.brokers().iter().map(|id| id.0).collect::<Value>(),
             "acls": acls, "credentials": credentials, "quotas": quotas, "offsets_ahead": self.offsets_ahead, "notes": self.plan.notes,
             "kept_configs": kept.collect::<Value>(), "partitions": self.partitions.iter().map(partition).collect::<Value>(),
@@ -164,20 +226,23 @@ impl Report {
     fn text(&self, has_succeeded: bool) -> String {
         let mut table = Table::new("topic, >partition, >start, >end, >size, uploaded, missing");
         let mut notes = self.plan.notes.clone();
+        notes.extend(self.transactions_note());
         // Most partitions of `__consumer_offsets` never get a record.
         for it in self
             .partitions
             .iter()
             .filter(|it| !it.topic.starts_with("__") || it.uploaded_at.is_some() || !it.damage.is_empty())
         {
-            let damaged = it
-                .damage
-                .iter()
-                .map(|damage| format!("offsets {} to {}", damage.offsets.start, damage.offsets.end.plus(-1)));
+            let damaged = it.damage.iter().map(|damage| match damage.offsets.is_empty() {
+                true => "the manifest".to_owned(),
+                false => format!("offsets {} to {}", damage.offsets.start, damage.offsets.end.plus(-1)),
+            });
+            let aborted =
+                it.rolled_back().map(|(number, first)| format!("{} from offset {first}", count(number, "transaction")));
+            let never = || if it.has_damaged_manifest() { "unknown" } else { "never" }.to_owned();
             let lost = (it.lost_records > 0).then(|| format!("at least {} records after the end", it.lost_records));
-            let missing: Vec<String> =
-                if it.has_damaged_manifest() { vec!["the manifest".to_owned()] } else { damaged.chain(lost).collect() };
-            let (index, uploaded) = (it.partition.partition.0, it.uploaded_at.map_or_else(|| "never".to_owned(), time));
+            let missing: Vec<String> = damaged.chain(aborted).chain(lost).collect();
+            let (index, uploaded) = (it.partition.partition.0, it.uploaded_at.map_or_else(never, time));
             table.row(json!([
                 it.topic.as_str(),
                 index,
@@ -194,7 +259,7 @@ impl Report {
             kept.entry(format!("{}={}", config.name, config.value)).or_default().push(config.topic);
         }
         notes.extend(kept.iter().map(|(config, topics)| {
-            format!("the original brokers' default {config} becomes a config of these topics: {}", list(topics))
+            format!("the original brokers applied {config}, which becomes a config of these topics: {}", list(topics))
         }));
         if self.offsets_ahead > 0 {
             let fate = match self.applied {
@@ -229,16 +294,12 @@ impl Report {
         );
         format!(
             "\nRestored node {}. Start it with the original settings, including vltava.remote.storage.url: configuration files are not restored.\n{}\
-             \nRetention and compaction are PAUSED, so that records which have expired since the backup can be read. To resume them:\n  \
+             \nRetention, compaction and deletions in the bucket are PAUSED. Check the records and the topics' retention, then confirm:\n  \
              vltava config delete --broker default {RETENTION_PAUSED}\n",
             self.node,
             if others.is_empty() { "" } else { &join }
         )
     }
-}
-
-fn time(at: Timestamp) -> String {
-    jiff::Timestamp::from_second(at.0 / 1000).map_or_else(|_| at.0.to_string(), |time| time.to_string())
 }
 
 fn list(items: &[impl ToString]) -> String {

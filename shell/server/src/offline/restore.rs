@@ -5,30 +5,58 @@ use crate::network::discovery;
 use crate::remote::{Location, ObjectBucket};
 use crate::runtime::clock::Clock;
 use crate::storage::disk::LocalDisk;
-pub use broker::restore::{Mode, PartitionReport, Restore, Selection};
-use broker::types::{NodeId, Rng};
+pub use broker::config::REMOTE_TOPIC_ID as TOPIC_ID;
+use broker::remote::Parallel;
+pub use broker::restore::{
+    Damage, Depth, Mode, Options, PartitionReport, Restore, Selection, StoredPartition, StoredTopic, TopicState,
+};
+use broker::types::{NodeId, Rng, TopicId};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
-/// The partitions that are inspected at once.
-const THREADS: usize = 32;
+/// Per call, and for all nested calls together, because each thread may hold a connection and a chunk.
+const THREADS_PER_CALL_MAX: usize = 32;
+const THREADS_MAX: usize = 96;
+
+/// The caller's thread takes part, so a nested call makes progress even if no other is free.
+pub const THREADS: Parallel = Parallel(|count, task| {
+    static RUNNING: AtomicUsize = AtomicUsize::new(0);
+    let next = AtomicUsize::new(0);
+    let work = || std::iter::repeat_with(|| next.fetch_add(1, Relaxed)).take_while(|at| *at < count).for_each(task);
+    std::thread::scope(|scope| {
+        for _ in (1..count.min(THREADS_PER_CALL_MAX)).take_while(|_| RUNNING.load(Relaxed) < THREADS_MAX) {
+            RUNNING.fetch_add(1, Relaxed);
+            scope.spawn(|| {
+                work();
+                RUNNING.fetch_sub(1, Relaxed);
+            });
+        }
+        work();
+    });
+});
+
+/// Reads the metadata backup.
+pub fn open(config: &Config, selection: Selection, options: Options) -> Result<Restore, String> {
+    let location = Location::of(&config.settings)?
+        .ok_or("no bucket is named: use --from URL, or set vltava.remote.storage.url")?;
+    let bucket = Arc::new(ObjectBucket::open(location)?);
+    Ok(Restore::plan_with(bucket, selection, Options { parallel: THREADS, ..options })?.with_paused_retention())
+}
 
 /// The plan, and the report of each of its partitions.
 pub fn plan(config: &Config, selection: Selection) -> Result<(Restore, Vec<PartitionReport>), String> {
-    let location = Location::of(&config.settings)?
-        .ok_or("no bucket is named: use --from URL, or set vltava.remote.storage.url")?;
-    let restore = Restore::plan(Arc::new(ObjectBucket::open(location)?), selection)?.with_paused_retention();
-    let partitions = restore.partitions();
-    let reports = std::thread::scope(|scope| {
-        let inspect =
-            |share: &[_]| share.iter().map(|partition| restore.inspect(*partition)).collect::<Result<Vec<_>, _>>();
-        let shares = partitions.chunks(partitions.len().div_ceil(THREADS).max(1));
-        let threads: Vec<_> = shares.map(|share| scope.spawn(move || inspect(share))).collect();
-        threads
-            .into_iter()
-            .map(|thread| thread.join().expect("an inspection does not panic"))
-            .collect::<Result<Vec<_>, _>>()
-    })?;
-    Ok((restore, reports.concat()))
+    let restore = open(config, selection, Options::default())?;
+    let reports =
+        THREADS.map(&restore.partitions(), |it| restore.inspect(*it)).into_iter().collect::<Result<_, _>>()?;
+    Ok((restore, reports))
+}
+
+pub fn new_topic_id() -> Result<TopicId, String> {
+    Ok(TopicId::random(&mut rng()?))
+}
+
+fn rng() -> Result<Rng, String> {
+    getrandom::u64().map(Rng::new).map_err(|error| format!("cannot generate random bytes: {error}"))
 }
 
 /// The addresses of the source's brokers that still accept connections.
@@ -53,6 +81,5 @@ pub fn apply(
         .collect::<Result<Vec<_>, _>>()
         .map_err(|error| error.to_string())?;
     disks.iter().try_for_each(broker::restore::check_empty)?;
-    let mut rng = Rng::new(getrandom::u64().map_err(|error| format!("cannot generate random bytes: {error}"))?);
-    restore.apply((disks.first().ok_or("log.dirs is empty")?, node), reports, mode, Clock::start().now(), &mut rng)
+    restore.apply((disks.first().ok_or("log.dirs is empty")?, node), reports, mode, Clock::start().now(), &mut rng()?)
 }

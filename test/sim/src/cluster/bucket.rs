@@ -50,6 +50,6 @@ pub(super) fn heal(world: &mut Sim) {
     }
 }
 
-fn bucket(world: &Sim) -> Option<Arc<FaultyBucket>> {
+pub(super) fn bucket(world: &Sim) -> Option<Arc<FaultyBucket>> {
     world.processes[0].program.bucket.as_ref().map(|(bucket, _)| bucket.clone())
 }

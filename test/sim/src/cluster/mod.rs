@@ -3,6 +3,7 @@
 //! Safety: under any fault, no acknowledged record is lost and brokers stay consistent. Liveness: within a time limit
 //! after the last fault, every partition has a leader and a full ISR, all clients finish, and new ones are served.
 
+mod backups;
 mod bucket;
 mod clocks;
 mod damage;
@@ -149,7 +150,10 @@ pub fn run(scenario: Scenario, seed: u64, print: bool) -> Outcome {
     let booked = vec![u64::MAX; count];
     let wipes = faults.wipe.is_some();
     let damage = Damage::draw(seed, count);
-    scenario.mix = directories.add_to(faults.add_to(mix)).with(Part::Damage, damage.is_some());
+    scenario.mix = directories
+        .add_to(faults.add_to(mix))
+        .with(Part::Damage, damage.is_some())
+        .with(Part::ObjectDamage, mix.has(Part::Tiering) && Rng::new(!seed).one_in(2));
     let mut cluster =
         Cluster { scenario, faults, directories, damage, wipes, voters, only_voter: None, booked, clients: 0 };
     cluster.run(seed, print)
@@ -176,7 +180,7 @@ impl Cluster {
         self.reassign_replicas(world);
         self.move_metadata(world);
         self.add_security_admin(world);
-        self.faults_for(world, if groups.is_some() { 4_000 } else { 12_000 });
+        self.faults_for(world, if groups.is_some() { 4_000 } else { 12_000 }, ledger.as_ref());
         groups.iter().for_each(|groups| groups.end_faults(&self.scenario.oracle.borrow()));
         self.heal(world);
         self.finalize_upgrade(world);
@@ -201,6 +205,7 @@ impl Cluster {
         }
         self.scenario.audit(world);
         self.wait_until_healthy(world);
+        self.check_backup(world, ledger.as_ref());
         self.compare(world, ledger.as_ref().map_or(&[], |_| &exactly_once::TOPICS));
         let mut outcome = self.scenario.outcome(world);
         ledger.iter().for_each(|ledger| exactly_once::count(ledger, &mut outcome.counts));
@@ -414,7 +419,7 @@ impl Cluster {
     }
 
     /// Injects faults for two seconds and up to `more_ms`.
-    fn faults_for(&mut self, world: &mut Sim, more_ms: u64) {
+    fn faults_for(&mut self, world: &mut Sim, more_ms: u64, ledger: Option<&crate::ledger::SharedLedger>) {
         // Let the cluster form first.
         let calm_ms = 300 + self.scenario.rng.below(1500);
         world.run(world.now().at.plus_ms(calm_ms));
@@ -432,6 +437,7 @@ impl Cluster {
             self.damage_fault(world);
             self.step_clock(world);
             self.bucket_fault(world);
+            self.backup_fault(world, ledger);
             self.upgrade_one(world);
             self.book_starts(world);
         }

@@ -162,6 +162,7 @@ pub(super) fn remote_settings(rng: &mut Rng, (upload_rate, download_rate): (u64,
         ("vltava.remote.cache.bytes", pick(rng, &[0, 1000, 4000, 1 << 20])),
     ];
     let texts = [
+        ("vltava.remote.deletion.grace.ms", pick(&mut rng.clone(), &[0, 300, 2000]).to_string()),
         ("vltava.remote.storage.url", "file:///bucket".to_owned()),
         ("follower.fetch.last.tiered.offset.enable", rng.one_in(2).to_string()),
     ];

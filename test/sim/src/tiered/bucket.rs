@@ -20,6 +20,8 @@ pub struct State {
     pub failure_percent: u64,
     /// Failed requests that have yet to take effect.
     late: Vec<Change>,
+    /// The intact bytes of the objects that were damaged.
+    damaged: BTreeMap<String, Bytes>,
     pub partitions: BTreeMap<TopicPartition, Uploads>,
     pub paths: Paths,
 }
@@ -41,7 +43,7 @@ pub struct Paths {
 #[derive(Default)]
 pub struct Uploads {
     pub manifest: Manifest,
-    /// Of the newest one: itself and its objects.
+    /// Of the newest one: itself and its objects, including those in their grace period.
     pub keys: BTreeSet<String>,
     pub records: BTreeMap<Offset, Uploaded>,
 }
@@ -62,8 +64,8 @@ enum Change {
 
 impl FaultyBucket {
     pub fn new(seed: u64) -> FaultyBucket {
-        let (late, partitions, paths) = Default::default();
-        let state = State { rng: Rng::new(seed), failure_percent: 0, late, partitions, paths };
+        let (late, damaged, partitions, paths) = Default::default();
+        let state = State { rng: Rng::new(seed), failure_percent: 0, late, damaged, partitions, paths };
         FaultyBucket { objects: MemoryBucket::default(), state: Mutex::new(state) }
     }
 
@@ -75,6 +77,28 @@ impl FaultyBucket {
         let state = &mut *self.state();
         state.failure_percent = 0;
         std::mem::take(&mut state.late).into_iter().for_each(|change| self.apply(state, change));
+    }
+
+    /// Removes, empties or truncates an object that `may_damage`. A removed one may arrive again later.
+    pub fn damage(&self, rng: &mut Rng, may_damage: impl Fn(&str, Option<&Manifest>) -> bool) -> Option<String> {
+        let (state, mut objects) = (&mut *self.state(), self.objects.objects());
+        let manifest =
+            |key: &str| state.partitions.get(&partition_of(key)?).map(|it| &it.manifest).filter(|it| !is_temporary(it));
+        let keys = Vec::from_iter(
+            objects.keys().filter(|key| !state.damaged.contains_key(*key) && may_damage(key, manifest(key))),
+        );
+        let key = (*keys.get(usize::try_from(rng.below(keys.len().max(1) as u64)).expect("few"))?).clone();
+        let intact = objects.remove(&key).expect("it was listed");
+        // A listing does not show the size that an index should have.
+        let length = if key.ends_with(".index") { 0 } else { intact.len() / 2 };
+        match rng.below(4) {
+            0 => {}
+            1 => state.late.push(Change::Put(key.clone(), intact.clone())),
+            2 => drop(objects.insert(key.clone(), Bytes::new())),
+            _ => drop(objects.insert(key.clone(), intact.slice(..length))),
+        }
+        state.damaged.insert(key.clone(), intact);
+        Some(key)
     }
 
     /// Counts the log messages that show a path.
@@ -117,6 +141,9 @@ impl FaultyBucket {
 
     fn apply(&self, state: &mut State, change: Change) {
         match change {
+            Change::Put(key, bytes) if state.damaged.get(&key) == Some(&bytes) => {
+                drop(self.objects.objects().insert(key, bytes))
+            }
             Change::Put(key, bytes) => {
                 self.objects.put(&key, bytes.clone()).expect("memory does not fail");
                 state.paths.pages += u64::from(key.ends_with(".page"));
@@ -151,7 +178,8 @@ impl FaultyBucket {
         let uploads = state.partitions.entry(partition).or_default();
         let mut live = BTreeSet::from([key.to_owned()]);
         // The objects of a deleted topic disappear while its leader still writes.
-        let read = |key: &str| match self.objects.get(key, u64::MAX) {
+        let read = |key: &str| match state.damaged.get(key).cloned().map_or_else(|| self.objects.get(key, u64::MAX), Ok)
+        {
             Err(error) if !is_temporary(&manifest) => panic!("a final manifest of {}: {error}", manifest.topic),
             read => read.unwrap_or_default(),
         };
@@ -167,6 +195,7 @@ impl FaultyBucket {
                 live.extend(keys.all(segment));
             }
         }
+        live.extend(manifest.retired.iter().flat_map(|retired| keys.all(&retired.extent)));
         let before = &uploads.manifest;
         let has_grown = manifest.next_offset() >= before.next_offset() && manifest.start >= before.start;
         assert!(has_grown || is_temporary(&manifest), "{key} goes back from {before:?} to {manifest:?}");
@@ -180,6 +209,12 @@ fn is_temporary(manifest: &Manifest) -> bool {
 }
 
 impl Uploads {
+    /// Whether a restore could not account for the object.
+    pub fn keeps(&self, key: &str) -> bool {
+        let id = key.rsplit(['/', '-']).next().and_then(|name| name.split_once('.')?.0.parse().ok());
+        id.is_some_and(|id| self.manifest.keeps(id))
+    }
+
     fn add(&mut self, manifest: &Manifest, uploader_epoch: LeaderEpoch, index: &Index, batches: &[u8]) {
         let topic = &manifest.topic;
         // The log start offset can lie within a batch, whose deleted records an unclean election may have replaced.

@@ -8,8 +8,8 @@ use log::MemoryDisk;
 use std::collections::{BTreeMap, BTreeSet};
 use types::{Offset, TopicPartition};
 
-/// More than a controller keeps, because a late write is deleted only with the next backup.
-const BACKUPS_MAX: usize = 8;
+/// More than a controller keeps, because a late write is deleted only with the next backup, and the restore points.
+const BACKUPS_MAX: usize = 8 + 25;
 
 impl History {
     /// Uploads have caught up, and no object leaks.
@@ -25,6 +25,7 @@ impl History {
                 problems
                     .push(format!("{topic}-{} has {}..{}: {manifest:?}", partition.partition, scan.start, scan.end));
             }
+            problems.extend(manifest.retired.first().map(|retired| format!("{topic} still has {retired:?}")));
             // An unclean election can lose a marker, as in Kafka.
             if scan.end < scan.high_watermark && !self.plan.is_lossy {
                 problems.push(format!("{topic}-{} has an open transaction at {}", partition.partition, scan.end));
@@ -40,7 +41,10 @@ impl History {
                 // A restore keeps the objects of topics that its backup does not know.
                 Some(partition) if !self.live.contains_key(&partition) => self.has_lost_tail,
                 Some(partition) if key.ends_with(".claim") => claimed.insert(partition),
-                Some(partition) => state.partitions.get(&partition).is_some_and(|it| it.keys.contains(key)),
+                Some(partition) => state
+                    .partitions
+                    .get(&partition)
+                    .is_some_and(|it| it.keys.contains(key) || self.has_lost_tail && it.keeps(key)),
             };
             problems.extend((!is_needed).then(|| format!("{key} leaks")));
         }

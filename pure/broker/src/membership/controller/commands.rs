@@ -68,6 +68,7 @@ impl Membership {
                 Command::RegisterBroker(Box::new(Registration { broker, last_stop, replaces_living }))
             }
             ControllerOp::AlterPartition(proposals) => self.alter_partition(context, &image, proposals),
+            ControllerOp::ReportUploads(_) => return Some(Outcome::Changed),
             ControllerOp::CreateInternal(topics) => Command::CreateTopics { topics, validate_only: false },
             ControllerOp::AutoCreate(names) => {
                 // Another request may have created some of them meanwhile.

@@ -65,6 +65,9 @@ impl Membership {
         if self.active_epoch().is_some() {
             let failing = (status == BackupStatus::Failing).then_some(context.node.id);
             self.decide(context, &Command::ReportBackups { failing }, None);
+            if let BackupStatus::Written { offset } = status {
+                self.decide(context, &Command::BackedUp { offset }, None);
+            }
         }
     }
 

@@ -17,7 +17,9 @@ fn describe(kind: ProblemKind) -> (&'static str, &'static str) {
         ProblemKind::Lag => ("remote_upload_lag", "uploads are behind for"),
         ProblemKind::Conflict => ("remote_conflict", "uploads are stopped for"),
         ProblemKind::Download => ("remote_download_failing", "cannot download records of"),
-        ProblemKind::Damage => ("remote_object_damaged", "an object is missing or corrupt in"),
+        ProblemKind::Unverified => ("remote_object_unverified", "local retention waits for intact objects of"),
+        ProblemKind::Deletion => ("remote_deletion_failing", "cannot delete objects of"),
+        ProblemKind::Damage | ProblemKind::Missing => ("remote_object_damaged", "an object is missing or corrupt in"),
         ProblemKind::Recall => ("remote_recall_failing", "cannot store the remote records of"),
     }
 }
@@ -25,8 +27,13 @@ fn describe(kind: ProblemKind) -> (&'static str, &'static str) {
 /// An outage affects every partition in the same way, and the health check logs it once for all of them.
 pub(super) fn log_problem(context: &mut Context, kind: ProblemKind, partition: TopicPartition, message: &str) {
     let level = match kind {
-        ProblemKind::Conflict | ProblemKind::Damage | ProblemKind::Recall => Level::Error,
-        ProblemKind::Manifest | ProblemKind::Upload | ProblemKind::Lag | ProblemKind::Download => Level::Debug,
+        ProblemKind::Conflict | ProblemKind::Damage | ProblemKind::Missing | ProblemKind::Recall => Level::Error,
+        ProblemKind::Manifest
+        | ProblemKind::Upload
+        | ProblemKind::Lag
+        | ProblemKind::Download
+        | ProblemKind::Unverified
+        | ProblemKind::Deletion => Level::Debug,
     };
     let text = format!("{} {}: {message}", describe(kind).1, context.title(partition));
     context.log_about(context.about(partition), level, text);

@@ -2,6 +2,7 @@
 
 mod elections;
 mod health;
+mod progress;
 mod reads;
 
 use crate::context::{Context, Deadline};
@@ -10,7 +11,7 @@ use crate::interface::job::{Job, JobFor};
 use crate::replicas::{Event, Replicas};
 use log::Log;
 use remote::{Manager, Needs, Role};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 use types::{Instant, LeaderEpoch, Offset, TopicPartition};
@@ -26,12 +27,14 @@ pub(super) struct RemoteStorage {
     /// The partitions that this broker is elected for, but does not lead yet.
     elected: BTreeSet<TopicPartition>,
     wake_at: Option<Instant>,
+    /// The offsets that a shutdown waits for.
+    flush_targets: Option<BTreeMap<TopicPartition, Offset>>,
 }
 
 impl RemoteStorage {
     pub fn new(context: &Context, storage: Arc<remote::Storage>) -> RemoteStorage {
         let manager = Manager::new(storage, context.node.cluster_id.clone(), context.me, context.now);
-        RemoteStorage { manager, is_active: false, elected: BTreeSet::new(), wake_at: None }
+        RemoteStorage { manager, is_active: false, elected: BTreeSet::new(), wake_at: None, flush_targets: None }
     }
 
     /// `None` while the bucket may not be used.
@@ -45,7 +48,7 @@ impl Replicas {
     pub(super) fn configure_remote(&mut self, context: &mut Context) {
         let Some(remote) = &mut self.remote else { return };
         let tuning = context.remote_tuning();
-        let has_switched = remote.manager.tuning().is_read_only != tuning.is_read_only;
+        let has_switched = tuning != remote::Tuning { backup_offset: tuning.backup_offset, ..*remote.manager.tuning() };
         remote.manager.configure(tuning, context.image.offset.max(0).unsigned_abs());
         let is_active = context.image.allows_remote_storage();
         if std::mem::replace(&mut remote.is_active, is_active) != is_active || has_switched {

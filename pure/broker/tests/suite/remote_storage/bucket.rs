@@ -4,12 +4,17 @@ use bytes::Bytes;
 use remote::{Bucket, Error, ErrorKind, Layout, MemoryBucket, Result, Storage};
 use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
 #[derive(Default)]
 pub struct TestBucket {
     pub memory: MemoryBucket,
     is_down: AtomicBool,
+    pub refuses_deletions: AtomicBool,
+    /// Every second write of a data object fails.
+    pub is_flaky: AtomicBool,
+    data_writes: AtomicU64,
+    pub requests: AtomicU64,
 }
 
 impl TestBucket {
@@ -28,6 +33,7 @@ impl TestBucket {
     }
 
     fn reach(&self) -> Result<&MemoryBucket> {
+        self.requests.fetch_add(1, Relaxed);
         let error = || Error { kind: ErrorKind::Unavailable, message: "the bucket is down".to_owned() };
         if self.is_down.load(Relaxed) { Err(error()) } else { Ok(&self.memory) }
     }
@@ -35,6 +41,9 @@ impl TestBucket {
 
 impl Bucket for TestBucket {
     fn put(&self, key: &str, bytes: Bytes) -> Result<()> {
+        if key.ends_with(".log") && self.is_flaky.load(Relaxed) && self.data_writes.fetch_add(1, Relaxed) % 2 == 1 {
+            return Err(Error { kind: ErrorKind::Unavailable, message: "the request timed out".to_owned() });
+        }
         self.reach()?.put(key, bytes)
     }
 
@@ -55,6 +64,9 @@ impl Bucket for TestBucket {
     }
 
     fn delete(&self, keys: &[String]) -> Result<()> {
+        if self.refuses_deletions.load(Relaxed) {
+            return Err(Error { kind: ErrorKind::Denied, message: "AccessDenied".to_owned() });
+        }
         self.reach()?.delete(keys)
     }
 

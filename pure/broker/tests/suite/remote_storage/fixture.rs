@@ -11,6 +11,9 @@ use wire::fetch_response::PartitionData;
 use wire::{ListOffsetsRequest, Records};
 
 pub const URL: (&str, &str) = ("vltava.remote.storage.url", "file:///bucket");
+pub const GRACE: &str = metadata::remote_storage::GRACE;
+pub const NO_GRACE: (&str, &str) = (GRACE, "0");
+pub const FREQUENT_SWEEPS: (&str, &str) = ("vltava.remote.sweep.interval.ms", "5000");
 pub const TIERED: (&str, &str) = ("remote.storage.enable", "true");
 /// Two records of `write` fill a segment.
 pub const SMALL_SEGMENTS: (&str, &str) = ("internal.segment.bytes", "1024");
@@ -95,7 +98,7 @@ impl Brokers {
                 aborting.extend(aborted.extract_if(.., |it| it.first_offset < end).map(|it| it.producer_id));
                 if header.attributes.is_control() {
                     aborting.remove(&header.producer_id.0);
-                } else if !aborting.contains(&header.producer_id.0) {
+                } else if header.record_count > 0 && !aborting.contains(&header.producer_id.0) {
                     offsets.extend(begun.max(position)..end);
                 }
                 position = end;
@@ -109,6 +112,12 @@ impl Brokers {
         let topics = Some(vec![message!(metadata_request::MetadataRequestTopic { name: Some("t".into()) })]);
         let id = self.exchange(1, 12, &message!(MetadataRequest { topics })).topics[0].topic_id.to_string();
         self.bucket.keys(suffix).into_iter().filter(|key| key.contains(&id)).collect()
+    }
+
+    pub fn delete_topic(&mut self) -> &mut Brokers {
+        let request = message!(DeleteTopicsRequest { topic_names: vec!["t".into()], timeout_ms: 1000 });
+        assert_eq!(self.exchange(1, 5, &request).responses[0].error_code, ErrorCode::NONE);
+        self
     }
 
     /// `alter_configs` on broker 1.

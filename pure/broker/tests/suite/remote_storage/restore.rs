@@ -4,7 +4,7 @@ use super::fixture::*;
 use crate::brokers::{Brokers, ROOTS};
 use crate::directories::delete_records;
 use crate::share_partitions::queue::{Queue, create_topic, message};
-use broker::restore::{Mode, PartitionReport, Restore, Selection};
+use broker::restore::{Depth, Mode, Options, PartitionReport, Restore, Selection};
 use bytes::Bytes;
 use log::MemoryDisk;
 use types::{ErrorCode, NodeId, Offset, Rng};
@@ -19,6 +19,37 @@ pub fn plan(brokers: &Brokers, selection: Selection) -> (Restore, Vec<PartitionR
         .map(|partition| restore.inspect(partition).expect("the bucket is up"))
         .collect();
     (restore, reports)
+}
+
+/// The plan of `vltava restore --force`.
+pub fn plan_at(brokers: &Brokers, point: Option<types::Timestamp>) -> (Restore, Vec<PartitionReport>) {
+    let options = Options { point, is_consistent: true, depth: Depth::Records, ..Options::default() };
+    let restore =
+        Restore::plan_with(brokers.bucket.clone(), Selection::default(), options).unwrap().with_paused_retention();
+    let reports = restore.partitions().into_iter().map(|partition| restore.inspect(partition).unwrap()).collect();
+    (restore, reports)
+}
+
+/// Runs that plan. The broker is left stopped.
+pub fn restore_at(brokers: &mut Brokers, point: Option<types::Timestamp>) -> &mut Brokers {
+    brokers.kill(1);
+    let ((restore, reports), disk) = (plan_at(brokers, point), MemoryDisk::new(99).named(ROOTS[0]));
+    restore.apply((&disk, NodeId(1)), &reports, Mode::Replace, brokers.now, &mut Rng::new(brokers.now.at.0)).unwrap();
+    brokers.disks[0] = vec![disk];
+    brokers
+}
+
+pub fn confirm(brokers: &mut Brokers) -> &mut Brokers {
+    brokers
+        .try_alter(metadata::config::ResourceKind::Broker, "", &[(metadata::config::RETENTION_PAUSED, "false")])
+        .unwrap();
+    brokers.offload(0)
+}
+
+/// Everything that `vltava bucket verify --read` reports.
+pub fn damage(brokers: &Brokers) -> String {
+    let (restore, reports) = plan_at(brokers, None);
+    reports.into_iter().flat_map(|it| it.damage).map(|it| it.reason).chain(restore.damaged_backups).collect()
 }
 
 /// Replaces the broker by a restored one on an empty disk.
@@ -37,7 +68,7 @@ pub fn restore_disk(brokers: &mut Brokers, selection: Selection, mode: Mode) {
     brokers.disks[0] = vec![disk];
 }
 
-fn commit(brokers: &mut Brokers, group: &str, committed_offset: i64) {
+pub fn commit(brokers: &mut Brokers, group: &str, committed_offset: i64) {
     brokers.exchange(1, 4, &message!(FindCoordinatorRequest { coordinator_keys: vec![group.into()] }));
     brokers.sleep_ms(1000);
     let partitions = vec![message!(offset_commit_request::OffsetCommitRequestPartition { committed_offset })];
@@ -46,7 +77,7 @@ fn commit(brokers: &mut Brokers, group: &str, committed_offset: i64) {
     assert_eq!(brokers.exchange(1, 8, &request).topics[0].partitions[0].error_code, ErrorCode::NONE);
 }
 
-fn committed(brokers: &mut Brokers, group: &str) -> i64 {
+pub fn committed(brokers: &mut Brokers, group: &str) -> i64 {
     let response = brokers.exchange(1, 7, &message!(OffsetFetchRequest { group_id: group.into(), topics: None }));
     assert_eq!(response.error_code, ErrorCode::NONE);
     response.topics[0].partitions[0].committed_offset

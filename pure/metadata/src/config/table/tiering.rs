@@ -52,6 +52,10 @@ pub const TABLE: &[Definition] = &[
         .at_least(0)
         .cluster_wide()
         .doc("Disk space of the broker for downloaded records."),
+    long("vltava.remote.deletion.grace.ms", "-1").at_least(-1).cluster_wide().doc(
+        "How long objects stay after their records or their topic were deleted, so that `vltava bucket undelete` can bring them \
+         back. -1 is 24 hours, or 0 in a cluster that has used its bucket below vltava.version 4.",
+    ),
     boolean("vltava.remote.read.only", "false").cluster_wide().doc(
         "Reads remote storage, but uploads and deletes nothing. A cluster that starts at new addresses sets it, because \
          it may be a copy.",
@@ -67,7 +71,7 @@ pub const TABLE: &[Definition] = &[
     long("vltava.remote.sweep.interval.ms", "86400000")
         .at_least(1)
         .cluster_wide()
-        .doc("How often the bucket is searched for objects that interrupted uploads have left."),
+        .doc("How often the bucket is searched for missing objects, and for those that interrupted uploads have left."),
     long("vltava.remote.upload.interval.ms", "300000")
         .at_least(1)
         .cluster_wide()

@@ -23,6 +23,10 @@ pub const METRICS: &[Metric] = &[
     Metric::gauge("vltava_local_log_start_offset", |scrape| per_leader(scrape, |it| Some(number(it.local_start_offset))))
         .labels(PARTITION_LABELS)
         .help("The first offset on the leader's disk. Earlier records are read from the bucket."),
+    Metric::gauge("vltava_remote_restore_point_age_seconds", |scrape| {
+        scrape.shards.iter().filter_map(|shard| Some(sample(&[], shard.restore_point_age_ms? / 1000))).collect()
+    })
+    .help("Time since the last point up to which the bucket has every record and transaction. Reported by the active controller."),
     Metric::counter("vltava_remote_requests", |scrape| per_operation(scrape, |totals| &totals.requests))
         .labels(&["operation"])
         .help("Requests to the bucket: put, get, list and delete. Excludes immediate retries and the further pages of a listing."),

@@ -1,0 +1,104 @@
+//! Collects the leaders' reports on the active controller, and derives the inventory of the next backup.
+
+use crate::interface::backup::UploadReport;
+use metadata::Image;
+use remote::{Inventory, Uploaded};
+use std::collections::BTreeMap;
+use types::{Instant, NodeId, Now, PartitionIndex, Timestamp, TopicPartition};
+
+#[derive(Default)]
+pub(super) struct Uploads {
+    partitions: BTreeMap<TopicPartition, Entry>,
+    /// Each broker's wall clock, and when that reading arrived.
+    clocks: BTreeMap<NodeId, Now>,
+    /// A partition without an entry was created after this.
+    reviewed_at: Option<Now>,
+    /// The inventory differs from the last backup's.
+    pub has_changed: bool,
+    /// By the reporter's clock. A backup that is complete until then lacks no uploaded transaction.
+    pub changed_at: Option<Timestamp>,
+}
+
+#[derive(Clone, Copy)]
+struct Entry {
+    uploaded: Option<Uploaded>,
+    completion: Completion,
+}
+
+#[derive(Clone, Copy)]
+enum Completion {
+    Unknown,
+    /// By this node's monotonic clock, and by the leader's wall clock.
+    Until(Now),
+    /// The topic is not backed up.
+    Exempt,
+}
+
+impl Uploads {
+    pub fn receive(&mut self, image: &Image, now: Instant, report: &UploadReport) {
+        self.clocks.insert(report.broker, Now { at: now, wall: report.wall });
+        for reported in &report.partitions {
+            let leader = image.partition(reported.partition).map(|state| (state.leader, state.leader_epoch));
+            if leader != Some((Some(report.broker), reported.leader_epoch)) {
+                continue;
+            }
+            let entry = self.partitions.entry(reported.partition).or_insert(Entry::new(self.reviewed_at));
+            if reported.progress.uploaded > entry.uploaded {
+                entry.uploaded = reported.progress.uploaded;
+                (self.has_changed, self.changed_at) = (true, Some(report.wall));
+            }
+            entry.completion = match (reported.progress.age_ms, entry.completion) {
+                _ if !reported.is_uploaded => Completion::Exempt,
+                (Some(ms), _) => Completion::Until(Now {
+                    at: Instant(now.0.saturating_sub(ms.saturating_mul(1000))),
+                    wall: Timestamp(report.wall.0.saturating_sub_unsigned(ms)),
+                }),
+                (None, Completion::Exempt) => Completion::Unknown,
+                (None, known @ (Completion::Unknown | Completion::Until(_))) => known,
+            };
+        }
+    }
+
+    /// Whether `inventory`, which visits every partition, may have another result by now.
+    pub fn needs_review(&self, now: Instant, interval_ms: u64) -> bool {
+        self.reviewed_at
+            .is_none_or(|last| now.ms_since(last.at) >= interval_ms || self.clocks.values().any(|it| it.at >= last.at))
+    }
+
+    /// Any broker may have decided a transaction, so `complete_at` is by the slowest clock.
+    pub fn inventory(&mut self, image: &Image, now: Now) -> Inventory {
+        self.partitions.retain(|partition, _| image.partition(*partition).is_some());
+        for topic in image.topics() {
+            for partition in (0..topic.partition_count()).map(PartitionIndex) {
+                self.partitions
+                    .entry(TopicPartition { topic: topic.id, partition })
+                    .or_insert(Entry::new(self.reviewed_at));
+            }
+        }
+        self.reviewed_at = Some(now);
+        let oldest = self.partitions.values().try_fold(now, |oldest, entry| match entry.completion {
+            Completion::Unknown => None,
+            Completion::Until(until) => Some(Now { at: oldest.at.min(until.at), wall: oldest.wall.min(until.wall) }),
+            Completion::Exempt => Some(oldest),
+        });
+        self.clocks.retain(|id, _| image.broker(*id).is_some());
+        let by_slowest_clock = |oldest: Now| {
+            let reading = |clock: &Now| {
+                clock
+                    .wall
+                    .0
+                    .saturating_sub_unsigned(clock.at.ms_since(oldest.at))
+                    .saturating_add_unsigned(oldest.at.ms_since(clock.at))
+            };
+            Timestamp(self.clocks.values().map(reading).fold(oldest.wall.0, i64::min).saturating_sub(1))
+        };
+        let partitions = self.partitions.iter().filter_map(|(partition, entry)| Some((*partition, entry.uploaded?)));
+        Inventory { partitions: partitions.collect(), complete_at: oldest.map(by_slowest_clock) }
+    }
+}
+
+impl Entry {
+    fn new(created_after: Option<Now>) -> Entry {
+        Entry { uploaded: None, completion: created_after.map_or(Completion::Unknown, Completion::Until) }
+    }
+}

@@ -1,0 +1,34 @@
+//! Describes how far this shard's leaders have uploaded, and hurries them before a shutdown.
+
+use crate::context::Context;
+use crate::interface::backup::{PartitionUploads, ShardUploads};
+use crate::replicas::Replicas;
+use std::collections::BTreeMap;
+use types::Offset;
+
+impl Replicas {
+    pub(crate) fn uploads(&mut self, context: &mut Context, flushes: bool) -> ShardUploads {
+        let Some(remote) = self.remote.as_mut().filter(|remote| remote.is_active) else {
+            return ShardUploads::default();
+        };
+        let (mut uploads, mut pending) = (ShardUploads::default(), BTreeMap::new());
+        for (partition, replica) in self.table.replicas().filter(|(_, replica)| replica.is_leader()) {
+            let Some(log) = replica.log() else { continue };
+            let (leader_epoch, stable, is_uploaded) =
+                (replica.leader_epoch(), replica.last_stable_offset(), log.config().remote.uploads);
+            let progress = remote.manager.progress(context.now.at, partition, log, (leader_epoch, stable));
+            let target = remote.flush_targets.as_ref().map_or(Some(stable), |targets| targets.get(&partition).copied());
+            let is_behind = |target: &Offset| progress.uploaded.map_or(Offset::ZERO, |it| it.end) < *target;
+            if flushes && is_uploaded && !remote.manager.is_failing(partition) {
+                pending.extend(target.filter(is_behind).map(|target| (partition, target)));
+            }
+            uploads.partitions.push(PartitionUploads { partition, leader_epoch, is_uploaded, progress });
+        }
+        uploads.is_flushing = !pending.is_empty();
+        if flushes && remote.flush_targets.is_none() {
+            remote.manager.flush(context.now, pending.keys().copied());
+            remote.flush_targets = Some(pending);
+        }
+        uploads
+    }
+}

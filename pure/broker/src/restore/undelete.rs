@@ -1,0 +1,213 @@
+//! Finds the topics and records that the bucket keeps after their deletion, copies them to a new topic id, or purges them.
+
+use super::{Damage, Restore};
+use crate::takeover::image_of;
+use metadata::config::Resource;
+use metadata::{Image, names};
+use remote::cluster::{self, Backup};
+use remote::offline::{self, Objects, Plan, STAGED, Target};
+use remote::{ErrorKind, Extent, Inventory, PartitionKeys};
+use std::collections::BTreeMap;
+use std::ops::Range;
+use types::{Offset, PartitionIndex, Text, Timestamp, TopicId, TopicPartition};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TopicState {
+    /// It is in the metadata backup.
+    Live,
+    Deleted {
+        at: Timestamp,
+    },
+    /// It is newer than the backup, a restore has left it out, or its copy was interrupted.
+    Unknown,
+}
+
+/// A topic that has objects.
+#[derive(Clone, Debug)]
+pub struct StoredTopic {
+    pub id: TopicId,
+    pub name: Text,
+    pub state: TopicState,
+    pub partition_count: i32,
+    /// `None` if its metadata is lost.
+    pub replication_factor: Option<usize>,
+    configs: BTreeMap<Text, Text>,
+    inventory: Inventory,
+}
+
+#[derive(Clone, Debug)]
+pub struct StoredPartition {
+    pub partition: TopicPartition,
+    /// Those of the log at its last upload.
+    pub offsets: Range<Offset>,
+    /// The first offset that can be brought back.
+    pub first_offset: Offset,
+    /// Of the manifest and its pages.
+    pub damage: Vec<Damage>,
+    plan: Plan,
+    with_removed: Vec<Extent>,
+}
+
+impl StoredPartition {
+    /// Whether the bucket keeps records that retention, DeleteRecords or compaction has removed.
+    #[must_use]
+    pub fn has_removed(&self) -> bool {
+        self.first_offset < self.offsets.start || self.with_removed != self.plan.manifest.extents
+    }
+}
+
+impl StoredTopic {
+    /// The configs of its copy, which must not lose the records again.
+    #[must_use]
+    pub fn copy_configs(&self, partitions: &[StoredPartition], with_removed: bool) -> Vec<(Text, Text)> {
+        let mut configs = self.configs.clone();
+        let is_dropped = |name: &str| {
+            name.ends_with(".disable") || name.ends_with(".throttled.replicas") || name.starts_with("internal.")
+        };
+        configs.retain(|name, _| !is_dropped(name));
+        let compacts =
+            |it: &StoredPartition| it.plan.manifest.retention.is_some_and(|retention| retention.cleanup.compact);
+        let policy = if !with_removed && partitions.iter().any(compacts) { "compact" } else { "delete" };
+        let own = [
+            ("retention.ms", "-1"),
+            ("retention.bytes", "-1"),
+            ("cleanup.policy", policy),
+            ("vltava.remote.backup.enable", "true"),
+        ];
+        configs.extend(own.map(|(name, value)| (name.into(), value.into())));
+        configs.into_iter().collect()
+    }
+}
+
+impl Restore {
+    /// Without the internal topics.
+    pub fn stored_topics(&self) -> Result<Vec<StoredTopic>, String> {
+        let ids = cluster::topics(&*self.bucket, &self.cluster_id).map_err(|error| error.message)?;
+        let deletions = cluster::deletions(&*self.bucket, &self.cluster_id).map_err(|error| error.message)?;
+        let describe = |&id: &TopicId| match deletions.get(&id).map(|all| &all[0].1) {
+            _ if self.image.topic(id).is_some() => self.describe(id, TopicState::Live, &self.image, &self.inventory),
+            None => self.describe(id, TopicState::Unknown, &self.image, &self.inventory),
+            Some(key) => {
+                let backup = match Backup::read(&*self.bucket, key) {
+                    Err(error) if matches!(error.kind, ErrorKind::Corrupt | ErrorKind::NotFound) => Backup::default(),
+                    read => read.map_err(|error| error.message)?,
+                };
+                self.describe(
+                    id,
+                    TopicState::Deleted { at: cluster::created_at(key) },
+                    &image_of(backup.records)?,
+                    &backup.inventory,
+                )
+            }
+        };
+        let mut topics = self.options.parallel.map(&ids, describe).into_iter().collect::<Result<Vec<_>, _>>()?;
+        topics.retain(|topic| !names::is_internal(&topic.name));
+        topics.sort_by(|one, other| one.name.cmp(&other.name));
+        Ok(topics)
+    }
+
+    fn describe(
+        &self,
+        id: TopicId,
+        state: TopicState,
+        image: &Image,
+        inventory: &Inventory,
+    ) -> Result<StoredTopic, String> {
+        let stored = cluster::partitions(&*self.bucket, &self.cluster_id, id).map_err(|error| error.message)?;
+        let (known, of) = (image.topic(id), |index| TopicPartition { topic: id, partition: PartitionIndex(index) });
+        let mut name = known.map(|topic| topic.name.clone()).unwrap_or_default();
+        for index in &stored {
+            if name.is_empty() {
+                name = self.with_objects(of(*index), |objects| Plan::read(objects, Target::default()))?.manifest.topic;
+            }
+        }
+        let configs = known.and_then(|_| image.overrides(&Resource::topic(name.clone()))).into_iter().flatten();
+        let uploaded = inventory.partitions.range(of(0)..=of(i32::MAX)).map(|(partition, it)| (*partition, *it));
+        Ok(StoredTopic {
+            id,
+            state,
+            partition_count: stored
+                .last()
+                .map(|last| last.saturating_add(1))
+                .max(known.map(|it| it.partition_count()))
+                .unwrap_or(0),
+            replication_factor: known
+                .and_then(|it| it.partition(PartitionIndex(0)))
+                .map(|it| super::snapshot::target_replicas(it).count()),
+            configs: configs.map(|(name, value)| (name.clone(), value.clone())).collect(),
+            inventory: Inventory { partitions: uploaded.collect(), complete_at: None },
+            name,
+        })
+    }
+
+    pub fn stored_partitions(&self, topic: &StoredTopic) -> Result<Vec<StoredPartition>, String> {
+        self.for_partitions(topic, |partition, objects| {
+            let plan = Plan::read(
+                objects,
+                Target { expected: topic.inventory.partitions.get(&partition).copied(), ..Target::default() },
+            )?;
+            let (with_removed, offsets) =
+                (plan.with_removed(objects)?, plan.manifest.start..plan.manifest.next_offset());
+            let first_offset = with_removed.first().map_or(offsets.start, |first| first.base);
+            Ok(StoredPartition { partition, offsets, first_offset, damage: plan.damage(), plan, with_removed })
+        })
+    }
+
+    fn for_partitions<T: Send + Sync>(
+        &self,
+        topic: &StoredTopic,
+        work: impl Fn(TopicPartition, Objects<'_>) -> remote::Result<T> + Sync,
+    ) -> Result<Vec<T>, String> {
+        let all = Vec::from_iter(
+            (0..topic.partition_count)
+                .map(|index| TopicPartition { topic: topic.id, partition: PartitionIndex(index) }),
+        );
+        self.options.parallel.map(&all, |it| self.with_objects(*it, |objects| work(*it, objects))).into_iter().collect()
+    }
+
+    /// Copies a partition to a topic that is then created with `id`. Returns its offsets, and the damage that it has left out.
+    pub fn copy_partition(
+        &self,
+        source: &StoredPartition,
+        with_removed: bool,
+        (id, name): (TopicId, &Text),
+        now: Timestamp,
+    ) -> Result<(Range<Offset>, Vec<Damage>), String> {
+        let keys = &PartitionKeys::new(&self.cluster_id, TopicPartition { topic: id, ..source.partition });
+        let (segments, start) = match with_removed {
+            true => (&source.with_removed, source.first_offset),
+            false => (&source.plan.manifest.extents, source.offsets.start),
+        };
+        let (copied, damage) = self.with_objects(source.partition, |objects| {
+            offline::copy((objects, segments), start, (Objects { keys, ..objects }, name), now)
+        })?;
+        Ok((copied.start..copied.end, [source.damage.clone(), damage].concat()))
+    }
+
+    /// Deletes a copy for which no topic was created.
+    pub fn discard_copy(&self, id: TopicId) -> Result<(), String> {
+        cluster::delete_topic(&*self.bucket, &self.cluster_id, id, &|offset| offset == STAGED)
+            .map_err(|error| error.message)
+    }
+
+    /// Deletes the objects of a topic that no longer exists, or those of a live topic's removed records.
+    pub fn purge(&self, topic: &StoredTopic) -> Result<(), String> {
+        let (bucket, cluster_id) = (&*self.bucket, &*self.cluster_id);
+        if let Some(damage) = self.damaged_backups.first() {
+            return Err(format!("nothing is purged while the newest metadata backup is damaged: {damage}"));
+        }
+        if topic.state == TopicState::Live {
+            return self.for_partitions(topic, |_, objects| offline::purge(objects)).map(drop);
+        }
+        let is_newer = |offset: u64| offset != STAGED && offset > self.image.offset.unsigned_abs();
+        if cluster::has_metadata_offset(bucket, cluster_id, topic.id, &is_newer).map_err(|error| error.message)? {
+            return Err(format!("topic {} is newer than the last metadata backup, and may still exist", topic.id));
+        }
+        let purge = || {
+            cluster::delete_topic(bucket, cluster_id, topic.id, &|_| true)?;
+            let recorded = cluster::deletions(bucket, cluster_id)?.remove(&topic.id).unwrap_or_default();
+            bucket.delete(&Vec::from_iter(recorded.into_iter().map(|(_, key)| key)))
+        };
+        purge().map_err(|error| error.message)
+    }
+}

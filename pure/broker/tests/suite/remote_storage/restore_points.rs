@@ -1,0 +1,146 @@
+//! A restore knows what the bucket must hold, keeps transactions whole, and destroys nothing.
+
+use super::fixture::*;
+use super::restore::{FREQUENT_UPLOADS, confirm, damage, plan_at, restore_at};
+use crate::directories::delete_records;
+use crate::share_partitions::queue::{Queue, create_topic};
+use metadata::config::ResourceKind::Topic;
+use remote::offline::{Depth, Objects, Plan, Target};
+use remote::{Parallel, PartitionKeys};
+use types::Offset;
+
+const SETTINGS: &[(&str, &str)] = &[FREQUENT_UPLOADS[0], FREQUENT_SWEEPS, NO_GRACE];
+
+#[test]
+fn a_topic_that_arrives_late_is_reported_and_never_deleted() {
+    let mut brokers = start(SETTINGS, &[]);
+    let keys = brokers.offload(7).objects("");
+    let late = Vec::from_iter(keys.iter().map(|key| brokers.bucket.memory.objects().remove_entry(key).unwrap()));
+    assert!(damage(&brokers).contains("has no manifest of the records up to offset 7"));
+    restore_at(&mut brokers, None).reboot();
+    assert_eq!(brokers.offload(1).consume(), [7]);
+    brokers.bucket.memory.objects().extend(late);
+    let left = confirm(&mut brokers).offload(0).objects("");
+    assert!(keys.iter().all(|key| left.contains(key) || key.ends_with(".claim")), "{left:#?}");
+}
+
+#[test]
+fn an_older_metadata_backup_does_not_bring_back_a_shorter_retention() {
+    let mut brokers = start(SETTINGS, &[("retention.ms", "3600000")]);
+    let mut older = brokers.offload(0).bucket.memory.objects().clone();
+    brokers.try_alter(Topic, "t", &[("retention.ms", "-1")]).unwrap();
+    older.extend(brokers.offload(7).bucket.keys(".metadata").into_iter().map(|key| (key, "damaged".into())));
+    brokers.bucket.memory.objects().extend(older);
+    assert!(damage(&brokers).contains(".metadata is corrupt"));
+    restore_at(&mut brokers, None).clock_step_ms = 86_400_000;
+    brokers.reboot();
+    assert_eq!(confirm(&mut brokers).offload(0).offload(0).consume(), Vec::from_iter(0..7));
+}
+
+#[test]
+fn a_restored_cluster_deletes_nothing_until_it_is_confirmed() {
+    let mut brokers = start(SETTINGS, &[]);
+    let before = brokers.offload(7).bucket.keys("");
+    restore_at(&mut brokers, None).reboot();
+    delete_records(&mut brokers, "t", 4);
+    let left = brokers.offload(0).delete_topic().offload(0).bucket.keys("");
+    assert!(before.iter().all(|key| left.contains(key)), "{left:#?}");
+    assert_eq!(confirm(&mut brokers).bucket.keys(".log"), [""; 0]);
+}
+
+#[test]
+fn a_restored_partition_has_no_leader_without_its_objects() {
+    let mut brokers = start(SETTINGS, &[]);
+    let all = restore_at(brokers.offload(7), None).bucket.memory.objects().clone();
+    brokers.bucket.memory.objects().retain(|key, _| key.ends_with(".metadata"));
+    brokers.reboot();
+    assert!(brokers.warning("remote_object_damaged").contains("has no manifest"));
+    assert_eq!(brokers.fetch_at(0).error_code, types::ErrorCode::NOT_LEADER_OR_FOLLOWER);
+    brokers.bucket.memory.objects().extend(all);
+    assert_eq!(brokers.offload(0).offload(0).consume(), Vec::from_iter(0..7));
+}
+
+#[test]
+#[should_panic(expected = "vltava.remote.storage.url is not set, but this cluster has a bucket")]
+fn a_broker_cannot_join_a_restored_cluster_without_the_url() {
+    let mut brokers = start(SETTINGS, &[]);
+    restore_at(brokers.offload(7), None).reboot();
+    brokers.own = vec![(2, URL.0.to_owned(), String::new())];
+    brokers.add(1);
+    brokers.offload(0);
+}
+
+#[test]
+fn transactions_after_the_restore_point_are_aborted() {
+    for configs in [&[TIERED][..], &[]] {
+        let mut brokers = start(SETTINGS, configs);
+        create_topic(&mut brokers, "stuck", &[&[1]], &[]);
+        let mut queue = Queue::open(&mut brokers, 0);
+        queue.produce_in_transaction(6, 0);
+        queue.end_transaction(6, true);
+        // The marker of this part never arrives, so it is not uploaded.
+        let (producer_id, producer_epoch, base_sequence) =
+            (types::ProducerId(7), types::ProducerEpoch(0), types::Sequence(0));
+        let part = queue.batch(
+            record::Template { producer_id, producer_epoch, base_sequence, transactional: true, ..Default::default() },
+            1,
+        );
+        let request = wire::ProduceRequest {
+            transactional_id: Some("id".into()),
+            ..crate::requests::produce("stuck", 0, -1, part)
+        };
+        assert!(queue.offload(0).exchange(1, 9, &request).responses[0].partition_responses[0].error_code.is_ok());
+        queue.produce_in_transaction(7, 0);
+        queue.write(3);
+        queue.end_transaction(7, true);
+        assert_eq!(queue.offload(1).consume(), [0, 1, 3, 4, 5, 6, 7, 9]);
+        assert_eq!(Vec::from_iter(plan_at(&queue, None).1.iter().filter_map(|it| it.rolled_back())), [(1, Offset(3))]);
+        for _ in 0..2 {
+            restore_at(&mut queue, None).reboot();
+            assert_eq!(confirm(&mut queue).consume(), [0, 1, 5, 6, 7, 9]);
+        }
+    }
+}
+
+#[test]
+fn a_share_group_does_not_start_beyond_the_restored_end() {
+    let mut brokers = start(SETTINGS, &[]);
+    let mut queue = Queue::open(brokers.offload(3), 9);
+    restore_at(queue.offload(0), None).reboot();
+    assert_eq!(queue.stored().0, 3);
+}
+
+#[test]
+fn an_earlier_point_undoes_later_deletions_and_writes() {
+    for configs in [&[TIERED, KEEPS_ACTIVE][..], &[]] {
+        let mut brokers = start(FREQUENT_UPLOADS, configs);
+        brokers.offload(4).reboot();
+        let key = brokers.offload(5).bucket.keys(".metadata").pop().unwrap();
+        let (point, backup) = (plan_at(&brokers, None).0.backed_up_at, brokers.bucket.memory.objects()[&key].clone());
+        delete_records(brokers.offload(4), "t", 11);
+        let data = brokers.offload(0).delete_topic().offload(0).bucket.keys(".log");
+        // Only one point per hour is kept.
+        brokers.bucket.memory.objects().insert(key, backup);
+        assert!(plan_at(&brokers, None).0.points().unwrap().iter().any(|it| it.created_at == point));
+        restore_at(&mut brokers, Some(point)).reboot();
+        assert_eq!(confirm(&mut brokers).offload(1).consume(), Vec::from_iter(0..10));
+        assert_eq!(brokers.health_issues(1), []);
+        assert!(data.iter().all(|key| brokers.bucket.memory.objects().contains_key(key)));
+    }
+}
+
+#[test]
+fn retention_during_a_check_is_not_damage() {
+    let mut brokers = start(SETTINGS, &[]);
+    let ((restore, reports), bucket) = (plan_at(brokers.offload(9), None), brokers.bucket.clone());
+    let keys = &PartitionKeys::new(&restore.cluster_id, reports[0].partition);
+    let objects = Objects { bucket: &*bucket, keys, parallel: Parallel::SERIAL };
+    let mut plan = Plan::read(objects, Target::default()).unwrap();
+    delete_records(&mut brokers, "t", 4);
+    let lost = brokers.offload(0).objects(".log").pop().unwrap();
+    bucket.memory.objects().remove(&lost);
+    plan.check(objects, Depth::Listing).unwrap();
+    assert_eq!(plan.damage().len(), 3);
+    plan.excuse_deleted(objects, Target::default()).unwrap();
+    assert!(matches!(&plan.damage()[..], [only] if only.reason.contains(&lost)));
+}

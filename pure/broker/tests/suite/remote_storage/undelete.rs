@@ -1,0 +1,102 @@
+//! The grace period: undoing a deletion within it, and ending it.
+
+use super::fixture::*;
+use super::restore::{FREQUENT_UPLOADS, damage, plan_at};
+use crate::brokers::Brokers;
+use crate::directories::delete_records;
+use crate::share_partitions::queue::{Queue, create_topic};
+use broker::restore::TopicState;
+use metadata::config::REMOTE_TOPIC_ID;
+use metadata::config::ResourceKind::{Broker, Topic};
+use types::{Rng, TopicId};
+
+/// Brings the only deleted topic back as `t`.
+fn undelete(brokers: &mut Brokers, with_removed: bool) {
+    let ((restore, _), id) = (plan_at(brokers, None), TopicId::random(&mut Rng::new(77)));
+    let [topic] = &restore.stored_topics().unwrap()[..] else { panic!("it has one topic") };
+    assert!(matches!(topic.state, TopicState::Deleted { .. }) && topic.replication_factor == Some(1), "{topic:?}");
+    let partitions = restore.stored_partitions(topic).unwrap();
+    assert_eq!(
+        restore.copy_partition(&partitions[0], with_removed, (id, &topic.name), brokers.now.wall).unwrap().1,
+        []
+    );
+    let (configs, id) = (topic.copy_configs(&partitions, with_removed), id.to_string());
+    let configs =
+        Vec::from_iter(configs.iter().map(|(name, value)| (&**name, &**value)).chain([(REMOTE_TOPIC_ID, &*id)]));
+    // The sweep leaves the copy alone meanwhile.
+    create_topic(brokers.offload(0), "t", &[&[1]], &configs);
+    brokers.offload(0);
+}
+
+#[test]
+fn a_deleted_topic_returns_at_its_offsets() {
+    for (configs, with_removed) in
+        [&[TIERED, KEEPS_ACTIVE][..], &[]].into_iter().flat_map(|it| [(it, false), (it, true)])
+    {
+        let mut brokers = start(&[FREQUENT_UPLOADS[0], FREQUENT_SWEEPS], configs);
+        brokers.offload(11).reboot();
+        let mut queue = Queue::open(&mut brokers, 0);
+        queue.produce_in_transaction(6, 0);
+        queue.write(3);
+        queue.end_transaction(6, false);
+        delete_records(brokers.offload(0), "t", 9);
+        undelete(brokers.offload(0).delete_topic().offload(0), with_removed);
+        let expected = (if with_removed { 0 } else { 9 }..11).chain([13, 14, 15, 17]);
+        assert_eq!(brokers.offload(1).consume(), Vec::from_iter(expected));
+        assert_eq!((damage(&brokers), brokers.health_issues(1)), (String::new(), Vec::new()));
+    }
+}
+
+#[test]
+fn records_of_a_mistaken_retention_return_around_those_that_were_never_uploaded() {
+    let mut brokers = start(FREQUENT_UPLOADS, &[]);
+    brokers.offload(5).bucket.set_down(true);
+    brokers.try_alter(Topic, "t", &[("retention.ms", "1")]).unwrap();
+    assert_eq!(brokers.offload(2).offload(0).offset(EARLIEST), 7);
+    brokers.try_alter(Topic, "t", &[("retention.ms", "-1")]).unwrap();
+    brokers.offload(0).offload(0).bucket.set_down(false);
+    undelete(brokers.offload(1).offload(0).delete_topic().offload(0), true);
+    brokers.reboot();
+    assert_eq!(brokers.consume(), [0, 1, 2, 3, 4, 7]);
+}
+
+#[test]
+fn objects_go_when_the_grace_period_ends_or_with_a_purge() {
+    for purges in [false, true] {
+        let mut brokers = start(FREQUENT_UPLOADS, &[]);
+        let end_grace = |brokers: &mut Brokers| {
+            let (restore, _) = plan_at(brokers, None);
+            match purges {
+                true => restore.purge(&restore.stored_topics().unwrap()[0]).unwrap(),
+                false => brokers.clock_step_ms += 86_400_000,
+            }
+            brokers.sleep_ms(700_000);
+            assert_eq!((damage(brokers), brokers.health_issues(1)), (String::new(), Vec::new()));
+        };
+        delete_records(brokers.offload(8), "t", 4);
+        assert_eq!(brokers.offload(0).bucket.keys(".log").len(), 4);
+        end_grace(&mut brokers);
+        assert_eq!(brokers.delete_topic().offload(0).bucket.keys(".log").len(), 2);
+        end_grace(&mut brokers);
+        assert!(brokers.bucket.keys("").iter().all(|key| key.contains("/metadata/")), "{:#?}", brokers.bucket.keys(""));
+    }
+}
+
+#[test]
+fn an_upgraded_cluster_has_no_grace_period_until_it_is_set() {
+    let mut brokers = start(&[FREQUENT_UPLOADS[0], ("vltava.version.max", "3")], &[]);
+    brokers.offload(8).own = vec![(1, "vltava.version.max".to_owned(), "4".to_owned())];
+    brokers.reboot();
+    let update = wire::update_features_request::FeatureUpdateKey {
+        feature: "vltava.version".into(),
+        max_version_level: 4,
+        ..Default::default()
+    };
+    let request = wire::UpdateFeaturesRequest { feature_updates: vec![update], ..Default::default() };
+    assert!(brokers.exchange(1, 2, &request).error_code.is_ok());
+    brokers.reboot();
+    delete_records(&mut brokers, "t", 2);
+    brokers.offload(0).try_alter(Broker, "", &[(GRACE, "3600000")]).unwrap();
+    delete_records(&mut brokers, "t", 4);
+    assert_eq!(brokers.offload(0).objects(".log").len(), 3);
+}

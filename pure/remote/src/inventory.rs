@@ -1,0 +1,50 @@
+//! What the bucket must hold, as recorded in each metadata backup. Without it, a missing partition would look like an empty one.
+
+use crate::document::{Decoded, Fields, Writer, ensure};
+use crate::{ManifestId, View};
+use std::collections::BTreeMap;
+use types::{Offset, PartitionIndex, Timestamp, TopicId, TopicPartition};
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Inventory {
+    pub partitions: BTreeMap<TopicPartition, Uploaded>,
+    /// Every transaction that was decided until then is uploaded in all its partitions, with its markers.
+    pub complete_at: Option<Timestamp>,
+}
+
+/// A confirmed manifest, and its offsets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Uploaded {
+    pub manifest: ManifestId,
+    pub start: Offset,
+    pub end: Offset,
+}
+
+impl Uploaded {
+    pub(crate) fn of(view: &View) -> Option<Uploaded> {
+        Some(Uploaded { manifest: view.id?, start: view.manifest.start, end: view.manifest.next_offset() })
+    }
+}
+
+impl Inventory {
+    pub(crate) fn encode(&self, out: &mut Writer) {
+        self.complete_at.iter().for_each(|at| out.line(format_args!("complete {}", at.0)));
+        for (TopicPartition { topic, partition }, Uploaded { manifest, start, end }) in &self.partitions {
+            out.line(format_args!("uploaded {topic} {partition} {manifest} {start} {end}"));
+        }
+    }
+
+    /// Ignores the other entries of a backup.
+    pub(crate) fn decode(&mut self, name: &str, fields: &mut Fields<'_>) -> Decoded<()> {
+        if name == "complete" {
+            self.complete_at = Some(Timestamp(fields.next()?));
+        } else if name == "uploaded" {
+            let topic = TopicId::parse(&fields.next::<String>()?).ok_or("a topic id is invalid")?;
+            let partition = TopicPartition { topic, partition: PartitionIndex(fields.next()?) };
+            let (manifest, start, end) = (fields.next()?, Offset(fields.next()?), Offset(fields.next()?));
+            ensure(Offset::ZERO <= start && start <= end, "the offsets are invalid")?;
+            self.partitions.insert(partition, Uploaded { manifest, start, end });
+        }
+        Ok(())
+    }
+}

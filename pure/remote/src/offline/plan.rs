@@ -1,0 +1,277 @@
+//! What a restore makes of one partition: which segments it takes, what is damaged, and which transactions it aborts.
+
+use super::builder::aborted_at;
+use super::rewrite::Rewriter;
+use super::rollback::Rollback;
+use super::segments::Item;
+use super::{Damage, Depth, Objects, append_segment, commit, damaged};
+use crate::audit::{Finding, or_damage};
+use crate::manifest::{ALL, BYTES_MAX};
+use crate::view::Listing;
+use crate::{Extent, Manifest, ManifestId, ObjectId, Result, Term, Uploaded, document};
+use bytes::Bytes;
+use record::Header;
+use std::collections::{BTreeMap, BTreeSet};
+use types::{Offset, Timestamp};
+
+/// A running cluster may replace a manifest or a page between its listing and its download.
+const ATTEMPTS: usize = 20;
+
+/// Which state of a partition is wanted.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Target {
+    /// What a metadata backup says that the bucket held.
+    pub expected: Option<Uploaded>,
+    /// Exactly that, instead of the newest records.
+    pub is_exact: bool,
+    /// Objects with a metadata offset from here on belong to a later restore, and count only if no other manifest is left.
+    pub superseded_at: Option<u64>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Plan {
+    /// The manifest that it is based on.
+    pub source: Option<ManifestId>,
+    pub newest_term: Option<Term>,
+    /// It has no pages, and its last segment may reach beyond its end.
+    pub manifest: Manifest,
+    /// The damage of the manifest and its pages.
+    outline: Vec<Damage>,
+    /// By the base offset of the segment.
+    findings: BTreeMap<Offset, Finding>,
+    rollback: Rollback,
+    /// It leaves out the newest records.
+    is_rewound: bool,
+}
+
+impl Finding {
+    pub(super) fn damage(&self, start: Offset) -> Damage {
+        Damage { offsets: self.extent.base.max(start)..self.extent.end, reason: self.reason.clone() }
+    }
+}
+
+impl Target {
+    fn admits(&self, id: ObjectId) -> bool {
+        self.superseded_at.is_none_or(|offset| id.term.metadata_offset < offset)
+    }
+
+    fn newest(&self, listing: &Listing) -> Option<ManifestId> {
+        listing.manifests.iter().copied().max_by_key(|id| (self.admits(*id), *id))
+    }
+}
+
+impl Plan {
+    /// Reads the manifest and its pages, or reconstructs them.
+    pub fn read(objects: Objects<'_>, target: Target) -> Result<Plan> {
+        let mut listing = Listing::read(objects.bucket, objects.keys)?;
+        for _ in 0..ATTEMPTS {
+            let plan =
+                Plan { newest_term: listing.newest_term(), ..Plan::read_at(objects, target, target.newest(&listing))? };
+            if !plan.outline.is_empty() {
+                listing = Listing::read(objects.bucket, objects.keys)?;
+            }
+            if target.newest(&listing) == plan.source {
+                return Ok(plan);
+            }
+        }
+        Plan::read_at(objects, target, target.newest(&listing))
+            .map(|plan| Plan { newest_term: listing.newest_term(), ..plan })
+    }
+
+    fn read_at(objects: Objects<'_>, target: Target, source: Option<ManifestId>) -> Result<Plan> {
+        let Objects { bucket, keys, .. } = objects;
+        let read = source
+            .map(|id| or_damage(document::read(bucket, &keys.manifest(id), BYTES_MAX, Manifest::decode)))
+            .transpose()?;
+        let (mut manifest, mut reason) = match read {
+            Some(Ok(manifest)) => (manifest, None),
+            Some(Err(reason)) => (Manifest::default(), Some(reason)),
+            None => (Manifest::default(), None),
+        };
+        if reason.is_some() && target.newest(&Listing::read(bucket, keys)?) != source {
+            return Ok(Plan { source, outline: reason.into_iter().map(lost_manifest).collect(), ..Plan::default() });
+        }
+        let lacks = |it: &Uploaded| source < Some(it.manifest) && manifest.next_offset() < it.end;
+        reason = reason.or(target.expected.filter(lacks).map(|it| {
+            let (directory, key) = (bucket.describe(&keys.manifests()), bucket.describe(&keys.manifest(it.manifest)));
+            format!("{directory} has no manifest of the records up to offset {}: {key} does not exist", it.end)
+        }));
+        // A leader commits a manifest before its first segment.
+        if source.is_none() && reason.is_none() && crate::cluster::has_object(bucket, &keys.segments(), &|_, _| true)? {
+            reason =
+                Some(format!("{} has no manifest, but the partition has segments", bucket.describe(&keys.manifests())));
+        }
+        if reason.is_some() {
+            manifest = reconstruct(objects, target, &manifest)?;
+        }
+        let current_start = manifest.start;
+        if target.is_exact {
+            rewind(&mut manifest, target.expected);
+        }
+        let mut plan = Plan { source, is_rewound: target.is_exact, ..Plan::of(objects, manifest)? };
+        if reason.is_some() || plan.manifest.start < current_start {
+            plan.manifest.epochs = objects.find_epochs(&plan.manifest.extents)?;
+        }
+        plan.manifest.epochs.retain(|(_, first)| *first < plan.manifest.end);
+        plan.outline.extend(reason.map(lost_manifest));
+        if let Some(it) = target.expected.filter(|it| target.is_exact && it.start < it.end.min(plan.manifest.start)) {
+            let reason =
+                format!("{} no longer has all records of this restore point", bucket.describe(&keys.segments()));
+            plan.outline.push(Damage { offsets: it.start..it.end.min(plan.manifest.start), reason });
+        }
+        Ok(plan)
+    }
+
+    pub(super) fn of(objects: Objects<'_>, mut manifest: Manifest) -> Result<Plan> {
+        let (mut segments, lost_pages) = objects.segments(&manifest.extents, &(manifest.start..manifest.end))?;
+        for lost in &lost_pages {
+            segments.extend(objects.recover_page(&lost.extent)?);
+        }
+        segments.retain(|segment| segment.end > manifest.start && segment.base < manifest.end);
+        segments.sort_by_key(|segment| segment.base);
+        manifest.extents = segments;
+        Ok(Plan {
+            outline: lost_pages.iter().map(|lost| lost.damage(manifest.start)).collect(),
+            manifest,
+            ..Plan::default()
+        })
+    }
+
+    #[must_use]
+    pub fn damage(&self) -> Vec<Damage> {
+        self.outline.iter().cloned().chain(self.findings.values().map(|it| it.damage(self.manifest.start))).collect()
+    }
+
+    fn note(&mut self, findings: Vec<Finding>) {
+        self.findings.extend(findings.into_iter().map(|finding| (finding.extent.base, finding)));
+    }
+
+    pub fn check(&mut self, objects: Objects<'_>, depth: Depth) -> Result<()> {
+        objects.audit(&self.manifest.extents, &ALL, depth).map(|findings| self.note(findings))
+    }
+
+    /// Forgets the damage of the segments that a running cluster has deleted meanwhile.
+    pub fn excuse_deleted(&mut self, objects: Objects<'_>, target: Target) -> Result<()> {
+        if !self.findings.is_empty() && !self.is_current(objects, target)? {
+            let live = BTreeSet::from_iter(Plan::read(objects, target)?.manifest.extents.iter().map(|it| it.id));
+            self.findings.retain(|_, finding| live.contains(&finding.extent.id));
+        }
+        Ok(())
+    }
+
+    pub fn is_current(&self, objects: Objects<'_>, target: Target) -> Result<bool> {
+        Ok(target.newest(&Listing::read(objects.bucket, objects.keys)?) == self.source)
+    }
+
+    /// Aborts the transactions that were committed after a time that the inventory calls complete.
+    pub fn roll_back(&mut self, objects: Objects<'_>, after: Timestamp) -> Result<()> {
+        let findings;
+        (self.rollback, findings) = Rollback::find(objects, &self.manifest.extents, self.manifest.end, after)?;
+        self.note(findings);
+        Ok(())
+    }
+
+    /// The number of those transactions, and the first offset of any.
+    #[must_use]
+    pub fn rolled_back(&self) -> Option<(usize, Offset)> {
+        Some((self.rollback.len(), self.rollback.first_offset()?))
+    }
+
+    /// Visits the batches that a `read_committed` consumer will see, in order.
+    pub fn read_committed(&mut self, objects: Objects<'_>, visit: &mut dyn FnMut(&Header, &[u8])) -> Result<()> {
+        let findings = objects.read(&self.manifest.extents, &mut |opened| {
+            let aborted = opened.index.as_ref().map(|index| index.aborted.clone()).unwrap_or_default();
+            opened.items(objects, self.manifest.end, &mut |item| {
+                let Item::Batch(header @ &Header { producer_id, base_offset, attributes, .. }, batch) = item else {
+                    return Ok(());
+                };
+                let is_aborted = attributes.is_transactional()
+                    && aborted_at(&aborted, producer_id, base_offset)
+                        .or(self.rollback.at(producer_id, base_offset))
+                        .is_some();
+                if !is_aborted && !attributes.is_control() && header.next_offset() > self.manifest.start {
+                    visit(header, batch);
+                }
+                Ok(())
+            })
+        })?;
+        self.note(findings);
+        Ok(())
+    }
+
+    /// Commits the planned state and `batches` to a partition that was claimed for `term`. It deletes nothing.
+    pub fn publish(&self, objects: Objects<'_>, term: Term, batches: &[Bytes], now: Timestamp) -> Result<Uploaded> {
+        let (mut manifest, first_id) = (self.manifest.clone(), ObjectId { term, number: 0 });
+        let mut rewriter = Rewriter {
+            source: objects,
+            target: objects,
+            manifest: &self.manifest,
+            rollback: &self.rollback,
+            id: first_id,
+            previous: Default::default(),
+            now,
+        };
+        let changed_from = self.rollback.first_offset().unwrap_or(manifest.end);
+        let is_changed = |(_, it): &(usize, &Extent)| it.end > changed_from || self.findings.contains_key(&it.base);
+        for (at, segment) in self.manifest.extents.iter().enumerate().filter(is_changed) {
+            let previous = at.checked_sub(1).map(|before| objects.index(&manifest.extents[before]));
+            rewriter.previous = previous.transpose()?.flatten().unwrap_or_default();
+            let found = objects.read(&[*segment], &mut |opened| {
+                manifest.extents[at] = rewriter.rewrite(
+                    opened,
+                    segment.base..segment.end.min(manifest.end),
+                    self.manifest.extents.get(at + 1),
+                )?;
+                Ok(())
+            })?;
+            if let Some(new) = found.into_iter().find(|it| !self.findings.contains_key(&it.extent.base)) {
+                return Err(damaged(new.reason));
+            }
+            manifest.fingerprint.take_if(|_| segment.end >= manifest.end);
+        }
+        // Whatever this leaves out stays in the bucket.
+        let is_whole = !self.is_rewound && self.outline.is_empty() && self.findings.is_empty();
+        manifest
+            .kept
+            .push(self.source.filter(|_| is_whole).map_or(ObjectId::default(), |mut id| id.advance())..=first_id);
+        if !batches.is_empty() {
+            append_segment(objects, &mut manifest, rewriter.id.advance(), batches, now)?;
+        }
+        manifest.high_watermark = manifest.next_offset();
+        commit(objects, manifest, rewriter.id)
+    }
+}
+
+fn lost_manifest(reason: String) -> Damage {
+    Damage { offsets: Offset::ZERO..Offset::ZERO, reason }
+}
+
+/// A manifest of the segments that are left. Without any, the log continues where it is known to have ended.
+fn reconstruct(objects: Objects<'_>, target: Target, older: &Manifest) -> Result<Manifest> {
+    let extents = objects.find_segments(&ALL, &|id| target.admits(id) || id.term.metadata_offset == super::STAGED)?;
+    let (known_start, known_end) = target.expected.map_or((older.start, older.start), |it| (it.start, it.end));
+    let start = extents.first().map_or(known_end, |first| first.base.max(known_start));
+    let end = extents.last().map_or(start, |last| last.end);
+    Ok(Manifest { topic: older.topic.clone(), start, end, retention: older.retention, extents, ..Manifest::default() })
+}
+
+/// Returns a manifest to an earlier one, as far as the grace period has kept its extents.
+fn rewind(manifest: &mut Manifest, earlier: Option<Uploaded>) {
+    let Some(Uploaded { manifest: id, start, end }) = earlier else {
+        *manifest = Manifest { topic: manifest.topic.clone(), ..Manifest::default() };
+        return;
+    };
+    let retired = manifest.retired.extract_if(.., |retired| retired.manifest >= id).map(|retired| retired.extent);
+    let mut extents: Vec<Extent> = Vec::new();
+    for extent in retired.chain(manifest.extents.drain(..)).filter(|it| it.end > start && it.base < end && start < end)
+    {
+        extents.extend(extents.last().is_none_or(|last| last.end == extent.base).then_some(extent));
+    }
+    // The copy of that time had not been compacted with later records.
+    if extents.first().is_none_or(|first| first.id < id) {
+        manifest.cleaned_offset = manifest.cleaned_offset.min(if manifest.cleaned_offset > end { start } else { end });
+    }
+    manifest.start = extents.first().map_or(end, |first| first.base.max(start));
+    manifest.end = extents.last().map_or(end, |last| last.end.min(end));
+    (manifest.extents, manifest.fingerprint) = (extents, None);
+}

@@ -1,0 +1,104 @@
+//! `vltava bucket deleted` and `purge`: the topics and records that the bucket keeps for the grace period.
+
+use super::{Source, time};
+use crate::error::CliError;
+use crate::output::write_out;
+use crate::session::DryRun;
+use crate::table::{Table, printable};
+use clap::Args;
+use serde_json::{Value, json};
+use server::restore::{Depth, Restore, StoredPartition, StoredTopic, TopicState};
+
+/// List the deleted topics and records that the bucket still has.
+#[derive(Debug, Args)]
+pub struct Deleted {
+    #[command(flatten)]
+    source: Source,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+}
+
+/// Erase a deleted topic, or a topic's removed records, from the bucket now.
+#[derive(Debug, Args)]
+pub struct Purge {
+    /// The name or id of the topic; a name covers its deleted predecessors too
+    #[arg(value_name = "TOPIC", allow_hyphen_values = true)]
+    topic: String,
+    #[command(flatten)]
+    source: Source,
+    #[command(flatten)]
+    mode: DryRun,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+}
+
+impl Deleted {
+    pub fn run(&self) -> Result<(), CliError> {
+        let plan = self.source.open(&[], Depth::Listing)?;
+        let mut table =
+            Table::new("topic, id, state, deleted_at=DELETED, >partitions, >offsets, >removed_offsets=REMOVED");
+        for topic in plan.stored_topics().map_err(CliError::failed)? {
+            let partitions = plan.stored_partitions(&topic).map_err(CliError::failed)?;
+            let (state, at) = match topic.state {
+                TopicState::Live if !partitions.iter().any(StoredPartition::has_removed) => continue,
+                TopicState::Live => ("live", None),
+                TopicState::Deleted { at } => ("deleted", Some(time(at))),
+                TopicState::Unknown => ("unknown", None),
+            };
+            let offsets: i64 = partitions.iter().map(|it| it.offsets.end.minus(it.offsets.start)).sum();
+            let removed: i64 = partitions.iter().map(|it| it.offsets.start.minus(it.first_offset)).sum();
+            table.row(json!([
+                topic.name.as_str(),
+                topic.id.to_string(),
+                state,
+                at,
+                partitions.len(),
+                offsets,
+                removed
+            ]));
+        }
+        write_out(match (self.json, table.is_empty()) {
+            (true, _) => format!("{}\n", table.json()),
+            (false, true) => "the bucket has no deleted topics or records\n".to_owned(),
+            (false, false) => table.to_string(),
+        })
+    }
+}
+
+impl Purge {
+    pub fn run(&self) -> Result<(), CliError> {
+        let plan = self.source.open(&[], Depth::Listing)?;
+        let (verb, mut entries, mut text) =
+            (if self.mode.dry_run { "would purge" } else { "purged" }, Vec::new(), String::new());
+        for topic in find(&plan, &self.topic)? {
+            if !self.mode.dry_run {
+                plan.purge(&topic).map_err(CliError::failed)?;
+            }
+            let (name, id, is_live) = (printable(&topic.name), topic.id.to_string(), topic.state == TopicState::Live);
+            text += &match is_live {
+                false => format!("{verb} topic {name} ({id})\n"),
+                true => format!(
+                    "{verb} only the removed segments of topic {name} ({id}), which exists in the metadata backup of {}\n",
+                    time(plan.backed_up_at)
+                ),
+            };
+            entries
+                .push(json!({ "topic": topic.name.as_str(), "id": id, "live": is_live, "dry_run": self.mode.dry_run }));
+        }
+        write_out(if self.json { format!("{}\n", Value::from(entries)) } else { text })
+    }
+}
+
+/// The topics with this name or id; at least one.
+pub(super) fn find(plan: &Restore, wanted: &str) -> Result<Vec<StoredTopic>, CliError> {
+    let mut topics = plan.stored_topics().map_err(CliError::failed)?;
+    topics.retain(|topic| topic.name == wanted || topic.id.to_string() == wanted);
+    match topics.is_empty() {
+        false => Ok(topics),
+        true => Err(CliError::failed(format!(
+            "the bucket has no objects of topic `{wanted}`: none were uploaded, or vltava.remote.deletion.grace.ms has passed"
+        ))),
+    }
+}

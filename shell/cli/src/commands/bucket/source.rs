@@ -1,0 +1,78 @@
+//! The options that name a bucket, and the steps that `vltava bucket` and `vltava restore` share.
+
+use crate::commands::serve::read_config;
+use crate::error::CliError;
+use clap::Args;
+use server::config::{Config, Options};
+use server::restore::{self, Depth, PartitionReport, Restore, Selection, THREADS};
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::Duration;
+use vltava_client::Timestamp;
+
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(3);
+
+#[derive(Debug, Args)]
+pub struct Source {
+    /// The bucket [default: vltava.remote.storage.url]
+    #[arg(long, value_name = "URL")]
+    from: Option<String>,
+    /// The node's configuration file, as given to `serve`
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+    /// Set a broker setting, such as the bucket's endpoint; may be repeated
+    #[arg(long, value_name = "KEY=VALUE")]
+    set: Vec<String>,
+    /// The cluster, if the bucket holds several
+    #[arg(long, value_name = "ID", allow_hyphen_values = true)]
+    pub cluster_id: Option<String>,
+}
+
+impl Source {
+    pub fn config(&self, node: Options) -> Result<Config, CliError> {
+        let url = self.from.iter().map(|url| format!("vltava.remote.storage.url={url}"));
+        read_config(&Options {
+            config: self.config.clone(),
+            set: self.set.iter().cloned().chain(url).collect(),
+            ..node
+        })
+    }
+
+    pub(super) fn open(&self, topics: &[String], depth: Depth) -> Result<Restore, CliError> {
+        let selection = Selection {
+            cluster_id: self.cluster_id.clone(),
+            topics: topics.iter().cloned().collect(),
+            ..Selection::default()
+        };
+        let options = restore::Options { depth, ..Default::default() };
+        restore::open(&self.config(Options::default())?, selection, options).map_err(CliError::failed)
+    }
+}
+
+pub fn inspect(plan: &Restore) -> Result<Vec<PartitionReport>, CliError> {
+    for_partitions("checked", &plan.partitions(), |partition| plan.inspect(*partition))
+}
+
+/// Runs in parallel, and reports the progress on standard error.
+pub(super) fn for_partitions<T: Sync, R: Send + Sync>(
+    verb: &str,
+    partitions: &[T],
+    task: impl Fn(&T) -> Result<R, String> + Sync,
+) -> Result<Vec<R>, CliError> {
+    let (done, total, (running, ended)) = (&AtomicUsize::new(0), partitions.len(), mpsc::channel::<()>());
+    let results = std::thread::scope(|scope| {
+        scope.spawn(move || {
+            while ended.recv_timeout(PROGRESS_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+                eprintln!("{verb} {} of {total} partitions", done.load(Relaxed));
+            }
+        });
+        let _running = running;
+        THREADS.map(partitions, |partition| task(partition).inspect(|_| _ = done.fetch_add(1, Relaxed)))
+    });
+    results.into_iter().collect::<Result<_, _>>().map_err(CliError::failed)
+}
+
+pub fn time(at: Timestamp) -> String {
+    jiff::Timestamp::from_second(at.0 / 1000).map_or_else(|_| at.0.to_string(), |time| time.to_string())
+}

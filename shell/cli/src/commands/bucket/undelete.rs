@@ -1,0 +1,169 @@
+//! `vltava bucket undelete`: copies records within the bucket to a new topic id, and creates a topic with that id.
+
+use super::source::for_partitions;
+use super::{Source, deleted, time};
+use crate::error::CliError;
+use crate::session::{Connection, DryRun, Session};
+use crate::table::{Table, printable};
+use clap::Args;
+use serde_json::json;
+use server::restore::{self, Damage, Depth, Restore, StoredPartition, StoredTopic, TopicState};
+use std::ops::Range;
+use vltava_client::{ErrorCode, NewTopic, Offset, Text};
+
+/// Bring a deleted topic, or a topic's removed records, back as a new topic.
+#[derive(Debug, Args)]
+#[command(after_help = "The records keep their partitions and offsets. The new topic has unlimited retention.
+
+Examples:
+  vltava bucket undelete rivers --config server.properties
+  vltava bucket undelete rivers --as rivers-recovered --from s3://backups/kafka")]
+pub struct Undelete {
+    #[command(flatten)]
+    request: Request,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+#[derive(Debug, Args)]
+struct Request {
+    /// The name or id of the topic, as in `vltava bucket deleted`
+    #[arg(value_name = "TOPIC", allow_hyphen_values = true)]
+    topic: String,
+    /// The name of the new topic [default: the original's]
+    #[arg(long = "as", value_name = "TOPIC")]
+    name: Option<String>,
+    /// For a deleted topic, include the records that were removed before its deletion
+    #[arg(long)]
+    with_removed: bool,
+    /// The number of replicas [default: the original's, as far as there are brokers]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(i16).range(1..))]
+    replication_factor: Option<i16>,
+    /// Leave out the records of missing or corrupt objects
+    #[arg(long)]
+    force: bool,
+    #[command(flatten)]
+    source: Source,
+    #[command(flatten)]
+    mode: DryRun,
+}
+
+/// A partition's offsets, and what was left out of them.
+type Copied = (Range<Offset>, Vec<Damage>);
+
+impl Undelete {
+    pub fn run(self) -> Result<(), CliError> {
+        let Undelete { request, connection } = self;
+        let plan = request.source.open(&[], Depth::Listing)?;
+        let (topic, partitions) = choose(&plan, &request.topic)?;
+        connection.run(async |session| request.run(session, &plan, &topic, &partitions).await)
+    }
+}
+
+impl Request {
+    async fn run(
+        &self,
+        session: &Session,
+        plan: &Restore,
+        topic: &StoredTopic,
+        partitions: &[StoredPartition],
+    ) -> Result<(), CliError> {
+        let overview = session.request("describing the cluster", session.client.overview()).await?;
+        if overview.cluster_id.as_deref() != Some(&plan.cluster_id) {
+            return Err(CliError::failed(format!(
+                "the bucket belongs to cluster {}, and --bootstrap names another",
+                plan.cluster_id
+            )));
+        }
+        let with_removed = self.with_removed || overview.topics.iter().any(|it| it.id == topic.id);
+        let (name, id) = (
+            self.name.as_deref().map_or(topic.name.clone(), Text::from),
+            restore::new_topic_id().map_err(CliError::failed)?,
+        );
+        let replicas = topic.replication_factor.and_then(|count| count.min(overview.brokers.len()).try_into().ok());
+        let mut configs = topic.copy_configs(partitions, with_removed);
+        configs.push((restore::TOPIC_ID.into(), id.to_string().into()));
+        let new = NewTopic {
+            name: name.clone(),
+            partitions: Some(topic.partition_count),
+            replication_factor: self.replication_factor.or(replicas),
+            configs,
+            assignment: Vec::new(),
+        };
+        let refused = |error: vltava_client::Error| match error.code() {
+            Some(ErrorCode::TOPIC_ALREADY_EXISTS) => {
+                CliError::failed(format!("topic `{name}` exists; name the new topic with --as"))
+            }
+            _ => session.context(format!("creating topic `{name}`"))(error),
+        };
+        session.client.try_create_topic(new.clone(), true).await.map_err(refused)?;
+        if self.mode.dry_run {
+            let planned = |it: &StoredPartition| {
+                (if with_removed { it.first_offset } else { it.offsets.start }..it.offsets.end, it.damage.clone())
+            };
+            return self.report(session, &name, &Vec::from_iter(partitions.iter().map(planned)));
+        }
+        let copy = || {
+            let now = vltava_client::Timestamp(jiff::Timestamp::now().as_millisecond());
+            let copied =
+                for_partitions("copied", partitions, |it| plan.copy_partition(it, with_removed, (id, &name), now));
+            // If this fails too, `vltava bucket deleted` lists the remains.
+            copied.and_then(|copied| self.accept(copied)).inspect_err(|_| drop(plan.discard_copy(id)))
+        };
+        // The bucket's requests cannot block on a thread that runs the client.
+        let copied = std::thread::scope(|scope| scope.spawn(copy).join()).expect("the copy does not panic")?;
+        session.client.create_topic(new).await.map_err(refused)?;
+        self.report(session, &name, &copied)
+    }
+
+    fn accept(&self, copied: Vec<Copied>) -> Result<Vec<Copied>, CliError> {
+        match copied.iter().flat_map(|(_, damage)| damage).next().filter(|_| !self.force) {
+            Some(damage) => Err(CliError::failed(format!(
+                "{}; no topic was created. Put it back, or add --force to undelete the rest",
+                damage.reason
+            ))),
+            None => Ok(copied),
+        }
+    }
+
+    fn report(&self, session: &Session, name: &Text, copied: &[Copied]) -> Result<(), CliError> {
+        let mut table = Table::new(">partition, >start, >end, damage");
+        for (index, (offsets, damage)) in copied.iter().enumerate() {
+            table.row(json!([
+                index,
+                offsets.start.0,
+                offsets.end.0,
+                Vec::from_iter(damage.iter().map(|it| &*it.reason)).join("; ")
+            ]));
+        }
+        let verb = if self.mode.dry_run { "would create" } else { "created" };
+        session.print(
+            || json!({ "topic": name.as_str(), "dry_run": self.mode.dry_run, "partitions": table.json() }),
+            || format!("{verb} topic {} with unlimited retention\n\n{table}\nRecords that were never uploaded are not included.\n", printable(name)),
+        )
+    }
+}
+
+/// A topic that was created again under the same name is a candidate only if it has removed records.
+fn choose(plan: &Restore, wanted: &str) -> Result<(StoredTopic, Vec<StoredPartition>), CliError> {
+    let read = |topic: StoredTopic| plan.stored_partitions(&topic).map(|partitions| (topic, partitions));
+    let mut found =
+        deleted::find(plan, wanted)?.into_iter().map(read).collect::<Result<Vec<_>, _>>().map_err(CliError::failed)?;
+    if found.iter().any(|(topic, _)| matches!(topic.state, TopicState::Deleted { .. })) {
+        found.retain(|(topic, partitions)| {
+            topic.state != TopicState::Live || partitions.iter().any(StoredPartition::has_removed)
+        });
+    }
+    if found.len() == 1 {
+        return Ok(found.remove(0));
+    }
+    let describe = |(topic, _): &(StoredTopic, _)| match topic.state {
+        TopicState::Live => format!("{} (in the last metadata backup)", topic.id),
+        TopicState::Deleted { at } => format!("{} (deleted at {})", topic.id, time(at)),
+        TopicState::Unknown => format!("{} (not in the last metadata backup)", topic.id),
+    };
+    Err(CliError::failed(format!(
+        "several topics had the name `{wanted}`; name one by its id: {}",
+        Vec::from_iter(found.iter().map(describe)).join(", ")
+    )))
+}

@@ -1,0 +1,70 @@
+//! `vltava bucket verify`: compares the bucket with what the newest metadata backup says that it must hold.
+
+use super::{Source, inspect, time};
+use crate::error::CliError;
+use crate::output::write_out;
+use crate::table::{count, printable_lines, size};
+use clap::Args;
+use serde_json::{Value, json};
+use server::restore::Depth;
+
+/// Check that the bucket can restore the cluster; the exit status is 1 if it cannot.
+#[derive(Debug, Args)]
+pub struct Verify {
+    #[command(flatten)]
+    source: Source,
+    /// Download everything and compare checksums, instead of listing names and sizes
+    #[arg(long)]
+    read: bool,
+    /// Check only this topic; may be repeated
+    #[arg(long, value_name = "TOPIC")]
+    topic: Vec<String>,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+}
+
+impl Verify {
+    pub fn run(&self) -> Result<(), CliError> {
+        let plan = self.source.open(&self.topic, if self.read { Depth::Records } else { Depth::Listing })?;
+        let reports = inspect(&plan)?;
+        let (mut lines, mut entries) = (
+            plan.damaged_backups.clone(),
+            Vec::from_iter(plan.damaged_backups.iter().map(|it| json!({ "reason": it }))),
+        );
+        for (report, damage) in reports.iter().flat_map(|it| it.damage.iter().map(move |damage| (it, damage))) {
+            let (topic, index, start, end) =
+                (report.topic.as_str(), report.partition.partition.0, damage.offsets.start.0, damage.offsets.end.0);
+            let offsets = if start < end { format!(", offsets {start} to {}", end - 1) } else { String::new() };
+            lines.push(format!("{topic}-{index}{offsets}: {}", damage.reason));
+            entries.push(
+                json!({ "topic": topic, "partition": index, "start": start, "end": end, "reason": damage.reason }),
+            );
+        }
+        let (bytes, damaged, complete_at) =
+            (reports.iter().map(|it| it.bytes).sum::<u64>(), lines.len(), plan.complete_at().map(time));
+        lines.push(format!(
+            "cluster {}: {} {} in {}, {}",
+            plan.cluster_id,
+            if self.read { "read" } else { "listed" },
+            size(bytes),
+            count(reports.len(), "partition"),
+            match &complete_at {
+                _ if damaged > 0 => "damaged".to_owned(),
+                Some(at) => format!("intact and restorable to {at}"),
+                None => "intact; the backup has no complete inventory yet, so a missing partition would not show".to_owned(),
+            }
+        ));
+        let json = json!({
+            "cluster": plan.cluster_id, "backed_up_at": time(plan.backed_up_at), "complete_at": complete_at, "read": self.read,
+            "partitions": reports.len(), "size_bytes": bytes, "damage": Value::from(entries),
+        });
+        write_out(if self.json { format!("{json}\n") } else { format!("{}\n", printable_lines(&lines.join("\n"))) })?;
+        match damaged {
+            0 => Ok(()),
+            _ => Err(CliError::failed(
+                "objects are missing or corrupt; see \"Repair the bucket\" in docs/tiered-storage.md",
+            )),
+        }
+    }
+}

@@ -1,0 +1,142 @@
+//! The bucket as a backup: its objects are damaged and uploaded again, and a copy from any moment restores whole transactions.
+
+use super::bucket::bucket;
+use super::exactly_once::TOPICS;
+use super::{Cluster, RECOVERY_MS};
+use crate::ledger::SharedLedger;
+use crate::mix::Part;
+use crate::scenario::{FLEETING_PREFIX, Sim};
+use crate::tiered::entries;
+use broker::remote::{Manifest, MemoryBucket, PartitionKeys, View, offline};
+use broker::restore::{Depth, Mode, Options, PartitionReport, Restore, Selection};
+use log::MemoryDisk;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use types::{NodeId, Rng};
+
+/// A copy of the bucket, and its planned restore.
+struct Rehearsal {
+    bucket: Arc<MemoryBucket>,
+    restore: Restore,
+    reports: Vec<PartitionReport>,
+}
+
+impl Rehearsal {
+    fn plan(world: &Sim) -> Option<Rehearsal> {
+        let (original, bucket) = (bucket(world)?, Arc::new(MemoryBucket::default()));
+        bucket.objects().clone_from(&original.objects.objects());
+        let options = Options { is_consistent: true, depth: Depth::Records, ..Options::default() };
+        let restore = Restore::plan_with(bucket.clone(), Selection::default(), options).ok()?;
+        let reports =
+            restore.partitions().into_iter().map(|it| restore.inspect(it).expect("memory does not fail")).collect();
+        Some(Rehearsal { bucket, restore, reports })
+    }
+
+    fn damage(&self) -> Option<String> {
+        let lasting = self.reports.iter().filter(|it| !it.topic.starts_with(FLEETING_PREFIX));
+        lasting.flat_map(|it| &it.damage).map(|it| &it.reason).chain(&self.restore.damaged_backups).next().cloned()
+    }
+
+    /// Returns the committed records of the transactions' topics. Whatever was damaged, every partition must be readable.
+    fn apply(&self, world: &Sim) -> BTreeSet<u64> {
+        let (bucket, before, mut numbers) = (&*self.bucket, self.bucket.objects().clone(), BTreeSet::new());
+        let applied = self.restore.apply(
+            (&MemoryDisk::new(0), NodeId(1)),
+            &self.reports,
+            Mode::Replace,
+            world.now(),
+            &mut Rng::new(0),
+        );
+        applied.expect("the disk is empty");
+        assert!(before.keys().all(|key| bucket.objects().contains_key(key)), "a restore has deleted an object");
+        for report in &self.reports {
+            let keys = PartitionKeys::new(&self.restore.cluster_id, report.partition);
+            let View { manifest, .. } = View::read(bucket, &keys).expect("the restore has written a manifest");
+            let read = offline::read_committed(bucket, &keys, &manifest, &mut |_, batch| {
+                if TOPICS.contains(&&*report.topic) {
+                    numbers.extend(entries(batch).into_iter().filter_map(|(.., entry)| entry.number));
+                }
+            });
+            read.expect("a restored partition is intact");
+        }
+        numbers
+    }
+}
+
+impl Cluster {
+    /// It draws from the time, so that the other faults of a seed stay the same.
+    pub(super) fn backup_fault(&self, world: &mut Sim, ledger: Option<&SharedLedger>) {
+        let rng = &mut Rng::new(world.now().at.0);
+        if rng.one_in(8) {
+            // A new leader that finds no intact manifest needs the operator.
+            self.damage_object(world, rng, |key| key.contains("/segments/"));
+        }
+        if rng.one_in(12) {
+            self.rehearse_restore(world, ledger);
+        }
+    }
+
+    /// Only of records that are still on disk (F1).
+    fn damage_object(&self, world: &mut Sim, rng: &mut Rng, is_wanted: impl Fn(&str) -> bool) {
+        let Some(bucket) = bucket(world).filter(|_| self.has(Part::ObjectDamage)) else { return };
+        let oracle = self.scenario.oracle.borrow();
+        let is_local = |manifest: &Manifest| oracle.natures.get(&manifest.topic).is_none_or(|nature| !nature.tiered);
+        let key = bucket.damage(rng, |key, manifest| {
+            is_wanted(key) && (manifest.is_some_and(is_local) || key.contains("/metadata/"))
+        });
+        world.trace.say(world.now().at, format_args!("the object {key:?} is damaged"));
+    }
+
+    fn rehearse_restore(&self, world: &Sim, ledger: Option<&SharedLedger>) {
+        let Some(rehearsal) = Rehearsal::plan(world) else { return };
+        let (damage, numbers) = (rehearsal.damage(), rehearsal.apply(world));
+        assert!(
+            damage.is_none() || self.has(Part::ObjectDamage),
+            "an intact bucket is reported as damaged: {damage:?}"
+        );
+        // The command refuses these without `--force`, or says that it is not consistent.
+        let is_exact = damage.is_none()
+            && rehearsal.restore.complete_at().is_some()
+            && !rehearsal.reports.iter().any(PartitionReport::may_lack_compacted_values);
+        if let Some(ledger) = ledger.filter(|_| is_exact) {
+            ledger.borrow().check_restored(&numbers, !self.has(Part::ClockDrift) && !self.has(Part::ClockSteps));
+        }
+    }
+
+    /// A healthy cluster repairs any object whose records it has, and its restore point advances.
+    pub(super) fn check_backup(&mut self, world: &mut Sim, ledger: Option<&SharedLedger>) {
+        if !self.has(Part::Tiering) {
+            return;
+        }
+        let pace = self.calm(world);
+        self.await_backup(world, ledger);
+        let rng = &mut Rng::new(world.now().at.0);
+        for directory in ["/manifests/", "/metadata/", "/segments/", ".page"] {
+            self.damage_object(world, rng, |key| key.contains(directory));
+        }
+        self.rehearse_restore(world, ledger);
+        self.await_backup(world, ledger);
+        world.pace = pace;
+    }
+
+    fn await_backup(&self, world: &mut Sim, ledger: Option<&SharedLedger>) {
+        let deadline = world.now().at.plus_ms(RECOVERY_MS);
+        let problem = |world: &Sim| {
+            let Some(rehearsal) = Rehearsal::plan(world) else { return Some("it has no backup".to_owned()) };
+            // A clock that was set back has left markers in the future.
+            let committed = ledger.filter(|_| !self.has(Part::ClockSteps)).map(|ledger| ledger.borrow().last.0.clone());
+            let lacking = || {
+                committed?.difference(&rehearsal.apply(world)).next().map(|number| format!("it lacks record {number}"))
+            };
+            let is_incomplete = rehearsal.restore.complete_at().is_none();
+            rehearsal.damage().or(is_incomplete.then(|| "it has no restore point".to_owned())).or_else(lacking)
+        };
+        while let Some(problem) = problem(world) {
+            assert!(
+                world.now().at < deadline,
+                "the bucket cannot restore the cluster after {RECOVERY_MS} ms: {problem}"
+            );
+            world.run(world.now().at.plus_ms(1000));
+        }
+    }
+}
