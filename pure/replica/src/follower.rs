@@ -97,6 +97,16 @@ impl<D: Disk> Replica<D> {
         with_records.is_some_and(|log| leader_purged > log.end_offset().max(log.purged_offset()))
     }
 
+    /// Whether a new epoch has committed its first record, or tombstones were purged, since the last call. After a crash, only a
+    /// checkpoint of those tells this log from an older copy on another node.
+    pub fn take_new_evidence(&mut self) -> bool {
+        let Some(log) = self.log() else { return false };
+        let epoch_start =
+            log.epochs().iter().skip(1).map(|(_, start)| *start).rfind(|start| *start < self.high_watermark);
+        let evidence = (epoch_start.unwrap_or(self.evidence.0), log.purged_offset());
+        std::mem::replace(&mut self.evidence, evidence) != evidence
+    }
+
     /// For a log that copies one with this purged offset.
     pub fn adopt_purged_offset(&mut self, leader_purged: Offset) {
         self.log.iter_mut().for_each(|log| log.set_purged_offset(log.purged_offset().max(leader_purged)));

@@ -85,6 +85,8 @@ pub struct Replica<D: Disk = log::DynDisk> {
     pub(crate) high_watermark: Offset,
     /// As a follower, it includes its high watermark in fetches.
     pub(crate) sends_high_watermark: bool,
+    /// See `take_new_evidence`.
+    pub(crate) evidence: (Offset, Offset),
     pub(crate) waiters: Waiters,
     /// When the oldest unsynced append happened.
     pub(crate) unsynced_since: Option<Instant>,
@@ -131,6 +133,7 @@ impl<D: Disk> Replica<D> {
             role: Role::Follower(Following::default()),
             high_watermark,
             sends_high_watermark: false,
+            evidence: Default::default(),
             waiters: Waiters::default(),
             unsynced_since: None,
             syncing: false,

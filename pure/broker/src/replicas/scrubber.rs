@@ -59,7 +59,7 @@ impl Scrubber {
 }
 
 impl Replicas {
-    pub(super) fn request_scrub(
+    pub(crate) fn request_scrub(
         &mut self,
         context: &mut Context,
         partition: TopicPartition,

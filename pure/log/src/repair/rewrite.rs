@@ -96,11 +96,9 @@ impl<'a, D: Disk> Rewriter<'a, D> {
         }
         let (start, end) = (hole.bytes.start, hole.bytes.start + bytes);
         self.remove_indexes(hole.segment)?;
-        if hole.is_at_end && bytes as usize != hole.bytes.len() {
-            // The transaction index may be lost too. Recovery rebuilds it from an earlier producer snapshot.
-            let later = self.contents.snapshots.iter().filter(|offset| **offset > hole.segment);
-            later.map(|offset| self.path(*offset, names::SNAPSHOT)).try_for_each(|path| disk.remove(&path))?;
-        }
+        // The transaction index may be lost too, or was built from the damaged batch. Recovery rebuilds it from an earlier producer snapshot.
+        let later = self.contents.snapshots.iter().filter(|offset| **offset > hole.segment);
+        later.map(|offset| self.path(*offset, names::SNAPSHOT)).try_for_each(|path| disk.remove(&path))?;
         disk.sync_folder(&self.recovery.identity.folder)?;
         let file = disk.open(&self.path(hole.segment, names::LOG), Open::Create)?;
         let replaced = start..if hole.is_at_end { hole.bytes.end } else { end };

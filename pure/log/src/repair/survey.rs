@@ -169,7 +169,13 @@ impl Survey {
     #[must_use]
     pub fn is_covered(&self, wanted: &Wanted, salvaged: &Salvaged) -> bool {
         let last = wanted.offsets.start;
-        let continues = |header: Header| header.base_offset > last || self.epochs.at(last) == Some(header.leader_epoch);
+        // A later epoch may have begun within a hole.
+        let (known, is_lost) = (self.epochs.at(last), self.damage().any(|hole| hole.contains(&last)));
+        let continues = |header: Header| {
+            header.base_offset > last
+                || known == Some(header.leader_epoch)
+                || is_lost && known < Some(header.leader_epoch)
+        };
         salvaged.start_offset > last || Header::parse(&salvaged.records).is_ok_and(continues)
     }
 

@@ -60,7 +60,15 @@ impl<'a> Comparison<'a> {
         let is_ahead = |it: &&Candidate| match complete {
             Some(complete) if complete.log.condition == LogCondition::Verified => false,
             _ if self.claim(it).is_some_and(|committed| committed > best.log.end_offset) => true,
+            _ if self.claim(it).is_some_and(|committed| best.log.contradicts(it.log, committed)) => true,
             Some(_) => false,
+            // The best log may be longer only by the uncommitted records of a deposed leader.
+            None if best.log.contradicts(it.log, it.log.end_offset)
+                && (it.log.last_epoch() > best.log.last_epoch()
+                    || self.partition.last_known_elr.contains(&it.node)) =>
+            {
+                true
+            }
             None => {
                 (it.log.last_epoch(), it.log.reach()) > (best.log.last_epoch(), best.log.end_offset)
                     && it.log.reach() > best.log.end_offset
@@ -200,6 +208,13 @@ impl LogReport {
     /// Where the log ended before it was damaged.
     fn reach(&self) -> Offset {
         self.damage.last().map_or(self.end_offset, |hole| hole.end.max(self.end_offset))
+    }
+
+    /// Whether this log has another record below `end` than a damaged one has intact.
+    fn contradicts(&self, damaged: &LogReport, end: Offset) -> bool {
+        let below_hole = |end, hole: &Range<Offset>| if hole.start < end && end <= hole.end { hole.start } else { end };
+        let end = damaged.damage.iter().rev().fold(end.min(damaged.end_offset).min(self.end_offset), below_hole);
+        !self.contains(damaged, end)
     }
 
     /// Whether this log has the history of `other` up to `end`, as far as their epochs tell.

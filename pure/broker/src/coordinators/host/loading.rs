@@ -3,6 +3,7 @@
 use crate::context::Context;
 use crate::coordinators::host::{Host, Hosted, HostedCoordinator, State, end_offset};
 use crate::interface::job::Job;
+use crate::interface::repair::ScrubRequest;
 use crate::interface::{Level, LogFields};
 use crate::replicas::Replicas;
 use bytes::Bytes;
@@ -116,6 +117,8 @@ impl<M: HostedCoordinator> Host<M> {
                     _ => reason,
                 };
                 self.fail_loading(context, partition, &reason);
+                // If it finds damage, an intact replica takes over.
+                replicas.request_scrub(context, partition, ScrubRequest { max_age_ms: 0, from: Offset::ZERO });
             }
         }
     }

@@ -117,6 +117,9 @@ impl Replicas {
         replica.tick(now, &mut jobs);
         let sync = if replica.needs_sync(now.at) { replica.start_sync(now.at) } else { None };
         jobs.extend(sync.map(log::Job::Sync));
+        if replica.take_new_evidence() {
+            self.checkpoint_soon(context);
+        }
         self.note_offline(context, partition);
         self.drive_remote(context, partition);
         self.work.touched.push(partition);
@@ -157,6 +160,9 @@ impl Replicas {
             let synced = matches!(done, log::JobDone::Synced(_));
             replica.set_cleaning_paused(is_moving);
             replica.job_done(now, done, &mut jobs);
+            if replica.take_new_evidence() {
+                self.checkpoint_soon(context);
+            }
             self.note_offline(context, partition);
             self.touch(partition);
             if synced {

@@ -151,7 +151,7 @@ impl Replicas {
     }
 }
 
-/// A replica outside the ISR adopts the leader's log start offset before it can join.
+/// An eligible replica could lead without it. Any other outside the ISR adopts the leader's log start offset before it can join.
 pub(super) fn await_log_start(
     context: &mut Context,
     (partition, replica): (TopicPartition, &replica::Replica),
@@ -159,8 +159,8 @@ pub(super) fn await_log_start(
     until: Instant,
     to: ReplyTo,
 ) -> Option<Outcome> {
-    let isr = context.image.partition(partition).map(|state| &state.isr);
-    let log_start_offset = replica.low_watermark(|node| isr.is_some_and(|isr| isr.contains(&node)));
+    let state = context.image.partition(partition);
+    let log_start_offset = replica.low_watermark(|node| state.is_some_and(|state| state.counts_on(node)));
     if log_start_offset >= offset {
         return Some(Outcome::Deleted { log_start_offset });
     }

@@ -356,3 +356,46 @@ fn an_older_copy_of_an_additional_disk_waits_for_the_other_replicas() {
     }
     assert_eq!(fetch(&mut brokers, 2, "t", 0), Ok(vec!["a".to_owned(), "b".to_owned()]));
 }
+
+/// Kills the leader with six records that only it has, and returns it and its followers.
+fn depose_with_uncommitted_tail(cluster: &mut Cluster) -> (i32, [i32; 2]) {
+    let (leader, followers) = (cluster.leader(), cluster.followers());
+    followers.into_iter().for_each(|node| cluster.hold(node, 500));
+    for _ in 0..6 {
+        let mut batch = record::Builder::new(Default::default());
+        batch.append(cluster.now.wall, None, Some(b"uncommitted"), &[]);
+        cluster.exchange(leader, 9, &crate::requests::produce("t", 0, 1, batch.finish()));
+    }
+    cluster.kill_all();
+    cluster.start_all(&followers);
+    assert!(cluster.log(leader).len() > cluster.log(followers[0]).len());
+    (leader, followers)
+}
+
+#[test]
+fn an_uncommitted_tail_does_not_win_over_damaged_replicas_of_a_later_epoch() {
+    each_setup(|mut cluster| {
+        let (deposed, followers) = depose_with_uncommitted_tail(&mut cluster);
+        cluster.write(3);
+        for node in followers {
+            cluster.flip(node, 4, 100);
+            cluster.scrub(node);
+        }
+        cluster.sleep_ms(3000);
+        cluster.start_all(&[deposed]);
+        cluster.assert_whole();
+    });
+}
+
+#[test]
+fn the_first_commit_of_an_epoch_is_checkpointed_at_once() {
+    let mut cluster = Cluster::empty(true, &[("log.flush.offset.checkpoint.interval.ms", "900000")]);
+    cluster.write(1);
+    let (_, followers) = depose_with_uncommitted_tail(&mut cluster);
+    cluster.write(1);
+    cluster.sleep_ms(2000);
+    for node in followers {
+        let checkpoint = cluster.disk(node).read_small("replication-offset-checkpoint", 1000).expect("it exists");
+        assert!(checkpoint.ends_with(b"t 0 2\n"), "{}", String::from_utf8_lossy(&checkpoint));
+    }
+}

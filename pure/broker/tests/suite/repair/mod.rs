@@ -2,6 +2,7 @@
 
 mod bucket;
 mod cluster;
+mod derived_state;
 mod elections;
 mod foreign_files;
 mod matrix;

@@ -119,3 +119,18 @@ fn the_deleted_files_of_a_compaction_do_not_explain_a_truncated_segment() {
     cluster.start_all(&[victim]);
     assert_eq!(values_of_key(&cluster.log(victim)), [true]);
 }
+
+#[test]
+fn a_crash_after_a_compaction_does_not_let_an_older_copy_keep_a_deleted_key() {
+    let mut cluster =
+        Cluster::empty(true, &[COMPACTED, &[("log.flush.offset.checkpoint.interval.ms", "900000")]].concat());
+    let leader = cluster.leader();
+    assert_eq!(produce_record(&mut cluster, leader, "t", 0, (Some("key"), Some("deleted"))), ErrorCode::NONE);
+    let older = cluster.disk(3).deep_copy(1);
+    assert_eq!(produce_record(&mut cluster, leader, "t", 0, (Some("key"), None)), ErrorCode::NONE);
+    compact_twice(&mut cluster);
+    cluster.kill_all();
+    cluster.disks[2][0] = older;
+    cluster.start_all(&NODES);
+    assert_eq!(values_of_key(&cluster.log(3)), [false; 0]);
+}
