@@ -91,9 +91,8 @@ impl<D: Disk> Log<D> {
     }
 
     fn min_compaction_lag_ms(&self) -> u64 {
-        let has_transactions = || self.producers.iter().any(|(_, producer)| producer.coordinator_epoch >= 0);
         let for_restore =
-            self.remote.as_ref().map(|it| it.transaction_lag_ms).filter(|ms| *ms > 0 && has_transactions());
+            self.remote.as_ref().map(|it| it.transaction_lag_ms).filter(|ms| *ms > 0 && self.has_transactions());
         self.config.min_compaction_lag_ms.max(for_restore.unwrap_or(0).min(self.config.max_compaction_lag_ms))
     }
 

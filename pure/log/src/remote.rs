@@ -94,6 +94,12 @@ impl<D: Disk> Log<D> {
         self.remote_state().unverified_from = Some(offset);
     }
 
+    /// Whether a producer that is still known has ended a transaction here.
+    #[must_use]
+    pub fn has_transactions(&self) -> bool {
+        self.producers.iter().any(|(_, producer)| producer.coordinator_epoch >= 0)
+    }
+
     /// A restore rolls back the newest transactions, and then needs the values that they replaced.
     pub fn delay_compaction_of_transactions(&mut self, ms: u64) {
         if ms > 0 || self.remote.is_some() {

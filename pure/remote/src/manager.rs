@@ -77,10 +77,7 @@ impl<D: Disk> Manager<D> {
         role: Role,
         may_recall: bool,
     ) -> Result<Needs, Error> {
-        let tuning = &self.shared.tuning;
-        // A restore point is normally younger than this.
-        let lag_ms =
-            tuning.upload_interval_ms.saturating_mul(2).saturating_add(tuning.backup_interval_ms().saturating_mul(4));
+        let lag_ms = self.shared.tuning.restore_lag_ms();
         log.delay_compaction_of_transactions(if log.config().cleanup.compact && log.config().remote.uploads {
             lag_ms
         } else {
@@ -155,6 +152,21 @@ impl<D: Disk> Manager<D> {
     pub fn flush(&mut self, now: Now, pending: impl Iterator<Item = TopicPartition>) {
         self.shared.is_flushing = true;
         pending.for_each(|partition| self.wake(now, partition));
+    }
+
+    /// Uploads a leader's records below `end` at once, if their objects would outlive a deletion. Returns whether that is pending.
+    pub fn upload_before_deletion(&mut self, now: Now, partition: TopicPartition, log: &Log<D>, end: Offset) -> bool {
+        let tuning = &self.shared.tuning;
+        let is_wanted = log.config().remote.uploads && !tuning.is_read_only && tuning.grace_ms_of(log) > 0;
+        let uploaded = self.status(partition).map_or(Offset::ZERO, |status| status.end).max(log.start_offset());
+        if !is_wanted || end <= uploaded || self.is_failing(partition) {
+            return false;
+        }
+        let (state, mut context) = self.open(now, partition);
+        if state.writer.as_mut().is_none_or(|writer| writer.expedite(end)) {
+            context.wake_at(now.at);
+        }
+        true
     }
 
     /// Removes a replica. The results of its jobs are ignored.
@@ -240,7 +252,7 @@ impl<D: Disk> Manager<D> {
     /// Whether waiting for the partition's uploads is pointless at the moment.
     #[must_use]
     pub fn is_failing(&self, partition: TopicPartition) -> bool {
-        let kinds = [ProblemKind::Manifest, ProblemKind::Upload, ProblemKind::Conflict];
+        let kinds = [ProblemKind::Manifest, ProblemKind::Upload, ProblemKind::Download, ProblemKind::Conflict];
         kinds.iter().any(|kind| self.shared.problems.contains_key(&(*kind, partition)))
     }
 

@@ -11,6 +11,7 @@ use types::{LeaderEpoch, Offset, Text, Timestamp};
 pub(crate) const BYTES_MAX: u64 = 64 << 20;
 /// A segment is below 4 GiB, so it cannot have more parts. Bounds the keys that a manifest can name.
 pub(crate) const PARTS_MAX: u32 = 1 << 16;
+const PURGES_MAX: usize = 64;
 
 /// A remote segment, or a page of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,6 +50,8 @@ pub struct Manifest {
     pub extents: Vec<Extent>,
     /// Compaction may have removed records from the extents in favour of any below this offset.
     pub cleaned_offset: Offset,
+    /// When a consumer raised the log start offset, and from which value.
+    pub purges: Vec<(Timestamp, Offset)>,
     /// In the order of their removal.
     pub retired: Vec<Retired>,
     /// Objects that a restore could not account for. They may still arrive, so no sweep deletes them.
@@ -157,6 +160,18 @@ impl Manifest {
         self.kept.iter().any(|ids| ids.contains(&id))
     }
 
+    /// Beyond the maximum, the two that are closest for their age become one, which can only make a restore start earlier.
+    pub(crate) fn note_purge(&mut self, now: Timestamp, previous_start: Offset) {
+        self.purges.push((now, previous_start));
+        if self.purges.len() > PURGES_MAX {
+            let closeness = |at: &usize| {
+                crate::age_ms(now, self.purges[*at].0) / crate::age_ms(self.purges[*at].0, self.purges[at - 1].0).max(1)
+            };
+            let at = (1..self.purges.len()).max_by_key(closeness).expect("there are several");
+            self.purges[at - 1].0 = self.purges.remove(at).0;
+        }
+    }
+
     pub(crate) fn retired_extents(&self) -> Vec<Extent> {
         self.retired.iter().map(|retired| retired.extent).collect()
     }
@@ -223,6 +238,7 @@ impl Manifest {
         for Retired { at, manifest, extent } in &self.retired {
             out.line(format_args!("retired {} {manifest} {}", at.0, extent.entry()));
         }
+        self.purges.iter().for_each(|(at, start)| out.line(format_args!("purged {} {start}", at.0)));
         self.kept.iter().for_each(|ids| out.line(format_args!("kept {} {}", ids.start(), ids.end())));
         out.finish("manifest")
     }
@@ -243,6 +259,7 @@ impl Manifest {
                 "compacted" => manifest.is_compacted = fields.next()?,
                 "epoch" => manifest.epochs.push((LeaderEpoch(fields.next()?), Offset(fields.next()?))),
                 "cleaned" => manifest.cleaned_offset = Offset(fields.next()?),
+                "purged" => manifest.purges.push((Timestamp(fields.next()?), Offset(fields.next()?))),
                 "kept" => manifest.kept.push(fields.next()?..=fields.next()?),
                 "retired" => {
                     let (at, last, mut extent) = (Timestamp(fields.next()?), fields.next()?, Vec::new());

@@ -49,6 +49,7 @@ fn any_manifest(rng: &mut Rng) -> Manifest {
             manifest: extent.id,
             extent,
         }));
+        manifest.note_purge(extent.max_timestamp, extent.base);
         manifest.kept.extend(rng.one_in(5).then_some(ObjectId::default()..=extent.id));
     }
     Manifest {

@@ -4,6 +4,7 @@
 
 use super::authorization::Caller;
 use super::{Outcome, PartitionOp, Request, Shard, ShardOp, Step};
+use crate::interface::operation::UPLOAD_WAIT_MAX_MS;
 use ::metadata::acl::{Operation, ResourceType};
 use ::metadata::config::{Overrides, Resource, TopicConfig};
 use ::metadata::names::is_internal;
@@ -21,10 +22,12 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: DeleteRecordsRequ
     };
     let targets: Vec<_> =
         body.topics.iter().flat_map(|topic| topic.partitions.iter().map(|part| resolve(&topic.name, part))).collect();
+    let timeout_ms = u64::from(body.timeout_ms.max(0).unsigned_abs());
+    let upload_until = shard.context.now.at.plus_ms((timeout_ms / 2).min(UPLOAD_WAIT_MAX_MS));
     let delete = |(resolved, before): &(_, Offset)| {
-        ShardOp::of_partition(*resolved, PartitionOp::DeleteRecords { before: *before })
+        ShardOp::of_partition(*resolved, PartitionOp::DeleteRecords { before: *before, upload_until })
     };
-    let until = shard.context.now.at.plus_ms(body.timeout_ms.max(0).unsigned_abs().into());
+    let until = shard.context.now.at.plus_ms(timeout_ms);
     Step::all(targets.iter().map(delete).collect(), move |shard, mut outcomes| {
         // A crash would bring the records back until the log start offsets are durable, and an election until the
         // followers have them.

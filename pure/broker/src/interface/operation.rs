@@ -118,6 +118,9 @@ pub enum ControllerOp {
     ReportUploads(super::backup::UploadReport),
 }
 
+/// DeleteRecords must still free disk space while uploads are behind.
+pub(crate) const UPLOAD_WAIT_MAX_MS: u64 = 15_000;
+
 /// When to acknowledge a produce request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Acknowledge {
@@ -207,6 +210,8 @@ pub enum PartitionOp {
     },
     DeleteRecords {
         before: Offset,
+        /// It waits until then for the records to be uploaded, so that the deletion can be undone.
+        upload_until: Instant,
     },
     /// Waits until the logs of the in-sync replicas start at `offset` or later.
     AwaitLogStart {

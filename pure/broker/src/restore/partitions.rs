@@ -58,6 +58,7 @@ impl Restore {
     fn target(&self, partition: TopicPartition) -> Target {
         Target {
             expected: self.inventory.partitions.get(&partition).copied(),
+            rolls_back_after: self.rolls_back_after(),
             is_exact: self.is_earlier_point,
             superseded_at: Some(super::lineage_end(self.image.offset).unsigned_abs()),
         }

@@ -1,7 +1,7 @@
 //! Connects the share coordinators and their persister to the shard's other modules.
 
 use crate::coordinators::share_state::{Action, call_op, reply_of, rpc};
-use crate::interface::operation::{ControllerOp, Outcome, PartitionOp, ReplyTo, ShardOp};
+use crate::interface::operation::{ControllerOp, Outcome, PartitionOp, ReplyTo, ShardOp, UPLOAD_WAIT_MAX_MS};
 use crate::interface::share_state::{self, Op, Timer};
 use crate::shard::Shard;
 use crate::shard::internal_requests::INTERNAL;
@@ -72,7 +72,13 @@ impl Shard {
                 {
                     // After a failure the next interval tries again.
                     self.run_internal(
-                        ShardOp::Partition { partition, op: PartitionOp::DeleteRecords { before } },
+                        ShardOp::Partition {
+                            partition,
+                            op: PartitionOp::DeleteRecords {
+                                before,
+                                upload_until: self.context.now.at.plus_ms(UPLOAD_WAIT_MAX_MS),
+                            },
+                        },
                         |_, _| {},
                     );
                 }

@@ -24,6 +24,8 @@ pub struct Target {
     pub expected: Option<Uploaded>,
     /// Exactly that, instead of the newest records.
     pub is_exact: bool,
+    /// The records that a consumer has deleted since then return.
+    pub rolls_back_after: Option<Timestamp>,
     /// Objects with a metadata offset from here on belong to a later restore, and count only if no other manifest is left.
     pub superseded_at: Option<u64>,
 }
@@ -108,11 +110,16 @@ impl Plan {
         if target.is_exact {
             rewind(&mut manifest, target.expected);
         }
+        let purged = target.rolls_back_after.and_then(|after| undo_purges(&mut manifest, after));
         let mut plan = Plan { source, is_rewound: target.is_exact, ..Plan::of(objects, manifest)? };
         if reason.is_some() || plan.manifest.start < current_start {
             plan.manifest.epochs = objects.find_epochs(&plan.manifest.extents)?;
         }
         plan.manifest.epochs.retain(|(_, first)| *first < plan.manifest.end);
+        plan.outline.extend(purged.map(|offsets| {
+let directory = bucket.describe(&keys.segments());
+Damage { offsets, reason: format!("{directory} lacks records that were deleted after the restore point, and that aborted transactions may have read") }
+}));
         plan.outline.extend(reason.map(lost_manifest));
         if let Some(it) = target.expected.filter(|it| target.is_exact && it.start < it.end.min(plan.manifest.start)) {
             let reason =
@@ -274,4 +281,21 @@ fn rewind(manifest: &mut Manifest, earlier: Option<Uploaded>) {
     manifest.start = extents.first().map_or(end, |first| first.base.max(start));
     manifest.end = extents.last().map_or(end, |last| last.end.min(end));
     (manifest.extents, manifest.fingerprint) = (extents, None);
+}
+
+/// Lowers the log start offset to what it was at a time. Returns the offsets that cannot return.
+fn undo_purges(manifest: &mut Manifest, after: Timestamp) -> Option<std::ops::Range<Offset>> {
+    let wanted = manifest.purges.extract_if(.., |(at, _)| *at > after).map(|(_, start)| start).min()?.max(Offset::ZERO);
+    let mut base = manifest.extents.first().map_or(manifest.next_offset(), |first| first.base);
+    manifest.end = manifest.next_offset();
+    while base > wanted
+        && let Some(at) = manifest.retired.iter().rposition(|it| {
+            it.extent.base < base && (it.extent.end == base || manifest.extents.is_empty() && it.extent.end > base)
+        })
+    {
+        manifest.extents.insert(0, manifest.retired.remove(at).extent);
+        base = manifest.extents[0].base;
+    }
+    manifest.start = manifest.start.min(base.max(wanted));
+    Some(wanted..manifest.start).filter(|lost| !lost.is_empty())
 }

@@ -4,6 +4,7 @@ use super::{Leader, Outcome, Phase, Writer, is_discarded};
 use crate::backoff::Backoff;
 use crate::context::{Context, ProblemKind};
 use crate::reader::Reader;
+use crate::storage::is_purged_by_consumer;
 use crate::view::Listing;
 use crate::{Extent, Manifest, ManifestId, Retention, Retired, View};
 use bytes::Bytes;
@@ -39,7 +40,7 @@ impl<F: log::DiskFile> Writer<F> {
         leader: Leader,
     ) {
         // The commits of an active partition come first.
-        let grace_ms = context.tuning.grace_ms;
+        let grace_ms = if current.retired.is_empty() { 0 } else { context.tuning.grace_ms_of(log) };
         let overdue_ms = grace_ms.saturating_add(grace_ms.min(context.tuning.upload_interval_ms));
         let oldest = current.retired.iter().map(|retired| retired.at).min();
         if self.garbage.take_lost_manifest() || oldest.is_some_and(|at| context.has_elapsed(at, overdue_ms)) {
@@ -110,7 +111,7 @@ impl<F: log::DiskFile> Writer<F> {
             (manifest.retention, manifest.is_compacted) =
                 (Some(Retention::of(log.config())), is_compacted(log, &manifest));
         }
-        let (now, previous) = (context.now.wall, &self.previous);
+        let (now, previous, grace_ms) = (context.now.wall, &self.previous, context.tuning.grace_ms_of(log));
         let retire = |extent| Retired { at: now, manifest: previous.id.unwrap_or_default(), extent };
         let expired: Vec<Retired>;
         (expired, manifest.retired) = previous
@@ -119,7 +120,11 @@ impl<F: log::DiskFile> Writer<F> {
             .iter()
             .copied()
             .chain(removed.into_iter().map(retire))
-            .partition(|it| crate::age_ms(now, it.at) >= context.tuning.grace_ms);
+            .partition(|it| crate::age_ms(now, it.at) >= grace_ms);
+        manifest.purges.clone_from(&previous.manifest.purges);
+        if manifest.start > previous.manifest.start && previous.id.is_some() && is_purged_by_consumer(log) {
+            manifest.note_purge(now, previous.manifest.start);
+        }
         manifest.kept.clone_from(&previous.manifest.kept);
         let mut objects = Vec::new();
         if let Some(segments) = manifest.next_page(context.storage.layout.page_segments) {

@@ -7,6 +7,7 @@ use crate::context::{Context, ProblemKind};
 use crate::job::JobClass;
 use crate::manifest::covering;
 use crate::reader::{Reader, Wait};
+use crate::storage::is_purged_by_consumer;
 use crate::{Bucket, Error, Extent, Index, Manifest, ObjectId, Result};
 use bytes::Bytes;
 use log::{ChunkSummary, Disk, DiskFile, Exported, Log, Range};
@@ -17,6 +18,8 @@ use types::{Instant, Offset};
 const IN_FLIGHT_MAX: usize = 4;
 /// After this many failed requests in a row, an upload is abandoned, so that it cannot keep its slot from other partitions.
 const FAILURES_MAX: u32 = 8;
+/// How often an upload that a request waits for checks its sync.
+const SYNC_POLL_MS: u64 = 10;
 /// How long an overdue upload may take before it counts as lag, unless the upload interval is longer.
 const LAG_MIN_MS: u64 = 30_000;
 
@@ -46,6 +49,8 @@ pub(super) struct Schedule {
     pending: Option<Pending>,
     /// The deadline that the previous leader had for the records that it left.
     inherited: Option<Instant>,
+    /// The records below do not wait.
+    expedited: Offset,
 }
 
 #[derive(Clone, Copy)]
@@ -61,13 +66,13 @@ impl Schedule {
     pub fn after<D: Disk>(context: &Context<'_, D>, manifest: &Manifest) -> Schedule {
         let age_ms = crate::age_ms(context.now.wall, manifest.uploaded_at);
         let due = context.now.at.plus_ms(context.tuning.upload_interval_ms.saturating_sub(age_ms));
-        Schedule { pending: None, inherited: (manifest.end > Offset::ZERO).then_some(due) }
+        Schedule { expedited: Offset::ZERO, pending: None, inherited: (manifest.end > Offset::ZERO).then_some(due) }
     }
 
     /// The offset up to which an upload is due by time. `from` is the first offset that is not uploaded.
     fn due_offset<D: Disk>(&mut self, context: &mut Context<'_, D>, from: Offset, stable: Offset) -> Option<Offset> {
         let (interval_ms, inherited) = (context.tuning.upload_interval_ms, self.inherited.take());
-        let latest = context.now.at.plus_ms(if context.is_flushing { 0 } else { interval_ms });
+        let latest = context.now.at.plus_ms(if context.is_flushing || from < self.expedited { 0 } else { interval_ms });
         let fresh =
             (from < stable).then_some(Pending { offset: stable, due: inherited.unwrap_or(latest), is_due: false });
         self.pending = self.pending.filter(|pending| from < pending.offset).or(fresh);
@@ -91,6 +96,13 @@ impl Schedule {
 }
 
 impl<F: DiskFile> Writer<F> {
+    /// Returns whether that is new.
+    pub fn expedite(&mut self, end: Offset) -> bool {
+        let before = self.schedule.expedited;
+        self.schedule.expedited = before.max(end);
+        before < end
+    }
+
     /// Starts an upload if one is due and nothing else is running. Returns whether it waits for a sync.
     pub(super) fn plan_upload<D: Disk<File = F>>(
         &mut self,
@@ -124,6 +136,10 @@ impl<F: DiskFile> Writer<F> {
             .map_or(due, |_| Some(self.required_end(log, current, stable).max(from.next()).min(stable)));
         let is_ready = |end: Offset| from < end && end <= upper;
         if !log.sealed_end(from).is_some_and(is_ready) && !due.is_some_and(is_ready) {
+            if from < self.schedule.expedited.min(stable) {
+                let at = context.now.at.plus_ms(SYNC_POLL_MS);
+                context.wake_at(at);
+            }
             let needed = due.or(self.damaged.first().map(|_| current.end.min(stable)));
             return Ok(needed.is_some_and(|due| log.synced_offset() < due));
         }
@@ -158,7 +174,15 @@ impl<F: DiskFile> Writer<F> {
         let spliced = self.splice.as_ref().and_then(|splice| splice.before.last().copied());
         let previous = spliced
             .or_else(|| covering(&self.rebuild.as_ref().unwrap_or(&self.previous.manifest).extents, from.plus(-1)));
+        let retired = self
+            .previous
+            .manifest
+            .retired
+            .last()
+            .map(|it| it.extent)
+            .filter(|it| !it.is_page() && is_purged_by_consumer(log));
         let previous = previous
+            .or(retired)
             .filter(|previous| previous.end == from)
             .map(|previous| if previous.is_page() { reader.segment_at(context, from.plus(-1)) } else { Ok(previous) });
         let producers = match previous.clone().map(|segment| reader.index(context, &segment?)) {

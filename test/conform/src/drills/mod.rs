@@ -63,6 +63,7 @@ fn all() -> impl Iterator<Item = &'static Drill> {
         upgrades::DRILLS,
         recovery::DRILLS,
         tiering::DRILLS,
+        tiering::BACKUP_DRILLS,
         copying::DRILLS,
         security::DRILLS,
         kraft::DRILLS,

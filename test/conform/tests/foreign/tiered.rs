@@ -1,10 +1,10 @@
 //! Tiered storage and restore against a real MinIO server.
 
-use conform_suite::drills::cluster::Cluster;
+use conform_suite::drills::cluster::{Cluster, voter_command};
 use conform_suite::drills::options::Options;
 use conform_suite::drills::site::Site;
 use conform_suite::drills::tiering::volume::Volume;
-use conform_suite::drills::tiering::{start_minio, wait_uploaded};
+use conform_suite::drills::tiering::{aborted_transactions, start_minio, wait_uploaded};
 use conform_suite::drills::{Drill, Outcome, ensure};
 use conform_suite::minio::{BUCKET, Minio, SECRET_KEY};
 use std::rc::Rc;
@@ -40,6 +40,7 @@ fn tier(cluster: &mut Cluster) -> Outcome<Volume> {
 #[ignore = "installs MinIO and third-party clients"]
 fn tiered_records_are_read_back_and_deleted_with_their_topic() {
     check("minio-read", |cluster, minio| {
+        cluster.settings += "vltava.remote.deletion.grace.ms=1000\n";
         let volume = tier(cluster)?;
         volume.check_with_librdkafka(cluster, 0)?;
         cluster.kill(1)?;
@@ -142,5 +143,44 @@ fn a_lost_broker_is_restored() {
         volume.write(cluster, 5)?;
         wait_uploaded(cluster, Some("volume"))?;
         volume.check_with_librdkafka(cluster, 0)
+    });
+}
+
+#[test]
+#[ignore = "installs MinIO and third-party clients"]
+fn the_output_of_an_exactly_once_application_matches_its_restored_input() {
+    check("minio-streams", |cluster, minio| {
+        conform_suite::foreign::install()?;
+        let application =
+            format!("exec java -XX:+UseSerialGC -Xmx256m -cp '{}' RunningCounts", conform_suite::foreign::classpath());
+        let consume = "vltava consume --from-beginning --exit-at-end -X isolation.level=read_committed";
+        let restore = format!("vltava restore {} --data-dir data/1 --node-id 1 --json", minio.options());
+        cluster.settings += "offsets.topic.num.partitions=3\ntransaction.state.log.num.partitions=3\n";
+        (1..=3).for_each(|id| cluster.define(id, &voter_command(id)));
+        cluster.start_all()?;
+        cluster.admin("vltava topic create numbers counts --partitions 3 --replication-factor 3")?;
+        let producer =
+            "exec vltava produce numbers < <(for number in $(seq 30000); do echo $number || exit; sleep 0.01; done)";
+        let clients = [cluster.spawn(producer)?, cluster.spawn(&format!("{application} state-before"))?];
+        cluster.wait("uploaded counts, and transactions after the restore point", |cluster| {
+            let report: serde_json::Value =
+                serde_json::from_str(&cluster.run(&format!("{restore} --topic counts 2>/dev/null"))?)?;
+            ensure(
+                report["partitions"].as_array().into_iter().flatten().any(|it| it["aborted_from"].as_i64() > Some(400)),
+                report.to_string(),
+            )
+        })?;
+        (1..=3).try_for_each(|id| cluster.kill(id))?;
+        drop(clients);
+        let report = serde_json::from_str(&cluster.run(&format!("rm -r data && {restore} --replace 2>/dev/null"))?)?;
+        println!("the restore has aborted {} parts of transactions", aborted_transactions(&report));
+        cluster.start_all()?;
+        let _application = cluster.spawn(&format!("{application} state-after"))?;
+        cluster.admin("seq 10 | vltava produce numbers")?;
+        let expected = format!("{consume} numbers | awk '{{ digit = $1 % 10; print digit, ++count[digit] }}' | sort");
+        cluster.run(&format!("{expected} > expected && test $(wc -l < expected) -gt 300"))?;
+        cluster.wait("each count once", |cluster| {
+            cluster.run(&format!("{consume} counts | sort | diff - expected")).map(drop)
+        })
     });
 }

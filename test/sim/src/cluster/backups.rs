@@ -90,8 +90,10 @@ impl Cluster {
     fn rehearse_restore(&self, world: &Sim, ledger: Option<&SharedLedger>) {
         let Some(rehearsal) = Rehearsal::plan(world) else { return };
         let (damage, numbers) = (rehearsal.damage(), rehearsal.apply(world));
+        // DeleteRecords does not wait for a bucket that fails.
+        let is_purged = damage.as_ref().is_some_and(|it| it.contains("deleted after the restore point"));
         assert!(
-            damage.is_none() || self.has(Part::ObjectDamage),
+            damage.is_none() || is_purged || self.has(Part::ObjectDamage),
             "an intact bucket is reported as damaged: {damage:?}"
         );
         // The command refuses these without `--force`, or says that it is not consistent.

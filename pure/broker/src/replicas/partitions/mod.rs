@@ -113,6 +113,9 @@ impl Replicas {
                 PartitionOp::Mark { marker, by } => self.mark(context, partition, marker, by, to),
                 PartitionOp::Fetch(read) => self.fetch(context, partition, &read, to),
                 PartitionOp::Watch { seen, isolation } => self.watch(context, partition, seen, isolation, to),
+                PartitionOp::DeleteRecords { before, upload_until } => {
+                    self.delete_records(context, partition, (before, upload_until), to)
+                }
                 PartitionOp::AwaitLogStart { offset, until } => {
                     waiters::await_log_start(context, (partition, replica), offset, until, to)
                 }
@@ -132,11 +135,6 @@ impl Replicas {
             PartitionOp::EpochEnd { epoch, current_leader_epoch } => replica
                 .offset_for_leader_epoch(epoch, current_leader_epoch)
                 .map(|(epoch, end_offset)| Outcome::EpochEnd { epoch, end_offset }),
-            PartitionOp::DeleteRecords { before } => {
-                let deleted = replica.delete_records(before);
-                self.touch(partition);
-                deleted.map(|log_start_offset| Outcome::Deleted { log_start_offset })
-            }
             PartitionOp::Producers => {
                 let producers = replica.log().map(|log| log.producers().map(|(id, p)| (id, p.clone())).collect());
                 Ok(Outcome::Producers(producers.unwrap_or_default()))
@@ -154,6 +152,7 @@ impl Replicas {
             | PartitionOp::Deny { .. }
             | PartitionOp::Fetch(_)
             | PartitionOp::Watch { .. }
+            | PartitionOp::DeleteRecords { .. }
             | PartitionOp::AwaitLogStart { .. }
             | PartitionOp::Scrub(_)
             | PartitionOp::Salvage(_)

@@ -25,7 +25,7 @@ impl Replicas {
             uploads.partitions.push(PartitionUploads { partition, leader_epoch, is_uploaded, progress });
         }
         uploads.is_flushing = !pending.is_empty();
-        if flushes && remote.flush_targets.is_none() {
+        if flushes {
             remote.manager.flush(context.now, pending.keys().copied());
             remote.flush_targets = Some(pending);
         }

@@ -1,5 +1,5 @@
 //! Fetches and lookups by time that need remote records. They wait for a limited time, and their downloads continue
-//! after a timeout.
+//! after a timeout. DeleteRecords waits for uploads in the same way.
 
 use crate::context::{Context, Deadline};
 use crate::interface::delayed::{Wait, Waiting};
@@ -36,16 +36,58 @@ impl Replicas {
                 Ok(None) => remote::Wait::Pending,
                 Err(failure) => return Some(failed(failure)),
             },
+            PartitionOp::DeleteRecords { .. } => return self.perform_partition(context, partition, op, to),
             _ => unreachable!("no other operation reads remote records"),
         };
         if is_late {
             return Some(self.give_up_download(partition, wait));
         }
+        self.await_remote(context, (partition, op), until, to)
+    }
+
+    fn await_remote(
+        &mut self,
+        context: &mut Context,
+        (partition, op): (TopicPartition, PartitionOp),
+        until: Instant,
+        to: ReplyTo,
+    ) -> Option<Outcome> {
         let waiter = context.next_id();
         self.work.remote_waiters.insert((partition, waiter));
         context.waits.insert(waiter, Waiting { to, wait: Wait::Remote { partition, op, until } });
         context.set_timer(until, Deadline::Waiter(waiter));
         None
+    }
+
+    pub(in crate::replicas) fn delete_records(
+        &mut self,
+        context: &mut Context,
+        partition: TopicPartition,
+        (before, upload_until): (Offset, Instant),
+        to: ReplyTo,
+    ) -> Option<Outcome> {
+        let replica = self.table.replica(partition).expect("the caller has found it");
+        let before = if before == Offset::NONE { replica.high_watermark() } else { before };
+        if let Some((remote, log)) = self.remote.as_mut().filter(|remote| remote.is_active).zip(replica.log())
+            && before <= replica.high_watermark()
+            && context.now.at < upload_until
+            && remote.manager.upload_before_deletion(
+                context.now,
+                partition,
+                log,
+                before.min(replica.last_stable_offset()),
+            )
+        {
+            return self.await_remote(
+                context,
+                (partition, PartitionOp::DeleteRecords { before, upload_until }),
+                upload_until,
+                to,
+            );
+        }
+        let deleted = replica.delete_records(before);
+        self.touch(partition);
+        Some(deleted.map_or_else(failed, |log_start_offset| Outcome::Deleted { log_start_offset }))
     }
 
     fn give_up_download(&mut self, partition: TopicPartition, wait: remote::Wait) -> Outcome {

@@ -119,9 +119,13 @@ fn a_copy_that_first_starts_without_the_url_only_reads_the_bucket() {
     brokers.offload(3).stop(1);
     let before = brokers.bucket.memory.objects().clone();
     let moved = (1, "listeners".to_owned(), "PLAINTEXT://elsewhere:9001".to_owned());
-    brokers.own = vec![moved, (1, URL.0.to_owned(), String::new())];
+    brokers.own = vec![
+        moved,
+        (1, "vltava.log.remote.backup.enable".to_owned(), "false".to_owned()),
+        (1, URL.0.to_owned(), String::new()),
+    ];
     brokers.reboot();
-    brokers.own.pop();
+    brokers.own.truncate(1);
     brokers.reboot();
     assert_ne!(brokers.offload(3).warning("remote_read_only"), "");
     assert!(*brokers.bucket.memory.objects() == before, "{:#?}", brokers.bucket.keys(""));
@@ -142,7 +146,7 @@ fn no_replica_deletes_local_records_whose_objects_are_known_to_be_lost() {
     };
     let before = first_segments(brokers.offload(20).offload(0));
     assert!(!before.contains(&Some(format!("t-0/{:020}.log", 0))), "{before:?}");
-    remove_objects(&mut brokers, "");
+    brokers.bucket.memory.objects().clear();
     delete_records(&mut brokers, "t", 1);
     assert_ne!(brokers.offload(0).warning("remote_conflict"), "");
     assert_eq!(first_segments(brokers.offload(20)), before);
@@ -164,12 +168,13 @@ fn a_corrupt_manifest_is_an_error_for_consumers() {
 fn a_restored_node_that_led_without_its_objects_deletes_nothing() {
     let mut brokers = start(FREQUENT_UPLOADS, &[]);
     restore(brokers.offload(7), Selection::default(), Mode::Replace);
-    let own = brokers.offload(0).bucket.memory.objects().clone();
-    restore_disk(&mut brokers, Selection::default(), Mode::Replace);
+    restore_disk(brokers.offload(0), Selection::default(), Mode::Replace);
+    let own = brokers.bucket.memory.objects().clone();
     brokers.bucket.memory.objects().retain(|key, _| key.ends_with(".metadata"));
     brokers.reboot();
     brokers.offload(1).stop(1);
-    *brokers.bucket.memory.objects() = own.clone();
+    brokers.bucket.memory.objects().retain(|key, _| key.ends_with(".metadata"));
+    brokers.bucket.memory.objects().extend(own.clone());
     brokers.reboot();
     assert_ne!(brokers.offload(1).warning("remote_conflict"), "");
     assert_eq!(brokers.objects(".log"), Vec::from_iter(own.into_keys().filter(|key| key.ends_with(".log"))));
@@ -189,15 +194,17 @@ fn a_restored_node_starts_only_with_its_bucket() {
 }
 
 #[test]
-fn a_broker_with_another_bucket_than_its_controller_reports_it_and_uploads_nothing() {
+fn a_broker_with_another_bucket_than_its_controller_exits_and_uploads_nothing() {
     let mut brokers = cluster(2, &[URL, FREQUENT_UPLOADS[0]]);
     let other = Arc::<TestBucket>::default();
     brokers.other_bucket = Some((2, other.clone()));
-    brokers.offload(0).restart(2, &[0]);
     create_topic(brokers.offload(0), "t", &[&[2]], &[TIERED]);
     assert_eq!(produce(&mut brokers, 2, "t", 0, "value"), ErrorCode::NONE);
-    let issues = brokers.offload(0).health_issues(2);
-    assert!(issues.iter().any(|issue| issue.text.contains("the same bucket and prefix on every node")), "{issues:?}");
+    let exit = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
+        brokers.restart(2, &[0]);
+        brokers.offload(0);
+    }));
+    assert!(exit.unwrap_err().downcast::<String>().unwrap().contains("the same bucket and prefix on every node"));
     assert_eq!(other.keys(""), [""; 0]);
 }
 
@@ -208,9 +215,10 @@ fn segments_without_a_manifest_are_damage_and_stay() {
     remove_objects(&mut brokers, ".manifest");
     let (_, reports) = plan(&brokers, Selection::default());
     assert!(reports[0].damage[0].reason.contains("has no manifest"), "{reports:?}");
-    restore(&mut brokers, Selection::default(), Mode::Replace);
-    assert_eq!(brokers.offload(0).objects(".log"), uploaded);
+    brokers.reboot();
     assert!(brokers.warning("remote_object_damaged").contains("has no manifest"));
+    restore(&mut brokers, Selection::default(), Mode::Replace);
+    assert_eq!((brokers.offload(0).objects(".log"), brokers.consume()), (uploaded, Vec::from_iter(0..7)));
 }
 
 #[test]
@@ -238,7 +246,7 @@ fn a_restored_partition_without_its_last_index_accepts_records() {
 
 #[test]
 fn records_deleted_before_their_upload_still_advance_the_restored_offsets() {
-    let mut brokers = start(FREQUENT_UPLOADS, &[]);
+    let mut brokers = start(&[FREQUENT_UPLOADS[0], NO_GRACE], &[]);
     for end in [1, 2, 3] {
         brokers.write(1);
         delete_records(&mut brokers, "t", end);
@@ -341,7 +349,8 @@ fn the_leader_epochs_of_remote_records_return_from_the_manifest() {
 #[test]
 fn a_recall_keeps_the_objects_of_a_topic_without_backup_until_it_ends() {
     const RECALL: &str = "vltava.remote.recall.on.disable";
-    let mut brokers = start(FREQUENT_UPLOADS, &[TIERED, KEEPS_ACTIVE, ("vltava.remote.backup.enable", "false")]);
+    let mut brokers =
+        start(&[FREQUENT_UPLOADS[0], NO_GRACE], &[TIERED, KEEPS_ACTIVE, ("vltava.remote.backup.enable", "false")]);
     let uploaded = brokers.offload(7).objects(".log");
     brokers.try_alter(Topic, "t", &[("remote.storage.enable", "false"), (RECALL, "true")]).unwrap();
     assert_eq!((brokers.offload(0).offset(EARLIEST_LOCAL), brokers.objects(".log")), (0, uploaded));

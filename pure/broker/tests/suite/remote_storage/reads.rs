@@ -28,7 +28,7 @@ fn every_offset_and_timestamp_is_found_before_and_after_a_restart() {
 
 #[test]
 fn the_special_offsets_follow_uploads_and_deletions() {
-    let mut brokers = start(&[], &[TIERED]);
+    let mut brokers = start(&[NO_GRACE], &[TIERED]);
     let special = [EARLIEST, EARLIEST_LOCAL, LATEST_TIERED, EARLIEST_PENDING_UPLOAD];
     assert_eq!(special.map(|at| brokers.offset(at)), [0, 0, -1, -1]);
     brokers.offload(1);
@@ -61,7 +61,7 @@ fn a_topic_that_is_only_backed_up_has_no_tiered_offsets() {
 
 #[test]
 fn total_retention_and_topic_deletion_remove_objects() {
-    let mut brokers = start(&[], &[TIERED, KEEPS_ACTIVE]);
+    let mut brokers = start(&[NO_GRACE], &[TIERED, KEEPS_ACTIVE]);
     brokers.offload(21).try_alter(Topic, "t", &[("retention.bytes", "2000")]).unwrap();
     brokers.sleep_ms(SETTLE_MS);
     assert_eq!((brokers.consume(), brokers.objects(".index").len()), (Vec::from_iter(16..21), 2));

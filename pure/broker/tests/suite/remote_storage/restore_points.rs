@@ -55,7 +55,11 @@ fn a_restored_partition_has_no_leader_without_its_objects() {
     brokers.bucket.memory.objects().retain(|key, _| key.ends_with(".metadata"));
     brokers.reboot();
     assert!(brokers.warning("remote_object_damaged").contains("has no manifest"));
-    assert_eq!(brokers.fetch_at(0).error_code, types::ErrorCode::NOT_LEADER_OR_FOLLOWER);
+    assert_eq!(
+        brokers.exchange(1, 11, &list_request(LATEST)).topics[0].partitions[0].error_code,
+        types::ErrorCode::NOT_LEADER_OR_FOLLOWER
+    );
+    assert_ne!(brokers.fetch_at(5).error_code, types::ErrorCode::OFFSET_OUT_OF_RANGE);
     brokers.bucket.memory.objects().extend(all);
     assert_eq!(brokers.offload(0).offload(0).consume(), Vec::from_iter(0..7));
 }
@@ -143,4 +147,20 @@ fn retention_during_a_check_is_not_damage() {
     assert_eq!(plan.damage().len(), 3);
     plan.excuse_deleted(objects, Target::default()).unwrap();
     assert!(matches!(&plan.damage()[..], [only] if only.reason.contains(&lost)));
+}
+
+#[test]
+fn records_that_a_consumer_purged_after_the_restore_point_return() {
+    let mut brokers = start(&[NO_GRACE], &[("retention.ms", "-1")]);
+    let mut queue = Queue::open(&mut brokers, 0);
+    for producer in [6, 7] {
+        queue.produce_in_transaction(producer, 0);
+        queue.end_transaction(producer, true);
+    }
+    delete_records(queue.offload(0), "t", 3);
+    queue.sleep_ms(400_000);
+    delete_records(&mut queue, "t", 6);
+    queue.sleep_ms(1500);
+    restore_at(&mut queue, None).reboot();
+    assert_eq!(queue.consume(), [3, 4]);
 }

@@ -241,6 +241,7 @@ fn a_broker_warns_while_its_controller_writes_no_backups() {
     assert_eq!(warnings(&mut brokers), "");
 
     brokers.own.retain(|(node, ..)| *node != 1);
+    brokers.own.push((1, "vltava.log.remote.backup.enable".to_owned(), "false".to_owned()));
     brokers.restart(1, &[0]);
     assert!(warnings(&mut brokers).contains("not backed up, because the active controller does not use the bucket"));
 }

@@ -100,3 +100,12 @@ fn an_upgraded_cluster_has_no_grace_period_until_it_is_set() {
     delete_records(&mut brokers, "t", 4);
     assert_eq!(brokers.offload(0).objects(".log").len(), 3);
 }
+
+#[test]
+fn delete_records_uploads_its_records_first() {
+    let mut brokers = start(&[], &[]);
+    brokers.offload(0).write(1);
+    delete_records(&mut brokers, "t", -1);
+    undelete(brokers.offload(0).offload(0).delete_topic().offload(0).offload(0), true);
+    assert_eq!(brokers.consume(), [0]);
+}

@@ -198,6 +198,8 @@ fn a_damaged_topic_id_does_not_disown_the_only_complete_replica() {
 fn a_damaged_replica_is_not_rebuilt_from_a_leader_that_lacks_committed_records() {
     let mut cluster = Cluster::empty(true, &[]);
     cluster.write(5);
+    let mut checkpoints = cluster.disk(1).files();
+    checkpoints.retain(|(path, _)| !path.contains('/'));
     cluster.stop(2);
     cluster.kill(2);
     let older = cluster.log(1);
@@ -210,6 +212,9 @@ fn a_damaged_replica_is_not_rebuilt_from_a_leader_that_lacks_committed_records()
         file.and_then(|file| file.truncate(length as u64)).expect("the disk works");
     };
     truncate(&cluster, 1, older.len());
+    checkpoints
+        .iter()
+        .for_each(|(path, bytes)| cluster.disk(1).write_small(path, bytes, true).expect("the disk works"));
     truncate(&cluster, 3, cluster.log(3).len() - 10);
     let kept = cluster.log(3);
     cluster.start_all(&[1, 2]);
@@ -360,7 +365,7 @@ fn an_older_copy_of_an_additional_disk_waits_for_the_other_replicas() {
 /// Kills the leader with six records that only it has, and returns it and its followers.
 fn depose_with_uncommitted_tail(cluster: &mut Cluster) -> (i32, [i32; 2]) {
     let (leader, followers) = (cluster.leader(), cluster.followers());
-    followers.into_iter().for_each(|node| cluster.hold(node, 500));
+    followers.into_iter().for_each(|node| cluster.kill(node));
     for _ in 0..6 {
         let mut batch = record::Builder::new(Default::default());
         batch.append(cluster.now.wall, None, Some(b"uncommitted"), &[]);

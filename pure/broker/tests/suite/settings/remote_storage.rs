@@ -63,6 +63,11 @@ fn uploads() -> Vec<Case> {
             f.ms_until(|f| f.offset(LATEST_TIERED) == 5)
         })
         .given(TIERED),
+        case("vltava.remote.deletion.grace.ms=3000", 3000..=7100, |f| {
+            crate::directories::delete_records(f.offload(3), "t", 2);
+            f.ms_until(|f| f.bucket.keys(".log").is_empty())
+        })
+        .given(TIERED),
         case("vltava.remote.sweep.interval.ms=5000", 0..=5100, |f| {
             let live = f.offload(3).objects(".log").remove(0);
             let orphan = format!("{}/{:020}-0_0_0_0.0.log", live.rsplit_once('/').expect("a directory").0, 0);

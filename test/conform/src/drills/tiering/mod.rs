@@ -1,9 +1,11 @@
 //! Drills for tiered storage and restore, and the steps that they share with the tests on MinIO.
 
+mod backups;
 mod long;
 mod procedures;
 pub mod volume;
 
+pub(super) use backups::DRILLS as BACKUP_DRILLS;
 pub(super) use long::DRILLS as LONG_DRILLS;
 pub(super) use procedures::DRILLS;
 
@@ -80,10 +82,20 @@ fn destroy_after_upload(cluster: &mut Cluster, dry_run: &str) -> Outcome {
     cluster.prepare_restore()?;
     let quotas = cluster.query(async |client| Ok(client.quotas().await?.len()))?;
     cluster.wait("the metadata backup", |cluster| {
-        let report: Value = serde_json::from_str(&cluster.run(&format!("{dry_run} --json"))?)?;
+        let report: Value = serde_json::from_str(&cluster.run(&format!("{dry_run} --quick --json"))?)?;
         ensure(report["quotas"] == quotas, format!("it has {} of {quotas} quotas", report["quotas"]))
     })?;
     wait_uploaded(cluster, None)?;
+    cluster.wait("a restore point after the last transaction", |cluster| {
+        let report: Value = serde_json::from_str(&cluster.run(&format!("{dry_run} --quick --json"))?)?;
+        ensure(aborted_transactions(&report) == 0, "a restore would abort some")
+    })?;
     cluster.running().into_iter().try_for_each(|id| cluster.kill(id))?;
     cluster.run("rm -r data").map(drop)
+}
+
+/// From the report of `vltava restore`.
+#[must_use]
+pub fn aborted_transactions(report: &Value) -> u64 {
+    report["partitions"].as_array().into_iter().flatten().filter_map(|it| it["aborted_transactions"].as_u64()).sum()
 }
