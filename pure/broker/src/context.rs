@@ -225,7 +225,7 @@ impl Context {
             } else {
                 self.image.deletion_grace_ms(&settings.values)
             },
-            expects_manifests: self.awaits_confirmation(),
+            restored_offset: self.image.restored_offset(),
             skips_uploaded: settings.values.boolean("follower.fetch.last.tiered.offset.enable"),
         }
     }

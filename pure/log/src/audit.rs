@@ -181,17 +181,16 @@ pub(crate) fn required_end<D: Disk>(recovery: &Recovery<D>, evidence: Evidence) 
     end.filter(|end| *end > recovery.start_offset).unwrap_or(Offset::ZERO)
 }
 
-/// The base offset of the first segment, if it has vanished without a trace. Retention leaves none either once its files are
-/// removed, so only another replica can tell.
+/// The base offset of the first segment, if it has vanished since the checkpoint. A deleted file does not show how far retention
+/// went, so another replica has to tell if there is one.
 pub(crate) fn lost_head<D: Disk>(recovery: &Recovery<D>, evidence: Evidence, contents: &Contents) -> Option<Offset> {
     let (first, found) = (evidence.summary.map_or(Offset::ZERO, |summary| summary.first), *contents.segments.first()?);
     if first.max(recovery.start_offset) >= found || contents.remote_start.is_some() {
         return None;
     }
-    // Compaction leaves a deleted file beside the segment that has replaced it.
-    let (cleanup, has_orphans) = (recovery.config.cleanup, contents.orphans.range(first..found).next().is_some());
-    let may_be_replaced = cleanup.compact && (!cleanup.delete || has_orphans);
-    let is_deleted = !may_be_replaced && contents.deleted.range(first..found).next().is_some();
+    let is_deleted = evidence.committed_offset.is_none()
+        && recovery.config.cleanup.delete
+        && contents.deleted.range(first..found).next().is_some();
     (!is_deleted).then_some(first)
 }
 

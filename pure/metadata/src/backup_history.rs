@@ -17,6 +17,8 @@ const WRITERS_MAX: usize = 16;
 const FAILING: &str = "vltava.remote.backup.failing";
 /// The offset of a backup that the latest writer has completed.
 const BACKED_UP: &str = "vltava.remote.backed.up";
+/// The metadata offset at which the last restore gave every partition a manifest.
+const RESTORED_AT: &str = "vltava.remote.restored.at";
 /// Followed by a number from 0: the last metadata offset that each recovery or restore knew of its predecessor.
 const FORKED_AT: &str = "vltava.remote.forked.at";
 /// How far the metadata offsets skip ahead at such a fork.
@@ -69,6 +71,12 @@ impl Image {
     #[must_use]
     pub fn backed_up_offset(&self) -> Option<i64> {
         cluster_state::get_long(self, BACKED_UP)
+    }
+
+    /// Manifests from below this offset belong to a cluster that this one has replaced. Zero if there is none.
+    #[must_use]
+    pub fn restored_offset(&self) -> u64 {
+        cluster_state::get_long(self, RESTORED_AT).map_or(0, i64::unsigned_abs)
     }
 
     /// Whether the current writer has completed a backup.
@@ -193,9 +201,13 @@ pub fn fork_records(image: &Image, newest: i64) -> Vec<Record> {
 
 /// Makes the backup that a restore writes the restored cluster's own.
 #[must_use]
-pub fn restored_records(image: &Image, backup: BackupId) -> [Record; 2] {
+pub fn restored_records(image: &Image, backup: BackupId) -> [Record; 3] {
     let writers = ended_writers(image, image.offset).chain([Writer { id: backup.writer, last_offset: backup.offset }]);
-    [writers_record(writers), cluster_state::long_record(BACKED_UP, Some(backup.offset))]
+    [
+        writers_record(writers),
+        cluster_state::long_record(BACKED_UP, Some(backup.offset)),
+        cluster_state::long_record(RESTORED_AT, Some(backup.offset)),
+    ]
 }
 
 /// Records that the metadata after `offset` is lost, so that the objects of topics created then are never deleted.

@@ -169,6 +169,13 @@ impl<D: Disk> Manager<D> {
         true
     }
 
+    /// DeleteRecords has raised a leader's log start offset, which the manifest follows at once.
+    pub fn note_deletion(&mut self, now: Now, partition: TopicPartition, start: Offset) {
+        let (state, mut context) = self.open(now, partition);
+        state.writer.iter_mut().for_each(|writer| writer.deletion = start);
+        context.wake_at(now.at);
+    }
+
     /// Removes a replica. The results of its jobs are ignored.
     pub fn remove(&mut self, partition: TopicPartition) {
         if self.partitions.remove(&partition).is_some() {

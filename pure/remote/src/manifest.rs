@@ -52,6 +52,8 @@ pub struct Manifest {
     pub cleaned_offset: Offset,
     /// When a consumer raised the log start offset, and from which value.
     pub purges: Vec<(Timestamp, Offset)>,
+    /// The last DeleteRecords that is not among those.
+    pub deleted_at: Option<Timestamp>,
     /// In the order of their removal.
     pub retired: Vec<Retired>,
     /// Objects that a restore could not account for. They may still arrive, so no sweep deletes them.
@@ -239,6 +241,7 @@ impl Manifest {
             out.line(format_args!("retired {} {manifest} {}", at.0, extent.entry()));
         }
         self.purges.iter().for_each(|(at, start)| out.line(format_args!("purged {} {start}", at.0)));
+        self.deleted_at.iter().for_each(|at| out.line(format_args!("deleted {}", at.0)));
         self.kept.iter().for_each(|ids| out.line(format_args!("kept {} {}", ids.start(), ids.end())));
         out.finish("manifest")
     }
@@ -260,6 +263,7 @@ impl Manifest {
                 "epoch" => manifest.epochs.push((LeaderEpoch(fields.next()?), Offset(fields.next()?))),
                 "cleaned" => manifest.cleaned_offset = Offset(fields.next()?),
                 "purged" => manifest.purges.push((Timestamp(fields.next()?), Offset(fields.next()?))),
+                "deleted" => manifest.deleted_at = Some(Timestamp(fields.next()?)),
                 "kept" => manifest.kept.push(fields.next()?..=fields.next()?),
                 "retired" => {
                     let (at, last, mut extent) = (Timestamp(fields.next()?), fields.next()?, Vec::new());

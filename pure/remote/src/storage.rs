@@ -77,14 +77,19 @@ pub struct Tuning {
     pub backup_offset: i64,
     /// How long objects stay after their records were removed. `u64::MAX` while retention is paused.
     pub grace_ms: u64,
-    /// A restore has given every partition a manifest, and the operator has not confirmed it yet.
-    pub expects_manifests: bool,
+    /// The metadata offset at which a restore gave every partition a manifest, or zero. Earlier manifests do not count.
+    pub restored_offset: u64,
 }
 
 impl Tuning {
     #[must_use]
     pub fn may_delete(&self) -> bool {
         self.grace_ms < u64::MAX
+    }
+
+    /// Manifests below this metadata offset stay, so that a restore can be repeated until it is confirmed.
+    pub(crate) fn unconfirmed_offset(&self) -> u64 {
+        if self.may_delete() { 0 } else { self.restored_offset }
     }
 
     /// The restore point is normally younger than this.

@@ -47,17 +47,20 @@ impl Listing {
         self.claims.iter().any(|term| *term >= manifest.term)
     }
 
-    /// The keys that a confirmed manifest supersedes. Those of earlier terms only with `may_delete`: a restore can be repeated from them.
+    /// The keys that a confirmed manifest supersedes, of those with a metadata offset from `first` on.
     pub fn older_than(
         &self,
         (current, manifest): (ManifestId, &Manifest),
         keys: &PartitionKeys,
-        may_delete: bool,
+        first: u64,
     ) -> Vec<String> {
         let is_superseded =
-            |id: &&ManifestId| **id < current && (may_delete || id.term == current.term) && !manifest.keeps(**id);
-        let claims =
-            self.claims.iter().filter(|term| may_delete && **term < current.term).map(|term| keys.claim(*term));
+            |id: &&ManifestId| **id < current && id.term.metadata_offset >= first && !manifest.keeps(**id);
+        let claims = self
+            .claims
+            .iter()
+            .filter(|term| term.metadata_offset >= first && **term < current.term)
+            .map(|term| keys.claim(*term));
         self.manifests.iter().filter(is_superseded).map(|id| keys.manifest(*id)).chain(claims).collect()
     }
 }
@@ -87,14 +90,20 @@ impl View {
     }
 
     pub fn read(bucket: &dyn Bucket, keys: &PartitionKeys) -> Result<View> {
-        View::refresh(bucket, keys, &View::default())
+        View::refresh(bucket, keys, &View::default(), 0)
     }
 
-    fn refresh(bucket: &dyn Bucket, keys: &PartitionKeys, known: &View) -> Result<View> {
+    /// A manifest from before `restored_offset` may have records that the restore has left out.
+    pub(crate) fn refresh(
+        bucket: &dyn Bucket,
+        keys: &PartitionKeys,
+        known: &View,
+        restored_offset: u64,
+    ) -> Result<View> {
         let mut attempts = 0;
         loop {
             let listing = Listing::read(bucket, keys)?;
-            let id = listing.manifests.iter().max().copied();
+            let id = listing.manifests.iter().filter(|id| id.term.metadata_offset >= restored_offset).max().copied();
             attempts += 1;
             let Some(newest) = id else {
                 // A leader commits a manifest before its first segment.
@@ -176,7 +185,7 @@ impl Loader {
                 if tuning.expects_backup && !storage.has_seen_backup() {
                     storage.check_backup(&keys.cluster_id(), tuning.backup_offset)?;
                 }
-                View::refresh(bucket, &keys, &known)
+                View::refresh(bucket, &keys, &known, tuning.restored_offset)
             };
             Outcome::Loaded(load())
         });

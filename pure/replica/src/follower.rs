@@ -72,7 +72,7 @@ impl<D: Disk> Replica<D> {
             leader_epoch: self.leader_epoch,
             offset: log.end_offset(),
             last_fetched_epoch: log.latest_epoch().unwrap_or(LeaderEpoch::NONE),
-            log_start_offset: log.start_offset(),
+            log_start_offset: self.checkpointed_start.map_or(log.start_offset(), |start| start.min(log.start_offset())),
             high_watermark: self.sends_high_watermark.then_some(self.high_watermark),
             is_full,
         })
@@ -97,14 +97,33 @@ impl<D: Disk> Replica<D> {
         with_records.is_some_and(|log| leader_purged > log.end_offset().max(log.purged_offset()))
     }
 
-    /// Whether a new epoch has committed its first record, or tombstones were purged, since the last call. After a crash, only a
-    /// checkpoint of those tells this log from an older copy on another node.
+    /// Whether a new epoch has committed its first record, or records or tombstones were removed, since the last call. After a crash, only a
+    /// checkpoint of those tells this log from a damaged one or an older copy.
     pub fn take_new_evidence(&mut self) -> bool {
         let Some(log) = self.log() else { return false };
         let epoch_start =
             log.epochs().iter().skip(1).map(|(_, start)| *start).rfind(|start| *start < self.high_watermark);
-        let evidence = (epoch_start.unwrap_or(self.evidence.0), log.purged_offset());
+        let evidence = [epoch_start.unwrap_or(self.evidence[0]), log.purged_offset(), log.start_offset()];
         std::mem::replace(&mut self.evidence, evidence) != evidence
+    }
+
+    /// Before it wins an election: an earlier leader has deleted the records below `start`, which were therefore committed.
+    pub fn adopt_start_offset(&mut self, now: Now, start: Offset) -> Result<(), Failure> {
+        let start = start.min(self.online()?.end_offset());
+        self.raise_high_watermark(start);
+        self.raise_start_offset(now, start, Reason::LeaderStart)
+    }
+
+    /// Keeps reporting `previous` as the log start offset, because the leader confirms DeleteRecords by those reports.
+    pub fn await_start_checkpoint(&mut self, previous: Offset) {
+        self.checkpointed_start.get_or_insert(previous);
+    }
+
+    /// A checkpoint has this log start offset. Returns a later one that still needs its own.
+    pub fn start_checkpointed(&mut self, start: Offset) -> Option<Offset> {
+        let later = self.log().map(log::Log::start_offset).filter(|current| *current > start);
+        self.checkpointed_start = later.map(|_| start);
+        later
     }
 
     /// For a log that copies one with this purged offset.

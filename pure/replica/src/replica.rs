@@ -85,8 +85,10 @@ pub struct Replica<D: Disk = log::DynDisk> {
     pub(crate) high_watermark: Offset,
     /// As a follower, it includes its high watermark in fetches.
     pub(crate) sends_high_watermark: bool,
+    /// The log start offset that a restart would find, while a later one awaits its checkpoint.
+    pub(crate) checkpointed_start: Option<Offset>,
     /// See `take_new_evidence`.
-    pub(crate) evidence: (Offset, Offset),
+    pub(crate) evidence: [Offset; 3],
     pub(crate) waiters: Waiters,
     /// When the oldest unsynced append happened.
     pub(crate) unsynced_since: Option<Instant>,
@@ -133,6 +135,7 @@ impl<D: Disk> Replica<D> {
             role: Role::Follower(Following::default()),
             high_watermark,
             sends_high_watermark: false,
+            checkpointed_start: None,
             evidence: Default::default(),
             waiters: Waiters::default(),
             unsynced_since: None,

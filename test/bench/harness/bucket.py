@@ -36,6 +36,7 @@ class Proxy:
 
     def __init__(self, server_port: int) -> None:
         self.server_port = server_port
+        self.delay_seconds = DELAY_SECONDS
         self.listener = socket.create_server(("127.0.0.1", 0), backlog=256)
         self.port: int = self.listener.getsockname()[1]
         # The method of every request so far.
@@ -71,7 +72,7 @@ class Proxy:
                 elif is_idle.is_set():
                     is_idle.clear()
                     self.methods.append(bytes(buffer[:8]).partition(b" ")[0].decode(errors="replace"))
-                    time.sleep(DELAY_SECONDS)
+                    time.sleep(self.delay_seconds)
                 sink.sendall(buffer[:size])
         with contextlib.suppress(OSError):
             sink.shutdown(socket.SHUT_RDWR)

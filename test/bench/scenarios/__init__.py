@@ -9,13 +9,22 @@ from fnmatch import fnmatchcase
 from harness import BenchError
 from harness.options import Options
 from harness.trial import Group
-from scenarios import coordinators, java, latency, lifecycle, queues, replication, scale, security, throughput, tiered
+from scenarios import (
+    coordinators,
+    java,
+    latency,
+    lifecycle,
+    queues,
+    replication,
+    restore,
+    scale,
+    security,
+    throughput,
+    tiered,
+)
 
-GROUPS: list[Group] = [
-    group
-    for module in (throughput, latency, coordinators, lifecycle, security, replication, scale, java, queues, tiered)
-    for group in module.GROUPS
-]
+MODULES = (throughput, latency, coordinators, lifecycle, security, replication, scale, java, queues, tiered, restore)
+GROUPS: list[Group] = [group for module in MODULES for group in module.GROUPS]
 SETS = {
     "readme": "produce-1k-acks1 produce-1k-idem rf3-produce-1k rf3-failover light-load",
     "hot-path": "produce-1k-idem produce-100b-idem consume-1k-hot small-requests",
@@ -46,6 +55,7 @@ OPTIONAL = [
     "light-load",
     "scrub",
     "tiered",
+    "restore",
 ]
 WITH_ZOOKEEPER = {"rf3-produce-1k", "rf3-e2e-1k-1000rps"}
 

@@ -1,7 +1,7 @@
 //! ReportLogs 0, Vltava's own: a broker describes its logs to the controller, which compares them in elections.
 
 use super::{Outcome, Request, Shard, ShardOp, Step};
-use ::metadata::controller::{Command, LogCondition, LogReport, Reply};
+use ::metadata::controller::{Command, ElectionWait, LogCondition, LogReport, Reply};
 use types::{LeaderEpoch, NodeId, Offset, PartitionIndex, TopicPartition};
 use wire::report_logs_request::ReportedLog;
 use wire::report_logs_response::WaitingPartition;
@@ -11,10 +11,12 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: ReportLogsRequest
     let (broker, epoch, now) = (NodeId(body.broker_id), body.broker_epoch, shard.context.now.at);
     let reports = body.logs.iter().map(report).collect();
     Step::one(ShardOp::controller(Command::ReportLogs { broker, epoch, now, reports }), move |shard, outcome| {
-        let waiting_partition = |(partition, reason): (TopicPartition, String)| WaitingPartition {
+        let waiting_partition = |(partition, ElectionWait { reason, start }): (TopicPartition, _)| WaitingPartition {
             topic_id: partition.topic,
             partition_index: partition.partition.0,
             reason: reason.into(),
+            leader_epoch: start.map_or(-1, |(epoch, _)| epoch.0),
+            start_offset: start.map_or(-1, |(_, offset)| offset.0),
             ..Default::default()
         };
         let response = match outcome {

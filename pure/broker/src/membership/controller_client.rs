@@ -9,8 +9,8 @@ use crate::membership::Membership;
 use crate::membership::broker_lifecycle::previous_epoch;
 use crate::probe;
 use metadata::controller::{
-    Command, CreatedTopic, Heartbeat, HeartbeatReply, IsrChange, LastStop, LogReport, NewTopic, PartitionState,
-    ProducerIds, Reply, auto_topic,
+    Command, CreatedTopic, ElectionWait, Heartbeat, HeartbeatReply, IsrChange, LastStop, LogReport, NewTopic,
+    PartitionState, ProducerIds, Reply, auto_topic,
 };
 use metadata::{Broker, Image, Refused, upgrade};
 use replica::IsrProposal;
@@ -391,7 +391,11 @@ fn logs_reported(response: ReportLogsResponse) -> Outcome {
         return refusal(response.error_code);
     }
     let waiting = response.waiting.into_iter().map(|it| {
-        (TopicPartition { topic: it.topic_id, partition: PartitionIndex(it.partition_index) }, it.reason.to_string())
+        let start = (it.start_offset >= 0).then_some((LeaderEpoch(it.leader_epoch), types::Offset(it.start_offset)));
+        (
+            TopicPartition { topic: it.topic_id, partition: PartitionIndex(it.partition_index) },
+            ElectionWait { reason: it.reason.to_string(), start },
+        )
     });
     Outcome::Controller(Reply::ReportLogs(Ok(waiting.collect())))
 }

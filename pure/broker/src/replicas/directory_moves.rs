@@ -10,6 +10,7 @@ use crate::interface::Level;
 use crate::interface::job::{Job, JobFor};
 use crate::interface::log_swap::{Swap, Swapping};
 use crate::interface::operation::{Outcome, PartitionOp, ReplyTo};
+use crate::interface::repair::ScrubRequest;
 use crate::log_dir::{CheckpointRow, METADATA_DIR, replica_dirs};
 use crate::replicas::deletion::{deleted_name, remove_replica_dir};
 use crate::replicas::directory_assignments::is_assigned_to;
@@ -320,6 +321,7 @@ impl Replicas {
                 let source = replica.log().map(Log::describe).unwrap_or_default();
                 let message = format!("the source replica {source} is damaged: {message}");
                 self.move_failed(context, partition, &log::Error::Refused { code, message });
+                self.request_scrub(context, partition, ScrubRequest { max_age_ms: 0, from: types::Offset::ZERO });
             }
             Ok(Err(error)) => self.move_failed(context, partition, &error),
             Err(error) => {

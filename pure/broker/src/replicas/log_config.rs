@@ -73,7 +73,7 @@ pub(crate) fn cleanup(topic: &TopicConfig) -> Cleanup {
     Cleanup { delete: topic.cleanup_policy.delete, compact: topic.cleanup_policy.compact }
 }
 
-fn remote_config(name: &str, topic: &TopicConfig) -> RemoteConfig {
+pub(crate) fn remote_config(name: &str, topic: &TopicConfig) -> RemoteConfig {
     // A change of the cluster default can make a tiered topic compacted.
     let is_tiered = topic.remote_storage && !topic.cleanup_policy.compact;
     let local = |local: i64, total: i64| u64::try_from(if local == -2 { total } else { local }).ok();

@@ -83,19 +83,33 @@ impl Replicas {
     }
 
     pub(crate) fn logs_reported(&mut self, context: &mut Context, outcome: Outcome) {
-        let reports = &mut self.reports;
-        reports.is_in_flight = false;
+        self.reports.is_in_flight = false;
         let after_ms = match outcome {
             Outcome::Controller(Reply::ReportLogs(Ok(waiting))) => {
-                reports.waiting.extend(waiting.into_iter().filter(|(partition, _)| reports.sent.contains(partition)));
+                for (partition, wait) in waiting {
+                    wait.start.into_iter().for_each(|start| self.adopt_start(context, partition, start));
+                    self.reports
+                        .waiting
+                        .extend(self.reports.sent.contains(&partition).then_some((partition, wait.reason)));
+                }
                 REPEAT_MS
             }
             _ => RETRY_MS,
         };
-        let at = context.now.at.plus_ms(after_ms);
+        let (at, reports) = (context.now.at.plus_ms(after_ms), &mut self.reports);
         if reports.repeat_at.is_none_or(|planned| at < planned) {
             context.reset_timer(&mut reports.repeat_at, at, Deadline::LogReports);
         }
+    }
+
+    fn adopt_start(&mut self, context: &mut Context, partition: TopicPartition, (epoch, start): (LeaderEpoch, Offset)) {
+        let is_held = self.is_held(partition);
+        let replica = self.table.replica(partition).filter(|replica| replica.leader_epoch() == epoch && !is_held);
+        if replica.is_some_and(|replica| replica.adopt_start_offset(context.now, start).is_ok()) {
+            self.checkpoint_soon(context);
+            self.reports.consider(partition);
+        }
+        self.touch(partition);
     }
 
     pub(crate) fn repeat_log_reports(&mut self) {
@@ -156,8 +170,11 @@ impl Replicas {
             damage[LogReport::ENTRIES_MAX - 1].end = damage[damage.len() - 1].end;
             damage.truncate(LogReport::ENTRIES_MAX);
         }
-        let (start_offset, end_offset, epochs) =
-            (survey.start_offset(), survey.end_offset(), last_epochs(survey.epochs()));
+        let (start_offset, end_offset, epochs) = (
+            if self.repairs.is_start_in_doubt(partition) { Offset::ZERO } else { survey.start_offset() },
+            survey.end_offset(),
+            last_epochs(survey.epochs()),
+        );
         Some(LogReport { start_offset, end_offset, committed_offset, epochs, damage, ..unread })
     }
 }

@@ -108,6 +108,8 @@ pub(crate) enum Event {
     DirectoryFailed(usize),
     /// The partition or its move needs a checkpoint. `checkpointed` must follow it.
     AwaitsCheckpoint { partition: TopicPartition, move_id: Option<u64> },
+    /// A follower reports this log start offset after the next checkpoint.
+    AwaitsStartCheckpoint { partition: TopicPartition, start: types::Offset },
 }
 
 impl Replicas {
@@ -199,6 +201,16 @@ impl Replicas {
         if self.table.schedule.take_first_change() {
             context.send_to_shard(ShardId(0), Message::CheckpointOutdated);
         }
+    }
+
+    pub fn await_start_checkpoint(&mut self, partition: TopicPartition, start: types::Offset) {
+        self.events.push(Event::AwaitsStartCheckpoint { partition, start });
+    }
+
+    pub fn start_checkpointed(&mut self, partition: TopicPartition, start: types::Offset) {
+        let later = self.table.replica(partition).and_then(|replica| replica.start_checkpointed(start));
+        later.into_iter().for_each(|start| self.await_start_checkpoint(partition, start));
+        self.events.push(Event::MayFetch(partition));
     }
 
     /// Continues after `Event::AwaitsCheckpoint`.

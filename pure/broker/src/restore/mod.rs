@@ -11,10 +11,11 @@ mod undelete;
 
 use crate::log_dir::{self, offline};
 use crate::recovery::{SKIPPED_EPOCHS, unknown_endpoint};
+use crate::replicas::log_config::remote_config;
 use crate::takeover::{compatibility, image_of};
 use log::{Disk, DynDisk};
 use metadata::backup_history::{BackupId, FORK_OFFSETS};
-use metadata::config::Settings;
+use metadata::config::{Overrides, Resource, Settings, TopicConfig};
 use metadata::names::TRANSACTION_STATE;
 use metadata::{Image, Topic, wire_version};
 pub use partitions::PartitionReport;
@@ -198,6 +199,21 @@ impl Restore {
         }
         if self.options.point.is_some() && self.complete_at().is_none() {
             self.notes.push("this restore point has no offsets, so the partitions get their newest records".to_owned());
+        }
+        let (settings, none) = (self.selection.settings.with_dynamic(&self.image), Overrides::new());
+        let is_excluded = |name: &&str| {
+            !remote_config(
+                name,
+                &TopicConfig::effective(
+                    &settings,
+                    self.image.overrides(&Resource::topic(Text::from(*name))).unwrap_or(&none),
+                ),
+            )
+            .uploads
+        };
+        let excluded = Vec::from_iter(self.topics().map(|topic| &*topic.name).filter(is_excluded)).join(", ");
+        if !excluded.is_empty() {
+            self.notes.push(format!("uploads were disabled for these topics, so they lack records, and their parts of transactions: {excluded}"));
         }
         let stored = cluster::topics(&*self.bucket, &self.cluster_id).map_err(|error| error.message)?;
         for id in stored.into_iter().filter(|id| self.image.topic(*id).is_none()) {

@@ -37,6 +37,12 @@ impl PartitionReport {
         self.plan.rolled_back()
     }
 
+    /// When DeleteRecords last removed records that no restore to the latest point brings back.
+    #[must_use]
+    pub fn deleted_at(&self) -> Option<Timestamp> {
+        self.plan.manifest.deleted_at
+    }
+
     /// Whether compaction may have removed values in favour of records that the restore aborts or leaves out.
     #[must_use]
     pub fn may_lack_compacted_values(&self) -> bool {
@@ -59,6 +65,7 @@ impl Restore {
         Target {
             expected: self.inventory.partitions.get(&partition).copied(),
             rolls_back_after: self.rolls_back_after(),
+            restored_offset: self.image.restored_offset(),
             is_exact: self.is_earlier_point,
             superseded_at: Some(super::lineage_end(self.image.offset).unsigned_abs()),
         }

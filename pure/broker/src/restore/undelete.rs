@@ -49,6 +49,13 @@ pub struct StoredPartition {
 }
 
 impl StoredPartition {
+    /// The offsets from `first_offset` on that were removed before their upload.
+    #[must_use]
+    pub fn never_uploaded(&self) -> Vec<Range<Offset>> {
+        let next_bases = self.with_removed.iter().skip(1).map(|it| it.base).chain([self.offsets.end]);
+        self.with_removed.iter().zip(next_bases).map(|(it, next)| it.end..next).filter(|gap| !gap.is_empty()).collect()
+    }
+
     /// Whether the bucket keeps records that retention, DeleteRecords or compaction has removed.
     #[must_use]
     pub fn has_removed(&self) -> bool {
@@ -141,10 +148,15 @@ impl Restore {
     }
 
     pub fn stored_partitions(&self, topic: &StoredTopic) -> Result<Vec<StoredPartition>, String> {
+        let restored_offset = if topic.state == TopicState::Live { self.image.restored_offset() } else { 0 };
         self.for_partitions(topic, |partition, objects| {
             let plan = Plan::read(
                 objects,
-                Target { expected: topic.inventory.partitions.get(&partition).copied(), ..Target::default() },
+                Target {
+                    expected: topic.inventory.partitions.get(&partition).copied(),
+                    restored_offset,
+                    ..Target::default()
+                },
             )?;
             let (with_removed, offsets) =
                 (plan.with_removed(objects)?, plan.manifest.start..plan.manifest.next_offset());
@@ -190,14 +202,16 @@ impl Restore {
             .map_err(|error| error.message)
     }
 
-    /// Deletes the objects of a topic that no longer exists, or those of a live topic's removed records.
-    pub fn purge(&self, topic: &StoredTopic) -> Result<(), String> {
+    /// Deletes the objects of a topic that no longer exists, or those of a live topic's removed records. Returns whether there were any.
+    pub fn purge(&self, topic: &StoredTopic) -> Result<bool, String> {
         let (bucket, cluster_id) = (&*self.bucket, &*self.cluster_id);
         if let Some(damage) = self.damaged_backups.first() {
             return Err(format!("nothing is purged while the newest metadata backup is damaged: {damage}"));
         }
         if topic.state == TopicState::Live {
-            return self.for_partitions(topic, |_, objects| offline::purge(objects)).map(drop);
+            return self
+                .for_partitions(topic, |_, objects| offline::purge(objects, self.image.restored_offset()))
+                .map(|all| all.contains(&true));
         }
         let is_newer = |offset: u64| offset != STAGED && offset > self.image.offset.unsigned_abs();
         if cluster::has_metadata_offset(bucket, cluster_id, topic.id, &is_newer).map_err(|error| error.message)? {
@@ -208,6 +222,6 @@ impl Restore {
             let recorded = cluster::deletions(bucket, cluster_id)?.remove(&topic.id).unwrap_or_default();
             bucket.delete(&Vec::from_iter(recorded.into_iter().map(|(_, key)| key)))
         };
-        purge().map_err(|error| error.message)
+        purge().map(|()| true).map_err(|error| error.message)
     }
 }

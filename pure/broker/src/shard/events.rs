@@ -36,6 +36,11 @@ impl Shard {
                         self.transactions.fired(&mut self.context, &mut self.replicas, waiter, code);
                     }
                 }
+                replicas::Event::AwaitsStartCheckpoint { partition, start } => {
+                    self.run_internal(ShardOp::AwaitCheckpoint, move |shard, _| {
+                        shard.replicas.start_checkpointed(partition, start)
+                    });
+                }
                 replicas::Event::AwaitsCheckpoint { partition, move_id } => self.await_checkpoint(partition, move_id),
                 replicas::Event::DirectoryFailed(directory) => {
                     self.checkpoints.directory_failed(&mut self.context, directory);

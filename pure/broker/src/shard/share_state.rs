@@ -20,7 +20,7 @@ impl Shard {
         self.run_internal(call_op(command), |shard, outcome| then(shard, reply_of(outcome)));
     }
 
-    fn run_internal(&mut self, op: ShardOp, then: impl FnOnce(&mut Shard, Outcome) + Send + 'static) {
+    pub(super) fn run_internal(&mut self, op: ShardOp, then: impl FnOnce(&mut Shard, Outcome) + Send + 'static) {
         let step = Step::one(op, |shard, outcome| {
             then(shard, outcome);
             Step::Silent

@@ -134,7 +134,8 @@ impl World {
         if trust == Trust::PowerLost {
             assert!(end >= self.synced, "{end} < {}: {report:?}", self.synced);
             self.model.retain(|entry| entry.offset < end);
-            self.synced = end;
+            // One checkpoint holds both.
+            (self.synced, self.summary) = (end, Some(self.log.summary()));
         }
         // The producer continues after its last record in the log.
         self.sequence = i32::try_from(end - self.producer_base()).unwrap();

@@ -82,10 +82,10 @@ impl<'a> Comparison<'a> {
         let longer = || damaged().filter(is_longer).filter(|_| best.log.condition != LogCondition::Verified);
         // A repair brings them into the comparison, unless compaction or a hole among them prevents it.
         let repairing: Vec<NodeId> = longer().filter(|it| it.waited_ms < LOADING_WAIT_MS).map(|it| it.node).collect();
-        let is_alone = self.reported.iter().filter(|it| it.log.is_trusted()).count() < 2;
-        let has_own_hole =
-            |it: &&Candidate| it.log.damage.iter().any(|hole| hole.end > end && hole.start < it.log.end_offset);
-        let unrepaired: Vec<NodeId> = longer().filter(has_own_hole).filter(|_| is_alone).map(|it| it.node).collect();
+        // Two complete replicas that lack them show that they were not committed.
+        let is_alone =
+            self.reported.iter().filter(|it| it.log.is_trusted() && self.partition.counts_on(it.node)).count() < 2;
+        let unrepaired: Vec<NodeId> = longer().filter(|_| is_alone).map(|it| it.node).collect();
         match complete {
             _ if !ahead.is_empty() => Verdict::Wait(waits_for_repair(&ahead)),
             _ if !repairing.is_empty() => Verdict::Delay(waits_for(&repairing)),
@@ -95,7 +95,7 @@ impl<'a> Comparison<'a> {
             }
             Some(_) => Verdict::Delay(waits_for(&unknown)),
             None if !unknown.is_empty() => Verdict::Wait(waits_for(&unknown)),
-            None if let Some(node) = self.unmounted().filter(|_| end > Offset::ZERO) => Verdict::Wait(format!(
+            None if let Some(node) = self.unmounted() => Verdict::Wait(format!(
                 "broker {node} had the last complete replica, in a log directory that is now empty and may not be mounted"
             )),
             None if self.reported.iter().all(is_replaced) => {
@@ -115,6 +115,19 @@ impl<'a> Comparison<'a> {
         Some(ElectionPlan { leader: best.node, end_offset, lost, not_compared: self.unknown() })
     }
 
+    /// The log start offset that the winner must adopt first, if it has missed a deletion that a complete replica had, or that a
+    /// damaged one has in its checkpoint.
+    pub fn missed_start(&self, winner: NodeId) -> Option<Offset> {
+        let (partition, log) = (self.partition, self.reported.iter().find(|it| it.node == winner)?.log);
+        let is_reliable = |it: &&Candidate| {
+            let is_checkpointed = it.log.condition == LogCondition::Damaged && it.log.last_epoch().is_some();
+            self.claim(it).is_some()
+                && (is_checkpointed || partition.counts_on(it.node) || partition.last_known_elr.contains(&it.node))
+        };
+        let starts = self.reported.iter().filter(is_reliable).map(|it| it.log.start_offset);
+        Some(starts.max()?.min(log.end_offset)).filter(|start| *start > log.start_offset)
+    }
+
     /// Whether a live replica may yet report a better log.
     pub fn is_pending(&self) -> bool {
         let is_surveying = |it: &Candidate| it.log.condition == LogCondition::Damaged && !it.log.is_known();
@@ -131,7 +144,10 @@ impl<'a> Comparison<'a> {
 
     fn unknown(&self) -> Vec<NodeId> {
         let is_known = |node: &NodeId| self.reported.iter().any(|it| it.node == *node && it.log.is_known());
-        self.partition.copies().filter(|node| !is_known(node)).collect()
+        // A replica that is being added may have been in sync, unless a complete one shows that it has nothing more.
+        let has_complete = self.reported.iter().any(|it| it.log.is_trusted() && self.partition.counts_on(it.node));
+        let counts = |node: &NodeId| !has_complete || self.partition.copies().any(|copy| copy == *node);
+        self.partition.replicas.iter().copied().filter(|node| counts(node) && !is_known(node)).collect()
     }
 
     /// Whether a replica that counts as complete need not wait for more reports.
@@ -161,10 +177,6 @@ impl<'a> Comparison<'a> {
             || self.longest(left.iter().filter(|it| it.is_intact() && partition.last_known_elr.contains(&it.node)));
         if let Some(base) = complete.or_else(former) {
             narrow(&mut left, |it| it.log.contains(base.log, base.log.end_offset));
-        }
-        if let Some(complete) = complete {
-            // Another may have missed a DeleteRecords.
-            narrow(&mut left, |it| it.log.start_offset >= complete.log.start_offset);
         }
         (self.longest(left.iter()), complete)
     }

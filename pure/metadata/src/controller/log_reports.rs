@@ -100,7 +100,20 @@ impl LogReport {
 }
 
 /// The partitions that stay leaderless, and why.
-pub type Waiting = Vec<(TopicPartition, String)>;
+pub type Waiting = Vec<(TopicPartition, ElectionWait)>;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ElectionWait {
+    pub reason: String,
+    /// The reporter wins in this leader epoch once its log starts at this offset.
+    pub start: Option<(LeaderEpoch, Offset)>,
+}
+
+impl From<String> for ElectionWait {
+    fn from(reason: String) -> ElectionWait {
+        ElectionWait { reason, start: None }
+    }
+}
 
 #[derive(Clone, Debug)]
 struct Stored {
@@ -151,7 +164,7 @@ impl LogReports {
                 change.new_epoch = new_epoch;
                 records.extend(change.record(of.partition.0));
             } else if partition.leader.is_none() {
-                match self.elect(&rules, topic, of, partition) {
+                match self.elect(&rules, (topic, of), partition, broker) {
                     Ok(record) => records.extend(record),
                     Err(reason) => waiting.push((of, reason)),
                 }
@@ -203,12 +216,19 @@ impl LogReports {
     fn elect(
         &self,
         rules: &Rules<'_>,
-        topic: &Topic,
-        of: TopicPartition,
+        (topic, of): (&Topic, TopicPartition),
         partition: &Partition,
-    ) -> Result<Option<Record>, String> {
+        reporter: NodeId,
+    ) -> Result<Option<Record>, ElectionWait> {
         let (comparison, topic_rules) = (self.comparison(rules, of, partition), rules.topic(topic));
         let (node, recovers) = match comparison.verdict() {
+            Verdict::Elect { node, .. } if let Some(start) = comparison.missed_start(node) => {
+                let reason = format!("it waits for broker {node} to delete the records below offset {start}");
+                return Err(ElectionWait {
+                    reason,
+                    start: (node == reporter).then_some((partition.leader_epoch, start)),
+                });
+            }
             // A leader that recovers first takes what only the bucket has.
             Verdict::Elect { node, was_complete } => {
                 (node, !was_complete && comparison.reported.iter().any(|it| it.log.is_uploaded))
@@ -216,10 +236,10 @@ impl LogReports {
             Verdict::Wait(reason) if topic_rules.unclean && !comparison.is_pending() => {
                 (comparison.plan(false).ok_or(reason)?.leader, true)
             }
-            Verdict::Wait(reason) | Verdict::Delay(reason) => return Err(reason),
+            Verdict::Wait(reason) | Verdict::Delay(reason) => return Err(reason.into()),
         };
         if !rules.may_lead(partition, node) {
-            return Err(format!("it waits for broker {node} to report the log directory of its replica"));
+            return Err(format!("it waits for broker {node} to report the log directory of its replica").into());
         }
         let mut change = Change::new(rules, &topic_rules, partition);
         change.election = Election::Winner { node, recovers };

@@ -48,7 +48,7 @@ pub use command::{
 pub use features::SUPPORTED_FEATURES;
 pub use liveness::Liveness;
 pub use log_comparison::ElectionPlan;
-pub use log_reports::{LogCondition, LogReport, Waiting};
+pub use log_reports::{ElectionWait, LogCondition, LogReport, Waiting};
 pub use quotas::QuotaChange;
 pub use topics::auto as auto_topic;
 pub use users::PasswordChange;

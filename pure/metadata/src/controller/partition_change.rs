@@ -159,7 +159,9 @@ impl<'a> Change<'a> {
     /// operator intervenes.
     pub fn lost_log(&mut self, node: NodeId) {
         self.leave_isr(node);
-        self.after.last_known_elr.retain(|member| *member != node);
+        // A comparison must still know that its disk may return.
+        let compares = self.rules.compares_logs(self.before);
+        self.after.last_known_elr.retain(|member| compares || *member != node);
         self.damaged = Some(node);
     }
 

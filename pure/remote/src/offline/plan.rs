@@ -12,6 +12,7 @@ use crate::{Extent, Manifest, ManifestId, ObjectId, Result, Term, Uploaded, docu
 use bytes::Bytes;
 use record::Header;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::{Range, RangeInclusive};
 use types::{Offset, Timestamp};
 
 /// A running cluster may replace a manifest or a page between its listing and its download.
@@ -26,7 +27,9 @@ pub struct Target {
     pub is_exact: bool,
     /// The records that a consumer has deleted since then return.
     pub rolls_back_after: Option<Timestamp>,
-    /// Objects with a metadata offset from here on belong to a later restore, and count only if no other manifest is left.
+    /// Manifests with a lower metadata offset belong to a cluster that this one has replaced.
+    pub restored_offset: u64,
+    /// Objects with a metadata offset from here on belong to a later restore or recovery, and count only if no other manifest is left.
     pub superseded_at: Option<u64>,
 }
 
@@ -42,8 +45,8 @@ pub struct Plan {
     /// By the base offset of the segment.
     findings: BTreeMap<Offset, Finding>,
     rollback: Rollback,
-    /// It leaves out the newest records.
-    is_rewound: bool,
+    /// It may leave out the objects after this id, although they are older than `source`.
+    complete_to: Option<ObjectId>,
 }
 
 impl Finding {
@@ -58,7 +61,12 @@ impl Target {
     }
 
     fn newest(&self, listing: &Listing) -> Option<ManifestId> {
-        listing.manifests.iter().copied().max_by_key(|id| (self.admits(*id), *id))
+        listing
+            .manifests
+            .iter()
+            .copied()
+            .filter(|id| id.term.metadata_offset >= self.restored_offset)
+            .max_by_key(|id| (self.admits(*id), *id))
     }
 }
 
@@ -93,6 +101,15 @@ impl Plan {
         if reason.is_some() && target.newest(&Listing::read(bucket, keys)?) != source {
             return Ok(Plan { source, outline: reason.into_iter().map(lost_manifest).collect(), ..Plan::default() });
         }
+        if manifest.kept.last().is_some_and(|ids| !target.admits(*ids.end())) {
+            let reason = format!(
+                "{} has only the records of a later restore, which was confirmed",
+                bucket.describe(&keys.manifests())
+            );
+            let mut plan = Plan { source, ..Plan::of(objects, manifest)? };
+            plan.outline.push(lost_manifest(reason));
+            return Ok(plan);
+        }
         let lacks = |it: &Uploaded| source < Some(it.manifest) && manifest.next_offset() < it.end;
         reason = reason.or(target.expected.filter(lacks).map(|it| {
             let (directory, key) = (bucket.describe(&keys.manifests()), bucket.describe(&keys.manifest(it.manifest)));
@@ -111,10 +128,13 @@ impl Plan {
             rewind(&mut manifest, target.expected);
         }
         let purged = target.rolls_back_after.and_then(|after| undo_purges(&mut manifest, after));
-        let mut plan = Plan { source, is_rewound: target.is_exact, ..Plan::of(objects, manifest)? };
+        let mut plan = Plan { source, ..Plan::of(objects, manifest)? };
         if reason.is_some() || plan.manifest.start < current_start {
             plan.manifest.epochs = objects.find_epochs(&plan.manifest.extents)?;
         }
+        let found = reason.is_some().then(|| plan.manifest.extents.iter().map(|it| it.id).max().unwrap_or_default());
+        let point = target.is_exact.then(|| target.expected.map(|it| it.manifest).unwrap_or_default());
+        plan.complete_to = found.into_iter().chain(point).min();
         plan.manifest.epochs.retain(|(_, first)| *first < plan.manifest.end);
         plan.outline.extend(purged.map(|offsets| {
 let directory = bucket.describe(&keys.segments());
@@ -206,6 +226,22 @@ Damage { offsets, reason: format!("{directory} lacks records that were deleted a
         Ok(())
     }
 
+    /// The ids up to `last` of the objects that it leaves out, or that may still arrive.
+    fn left_out(&self, last: ObjectId) -> Vec<RangeInclusive<ObjectId>> {
+        let (mut newest, extents) = (self.complete_to.or(self.source).unwrap_or_default(), &self.manifest.extents);
+        let mut ids = Vec::from_iter(self.findings.values().map(|it| it.extent.id..=it.extent.id));
+        // The neighbours bound the ids of the segments that a lost manifest or page has listed.
+        let id_at = |at: Option<usize>, default| at.and_then(|at| extents.get(at)).map_or(default, |it| it.id);
+        for at in (0..extents.len()).filter(|at| extents[*at].id == ObjectId::default()) {
+            ids.push(id_at(at.checked_sub(1), ObjectId::default()).advance()..=id_at(Some(at + 1), last));
+        }
+        if self.outline.iter().any(|damage| damage.offsets.is_empty()) && self.manifest.start > Offset::ZERO {
+            ids.push(ObjectId::default()..=id_at(Some(0), last));
+        }
+        ids.push(newest.advance()..=last);
+        ids
+    }
+
     /// Commits the planned state and `batches` to a partition that was claimed for `term`. It deletes nothing.
     pub fn publish(&self, objects: Objects<'_>, term: Term, batches: &[Bytes], now: Timestamp) -> Result<Uploaded> {
         let (mut manifest, first_id) = (self.manifest.clone(), ObjectId { term, number: 0 });
@@ -236,11 +272,7 @@ Damage { offsets, reason: format!("{directory} lacks records that were deleted a
             }
             manifest.fingerprint.take_if(|_| segment.end >= manifest.end);
         }
-        // Whatever this leaves out stays in the bucket.
-        let is_whole = !self.is_rewound && self.outline.is_empty() && self.findings.is_empty();
-        manifest
-            .kept
-            .push(self.source.filter(|_| is_whole).map_or(ObjectId::default(), |mut id| id.advance())..=first_id);
+        manifest.kept.extend(self.left_out(first_id));
         if !batches.is_empty() {
             append_segment(objects, &mut manifest, rewriter.id.advance(), batches, now)?;
         }
@@ -255,7 +287,13 @@ fn lost_manifest(reason: String) -> Damage {
 
 /// A manifest of the segments that are left. Without any, the log continues where it is known to have ended.
 fn reconstruct(objects: Objects<'_>, target: Target, older: &Manifest) -> Result<Manifest> {
-    let extents = objects.find_segments(&ALL, &|id| target.admits(id) || id.term.metadata_offset == super::STAGED)?;
+    // A cluster that this one has replaced may have had other records beyond its end.
+    let is_ours = |it: &Extent| {
+        it.id.term.metadata_offset >= target.restored_offset || target.expected.is_some_and(|known| it.end <= known.end)
+    };
+    let extents = objects.find_segments(&ALL, &|it| {
+        is_ours(it) && (target.admits(it.id) || it.id.term.metadata_offset == super::STAGED)
+    })?;
     let (known_start, known_end) = target.expected.map_or((older.start, older.start), |it| (it.start, it.end));
     let start = extents.first().map_or(known_end, |first| first.base.max(known_start));
     let end = extents.last().map_or(start, |last| last.end);
@@ -284,7 +322,7 @@ fn rewind(manifest: &mut Manifest, earlier: Option<Uploaded>) {
 }
 
 /// Lowers the log start offset to what it was at a time. Returns the offsets that cannot return.
-fn undo_purges(manifest: &mut Manifest, after: Timestamp) -> Option<std::ops::Range<Offset>> {
+fn undo_purges(manifest: &mut Manifest, after: Timestamp) -> Option<Range<Offset>> {
     let wanted = manifest.purges.extract_if(.., |(at, _)| *at > after).map(|(_, start)| start).min()?.max(Offset::ZERO);
     let mut base = manifest.extents.first().map_or(manifest.next_offset(), |first| first.base);
     manifest.end = manifest.next_offset();

@@ -21,15 +21,15 @@ pub(super) fn gap(offsets: Range<Offset>) -> Extent {
 }
 
 impl Objects<'_> {
-    /// Contiguous segments within `offsets`, of those whose id `is_admitted`. Among uploads of the same records, the latest wins.
+    /// Contiguous segments within `offsets`, of those that `is_admitted` selects. Among uploads of the same records, the latest wins.
     pub(super) fn find_segments(
         self,
         offsets: &Range<Offset>,
-        is_admitted: &dyn Fn(ObjectId) -> bool,
+        is_admitted: &(dyn Fn(&Extent) -> bool + Sync),
     ) -> Result<Vec<Extent>> {
         let sizes = self.sizes()?;
         let indexes = sizes.keys().filter_map(|key| {
-            let (id, _) = keys::parse(key).filter(|(id, suffix)| *suffix == "index" && is_admitted(*id))?;
+            let (id, _) = keys::parse(key).filter(|(_, suffix)| *suffix == "index")?;
             let base = Offset(key.rsplit('/').next()?.split_once('-')?.0.parse().ok()?);
             offsets.contains(&base).then_some((key, id, base))
         });
@@ -38,7 +38,9 @@ impl Objects<'_> {
             let segment = index
                 .filter(|it| it.chunks.last().is_some_and(|last| last.part < crate::manifest::PARTS_MAX))
                 .map(|it| it.extent(id, base, Timestamp(i64::MAX)));
-            let Some(segment) = segment.filter(|it| base < it.end && it.end <= offsets.end) else { return Ok(None) };
+            let Some(segment) = segment.filter(|it| base < it.end && it.end <= offsets.end && is_admitted(it)) else {
+                return Ok(None);
+            };
             Ok(Some((or_damage(self.check_segment(&segment, &sizes, Depth::Listing))?.is_ok(), segment)))
         };
         let found = self.parallel.map(&Vec::from_iter(indexes), read).into_iter().collect::<Result<Vec<_>>>()?;
@@ -57,7 +59,7 @@ impl Objects<'_> {
 
     /// The segments of a page that cannot be read.
     pub(super) fn recover_page(self, page: &Extent) -> Result<Vec<Extent>> {
-        let found = self.find_segments(&(page.base..page.end), &|id| id < page.id)?;
+        let found = self.find_segments(&(page.base..page.end), &|it| it.id < page.id)?;
         let (base, end) =
             found.first().zip(found.last()).map_or((page.end, page.end), |(first, last)| (first.base, last.end));
         Ok([gap(page.base..base)]

@@ -61,13 +61,14 @@ pub fn copy(
     Ok((commit(target, manifest, rewriter.id)?, damage))
 }
 
-/// Deletes the objects of a partition that stay only for the grace period, or because a restore could not account for them.
-pub fn purge(objects: Objects<'_>) -> Result<()> {
+/// Deletes the objects of a partition that stay only for the grace period, or because a restore has replaced them or left them out.
+/// Returns whether there were any.
+pub fn purge(objects: Objects<'_>, restored_offset: u64) -> Result<bool> {
     let Objects { bucket, keys, .. } = objects;
-    let view = View::read(bucket, keys)?;
+    let view = View::refresh(bucket, keys, &View::default(), restored_offset)?;
     let (manifest, retired) = (&view.manifest, view.manifest.retired_extents());
     if retired.is_empty() && manifest.kept.is_empty() {
-        return Ok(());
+        return Ok(false);
     }
     let (segments, lost) = objects.segments(&manifest.extents, &ALL)?;
     if let Some(lost) = lost.into_iter().next() {
@@ -81,10 +82,11 @@ pub fn purge(objects: Objects<'_>) -> Result<()> {
     }
     let live = BTreeSet::from_iter(manifest.extents.iter().chain(&segments).map(|it| it.id));
     let removed = BTreeSet::from_iter(objects.segments(&retired, &ALL)?.0.iter().chain(&retired).map(|it| it.id));
-    let is_purged = |key: &str| {
-        keys::parse(key).is_some_and(|(id, suffix)| {
-            suffix != keys::CLAIM && !live.contains(&id) && (removed.contains(&id) || manifest.keeps(id))
-        })
+    let (restored_by, has_purged) = (manifest.kept.last().map(|ids| *ids.end()), std::cell::Cell::new(false));
+    let is_removed = |(id, suffix): &(ObjectId, &str)| {
+        *suffix != keys::CLAIM && !live.contains(id) && (removed.contains(id) || Some(*id) < restored_by)
     };
-    [keys.manifests(), keys.segments()].iter().try_for_each(|directory| delete_where(bucket, directory, &is_purged))
+    let is_purged = |key: &str| keys::parse(key).filter(is_removed).inspect(|_| has_purged.set(true)).is_some();
+    [keys.manifests(), keys.segments()].iter().try_for_each(|directory| delete_where(bucket, directory, &is_purged))?;
+    Ok(has_purged.get())
 }

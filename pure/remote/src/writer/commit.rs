@@ -121,6 +121,8 @@ impl<F: log::DiskFile> Writer<F> {
             .copied()
             .chain(removed.into_iter().map(retire))
             .partition(|it| crate::age_ms(now, it.at) >= grace_ms);
+        let has_deleted = previous.manifest.start < manifest.start.min(self.deletion) && !is_purged_by_consumer(log);
+        manifest.deleted_at = has_deleted.then_some(now).or(previous.manifest.deleted_at);
         manifest.purges.clone_from(&previous.manifest.purges);
         if manifest.start > previous.manifest.start && previous.id.is_some() && is_purged_by_consumer(log) {
             manifest.note_purge(now, previous.manifest.start);
@@ -168,7 +170,7 @@ impl<F: log::DiskFile> Writer<F> {
         }
         self.backoff = Backoff::default();
         let may_delete = context.tuning.may_delete();
-        let superseded = listing.older_than((id, &manifest), &context.keys, may_delete);
+        let superseded = listing.older_than((id, &manifest), &context.keys, context.tuning.unconfirmed_offset());
         self.garbage.add(garbage.into_iter().filter(|_| may_delete).chain(superseded));
         self.previous = View { id: Some(id), manifest, newest_term, is_claimed: true };
         reader.loader.view = Some(self.previous.clone());

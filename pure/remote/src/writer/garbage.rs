@@ -10,7 +10,7 @@ use crate::context::{Context, ProblemKind};
 use crate::job::JobClass;
 use crate::manifest::{ALL, BYTES_MAX};
 use crate::view::Listing;
-use crate::{Manifest, ManifestId, ObjectId, Result, document, keys};
+use crate::{Manifest, ManifestId, ObjectId, Result, Tuning, document, keys};
 use log::Disk;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -89,9 +89,9 @@ impl Garbage {
             if self.wants_sweep || may_delete && !has_deleted { self.backoff.until.min(periodic) } else { periodic };
         let Some((id, manifest)) = current.filter(|_| !self.is_sweeping && context.is_due(due)) else { return };
         (self.is_sweeping, self.wants_sweep, self.last) = (true, false, (context.now.at, may_delete));
-        let (keys, manifest) = (context.keys.clone(), manifest.clone());
+        let (keys, manifest, tuning) = (context.keys.clone(), manifest.clone(), context.tuning);
         start(context, token, JobClass::Sweep, move |bucket| {
-            Outcome::Swept(sweep(Objects::serial(bucket, &keys), (id, &manifest), may_delete.then_some(last_id)))
+            Outcome::Swept(sweep(Objects::serial(bucket, &keys), (id, &manifest), last_id, &tuning))
         });
     }
 
@@ -133,7 +133,12 @@ impl Garbage {
 }
 
 /// Deletes up to `last_id`. Later leaders build on `manifest` or a later one of this term, so this is safe even after its leader was deposed.
-fn sweep(objects: Objects<'_>, (id, manifest): (ManifestId, &Manifest), last_id: Option<ObjectId>) -> Result<Swept> {
+fn sweep(
+    objects: Objects<'_>,
+    (id, manifest): (ManifestId, &Manifest),
+    last_id: ObjectId,
+    tuning: &Tuning,
+) -> Result<Swept> {
     let (Objects { bucket, keys, .. }, retired) = (objects, manifest.retired_extents());
     let (segments, mut findings) = objects.segments(&manifest.extents, &ALL)?;
     let (retired_segments, retired_pages) = objects.segments(&retired, &ALL)?;
@@ -153,11 +158,14 @@ fn sweep(objects: Objects<'_>, (id, manifest): (ManifestId, &Manifest), last_id:
     let damaged =
         Vec::from_iter(findings.iter().chain(&retired_pages).map(|it| keys.at(it.extent.base)..keys.at(it.extent.end)));
     let is_garbage = |key: &String| {
-        keys::parse(key).is_some_and(|(id, _)| Some(id) <= last_id && !live.contains(&id) && !manifest.keeps(id))
+        keys::parse(key)
+            .is_some_and(|(id, _)| tuning.may_delete() && id <= last_id && !live.contains(&id) && !manifest.keeps(id))
             && !damaged.iter().any(|keys| keys.contains(key))
     };
-    let superseded =
-        listing.older_than((id, manifest), keys, last_id.is_some()).into_iter().filter(|_| is_manifest_intact);
+    let superseded = listing
+        .older_than((id, manifest), keys, tuning.unconfirmed_offset())
+        .into_iter()
+        .filter(|_| is_manifest_intact);
     let garbage = Vec::from_iter(sizes.into_keys().filter(is_garbage).chain(superseded));
     let deletion = garbage.chunks(KEYS_MAX).try_for_each(|keys| bucket.delete(keys));
     Ok(Swept { manifest: id, is_manifest_intact, findings, deletion })

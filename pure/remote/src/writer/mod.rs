@@ -90,6 +90,10 @@ pub(crate) struct Writer<F> {
     /// The log end offset at that time, if there was a copy. Compaction may have removed any tombstone below it: the cleaner's
     /// offset does not survive a crash, and a replica that copied a compacted log has none.
     unprotected_end: Offset,
+    /// The log end offset when it began to write. Another replica may have compacted up to there.
+    inherited_end: Offset,
+    /// The highest offset that DeleteRecords has asked for.
+    pub deletion: Offset,
     garbage: Garbage,
 }
 
@@ -114,6 +118,8 @@ impl<F: log::DiskFile> Writer<F> {
             rebuild: None,
             keeps_tombstones: false,
             unprotected_end: Offset::ZERO,
+            inherited_end: Offset::ZERO,
+            deletion: Offset::ZERO,
             garbage: Garbage::default(),
         }
     }
@@ -204,7 +210,7 @@ impl<F: log::DiskFile> Writer<F> {
         let base = match (agreement, leader) {
             (None, _) => None,
             (Some(_), None)
-                if view.id.is_none() && context.tuning.expects_manifests && log.end_offset() == Offset::ZERO =>
+                if view.id.is_none() && context.tuning.unconfirmed_offset() > 0 && log.end_offset() == Offset::ZERO =>
             {
                 let directory = context.storage.bucket.describe(&context.keys.manifests());
                 context.report(
@@ -237,7 +243,7 @@ impl<F: log::DiskFile> Writer<F> {
                     // This replica may have missed a DeleteRecords. An empty manifest does not prove that it had the same records.
                     log.discard(context.now, Span::Before(base.start), Reason::RemoteStart)?;
                 }
-                self.previous = view.clone();
+                (self.previous, self.inherited_end) = (view.clone(), log.end_offset());
                 self.schedule = Schedule::after(context, &base);
                 let removed = if base.extents.is_empty() { view.manifest.extents.clone() } else { Vec::new() };
                 self.commit_without(context, log, (base, removed), leader);

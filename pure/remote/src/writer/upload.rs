@@ -345,8 +345,8 @@ impl<F: DiskFile> Writer<F> {
         let is_replacement = is_rebuild || manifest.extents.is_empty() && !current.extents.is_empty();
         manifest.push(segment, &exported.epochs);
         (manifest.uploaded_at, manifest.fingerprint) = (context.now.wall, exported.fingerprint);
-        if exported.has_gaps {
-            manifest.cleaned_offset = manifest.cleaned_offset.max(log.cleaned_offset());
+        if exported.has_gaps && log.config().cleanup.compact {
+            manifest.cleaned_offset = manifest.cleaned_offset.max(log.cleaned_offset()).max(self.inherited_end);
         }
         if is_rebuild && manifest.end < self.required_end(log, current, leader.last_stable_offset) {
             self.rebuild = Some(manifest);

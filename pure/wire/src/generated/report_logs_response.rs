@@ -48,6 +48,8 @@ pub struct WaitingPartition {
     pub topic_id: Uuid,
     pub partition_index: i32,
     pub reason: Text,
+    pub leader_epoch: i32,
+    pub start_offset: i64,
     pub unknown_tagged_fields: TaggedFields,
 }
 
@@ -57,12 +59,14 @@ impl WaitingPartition {
             topic_id: r.uuid()?,
             partition_index: r.i32()?,
             reason: r.text(true)?,
+            leader_epoch: r.i32()?,
+            start_offset: r.i64()?,
             unknown_tagged_fields: TaggedFields::decode(r)?,
         })
     }
 
     pub fn size(&self, version: i16) -> usize {
-        let mut n = 20;
+        let mut n = 32;
         n += size::put_text(true, Some(&self.reason));
         n += self.unknown_tagged_fields.size(0);
         n
@@ -72,6 +76,8 @@ impl WaitingPartition {
         w.uuid(self.topic_id);
         w.i32(self.partition_index);
         w.put_text(true, Some(&self.reason));
+        w.i32(self.leader_epoch);
+        w.i64(self.start_offset);
         self.unknown_tagged_fields.encode(w);
     }
 }

@@ -2750,7 +2750,13 @@ pub static MESSAGES: &[Message] = &[
         flexible: 0,
         structs: &[
             &[field(Fixed(2), 0, 0), field(Struct(1), 0, 0).list()],
-            &[field(Fixed(16), 0, 0), field(Fixed(4), 0, 0), field(Text, 0, 0)],
+            &[
+                field(Fixed(16), 0, 0),
+                field(Fixed(4), 0, 0),
+                field(Text, 0, 0),
+                field(Fixed(4), 0, 0),
+                field(Fixed(8), 0, 0),
+            ],
         ],
     },
     Message {

@@ -181,10 +181,14 @@ impl Report {
             let it = self.partitions.iter().find(|it| it.may_lack_compacted_values())?;
             Some(format!(
                 "{}-{} was compacted after the restore point, so keys may lack their values of that time; nothing was changed. \
-                 Use --newest without --point, or add --force",
+                 Choose an earlier --point, use --newest, or add --force",
                 it.topic, it.partition.partition
             ))
         }
+    }
+
+    fn may_lack_input(&self, partition: &PartitionReport) -> bool {
+        self.plan.has_transactions() && self.plan.rolls_back_after().is_some_and(|at| partition.deleted_at() > Some(at))
     }
 
     fn transactions_note(&self) -> Option<String> {
@@ -206,7 +210,7 @@ None => self.plan.has_transactions().then(|| "each partition gets its newest rec
                 "topic": it.topic.as_str(), "partition": it.partition.partition.0, "start": it.offsets.start.0, "end": it.offsets.end.0,
                 "size_bytes": it.bytes, "uploaded_at": it.uploaded_at.map(time), "lost_records": it.lost_records,
                 "damage": damage.collect::<Value>(), "aborted_transactions": it.rolled_back().map_or(0, |(count, _)| count),
-                "aborted_from": it.rolled_back().map(|(_, first)| first.0),
+                "aborted_from": it.rolled_back().map(|(_, first)| first.0), "deleted_after_point": self.may_lack_input(it),
             })
         };
         let kept = self.plan.kept_configs(&self.partitions);
@@ -227,6 +231,9 @@ None => self.plan.has_transactions().then(|| "each partition gets its newest rec
         let mut table = Table::new("topic, >partition, >start, >end, >size, uploaded, missing");
         let mut notes = self.plan.notes.clone();
         notes.extend(self.transactions_note());
+        notes.extend(self.partitions.iter().filter(|it| self.may_lack_input(it)).map(|it| format!(
+"{}-{}: DeleteRecords has removed records after the restore point, which transactions that are not restored may have \
+                 consumed; `vltava bucket undelete` brings them back within the grace period", it.topic, it.partition.partition)));
         // Most partitions of `__consumer_offsets` never get a record.
         for it in self
             .partitions

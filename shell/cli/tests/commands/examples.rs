@@ -92,8 +92,9 @@ fn every_example_works() {
             continue;
         }
         // These would work on this machine's default data directory or on a real bucket, so only their options are checked.
-        let is_offline =
-            ["cluster recover", "cluster repair-zookeeper", "vltava restore"].iter().any(|it| line.contains(it));
+        let is_offline = ["cluster recover", "cluster repair-zookeeper", "vltava restore", "vltava bucket"]
+            .iter()
+            .any(|it| line.contains(it));
         let line = if is_offline { format!("{line} --help") } else { line };
         let output = run(&world, &line);
         let printed = format!(

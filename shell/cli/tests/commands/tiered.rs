@@ -153,3 +153,38 @@ fn expired_records_outlive_a_start_by_the_initial_delay_or_the_pause() {
     restart(&mut world, "log.initial.task.delay.ms=500\n");
     wait(&world, "retention", || is_empty(&world, "rivers"));
 }
+
+/// Build f2c0cdb wrote the fixture. `rivers` is tiered, starts at offset 1, and has an aborted and a committed transaction.
+/// `profiles` is compacted, and the group `readers` is at offset 2 of `rivers`.
+#[test]
+fn a_bucket_of_format_3_is_verified_and_restored() {
+    let bucket = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("format-3-bucket-{}", std::process::id()));
+    std::fs::create_dir_all(&bucket).expect("the temporary directory is writable");
+    let archive = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/commands/bucket-f2c0cdb.tar.gz");
+    assert!(
+        std::process::Command::new("tar")
+            .args(["-xzf", archive, "-C"])
+            .arg(&bucket)
+            .status()
+            .expect("tar is installed")
+            .success()
+    );
+    let settings = format!("{SETTINGS}vltava.remote.storage.url=file://{}\n", bucket.display());
+    let world = World::of_prepared_files(&[&settings], |file| {
+        for command in [["bucket", "verify", "--read"], ["restore", "--replace", "--original-stopped"]] {
+            let output = vltava().args(command).args(["--config", file]).output().expect("the binary is built");
+            assert!(output.status.success(), "{output:?}");
+        }
+    });
+    assert!(world.feed("produce rivers", b"new\n").status.success());
+    for (topic, expected) in [("rivers", "1:b\n4:committed\n6:c\n7:new\n"), ("profiles", "0:first\n1:second\n")] {
+        let output = world.feed(
+            &format!("consume {topic} --from-beginning --exit-at-end --read-committed --format %o:%v --idle-ms 30000"),
+            b"",
+        );
+        assert_eq!(String::from_utf8_lossy(&output.stdout), expected);
+    }
+    wait(&world, "the group's offset", || world.run("group describe readers --json").contains("\"lag\":6"));
+    drop(world);
+    std::fs::remove_dir_all(bucket).expect("the test owns the bucket");
+}

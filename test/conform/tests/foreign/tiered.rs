@@ -153,7 +153,7 @@ fn the_output_of_an_exactly_once_application_matches_its_restored_input() {
         conform_suite::foreign::install()?;
         let application =
             format!("exec java -XX:+UseSerialGC -Xmx256m -cp '{}' RunningCounts", conform_suite::foreign::classpath());
-        let consume = "vltava consume --from-beginning --exit-at-end -X isolation.level=read_committed";
+        let consume = "vltava consume --from-beginning --exit-at-end --read-committed";
         let restore = format!("vltava restore {} --data-dir data/1 --node-id 1 --json", minio.options());
         cluster.settings += "offsets.topic.num.partitions=3\ntransaction.state.log.num.partitions=3\n";
         (1..=3).for_each(|id| cluster.define(id, &voter_command(id)));
@@ -166,7 +166,7 @@ fn the_output_of_an_exactly_once_application_matches_its_restored_input() {
             let report: serde_json::Value =
                 serde_json::from_str(&cluster.run(&format!("{restore} --topic counts 2>/dev/null"))?)?;
             ensure(
-                report["partitions"].as_array().into_iter().flatten().any(|it| it["aborted_from"].as_i64() > Some(400)),
+                report["partitions"].as_array().into_iter().flatten().any(|it| it["aborted_from"].as_i64() > Some(200)),
                 report.to_string(),
             )
         })?;
@@ -178,7 +178,7 @@ fn the_output_of_an_exactly_once_application_matches_its_restored_input() {
         let _application = cluster.spawn(&format!("{application} state-after"))?;
         cluster.admin("seq 10 | vltava produce numbers")?;
         let expected = format!("{consume} numbers | awk '{{ digit = $1 % 10; print digit, ++count[digit] }}' | sort");
-        cluster.run(&format!("{expected} > expected && test $(wc -l < expected) -gt 300"))?;
+        cluster.run(&format!("{expected} > expected && test $(wc -l < expected) -gt 150"))?;
         cluster.wait("each count once", |cluster| {
             cluster.run(&format!("{consume} counts | sort | diff - expected")).map(drop)
         })

@@ -32,9 +32,15 @@ impl Rehearsal {
         Some(Rehearsal { bucket, restore, reports })
     }
 
-    fn damage(&self) -> Option<String> {
+    /// `counts_purges` includes the records that were deleted after the restore point and cannot return.
+    fn damage(&self, counts_purges: bool) -> Option<String> {
         let lasting = self.reports.iter().filter(|it| !it.topic.starts_with(FLEETING_PREFIX));
-        lasting.flat_map(|it| &it.damage).map(|it| &it.reason).chain(&self.restore.damaged_backups).next().cloned()
+        lasting
+            .flat_map(|it| &it.damage)
+            .map(|it| &it.reason)
+            .chain(&self.restore.damaged_backups)
+            .find(|it| counts_purges || !it.contains("deleted after the restore point"))
+            .cloned()
     }
 
     /// Returns the committed records of the transactions' topics. Whatever was damaged, every partition must be readable.
@@ -89,11 +95,10 @@ impl Cluster {
 
     fn rehearse_restore(&self, world: &Sim, ledger: Option<&SharedLedger>) {
         let Some(rehearsal) = Rehearsal::plan(world) else { return };
-        let (damage, numbers) = (rehearsal.damage(), rehearsal.apply(world));
         // DeleteRecords does not wait for a bucket that fails.
-        let is_purged = damage.as_ref().is_some_and(|it| it.contains("deleted after the restore point"));
+        let (damage, numbers) = (rehearsal.damage(false), rehearsal.apply(world));
         assert!(
-            damage.is_none() || is_purged || self.has(Part::ObjectDamage),
+            damage.is_none() || self.has(Part::ObjectDamage),
             "an intact bucket is reported as damaged: {damage:?}"
         );
         // The command refuses these without `--force`, or says that it is not consistent.
@@ -125,13 +130,16 @@ impl Cluster {
         let deadline = world.now().at.plus_ms(RECOVERY_MS);
         let problem = |world: &Sim| {
             let Some(rehearsal) = Rehearsal::plan(world) else { return Some("it has no backup".to_owned()) };
-            // A clock that was set back has left markers in the future.
+            // The restore point follows the slowest clock, so markers and deletions by the others can stay beyond it.
             let committed = ledger.filter(|_| !self.has(Part::ClockSteps)).map(|ledger| ledger.borrow().last.0.clone());
             let lacking = || {
                 committed?.difference(&rehearsal.apply(world)).next().map(|number| format!("it lacks record {number}"))
             };
             let is_incomplete = rehearsal.restore.complete_at().is_none();
-            rehearsal.damage().or(is_incomplete.then(|| "it has no restore point".to_owned())).or_else(lacking)
+            rehearsal
+                .damage(!self.has(Part::ClockSteps) && !self.has(Part::ClockDrift))
+                .or(is_incomplete.then(|| "it has no restore point".to_owned()))
+                .or_else(lacking)
         };
         while let Some(problem) = problem(world) {
             assert!(

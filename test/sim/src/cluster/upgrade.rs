@@ -63,7 +63,7 @@ fn run(seed: u64) {
     for process in [1, 2, 1] {
         let level = if cluster.scenario.rng.one_in(3) { old } else { NEW };
         cluster.install(world, process, level);
-        cluster.faults_for(world, 12_000);
+        cluster.faults_for(world, 12_000, None);
     }
     let mixed = progress.replace(Progress::default());
     assert!(!mixed.finalized, "finalized while a node was old");

@@ -45,6 +45,8 @@ pub struct Uploads {
     pub manifest: Manifest,
     /// Of the newest one: itself and its objects, including those in their grace period.
     pub keys: BTreeSet<String>,
+    /// The same of those since a restore.
+    restored_keys: BTreeSet<String>,
     pub records: BTreeMap<Offset, Uploaded>,
 }
 
@@ -199,6 +201,9 @@ impl FaultyBucket {
         let before = &uploads.manifest;
         let has_grown = manifest.next_offset() >= before.next_offset() && manifest.start >= before.start;
         assert!(has_grown || is_temporary(&manifest), "{key} goes back from {before:?} to {manifest:?}");
+        if !manifest.kept.is_empty() {
+            uploads.restored_keys.extend(live.iter().cloned());
+        }
         (uploads.manifest, uploads.keys) = (manifest, live);
     }
 }
@@ -212,7 +217,7 @@ impl Uploads {
     /// Whether a restore could not account for the object.
     pub fn keeps(&self, key: &str) -> bool {
         let id = key.rsplit(['/', '-']).next().and_then(|name| name.split_once('.')?.0.parse().ok());
-        id.is_some_and(|id| self.manifest.keeps(id))
+        id.is_some_and(|id| self.manifest.keeps(id)) && !self.restored_keys.contains(key)
     }
 
     fn add(&mut self, manifest: &Manifest, uploader_epoch: LeaderEpoch, index: &Index, batches: &[u8]) {

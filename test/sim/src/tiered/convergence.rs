@@ -3,13 +3,16 @@
 use super::bucket::partition_of;
 use super::{Audit, BACKED_UP, History, Limit, Scan, TIERED, entries};
 use broker::remote::Manifest;
+use broker::remote::cluster::created_at;
 use broker::restore::{Restore, Selection};
 use log::MemoryDisk;
 use std::collections::{BTreeMap, BTreeSet};
 use types::{Offset, TopicPartition};
 
-/// More than a controller keeps, because a late write is deleted only with the next backup, and the restore points.
-const BACKUPS_MAX: usize = 8 + 25;
+/// More than a controller keeps, because a late write is deleted only with the next backup.
+const BACKUPS_MAX: usize = 8;
+/// The longest grace period of a run.
+const GRACE_MS_MAX: i64 = 2000;
 
 impl History {
     /// Uploads have caught up, and no object leaks.
@@ -32,11 +35,15 @@ impl History {
             }
         }
         let (mut claimed, mut backups) = (BTreeSet::new(), 0);
-        for key in self.bucket.objects.objects().keys() {
+        let objects = self.bucket.objects.objects();
+        let newest = objects.keys().rfind(|key| key.contains("/metadata/")).map_or(0, |key| created_at(key).0);
+        let mut points = 0..25;
+        for key in objects.keys() {
             let is_needed = match partition_of(key) {
                 None => {
-                    backups += 1;
-                    key.ends_with(".metadata") && backups <= BACKUPS_MAX
+                    let is_point = newest - created_at(key).0 < GRACE_MS_MAX && points.next().is_some();
+                    backups += usize::from(!is_point);
+                    key.contains("/metadata/") && backups <= BACKUPS_MAX
                 }
                 // A restore keeps the objects of topics that its backup does not know.
                 Some(partition) if !self.live.contains_key(&partition) => self.has_lost_tail,

@@ -86,6 +86,9 @@ impl Replicas {
             );
         }
         let deleted = replica.delete_records(before);
+        if let (Some(remote), Ok(start)) = (&mut self.remote, &deleted) {
+            remote.manager.note_deletion(context.now, partition, *start);
+        }
         self.touch(partition);
         Some(deleted.map_or_else(failed, |log_start_offset| Outcome::Deleted { log_start_offset }))
     }

@@ -66,6 +66,10 @@ impl Repairs {
         Some((repair.plan.survey.as_ref()?, repair.committed_offset))
     }
 
+    pub fn is_start_in_doubt(&self, partition: TopicPartition) -> bool {
+        self.all.get(&partition).is_some_and(|repair| matches!(repair.plan.origin, Origin::UnconfirmedStart(_)))
+    }
+
     /// See [`Plan::needs_new_epoch`].
     pub fn needs_new_epoch(&self, partition: TopicPartition, state: &Partition) -> bool {
         self.all.get(&partition).is_some_and(|repair| repair.plan.needs_new_epoch(state))

@@ -76,12 +76,18 @@ struct Peer {
     start_offset: Offset,
     /// It has records of the hole, although they do not fit.
     has_records: bool,
+    /// It has the batch that follows the hole.
+    has_anchor: bool,
 }
 
 impl Peer {
     fn of(response: &PeerResponse) -> Option<Peer> {
         let PeerResponse::Read(salvaged) = response else { return None };
-        Some(Peer { start_offset: salvaged.start_offset, has_records: !salvaged.records.is_empty() })
+        Some(Peer {
+            start_offset: salvaged.start_offset,
+            has_records: !salvaged.records.is_empty(),
+            has_anchor: salvaged.anchor.is_some(),
+        })
     }
 }
 
@@ -319,7 +325,12 @@ impl Round {
                 Some(if is_unsynced && !peer.has_records { wanted.offsets.end } else { peer.start_offset })
             };
             // Without a leader, only the first records can pass for deleted, and only if every replica has deleted them.
-            let agreed = || state.copies().filter(|node| *node != me).map(start_of).min().flatten();
+            // One that has nothing up to there cannot tell.
+            let abstains = |node| {
+                self.response_of(node).is_some_and(|it| !it.has_records && !it.has_anchor)
+                    && start_of(node) < Some(wanted.offsets.end)
+            };
+            let agreed = || state.copies().filter(|node| *node != me && !abstains(*node)).map(start_of).min().flatten();
             let is_first = survey.is_lost_head(&wanted);
             let start =
                 state.leader.map_or_else(|| agreed().filter(|_| is_first).min(Some(wanted.offsets.end)), start_of);

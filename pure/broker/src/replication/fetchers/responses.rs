@@ -139,11 +139,14 @@ impl Replication {
             },
         );
         part.caught_up = replica.log().is_some_and(|log| log.end_offset() >= high_watermark);
+        // Deleted records would return if this replica crashed before a checkpoint and then became the leader.
+        let raised =
+            start_before.zip(replica.log().map(log::Log::start_offset)).filter(|(before, after)| before != after);
+        raised.into_iter().for_each(|(before, _)| replica.await_start_checkpoint(before));
         // Kafka answers DeleteRecords only once its followers have reported their new log start offset.
         let has_moved = replica.fetch_position() != Some(requested);
-        if replica.log().map(log::Log::start_offset) != start_before {
-            // Otherwise deleted records would return if this replica crashed and then became the leader.
-            replicas.checkpoint_soon(context);
+        if let Some((_, start)) = raised {
+            replicas.await_start_checkpoint(partition, start);
         }
         match appended {
             Ok(bytes) => {

@@ -164,3 +164,60 @@ fn records_that_a_consumer_purged_after_the_restore_point_return() {
     restore_at(&mut queue, None).reboot();
     assert_eq!(queue.consume(), [3, 4]);
 }
+
+/// A confirmed restore has left out offsets 3 to 8, and offset 3 has a new record, whose timestamp is returned.
+fn with_abandoned_history() -> (crate::brokers::Brokers, i64) {
+    let mut brokers = start(FREQUENT_UPLOADS, &[]);
+    let key = brokers.offload(3).bucket.keys(".metadata").pop().unwrap();
+    let (point, backup) = (plan_at(&brokers, None).0.backed_up_at, brokers.bucket.memory.objects()[&key].clone());
+    brokers.offload(6).bucket.memory.objects().insert(key, backup);
+    restore_at(&mut brokers, Some(point)).reboot();
+    let written = confirm(&mut brokers).write(1)[0];
+    brokers.offload(0);
+    (brokers, written)
+}
+
+#[test]
+fn an_abandoned_manifest_never_stands_in_for_a_missing_one() {
+    let (mut brokers, written) = with_abandoned_history();
+    let (manifests, data) = (brokers.objects(".manifest"), brokers.objects(".log"));
+    let [_, newest] = &manifests[..] else { panic!("{manifests:?}") };
+    brokers.bucket.memory.objects().remove(newest);
+    brokers.reboot();
+    assert!(brokers.warning("remote_object_damaged").contains("has no manifest") && damage(&brokers).contains(newest));
+    assert_eq!(brokers.objects(".log"), data);
+    restore_at(&mut brokers, None).reboot();
+    assert_eq!((brokers.consume(), headers(&brokers.fetch_at(3))[0].max_timestamp.0), (vec![0, 1, 2, 3], written));
+}
+
+#[test]
+fn a_point_from_before_a_confirmed_restore_is_refused() {
+    let (mut brokers, _) = with_abandoned_history();
+    let key = brokers.bucket.keys(".metadata").pop().unwrap();
+    let (point, backup) = (plan_at(&brokers, None).0.backed_up_at, brokers.bucket.memory.objects()[&key].clone());
+    restore_at(&mut brokers, None).reboot();
+    confirm(&mut brokers).bucket.memory.objects().insert(key, backup);
+    assert!(plan_at(&brokers, Some(point)).1[0].damage[0].reason.contains("a later restore"));
+}
+
+#[test]
+fn only_what_a_forced_restore_has_left_out_stays_until_a_purge() {
+    let mut brokers = start(SETTINGS, &[]);
+    let index = brokers.offload(20).objects(".index").remove(1);
+    brokers.bucket.memory.objects().remove(&index);
+    restore_at(&mut brokers, None).reboot();
+    delete_records(confirm(&mut brokers), "t", 20);
+    assert_eq!(brokers.offload(0).objects(".log"), [index.replace(".index", ".0.log")]);
+    let (restore, _) = plan_at(&brokers, None);
+    let topic = &restore.stored_topics().unwrap()[0];
+    assert_eq!(
+        (restore.purge(topic), restore.purge(topic), brokers.objects(".log")),
+        (Ok(true), Ok(false), Vec::new())
+    );
+}
+
+#[test]
+fn the_report_names_the_topics_that_are_not_uploaded() {
+    let mut brokers = start(SETTINGS, &[TIERED, ("remote.log.copy.disable", "true")]);
+    assert!(plan_at(brokers.offload(1), None).0.notes[0].ends_with("their parts of transactions: t"));
+}

@@ -55,7 +55,10 @@ fn records_of_a_mistaken_retention_return_around_those_that_were_never_uploaded(
     assert_eq!(brokers.offload(2).offload(0).offset(EARLIEST), 7);
     brokers.try_alter(Topic, "t", &[("retention.ms", "-1")]).unwrap();
     brokers.offload(0).offload(0).bucket.set_down(false);
-    undelete(brokers.offload(1).offload(0).delete_topic().offload(0), true);
+    let (restore, _) = plan_at(brokers.offload(1).offload(0), None);
+    let gaps = restore.stored_partitions(&restore.stored_topics().unwrap()[0]).unwrap()[0].never_uploaded();
+    assert_eq!(Vec::from_iter(gaps.iter().map(|gap| (gap.start.0, gap.end.0))), [(5, 7)]);
+    undelete(brokers.delete_topic().offload(0), true);
     brokers.reboot();
     assert_eq!(brokers.consume(), [0, 1, 2, 3, 4, 7]);
 }
@@ -67,7 +70,7 @@ fn objects_go_when_the_grace_period_ends_or_with_a_purge() {
         let end_grace = |brokers: &mut Brokers| {
             let (restore, _) = plan_at(brokers, None);
             match purges {
-                true => restore.purge(&restore.stored_topics().unwrap()[0]).unwrap(),
+                true => assert!(restore.purge(&restore.stored_topics().unwrap()[0]).unwrap()),
                 false => brokers.clock_step_ms += 86_400_000,
             }
             brokers.sleep_ms(700_000);
@@ -104,8 +107,9 @@ fn an_upgraded_cluster_has_no_grace_period_until_it_is_set() {
 #[test]
 fn delete_records_uploads_its_records_first() {
     let mut brokers = start(&[], &[]);
-    brokers.offload(0).write(1);
+    brokers.offload(0).offload(0).write(1);
     delete_records(&mut brokers, "t", -1);
+    assert!(plan_at(&brokers, None).1[0].deleted_at().is_some());
     undelete(brokers.offload(0).offload(0).delete_topic().offload(0).offload(0), true);
     assert_eq!(brokers.consume(), [0]);
 }

@@ -404,3 +404,66 @@ fn the_first_commit_of_an_epoch_is_checkpointed_at_once() {
         assert!(checkpoint.ends_with(b"t 0 2\n"), "{}", String::from_utf8_lossy(&checkpoint));
     }
 }
+
+/// Removes the batches from `offset` on, without a trace.
+fn cut(cluster: &Cluster, node: i32, offset: i64) {
+    let (path, position) = cluster.locate(node, offset);
+    cluster.disk(node).open(&path, Open::Write).and_then(|file| file.truncate(position)).expect("the disk works");
+}
+
+#[test]
+fn the_longest_log_wins_and_adopts_a_deletion_that_it_missed() {
+    use crate::remote_storage::fixture::{EARLIEST, LATEST, list_request};
+    for has_elr in [true, false] {
+        let mut cluster = Cluster::empty(has_elr, &[("min.insync.replicas", "1")]);
+        cluster.write(6);
+        let (leader, followers) = (cluster.leader(), cluster.followers());
+        followers.into_iter().for_each(|node| cluster.kill(node));
+        let partitions = vec![wire::delete_records_request::DeleteRecordsPartition { offset: 2, ..Default::default() }];
+        let topics = vec![wire::delete_records_request::DeleteRecordsTopic {
+            name: "t".into(),
+            partitions,
+            ..Default::default()
+        }];
+        cluster.exchange(leader, 2, &wire::DeleteRecordsRequest { topics, timeout_ms: 100, ..Default::default() });
+        cluster.kill(leader);
+        cut(&cluster, leader, 4);
+        cluster.start_all(&[leader, followers[0], followers[1]]);
+        let leader = cluster.leader();
+        assert_eq!(
+            [EARLIEST, LATEST].map(|at| cluster.exchange(leader, 11, &list_request(at)).topics[0].partitions[0].offset),
+            [2, 6],
+            "{:#?}",
+            cluster.lines
+        );
+    }
+}
+
+#[test]
+fn a_stale_replica_does_not_confirm_a_shortened_log() {
+    let mut cluster = Cluster::empty(true, &[("min.insync.replicas", "2"), ("log.flush.interval.messages", "1")]);
+    cluster.write(3);
+    let (leader, [damaged, stale]) = (cluster.leader(), cluster.followers());
+    cluster.stop(stale);
+    cluster.kill(stale);
+    cluster.sleep_ms(3000);
+    cluster.write(6);
+    cluster.kill_all();
+    cut(&cluster, leader, 3);
+    cluster.flip(damaged, 6, 100);
+    let kept = cluster.log(damaged);
+    cluster.start_all(&[stale, damaged, leader]);
+    cluster.sleep_ms(40_000);
+    assert!(cluster.leader() == -1 && cluster.log(damaged) == kept, "{:#?}", cluster.lines);
+}
+
+#[test]
+fn a_deleted_file_does_not_explain_a_missing_first_segment() {
+    let mut cluster = Cluster::start(true, &[]);
+    let [victim, _] = cluster.followers();
+    cluster.kill(victim);
+    [0, 10].into_iter().for_each(|base| cluster.remove_segment(victim, base));
+    cluster.disk(victim).write_small(&format!("t-0/{:020}.log.deleted", 0), &[], true).expect("the disk works");
+    cluster.start_all(&[victim]);
+    cluster.assert_whole();
+}

@@ -48,7 +48,9 @@ impl Deleted {
                 TopicState::Unknown => ("unknown", None),
             };
             let offsets: i64 = partitions.iter().map(|it| it.offsets.end.minus(it.offsets.start)).sum();
-            let removed: i64 = partitions.iter().map(|it| it.offsets.start.minus(it.first_offset)).sum();
+            let lost: i64 =
+                partitions.iter().flat_map(StoredPartition::never_uploaded).map(|gap| gap.end.minus(gap.start)).sum();
+            let removed = partitions.iter().map(|it| it.offsets.start.minus(it.first_offset)).sum::<i64>() - lost;
             table.row(json!([
                 topic.name.as_str(),
                 topic.id.to_string(),
@@ -73,19 +75,31 @@ impl Purge {
         let (verb, mut entries, mut text) =
             (if self.mode.dry_run { "would purge" } else { "purged" }, Vec::new(), String::new());
         for topic in find(&plan, &self.topic)? {
-            if !self.mode.dry_run {
-                plan.purge(&topic).map_err(CliError::failed)?;
+            if !self.mode.dry_run && !plan.purge(&topic).map_err(CliError::failed)? {
+                continue;
             }
             let (name, id, is_live) = (printable(&topic.name), topic.id.to_string(), topic.state == TopicState::Live);
             text += &match is_live {
                 false => format!("{verb} topic {name} ({id})\n"),
                 true => format!(
-                    "{verb} only the removed segments of topic {name} ({id}), which exists in the metadata backup of {}\n",
-                    time(plan.backed_up_at)
+                    "{verb} only the removed segments of topic {name} ({id}), which exists in the metadata backup of {}. The bucket \
+                     still has {} of its offsets; a deletion takes up to 30 s to arrive\n",
+                    time(plan.backed_up_at),
+                    plan.stored_partitions(&topic)
+                        .map_err(CliError::failed)?
+                        .iter()
+                        .map(|it| it.offsets.end.minus(it.first_offset))
+                        .sum::<i64>()
                 ),
             };
             entries
                 .push(json!({ "topic": topic.name.as_str(), "id": id, "live": is_live, "dry_run": self.mode.dry_run }));
+        }
+        if entries.is_empty() {
+            return Err(CliError::failed(format!(
+                "nothing was erased: in the bucket, topic `{}` exists and has no removed segments. A deletion takes up to 30 s to arrive",
+                self.topic
+            )));
         }
         write_out(if self.json { format!("{}\n", Value::from(entries)) } else { text })
     }

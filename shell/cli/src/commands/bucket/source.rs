@@ -45,7 +45,7 @@ impl Source {
             topics: topics.iter().cloned().collect(),
             ..Selection::default()
         };
-        let options = restore::Options { depth, ..Default::default() };
+        let options = restore::Options { depth, is_consistent: true, ..Default::default() };
         restore::open(&self.config(Options::default())?, selection, options).map_err(CliError::failed)
     }
 }

@@ -97,6 +97,15 @@ impl Request {
             _ => session.context(format!("creating topic `{name}`"))(error),
         };
         session.client.try_create_topic(new.clone(), true).await.map_err(refused)?;
+        for it in partitions.iter().filter(|_| with_removed) {
+            for Range { start, end } in it.never_uploaded() {
+                eprintln!(
+                    "note: offsets {start} to {} of partition {} were removed before their upload",
+                    end.plus(-1),
+                    it.partition.partition
+                );
+            }
+        }
         if self.mode.dry_run {
             let planned = |it: &StoredPartition| {
                 (if with_removed { it.first_offset } else { it.offsets.start }..it.offsets.end, it.damage.clone())

@@ -41,6 +41,13 @@ impl Verify {
                 json!({ "topic": topic, "partition": index, "start": start, "end": end, "reason": damage.reason }),
             );
         }
+        for it in reports.iter().filter(|it| it.may_lack_compacted_values()) {
+            let reason =
+                "it was compacted after the restore point, which an open transaction or a failing partition holds back";
+            lines.push(format!("{}-{}: {reason}", it.topic, it.partition.partition));
+            entries
+                .push(json!({ "topic": it.topic.as_str(), "partition": it.partition.partition.0, "reason": reason }));
+        }
         let (bytes, damaged, complete_at) =
             (reports.iter().map(|it| it.bytes).sum::<u64>(), lines.len(), plan.complete_at().map(time));
         lines.push(format!(
@@ -63,7 +70,7 @@ impl Verify {
         match damaged {
             0 => Ok(()),
             _ => Err(CliError::failed(
-                "objects are missing or corrupt; see \"Repair the bucket\" in docs/tiered-storage.md",
+                "the bucket cannot restore everything; see \"Repair the bucket\" in docs/tiered-storage.md",
             )),
         }
     }
