@@ -167,8 +167,8 @@ impl<D: Disk> Log<D> {
     /// Removes batches that were written but could not be indexed. Without its entry in the transaction index,
     /// consumers would treat an aborted transaction as committed.
     pub(crate) fn roll_back_append(&mut self, now: Now, end: Offset, error: Error) -> Error {
-        if end <= self.segments[0].base {
-            // Nothing would be left to rebuild the producer state from.
+        if end <= self.segments[0].base && !self.follows() {
+            // Nothing would be left to rebuild the producer state from. A follower is then like one that has just started.
             return if let Error::Full(error) = error { Error::Failed(error) } else { error };
         }
         let before = std::mem::take(&mut self.producers);

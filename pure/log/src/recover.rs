@@ -80,6 +80,10 @@ impl<D: Disk> Recovery<D> {
         if self.is_created(&contents)? {
             log.durability.directory_created();
         }
+        if evidence.refuses_loss && std::mem::take(&mut contents.accepts_loss) {
+            self.disk.remove(&log.path_of(names::ACCEPT_LOSS))?;
+            report.notes.push(format!("removed {}, because other replicas can repair this one", names::ACCEPT_LOSS));
+        }
         let audit = Audit::begin(&self, evidence, &contents)?;
         leftovers::remove_remains(dir, &contents, &mut report.notes)?;
         log.load_quarantine(&contents.quarantined)?;

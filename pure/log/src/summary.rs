@@ -124,6 +124,8 @@ pub struct Evidence {
     /// Set if the log can be repaired. Recovery then changes nothing that would hide a loss, and requires the records below
     /// this offset.
     pub committed_offset: Option<Offset>,
+    /// Only an election gives up records, because other replicas may have them. `vltava_accept_loss` has no effect.
+    pub refuses_loss: bool,
 }
 
 /// A digest of the base offsets and sizes of segments. Empty ones do not count, because they may have no file.

@@ -157,7 +157,10 @@ impl<D: Disk> Manager<D> {
     /// Uploads a leader's records below `end` at once, if their objects would outlive a deletion. Returns whether that is pending.
     pub fn upload_before_deletion(&mut self, now: Now, partition: TopicPartition, log: &Log<D>, end: Offset) -> bool {
         let tuning = &self.shared.tuning;
-        let is_wanted = log.config().remote.uploads && !tuning.is_read_only && tuning.grace_ms_of(log) > 0;
+        let writer = self.partitions.get(&partition).and_then(|state| state.writer.as_ref());
+        let grace_ms =
+            writer.map_or_else(|| tuning.grace_ms_of(log, &Default::default()), |it| it.grace_ms(tuning, log));
+        let is_wanted = log.config().remote.uploads && !tuning.is_read_only && grace_ms > 0;
         let uploaded = self.status(partition).map_or(Offset::ZERO, |status| status.end).max(log.start_offset());
         if !is_wanted || end <= uploaded || self.is_failing(partition) {
             return false;

@@ -1,5 +1,6 @@
 //! What the shards of a broker share: the bucket, its rate limits and the size of the cache.
 
+use crate::Manifest;
 use crate::{Bucket, cluster};
 use log::{Disk, Log};
 use std::sync::Arc;
@@ -97,8 +98,8 @@ impl Tuning {
         self.upload_interval_ms.saturating_mul(2).saturating_add(self.backup_interval_ms().saturating_mul(4))
     }
 
-    pub(crate) fn grace_ms_of<D: Disk>(&self, log: &Log<D>) -> u64 {
-        self.grace_ms.max(if is_purged_by_consumer(log) { self.restore_lag_ms() } else { 0 })
+    pub(crate) fn grace_ms_of<D: Disk>(&self, log: &Log<D>, manifest: &Manifest) -> u64 {
+        self.grace_ms.max(if is_purged_by_consumer(log, manifest) { self.restore_lag_ms() } else { 0 })
     }
 
     /// How often leaders report their uploads, and the controller may write a backup.
@@ -110,12 +111,14 @@ impl Tuning {
 
 /// As a repartition topic of Kafka Streams. If a restore aborts the transactions that consumed its records, it needs them again.
 /// The share coordinator likewise deletes state whose replacement may not be uploaded yet.
-pub(crate) fn is_purged_by_consumer<D: Disk>(log: &Log<D>) -> bool {
+pub(crate) fn is_purged_by_consumer<D: Disk>(log: &Log<D>, manifest: &Manifest) -> bool {
+    // A new replica of an emptied log knows no producers.
+    let has_transactions = || !manifest.purges.is_empty() || log.has_transactions();
     let config = log.config();
     !config.cleanup.compact
         && config.retention_ms.is_none()
         && config.retention_bytes.is_none()
-        && (log.has_transactions() || log.identity().folder.starts_with("__share_group_state-"))
+        && (has_transactions() || log.identity().folder.starts_with("__share_group_state-"))
 }
 
 /// Admits a transfer once the previous one has been paid for at the current rate.

@@ -101,9 +101,8 @@ impl<D: Disk> Replica<D> {
     /// checkpoint of those tells this log from a damaged one or an older copy.
     pub fn take_new_evidence(&mut self) -> bool {
         let Some(log) = self.log() else { return false };
-        let epoch_start =
-            log.epochs().iter().skip(1).map(|(_, start)| *start).rfind(|start| *start < self.high_watermark);
-        let evidence = [epoch_start.unwrap_or(self.evidence[0]), log.purged_offset(), log.start_offset()];
+        let first_commit = log.epochs().iter().map(|(_, start)| start.next()).rfind(|end| *end <= self.high_watermark);
+        let evidence = [first_commit.unwrap_or(self.evidence[0]), log.purged_offset(), log.start_offset()];
         std::mem::replace(&mut self.evidence, evidence) != evidence
     }
 
@@ -117,6 +116,11 @@ impl<D: Disk> Replica<D> {
     /// Keeps reporting `previous` as the log start offset, because the leader confirms DeleteRecords by those reports.
     pub fn await_start_checkpoint(&mut self, previous: Offset) {
         self.checkpointed_start.get_or_insert(previous);
+    }
+
+    #[must_use]
+    pub fn awaits_start_checkpoint(&self) -> bool {
+        self.checkpointed_start.is_some()
     }
 
     /// A checkpoint has this log start offset. Returns a later one that still needs its own.

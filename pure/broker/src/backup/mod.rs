@@ -1,6 +1,7 @@
 //! Schedules the active controller's work in the bucket: backups of the metadata, and the deletion of deleted topics' objects.
 
 mod admission;
+mod clocks;
 mod uploads;
 
 use crate::context::{Context, Deadline};

@@ -1,16 +1,16 @@
 //! Collects the leaders' reports on the active controller, and derives the inventory of the next backup.
 
+use super::clocks::Clocks;
 use crate::interface::backup::UploadReport;
 use metadata::Image;
 use remote::{Inventory, Uploaded};
 use std::collections::BTreeMap;
-use types::{Instant, NodeId, Now, PartitionIndex, Timestamp, TopicPartition};
+use types::{Instant, Now, PartitionIndex, Timestamp, TopicPartition};
 
 #[derive(Default)]
 pub(super) struct Uploads {
     partitions: BTreeMap<TopicPartition, Entry>,
-    /// Each broker's wall clock, and when that reading arrived.
-    clocks: BTreeMap<NodeId, Now>,
+    clocks: Clocks,
     /// A partition without an entry was created after this.
     reviewed_at: Option<Now>,
     /// The inventory differs from the last backup's.
@@ -62,7 +62,7 @@ impl Uploads {
     /// Whether `inventory`, which visits every partition, may have another result by now.
     pub fn needs_review(&self, now: Instant, interval_ms: u64) -> bool {
         self.reviewed_at
-            .is_none_or(|last| now.ms_since(last.at) >= interval_ms || self.clocks.values().any(|it| it.at >= last.at))
+            .is_none_or(|last| now.ms_since(last.at) >= interval_ms || self.clocks.has_reading_since(last.at))
     }
 
     /// Any broker may have decided a transaction, so `complete_at` is by the slowest clock.
@@ -81,17 +81,8 @@ impl Uploads {
             Completion::Until(until) => Some(Now { at: oldest.at.min(until.at), wall: oldest.wall.min(until.wall) }),
             Completion::Exempt => Some(oldest),
         });
-        self.clocks.retain(|id, _| image.broker(*id).is_some());
-        let by_slowest_clock = |oldest: Now| {
-            let reading = |clock: &Now| {
-                clock
-                    .wall
-                    .0
-                    .saturating_sub_unsigned(clock.at.ms_since(oldest.at))
-                    .saturating_add_unsigned(oldest.at.ms_since(clock.at))
-            };
-            Timestamp(self.clocks.values().map(reading).fold(oldest.wall.0, i64::min).saturating_sub(1))
-        };
+        self.clocks.retain(|id| image.broker(id).is_some());
+        let by_slowest_clock = |oldest: Now| Timestamp(self.clocks.slowest_at(oldest).0.saturating_sub(1));
         let partitions = self.partitions.iter().filter_map(|(partition, entry)| Some((*partition, entry.uploaded?)));
         Inventory { partitions: partitions.collect(), complete_at: oldest.map(by_slowest_clock) }
     }

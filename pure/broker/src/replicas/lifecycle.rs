@@ -199,7 +199,11 @@ impl Replicas {
         };
         let is_current = replica_dirs::parse_future(name).is_none();
         let is_repairable = is_current && !last_run.is_takeover && context.compares_logs(row.partition);
+        let directory = context.image.partition(row.partition).and_then(|it| it.directory(context.node.id));
         let evidence = Evidence {
+            refuses_loss: is_repairable
+                && context.image.metadata_version() >= metadata::MetadataVersion::DIRECTORIES
+                && directory != Some(metadata::GIVEN_UP),
             committed_offset: is_repairable.then(|| committed_offset(row, trust)),
             is_takeover: last_run.is_takeover,
             // It was created after the last checkpoint, when it would have been empty.

@@ -9,26 +9,34 @@ use std::sync::Arc;
 use types::{Text, TopicId};
 
 /// The configurations of topics that have partitions here, each shared by its logs.
-#[derive(Default)]
-pub(super) struct Configs(BTreeMap<TopicId, Arc<log::Config>>);
+pub(super) struct Configs {
+    by_topic: BTreeMap<TopicId, Arc<log::Config>>,
+    has_bucket: bool,
+}
 
 impl Configs {
+    pub fn new(has_bucket: bool) -> Configs {
+        Configs { by_topic: BTreeMap::new(), has_bucket }
+    }
+
     pub fn get(&mut self, context: &Context, id: TopicId, name: &Text) -> Arc<log::Config> {
         let derive = || {
             let none = Overrides::new();
             let set = context.image.overrides(&Resource::topic(name.clone())).unwrap_or(&none);
             let topic = TopicConfig::effective(&context.settings.values, set);
-            Arc::new(log::Config { remote: remote_config(name, &topic), ..log_config(&topic, &context.settings) })
+            let mut remote = remote_config(name, &topic);
+            remote.uploads &= self.has_bucket;
+            Arc::new(log::Config { remote, ..log_config(&topic, &context.settings) })
         };
-        self.0.entry(id).or_insert_with(derive).clone()
+        self.by_topic.entry(id).or_insert_with(derive).clone()
     }
 
     pub fn forget(&mut self, id: TopicId) {
-        self.0.remove(&id);
+        self.by_topic.remove(&id);
     }
 
     pub fn topics(&self) -> Vec<TopicId> {
-        self.0.keys().copied().collect()
+        self.by_topic.keys().copied().collect()
     }
 }
 

@@ -126,7 +126,7 @@ impl Replicas {
             repairs: Repairs::default(),
             space: DiskSpace::default(),
             strays: Strays::default(),
-            configs: Configs::default(),
+            configs: Configs::new(storage.is_some()),
             unapplied: Unapplied::default(),
             work: Work::default(),
             verifications: TxnVerifications::default(),

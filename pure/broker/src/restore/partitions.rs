@@ -66,6 +66,7 @@ impl Restore {
             expected: self.inventory.partitions.get(&partition).copied(),
             rolls_back_after: self.rolls_back_after(),
             restored_offset: self.image.restored_offset(),
+            is_chosen: self.options.point.is_some(),
             is_exact: self.is_earlier_point,
             superseded_at: Some(super::lineage_end(self.image.offset).unsigned_abs()),
         }

@@ -295,6 +295,10 @@ impl<D: Disk> Log<D> {
         self.gate.peers.has_other_leader = follows;
     }
 
+    pub(crate) fn follows(&self) -> bool {
+        self.gate.peers.has_other_leader
+    }
+
     /// While set, compaction keeps all tombstones and transaction markers.
     pub fn set_replicas_behind(&mut self, is_any_behind: bool) {
         self.gate.peers.is_any_behind = is_any_behind;

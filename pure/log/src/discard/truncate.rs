@@ -7,7 +7,7 @@ use crate::segment::{PartitionDir, log_path};
 use crate::{Disk, DiskFile, Error, Log, Open, names};
 use types::{Now, Offset};
 
-/// The most that a truncation copies into quarantine, because it runs on the shard's thread.
+/// The most that a truncation of uncommitted records copies into quarantine, because it runs on the shard's thread.
 const COPIED_BYTES_MAX: u32 = 16 << 20;
 
 impl<D: Disk> Log<D> {
@@ -134,7 +134,8 @@ impl<D: Disk> Log<D> {
     /// Quarantines the first batches of the active segment from `position` on, which begin at `from`.
     fn quarantine_active(&mut self, position: u32, from: Offset, permit: &Permit) -> Result<(), Error> {
         let (file, bytes) = (self.file(self.segments.len() - 1)?, self.active_ref().bytes);
-        let copied_to = bytes.min(position.saturating_add(COPIED_BYTES_MAX));
+        let copied_to =
+            if from < self.high_watermark { bytes } else { bytes.min(position.saturating_add(COPIED_BYTES_MAX)) };
         if let Some(mut line) = self.quarantine_tail(&file, position..copied_to, from, permit)? {
             if copied_to < bytes {
                 line += &format!("; its last {} bytes exceed the limit of a copy and are lost", bytes - copied_to);

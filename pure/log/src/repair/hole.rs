@@ -1,6 +1,6 @@
 //! A damaged or missing part of a segment, and which records of another replica may fill it.
 
-use super::Salvaged;
+use super::{Salvaged, Survey};
 use bytes::Bytes;
 use record::{Batches, Header};
 use std::ops::Range;
@@ -45,21 +45,21 @@ pub struct Patch {
 }
 
 impl Hole {
-    /// `start` is the log start offset, and `compacted_to` the end of the last records that compaction may have removed.
-    ///
     /// Replicas compact independently. Another's version of a range could bring back a key whose tombstone this log has
     /// removed, or lack a tombstone that this log needs. So it must have the size of the damaged bytes, or neither it nor
     /// anything behind it may be compacted.
-    pub fn accept(&self, salvaged: &Salvaged, start: Offset, compacted_to: Offset) -> Option<Patch> {
-        let anchor = self.anchor?;
+    pub fn accept(&self, salvaged: &Salvaged, survey: &Survey) -> Option<Patch> {
+        let (anchor, &Survey { start, compacted_to, .. }) = (self.anchor?, survey);
+        let is_stored = |it: Anchor| survey.stored_epochs.at(it.offset) == Some(it.epoch);
         let is_anchored = salvaged.anchor == Some(anchor);
         let may_differ = salvaged.anchor.is_none() || compacted_to > Offset::ZERO;
         let (mut after, mut is_complete) = (self.offsets.start, true);
         for batch in Batches::new(&salvaged.records) {
             let (header, batch) = batch.ok()?;
-            // Without the anchor, only the same leader's batches are known to belong to this history.
-            let is_ours =
-                is_anchored && header.leader_epoch <= anchor.epoch || may_differ && header.leader_epoch == anchor.epoch;
+            // Without the anchor, a batch belongs to this history only if this log had that offset from the same leader.
+            let has_same_leader =
+                header.leader_epoch == anchor.epoch || is_stored(anchor) && is_stored(Anchor::of(&header));
+            let is_ours = is_anchored && header.leader_epoch <= anchor.epoch || may_differ && has_same_leader;
             let fits = header.base_offset >= after && header.next_offset() <= self.offsets.end;
             if !is_ours || !fits || !record::crc_matches(batch) {
                 return None;

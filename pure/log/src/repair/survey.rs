@@ -30,6 +30,8 @@ pub struct Survey {
     /// The offset after the last records that compaction may have removed.
     pub(super) compacted_to: Offset,
     epochs: Epochs,
+    /// From the leader epoch checkpoint.
+    pub(super) stored_epochs: Epochs,
     /// The directory belongs to another topic or partition, so none of its records counts.
     pub(super) is_foreign: bool,
     /// It had a hole or a damaged tail when it was taken.
@@ -53,17 +55,8 @@ impl Survey {
             Err(Error::Corrupt { .. }) => return Ok(Survey { is_foreign: true, ..survey }),
             checked => drop(checked?),
         }
-        let stored_epochs = recovery.load_epochs(&contents)?.unwrap_or_default();
-        Surveyor {
-            recovery,
-            evidence,
-            contents: &contents,
-            stored_epochs,
-            has_own_batch: false,
-            survey: &mut survey,
-            notes,
-        }
-        .run()?;
+        survey.stored_epochs = recovery.load_epochs(&contents)?.unwrap_or_default();
+        Surveyor { recovery, evidence, contents: &contents, has_own_batch: false, survey: &mut survey, notes }.run()?;
         if survey.is_foreign {
             return Ok(Survey { start, end: start, required_end, is_foreign: true, ..Survey::default() });
         }
@@ -143,7 +136,7 @@ impl Survey {
     /// Verifies another replica's response to `hole_after`.
     #[must_use]
     pub fn accept(&self, wanted: &Wanted, salvaged: &Salvaged) -> Option<Patch> {
-        self.holes.iter().find(|hole| hole.offsets == wanted.offsets)?.accept(salvaged, self.start, self.compacted_to)
+        self.holes.iter().find(|hole| hole.offsets == wanted.offsets)?.accept(salvaged, self)
     }
 
     /// The request that shows whether the leader can continue this log. `None` if compaction rules that out.
@@ -189,7 +182,6 @@ struct Surveyor<'a, D: Disk> {
     recovery: &'a Recovery<D>,
     evidence: Evidence,
     contents: &'a Contents,
-    stored_epochs: Epochs,
     has_own_batch: bool,
     survey: &'a mut Survey,
     notes: &'a mut Vec<String>,
@@ -226,7 +218,7 @@ impl<D: Disk> Surveyor<'_, D> {
         let final_end = self.evidence.summary.filter(is_current).map(|summary| summary.end);
         let limit = next.or(final_end).unwrap_or(reach(base));
         let is_unbounded = next.or(final_end).is_none();
-        let epochs = self.stored_epochs.clone();
+        let epochs = self.survey.stored_epochs.clone();
         let mut walk = Walk::new((&file, length), limit, &epochs, Place::start_of(base));
         let mut after = base;
         while let Some(part) = walk.next() {

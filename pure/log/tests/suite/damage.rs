@@ -44,7 +44,7 @@ impl Checkpoint {
             recovery_point: log.synced_offset(),
             start_offset: log.start_offset(),
             cleaned_to: log.cleaned_synced(),
-            evidence: Evidence { is_takeover: false, summary, is_final, is_only_replica: true, committed_offset: None },
+            evidence: Evidence { summary, is_final, is_only_replica: true, ..Evidence::default() },
         }
     }
 

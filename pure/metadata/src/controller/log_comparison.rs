@@ -96,7 +96,7 @@ impl<'a> Comparison<'a> {
             Some(_) => Verdict::Delay(waits_for(&unknown)),
             None if !unknown.is_empty() => Verdict::Wait(waits_for(&unknown)),
             None if let Some(node) = self.unmounted() => Verdict::Wait(format!(
-                "broker {node} had the last complete replica, in a log directory that is now empty and may not be mounted"
+                "broker {node} had a complete replica, in a log directory that is now empty and may not be mounted"
             )),
             None if self.reported.iter().all(is_replaced) => {
                 Verdict::Wait("all its replicas have lost their disks".to_owned())
@@ -135,11 +135,14 @@ impl<'a> Comparison<'a> {
         (!self.silent.is_empty() || self.reported.iter().any(is_surveying)) && waited_ms < LOADING_WAIT_MS
     }
 
-    /// The only replica that was complete, if its disk may return.
+    /// A replica that was complete, if its disk may return. Only a single broker that is entirely empty passes for a replacement:
+    /// several are more likely to share a wrong mount.
     fn unmounted(&self) -> Option<NodeId> {
-        let mut former = self.reported.iter().filter(|it| self.partition.last_known_elr.contains(&it.node));
-        let missing = former.clone().find(|it| it.log.condition == LogCondition::Missing)?;
-        former.all(|it| !it.log.is_trusted()).then_some(missing.node)
+        let empty = || self.reported.iter().filter(|it| it.log.is_new());
+        // Nothing was written since the restore or the unclean election that it recovers from.
+        let are_several = empty().count() > 1 && !self.partition.recovering;
+        let mut former = empty().filter(|it| self.partition.last_known_elr.contains(&it.node));
+        former.find(|it| are_several || it.log.condition == LogCondition::Missing).map(|it| it.node)
     }
 
     fn unknown(&self) -> Vec<NodeId> {

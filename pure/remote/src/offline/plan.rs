@@ -1,6 +1,7 @@
 //! What a restore makes of one partition: which segments it takes, what is damaged, and which transactions it aborts.
 
 use super::builder::aborted_at;
+use super::recovery::gap;
 use super::rewrite::Rewriter;
 use super::rollback::Rollback;
 use super::segments::Item;
@@ -25,6 +26,8 @@ pub struct Target {
     pub expected: Option<Uploaded>,
     /// Exactly that, instead of the newest records.
     pub is_exact: bool,
+    /// The operator has named that backup, so the records of a later restore are not wanted.
+    pub is_chosen: bool,
     /// The records that a consumer has deleted since then return.
     pub rolls_back_after: Option<Timestamp>,
     /// Manifests with a lower metadata offset belong to a cluster that this one has replaced.
@@ -102,13 +105,16 @@ impl Plan {
             return Ok(Plan { source, outline: reason.into_iter().map(lost_manifest).collect(), ..Plan::default() });
         }
         if manifest.kept.last().is_some_and(|ids| !target.admits(*ids.end())) {
-            let reason = format!(
-                "{} has only the records of a later restore, which was confirmed",
-                bucket.describe(&keys.manifests())
-            );
-            let mut plan = Plan { source, ..Plan::of(objects, manifest)? };
-            plan.outline.push(lost_manifest(reason));
-            return Ok(plan);
+            let later = format!("{} has only the manifests of a later restore", bucket.describe(&keys.manifests()));
+            if !target.is_chosen && !manifest.extents.is_empty() {
+                let mut plan = Plan { source, ..Plan::of(objects, manifest)? };
+                plan.outline.push(lost_manifest(later));
+                return Ok(plan);
+            }
+            manifest = reconstruct(objects, target, &Manifest { start: Offset::ZERO, ..manifest })?;
+            // A partition gets its manifest with its first record.
+            let had_records = !manifest.extents.is_empty() || target.expected.is_some_and(|it| it.start < it.end);
+            reason = had_records.then(|| later + "; that of this point is lost, or confirming that restore gave it up");
         }
         let lacks = |it: &Uploaded| source < Some(it.manifest) && manifest.next_offset() < it.end;
         reason = reason.or(target.expected.filter(lacks).map(|it| {
@@ -127,19 +133,17 @@ impl Plan {
         if target.is_exact {
             rewind(&mut manifest, target.expected);
         }
-        let purged = target.rolls_back_after.and_then(|after| undo_purges(&mut manifest, after));
+        let purged = target.rolls_back_after.map(|after| undo_purges(&mut manifest, after)).unwrap_or_default();
         let mut plan = Plan { source, ..Plan::of(objects, manifest)? };
         if reason.is_some() || plan.manifest.start < current_start {
             plan.manifest.epochs = objects.find_epochs(&plan.manifest.extents)?;
         }
         let found = reason.is_some().then(|| plan.manifest.extents.iter().map(|it| it.id).max().unwrap_or_default());
         let point = target.is_exact.then(|| target.expected.map(|it| it.manifest).unwrap_or_default());
-        plan.complete_to = found.into_iter().chain(point).min();
+        let abandoned = source.filter(|id| !target.admits(*id) && plan.manifest.extents.is_empty());
+        plan.complete_to = found.into_iter().chain(point).chain(abandoned.map(|_| ObjectId::default())).min();
         plan.manifest.epochs.retain(|(_, first)| *first < plan.manifest.end);
-        plan.outline.extend(purged.map(|offsets| {
-let directory = bucket.describe(&keys.segments());
-Damage { offsets, reason: format!("{directory} lacks records that were deleted after the restore point, and that aborted transactions may have read") }
-}));
+        purged.into_iter().for_each(|offsets| plan.note_purged(objects, offsets));
         plan.outline.extend(reason.map(lost_manifest));
         if let Some(it) = target.expected.filter(|it| target.is_exact && it.start < it.end.min(plan.manifest.start)) {
             let reason =
@@ -170,7 +174,20 @@ Damage { offsets, reason: format!("{directory} lacks records that were deleted a
     }
 
     fn note(&mut self, findings: Vec<Finding>) {
-        self.findings.extend(findings.into_iter().map(|finding| (finding.extent.base, finding)));
+        for finding in findings {
+            self.findings.entry(finding.extent.base).or_insert(finding);
+        }
+    }
+
+    fn note_purged(&mut self, Objects { bucket, keys, .. }: Objects<'_>, offsets: Range<Offset>) {
+        let reason = format!(
+            "{} lacks records that were deleted after the restore point, and that aborted transactions may have read",
+            bucket.describe(&keys.segments())
+        );
+        match offsets.start < self.manifest.start {
+            true => self.outline.push(Damage { offsets, reason }),
+            false => self.note(vec![Finding { extent: gap(offsets), reason }]),
+        }
     }
 
     pub fn check(&mut self, objects: Objects<'_>, depth: Depth) -> Result<()> {
@@ -297,7 +314,8 @@ fn reconstruct(objects: Objects<'_>, target: Target, older: &Manifest) -> Result
     let (known_start, known_end) = target.expected.map_or((older.start, older.start), |it| (it.start, it.end));
     let start = extents.first().map_or(known_end, |first| first.base.max(known_start));
     let end = extents.last().map_or(start, |last| last.end);
-    Ok(Manifest { topic: older.topic.clone(), start, end, retention: older.retention, extents, ..Manifest::default() })
+    let (topic, retention, kept) = (older.topic.clone(), older.retention, older.kept.clone());
+    Ok(Manifest { topic, start, end, retention, kept, extents, ..Manifest::default() })
 }
 
 /// Returns a manifest to an earlier one, as far as the grace period has kept its extents.
@@ -322,18 +340,27 @@ fn rewind(manifest: &mut Manifest, earlier: Option<Uploaded>) {
 }
 
 /// Lowers the log start offset to what it was at a time. Returns the offsets that cannot return.
-fn undo_purges(manifest: &mut Manifest, after: Timestamp) -> Option<Range<Offset>> {
-    let wanted = manifest.purges.extract_if(.., |(at, _)| *at > after).map(|(_, start)| start).min()?.max(Offset::ZERO);
+fn undo_purges(manifest: &mut Manifest, after: Timestamp) -> Vec<Range<Offset>> {
+    let undone = manifest.purges.extract_if(.., |(at, _)| *at > after);
+    let Some(wanted) = undone.map(|(_, start)| start.max(Offset::ZERO)).min() else { return Vec::new() };
     let mut base = manifest.extents.first().map_or(manifest.next_offset(), |first| first.base);
     manifest.end = manifest.next_offset();
-    while base > wanted
-        && let Some(at) = manifest.retired.iter().rposition(|it| {
-            it.extent.base < base && (it.extent.end == base || manifest.extents.is_empty() && it.extent.end > base)
-        })
-    {
-        manifest.extents.insert(0, manifest.retired.remove(at).extent);
-        base = manifest.extents[0].base;
+    let mut lost = Vec::new();
+    while base > wanted {
+        let precedes =
+            |it: &Extent| it.base < base && it.end > wanted && (it.end <= base || manifest.extents.is_empty());
+        let earlier = manifest.retired.iter().enumerate().filter(|(_, it)| precedes(&it.extent));
+        let Some((at, _)) = earlier.max_by_key(|(_, it)| it.extent.end.min(base)) else { break };
+        let extent = manifest.retired.remove(at).extent;
+        if extent.end < base {
+            // They were deleted before their upload.
+            lost.push(extent.end..base);
+            manifest.extents.insert(0, gap(extent.end..base));
+        }
+        manifest.extents.insert(0, extent);
+        base = extent.base;
     }
     manifest.start = manifest.start.min(base.max(wanted));
-    Some(wanted..manifest.start).filter(|lost| !lost.is_empty())
+    lost.extend(Some(wanted..manifest.start).filter(|head| !head.is_empty()));
+    lost
 }

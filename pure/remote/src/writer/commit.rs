@@ -40,7 +40,7 @@ impl<F: log::DiskFile> Writer<F> {
         leader: Leader,
     ) {
         // The commits of an active partition come first.
-        let grace_ms = if current.retired.is_empty() { 0 } else { context.tuning.grace_ms_of(log) };
+        let grace_ms = if current.retired.is_empty() { 0 } else { context.tuning.grace_ms_of(log, current) };
         let overdue_ms = grace_ms.saturating_add(grace_ms.min(context.tuning.upload_interval_ms));
         let oldest = current.retired.iter().map(|retired| retired.at).min();
         if self.garbage.take_lost_manifest() || oldest.is_some_and(|at| context.has_elapsed(at, overdue_ms)) {
@@ -111,7 +111,7 @@ impl<F: log::DiskFile> Writer<F> {
             (manifest.retention, manifest.is_compacted) =
                 (Some(Retention::of(log.config())), is_compacted(log, &manifest));
         }
-        let (now, previous, grace_ms) = (context.now.wall, &self.previous, context.tuning.grace_ms_of(log));
+        let (now, previous, grace_ms) = (context.now.wall, &self.previous, self.grace_ms(&context.tuning, log));
         let retire = |extent| Retired { at: now, manifest: previous.id.unwrap_or_default(), extent };
         let expired: Vec<Retired>;
         (expired, manifest.retired) = previous
@@ -121,10 +121,14 @@ impl<F: log::DiskFile> Writer<F> {
             .copied()
             .chain(removed.into_iter().map(retire))
             .partition(|it| crate::age_ms(now, it.at) >= grace_ms);
-        let has_deleted = previous.manifest.start < manifest.start.min(self.deletion) && !is_purged_by_consumer(log);
+        let has_deleted = previous.manifest.start < manifest.start.min(self.deletion)
+            && !is_purged_by_consumer(log, &previous.manifest);
         manifest.deleted_at = has_deleted.then_some(now).or(previous.manifest.deleted_at);
         manifest.purges.clone_from(&previous.manifest.purges);
-        if manifest.start > previous.manifest.start && previous.id.is_some() && is_purged_by_consumer(log) {
+        if manifest.start > previous.manifest.start
+            && previous.id.is_some()
+            && is_purged_by_consumer(log, &previous.manifest)
+        {
             manifest.note_purge(now, previous.manifest.start);
         }
         manifest.kept.clone_from(&previous.manifest.kept);

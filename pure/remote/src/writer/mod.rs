@@ -16,7 +16,7 @@ use crate::partition::{Agreement, compare};
 use crate::progress::Samples;
 use crate::reader::Reader;
 use crate::view::Listing;
-use crate::{Bucket, ErrorKind, Extent, Manifest, ObjectId, Progress, Result, Term, Uploaded, View};
+use crate::{Bucket, ErrorKind, Extent, Manifest, ObjectId, Progress, Result, Term, Tuning, Uploaded, View};
 use bytes::Bytes;
 use commit::Commit;
 use garbage::{Garbage, Swept};
@@ -92,7 +92,7 @@ pub(crate) struct Writer<F> {
     unprotected_end: Offset,
     /// The log end offset when it began to write. Another replica may have compacted up to there.
     inherited_end: Offset,
-    /// The highest offset that DeleteRecords has asked for.
+    /// The highest offset that DeleteRecords has asked for, or may have asked an earlier leader for.
     pub deletion: Offset,
     garbage: Garbage,
 }
@@ -127,6 +127,10 @@ impl<F: log::DiskFile> Writer<F> {
     /// Whether no earlier leader can add to the manifest any more, or this one will not write at all.
     pub fn is_settled(&self) -> bool {
         self.phase == Phase::Write && self.commit.is_none() || self.phase == Phase::Survey { is_passive: true }
+    }
+
+    pub fn grace_ms<D: Disk>(&self, tuning: &Tuning, log: &Log<D>) -> u64 {
+        tuning.grace_ms_of(log, &self.previous.manifest)
     }
 
     pub fn progress<D: Disk>(&mut self, now: Instant, log: &Log<D>, stable: Offset) -> Progress {
@@ -244,6 +248,7 @@ impl<F: log::DiskFile> Writer<F> {
                     log.discard(context.now, Span::Before(base.start), Reason::RemoteStart)?;
                 }
                 (self.previous, self.inherited_end) = (view.clone(), log.end_offset());
+                self.deletion = log.start_offset();
                 self.schedule = Schedule::after(context, &base);
                 let removed = if base.extents.is_empty() { view.manifest.extents.clone() } else { Vec::new() };
                 self.commit_without(context, log, (base, removed), leader);

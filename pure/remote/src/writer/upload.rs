@@ -180,7 +180,7 @@ impl<F: DiskFile> Writer<F> {
             .retired
             .last()
             .map(|it| it.extent)
-            .filter(|it| !it.is_page() && is_purged_by_consumer(log));
+            .filter(|it| !it.is_page() && is_purged_by_consumer(log, &self.previous.manifest));
         let previous = previous
             .or(retired)
             .filter(|previous| previous.end == from)

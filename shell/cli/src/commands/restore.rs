@@ -192,12 +192,16 @@ impl Report {
     }
 
     fn transactions_note(&self) -> Option<String> {
-        match self.plan.rolls_back_after() {
-Some(at) => self.partitions.iter().any(|it| it.rolled_back().is_some()).then(|| format!(
-"transactions that were committed after {} may be incomplete, so they are aborted in every partition, with their \
-                 group offsets; --newest keeps what is there of them", time(at))),
-None => self.plan.has_transactions().then(|| "each partition gets its newest records, so the last transactions may be restored in part".to_owned()),
-}
+        let Some(at) = self.plan.rolls_back_after() else {
+            let note = "each partition gets its newest records, so the last transactions may be restored in part";
+            return self.plan.has_transactions().then(|| note.to_owned());
+        };
+        self.partitions.iter().find_map(PartitionReport::rolled_back)?;
+        Some(format!(
+            "transactions that were committed after {} may be incomplete, so they are aborted in every partition, \
+             with their group offsets; --newest keeps what is there of them",
+            time(at)
+        ))
     }
 
     fn json(&self) -> Value {
@@ -231,9 +235,13 @@ None => self.plan.has_transactions().then(|| "each partition gets its newest rec
         let mut table = Table::new("topic, >partition, >start, >end, >size, uploaded, missing");
         let mut notes = self.plan.notes.clone();
         notes.extend(self.transactions_note());
-        notes.extend(self.partitions.iter().filter(|it| self.may_lack_input(it)).map(|it| format!(
-"{}-{}: DeleteRecords has removed records after the restore point, which transactions that are not restored may have \
-                 consumed; `vltava bucket undelete` brings them back within the grace period", it.topic, it.partition.partition)));
+        for it in self.partitions.iter().filter(|it| self.may_lack_input(it)) {
+            notes.push(format!(
+                "{}-{}: records were deleted after the restore point, which transactions that are not restored may \
+                 have consumed; `vltava bucket undelete` brings them back within the grace period",
+                it.topic, it.partition.partition
+            ));
+        }
         // Most partitions of `__consumer_offsets` never get a record.
         for it in self
             .partitions

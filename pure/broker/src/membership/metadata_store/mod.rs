@@ -13,7 +13,7 @@ pub(crate) struct MetadataStore {
     backend: Backend,
     /// The ZooKeeper that the metadata came from and may return to.
     former: Option<Box<ZooKeeperLog>>,
-    /// Appends are rejected, because the metadata is migrating.
+    /// Appends are rejected, because the metadata is migrating or the node is stopping.
     is_closed: bool,
     /// The quorum's log is still on disk, although it is no longer the store.
     has_old_log: bool,
@@ -319,9 +319,10 @@ impl MetadataStore {
     }
 
     pub fn stop(&mut self, now: Now) {
-        // The session ends with the process, and the leadership with it.
-        if let Backend::Quorum(quorum) = &mut self.backend {
-            quorum.stop(now);
+        match &mut self.backend {
+            Backend::Quorum(quorum) => quorum.stop(now),
+            // The session ends with the process, and the leadership with it. A later change might not be mirrored.
+            Backend::ZooKeeper(_) => self.is_closed = true,
         }
     }
 }

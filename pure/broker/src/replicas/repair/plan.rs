@@ -12,6 +12,7 @@ use types::{Instant, LeaderEpoch, NodeId, Offset};
 /// After this many repairs in a row that did not help, the fault is not in the records.
 const ATTEMPTS_MAX: u32 = 4;
 
+#[expect(clippy::large_enum_variant, reason = "it is only returned")]
 pub(super) enum Next {
     Run(Action),
     Send(NodeId, PeerRequestKind),

@@ -28,6 +28,8 @@ const TIMEOUT_MARGIN_MS: u64 = 10_000;
 const RETRY_MS: u64 = 100;
 /// The fetch's maximum wait while a local sync is running whose completion the leader waits for.
 const SYNC_WAIT_MS: u64 = 2;
+/// The same while a new log start offset awaits its checkpoint.
+const CHECKPOINT_WAIT_MS: u64 = 20;
 /// The same while a partition waits for a congested disk.
 const CONGESTED_WAIT_MS: u64 = 20;
 /// Caps `replica.fetch.backoff.ms` for an unresponsive leader, so that a broker that returns is soon in sync.
@@ -224,6 +226,11 @@ impl Replication {
                     fetcher.forgotten.remove(&partition);
                     // The flag is repeated until there is space, and then cleared.
                     if position.is_full {
+                        fetcher.changed.insert(partition);
+                    }
+                    // DeleteRecords waits for the next fetch.
+                    if replicas.get(partition).is_some_and(|replica| replica.awaits_start_checkpoint()) {
+                        wait_ms = wait_ms.min(CHECKPOINT_WAIT_MS);
                         fetcher.changed.insert(partition);
                     }
                     topics.push(partition, fetch_partition(partition.partition, &position, max_bytes));

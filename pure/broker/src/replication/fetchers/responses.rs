@@ -144,7 +144,7 @@ impl Replication {
             start_before.zip(replica.log().map(log::Log::start_offset)).filter(|(before, after)| before != after);
         raised.into_iter().for_each(|(before, _)| replica.await_start_checkpoint(before));
         // Kafka answers DeleteRecords only once its followers have reported their new log start offset.
-        let has_moved = replica.fetch_position() != Some(requested);
+        let has_moved = raised.is_some() || replica.fetch_position() != Some(requested);
         if let Some((_, start)) = raised {
             replicas.await_start_checkpoint(partition, start);
         }

@@ -2,6 +2,7 @@
 
 use super::fixture::*;
 use super::restore::{FREQUENT_UPLOADS, confirm, damage, plan_at, restore_at};
+use crate::brokers::Brokers;
 use crate::directories::delete_records;
 use crate::share_partitions::queue::{Queue, create_topic};
 use metadata::config::ResourceKind::Topic;
@@ -166,7 +167,7 @@ fn records_that_a_consumer_purged_after_the_restore_point_return() {
 }
 
 /// A confirmed restore has left out offsets 3 to 8, and offset 3 has a new record, whose timestamp is returned.
-fn with_abandoned_history() -> (crate::brokers::Brokers, i64) {
+fn with_abandoned_history() -> (Brokers, i64) {
     let mut brokers = start(FREQUENT_UPLOADS, &[]);
     let key = brokers.offload(3).bucket.keys(".metadata").pop().unwrap();
     let (point, backup) = (plan_at(&brokers, None).0.backed_up_at, brokers.bucket.memory.objects()[&key].clone());
@@ -220,4 +221,75 @@ fn only_what_a_forced_restore_has_left_out_stays_until_a_purge() {
 fn the_report_names_the_topics_that_are_not_uploaded() {
     let mut brokers = start(SETTINGS, &[TIERED, ("remote.log.copy.disable", "true")]);
     assert!(plan_at(brokers.offload(1), None).0.notes[0].ends_with("their parts of transactions: t"));
+}
+
+#[test]
+fn a_repeated_restore_leaves_out_what_the_first_has_written() {
+    let mut brokers = start(FREQUENT_UPLOADS, &[]);
+    create_topic(&mut brokers, "empty", &[&[1]], &[]);
+    let point = plan_at(brokers.offload(3), None).0.backed_up_at;
+    brokers.bucket.memory.objects().retain(|key, _| !key.ends_with(".manifest"));
+    restore_at(&mut brokers, None).reboot();
+    let (_, reports) = plan_at(brokers.offload(2), Some(point));
+    assert!(reports.iter().all(|it| it.damage.is_empty() == (it.topic != "t")));
+    restore_at(&mut brokers, Some(point)).reboot();
+    assert_eq!(confirm(&mut brokers).consume(), [0, 1, 2]);
+}
+
+/// Offsets 0 to 2 are a transaction from before the restore point.
+fn with_uploaded_transaction(brokers: &mut Brokers) -> Queue<'_> {
+    let mut queue = Queue::open(brokers, 0);
+    queue.produce_in_transaction(6, 0);
+    queue.end_transaction(6, true);
+    queue.sleep_ms(400_000);
+    queue
+}
+
+/// Runs `change`, and leaves the bucket with the metadata backups from before it.
+fn after_the_restore_point(brokers: &mut Brokers, change: impl FnOnce(&mut Brokers)) {
+    let before = brokers.bucket.memory.objects().clone();
+    change(brokers);
+    brokers.offload(0).offload(0).offload(0);
+    brokers.bucket.memory.objects().retain(|key, _| !key.ends_with(".metadata"));
+    brokers.bucket.memory.objects().extend(before.into_iter().filter(|(key, _)| key.ends_with(".metadata")));
+}
+
+#[test]
+fn a_new_replica_keeps_the_objects_that_a_consumer_has_purged() {
+    let mut brokers = start(&[NO_GRACE], &[("retention.ms", "-1")]);
+    let data = with_uploaded_transaction(&mut brokers).objects(".log");
+    delete_records(&mut brokers, "t", 3);
+    brokers.add(1);
+    crate::storage::reassign(brokers.offload(0), "t", &[2]);
+    assert!(!data.is_empty() && brokers.offload(0).objects(".log") == data);
+}
+
+#[test]
+fn purged_records_return_although_later_ones_were_never_uploaded() {
+    let mut brokers = start(&[], &[("retention.ms", "-1")]);
+    with_uploaded_transaction(&mut brokers);
+    after_the_restore_point(&mut brokers, |brokers| {
+        brokers.bucket.set_down(true);
+        // The upload of the first one begins, and is retried.
+        brokers.write(2);
+        brokers.sleep_ms(330_000);
+        delete_records(brokers, "t", 5);
+        brokers.bucket.set_down(false);
+    });
+    let lost = plan_at(&brokers, None).1.into_iter().flat_map(|it| it.damage);
+    assert_eq!(Vec::from_iter(lost.map(|it| (it.offsets.start.0, it.offsets.end.0))), [(4, 5)]);
+    restore_at(&mut brokers, None).reboot();
+    assert_eq!(brokers.offload(1).consume(), [0, 1, 3, 5]);
+}
+
+#[test]
+fn a_deletion_is_reported_although_its_leader_could_not_commit_it() {
+    let mut brokers = start(&[], &[]);
+    with_uploaded_transaction(&mut brokers).bucket.set_down(true);
+    delete_records(&mut brokers, "t", 3);
+    brokers.reboot();
+    brokers.bucket.set_down(false);
+    assert!(
+        plan_at(brokers.offload(0).offload(0), None).1.iter().any(|it| it.topic == "t" && it.deleted_at().is_some())
+    );
 }

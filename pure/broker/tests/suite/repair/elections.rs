@@ -467,3 +467,45 @@ fn a_deleted_file_does_not_explain_a_missing_first_segment() {
     cluster.start_all(&[victim]);
     cluster.assert_whole();
 }
+
+#[test]
+fn a_follower_cannot_accept_the_loss_of_records_that_others_have() {
+    let mut cluster = Cluster::start(true, &[]);
+    cluster.stop_all(NODES);
+    cluster.remove_segment(3, 0);
+    cluster.disk(3).write_small("t-0/vltava_accept_loss", &[], true).expect("the disk works");
+    cluster.start_all(&NODES);
+    cluster.assert_whole();
+}
+
+#[test]
+fn a_new_topic_is_checkpointed_with_its_first_commit() {
+    let mut cluster = Cluster::empty(true, &[]);
+    cluster.write(3);
+    cluster.sleep_ms(2000);
+    let (leader, [stopped, late]) = (cluster.leader(), cluster.followers());
+    cluster.kill_all();
+    [leader, stopped].into_iter().for_each(|node| cluster.disk(node).remove_folder("t-0").expect("the disk works"));
+    cluster.start_all(&[leader, stopped]);
+    assert_eq!(cluster.leader(), -1);
+    cluster.start_all(&[late]);
+    cluster.assert_whole();
+}
+
+#[test]
+fn replicas_that_end_with_an_earlier_epoch_fill_a_hole_in_the_longest_log() {
+    let mut cluster = Cluster::empty(true, &[("min.insync.replicas", "1")]);
+    cluster.write(10);
+    let [survivor, other] = cluster.followers();
+    for node in [other, cluster.leader()] {
+        cluster.stop(node);
+        cluster.kill(node);
+        cluster.start_all(&[node]);
+    }
+    assert_eq!(cluster.leader(), survivor);
+    cluster.write(2);
+    cluster.kill_all();
+    NODES.into_iter().for_each(|node| cluster.remove_segment(node, if node == survivor { 0 } else { 10 }));
+    cluster.start_all(&NODES);
+    cluster.assert_whole();
+}

@@ -10,3 +10,4 @@ mod metadata_log;
 mod scrubbing;
 mod stale_replicas;
 mod start_offsets;
+mod unmounted;

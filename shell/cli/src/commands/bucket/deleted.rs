@@ -79,21 +79,25 @@ impl Purge {
                 continue;
             }
             let (name, id, is_live) = (printable(&topic.name), topic.id.to_string(), topic.state == TopicState::Live);
+            let partitions =
+                if is_live { plan.stored_partitions(&topic).map_err(CliError::failed)? } else { Vec::new() };
+            let remaining: i64 = partitions.iter().map(|it| it.offsets.end.minus(it.first_offset)).sum();
             text += &match is_live {
                 false => format!("{verb} topic {name} ({id})\n"),
                 true => format!(
-                    "{verb} only the removed segments of topic {name} ({id}), which exists in the metadata backup of {}. The bucket \
-                     still has {} of its offsets; a deletion takes up to 30 s to arrive\n",
-                    time(plan.backed_up_at),
-                    plan.stored_partitions(&topic)
-                        .map_err(CliError::failed)?
-                        .iter()
-                        .map(|it| it.offsets.end.minus(it.first_offset))
-                        .sum::<i64>()
+                    "{verb} only the removed segments of topic {name} ({id}), which exists in the metadata backup of \
+                     {}. The bucket still has {remaining} of its offsets. If you have just deleted them, repeat the \
+                     purge in 30 s\n",
+                    time(plan.backed_up_at)
                 ),
             };
-            entries
-                .push(json!({ "topic": topic.name.as_str(), "id": id, "live": is_live, "dry_run": self.mode.dry_run }));
+            entries.push(json!({
+                "topic": topic.name.as_str(),
+                "id": id,
+                "live": is_live,
+                "remaining_offsets": remaining,
+                "dry_run": self.mode.dry_run,
+            }));
         }
         if entries.is_empty() {
             return Err(CliError::failed(format!(
