@@ -357,3 +357,21 @@ fn a_log_restarts_on_a_full_disk_and_resumes_when_space_is_freed() {
     let recovered = reopen(disk, 1 << 20, Trust::Killed);
     assert_eq!((recovered.start_offset(), recovered.end_offset()), (Offset(45), leader.end_offset()));
 }
+
+#[test]
+fn the_first_append_of_a_follower_can_be_repeated_after_a_full_disk() {
+    let mut leader = create(&MemoryDisk::new(2), 1 << 20);
+    fill(&mut leader, &mut Rng::new(1));
+    let records = all_bytes(&mut leader);
+    assert!(!leader.aborted(Offset::ZERO, leader.end_offset()).unwrap().is_empty());
+    for spare in 0..400 {
+        let disk = MemoryDisk::new(1);
+        disk.set_capacity_bytes(records.len() as u64 + spare);
+        let mut log = create(&disk, 1 << 20);
+        log.set_follows(true);
+        assert!(!log.append_as_is(now(2), &records).is_err_and(|error| error.is_fatal()), "{spare}");
+        disk.set_capacity_bytes(1 << 20);
+        log.append_as_is(now(3), &bytes_from(&mut leader, log.end_offset(), u32::MAX)).unwrap();
+        assert_eq!(all_bytes(&mut log), records);
+    }
+}
