@@ -2,7 +2,7 @@
 
 use super::partition::Cause;
 use bytes::Bytes;
-use record::{Builder, Record, Template};
+use record::{Builder, Codec, Record, Template};
 use types::{Offset, Text, Timestamp};
 
 const REJECTED: &str = "Offset rejected by client.";
@@ -31,22 +31,28 @@ pub(super) struct Letter {
 pub(super) struct DeadLetterBatch {
     source: Source,
     builder: Builder,
+    /// The only letter, if it fits only when it is compressed.
+    compressed: Option<Bytes>,
     timestamp: Timestamp,
     bytes_max: usize,
 }
 
 impl DeadLetterBatch {
     pub fn new(source: Source, timestamp: Timestamp, bytes_max: usize) -> DeadLetterBatch {
-        DeadLetterBatch { source, builder: Builder::new(Template::default()), timestamp, bytes_max }
+        DeadLetterBatch { source, builder: Builder::new(Template::default()), compressed: None, timestamp, bytes_max }
     }
 
     pub fn count(&self) -> u64 {
-        self.builder.count().unsigned_abs().into()
+        u64::from(self.builder.count().unsigned_abs()) + u64::from(self.compressed.is_some())
     }
 
-    /// Returns false if the letter has to wait for the next batch. One that fits no batch loses the record's content.
-    pub fn push(&mut self, letter: Letter, record: Option<&Record<'_>>) -> bool {
-        let record = record.filter(|record| content_bytes(record, 2) <= self.bytes_max);
+    /// Returns false if the letter has to wait for the next batch. One that fits no batch, even with the codec of
+    /// its source, loses the record's content.
+    pub fn push(&mut self, letter: Letter, content: Option<(&Record<'_>, Codec)>) -> bool {
+        let may_fit = |(record, codec): &(&Record<'_>, Codec)| {
+            *codec != Codec::None || content_bytes(record, 2) <= self.bytes_max
+        };
+        let (record, codec) = content.filter(may_fit).unzip();
         let (source, offset_text, count_text) =
             (&self.source, letter.offset.to_string(), letter.deliveries.to_string());
         let context = [
@@ -61,22 +67,25 @@ impl DeadLetterBatch {
         let context_bytes: usize = context.iter().map(|(name, value)| name.len() + value.len()).sum();
         let content_bytes = record.map_or(0, |record| content_bytes(record, HEADER_OVERHEAD_BYTES));
         let bytes = RECORD_OVERHEAD_BYTES + context.len() * HEADER_OVERHEAD_BYTES + context_bytes + content_bytes;
-        if !self.builder.is_empty() && self.builder.size_bytes() + bytes > self.bytes_max {
+        if self.compressed.is_some() || !self.builder.is_empty() && self.builder.size_bytes() + bytes > self.bytes_max {
             return false;
         }
         let context = context.map(|(name, value)| (name.as_bytes(), Some(value.as_bytes())));
         let headers: Vec<_> = record.map(|record| record.headers).unwrap_or_default().chain(context).collect();
         let (key, value) = record.map_or((None, None), |record| (record.key, record.value));
         self.builder.append(self.timestamp, key, value, &headers);
-        if record.is_some() && self.builder.size_bytes() > self.bytes_max {
+        if let Some(codec) = codec.filter(|_| self.builder.size_bytes() > self.bytes_max) {
             self.builder = Builder::new(Template::default());
-            return self.push(letter, None);
+            let mut alone = Builder::new(Template { codec, level: codec.default_level(), ..Template::default() });
+            alone.append(self.timestamp, key, value, &headers);
+            self.compressed = Some(alone.finish()).filter(|batch| batch.len() <= self.bytes_max);
+            return self.compressed.is_some() || self.push(letter, None);
         }
         true
     }
 
     pub fn finish(self) -> Option<Bytes> {
-        (!self.builder.is_empty()).then(|| self.builder.finish())
+        (!self.builder.is_empty()).then(|| self.builder.finish()).or(self.compressed)
     }
 }
 

@@ -4,6 +4,7 @@
 //! needs an operator, so a dead letter may be written twice but is never lost.
 
 use super::dead_letter_batch::{DeadLetterBatch, Letter, Source};
+use super::fetch::is_aborted;
 use super::hosted::Hosted;
 use super::{Event, HostedId, Shares};
 use crate::context::Context;
@@ -12,7 +13,7 @@ use crate::replicas::Replicas;
 use metadata::Refused;
 use metadata::config::{Overrides, Resource, TopicConfig};
 use metadata::controller::NewTopic;
-use record::Header;
+use record::{Codec, Header};
 use replica::{Isolation, Read, Replica};
 use std::collections::VecDeque;
 use types::limits::DECOMPRESSED_BATCH_BYTES_MAX;
@@ -138,8 +139,10 @@ impl Hosted {
             if offset >= replica.high_watermark() {
                 return Err("the high watermark of the new leader has not reached the record yet".to_owned());
             }
-            let read = Read { offset, max_bytes: 1, isolation: Isolation::HighWatermark, ..Read::default() };
-            let slice = match replica.read(context.now, &read) {
+            let is_stable = offset < replica.last_stable_offset();
+            let isolation = if is_stable { Isolation::Committed } else { Isolation::HighWatermark };
+            let read = Read { offset, max_bytes: 1, isolation, ..Read::default() };
+            let mut slice = match replica.read(context.now, &read) {
                 Ok(slice) => slice,
                 Err(failure) if failure.code != ErrorCode::OFFSET_MOVED_TO_TIERED_STORAGE => {
                     return Err(format!("failed to read: {failure}"));
@@ -155,7 +158,16 @@ impl Hosted {
                 break;
             }
             let stored = read_ranges(&slice.pieces).map_err(|error| format!("failed to read: {error}"))?;
-            has_room = push_records(&mut batch, &mut pending, &stored);
+            // A copy is not part of the transaction, so it would turn an aborted record into a committed one.
+            let header = Header::parse(&stored).ok().filter(|header| header.attributes.is_transactional());
+            has_room = match header {
+                Some(_) if !is_stable && pending.len() < offsets.len() => break,
+                Some(_) if !is_stable => return Err("it waits for the end of a transaction".to_owned()),
+                Some(header) if is_aborted(&mut slice.aborted, &header) => {
+                    push_without_content(&mut batch, &mut pending, header.next_offset())
+                }
+                Some(_) | None => push_records(&mut batch, &mut pending, &stored),
+            };
         }
         offsets.truncate(offsets.len() - pending.len());
         let letters = batch.count();
@@ -254,6 +266,7 @@ fn push_records(batch: &mut DeadLetterBatch, pending: &mut Pending, stored: &[u8
         }
         return has_room;
     }
+    let codec = header.attributes.codec().unwrap_or(Codec::None);
     if let Ok(mut records) = record::records(stored, DECOMPRESSED_BATCH_BYTES_MAX) {
         while pending.front().is_some_and(|letter| letter.offset < header.next_offset())
             && let Ok(Some(record)) = records.next_record()
@@ -262,7 +275,7 @@ fn push_records(batch: &mut DeadLetterBatch, pending: &mut Pending, stored: &[u8
                 return false;
             }
             if let Some(&letter) = pending.front().filter(|letter| letter.offset == record.offset) {
-                if !batch.push(letter, Some(&record)) {
+                if !batch.push(letter, Some((&record, codec))) {
                     return false;
                 }
                 pending.pop_front();

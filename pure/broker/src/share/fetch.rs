@@ -168,6 +168,9 @@ impl Hosted {
                 break;
             }
         }
+        if acquisition.is_isolated() {
+            scan.limits.records = 0;
+        }
         Ok(state.acquire(acquisition, &member.id))
     }
 }
@@ -194,7 +197,8 @@ impl Scan<'_> {
                 self.limits.bytes = 0;
                 return ControlFlow::Break(());
             }
-            let is_unread = is_aborted(&mut aborted, header) || header.record_count == 0;
+            let is_unread =
+                is_aborted(&mut aborted, header) || header.attributes.is_control() || header.record_count == 0;
             state.skip_unread(acquisition, next..if is_unread { batch.end } else { batch.start });
             next = batch.end;
             if !is_unread && state.offer(acquisition, batch) {
@@ -212,7 +216,7 @@ impl Scan<'_> {
 }
 
 /// Must see the batches in order: a producer's marker ends its aborted transaction.
-fn is_aborted(aborted: &mut Vec<(ProducerId, Offset)>, header: &Header) -> bool {
+pub(super) fn is_aborted(aborted: &mut Vec<(ProducerId, Offset)>, header: &Header) -> bool {
     let has_begun =
         |(producer, first): &(ProducerId, Offset)| *producer == header.producer_id && *first <= header.last_offset();
     if header.attributes.is_control() {

@@ -6,7 +6,7 @@ use expect_test::expect;
 use vltava_client::{Client, Options, PartitionIndex, ProducerOptions, ProducerRecord};
 
 /// A producer with an open transaction in both partitions of a topic.
-async fn open(world: &World, id: &str) -> vltava_client::Producer {
+pub async fn open(world: &World, id: &str) -> vltava_client::Producer {
     let client = Client::connect(world.bootstrap()).await.expect("the broker is running");
     let cluster = Options { client_id: "billing".into(), ..Options::default() };
     let options = ProducerOptions { transactional_id: Some(id.into()), cluster, ..ProducerOptions::default() };

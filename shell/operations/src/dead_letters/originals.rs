@@ -7,7 +7,8 @@ use crate::session::AdminSession;
 use std::collections::BTreeMap;
 use std::time::Instant;
 use vltava_client::{
-    ConsumedRecord, Consumer, ConsumerOptions, Error, ErrorCode, Offset, Reset, Resource, Text, TopicId, TopicPartition,
+    ConsumedRecord, Consumer, ConsumerOptions, Error, ErrorCode, Offset, OffsetAt, Reset, Resource, Text, TopicId,
+    TopicPartition,
 };
 
 /// The partitions whose last poll is kept. Each holds about one fetch, 1 MiB.
@@ -35,11 +36,17 @@ struct Polled {
 impl<'a> Originals<'a> {
     pub fn new(session: &'a dyn AdminSession) -> Originals<'a> {
         // A fetch that waits at the end of one partition would delay the next lookup.
-        let options = ConsumerOptions { reset: Reset::None, fetch_wait_ms: 10, ..ConsumerOptions::default() };
+        let options = ConsumerOptions {
+            reset: Reset::None,
+            read_committed: true,
+            fetch_wait_ms: 10,
+            ..ConsumerOptions::default()
+        };
         Originals { session, consumer: session.client().consumer(options), cached: BTreeMap::new(), ahead_ms_max: None }
     }
 
-    /// The key, value and headers of the failed record. `None` if retention, compaction or a deletion has removed it.
+    /// The key, value and headers of the failed record. `None` if retention, compaction or a deletion has removed it,
+    /// or its transaction was aborted.
     pub async fn of(
         &mut self,
         letter: &ConsumedRecord,
@@ -101,8 +108,8 @@ impl<'a> Originals<'a> {
 
     /// The first records at or after an offset.
     async fn fetch(&self, source: &TopicPartition, offset: Offset) -> Result<Vec<ConsumedRecord>, Error> {
-        let ends = self.consumer.end_offsets(vec![source.clone()]).await?;
-        if ends.get(source).is_none_or(|end| *end <= offset) {
+        let ends = self.session.client().list_offsets([source.clone()], OffsetAt::Latest).await?;
+        if ends.get(source).is_none_or(|end| *end <= Some(offset)) {
             return Ok(Vec::new());
         }
         self.consumer.assign([(source.clone(), Some(offset))]).await?;
@@ -114,6 +121,7 @@ impl<'a> Originals<'a> {
                 return Ok(records.iter().map(|(_, record)| record.clone()).collect());
             }
         }
-        Err(Error::TimedOut { problem: self.consumer.last_error() })
+        let problem = self.consumer.last_error().unwrap_or_else(|| "it waits for the end of a transaction".to_owned());
+        Err(Error::TimedOut { problem: Some(problem) })
     }
 }

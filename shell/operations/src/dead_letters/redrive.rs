@@ -16,8 +16,8 @@ use std::pin::pin;
 use std::task::Poll;
 use std::time::{Duration, Instant};
 use vltava_client::{
-    Consumer, ConsumerOptions, ErrorCode, GroupOptions, Offset, Producer, ProducerOptions, ProducerRecord, Reset, Text,
-    Topic, TopicPartition,
+    Codec, Consumer, ConsumerOptions, Error, ErrorCode, GroupOptions, Offset, Producer, ProducerOptions,
+    ProducerRecord, Reset, Text, Topic, TopicPartition,
 };
 
 /// How long the partitions of a killed run stay assigned to it.
@@ -84,8 +84,7 @@ async fn dry_run(tally: &mut Tally<'_>) -> Result<(), OperationError> {
 }
 
 async fn execute(tally: &mut Tally<'_>) -> Result<(), OperationError> {
-    let (session, queue) = (tally.session, tally.queue);
-    if queue.pending(session).await?.is_empty() {
+    if tally.queue.retained.values().all(std::ops::Range::is_empty) {
         return Ok(());
     }
     let mut redrive = Redrive::new(tally);
@@ -106,7 +105,6 @@ struct Redrive<'a, 'b> {
 impl<'a, 'b> Redrive<'a, 'b> {
     fn new(tally: &'b mut Tally<'a>) -> Redrive<'a, 'b> {
         let session = tally.session;
-        let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         let group = GroupOptions {
             id: Text::from(tally.queue.position_group.as_str()),
             session_timeout_ms: ms(SESSION_TIMEOUT),
@@ -117,16 +115,12 @@ impl<'a, 'b> Redrive<'a, 'b> {
         let (group, reset, poll_records_max) = (Some(group), Reset::Earliest, POLL_RECORDS);
         let consumer =
             session.client().consumer(ConsumerOptions { group, reset, poll_records_max, ..Default::default() });
-        let mut options = ProducerOptions {
-            linger_ms: 0,
-            request_bytes_max: REQUEST_BYTES_MAX,
-            buffer_bytes: REQUEST_BYTES_MAX,
-            delivery_timeout_ms: ms(session.stall_limit()),
-            ..ProducerOptions::default()
-        };
-        options.cluster.allow_auto_create_topics = false;
-        let (producer, originals) = (session.client().producer(options), Originals::new(session));
+        let (producer, originals) = (producer(session, Codec::None), Originals::new(session));
         Redrive { tally, consumer, producer, originals, committed: BTreeMap::new() }
+    }
+
+    fn has_joined(&self) -> bool {
+        self.consumer.group_metadata().ok().flatten().is_some_and(|group| group.generation > 0)
     }
 
     async fn run(&mut self) -> Result<(), OperationError> {
@@ -141,7 +135,8 @@ impl<'a, 'b> Redrive<'a, 'b> {
         };
         self.consumer.subscribe([queue.topic.clone()]).await.map_err(&failed)?;
         let (mut pending, mut progress_at) = (queue.pending(session).await?, Instant::now());
-        while !pending.is_empty() {
+        // The position expires some time after the group last had a member, so even a run without letters joins it.
+        while !pending.is_empty() || !self.has_joined() {
             check_signal().await?;
             let records = self.consumer.poll(POLL_WAIT).await.map_err(&failed)?;
             for (partition, letter) in records.iter().filter(|(_, letter)| is_of_group(letter, queue.group)) {
@@ -160,7 +155,7 @@ impl<'a, 'b> Redrive<'a, 'b> {
             if remaining != pending {
                 (pending, progress_at) = (remaining, Instant::now());
             } else if progress_at.elapsed() > session.stall_limit() + SESSION_TIMEOUT {
-                return Err(failed(vltava_client::Error::TimedOut { problem: self.consumer.last_error() }));
+                return Err(failed(Error::TimedOut { problem: self.consumer.last_error() }));
             }
         }
         Ok(())
@@ -171,15 +166,27 @@ impl<'a, 'b> Redrive<'a, 'b> {
         let topic = record.as_ref().map(|record| record.topic.clone());
         if let Some(record) = record {
             let doing = format!("sending {} to topic `{}`", location(&entry.spot, entry.letter.offset), record.topic);
-            let delivered = async { self.producer.send(record).await?.await };
             self.tally
                 .session
-                .request(doing, delivered)
+                .request(doing, self.deliver(record))
                 .await
                 .map_err(|error| self.tally.with_skip_hint(entry, error))?;
         }
         self.tally.add(topic);
         self.commit(BTreeMap::from([(entry.spot.clone(), entry.letter.offset.next())])).await
+    }
+
+    /// Its producer may have compressed a record that is too large, with an unknown codec.
+    async fn deliver(&self, record: ProducerRecord) -> Result<(), Error> {
+        let send = async |producer: &Producer| producer.send(record.clone()).await?.await.map(drop);
+        let mut result = send(&self.producer).await;
+        for codec in [Codec::Gzip, Codec::Zstd, Codec::Lz4] {
+            let code = result.as_ref().err().and_then(Error::code);
+            if matches!(code, Some(ErrorCode::MESSAGE_TOO_LARGE | ErrorCode::RECORD_LIST_TOO_LARGE)) {
+                result = send(&producer(self.tally.session, codec)).await;
+            }
+        }
+        result
     }
 
     /// Moves past other groups' letters, transaction markers and gaps, up to the end that the topic had at the start.
@@ -215,13 +222,30 @@ impl<'a, 'b> Redrive<'a, 'b> {
     }
 }
 
+fn producer(session: &dyn AdminSession, codec: Codec) -> Producer {
+    let mut options = ProducerOptions {
+        linger_ms: 0,
+        codec: (codec, codec.default_level()),
+        request_bytes_max: REQUEST_BYTES_MAX,
+        buffer_bytes: REQUEST_BYTES_MAX,
+        delivery_timeout_ms: ms(session.stall_limit()),
+        ..ProducerOptions::default()
+    };
+    options.cluster.allow_auto_create_topics = false;
+    session.client().producer(options)
+}
+
+fn ms(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
+
 impl Tally<'_> {
     /// The record to send, or `None` with a warning if the letter can never be sent.
     async fn record_for(&mut self, entry: &Entry) -> Result<Option<ProducerRecord>, OperationError> {
         let why = match (&entry.failure, &entry.original) {
             (None, _) => "its error headers do not name a source".to_owned(),
             (Some(Failure { source, offset, .. }), None) => {
-                format!("it is not a copy, and {} is gone", location(source, *offset))
+                format!("it is not a copy, and {} is gone or aborted", location(source, *offset))
             }
             (Some(Failure { source: (name, index), .. }), Some(original)) => match self.topic(name).await {
                 Err(error) => return Err(self.with_skip_hint(entry, error)),

@@ -97,6 +97,21 @@ impl ShareHistory {
         self.sessions[session] = sent_at;
     }
 
+    /// Only jobs are locked, and a job's last delivery shares its response with no other, which could make it fail.
+    fn check_responses(&self, id: &Text) {
+        let (mut responses, limit) = (BTreeMap::<_, Vec<&Delivery>>::new(), self.plan.delivery_limit);
+        for delivery in self.partitions.values().flat_map(|partition| partition.deliveries.values()).flatten() {
+            assert!(delivery.value.is_some(), "{id} has locked an offset without a job: {}", delivery.describe());
+            responses
+                .entry((delivery.session, delivery.requested_at, delivery.received_at))
+                .or_default()
+                .push(delivery);
+        }
+        let shared = responses.values().filter(|all| all.len() > 1 && limit > 2);
+        let last = shared.flatten().find(|delivery| delivery.count == limit);
+        assert!(last.is_none(), "a last delivery in {id} is not alone: {last:?}");
+    }
+
     /// Until when a lock lasts that was acquired or renewed by a request of this time.
     pub fn lock_end(&self, sent_at: Instant) -> Instant {
         sent_at.plus_ms(at_least_ms(self.plan.lock_ms))
@@ -122,6 +137,7 @@ impl History {
     /// Checks what members saw. `healed_at` is a time from which there is no deposed leader.
     pub fn check_deliveries(&self, oracle: &Oracle, healed_at: Instant) {
         for (id, group) in &self.shares {
+            group.check_responses(id);
             for (topic_partition, partition) in &group.partitions {
                 let leader =
                     |epoch| oracle.leader(self.topic_id(&topic_partition.0), topic_partition.1, LeaderEpoch(epoch));
@@ -255,7 +271,8 @@ impl<'a> Subject<'a> {
                 }
             }
         }
-        let expected = if plan.copies_records { &record.value } else { &None };
+        let expected =
+            if plan.copies_records && record.visibility == Visibility::Committed { &record.value } else { &None };
         assert!(dead_letters.iter().all(|value| *value == expected), "a dead letter of {name} has the wrong value");
     }
 

@@ -13,6 +13,8 @@ const OVERSHOOT_RECORDS_MAX: i64 = 16_384;
 pub(in crate::share) struct Acquisition {
     now: Instant,
     is_strict: bool,
+    /// The response has no records of other partitions.
+    is_first: bool,
     batch_size: i64,
     records_left: i64,
     /// How many more offsets the record lock limit admits.
@@ -44,6 +46,7 @@ impl SharePartition {
         Acquisition {
             now,
             is_strict: limits.is_strict,
+            is_first: limits.min_one_batch,
             batch_size: i64::from(limits.batch_size),
             records_left: i64::from(limits.records),
             room: if admits_new { self.room() } else { 0 },
@@ -86,7 +89,7 @@ impl SharePartition {
         has_taken
     }
 
-    /// Archives the available offsets among those that hold nothing to deliver: compacted, or of an aborted transaction.
+    /// Archives the available offsets among those that hold nothing to deliver: compacted, markers, or aborted.
     /// New ones count towards the record lock limit, which bounds the work of one fetch.
     pub fn skip_unread(&mut self, acquisition: &mut Acquisition, offsets: Span<Offset>) {
         acquisition.room -= offsets.end.minus(offsets.start.max(self.ranges.end())).max(0);
@@ -145,8 +148,13 @@ impl SharePartition {
 }
 
 impl Acquisition {
+    /// Whether the response must have no other records. A consumer may fail all records of a poll because of one.
+    pub fn is_isolated(&self) -> bool {
+        self.reduced.is_some()
+    }
+
     fn choose(&mut self, run: &Run, batch_start: Offset, delivery_count_limit: i16) {
-        if self.chosen.is_empty() {
+        if self.is_first && self.chosen.is_empty() {
             self.reduced = reduced(run, delivery_count_limit);
         }
         let length = run.offsets.end.minus(run.offsets.start);

@@ -138,3 +138,37 @@ fn letters_are_split_to_fit_and_lose_content_that_is_too_large_or_deleted() {
     assert_eq!(values(queue.letters(1, "dlq.t")), expected);
     assert_eq!(queue.stored(), (32, 0));
 }
+
+#[test]
+fn only_a_committed_record_is_copied() {
+    for commits in [true, false] {
+        let mut brokers = cluster(1, &[("transaction.partition.verification.enable", "false")]);
+        create_topic(&mut brokers, "dlq.t", &[&[1]], &[OPT_IN]);
+        let mut queue = Queue::create(&mut brokers, &[&[1]]);
+        queue.configure(Group, "g", &[(TOPIC_NAME, "dlq.t"), COPY]);
+        queue.produce_in_transaction(7, 0);
+        let mut a = queue.consumer("a", 0);
+        assert_eq!(queue.fetch(&mut a, 9), "0-1x1");
+        queue.acknowledge(&mut a, &[(0, 0, REJECT), (1, 1, ACCEPT)]);
+        queue.end_transaction(7, commits);
+        queue.sleep_ms(1000);
+        assert_eq!(queue.fetch(&mut a, 9), "");
+        assert_eq!((values(queue.letters(1, "dlq.t")), queue.stored()), (vec![commits.then(|| "0".into())], (3, 0)));
+    }
+}
+
+#[test]
+fn a_record_that_fits_only_compressed_keeps_its_content() {
+    let mut brokers = cluster(1, &[]);
+    create_topic(&mut brokers, "dlq.t", &[&[1]], &[OPT_IN, ("max.message.bytes", "1000")]);
+    let mut queue = Queue::create(&mut brokers, &[&[1]]);
+    queue.configure(Group, "g", &[(TOPIC_NAME, "dlq.t"), COPY]);
+    let jobs = [1, 5000, 5000, 1].map(|bytes| "x".repeat(bytes));
+    let mut builder = Builder::new(Template { codec: Codec::Lz4, ..Template::default() });
+    jobs.iter().for_each(|job| builder.append(queue.now.wall, None, Some(job.as_bytes()), &[]));
+    queue.append(0, None, builder.finish());
+    let mut a = queue.consumer("a", 0);
+    assert_eq!(queue.fetch(&mut a, 9), "0-3x1");
+    queue.acknowledge(&mut a, &[(0, 3, REJECT)]);
+    assert_eq!(values(queue.letters(1, "dlq.t")), jobs.map(Some));
+}

@@ -143,9 +143,8 @@ fn read_committed_skips_aborted_transactions() {
     assert_eq!(queue.stored(), (2, 0));
     queue.poll(&mut a, 100);
     queue.end_transaction(8, false);
-    // As in Kafka, the markers at 4, 7 and 8 are acquired, and the client reports them as gaps.
-    assert_eq!(queue.polled(&a, 1).unwrap(), "4-8x1");
-    queue.acknowledge(&mut a, &[(4, 4, 0), (5, 6, ACCEPT), (7, 8, 0)]);
+    assert_eq!(queue.polled(&a, 1).unwrap(), "5-6x1");
+    queue.acknowledge(&mut a, &[(5, 6, ACCEPT)]);
     assert_eq!(queue.stored(), (9, 0));
 }
 
@@ -337,4 +336,44 @@ fn a_new_leader_begins_a_back_off_once() {
     assert_eq!(fetch_once(&mut queue), "");
     queue.sleep_ms(30_000);
     assert_eq!(fetch_once(&mut queue), "0-0x2");
+}
+
+#[test]
+fn a_waiting_fetch_passes_more_aborted_records_and_markers_than_it_may_lock() {
+    let mut brokers = cluster(1, &[("transaction.partition.verification.enable", "false")]);
+    let mut queue = Queue::create(&mut brokers, &[&[1]]);
+    let configs = [("share.isolation.level", "read_committed"), ("share.partition.max.record.locks", "100")];
+    queue.configure(Group, "g", &configs);
+    for producer in 1..=3 {
+        (0..60).for_each(|batch| queue.produce_in_transaction(producer, 2 * batch));
+        queue.end_transaction(producer, false);
+    }
+    queue.produce(&[1]);
+    let mut a = queue.consumer("a", 0);
+    queue.poll(&mut a, 10);
+    assert_eq!(queue.polled(&a, 400).unwrap(), "363-363x1");
+}
+
+#[test]
+fn a_job_that_fails_its_whole_poll_exhausts_no_job_of_another_partition() {
+    let mut brokers = cluster(1, &[]);
+    let mut queue = Queue::create(&mut brokers, &[&[1][..]; 6]);
+    (0..6).for_each(|index| queue.append(index, None, queue.batch(record::Template::default(), 10)));
+    let (mut a, mut processed) = (queue.consumer("a", 0), 0);
+    for _ in 0..100 {
+        let request = queue.fetch_request(&mut a, 500, 0);
+        let partitions = queue.call(&a, &request).responses.into_iter().flat_map(|topic| topic.partitions);
+        let runs = Vec::from_iter(partitions.flat_map(|data| {
+            data.acquired_records.into_iter().map(move |run| (data.partition_index, run.first_offset, run.last_offset))
+        }));
+        let has_failed = runs.iter().any(|(index, first, last)| *index == 2 && (first..=last).contains(&&3));
+        for (index, first, last) in runs {
+            let mut request =
+                queue.acknowledge_request(&mut a, &[(first, last, if has_failed { RELEASE } else { ACCEPT })]);
+            request.topics[0].partitions[0].partition_index = index;
+            assert!(queue.call(&a, &request).responses[0].partitions[0].error_code.is_ok());
+            processed += if has_failed { 0 } else { last - first + 1 };
+        }
+    }
+    assert_eq!(processed, 59);
 }

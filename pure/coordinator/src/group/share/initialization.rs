@@ -13,7 +13,7 @@ use crate::group::state::milliseconds;
 use crate::machine::{Note, Record};
 use crate::share_state::{Op, UNINITIALIZED_OFFSET};
 use std::collections::BTreeSet;
-use types::{ErrorCode, Instant, Text, Timestamp};
+use types::{ErrorCode, Instant, Offset, PartitionIndex, Text, Timestamp, TopicPartition};
 
 /// Most partitions that have state in one share group.
 const PARTITIONS_MAX: usize = 100_000;
@@ -101,24 +101,37 @@ impl Group {
             }
             Plan::Initialize { state_epoch, partitions, intent } => {
                 step.out.records.push(intent);
-                let op = Op::Initialize { state_epoch, start_offset: UNINITIALIZED_OFFSET };
-                let ops = partitions.into_iter().map(|partition| (partition, op.clone()));
+                let ops = partitions.into_iter().map(|partition| {
+                    let start_offset = if self.is_added(partition) { Offset::ZERO } else { UNINITIALIZED_OFFSET };
+                    (partition, Op::Initialize { state_epoch, start_offset })
+                });
                 operations::start(step, &self.id, Kind::Initialize { retry_at }, ops.collect());
             }
             Plan::TooLarge(failure) => self.back_off(step, retry_at, &failure),
         }
     }
 
+    /// Whether the topic has got this partition since the group began to read it. All its records are then new to the group.
+    fn is_added(&self, partition: TopicPartition) -> bool {
+        let at = |index| TopicPartition { partition: PartitionIndex(index), ..partition };
+        self.ledger.initialized.range(at(0)..=at(i32::MAX)).next_back().is_some_and(|last| *last < partition)
+    }
+
     pub(super) fn initialized(&mut self, step: &mut Step, retry_at: Instant, results: Results) {
-        let (mut created, mut failure) = (Partitions::new(), None);
+        let (mut created, mut incomplete, mut failure) = (Partitions::new(), BTreeSet::new(), None);
         for (partition, result) in results {
             match result.map(drop).map_err(|failure| (failure.code, failure)) {
                 // Fenced by state that is newer than the group's records, which is kept.
                 Ok(()) | Err((ErrorCode::FENCED_STATE_EPOCH, _)) => drop(created.insert(partition)),
                 Err((ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, _)) => {}
-                Err((_, error)) => failure = Some(error),
+                Err((_, error)) => {
+                    incomplete.insert(partition.topic);
+                    failure = Some(error);
+                }
             }
         }
+        // A topic's partitions are retried together, so that `is_added` has the same result.
+        created.retain(|partition| !incomplete.contains(&partition.topic));
         self.mark_initialized(step, &created);
         failure.inspect(|failure| self.back_off(step, retry_at, failure));
     }

@@ -143,6 +143,10 @@ impl World {
                     "drop-topic-unseen" => drop(self.groups.cluster.topics.remove(words[1])),
                     "persist" => self.persist(|| (true, true)),
                     "persist-fails" => self.persist(|| (false, false)),
+                    "persist-first" => {
+                        let mut is_first = true;
+                        self.persist(|| (std::mem::take(&mut is_first), true));
+                    }
                     "lose-state" => self.state = empty_state(&self.groups),
                     "fail-append" => self.groups.fail_append = true,
                     "wait" => self.groups.wait(number(1).unsigned_abs().into()),
@@ -279,6 +283,15 @@ fn sessions_expire_also_after_a_reload_and_a_failed_append() {
             describe: Stable epoch=4/3 ["b"]
             describe: Empty epoch=5/3 []
         "#]],
+    );
+}
+
+#[test]
+fn only_added_partitions_start_at_their_first_record() {
+    check(
+        "topic t 2; join a t; persist-first; wait 30000; beat a; persist; topic t 4; wait 1000; beat a; \
+         persist-first; wait 30000; beat a; persist; state",
+        expect![[""]],
     );
 }
 

@@ -79,11 +79,11 @@ fn copies_and_originals_are_listed_and_sent_back_once() {
             jobs         2
             note: every other group that reads these topics receives the records again
             dry run: add --execute to send back 2 dead letters and skip 2
-            warning: skipping dlq.jobs-1@0: it is not a copy, and jobs-1@0 is gone
+            warning: skipping dlq.jobs-1@0: it is not a copy, and jobs-1@0 is gone or aborted
             warning: skipping dlq.jobs-1@1: its error headers do not name a source
             $ group dead-letters workers --redrive --execute --json
             {"done":true,"group":"workers","records":2,"skipped":2,"topic":"dlq.jobs","topics":[{"records":2,"topic":"jobs"}]}
-            warning: skipping dlq.jobs-1@0: it is not a copy, and jobs-1@0 is gone
+            warning: skipping dlq.jobs-1@0: it is not a copy, and jobs-1@0 is gone or aborted
             warning: skipping dlq.jobs-1@1: its error headers do not name a source
             vltava: 2 dead letters could not be sent back
             exit 1
@@ -124,8 +124,11 @@ fn copies_and_originals_are_listed_and_sent_back_once() {
 fn a_letter_that_cannot_be_sent_yet_stops_the_run() {
     let world = world();
     world.run("config alter --topic jobs max.message.bytes=200");
-    let sources =
-        [("jobs 0 0", "first".to_owned()), ("jobs 0 1", "x".repeat(300)), ("deleted 3 0", "third".to_owned())];
+    let sources = [
+        ("jobs 0 0", "first".to_owned()),
+        ("jobs 0 1", (0..150).map(|at| (at * 7919 % 10_007).to_string()).collect()),
+        ("deleted 3 0", "third".to_owned()),
+    ];
     add(&world, sources.map(|(source, value)| letter(0, &format!("workers {source}"), Some(&value))));
     add(&world, [letter(0, "workers __consumer_offsets 0 0", Some("forged"))]);
     check(
@@ -190,4 +193,37 @@ fn interrupted_and_concurrent_runs_send_each_letter_once() {
     let mut sent: Vec<usize> = sent.lines().map(|line| line.parse().expect("a number")).collect();
     sent.sort_unstable();
     assert_eq!(sent, Vec::from_iter(0..LETTERS));
+}
+
+#[test]
+fn an_aborted_record_is_not_sent_back() {
+    let world = world();
+    world.run("topic create payments --partitions 2");
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("the machine has threads");
+    let aborted =
+        runtime.block_on(async { crate::transactions::open(&world, "payer").await.abort_transaction().await });
+    aborted.expect("the broker coordinates it");
+    add(&world, [letter(0, "workers payments 0 0", None)]);
+    let output = world.run(REDRIVE);
+    assert!(output.contains("payments-0@0 is gone or aborted") && output.contains("sent back 0"), "{output}");
+}
+
+#[test]
+fn a_record_that_fits_only_compressed_is_sent_back() {
+    let (world, value) = (world(), "x".repeat(5000));
+    world.run("config alter --topic jobs max.message.bytes=300");
+    add(&world, [letter(0, "workers jobs 0 0", Some(&value))]);
+    world.run(REDRIVE);
+    assert!(world.run("consume jobs --from-beginning --exit-at-end").contains(&value));
+}
+
+/// Offsets expire by the time at which their group became empty.
+#[test]
+fn a_run_without_letters_joins_the_position_group() {
+    let world = world();
+    add(&world, [letter(0, "workers jobs 0 0", Some("old"))]);
+    world.run("group reset-offsets vltava-redrive.workers --to dlq.jobs:0=1 --execute");
+    let has_had_member = || world.run("kafka-groups --list").contains("consumer");
+    assert!(!has_had_member());
+    assert!(world.run(REDRIVE).contains("no pending dead letters") && has_had_member());
 }

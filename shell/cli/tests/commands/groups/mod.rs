@@ -292,7 +292,7 @@ fn a_letter_does_not_stand_for_a_record_of_a_recreated_topic() {
     world.run("topic create jobs --partitions 2");
     world.run("produce jobs -p 1 < unrelated");
     await_match(&world, "group dead-letters workers", r"jobs-1@0 +1 +gone +- +- ");
-    await_match(&world, "group dead-letters workers --redrive --execute", "jobs-1@0 is gone");
+    await_match(&world, "group dead-letters workers --redrive --execute", "jobs-1@0 is gone or aborted");
     assert_eq!(world.run("consume jobs --from-beginning --exit-at-end").matches("unrelated").count(), 1);
 }
 

@@ -79,7 +79,8 @@ fn check(config: ShareDelivery, script: &str) {
             [member, mode @ ("fetch" | "strict"), records, ref batch_size @ ..] => {
                 let batch_size = batch_size.first().map_or(500, |size| size.parse().unwrap());
                 let (records, is_strict) = (records.parse().unwrap(), mode == "strict");
-                let limits = FetchLimits { records, batch_size, is_strict, ..FetchLimits::default() };
+                let limits =
+                    FetchLimits { records, batch_size, is_strict, min_one_batch: true, ..FetchLimits::default() };
                 let acquired = fetch(&mut partition, now, member, limits);
                 result.extend(acquired.iter().map(|one| format!("{}x{}", show(&one.offsets), one.delivery_count)));
             }

@@ -69,8 +69,13 @@ impl World {
 
     fn fetch(&mut self) {
         let (member, records, is_strict) = (self.member(), self.pick(25) + 1, self.rng.one_in(2));
-        let limits =
-            FetchLimits { records: records.try_into().unwrap(), is_strict, batch_size: 10, ..Default::default() };
+        let limits = FetchLimits {
+            records: records.try_into().unwrap(),
+            is_strict,
+            batch_size: 10,
+            min_one_batch: true,
+            ..Default::default()
+        };
         let (start, locks) = (self.partition.start_offset().0, i64::from(self.config.record_locks_max));
         let first = (start..).find(|offset| self.is_available(*offset)).unwrap();
         let acquired = fetch(&mut self.partition, self.now, member, limits);
