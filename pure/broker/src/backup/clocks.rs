@@ -34,6 +34,10 @@ impl Clocks {
     /// Forgets the readings that were replaced before then.
     pub fn slowest_at(&mut self, then: Now) -> Timestamp {
         self.replaced.retain(|(_, until)| *until > then.at);
+        self.slowest(then)
+    }
+
+    pub fn slowest(&self, then: Now) -> Timestamp {
         let readings = self.latest.values().chain(self.replaced.iter().map(|(reading, _)| reading));
         readings.map(|reading| shown_at(*reading, then.at)).fold(then.wall, Timestamp::min)
     }

@@ -94,7 +94,8 @@ impl Active {
             }
         }
         self.uploads.has_changed = false;
-        Some(BackupTask { writer: self.writer, now: now.wall, inventory, deletes_topics, grace_ms })
+        let slowest_clock = self.uploads.clocks.slowest(now);
+        Some(BackupTask { writer: self.writer, now: now.wall, slowest_clock, inventory, deletes_topics, grace_ms })
     }
 }
 

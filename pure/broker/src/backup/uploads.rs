@@ -10,7 +10,7 @@ use types::{Instant, Now, PartitionIndex, Timestamp, TopicPartition};
 #[derive(Default)]
 pub(super) struct Uploads {
     partitions: BTreeMap<TopicPartition, Entry>,
-    clocks: Clocks,
+    pub clocks: Clocks,
     /// A partition without an entry was created after this.
     reviewed_at: Option<Now>,
     /// The inventory differs from the last backup's.

@@ -43,6 +43,8 @@ pub struct BackupJob {
 pub(crate) struct BackupTask {
     pub writer: i64,
     pub now: Timestamp,
+    /// The same time by the slowest broker.
+    pub slowest_clock: Timestamp,
     pub inventory: Inventory,
     pub deletes_topics: bool,
     pub grace_ms: u64,
@@ -91,7 +93,7 @@ impl BackupJob {
 
     /// The backup precedes the deletions, so that a restore never finds a topic whose objects are gone.
     fn back_up(&self, task: BackupTask) -> Result<BackedUp> {
-        let BackupTask { writer, now, mut inventory, deletes_topics, grace_ms } = task;
+        let BackupTask { writer, now, slowest_clock, mut inventory, deletes_topics, grace_ms } = task;
         let (bucket, cluster_id, image, offset) =
             (&*self.storage.bucket, &*self.cluster_id, &self.image, self.image.offset);
         let all = cluster::backups(bucket, cluster_id)?;
@@ -108,7 +110,8 @@ impl BackupJob {
         {
             inventory.partitions.entry(*partition).or_insert(*uploaded);
         }
-        let complete_at = inventory.complete_at.or(previous.inventory.complete_at);
+        // A clock that was set back gives new transactions a time before the previous point.
+        let complete_at = inventory.complete_at.or(previous.inventory.complete_at.filter(|at| *at < slowest_clock));
         let deletions = if deletes_topics { self.record_deletions(&previous, now, grace_ms)? } else { Vec::new() };
         // Backups of one offset are ordered by their times, and the clock may have been set back.
         let after = all
