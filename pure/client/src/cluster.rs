@@ -7,6 +7,7 @@ use crate::connection::{ANY_VERSION, Broken, CallResult, Connection, Range, Wait
 use crate::discovery::{self, Discovery};
 use crate::metadata::{Broker, Metadata, Topic};
 use crate::protocol::{last_with_names, versions_of};
+use crate::stats::{BrokerStats, Stats};
 use crate::{Event, LinkId, Transmit};
 use sasl::SaslMechanism;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -127,6 +128,7 @@ pub struct Cluster {
     held: VecDeque<(Target, Waiting)>,
     results: Vec<CallResult>,
     transmits: VecDeque<Transmit>,
+    stats: Stats,
     next_link: u64,
     next_call: u64,
     pub wanted: BTreeSet<Text>,
@@ -164,6 +166,7 @@ impl Cluster {
             held: VecDeque::new(),
             results: Vec::new(),
             transmits: VecDeque::new(),
+            stats: Stats::default(),
             next_link: 0,
             next_call: 0,
             wanted: BTreeSet::new(),
@@ -231,6 +234,18 @@ impl Cluster {
         self.transmits.pop_front()
     }
 
+    #[must_use]
+    pub fn broker_stats(&self) -> Vec<BrokerStats> {
+        let mut all = self.stats.all.clone();
+        for (index, stats) in all.iter_mut().enumerate() {
+            let links = self.links.values().map(|(_, link)| link).filter(|link| link.stats_index == index);
+            stats.connections = links.clone().filter(|link| link.is_ready()).count();
+            stats.in_flight = links.map(Connection::load).sum();
+            stats.node = self.brokers().find(|it| it.host == stats.host && it.port == stats.port).map(|it| it.node);
+        }
+        all
+    }
+
     /// The number of outstanding requests to a node, or `None` unless its connection is ready. Connects if there is no
     /// connection.
     pub fn load(&mut self, now: Instant, node: NodeId) -> Option<usize> {
@@ -281,14 +296,14 @@ impl Cluster {
         match event {
             Event::Connected(id) => {
                 if let Some((_, link)) = self.links.get_mut(&id) {
-                    link.connected();
                     link.used_at = now;
+                    link.connected();
                 }
             }
             Event::Received(id, bytes) => {
                 if let Some((peer, link)) = self.links.get_mut(&id) {
                     let was_ready = link.is_ready();
-                    let received = link.received(now, bytes, &mut self.results);
+                    let received = link.received(now, bytes, self.stats.at(link.stats_index), &mut self.results);
                     // Brokers learn of a new level at different times.
                     self.transaction_version = self.transaction_version.max(link.transaction_version);
                     match received {
@@ -528,6 +543,7 @@ impl Cluster {
                 self.transmits.push_back(Transmit::Identify { link: *id });
             }
             for bytes in link.outbox.drain(..) {
+                self.stats.at(link.stats_index).bytes_sent += bytes.len() as u64;
                 self.transmits.push_back(Transmit::Send { link: *id, bytes });
             }
         }
@@ -589,7 +605,7 @@ impl Cluster {
         let max_ms = self.options.connect_timeout_ms_max.max(self.options.connect_timeout_ms);
         let by = now.plus_ms(timeout_ms.min(max_ms));
         let session_percent = if self.options.sasl.is_some() { 85 + self.rng.below(11) } else { 0 };
-        let link = Connection::new(&self.options, by, session_percent);
+        let link = Connection::new(&self.options, by, session_percent, self.stats.connect(&host, port));
         self.links.insert(id, (peer, link));
         self.transmits.push_back(Transmit::Connect { link: id, host, port });
         Some(id)
@@ -619,6 +635,7 @@ impl Cluster {
 
     fn lose_link(&mut self, now: Instant, id: LinkId, failure: Failure) {
         let Some((peer, link)) = self.links.remove(&id) else { return };
+        self.stats.at(link.stats_index).disconnects += 1;
         link.close(failure, &mut self.results);
         // The next connection attempt need not wait for the rest of this one's delay.
         self.next_connect_at = now;

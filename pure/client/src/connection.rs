@@ -5,6 +5,7 @@
 
 use crate::cluster::{Call, Failure, Options};
 use crate::protocol;
+use crate::stats::BrokerStats;
 use bytes::{Bytes, BytesMut};
 use sasl::{Credentials, Exchange, SaslMechanism};
 use std::collections::{BTreeMap, VecDeque};
@@ -55,6 +56,7 @@ struct InFlight {
     correlation: i32,
     key: ApiKey,
     version: i16,
+    sent_at: Instant,
     deadline: Instant,
 }
 
@@ -63,6 +65,8 @@ pub type CallResult = (Call, Result<Response, Failure>);
 
 #[derive(Debug)]
 pub struct Connection {
+    /// Its address in the statistics.
+    pub stats_index: usize,
     client_id: Text,
     /// The highest version to use for an API, if lower than this library supports.
     caps: BTreeMap<ApiKey, i16>,
@@ -111,8 +115,9 @@ fn denied(why: String) -> Broken {
 }
 
 impl Connection {
-    pub fn new(options: &Options, connect_by: Instant, session_percent: u64) -> Connection {
+    pub fn new(options: &Options, connect_by: Instant, session_percent: u64, stats_index: usize) -> Connection {
         Connection {
+            stats_index,
             client_id: Text::from(options.client_id.as_str()),
             caps: options.version_caps.clone(),
             versions: Versions::new(),
@@ -203,13 +208,21 @@ impl Connection {
             sent = splice.at;
         }
         self.outbox.extend(Some(frame.slice(sent..)).filter(|rest| !rest.is_empty()));
-        self.in_flight.push_back(InFlight { call, correlation, key: request.key(), version, deadline });
+        self.in_flight.push_back(InFlight {
+            call,
+            correlation,
+            key: request.key(),
+            version,
+            sent_at: self.used_at,
+            deadline,
+        });
     }
 
     pub fn received(
         &mut self,
         now: Instant,
         bytes: &mut BytesMut,
+        stats: &mut BrokerStats,
         results: &mut Vec<CallResult>,
     ) -> Result<(), Broken> {
         // A TLS alert would be read as the length of a response that never arrives.
@@ -218,6 +231,9 @@ impl Connection {
             return Err(Broken { why, failure: Failure::Disconnected });
         }
         while let Some(frame) = wire::split_message(bytes, FRAME_BYTES_MAX).map_err(|_| invalid_response())? {
+            stats.responses += 1;
+            stats.bytes_received += (frame.len() + wire::LENGTH_BYTES) as u64;
+            stats.round_trip_us += self.in_flight.front().map_or(0, |it| now.0.saturating_sub(it.sent_at.0));
             self.on_frame(now, frame, results)?;
         }
         if let Ok(Some(length)) = wire::announced_length(bytes, FRAME_BYTES_MAX) {

@@ -12,6 +12,7 @@ mod discovery;
 mod metadata;
 mod producer;
 mod protocol;
+mod stats;
 
 pub use admin::Admin;
 pub use cluster::{Call, Cluster, Failure, Options, Target};
@@ -34,6 +35,7 @@ pub use producer::{
 pub use record;
 pub use record::{Codec, TimestampType};
 pub use sasl::{Credentials, SaslMechanism, gssapi};
+pub use stats::BrokerStats;
 
 pub use types::{ErrorCode, Instant, LeaderEpoch, NodeId, Now, Offset, PartitionIndex, Text, Timestamp, TopicId, Uuid};
 

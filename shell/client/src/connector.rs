@@ -28,6 +28,8 @@ pub struct Dialer {
     pub tls: Option<Arc<Tls>>,
     /// The SASL credentials, if SASL is enabled.
     pub login: Option<Arc<Login>>,
+    /// An advertised address, and the one to connect to instead.
+    pub redirect: Option<((String, u16), SocketAddr)>,
     /// Rotates which of a host's addresses is tried first.
     pub turn: Arc<AtomicUsize>,
 }
@@ -42,7 +44,10 @@ impl Dialer {
     /// Connects to a host. Each connection starts with a different one of its addresses, so that an address that
     /// accepts connections but never responds is not the only one tried.
     pub async fn dial(&self, host: &str, port: u16) -> Result<Stream> {
-        let mut addresses: Vec<SocketAddr> = lookup_host((host, port)).await?.collect();
+        let mut addresses: Vec<SocketAddr> = match &self.redirect {
+            Some((from, to)) if (from.0.as_str(), from.1) == (host, port) => vec![*to],
+            Some(_) | None => lookup_host((host, port)).await?.collect(),
+        };
         if addresses.len() > 1 {
             let turn = self.turn.fetch_add(1, Ordering::Relaxed) % addresses.len();
             addresses.rotate_left(turn);

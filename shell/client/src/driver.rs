@@ -278,10 +278,14 @@ impl<E: Engine> Driver<E> {
         // The engine has already closed this connection itself.
         let Some(link) = self.links.get_mut(&id) else { return };
         match socket_event {
-            SocketEvent::Connected => engine.handle(now, Event::Connected(id)),
+            SocketEvent::Connected => {
+                tracing::debug!(broker = %link.address, "connected");
+                engine.handle(now, Event::Connected(id));
+            }
             SocketEvent::Received => engine.handle(now, Event::Received(id, &mut link.inbox)),
             SocketEvent::Identified(credentials) => engine.handle(now, Event::Identified(id, credentials)),
             SocketEvent::Ended { why, is_denied } => {
+                tracing::debug!(broker = %link.address, error = %why, "disconnected");
                 let problem = format!("{}: {why}", link.address);
                 self.links.remove(&id);
                 self.on_problem(engine, problem, is_denied);
@@ -318,6 +322,7 @@ impl<E: Engine> Driver<E> {
             }
             Transmit::Close { link, why, is_denied } => {
                 if let (Some(closed), Some(why)) = (self.links.remove(&link), why) {
+                    tracing::debug!(broker = %closed.address, error = %why, "disconnected");
                     let problem = format!("{}: {why}", closed.address);
                     self.on_problem(engine, problem, is_denied);
                 }

@@ -45,6 +45,7 @@ mod consumer;
 mod driver;
 mod error;
 mod options;
+mod partitioners;
 mod producer;
 mod security;
 pub mod serial;
@@ -55,6 +56,7 @@ pub mod text;
 pub use admin::*;
 pub use aliases::*;
 pub use bytes::Bytes;
+pub use client::BrokerStats;
 #[doc(hidden)]
 pub use client::admin::NodeVersions;
 pub use client::admin::{
@@ -75,12 +77,13 @@ pub use client::{
     ProducerMetrics, ProducerOptions, ProducerRecord, Reset, Text, Timestamp, TimestampType, Topic, TopicId,
     TopicPartition, TransactionError, Uuid, partition_of_key,
 };
-pub use consumer::{Consumer, ConsumerRecords, RebalanceFuture, RebalanceListener, RecordStream};
+pub use consumer::{Consumer, ConsumerRecords, PartitionStream, RebalanceFuture, RebalanceListener, RecordStream};
 pub use error::Error;
 pub use options::{
     ADMIN, AdminConfig, CONSUMER, Config as ClientConfig, ConsumerConfig, Definition, PRODUCER, ProducerConfig,
     SHARE_CONSUMER, ShareConsumerConfig, definitions, read_properties,
 };
+pub use partitioners::LibrdkafkaPartitioner;
 pub use producer::{DeliveryFuture, Producer, RecordMetadata, Undelivered};
 pub use security::{Token, TokenSupplier};
 pub use share_consumer::{AcknowledgementResult, CommitResults, ShareConsumer};
@@ -103,7 +106,7 @@ pub mod stores {
 /// Unparsed record batches, for Vltava's CLI. Not part of this crate's stable API.
 #[doc(hidden)]
 pub mod batches {
-    pub use client::admin::FetchBatches;
+    pub use client::admin::{FetchBatches, Visibility};
     pub use client::record::{Batches, EndTransaction, HEADER_BYTES, Header, Invalid, crc_matches, records};
 }
 

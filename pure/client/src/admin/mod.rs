@@ -17,6 +17,7 @@ mod share_offsets;
 mod topics;
 mod transactions;
 mod variants;
+mod visibility;
 
 pub use acls::{
     Acl, AclFilter, AclOperation, AclPattern, AclPermission, AclResource, CreateAcls, DeleteAcls, DescribeAcls,
@@ -57,6 +58,7 @@ pub use transactions::{
     ListedTransaction, TransactionState,
 };
 pub use variants::{CommittedEpochs, Variant};
+pub use visibility::{FetchVisibility, Visibility};
 
 // Released names of the items above.
 pub use {AdminRequest as Question, PartitionResults as Each};

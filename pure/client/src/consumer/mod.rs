@@ -12,6 +12,7 @@ mod offsets;
 mod options;
 mod protocol;
 pub(crate) mod share;
+mod split;
 mod sticky;
 mod topic_errors;
 
@@ -27,7 +28,7 @@ pub(crate) use protocol::decode_assignment;
 
 use crate::cluster::Cluster;
 use crate::{Event, Transmit};
-use fetcher::Fetcher;
+use fetcher::{Fetcher, Mode};
 use group::Group;
 use regex_lite::Regex;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -223,7 +224,7 @@ impl Consumer {
 
     /// Like `poll`, with at most `records_max` records.
     pub fn poll_up_to(&mut self, now: Now, records_max: usize) -> Vec<Consumed> {
-        let mut room = self.poll_records_max.min(records_max);
+        let mut room = if self.is_split() { 0 } else { self.poll_records_max.min(records_max) };
         self.polled_at = now.at;
         let mut polled = Vec::new();
         if let Some(group) = &mut self.group {
@@ -257,9 +258,13 @@ impl Consumer {
     /// returns whether there may be something to send.
     pub fn next_record(&mut self, now: Now) -> (Option<(TopicPartition, ConsumedRecord)>, bool) {
         let is_due = now.at >= self.polled_at.plus_ms(POLL_EVERY_MS);
-        if is_due || self.group.as_ref().is_some_and(Group::is_revoking) {
+        if is_due || self.is_split() || self.group.as_ref().is_some_and(Group::is_revoking) {
             return (None, false);
         }
+        self.take_record(now)
+    }
+
+    fn take_record(&mut self, now: Now) -> (Option<(TopicPartition, ConsumedRecord)>, bool) {
         let (mut next, mut has_room) = (None, false);
         while next.is_none() {
             let (consumed, frees) = self.fetcher.poll(1, &mut self.events);
@@ -399,6 +404,11 @@ impl Consumer {
         self.cluster.poll_transmit()
     }
 
+    #[must_use]
+    pub fn broker_stats(&self) -> Vec<crate::BrokerStats> {
+        self.cluster.broker_stats()
+    }
+
     pub fn handle(&mut self, now: Now, event: Event<'_>) {
         self.cluster.handle(now.at, event);
         let mut context = Context { now, cluster: &mut self.cluster, events: &mut self.events };
@@ -426,7 +436,7 @@ impl Consumer {
 
     #[must_use]
     pub fn next_wake(&self) -> Option<Instant> {
-        let group = self.group.as_ref().and_then(Group::next_wake);
+        let group = self.group.as_ref().and_then(|group| group.next_wake(self.fetcher.mode));
         self.cluster.next_wake().into_iter().chain(group).chain(self.fetcher.next_wake()).min()
     }
 }

@@ -131,6 +131,11 @@ impl<T: Default> Producer<T> {
         self.cluster.poll_transmit()
     }
 
+    #[must_use]
+    pub fn broker_stats(&self) -> Vec<crate::BrokerStats> {
+        self.cluster.broker_stats()
+    }
+
     pub fn handle(&mut self, now: Now, event: Event<'_>) {
         self.cluster.handle(now.at, event);
         self.handle_responses(now);

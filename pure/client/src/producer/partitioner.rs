@@ -16,6 +16,11 @@ pub trait Partitioner: Debug + Send + Sync {
     /// # Errors
     /// A message that rejects the record. The send fails with `INVALID_RECORD`.
     fn partition(&self, record: &ProducerRecord, topic: &Topic) -> Result<PartitionIndex, String>;
+
+    /// Whether the record may go to any partition. It then fills the current batch, and `partition` is not called.
+    fn is_sticky(&self, _record: &ProducerRecord) -> bool {
+        false
+    }
 }
 
 /// `partitioner.class`: how records are assigned to partitions.

@@ -50,6 +50,9 @@ impl<T: Default> TopicState<T> {
             (Partitioning::Default, Some(key)) if !options.ignores_keys => Ok(partitioner::of_key(key, self.count)),
             (Partitioning::Default | Partitioning::UniformSticky, _) => Ok(self.stick(now, size, options, cluster)),
             (Partitioning::RoundRobin, _) => Ok(self.round_robin(cluster)),
+            (Partitioning::Custom(custom), _) if custom.is_sticky(record) => {
+                Ok(self.stick(now, size, options, cluster))
+            }
             (Partitioning::Custom(custom), _) => {
                 let topic = cluster.topic(&self.name).ok_or("no metadata for the record's topic")?;
                 let chosen = custom.partition(record, topic)?;

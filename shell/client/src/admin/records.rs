@@ -71,6 +71,21 @@ impl Client {
         self.call(Target::Node(node), request).await
     }
 
+    /// The end offset and the transaction outcome of the next few batches, for Vltava's console. Not part of this crate's stable API.
+    #[doc(hidden)]
+    pub async fn fetch_visibility(
+        &self,
+        node: NodeId,
+        fetch: FetchBatches,
+    ) -> Result<Vec<(Offset, Visibility)>, Error> {
+        let request = |read_committed| FetchVisibility { fetch: fetch.clone(), read_committed };
+        let mut batches = self.call(Target::Node(node), request(false)).await?;
+        if batches.iter().any(|(_, visibility)| visibility.is_none()) {
+            batches = self.call(Target::Node(node), request(true)).await?;
+        }
+        Ok(batches.into_iter().filter_map(|(end, visibility)| Some((end, visibility?))).collect())
+    }
+
     /// Sends a request to each partition's leader, with retries. Results are sorted by partition.
     pub(crate) async fn call_leaders<T, Q>(
         &self,

@@ -3,7 +3,7 @@
 use super::Consumer;
 use crate::error::Error;
 use client::admin::Refused;
-use client::{CommitError, ErrorCode, OffsetAndMetadata, Text, TopicPartition};
+use client::{CommitError, ErrorCode, Offset, OffsetAndMetadata, Text, TopicPartition};
 use std::collections::BTreeMap;
 use std::pin::pin;
 use std::time::Duration;
@@ -13,12 +13,31 @@ use tokio::sync::oneshot;
 const RETRY_WAIT: Duration = Duration::from_millis(100);
 
 impl Consumer {
-    /// Commits the current positions, which cover every record returned so far.
+    /// Commits the current positions, which cover every record returned so far. With stored offsets or partition streams,
+    /// it commits only what is processed.
     ///
     /// # Errors
     /// The same as [`Consumer::commit`].
     pub async fn commit_sync(&self) -> Result<(), Error> {
-        self.commit(self.positions().await?).await
+        self.commit(self.shared.with(|state, _| state.engine.processed())?).await
+    }
+
+    /// Marks the record at `offset` and all before it as processed. The next commit includes them. An offset that was not
+    /// returned since the partition's assignment or last seek has no effect.
+    ///
+    /// # Errors
+    /// [`Error::NotAssigned`] after a revocation, and [`Error::BadOption`] unless offsets are
+    /// [stored manually](crate::ConsumerConfig::store_offsets_manually).
+    pub fn store_offset(&self, partition: &TopicPartition, offset: Offset) -> Result<(), Error> {
+        if !self.stores_offsets_manually {
+            let why = "store_offset requires `store_offsets_manually`, or librdkafka's enable.auto.offset.store=false";
+            return Err(Error::BadOption(why.to_owned()));
+        }
+        let next = Offset(offset.0.saturating_add(1));
+        match self.shared.apply(|state, _| (state.engine.store_offset(partition, next), None))? {
+            true => Ok(()),
+            false => Err(Error::NotAssigned { spot: partition.clone() }),
+        }
     }
 
     /// Commits offsets, each one greater than that of the last processed record. Retries for up to

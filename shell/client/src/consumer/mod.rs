@@ -2,12 +2,14 @@
 
 mod commits;
 mod listener;
+mod partitions;
 mod positions;
 mod records;
 mod state;
 mod stream;
 
 pub use listener::{RebalanceFuture, RebalanceListener};
+pub use partitions::PartitionStream;
 pub use records::ConsumerRecords;
 pub use stream::RecordStream;
 
@@ -47,6 +49,7 @@ pub struct Consumer {
     /// The group id, if one is configured.
     group: Option<Text>,
     read_committed: bool,
+    stores_offsets_manually: bool,
     client: Client,
 }
 
@@ -57,9 +60,14 @@ impl Consumer {
     /// # Errors
     /// [`Error::BadOption`] if `bootstrap.servers` is empty or options conflict.
     pub fn new(config: ConsumerConfig) -> Result<Consumer, Error> {
+        let stores_offsets_manually = config.stores_offsets_manually;
         let (options, dialer) = config.ready(|options| &mut options.cluster)?;
         let client = Client::start(options.cluster.clone(), dialer);
-        Ok(Consumer::start(options, client))
+        let consumer = Consumer { stores_offsets_manually, ..Consumer::start(options, client) };
+        if stores_offsets_manually {
+            consumer.act(|state, _| state.engine.use_stored_offsets())?;
+        }
+        Ok(consumer)
     }
 
     pub(crate) fn start(options: ConsumerOptions, client: Client) -> Consumer {
@@ -74,6 +82,7 @@ impl Consumer {
             completed_commits: Vec::new(),
             is_revoking: false,
             missing: None,
+            streams: Default::default(),
             closing: None,
         };
         let group = state.group.clone();
@@ -84,6 +93,7 @@ impl Consumer {
             listener: Mutex::new(Box::new(())),
             group,
             read_committed,
+            stores_offsets_manually: false,
             client,
         }
     }
@@ -94,7 +104,11 @@ impl Consumer {
         &self,
         partitions: impl IntoIterator<Item = (TopicPartition, Option<Offset>)>,
     ) -> Result<(), Error> {
-        self.shared.with(|state, now| state.engine.assign(now, partitions))
+        self.shared.with(|state, now| {
+            state.engine.assign(now, partitions);
+            state.wake_streams();
+            state.wakeup.notify_one();
+        })
     }
 
     /// Subscribes to topics, replacing the previous subscription. The next poll joins the group.
@@ -140,6 +154,7 @@ impl Consumer {
 
     /// Calls the listener's `revoked` with the whole assignment.
     async fn revoke_all(&self) -> Result<(), Error> {
+        self.shared.with(|state, _| state.end_streams())?;
         let partitions: Vec<TopicPartition> = self.assignment()?.into_iter().collect();
         if self.group.is_some() && !partitions.is_empty() {
             self.listener.lock().await.revoked(self, &partitions).await;
@@ -260,6 +275,12 @@ impl Consumer {
     #[must_use]
     pub fn metrics(&self) -> ConsumerMetrics {
         self.shared.with(|state, _| state.engine.metrics()).unwrap_or_default()
+    }
+
+    /// Returns the traffic with each broker that it has connected to.
+    #[must_use]
+    pub fn broker_stats(&self) -> Vec<crate::BrokerStats> {
+        self.shared.with(|state, _| state.engine.broker_stats()).unwrap_or_default()
     }
 
     /// Describes the most recent connection failure or missing topic, which may explain empty polls.

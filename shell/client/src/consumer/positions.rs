@@ -43,7 +43,8 @@ impl Consumer {
 
     /// Resumes paused partitions.
     pub fn resume(&self, partitions: impl IntoIterator<Item = TopicPartition>) -> Result<(), Error> {
-        self.each(partitions, |engine, now, partition| engine.pause(now, partition, false))
+        let resumed = self.each(partitions, |engine, now, partition| engine.pause(now, partition, false));
+        self.shared.with(|state, _| state.wake_streams()).and(resumed)
     }
 
     fn each(

@@ -1,6 +1,7 @@
 //! Adapts the consumer engine to the driver, and queues its events for the next poll.
 
 use super::ConsumerRecords;
+use super::partitions::Streams;
 use crate::driver::{Engine, forward};
 use client::{CommitError, ConsumerEvent, Now, Text};
 use std::collections::{HashMap, VecDeque};
@@ -31,12 +32,14 @@ pub(super) struct ConsumerState {
     pub(super) is_revoking: bool,
     /// Describes the last topic or partition that did not exist.
     pub(super) missing: Option<String>,
+    pub(super) streams: Streams,
     pub(super) closing: Option<oneshot::Sender<()>>,
 }
 
 impl ConsumerState {
     pub(super) fn take_events(&mut self) {
         while let Some(event) = self.engine.poll_event() {
+            trace(self.group.as_deref().unwrap_or_default(), &event);
             match event {
                 ConsumerEvent::Committed { number, result, .. } => {
                     let done = number.and_then(|number| self.commits.remove(&number));
@@ -66,6 +69,7 @@ impl ConsumerState {
                 }
             }
         }
+        self.wake_streams();
     }
 
     /// At most `records_max` records, and `max.poll.records`.
@@ -89,6 +93,18 @@ impl ConsumerState {
     pub(super) fn release(&mut self, now: Now) {
         self.is_revoking = false;
         self.engine.release(now);
+    }
+}
+
+fn trace(group: &str, event: &ConsumerEvent) {
+    if let ConsumerEvent::Assigned { added, .. } = event {
+        tracing::debug!(group, partitions = ?added, "partitions assigned");
+    } else if let ConsumerEvent::Revoked { spots } = event {
+        tracing::debug!(group, partitions = ?spots, "partitions revoked");
+    } else if let ConsumerEvent::Lost { spots } = event {
+        tracing::debug!(group, partitions = ?spots, "partitions lost");
+    } else if let ConsumerEvent::Committed { offsets, result, .. } = event {
+        tracing::debug!(group, ?offsets, ?result, "commit completed");
     }
 }
 
@@ -118,6 +134,7 @@ impl Engine for ConsumerState {
     }
 
     fn abandon(&mut self, now: Now) {
+        self.end_streams();
         self.engine.abandon(now);
     }
 
@@ -128,6 +145,7 @@ impl Engine for ConsumerState {
     fn end(&mut self, completed_commits: &mut CompletedCommits) {
         let gone = Err(CommitError::Failed(client::Failure::Disconnected));
         completed_commits.extend(self.commits.drain().map(|(_, done)| (done, gone)));
+        self.end_streams();
         self.closing = None;
         self.wakeup.notify_one();
     }

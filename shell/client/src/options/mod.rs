@@ -1,6 +1,7 @@
 //! Builds a client configuration from a map, a `.properties` file or typed options, and validates it before the client
 //! starts.
 
+mod librdkafka;
 pub(crate) mod properties;
 pub(crate) mod providers;
 mod table;
@@ -57,6 +58,7 @@ pub struct Config<O> {
     /// The typed options, which can be changed after parsing.
     pub options: O,
     pub(crate) dialer: Dialer,
+    pub(crate) stores_offsets_manually: bool,
 }
 
 /// The configuration of a [`Producer`](crate::Producer).
@@ -70,7 +72,16 @@ pub type AdminConfig = Config<Options>;
 
 impl<O> From<O> for Config<O> {
     fn from(options: O) -> Config<O> {
-        Config { options, dialer: Dialer::default() }
+        Config { options, dialer: Dialer::default(), stores_offsets_manually: false }
+    }
+}
+
+impl ConsumerConfig {
+    /// Commits only what is passed to [`Consumer::store_offset`](crate::Consumer::store_offset), and does so in the
+    /// background. This is librdkafka's `enable.auto.offset.store=false`.
+    #[must_use]
+    pub fn store_offsets_manually(self) -> ConsumerConfig {
+        Config { stores_offsets_manually: true, ..self }
     }
 }
 
@@ -83,11 +94,27 @@ impl<O: Kind> Config<O> {
     pub fn from_map<K: AsRef<str>, V: AsRef<str>>(
         options: impl IntoIterator<Item = (K, V)>,
     ) -> Result<Config<O>, Error> {
-        let mut settings = Settings::read(O::CLIENTS, options)?;
-        let mut dialer = settings.dialer.clone();
+        Config::from_settings(Settings::read(O::CLIENTS, options)?)
+    }
+
+    /// Like [`from_map`](Self::from_map), with the option names and defaults of librdkafka and rust-rdkafka. Keys stay in
+    /// their partitions, and consumers read only committed records.
+    ///
+    /// # Errors
+    /// [`Error::BadOption`] also for an option that has no equivalent.
+    pub fn from_librdkafka<K: AsRef<str>, V: AsRef<str>>(
+        options: impl IntoIterator<Item = (K, V)>,
+    ) -> Result<Config<O>, Error> {
+        let owned = |(name, value): (K, V)| (name.as_ref().trim().to_owned(), value.as_ref().trim().to_owned());
+        let options = Vec::from_iter(options.into_iter().map(owned));
+        Config::from_settings(librdkafka::parse(O::CLIENTS, &options).map_err(Error::BadOption)?)
+    }
+
+    fn from_settings(mut settings: Settings) -> Result<Config<O>, Error> {
+        let (mut dialer, stores_offsets_manually) = (settings.dialer.clone(), settings.stores_offsets_manually);
         let security = std::mem::take(&mut settings.security);
         security.secure(&mut dialer, &settings.given).map_err(Error::BadOption)?;
-        Ok(Config { options: O::build(settings).map_err(Error::BadOption)?, dialer })
+        Ok(Config { options: O::build(settings).map_err(Error::BadOption)?, dialer, stores_offsets_manually })
     }
 
     /// Like [`from_map`](Self::from_map), for text in `.properties` syntax.
@@ -155,6 +182,12 @@ impl<O: Kind> Config<O> {
         let unknown = || Error::BadOption(format!("the SASL mechanism `{mechanism}` takes no password or token"));
         self.dialer.login = Some(Arc::new(login.ok_or_else(unknown)?));
         Ok(self)
+    }
+
+    /// Reaches the broker that advertises one address at another.
+    #[doc(hidden)]
+    pub fn redirect(&mut self, advertised: (String, u16), to: std::net::SocketAddr) {
+        self.dialer.redirect = Some((advertised, to));
     }
 
     #[deprecated(note = "renamed to `with_credentials`")]
@@ -362,6 +395,7 @@ struct Settings {
     levels: [i32; 3],
     auto_commits: bool,
     auto_commit_ms: u64,
+    stores_offsets_manually: bool,
     acknowledgement_mode: AcknowledgementMode,
     acquire_mode: AcquireMode,
     /// The names that were set.
@@ -383,6 +417,7 @@ impl Settings {
             levels: [Codec::Gzip, Codec::Lz4, Codec::Zstd].map(Codec::default_level),
             auto_commits: true,
             auto_commit_ms: 5000,
+            stores_offsets_manually: false,
             acknowledgement_mode: AcknowledgementMode::default(),
             acquire_mode: AcquireMode::default(),
             given: BTreeSet::new(),

@@ -153,6 +153,12 @@ impl Producer {
         self.shared.with(|sender, _| sender.engine.metrics()).unwrap_or_default()
     }
 
+    /// Returns the traffic with each broker that it has connected to.
+    #[must_use]
+    pub fn broker_stats(&self) -> Vec<crate::BrokerStats> {
+        self.shared.with(|state, _| state.engine.broker_stats()).unwrap_or_default()
+    }
+
     /// Retries `attempt` until it succeeds or `max.block.ms` expires.
     async fn when_possible<R>(
         &self,

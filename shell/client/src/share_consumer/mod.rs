@@ -153,6 +153,12 @@ impl ShareConsumer {
         self.shared.with(|state, _| state.engine.metrics()).unwrap_or_default()
     }
 
+    /// Returns the traffic with each broker that it has connected to.
+    #[must_use]
+    pub fn broker_stats(&self) -> Vec<crate::BrokerStats> {
+        self.shared.with(|state, _| state.engine.broker_stats()).unwrap_or_default()
+    }
+
     /// Describes the most recent connection failure or missing topic, which may explain empty polls.
     #[must_use]
     pub fn last_error(&self) -> Option<String> {

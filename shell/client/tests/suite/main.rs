@@ -7,6 +7,8 @@ mod failures;
 mod fake;
 mod guides;
 mod harness;
+mod librdkafka;
+mod partition_streams;
 mod producing;
 mod secured;
 mod security;

@@ -71,6 +71,10 @@ enum State {
 
 #[derive(Debug, Default)]
 struct PartitionState {
+    /// Tells this assignment of the partition from earlier and later ones.
+    assignment: u64,
+    /// The first offset that was polled and may not be processed yet.
+    stored: Option<Offset>,
     state: State,
     /// The next offset to return from a poll. Meaningless until it has been looked up.
     position: Position,
@@ -119,8 +123,22 @@ struct InFlightFetch {
     offsets: BTreeMap<TopicPartition, FetchTarget>,
 }
 
+/// How the application takes records, and marks them as processed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Mode {
+    /// Each poll marks the previous one.
+    #[default]
+    Polled,
+    /// It polls, and stores offsets.
+    Stored,
+    /// It reads each partition at its own pace, and stores offsets.
+    Split,
+}
+
 #[derive(Debug, Default)]
 pub struct Fetcher {
+    pub mode: Mode,
+    assignments: u64,
     options: ConsumerOptions,
     states: BTreeMap<TopicPartition, PartitionState>,
     sessions: BTreeMap<NodeId, Session>,
@@ -142,7 +160,9 @@ impl Fetcher {
 
     pub fn assign(&mut self, partition: TopicPartition, from: Option<Position>) {
         let state = from.map_or(State::Unknown(self.options.reset), |_| State::At);
-        self.states.insert(partition, PartitionState::new(state, from.unwrap_or(NO_POSITION)));
+        self.assignments += 1;
+        let new = PartitionState::new(state, from.unwrap_or(NO_POSITION));
+        self.states.insert(partition, PartitionState { assignment: self.assignments, ..new });
     }
 
     pub fn unassign(&mut self, partition: &TopicPartition) {
@@ -157,8 +177,9 @@ impl Fetcher {
     pub fn seek(&mut self, partition: &TopicPartition, to: Result<Position, Reset>) -> bool {
         let Some(partition_state) = self.states.get_mut(partition) else { return false };
         let state = to.map_or_else(State::Unknown, |_| State::At);
-        let is_paused = partition_state.is_paused;
-        *partition_state = PartitionState { is_paused, ..PartitionState::new(state, to.unwrap_or(NO_POSITION)) };
+        let PartitionState { is_paused, assignment, .. } = *partition_state;
+        *partition_state =
+            PartitionState { is_paused, assignment, ..PartitionState::new(state, to.unwrap_or(NO_POSITION)) };
         true
     }
 
@@ -184,6 +205,40 @@ impl Fetcher {
 
     pub fn positions(&self) -> BTreeMap<TopicPartition, Position> {
         self.states.keys().filter_map(|partition| Some((partition.clone(), self.position(partition)?))).collect()
+    }
+
+    /// The offsets below which all records are processed.
+    pub fn processed(&self) -> BTreeMap<TopicPartition, Offset> {
+        let stored = |partition: &TopicPartition| self.states[partition].stored.filter(|_| self.mode != Mode::Polled);
+        let offset = |(partition, position): (TopicPartition, Position)| {
+            let offset = stored(&partition).map_or(position.offset, |stored| stored.min(position.offset));
+            (partition, offset)
+        };
+        self.positions().into_iter().map(offset).collect()
+    }
+
+    /// Returns false if the partition is not assigned.
+    pub fn store(&mut self, partition: &TopicPartition, offset: Offset) -> bool {
+        let Some(state) = self.states.get_mut(partition) else { return false };
+        // A task may still be finishing a record from before a seek, or from an earlier assignment.
+        if state.stored.is_some_and(|stored| (stored..=state.position.offset).contains(&offset)) {
+            state.stored = Some(offset);
+        }
+        true
+    }
+
+    pub fn assignment(&self, partition: &TopicPartition) -> Option<u64> {
+        self.states.get(partition).map(|state| state.assignment)
+    }
+
+    pub fn has_records(&self, partition: &TopicPartition) -> bool {
+        self.states.get(partition).is_some_and(|it| !it.is_paused && it.state != State::Stuck && !it.queue.is_empty())
+    }
+
+    /// Makes the next polls take only this partition.
+    pub fn select(&mut self, partition: &TopicPartition) {
+        self.turn.clear();
+        self.turn.push_back(partition.clone());
     }
 
     /// The bytes that are fetched but not yet polled.
@@ -213,6 +268,7 @@ impl Fetcher {
             };
             let was_full = partition_state.is_full(least_bytes);
             let before = partition_state.position;
+            partition_state.stored.get_or_insert(before.offset);
             let mut records = Vec::new();
             let buffer = partition_state.queue.front_mut().expect("it has one");
             let read = buffer.read(&mut partition_state.position, room, &mut records);

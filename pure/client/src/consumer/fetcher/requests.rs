@@ -14,6 +14,8 @@ use wire::*;
 
 /// Up to this many partitions may each buffer two responses.
 const PARTITIONS_FEW: usize = 4;
+/// The wait of a fetch that leaves out full partitions.
+const EARLY_WAIT_MS: i32 = 20;
 
 /// A position lookup: by reset policy, or a validation against the leader's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -91,7 +93,9 @@ impl Fetcher {
         for ((leader, lookup), partitions) in lookups {
             self.send_lookup(context, leader, lookup, partitions);
         }
-        if buffered_bytes >= usize::try_from(self.options.fetch_bytes_max).unwrap_or(0).max(1) {
+        // A partition that is read slowly must not hold up the others.
+        let is_split = self.mode == super::Mode::Split;
+        if !is_split && buffered_bytes >= usize::try_from(self.options.fetch_bytes_max).unwrap_or(0).max(1) {
             return;
         }
         for (node, wanted) in fetches {
@@ -100,8 +104,9 @@ impl Fetcher {
             // both sides.
             let is_early = full.get(&node).is_some_and(|full| !ready.contains(&node) || wanted.len() * 3 < *full);
             let is_busy = self.fetches.values().any(|in_flight| in_flight.node == node);
-            if !is_early && !is_busy && context.cluster.load(now, node).is_some() {
-                self.fetch(now, context.cluster, node, wanted);
+            let wait_ms = self.options.fetch_wait_ms.min(if is_early { EARLY_WAIT_MS } else { i32::MAX });
+            if (is_split || !is_early) && !is_busy && context.cluster.load(now, node).is_some() {
+                self.fetch(now, context.cluster, (node, wait_ms), wanted);
             }
         }
     }
@@ -149,7 +154,7 @@ impl Fetcher {
         &mut self,
         now: Instant,
         cluster: &mut Cluster,
-        node: NodeId,
+        (node, max_wait_ms): (NodeId, i32),
         wanted: BTreeMap<TopicPartition, FetchTarget>,
     ) {
         let enabled = self.options.sessions;
@@ -175,7 +180,7 @@ impl Fetcher {
             forgotten.entry((name.clone(), target.topic)).or_insert_with(new).partitions.push(partition.0);
         }
         let request = FetchRequest {
-            max_wait_ms: self.options.fetch_wait_ms,
+            max_wait_ms,
             min_bytes: self.options.fetch_min_bytes,
             max_bytes: self.options.fetch_bytes_max,
             isolation_level: i8::from(self.options.read_committed),

@@ -5,7 +5,7 @@ use super::{Group, Phase};
 use crate::admin::Refused;
 use crate::cluster::{Failure, Target};
 use crate::consumer::buffer::Position;
-use crate::consumer::fetcher::Fetcher;
+use crate::consumer::fetcher::{Fetcher, Mode};
 use crate::consumer::offsets::{self, Commit, OffsetAndMetadata};
 use crate::consumer::{CommitError, ConsumerEvent, Context, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
@@ -46,7 +46,7 @@ impl Group {
     }
 
     pub(super) fn auto_commit_if_due(&mut self, context: &mut Context, node: NodeId, fetcher: &Fetcher) {
-        if self.is_polled && context.now.at >= self.next_auto_commit {
+        if (self.is_polled || fetcher.mode != Mode::Polled) && context.now.at >= self.next_auto_commit {
             self.auto_commit(context, node, fetcher);
         }
     }
@@ -54,12 +54,12 @@ impl Group {
     pub(super) fn auto_commit(&mut self, context: &mut Context, node: NodeId, fetcher: &Fetcher) {
         let Some(interval_ms) = self.options.auto_commit_ms else { return };
         self.next_auto_commit = context.now.at.plus_ms(interval_ms);
-        let positions = fetcher.positions().into_iter();
+        let positions = fetcher.processed().into_iter();
         let is_owned = |partition: &TopicPartition| self.is_manual || self.owned.contains(partition);
         let owned =
             positions.filter(|(partition, _)| is_owned(partition) && !self.awaiting_offsets.contains(partition));
         let offsets: BTreeMap<TopicPartition, OffsetAndMetadata> =
-            owned.map(|(partition, position)| (partition, position.offset.into())).collect();
+            owned.map(|(partition, offset)| (partition, offset.into())).collect();
         if !offsets.is_empty() && (self.is_manual || self.generation >= 0) {
             self.overtake(&offsets);
             let overtaken = BTreeSet::new();

@@ -9,7 +9,7 @@ mod heartbeats;
 mod responses;
 
 use super::assignor::{Assignor, Members};
-use super::fetcher::Fetcher;
+use super::fetcher::{Fetcher, Mode};
 use super::offsets::Commit;
 use super::{CommitError, ConsumerEvent, Context, GroupOptions, GroupProtocol, TopicPartition};
 use crate::cluster::{Call, Failure, Target};
@@ -167,6 +167,10 @@ impl Group {
         self.phase == Phase::Revoking
     }
 
+    pub fn is_revoked(&self, partition: &TopicPartition) -> bool {
+        self.is_revoking() && self.revoking.contains(partition)
+    }
+
     pub fn release(&mut self, fetcher: &mut Fetcher) {
         if self.phase == Phase::Revoking {
             let partitions = std::mem::take(&mut self.revoking);
@@ -199,9 +203,9 @@ impl Group {
 
 /// State transitions.
 impl Group {
-    pub fn next_wake(&self) -> Option<Instant> {
+    pub fn next_wake(&self, mode: Mode) -> Option<Instant> {
         let beats = self.generation >= 0 && self.heartbeat.is_none();
-        let may_commit = self.is_polled && (self.phase == Phase::Stable || self.is_manual);
+        let may_commit = (self.is_polled || mode != Mode::Polled) && (self.phase == Phase::Stable || self.is_manual);
         let commits = self.options.auto_commit_ms.filter(|_| may_commit);
         let planning = if let Phase::Assigning(until) = self.phase { Some(until) } else { None };
         let times = [

@@ -240,6 +240,11 @@ impl ShareConsumer {
         self.cluster.poll_transmit()
     }
 
+    #[must_use]
+    pub fn broker_stats(&self) -> Vec<crate::BrokerStats> {
+        self.cluster.broker_stats()
+    }
+
     pub fn handle(&mut self, now: Now, event: Event<'_>) {
         self.now = now.at;
         self.cluster.handle(now.at, event);

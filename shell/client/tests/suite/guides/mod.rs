@@ -15,6 +15,7 @@ fn every_rust_block_appears_verbatim_in_these_tests() {
         (include_str!("../../../../../docs/producer.md"), include_str!("clients.rs")),
         (include_str!("../../../../../docs/consumer.md"), include_str!("clients.rs")),
         (include_str!("../../../../../docs/share-consumer.md"), include_str!("share_consumer.rs")),
+        (include_str!("../../../../../docs/from-rdkafka.md"), include_str!("../../../examples/concurrent.rs")),
         (security::PAGE, include_str!("security.rs")),
     ] {
         let examples = blocks(page, "rust");

@@ -1,0 +1,51 @@
+//! Processing that is independent of polls: stored offsets, and partitions that are read separately.
+
+use super::{ConsumedRecord, Consumer, Mode, TopicPartition};
+use std::collections::BTreeMap;
+use types::{Now, Offset};
+
+impl Consumer {
+    /// From now on, it commits the stored offsets instead of the positions, also between polls.
+    pub fn use_stored_offsets(&mut self) {
+        self.fetcher.mode = Mode::Stored;
+    }
+
+    /// As `use_stored_offsets`, and records come only from `next_record_of`.
+    pub fn split(&mut self) {
+        self.fetcher.mode = Mode::Split;
+    }
+
+    #[must_use]
+    pub fn is_split(&self) -> bool {
+        self.fetcher.mode == Mode::Split
+    }
+
+    /// Returns false if the partition is not assigned.
+    pub fn store_offset(&mut self, partition: &TopicPartition, offset: Offset) -> bool {
+        self.fetcher.store(partition, offset)
+    }
+
+    /// What an automatic commit would commit now.
+    #[must_use]
+    pub fn processed(&self) -> BTreeMap<TopicPartition, Offset> {
+        self.fetcher.processed()
+    }
+
+    /// A number that is higher for each later assignment. `None` from the beginning of the partition's revocation.
+    #[must_use]
+    pub fn assignment_of(&self, partition: &TopicPartition) -> Option<u64> {
+        self.fetcher.assignment(partition).filter(|_| !self.group.as_ref().is_some_and(|it| it.is_revoked(partition)))
+    }
+
+    #[must_use]
+    pub fn has_records_of(&self, partition: &TopicPartition) -> bool {
+        self.fetcher.has_records(partition)
+    }
+
+    /// As `next_record`, after `split`.
+    pub fn next_record_of(&mut self, now: Now, partition: &TopicPartition) -> (Option<ConsumedRecord>, bool) {
+        self.fetcher.select(partition);
+        let (next, needs_wake) = self.take_record(now);
+        (next.map(|(_, record)| record), needs_wake)
+    }
+}

@@ -1,0 +1,165 @@
+//! A stream for each assigned partition. It takes records straight from the fetch buffers.
+
+use super::state::{ConsumerState, PollStep};
+use super::{Consumer, ConsumerRecords};
+use crate::driver::Owner;
+use crate::error::Error;
+use client::{ConsumedRecord, Instant, Now, TopicPartition};
+use futures_core::Stream;
+use std::collections::BTreeMap;
+use std::pin::Pin;
+use std::sync::{Arc, Weak};
+use std::task::{Context, Poll, Waker, ready};
+use std::time::Duration;
+
+/// The timeout of each poll. The next one starts immediately.
+const POLL: Duration = Duration::from_secs(60);
+
+/// The records of one partition, from [`Consumer::next_partition`]. It ends when the partition is revoked or lost, or the
+/// consumer is closed.
+///
+/// A record counts as processed when the next one is requested, unless offsets are
+/// [stored manually](crate::ConsumerConfig::store_offsets_manually).
+#[derive(Debug)]
+pub struct PartitionStream {
+    shared: Weak<Owner<ConsumerState>>,
+    partition: TopicPartition,
+    assignment: u64,
+    stores_offsets: bool,
+}
+
+/// Streams are identified by the numbers of their assignments.
+#[derive(Default)]
+pub(super) struct Streams {
+    last_opened: u64,
+    /// The streams up to this one have ended, even if their partitions are still assigned.
+    last_ended: u64,
+    waiting: BTreeMap<u64, (TopicPartition, Waker)>,
+    /// Nobody reads these any more.
+    dropped: Vec<(u64, TopicPartition)>,
+}
+
+impl Consumer {
+    /// Waits for a newly assigned partition, and returns its stream. Keep calling this as you would
+    /// [`poll`](Consumer::poll), which it replaces: it performs the rebalances. Cancelling the future loses nothing.
+    ///
+    /// Offsets are committed in the background. If a stream is dropped before its end, its partition is returned again, from
+    /// the first record that was not processed. To stop reading a partition, [`pause`](Consumer::pause) it instead.
+    ///
+    /// # Errors
+    /// The same as [`Consumer::poll`].
+    pub async fn next_partition(&self) -> Result<PartitionStream, Error> {
+        self.act(|state, _| state.engine.split())?;
+        loop {
+            self.poll_by(POLL, |state, now| match state.poll(now, 0) {
+                PollStep::Nothing if state.unread().is_some() => PollStep::Records(ConsumerRecords::default()),
+                step => step,
+            })
+            .await?;
+            if let Some((assignment, partition)) = self.act(ConsumerState::open_stream)? {
+                let (shared, stores_offsets) = (Arc::downgrade(&self.shared), !self.stores_offsets_manually);
+                return Ok(PartitionStream { shared, partition, assignment, stores_offsets });
+            }
+        }
+    }
+}
+
+impl ConsumerState {
+    fn is_current(&self, assignment: u64, partition: &TopicPartition) -> bool {
+        assignment > self.streams.last_ended && self.engine.assignment_of(partition) == Some(assignment)
+    }
+
+    /// The earliest assignment that has no stream.
+    fn unread(&self) -> Option<(u64, TopicPartition)> {
+        let all = self.engine.assigned().filter_map(|(it, _)| Some((self.engine.assignment_of(it)?, it)));
+        let new = all.filter(|(assignment, _)| *assignment > self.streams.last_opened).min();
+        let dropped = || self.streams.dropped.iter().find(|(assignment, it)| self.is_current(*assignment, it)).cloned();
+        new.map(|(assignment, partition)| (assignment, partition.clone())).or_else(dropped)
+    }
+
+    fn open_stream(&mut self, now: Now) -> Option<(u64, TopicPartition)> {
+        let (assignment, partition) = self.unread()?;
+        if assignment <= self.streams.last_opened
+            && let Some(offset) = self.engine.processed().remove(&partition)
+        {
+            self.engine.seek(now, &partition, Ok(offset.into()));
+        }
+        self.streams.dropped.retain(|(_, dropped)| *dropped != partition);
+        self.streams.last_opened = self.streams.last_opened.max(assignment);
+        Some((assignment, partition))
+    }
+
+    pub(super) fn wake_streams(&mut self) {
+        let mut waiting = std::mem::take(&mut self.streams.waiting);
+        let is_due = |assignment: &u64, (partition, _): &mut (TopicPartition, Waker)| {
+            !self.is_current(*assignment, partition) || self.engine.has_records_of(partition)
+        };
+        waiting.extract_if(.., is_due).for_each(|(_, (_, waker))| waker.wake());
+        self.streams.waiting = waiting;
+    }
+
+    pub(super) fn end_streams(&mut self) {
+        self.streams.last_ended = self.streams.last_opened;
+        self.wake_streams();
+    }
+}
+
+impl PartitionStream {
+    /// The topic and partition.
+    #[must_use]
+    pub fn partition(&self) -> &TopicPartition {
+        &self.partition
+    }
+
+    /// Returns the next record, or `None` at the end. Cancelling the future loses no record.
+    pub async fn recv(&mut self) -> Option<ConsumedRecord> {
+        std::future::poll_fn(|context| Pin::new(&mut *self).poll_next(context)).await
+    }
+
+    fn take(
+        &self,
+        state: &mut ConsumerState,
+        now: Now,
+        waker: &Waker,
+    ) -> (Poll<Option<ConsumedRecord>>, Option<Instant>) {
+        if !state.is_current(self.assignment, &self.partition) {
+            return (Poll::Ready(None), None);
+        }
+        let (record, needs_wake) = state.engine.next_record_of(now, &self.partition);
+        let processed = record.as_ref().map_or_else(|| state.engine.position(&self.partition), |it| Some(it.offset));
+        if let Some(offset) = processed.filter(|_| self.stores_offsets) {
+            state.engine.store_offset(&self.partition, offset);
+        }
+        if record.is_none() {
+            state.streams.waiting.insert(self.assignment, (self.partition.clone(), waker.clone()));
+            // `next_partition` reports a batch that cannot be read.
+            state.wakeup.notify_one();
+        }
+        let wake_at = needs_wake.then(|| state.engine.next_wake()).flatten();
+        (record.map_or(Poll::Pending, |record| Poll::Ready(Some(record))), wake_at)
+    }
+}
+
+impl Stream for PartitionStream {
+    type Item = ConsumedRecord;
+
+    fn poll_next(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<ConsumedRecord>> {
+        // Buffered records must not keep the thread from heartbeats and other partitions.
+        ready!(tokio::task::coop::poll_proceed(context)).made_progress();
+        let take = |state: &mut ConsumerState, now| self.take(state, now, context.waker());
+        self.shared.upgrade().and_then(|shared| shared.apply(take).ok()).unwrap_or(Poll::Ready(None))
+    }
+}
+
+impl Drop for PartitionStream {
+    fn drop(&mut self) {
+        let Some(shared) = self.shared.upgrade() else { return };
+        // This fails only if the engine has already stopped.
+        let _ = shared.with(|state, _| {
+            if state.is_current(self.assignment, &self.partition) {
+                state.streams.dropped.push((self.assignment, self.partition.clone()));
+                state.wakeup.notify_one();
+            }
+        });
+    }
+}
