@@ -258,7 +258,12 @@ impl Oracle {
     }
 
     /// Checks that a replica ends up with the committed records of a partition.
-    pub fn holds(&mut self, replica: NodeId, topic_partition: &TopicPartition, records: &BTreeMap<Offset, Id>) {
+    pub fn holds(
+        &mut self,
+        (replica, log_start): (NodeId, Offset),
+        topic_partition: &TopicPartition,
+        records: &BTreeMap<Offset, Id>,
+    ) {
         let nature = self.nature(&topic_partition.0);
         let (topic, partition) = (&topic_partition.0, topic_partition.1);
         let Some((start, end)) = self.ends.get(topic_partition).copied().filter(|_| !nature.fleeting) else { return };
@@ -275,7 +280,8 @@ impl Oracle {
         let first = records.keys().next().copied().unwrap_or(end);
         // Retention goes on after the final read, and a deposed leader keeps a DeleteRecords that failed (F16).
         let requested = self.facts.get(topic_partition).map_or(start, |facts| facts.deletion_requested);
-        let start = start.max(if nature.has_retention || nature.tiered { first } else { first.min(requested) });
+        let start =
+            start.max(if nature.has_retention || nature.tiered { first } else { first.max(log_start).min(requested) });
         let count = i64::try_from(records.range(start..end).count()).expect("few");
         assert!(
             count == end.minus(start).max(0),

@@ -720,7 +720,8 @@ impl Cluster {
                 }
                 if ![OFFSETS, TRANSACTIONS].iter().chain(others).any(|other| *topic_partition.0 == **other) {
                     let numbered = stored.iter().filter_map(|(offset, stored)| Some((*offset, stored.id?))).collect();
-                    oracle.holds(node(process), &topic_partition, &numbered);
+                    let log_start = checkpointed_start(&world.processes[process].program.disks, &topic_partition);
+                    oracle.holds((node(process), log_start), &topic_partition, &numbered);
                 }
             }
         }
@@ -730,4 +731,13 @@ impl Cluster {
 
 fn node(process: usize) -> NodeId {
     NodeId(i32::try_from(process).expect("few") + 1)
+}
+
+fn checkpointed_start(disks: &[log::MemoryDisk], (topic, index): &TopicPartition) -> Offset {
+    let read = |disk: &log::MemoryDisk| {
+        let text =
+            String::from_utf8(log::Disk::read_small(disk, "log-start-offset-checkpoint", usize::MAX).ok()?).ok()?;
+        text.lines().find_map(|line| line.strip_prefix(&format!("{topic} {index} "))?.parse().ok())
+    };
+    Offset(disks.iter().filter_map(read).max().unwrap_or(0))
 }
