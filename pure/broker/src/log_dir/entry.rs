@@ -29,7 +29,7 @@ pub(crate) enum Freshness {
     Closed,
     /// It was synced and closed, and no later run could open it. The row remains the evidence of its damage.
     Unopened,
-    /// It is empty, in the place of a log whose disk is gone, and has not caught up with a leader.
+    /// It began empty, in the place of a log whose disk is gone, and has not caught up with a leader.
     Replaced,
     /// As `Running`, with a log start offset that was rebuilt from Kafka's checkpoint.
     Rebuilt,

@@ -253,7 +253,12 @@ impl Replicas {
                 if is_retry {
                     context.log_about(about, Level::Info, format!("{name} is online again"));
                 }
-                let replica = open_replica(context, log, stored.high_watermark);
+                let mut replica = open_replica(context, log, stored.high_watermark);
+                // The row may be older than its return to the ISR.
+                let has_caught_up = context.image.partition(partition).is_some_and(|it| it.counts_on(context.node.id));
+                if stored.freshness == Freshness::Replaced && !has_caught_up {
+                    replica.set_replaced();
+                }
                 self.table.insert(partition, place.topic, directory, State::Online(replica));
                 future.into_iter().for_each(|future| self.resume_move(context, future));
                 self.end_repair(context, partition);

@@ -112,7 +112,9 @@ impl State {
         match self {
             State::Waiting { .. } | State::Deleting => [None, None],
             State::Loading(loading) => {
-                let row = CheckpointRow { freshness: Freshness::Running, ..loading.stored.clone() };
+                let is_replaced = loading.stored.freshness == Freshness::Replaced;
+                let freshness = if is_replaced { Freshness::Replaced } else { Freshness::Running };
+                let row = CheckpointRow { freshness, ..loading.stored.clone() };
                 [Some(row), future_row(&loading.future)]
             }
             State::Online(replica) => [current_row(replica, directory, topic, partition), None],
@@ -132,8 +134,7 @@ pub(super) fn current_row(
     partition: TopicPartition,
 ) -> Option<CheckpointRow> {
     let CheckpointOffsets { recovery_point, log_start_offset, cleaned_to } = replica.checkpoint_offsets()?;
-    let is_replaced =
-        replica.completeness() == Completeness::Replaced && replica.log().is_some_and(|log| log.size_bytes() == 0);
+    let is_replaced = replica.completeness() == Completeness::Replaced && replica.log().is_some();
     Some(CheckpointRow {
         freshness: if is_replaced { Freshness::Replaced } else { Freshness::Running },
         recovery_point,

@@ -75,7 +75,6 @@ impl<'a> Comparison<'a> {
             }
         };
         let ahead: Vec<NodeId> = damaged().filter(is_ahead).map(|it| it.node).collect();
-        let is_replaced = |it: &Candidate| it.log.is_new() && !it.log.is_uploaded;
         // The high watermark of a restarted replica is outdated, so these records may be committed too.
         let end = best.log.end_offset;
         let is_longer = |it: &&Candidate| it.log.end_offset > end && it.log.contains(best.log, end);
@@ -96,11 +95,8 @@ impl<'a> Comparison<'a> {
             Some(_) => Verdict::Delay(waits_for(&unknown)),
             None if !unknown.is_empty() => Verdict::Wait(waits_for(&unknown)),
             None if let Some(node) = self.unmounted() => Verdict::Wait(format!(
-                "broker {node} had a complete replica, in a log directory that is now empty and may not be mounted"
+                "broker {node} had its replica in a log directory that is now empty and may not be mounted"
             )),
-            None if self.reported.iter().all(is_replaced) => {
-                Verdict::Wait("all its replicas have lost their disks".to_owned())
-            }
             None => Verdict::Elect { node: best.node, was_complete: false },
         }
     }
@@ -135,14 +131,20 @@ impl<'a> Comparison<'a> {
         (!self.silent.is_empty() || self.reported.iter().any(is_surveying)) && waited_ms < LOADING_WAIT_MS
     }
 
-    /// A replica that was complete, if its disk may return. Only a single broker that is entirely empty passes for a replacement:
+    /// A replica whose disk may return with the best log. Only a single broker that is entirely empty passes for a replacement:
     /// several are more likely to share a wrong mount.
     fn unmounted(&self) -> Option<NodeId> {
-        let empty = || self.reported.iter().filter(|it| it.log.is_new());
-        // Nothing was written since the restore or the unclean election that it recovers from.
-        let are_several = empty().count() > 1 && !self.partition.recovering;
-        let mut former = empty().filter(|it| self.partition.last_known_elr.contains(&it.node));
-        former.find(|it| are_several || it.log.condition == LogCondition::Missing).map(|it| it.node)
+        let new = || self.reported.iter().filter(|it| it.log.is_new());
+        // After a restore, all are empty.
+        let is_restored = self.partition.recovering && new().all(|it| it.log.is_uploaded);
+        let are_several = new().count() > 1 && !is_restored;
+        // One with records has them from a leader that succeeded its old disk.
+        let mut empty = new().filter(|it| it.log.end_offset == Offset::ZERO);
+        let is_missing = |it: &Candidate| {
+            it.log.condition == LogCondition::Missing
+                && (!is_restored || self.partition.last_known_elr.contains(&it.node))
+        };
+        empty.find(|it| are_several || is_missing(it)).map(|it| it.node)
     }
 
     fn unknown(&self) -> Vec<NodeId> {

@@ -85,4 +85,19 @@ fn a_disk_that_passed_for_replaced_keeps_its_committed_records() {
         "{:#?}",
         brokers.lines
     );
+    // "Recover from an incomplete leader"
+    stop(&mut brokers, &REPLICAS);
+    brokers.disks[4..].iter().for_each(|disks| disks[0].remove_folder("t-0").expect("the disk works"));
+    assert_eq!(start_all(&mut brokers), 4);
+    assert_eq!(fetch(&mut brokers, 4, "t", 0), Ok(vec!["a".to_owned(), "b".to_owned()]));
+}
+
+#[test]
+fn a_replica_that_had_left_the_isr_may_be_the_best_after_a_power_loss() {
+    let mut brokers = start(2, "2");
+    assert_eq!(produce(&mut brokers, 4, "t", 0, "b"), ErrorCode::NONE);
+    stop(&mut brokers, &[4]);
+    [5, 6].into_iter().for_each(|node| brokers.kill(node));
+    brokers.disks[4..].iter().flatten().for_each(MemoryDisk::lose_power);
+    assert_waits(brokers, 1);
 }
