@@ -54,6 +54,8 @@ pub struct Manifest {
     pub purges: Vec<(Timestamp, Offset)>,
     /// The last DeleteRecords that is not among those.
     pub deleted_at: Option<Timestamp>,
+    /// The segments of which a forced restore has left out records.
+    pub skipped: Vec<std::ops::Range<Offset>>,
     /// In the order of their removal.
     pub retired: Vec<Retired>,
     /// Objects that a restore could not account for. They may still arrive, so no sweep deletes them.
@@ -181,6 +183,7 @@ impl Manifest {
     /// Raises the start, and returns the extents that end at or below it.
     pub(crate) fn trim(&mut self, start: Offset) -> Vec<Extent> {
         self.start = self.start.max(start);
+        self.skipped.retain(|offsets| offsets.end > start);
         let ended = self.epochs.partition_point(|(_, first)| *first <= self.start).saturating_sub(1);
         self.epochs.drain(..ended);
         self.extents.drain(..self.extents.partition_point(|extent| extent.end <= self.start)).collect()
@@ -242,6 +245,7 @@ impl Manifest {
         }
         self.purges.iter().for_each(|(at, start)| out.line(format_args!("purged {} {start}", at.0)));
         self.deleted_at.iter().for_each(|at| out.line(format_args!("deleted {}", at.0)));
+        self.skipped.iter().for_each(|it| out.line(format_args!("skipped {} {}", it.start, it.end)));
         self.kept.iter().for_each(|ids| out.line(format_args!("kept {} {}", ids.start(), ids.end())));
         out.finish("manifest")
     }
@@ -264,6 +268,7 @@ impl Manifest {
                 "cleaned" => manifest.cleaned_offset = Offset(fields.next()?),
                 "purged" => manifest.purges.push((Timestamp(fields.next()?), Offset(fields.next()?))),
                 "deleted" => manifest.deleted_at = Some(Timestamp(fields.next()?)),
+                "skipped" => manifest.skipped.push(Offset(fields.next()?)..Offset(fields.next()?)),
                 "kept" => manifest.kept.push(fields.next()?..=fields.next()?),
                 "retired" => {
                     let (at, last, mut extent) = (Timestamp(fields.next()?), fields.next()?, Vec::new());

@@ -50,6 +50,7 @@ fn any_manifest(rng: &mut Rng) -> Manifest {
             extent,
         }));
         manifest.note_purge(extent.max_timestamp, extent.base);
+        manifest.skipped.extend(rng.one_in(5).then_some(extent.base..extent.end));
         manifest.kept.extend(rng.one_in(5).then_some(ObjectId::default()..=extent.id));
     }
     Manifest {

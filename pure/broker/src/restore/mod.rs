@@ -125,8 +125,16 @@ impl Restore {
             let mut image = image_of(backup.records)?;
             image.offset = backup.offset;
             let has_successor = backups[..at].last().is_some_and(|(next, _)| *next < lineage_end(*offset));
+            let damaged_backups = notes.clone();
+            let original = backups[at..].iter().find(|(earlier, _)| earlier.unsigned_abs() < image.restored_offset());
+            if let Some((_, key)) = original.filter(|_| options.point.is_none() && is_unconfirmed(&image)) {
+                notes.push(format!(
+                    "this backup is from a restore that is not confirmed; to repeat that one instead, add --point {}",
+                    cluster::created_at(key).0
+                ));
+            }
             let mut restore = Restore {
-                damaged_backups: notes.clone(),
+                damaged_backups,
                 options,
                 is_earlier_point: options.point.is_some() && has_successor && backup.inventory.complete_at.is_some(),
                 inventory: backup.inventory,
@@ -340,4 +348,9 @@ fn choose_cluster(bucket: &dyn Bucket, wanted: Option<&str>) -> Result<String, S
             Err(format!("{url} has backups of several clusters; choose one with --cluster-id: {}", found.join(", ")))
         }
     }
+}
+
+fn is_unconfirmed(image: &Image) -> bool {
+    let defaults = image.overrides(&metadata::config::Resource::new(metadata::config::ResourceKind::Broker, ""));
+    defaults.and_then(|it| it.get(metadata::config::RETENTION_PAUSED)).is_some_and(|value| *value == *"true")
 }

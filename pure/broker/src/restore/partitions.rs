@@ -37,6 +37,12 @@ impl PartitionReport {
         self.plan.rolled_back()
     }
 
+    /// Notes on what earlier restores have left out.
+    #[must_use]
+    pub fn skipped(&self) -> Vec<String> {
+        skipped(&self.topic, self.partition, &self.plan)
+    }
+
     /// When DeleteRecords last removed records that no restore to the latest point brings back.
     #[must_use]
     pub fn deleted_at(&self) -> Option<Timestamp> {
@@ -129,7 +135,9 @@ impl Restore {
                 .with_objects(report.partition, |objects| report.plan.publish(objects, term(report), &batches, now));
             uploaded.map(|uploaded| (report.partition, uploaded))
         });
-        let complete_at = self.inventory.complete_at.filter(|_| self.options.is_consistent);
+        // A later restore keeps the transactions that this one has kept.
+        let complete_at =
+            self.inventory.complete_at.map(|at| if self.options.is_consistent { at } else { now.max(at) });
         Ok(Inventory { partitions: published.into_iter().collect::<Result<_, _>>()?, complete_at })
     }
 
@@ -145,4 +153,12 @@ impl Restore {
             None => Ok(PartitionReport { epoch: report.epoch, ..current }),
         }
     }
+}
+
+pub(super) fn skipped(topic: &str, TopicPartition { partition, .. }: TopicPartition, plan: &Plan) -> Vec<String> {
+    let note = |offsets: &std::ops::Range<Offset>| {
+        let (first, last) = (offsets.start, offsets.end.plus(-1));
+        format!("{topic}-{partition}: an earlier restore has left out damaged records at offsets {first} to {last}")
+    };
+    plan.manifest.skipped.iter().map(note).collect()
 }

@@ -56,6 +56,12 @@ impl StoredPartition {
         self.with_removed.iter().zip(next_bases).map(|(it, next)| it.end..next).filter(|gap| !gap.is_empty()).collect()
     }
 
+    /// See `PartitionReport::skipped`.
+    #[must_use]
+    pub fn skipped(&self, topic: &str) -> Vec<String> {
+        super::partitions::skipped(topic, self.partition, &self.plan)
+    }
+
     /// Whether the bucket keeps records that retention, DeleteRecords or compaction has removed.
     #[must_use]
     pub fn has_removed(&self) -> bool {

@@ -289,6 +289,7 @@ impl Plan {
             }
             manifest.fingerprint.take_if(|_| segment.end >= manifest.end);
         }
+        manifest.skipped.extend(self.findings.values().map(|it| it.damage(self.manifest.start).offsets));
         manifest.kept.extend(self.left_out(first_id));
         if !batches.is_empty() {
             append_segment(objects, &mut manifest, rewriter.id.advance(), batches, now)?;

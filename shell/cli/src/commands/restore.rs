@@ -100,12 +100,13 @@ impl Restore {
             },
             ..Default::default()
         };
-        let plan = restore::open(&config, selection, options).map_err(CliError::failed)?;
+        let mut plan = restore::open(&config, selection, options).map_err(CliError::failed)?;
         if self.list {
             return self.list_points(&plan);
         }
         let partitions = inspect(&plan)?;
         let offsets_ahead = plan.offsets_ahead(&partitions).map_err(CliError::failed)?;
+        plan.notes.extend(partitions.iter().flat_map(PartitionReport::skipped));
         let mut report = Report { plan, partitions, offsets_ahead, node: config.settings.node_id(), applied: None };
         let result = self.apply(&config, &mut report);
         write_out(if self.json { format!("{}\n", report.json()) } else { report.text(result.is_ok()) })?;

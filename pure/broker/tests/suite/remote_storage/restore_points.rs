@@ -293,3 +293,15 @@ fn a_deletion_is_reported_although_its_leader_could_not_commit_it() {
         plan_at(brokers.offload(0).offload(0), None).1.iter().any(|it| it.topic == "t" && it.deleted_at().is_some())
     );
 }
+
+#[test]
+fn a_second_restore_names_what_the_first_has_left_out() {
+    let mut brokers = start(FREQUENT_UPLOADS, &[]);
+    let lost = brokers.offload(9).objects(".log").remove(1);
+    let point = plan_at(&brokers, None).0.backed_up_at;
+    brokers.bucket.memory.objects().remove(&lost);
+    restore_at(&mut brokers, None).reboot();
+    let (restore, reports) = plan_at(brokers.offload(1), None);
+    assert!(restore.notes[0].ends_with(&format!("--point {}", point.0)), "{:?}", restore.notes);
+    assert!(reports[0].skipped()[0].ends_with("damaged records at offsets 2 to 3"), "{:?}", reports[0].skipped());
+}

@@ -106,6 +106,7 @@ impl Request {
                 );
             }
         }
+        partitions.iter().flat_map(|it| it.skipped(&topic.name)).for_each(|note| eprintln!("note: {note}"));
         if self.mode.dry_run {
             let planned = |it: &StoredPartition| {
                 (if with_removed { it.first_offset } else { it.offsets.start }..it.offsets.end, it.damage.clone())

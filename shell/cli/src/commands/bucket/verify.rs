@@ -50,6 +50,8 @@ impl Verify {
         }
         let (bytes, damaged, complete_at) =
             (reports.iter().map(|it| it.bytes).sum::<u64>(), lines.len(), plan.complete_at().map(time));
+        let notes = Vec::from_iter(reports.iter().flat_map(|it| it.skipped()));
+        lines.extend(notes.iter().map(|note| format!("note: {note}")));
         lines.push(format!(
             "cluster {}: {} {} in {}, {}",
             plan.cluster_id,
@@ -64,7 +66,7 @@ impl Verify {
         ));
         let json = json!({
             "cluster": plan.cluster_id, "backed_up_at": time(plan.backed_up_at), "complete_at": complete_at, "read": self.read,
-            "partitions": reports.len(), "size_bytes": bytes, "damage": Value::from(entries),
+            "partitions": reports.len(), "size_bytes": bytes, "damage": Value::from(entries), "notes": notes,
         });
         write_out(if self.json { format!("{json}\n") } else { format!("{}\n", printable_lines(&lines.join("\n"))) })?;
         match damaged {
