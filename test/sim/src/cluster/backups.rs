@@ -43,6 +43,15 @@ impl Rehearsal {
             .cloned()
     }
 
+    /// No replica can repair the objects of deleted records (F1). A wrong clock makes a restore ask for them for longer.
+    fn forget_damage_of_deleted(&mut self) {
+        for report in &mut self.reports {
+            let view = View::read(&*self.bucket, &PartitionKeys::new(&self.restore.cluster_id, report.partition));
+            let start = view.map(|it| it.manifest.start).unwrap_or_default();
+            report.damage.retain(|it| it.offsets.is_empty() || it.offsets.end > start);
+        }
+    }
+
     /// Returns the committed records of the transactions' topics. Whatever was damaged, every partition must be readable.
     fn apply(&self, world: &Sim) -> BTreeSet<u64> {
         let (bucket, before, mut numbers) = (&*self.bucket, self.bucket.objects().clone(), BTreeSet::new());
@@ -129,7 +138,10 @@ impl Cluster {
     fn await_backup(&self, world: &mut Sim, ledger: Option<&SharedLedger>) {
         let deadline = world.now().at.plus_ms(RECOVERY_MS);
         let problem = |world: &Sim| {
-            let Some(rehearsal) = Rehearsal::plan(world) else { return Some("it has no backup".to_owned()) };
+            let Some(mut rehearsal) = Rehearsal::plan(world) else { return Some("it has no backup".to_owned()) };
+            if self.has(Part::ClockSteps) && self.has(Part::ObjectDamage) {
+                rehearsal.forget_damage_of_deleted();
+            }
             // The restore point follows the slowest clock, so markers and deletions by the others can stay beyond it.
             let committed = ledger.filter(|_| !self.has(Part::ClockSteps)).map(|ledger| ledger.borrow().last.0.clone());
             let lacking = || {
