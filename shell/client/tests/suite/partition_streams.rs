@@ -27,7 +27,7 @@ async fn in_time<T>(future: impl Future<Output = T>) -> T {
 }
 
 async fn await_commit(client: &Client, offset: i64) {
-    let read = async || client.committed_offsets(&readers()).await.ok()?.remove(&topic_partition(0));
+    let read = async || client.committed_offsets(readers()).await.ok()?.remove(&topic_partition(0));
     in_time(async {
         while read().await != Some(Offset(offset)) {
             sleep(Duration::from_millis(10)).await;

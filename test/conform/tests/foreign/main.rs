@@ -4,6 +4,7 @@
 mod clients;
 mod kafka;
 mod mixed;
+mod partitioners;
 mod restarts;
 mod sasl;
 mod security;
