@@ -97,11 +97,10 @@ impl ShareHistory {
         self.sessions[session] = sent_at;
     }
 
-    /// Only jobs are locked, and a job's last delivery shares its response with no other, which could make it fail.
+    /// A job's last delivery shares its response with no other, which could make it fail.
     fn check_responses(&self, id: &Text) {
         let (mut responses, limit) = (BTreeMap::<_, Vec<&Delivery>>::new(), self.plan.delivery_limit);
         for delivery in self.partitions.values().flat_map(|partition| partition.deliveries.values()).flatten() {
-            assert!(delivery.value.is_some(), "{id} has locked an offset without a job: {}", delivery.describe());
             responses
                 .entry((delivery.session, delivery.requested_at, delivery.received_at))
                 .or_default()

@@ -3,7 +3,7 @@
 use super::pick;
 use crate::groups::{AckType, Assignment, Delivery, History};
 use client::{Call, Cluster, Failure, Target, TopicPartition};
-use record::{Batches, records};
+use record::{Batches, Header, records};
 use std::collections::{BTreeMap, BTreeSet};
 use types::{ErrorCode, Instant, NodeId, PartitionIndex, Rng, Text, TopicId};
 use wire::share_fetch_response::PartitionData;
@@ -424,6 +424,10 @@ impl ShareConsumer {
             let due = now.plus_ms(self.rng.below(hold_ms));
             for offset in acquired.first_offset..=acquired.last_offset {
                 let all = share.partition(topic_partition).deliveries.entry(offset).or_default();
+                // The leader reads only headers, so it cannot know which offsets compaction has removed from a batch.
+                let is_job = data_batches(&data.records)
+                    .any(|(header, _)| (header.base_offset.0..header.next_offset().0).contains(&offset));
+                assert!(is_job, "{} has locked offset {offset} of {topic_partition:?}, which is not a job", self.group);
                 let value = values.remove(&offset);
                 session.held.insert(
                     (topic_partition.clone(), offset),
@@ -448,9 +452,8 @@ impl ShareConsumer {
 
 /// The values of the data records, by offset.
 fn values(batches: &Records) -> BTreeMap<i64, Option<Vec<u8>>> {
-    let Records::Bytes(bytes) = batches else { panic!("a decoded response holds its records") };
     let mut values = BTreeMap::new();
-    for (_, batch) in Batches::new(bytes).map_while(Result::ok).filter(|(header, _)| !header.attributes.is_control()) {
+    for (_, batch) in data_batches(batches) {
         let mut all = records(batch, BATCH_BYTES_MAX).expect("a valid batch");
         while let Some(record) = all.next_record().expect("a valid record") {
             values.insert(record.offset.0, record.value.map(<[u8]>::to_vec));
@@ -480,4 +483,10 @@ fn by_topic<'a, P>(
         topics.entry(history.topic_id(&topic_partition.0)).or_default().push(partition(topic_partition))
     });
     topics.into_iter()
+}
+
+fn data_batches(batches: &Records) -> impl Iterator<Item = (Header, &[u8])> {
+    let Records::Bytes(bytes) = batches else { panic!("a decoded response holds its records") };
+    let has_data = |header: &Header| !header.attributes.is_control() && header.record_count > 0;
+    Batches::new(bytes).map_while(Result::ok).filter(move |(header, _)| has_data(header))
 }
