@@ -7,7 +7,7 @@ RUN apt-get update \
 COPY vltava /usr/local/bin/vltava
 COPY image /usr/local/share/vltava
 RUN /usr/local/share/vltava/install.sh / \
-    && chown -R 1000:0 /etc/kafka /mnt/shared /opt/kafka/config /var/lib/kafka \
+    && chown -R 1000:0 /etc/confluent /etc/kafka /mnt/shared /opt/kafka /var/lib/kafka \
     && chown -R 1001:0 /bitnami /opt/bitnami/kafka/config
 EXPOSE 9092
 CMD ["/etc/kafka/docker/run"]

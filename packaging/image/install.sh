@@ -6,9 +6,14 @@ cd "$1"
 
 install -d -m 775 etc/kafka etc/kafka/secrets mnt/shared/config opt/kafka/config var/lib/kafka/data \
     bitnami/kafka bitnami/kafka/config bitnami/kafka/data opt/bitnami/kafka/config
-for script in etc/kafka/docker/run etc/confluent/docker/run opt/bitnami/scripts/kafka/run.sh; do
+for script in etc/kafka/docker/run opt/bitnami/scripts/kafka/run.sh; do
     install -D "$here/run" "$script"
 done
+for pair in launch:run launch:launch configure:configure configure:ensure; do
+    install -D "$here/${pair%:*}" "etc/confluent/docker/${pair#*:}"
+done
+echo 'set -e' >etc/confluent/docker/bash-config
+install -D "$here/zookeeper-server-start" usr/bin/zookeeper-server-start
 install -D "$here/cub" usr/bin/cub
 ln -s /opt/bitnami/scripts/kafka/run.sh run.sh
 # These entry points only run their arguments.

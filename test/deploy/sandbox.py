@@ -74,8 +74,9 @@ class Container:
             shutil.copytree(directory.parent / "image", self.root, symlinks=True)
             self.mounts |= {"/usr/local/bin/vltava": binary, "/host": "/usr/bin"}
             (self.root / "bin").symlink_to("usr/bin")
-            for tool in ["sh", "bash", "env", "ls", "grep", "sleep"]:
+            for tool in ["sh", "bash", "env", "ls", "grep", "sleep", "sed", "hostname"]:
                 (self.root / "usr/bin" / tool).symlink_to(f"/host/{tool}")
+            (self.root / "usr/bin/nc").symlink_to("/host/nc.openbsd")
             self.environment = dict([self.stage["ENV"].split("=")]) | self.environment
         for path in ["/tmp", *(self.writable or [])]:
             (self.root / path[1:]).mkdir(parents=True, exist_ok=True)

@@ -84,7 +84,7 @@ fn image(out: &Path, binary: &Path) -> Result<(), String> {
     let directory = out.join("docker");
     copy(binary, &directory.join("vltava"))?;
     copy(&packaging_file("Dockerfile"), &directory.join("Dockerfile"))?;
-    for name in ["cub", "install.sh", "kafka-server-start", "run"] {
+    for name in ["configure", "cub", "install.sh", "kafka-server-start", "launch", "run", "zookeeper-server-start"] {
         copy(&packaging_file("image").join(name), &directory.join("image").join(name))?;
     }
     let data = directory.join("data");

@@ -90,12 +90,19 @@ impl Serve {
         config.signals = true;
         logging::start(&self.node.log_level, self.node.log_format.unwrap_or(config.log_format))
             .map_err(CliError::failed)?;
-        if let Some(zookeeper) = config.zookeeper.as_ref().filter(|_| std::env::var_os("VLTAVA_KAFKA_ENV").is_some()) {
+        let (is_image, id) = (std::env::var_os("VLTAVA_KAFKA_ENV").is_some(), config.settings.node_id().0);
+        if let Some(zookeeper) = config.zookeeper.as_ref().filter(|_| is_image) {
             wait_for_zookeeper(&zookeeper.servers);
         }
         let (extension, banner) = embedded::prepare(&config).unzip();
         let server = Server::start_with(config, extension).map_err(CliError::failed)?;
-        server.run(|server| print_ready(server, banner)).map_err(CliError::failed)
+        let ready = |server: &Server| {
+            print_ready(server, banner);
+            if is_image {
+                print_kafka_ready(id);
+            }
+        };
+        server.run(ready).map_err(CliError::failed)
     }
 }
 
@@ -131,4 +138,14 @@ fn print_ready(server: &Server, console: Option<Banner>) {
     if let Some((console, address)) = console.zip(server.http()) {
         let _ = writeln!(std::io::stdout(), "{}", console.line(address));
     }
+}
+
+/// Testcontainers and many scripts wait for one of these lines of Kafka.
+fn print_kafka_ready(id: i32) {
+    let _ = writeln!(
+        std::io::stdout(),
+        "[BrokerLifecycleManager id={id}] Transitioning from RECOVERY to RUNNING.\n\
+         [KafkaRaftServer nodeId={id}] Kafka Server started\n\
+         [KafkaServer id={id}] started (kafka.server.KafkaServer)"
+    );
 }

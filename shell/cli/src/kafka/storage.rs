@@ -51,8 +51,10 @@ pub const TOOL: Tool = Tool {
 
 fn read_config(path: &str) -> Result<Config, CliError> {
     let mut environment = vltava_client::sources::environment();
-    // Kafka's tool does not read the variables of a container image.
-    environment.retain(|(name, _)| name != "VLTAVA_KAFKA_ENV");
+    // Kafka's tool does not read the variables of a container image. Confluent's `configure` writes them to the file, and ours
+    // leaves that empty.
+    let is_empty = fs::metadata(path).is_ok_and(|file| file.is_file() && file.len() == 0);
+    environment.retain(|(name, _)| is_empty || name != "VLTAVA_KAFKA_ENV");
     let options = Options { config: Some(path.into()), ..Options::default() };
     Config::read(&options, &environment).map_err(|problems| CliError::failed(problems.join("\n")))
 }
