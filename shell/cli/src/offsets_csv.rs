@@ -23,14 +23,14 @@ pub fn read<T>(path: &Path, parse: impl FnOnce(&str) -> Result<T, String>) -> Re
 /// The offsets of one group. Lines of other groups, which includes a header, are skipped without validation.
 pub fn parse_group(text: &str, group: &str) -> Result<Offsets, String> {
     let is_other = |line: &str| fields(line).nth(3).is_some_and(|name| printable(&name) != printable(group));
-    let lines = text.trim_start_matches('\u{feff}').lines().map(|line| if is_other(line) { "" } else { line });
+    let lines = lines(text).map(|line| if is_other(line) { "" } else { line });
     Ok(parse(&lines.collect::<Vec<_>>().join("\n"), Some(group))?.into_values().flatten().collect())
 }
 
 /// Offsets by escaped group id. Lines may omit the group if only one is being reset.
 pub fn parse(text: &str, only_group: Option<&str>) -> Result<BTreeMap<String, Offsets>, String> {
     let mut groups: BTreeMap<String, Offsets> = BTreeMap::new();
-    let lines = text.trim_start_matches('\u{feff}').lines();
+    let lines = lines(text);
     for (number, line) in (1..).zip(lines).filter(|(_, line)| !line.trim().is_empty()) {
         let (group, entry) = parse_line(line, only_group)
             .map_err(|why| format!("line {number}: {why}; expected [GROUP,]TOPIC,PARTITION,OFFSET"))?;
@@ -39,9 +39,14 @@ pub fn parse(text: &str, only_group: Option<&str>) -> Result<BTreeMap<String, Of
     Ok(groups)
 }
 
-/// Reads from the right, since only the group can contain commas and quotes.
+fn lines(text: &str) -> impl Iterator<Item = &str> {
+    text.trim_start_matches('\u{feff}').lines().flat_map(|line| line.split('\r'))
+}
+
+/// Reads from the right, since only the group can contain separators and quotes. Spreadsheets also separate by semicolons or tabs.
 fn fields(line: &str) -> impl Iterator<Item = String> {
-    line.rsplitn(4, ',').map(str::trim).map(|field| {
+    let separator = line.chars().rfind(|letter| matches!(letter, ',' | ';')).unwrap_or('\t');
+    line.rsplitn(4, separator).map(str::trim).map(|field| {
         let inner = field.strip_prefix('"').and_then(|field| field.strip_suffix('"'));
         inner.map_or(field.to_owned(), |inner| inner.replace("\"\"", "\""))
     })
@@ -63,6 +68,16 @@ fn parse_line(line: &str, only_group: Option<&str>) -> Result<(String, (TopicPar
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn separators_and_line_ends_of_spreadsheets_are_accepted() {
+        let expected = Vec::from([0, 1].map(|index| (("t".into(), PartitionIndex(index)), Offset(5))));
+        for text in ["g,t,0,5\rg,t,1,5\r", "GROUP;TOPIC;PARTITION;OFFSET\r\ng;t;0;5\r\nt;1;5", "t\t0\t5\nt\t1\t5"] {
+            assert_eq!(parse_group(text, "g").as_ref(), Ok(&expected), "{text}");
+        }
+        // A thousands separator must not pass for an offset.
+        assert!(parse_group("t;0;1,500", "g").is_err());
+    }
 
     #[test]
     fn a_header_and_other_groups_are_skipped() {

@@ -462,3 +462,19 @@ async fn key_store_may_also_contain_ca_certificates() {
     let options = [("security.protocol", "SSL"), ("ssl.keystore.location", mismatched.as_str())];
     assert!(problem(&options).contains("ssl.keystore: its key"), "{}", problem(&options));
 }
+
+#[test]
+fn a_store_with_the_same_size_and_time_has_changed() {
+    let (path, mut options) = (
+        std::env::temp_dir().join(format!("vltava-stamp-{}", std::process::id())),
+        super::ssl_options::Options::default(),
+    );
+    options.keystore.location = path.display().to_string();
+    let [first, same, renewed] = ["old", "old", "new"].map(|content| {
+        std::fs::write(&path, content).unwrap();
+        std::fs::File::open(&path).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
+        options.stamps()
+    });
+    std::fs::remove_file(&path).unwrap();
+    assert!(first == same && first != renewed);
+}

@@ -68,6 +68,7 @@ pub fn gather(
             resolved.map_err(|why| problems.push(format!("{}: {}: {why}", given.place, given.name))).is_ok()
         });
     }
+    let mut foreign = super::image::take_copied_variables(&mut given);
     let jaas = security::jaas_file(&given, &overrides, environment);
     let zookeeper = zookeeper::take(&mut given, &mut overrides, &jaas).unwrap_or_else(|problem| {
         problems.push(problem);
@@ -79,7 +80,6 @@ pub fn gather(
     });
     problems.extend(plugin_encryption(&given, &overrides));
     // Kafka's configuration files may contain settings of plugins and of older versions.
-    let mut foreign = Vec::new();
     given.retain(|given| match ignore_reason(given) {
         Some(why) => {
             // A line that continues a secret without a backslash is read as a name.

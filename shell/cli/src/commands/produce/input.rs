@@ -86,7 +86,7 @@ impl Input {
             Normalization::TextFile | Normalization::Kafka => {
                 let (text, is_other) = plain_text(input)?;
                 total = total.filter(|_| !is_other);
-                text
+                if source == Source::File && delimiter == Some("\n") { with_line_feeds(text)? } else { text }
             }
         };
         let (sender, blocks) = mpsc::channel(BLOCKS_MAX);
@@ -191,6 +191,27 @@ fn plain_text(mut input: File) -> std::io::Result<(Box<dyn Read + Send>, bool)> 
         [0xfe, 0xff, ..] => (Box::new(Utf16::new(from(2), u16::from_be_bytes)), true),
         _ => (Box::new(from(0)), false),
     })
+}
+
+/// Converts the line ends of a text that begins with only carriage returns, as some spreadsheets on macOS save it.
+fn with_line_feeds(mut text: Box<dyn Read + Send>) -> std::io::Result<Box<dyn Read + Send>> {
+    let mut head = Vec::new();
+    text.by_ref().take(BLOCK_BYTES as u64).read_to_end(&mut head)?;
+    let is_plain = head.iter().all(|byte| *byte >= b' ' || matches!(byte, b'\r' | b'\t'));
+    // The last one may be half of a CRLF.
+    let has_returns = head.split_last().is_some_and(|(_, rest)| rest.contains(&b'\r'));
+    let whole = Cursor::new(head).chain(text);
+    Ok(if is_plain && has_returns { Box::new(CarriageReturns(whole)) } else { Box::new(whole) })
+}
+
+struct CarriageReturns<R>(R);
+
+impl<R: Read> Read for CarriageReturns<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> std::io::Result<usize> {
+        let count = self.0.read(buffer)?;
+        buffer[..count].iter_mut().filter(|byte| **byte == b'\r').for_each(|byte| *byte = b'\n');
+        Ok(count)
+    }
 }
 
 /// Converts UTF-16, which Windows programs save as "Unicode", to UTF-8.

@@ -16,6 +16,7 @@ use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms, ring, verify_tls
 use rustls::pki_types::{CertificateDer, ServerName, TrustAnchor, UnixTime};
 use rustls::version::{TLS12, TLS13};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, SignatureScheme, SupportedProtocolVersion};
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use std::time::SystemTime;
 
@@ -95,7 +96,7 @@ impl Trust {
     }
 }
 
-/// A file's modification time and size, for detecting changes.
+/// A file's modification time and a hash of its content. A renewed certificate can have the same time and size.
 pub type Stamp = Option<(SystemTime, u64)>;
 
 impl Options {
@@ -103,7 +104,10 @@ impl Options {
     pub fn stamps(&self) -> [Stamp; 2] {
         [&self.truststore, &self.keystore].map(|store| {
             let about = std::fs::metadata(&store.location).ok()?;
-            Some((about.modified().ok()?, about.len()))
+            let (content, mut hasher) =
+                (about.is_file().then(|| std::fs::read(&store.location).ok()), DefaultHasher::new());
+            content.hash(&mut hasher);
+            Some((about.modified().ok()?, hasher.finish()))
         })
     }
 

@@ -2,6 +2,9 @@
 
 mod apache;
 mod bitnami;
+mod generated;
+
+pub(super) use generated::take_copied_variables;
 
 use super::Options;
 use super::sources::{RawSetting, from_file, is_service_link};
