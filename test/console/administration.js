@@ -25,6 +25,9 @@ export function administration(world) {
       `kafka-producer-perf-test --topic payments --transactional-id checkout-7 ${options}`,
     );
     await until("the transaction", async () => (await cluster.run("transaction list")).includes("checkout-7"));
+    await admin.go("topic?topic=payments");
+    await admin.press("Live tail");
+    await admin.row("Records", "pending transaction");
     await admin.go("transactions");
     await admin.row("Open transactions", "checkout-7", "Ongoing", "payments-");
     await admin.review("transactions");
@@ -32,6 +35,8 @@ export function administration(world) {
     await admin.sees("No open transactions");
     assert.match(await cluster.run("transaction describe checkout-7"), /CompleteAbort|Empty/);
     await stop(producer, "SIGKILL");
+    await admin.go("topic?topic=payments");
+    await admin.row("Records", /(?<!may be )aborted/);
   });
 
   it("adds a user, sets a password and deletes the user", async () => {

@@ -133,7 +133,10 @@ export class Tab {
   api(path, body) {
     return this.page.evaluate(
       async ([path, body]) => {
-        const headers = { "content-type": "application/json", "x-console-token": localStorage.getItem("token") };
+        const headers = {
+          "content-type": "application/json",
+          "x-console-token": localStorage.getItem(`token:${location.pathname}`),
+        };
         const response = await fetch(`api/v1/${path}`, {
           headers,
           method: body ? "POST" : "GET",

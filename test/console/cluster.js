@@ -1,8 +1,9 @@
-// A three-node cluster with SCRAM, ACLs and a bucket. The tests' own commands use its internal listener as a super user.
+// A three-node cluster with SCRAM, ACLs and a bucket, behind nginx. The tests' own commands use its internal listener as a super user.
 
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { consoleUrl, directory, freePorts, run, start } from "./processes.js";
+import { startProxy } from "./proxy.js";
 
 export const PASSWORDS = { admin: "admin-secret", intern: "intern-secret" };
 
@@ -30,6 +31,8 @@ export class Cluster {
         "log.dirs": join(directory, `data-${id}`),
         "vltava.http.listen": address(id, 3),
         "vltava.remote.storage.url": `file://${bucket}`,
+        "vltava.console.allow.insecure": true,
+        "vltava.console.proxies": "127.0.0.1",
         "log.initial.task.delay.ms": 0,
         "log.retention.check.interval.ms": 1000,
         "default.replication.factor": 3,
@@ -47,7 +50,7 @@ export class Cluster {
       );
       return start(["serve", "--config", file]);
     });
-    [cluster.url] = await Promise.all(cluster.nodes.map(consoleUrl));
+    cluster.url = await startProxy(await Promise.all(cluster.nodes.map(consoleUrl)));
     for (const [user, password] of Object.entries(PASSWORDS))
       await cluster.run(`user add ${user} --password-file -`, password);
     return cluster;

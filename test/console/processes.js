@@ -23,9 +23,9 @@ process.on("exit", () => {
 for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exit(1));
 
 /** The child's `out` and `err` hold the end of what it has printed. */
-export function start(args, { isQuiet = false } = {}) {
+export function start(args, { isQuiet = false, program = process.env.CONSOLE_BINARY } = {}) {
   const stdio = ["pipe", isQuiet ? "ignore" : "pipe", "pipe"];
-  const child = Object.assign(spawn(process.env.CONSOLE_BINARY, args, { env, stdio }), { out: "", err: "" });
+  const child = Object.assign(spawn(program, args, { env, stdio }), { out: "", err: "" });
   child.stdout?.on("data", (data) => Object.assign(child, { out: (child.out + data).slice(-1e6) }));
   child.stderr.on("data", (data) => Object.assign(child, { err: (child.err + data).slice(-1e4) }));
   child.on("exit", () => children.delete(child));

@@ -56,7 +56,8 @@ export function restricted(world) {
     }
     await intern.review("restricted-records");
     await intern.follow("Why was this denied?");
-    await intern.sees("The operation needs Read on topic payments for intern");
+    await intern.sees("allows READ on TOPIC payments for User:intern");
+    assert.equal(await intern.page.getByText("Not authorized").count(), 0);
   });
 
   it("lets the cluster refuse every change by a restricted user", async () => {
@@ -69,6 +70,8 @@ export function restricted(world) {
       "topic/create": { topic: "own" },
       "topic/configure": { topic: "orders", configs: { "retention.ms": "1000" }, confirm: "orders" },
       "topic/add-partitions": { topic: "orders", partitions: 9, confirm: "orders" },
+      "topic/empty": { topic: "orders", confirm: "orders" },
+      "broker/configure": { configs: { "log.retention.ms": "1000" }, confirm: "all" },
       "topic/delete": { topic: "orders", confirm: "orders" },
       "group/reset": { group: "billing", offsets: [{ topic: "orders", partition: 0, to: 0 }], confirm: "billing" },
       "group/delete": { group: "billing", confirm: "billing" },

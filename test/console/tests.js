@@ -8,10 +8,12 @@ import { failures } from "./failures.js";
 import { groups } from "./groups.js";
 import { overview, start } from "./overview.js";
 import { killAll } from "./processes.js";
+import { proxy } from "./proxy.js";
 import { records } from "./records.js";
 import { restricted } from "./restricted.js";
 import { deleteUser, sessions } from "./sessions.js";
 import { topics } from "./topics.js";
+import { upkeep } from "./upkeep.js";
 
 describe("console", { timeout: 480_000 }, () => {
   const world = {
@@ -39,7 +41,9 @@ describe("console", { timeout: 480_000 }, () => {
     groups,
     overview,
     administration,
+    proxy,
     restricted,
+    upkeep,
     sessions,
     failures,
   ])

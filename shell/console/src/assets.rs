@@ -13,6 +13,7 @@ const FILES: &[(&str, &str)] = embedded! {
     "pages/acls.js" "pages/balance.js" "pages/dead-letters.js" "pages/group.js" "pages/groups.js" "pages/jobs.js" "pages/live-charts.js"
     "pages/overview.js" "pages/produce.js" "pages/quotas.js" "pages/record.js" "pages/records.js" "pages/reset.js" "pages/sign-in.js"
     "pages/topic.js" "pages/topics.js" "pages/transactions.js" "pages/users.js"
+    "lib/configs.js" "pages/broker.js" "pages/visibility.js"
 };
 
 pub fn find(path: &str) -> Option<Response> {

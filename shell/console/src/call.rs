@@ -17,6 +17,7 @@ use vltava_client::Client;
 pub struct Call {
     pub console: Rc<Console>,
     pub location: Location,
+    pub version: axum::http::Version,
     pub session: Rc<Session>,
     pub connection: Rc<Connection>,
     pub params: Rc<Params>,

@@ -14,7 +14,7 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 
 /// With the streams, this leaves a third of the HTTP port's connections to `/metrics` and `/health`.
 const CALLS_MAX: usize = 32;
-const HEADERS: [(&str, &str); 8] = [
+const HEADERS: [(&str, &str); 9] = [
     (
         "content-security-policy",
         "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; \
@@ -26,6 +26,8 @@ const HEADERS: [(&str, &str); 8] = [
     ("cross-origin-resource-policy", "same-origin"),
     ("cross-origin-opener-policy", "same-origin"),
     ("cache-control", "no-store"),
+    // Otherwise nginx holds back the events of a stream.
+    ("x-accel-buffering", "no"),
     // The port has few connections and closes each at a fixed age. Idle ones would crowd out health checks, and a request on an old one would be cut off.
     ("connection", "close"),
 ];
@@ -86,6 +88,7 @@ impl Front {
         let permit = self.calls.clone().try_acquire_owned();
         let permit = permit
             .map_err(|_| ApiError::busy(format!("the console is already handling {CALLS_MAX} requests: try again")))?;
+        let peer = location.address(peer);
         let (reply, response) = oneshot::channel();
         let failed = || ApiError::unavailable("the console failed to handle the request: see the log");
         self.worker()?.try_send(Work { request, peer, location, reply, permit }).map_err(|_| failed())?;

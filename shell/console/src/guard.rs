@@ -7,15 +7,21 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 /// Not all of 127.0.0.0/8: a service mesh may deliver remote traffic from another address in it.
 const LOCAL_PEERS: [IpAddr; 2] = [IpAddr::V4(Ipv4Addr::LOCALHOST), IpAddr::V6(Ipv6Addr::LOCALHOST)];
-/// A reverse proxy on this machine makes every client a loopback peer, but usually adds one of these.
-const PROXY_HEADERS: [&str; 4] = ["forwarded", "x-forwarded-for", "x-forwarded-host", "x-real-ip"];
 
 /// Where a request comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Location {
     /// From loopback, to a loopback name, and without a sign of a proxy.
     Local,
-    Remote,
+    /// With the browser's address, unless a proxy that is not trusted hides it.
+    Remote(Option<IpAddr>),
+}
+
+impl Location {
+    /// The browser's address, or else that of its proxy.
+    pub fn address(self, peer: IpAddr) -> IpAddr {
+        if let Location::Remote(Some(address)) = self { address } else { peer }
+    }
 }
 
 /// Checks the peer and the Host header.
@@ -33,15 +39,17 @@ pub fn check_client(options: &Options, peer: IpAddr, headers: &HeaderMap) -> Res
         )));
     }
     let cluster = options.cluster.as_ref().map_err(|why| ApiError::unavailable(format!("no web console: {why}")))?;
-    let is_local = LOCAL_PEERS.contains(&peer.to_canonical())
-        && names_loopback
-        && !PROXY_HEADERS.iter().any(|name| headers.contains_key(*name));
+    let peer = peer.to_canonical();
+    let is_direct = options.proxies.is_direct(peer, headers);
+    let is_local = LOCAL_PEERS.contains(&peer) && names_loopback && is_direct;
     let has_sign_in = !matches!(cluster.access, Access::Anonymous);
     if is_local {
         return Ok(Location::Local);
     }
     if options.allow_insecure || has_sign_in && options.is_https {
-        return Ok(Location::Remote);
+        // A loopback peer that uses another host name is probably a proxy.
+        let direct = Some(peer).filter(|_| is_direct && !LOCAL_PEERS.contains(&peer));
+        return Ok(Location::Remote(direct.or_else(|| options.proxies.forwarded_for(peer, headers))));
     }
     let reason = if has_sign_in { "it does not use HTTPS" } else { "the cluster does not authenticate its users" };
     let opt_in = setting(options, "vltava.console.allow.insecure=true", "--allow-insecure");
@@ -119,6 +127,7 @@ mod tests {
             allow_insecure: setup.contains("insecure"),
             hosts: vec!["broker.example".to_owned()],
             session_lifetime: std::time::Duration::from_secs(1),
+            proxies: Default::default(),
             node: None,
         };
         let headers = HeaderMap::from_iter([(header::HOST, host.parse().expect("a valid header"))]);
@@ -131,9 +140,9 @@ mod tests {
             ("127.0.0.1", "localhost", Location::Local),
             ("::ffff:127.0.0.1", "127.0.0.1", Location::Local),
             ("::1", "[::1]", Location::Local),
-            ("::ffff:192.0.2.7", "localhost", Location::Remote),
-            ("192.0.2.1", "192.0.2.1", Location::Remote),
-            ("127.0.0.1", "broker.example", Location::Remote),
+            ("::ffff:192.0.2.7", "localhost", Location::Remote(Some([192, 0, 2, 7].into()))),
+            ("192.0.2.1", "192.0.2.1", Location::Remote(Some([192, 0, 2, 1].into()))),
+            ("127.0.0.1", "broker.example", Location::Remote(None)),
         ] {
             assert_eq!(location("sign-in https", peer, host), Some(expected), "{peer}, {host}");
         }

@@ -1,9 +1,9 @@
-//! Refuses remote users to whom a host-specific ACL applies.
+//! Refuses remote users whom a host-specific ACL restricts at their address.
 //!
 //! The brokers match an ACL's host against the console's address, not the browser's. A remote user would gain what is
-//! allowed only from the console's machine, and escape what is denied to their own. The hosts are not compared, because
-//! a proxy hides the browser's address, and the console's can differ for each broker. A local user gains nothing: any
-//! Kafka client on this machine connects from the same addresses as the console.
+//! allowed only from the console's machine, and escape what is denied to their own. The console's address can differ for
+//! each broker, so a user is served only if no address has more rights than theirs. A local user gains nothing: any Kafka
+//! client on this machine connects from the same addresses as the console.
 
 use crate::call::Call;
 use crate::error::{ApiError, Doing};
@@ -13,6 +13,7 @@ use crate::sessions::{Connection, Session};
 use crate::worker::Console;
 use axum::http::StatusCode;
 use operations::error::is_denial;
+use std::net::IpAddr;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -27,8 +28,8 @@ const REMEDY: &str = "The brokers see the console's address instead of yours, so
 pub async fn check(console: &Console, location: Location, session: &Rc<Session>) -> Result<(), ApiError> {
     match (location, local_acls(console)) {
         (Location::Local, _) => Ok(()),
-        (Location::Remote, Some(node)) => check_on_node(node, session).await,
-        (Location::Remote, None) => check_by_listing(&*session.connection().await?).await,
+        (Location::Remote(address), Some(node)) => check_on_node(node, session, address).await,
+        (Location::Remote(_), None) => check_by_listing(&*session.connection().await?).await,
     }
 }
 
@@ -37,8 +38,8 @@ pub fn local_acls(console: &Console) -> Option<&dyn LocalAcls> {
 }
 
 /// Decides by the metadata of the broker that serves the console, whatever the user may see.
-async fn check_on_node(node: &dyn LocalAcls, session: &Session) -> Result<(), ApiError> {
-    match node.has_host_acl(session.principal.as_deref()).await {
+async fn check_on_node(node: &dyn LocalAcls, session: &Session, address: Option<IpAddr>) -> Result<(), ApiError> {
+    match node.restricts(session.principal.as_deref(), address).await {
         Some(false) => Ok(()),
         Some(true) => Err(refusal("a host-specific ACL applies to you")),
         None => Err(ApiError::unavailable(
@@ -75,13 +76,11 @@ fn refusal(reason: &str) -> ApiError {
 
 /// Completes when a call that is in progress no longer passes the check.
 pub async fn failure(call: &Call) -> ApiError {
-    if call.location == Location::Local {
-        return std::future::pending().await;
-    }
+    let Location::Remote(address) = call.location else { return std::future::pending().await };
     loop {
         sleep(CHECK_INTERVAL).await;
         let checked = match local_acls(&call.console) {
-            Some(node) => check_on_node(node, &call.session).await,
+            Some(node) => check_on_node(node, &call.session, address).await,
             // A job outlives its session, so it must not authenticate again.
             None => check_by_listing(&call.connection).await,
         };

@@ -5,6 +5,7 @@
 
 mod api;
 mod assets;
+mod audit;
 mod call;
 mod error;
 mod front;
@@ -13,6 +14,7 @@ mod host_acls;
 mod jobs;
 mod options;
 mod params;
+mod proxies;
 mod records;
 mod reply;
 mod report;
@@ -22,6 +24,7 @@ mod worker;
 
 pub use front::{router, url};
 pub use options::{Access, Cluster, HealthIssue, LocalAcls, LocalFuture, LocalNode, Options, Traffic};
+pub use proxies::Proxies;
 pub use sessions::random_token;
 
 /// The parsers of untrusted input, for the fuzzer.

@@ -1,5 +1,7 @@
 //! What the program that serves the console tells it.
 
+use crate::Proxies;
+use std::net::IpAddr;
 use std::pin::Pin;
 use std::time::Duration;
 use vltava_client::{AdminConfig, Error};
@@ -16,6 +18,7 @@ pub struct Options {
     pub allow_insecure: bool,
     /// The host names that requests may use, besides `localhost` and IP addresses.
     pub hosts: Vec<String>,
+    pub proxies: Proxies,
     pub session_lifetime: Duration,
     /// The broker that serves the console, if one does.
     pub node: Option<Box<dyn LocalNode>>,
@@ -43,6 +46,8 @@ pub trait LocalNode: Send + Sync {
     fn id(&self) -> i32;
     fn health_issues(&self) -> LocalFuture<'_, Vec<HealthIssue>>;
     fn traffic(&self) -> LocalFuture<'_, Option<Traffic>>;
+    /// Adds an event to the audit log, if `vltava.audit.events` has one of the categories.
+    fn audit(&self, categories: &[&str], event: serde_json::Value);
     /// Without them, the console lists the ACLs as the signed-in user.
     fn acls(&self) -> Option<&dyn LocalAcls> {
         None
@@ -53,9 +58,9 @@ pub trait LocalNode: Send + Sync {
 pub trait LocalAcls {
     /// The principal that an OAUTHBEARER token authenticates as, if the token is valid.
     fn token_principal(&self, token: &str) -> Option<String>;
-    /// Whether an ACL with a host other than `*` applies to the principal, or to any if that is unknown. `None` while the
-    /// broker has no current metadata.
-    fn has_host_acl<'a>(&'a self, principal: Option<&'a str>) -> LocalFuture<'a, Option<bool>>;
+    /// Whether host-specific ACLs could give the principal more at another address than at this one. What is unknown could
+    /// be any. `None` while the broker has no current metadata.
+    fn restricts<'a>(&'a self, principal: Option<&'a str>, address: Option<IpAddr>) -> LocalFuture<'a, Option<bool>>;
 }
 
 /// A line of `/health`.

@@ -1,6 +1,7 @@
 //! The console's thread: authenticates API calls and runs them. Searches use this thread and no other.
 
 use crate::api::{self, Effect, Route};
+use crate::audit::Entry;
 use crate::call::Call;
 use crate::error::ApiError;
 use crate::guard::Location;
@@ -79,17 +80,20 @@ impl Console {
                 CALL_TIMEOUT.as_secs()
             ))
         };
-        let result = timeout(CALL_TIMEOUT, self.respond(request, peer, location)).await.unwrap_or_else(|_| Err(late()));
+        let mut entry = Entry::default();
+        let result = timeout(CALL_TIMEOUT, self.clone().respond(request, (peer, location), &mut entry)).await;
+        let response = result.unwrap_or_else(|_| Err(late())).unwrap_or_else(|error| error.response());
         drop(permit);
+        entry.record(&self, peer, response.status());
         // The browser may have gone.
-        let _ = reply.send(result.unwrap_or_else(|error| error.response()));
+        let _ = reply.send(response);
     }
 
     async fn respond(
         self: Rc<Console>,
         request: Request,
-        peer: IpAddr,
-        location: Location,
+        (peer, location): (IpAddr, Location),
+        entry: &mut Entry,
     ) -> Result<Response, ApiError> {
         let (head, body) = request.into_parts();
         let path = &head.uri.path()[api::PREFIX.len()..];
@@ -98,23 +102,33 @@ impl Console {
             (&Method::POST, "sign-out") => return Ok(sessions::sign_out(&self, &head.headers)),
             (&Method::POST, "sign-in") => {
                 let params = params(&head, body, BODY_BYTES_MAX).await?.only("user password mechanism")?;
+                *entry = Entry::sign_in(&params);
                 return sessions::sign_in(&self, (peer, location), &head.headers, &params).await;
             }
             _ => {}
         }
         let session = self.sessions.of(&self, &head.headers)?;
-        let Route { effect, has_records, parameters, handler, .. } = api::route(&head.method, path)?;
+        let route @ Route { effect, has_records, parameters, handler, .. } = api::route(&head.method, path)?;
         if *effect == Effect::Write && self.options.is_read_only {
             return Err(ApiError::forbidden("the console is read-only"));
         }
         let slot = has_records.then(|| self.slots.take(session.owner()).map(Rc::new)).transpose()?;
         let body_bytes_max = if *has_records { RECORD_BODY_BYTES_MAX } else { BODY_BYTES_MAX };
         let params = Rc::new(params(&head, body, body_bytes_max).await?.only(parameters)?);
+        *entry = Entry::call(route, session.principal.clone(), &params);
         // After the body has arrived, so that a slow sender cannot outwait the check.
         host_acls::check(&self, location, &session).await?;
         let connection = session.connection().await?;
-        let call =
-            Call { console: self, location, session, connection, params, report: Report::default(), _slot: slot };
+        let call = Call {
+            console: self,
+            location,
+            version: head.version,
+            session,
+            connection,
+            params,
+            report: Report::default(),
+            _slot: slot,
+        };
         Ok(match handler(&call).await? {
             Reply::Other(response) => response,
             Reply::Json(mut value) => {

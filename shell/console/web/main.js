@@ -6,6 +6,7 @@ import { fill, h, icon } from "./lib/dom.js";
 import { badge, empty, failure, header, href } from "./lib/widgets.js";
 import { acls } from "./pages/acls.js";
 import { balance } from "./pages/balance.js";
+import { broker } from "./pages/broker.js";
 import { group } from "./pages/group.js";
 import { groups } from "./pages/groups.js";
 import { overview } from "./pages/overview.js";
@@ -19,12 +20,25 @@ import { users } from "./pages/users.js";
 
 /** @type {Map<string, (page: Page) => Child>} */
 const PAGES = new Map(
-  Object.entries({ overview, topics, topic, record, groups, group, transactions, balance, users, acls, quotas }),
+  Object.entries({
+    overview,
+    broker,
+    topics,
+    topic,
+    record,
+    groups,
+    group,
+    transactions,
+    balance,
+    users,
+    acls,
+    quotas,
+  }),
 );
 /** A heading, and for each link its label and the pages under it. */
 const NAVIGATION = {
   Cluster: {
-    Overview: ["overview"],
+    Overview: ["overview", "broker"],
     Topics: ["topics", "topic", "record"],
     Groups: ["groups", "group"],
     Transactions: ["transactions"],
@@ -148,9 +162,9 @@ async function signOut() {
 }
 
 addEventListener("hashchange", show);
-addEventListener("signed-out", () => {
+addEventListener("signed-out", (event) => {
   if (!session?.signed_in || session.access === "anonymous") return;
-  session = { ...session, signed_in: false };
+  session = { ...session, signed_in: false, problem: /** @type {CustomEvent<string>} */ (event).detail };
   show();
 });
 addEventListener("keydown", (event) => {

@@ -14,6 +14,7 @@ interface Session {
   mechanisms: string[];
   read_only: boolean;
   signed_in: boolean;
+  problem?: string;
   user: string | null;
 }
 
@@ -58,7 +59,8 @@ interface Config {
   value: string | null;
   source: string;
   read_only: boolean;
-  destructive: boolean;
+  destructive?: boolean;
+  sensitive?: boolean;
   documentation: string | null;
 }
 
@@ -135,6 +137,7 @@ interface GroupSummary {
   type: string;
   state: string;
   lag: Int64 | null;
+  lag_complete: boolean;
   topic_count: number;
   topics: string[];
 }
@@ -156,6 +159,7 @@ interface Group {
   time: number;
   lag: Int64 | null;
   lag_complete: boolean;
+  uncommitted_records: Int64 | null;
   lag_seconds: number | null;
   topics: string[];
   member_count: number;

@@ -3,8 +3,8 @@
 use crate::error::OperationError;
 use crate::session::AdminSession;
 use crate::text::some;
-pub use metadata::acl::CLUSTER;
 use metadata::acl::{self, AccessRequest, AclIndex, Authorizer, Verdict};
+pub use metadata::acl::{CLUSTER, Cidr};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use vltava_client::{

@@ -25,6 +25,12 @@ impl Cidr {
         Some(Cidr { address, prefix_bits })
     }
 
+    /// As `parse`, or the range of a single address.
+    #[must_use]
+    pub fn parse_or_address(text: &str) -> Option<Cidr> {
+        Cidr::parse(text).or_else(|| Cidr::parse(&format!("{text}/{}", if text.contains(':') { 128 } else { 32 })))
+    }
+
     /// An address is never in a range of the other family.
     #[must_use]
     pub fn contains(self, address: IpAddr) -> bool {

@@ -5,6 +5,7 @@ use crate::error::{ApiError, Doing};
 use crate::params::Params;
 use crate::reply::{Outcome, Reply};
 use operations::acl::{self, Access};
+use operations::error::Kind;
 use serde_json::{Value, json};
 use vltava_client::{Acl, AclFilter, AclOperation, AclPattern, AclPermission, AclResource, ErrorCode, Text};
 
@@ -34,7 +35,20 @@ pub async fn why(call: &Call) -> Outcome {
         resource,
         name,
     };
-    let explanation = acl::explain(call, &access).await?;
+    let explanation = match acl::explain(call, &access).await {
+        // Users who were denied something can rarely read the ACLs. This tells them only what to ask for.
+        Err(error) if error.kind == Kind::Denied => {
+            let why = format!(
+                "you may not read the ACLs. The operation needs an ACL that allows {} on {} `{name}` for `{}`, and none \
+                 that denies it",
+                access.operation.name(),
+                resource.name(),
+                acl::principal(access.user)
+            );
+            return Ok(Reply::Json(json!({ "allowed": null, "why": why, "acl": null })));
+        }
+        result => result?,
+    };
     Ok(Reply::Json(
         json!({ "allowed": explanation.allowed, "why": explanation.why, "acl": explanation.rule.as_ref().map(to_json) }),
     ))

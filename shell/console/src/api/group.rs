@@ -57,12 +57,16 @@ pub async fn describe(call: &Call) -> Outcome {
         })
     });
     let lags: Vec<i64> = positions.keys().filter_map(lag).collect();
-    let is_complete = lags.len() == positions.len();
+    let uncommitted = Vec::from_iter(owners.keys().copied().filter(|it| !positions.contains_key(*it)));
+    let starts = lookup::offsets(call, topics.iter().filter(|_| !uncommitted.is_empty()), OffsetAt::Earliest).await;
+    let uncommitted_records: Option<i64> =
+        uncommitted.iter().map(|it| Some((ends.get(*it)? - starts.get(*it)?).max(0))).sum();
+    let is_complete = lags.len() == positions.len() && uncommitted_records == Some(0);
     Ok(Reply::Json(json!({
         "group": group.id, "type": group.group_type.name(), "state": group.state, "assignor": group.assignor, "epoch": group.epoch,
         "time": call.client().wall().0,
         "lag": (!lags.is_empty()).then(|| lags.iter().copied().fold(0, i64::saturating_add)),
-        "lag_complete": is_complete,
+        "lag_complete": is_complete, "uncommitted_records": uncommitted_records,
         "lag_seconds": if lagging.is_empty() { lags.first().copied().filter(|_| is_complete) } else { ages.values().max().copied() },
         "topics": names.iter().map(|name| name.as_str()).collect::<Value>(),
         "member_count": group.members.len(),

@@ -8,7 +8,7 @@ use operations::group_offsets::{GroupOffsets, Position, Positions, positions_of}
 use operations::session::all;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
-use vltava_client::{ListedGroup, NodeId, OffsetAt, Text, Topic};
+use vltava_client::{ListedGroup, NodeId, OffsetAt, PartitionIndex, Text, Topic};
 
 /// A group and its coordinator.
 type Listed = (NodeId, ListedGroup);
@@ -105,7 +105,15 @@ async fn summaries(call: &Call, topics: &[Topic], rows: &[(&ListedGroup, Option<
             .map(|(topic_partition, position)| lag(is_share, position, ends.get(topic_partition).copied()));
         let lags: Option<Vec<i64>> = lags.collect();
         let topics: BTreeSet<&str> = positions.iter().flatten().map(|((topic, _), _)| topic.as_str()).collect();
+        // The list does not know the assignments, so every partition of these topics counts.
+        let of_topic = |name: &&str| {
+            ends.range((Text::from(*name), PartitionIndex(0))..=(Text::from(*name), PartitionIndex(i32::MAX)))
+        };
+        let has_position = |partition| positions.as_ref().is_some_and(|it| it.contains_key(partition));
+        let is_complete = lags.is_some()
+            && topics.iter().flat_map(of_topic).all(|(partition, end)| *end == 0 || has_position(partition));
         json!({
+            "lag_complete": is_complete,
             "group": group.id, "type": type_name(group), "state": group.state,
             "lag": lags.filter(|lags| !lags.is_empty()).map(|lags| lags.into_iter().fold(0, i64::saturating_add)),
             "topic_count": topics.len(), "topics": topics.into_iter().take(3).collect::<Value>(),

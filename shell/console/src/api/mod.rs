@@ -1,8 +1,10 @@
 //! The routes of the JSON API. `docs/console.md` documents them.
 
 mod acls;
+mod brokers;
 mod charts;
 mod dead_letters;
+mod export;
 mod findings;
 mod group;
 mod groups;
@@ -18,6 +20,7 @@ mod topic_changes;
 mod topics;
 mod transactions;
 mod users;
+mod visibility;
 
 use crate::call::Call;
 use crate::error::ApiError;
@@ -60,6 +63,8 @@ const ROUTES: &[Route] = routes! {
     Read "overview" overview::describe, "";
     Read "charts" charts::sample, "";
     Read "tiering" tiering::list, "";
+    Read "broker/configs" brokers::configs, "broker";
+    Write "broker/configure" brokers::configure, "broker configs confirm";
     Read "topics" topics::list, "search internal sort skip limit";
     Read "topic" topics::describe, "topic skip limit";
     Read "topic/configs" topics::configs, "topic";
@@ -67,10 +72,12 @@ const ROUTES: &[Route] = routes! {
     Write "topic/create" topic_changes::create, "topic partitions replication_factor configs";
     Write "topic/configure" topic_changes::configure, "topic configs confirm";
     Write "topic/add-partitions" topic_changes::add_partitions, "topic partitions confirm";
+    Write "topic/empty" topic_changes::empty, "topic confirm";
     Write "topic/delete" topic_changes::delete, "topic confirm";
     Read "records" records::search, "topic partition from offset timestamp key header text field limit cursor", records = true;
     Read "records/tail" records::tail, "topic partition key header text field cursor", records = true;
-    Read "records/export" records::export, "topic partition from offset timestamp key header text field limit format", records = true;
+    Read "records/export" export::export, "topic partition from offset timestamp key header text field limit format isolation", records = true;
+    Read "records/transactions" visibility::describe, "topic offsets", records = true;
     Read "record" records::describe, "topic partition offset", records = true;
     Read "record/download" records::download, "topic partition offset part", records = true;
     Write "record/produce" records::produce, "topic record", records = true;

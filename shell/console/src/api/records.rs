@@ -1,4 +1,4 @@
-//! Searches, tails, exports, shows and produces records.
+//! Searches, tails, shows and produces records.
 //!
 //! A stream ends before the HTTP server would close its connection, with a cursor from which the client continues.
 //! Closing the connection cancels it, and so do the end of the session and a new host-specific ACL.
@@ -11,7 +11,7 @@ use crate::records::filter::Filter;
 use crate::records::merge::{self, Merge};
 use crate::records::reader::Reader;
 use crate::records::selection::{self, Ranges, Selection};
-use crate::records::{cursor, export, json_text, view};
+use crate::records::{cursor, json_text, view};
 use crate::reply::{self, Outcome, Reply, Sink};
 use axum::http::StatusCode;
 use operations::error::OperationError;
@@ -22,7 +22,7 @@ use std::time::{Duration, Instant};
 use tokio::time::{sleep, timeout};
 use vltava_client::{ConsumedRecord, PartitionIndex, ProducerOptions, ProducerRecord, TopicId, TopicPartition};
 
-const JSON_LINES: &str = "application/x-ndjson";
+pub const JSON_LINES: &str = "application/x-ndjson";
 const STREAM_TIME: Duration = Duration::from_secs(25);
 const PAGE_RECORDS: usize = 50;
 const PAGE_RECORDS_MAX: i64 = 500;
@@ -30,11 +30,6 @@ const PAGE_RECORDS_MAX: i64 = 500;
 const TAIL_RECORDS_MAX: usize = 50;
 const TAIL_INTERVAL: Duration = Duration::from_millis(250);
 const DELETION_CHECK_INTERVAL: Duration = Duration::from_secs(2);
-const EXPORT_RECORDS: usize = 10_000;
-const EXPORT_RECORDS_MAX: i64 = 100_000;
-const EXPORT_BYTES_MAX: usize = 256 << 20;
-const EXPORT_CHUNK_BYTES: usize = 64 << 10;
-const EXPORT_TIME: Duration = Duration::from_secs(50);
 
 pub async fn search(call: &Call) -> Outcome {
     let from = call.params.choice("from", &["newest", "oldest", "offset", "time"])?;
@@ -124,7 +119,7 @@ fn events(call: &Call, work: impl AsyncFnOnce(&Sink) -> Result<(), ApiError> + '
     Reply::Other(response)
 }
 
-async fn while_wanted(
+pub async fn while_wanted(
     call: &Call,
     sink: &Sink,
     work: impl Future<Output = Result<(), ApiError>>,
@@ -135,55 +130,6 @@ async fn while_wanted(
         () = call.session.ended() => Err(ApiError::new(StatusCode::UNAUTHORIZED, "your sign-in has ended")),
         error = host_acls::failure(call) => Err(error),
     }
-}
-
-pub async fn export(call: &Call) -> Outcome {
-    let is_csv = call.params.choice("format", &["jsonl", "csv"])? == "csv";
-    let mut room = call.params.optional_integer("limit", 1..=EXPORT_RECORDS_MAX)?.unwrap_or(EXPORT_RECORDS);
-    let filter = Filter::read(&call.params)?;
-    let ranges = selection::ranges(call, call.params.choice("from", &["oldest", "offset", "time"])?).await?;
-    if let Some(warning) = call.report.warnings().pop() {
-        return Err(ApiError::unavailable(warning));
-    }
-    let mut reader = Reader::new(call, ranges.len(), 10);
-    reader.assign(ranges).await?;
-    // Until the first records arrive, a failure such as a denial can still have its status.
-    let mut polled = reader.next().await?;
-    while polled.as_ref().is_some_and(Vec::is_empty) {
-        polled = reader.next().await?;
-    }
-    let ((sink, response), call) =
-        (reply::stream(if is_csv { "text/csv; charset=utf-8" } else { JSON_LINES }), call.clone());
-    tokio::task::spawn_local(async move {
-        let format = if is_csv { export::csv_line } else { record_json::json_line };
-        let write = async {
-            let (mut chunk, mut sent) = (Vec::from(if is_csv { export::CSV_HEADER } else { "" }), 0);
-            while let Some(batches) = polled.take().filter(|_| room > 0) {
-                let records =
-                    batches.iter().flat_map(|consumed| consumed.records.iter().map(|record| (&consumed.spot, record)));
-                for (topic_partition, record) in records.filter(|(_, record)| filter.matches(record)).take(room) {
-                    format(topic_partition, record, &mut chunk);
-                    room -= 1;
-                    if sent + chunk.len() > EXPORT_BYTES_MAX {
-                        return Err(ApiError::conflict("the export is too large"));
-                    }
-                    if chunk.len() >= EXPORT_CHUNK_BYTES {
-                        sent += chunk.len();
-                        sink.bytes(std::mem::take(&mut chunk)).await;
-                    }
-                }
-                polled = if room > 0 { reader.next().await? } else { None };
-            }
-            sink.bytes(chunk).await;
-            Ok(())
-        };
-        let result = timeout(EXPORT_TIME, while_wanted(&call, &sink, write)).await;
-        if let Err(error) = result.unwrap_or_else(|_| Err(ApiError::unavailable("the export took too long"))) {
-            tracing::warn!("a console export was aborted: {}", error.message);
-            sink.abort(error.message).await;
-        }
-    });
-    Ok(Reply::Other(reply::attachment(response)))
 }
 
 pub async fn describe(call: &Call) -> Outcome {

@@ -1,11 +1,12 @@
-//! Creates, configures, grows and deletes topics.
+//! Creates, configures, grows, empties and deletes topics.
 
 use super::lookup;
 use crate::call::Call;
 use crate::error::{ApiError, Doing};
 use crate::reply::{Outcome, Reply};
+use operations::error::all_done;
 use serde_json::json;
-use vltava_client::{ConfigChange, NewTopic, Resource, Text};
+use vltava_client::{ConfigChange, NewTopic, OffsetAt, Resource, Text};
 
 /// A change of these can delete records.
 pub const DESTRUCTIVE_CONFIGS: [&str; 9] = [
@@ -38,19 +39,22 @@ pub async fn create(call: &Call) -> Outcome {
 }
 
 /// A null value restores the default.
-pub async fn configure(call: &Call) -> Outcome {
-    let (name, configs) = (call.params.text("topic")?, call.params.entries("configs")?);
+pub fn changes(call: &Call) -> Result<Vec<(Text, ConfigChange)>, ApiError> {
+    let configs = call.params.entries("configs")?;
     if configs.is_empty() {
         return Err(ApiError::invalid("`configs` must name at least one setting"));
     }
-    if configs.iter().any(|(config, _)| DESTRUCTIVE_CONFIGS.contains(config)) {
+    let change = |value: Option<&str>| value.map_or(ConfigChange::Delete, |value| ConfigChange::Set(value.into()));
+    Ok(configs.into_iter().map(|(name, value)| (Text::from(name), change(value))).collect())
+}
+
+pub async fn configure(call: &Call) -> Outcome {
+    let (name, changes) = (call.params.text("topic")?, changes(call)?);
+    if changes.iter().any(|(config, _)| DESTRUCTIVE_CONFIGS.contains(&config.as_str())) {
         call.params.confirm(name)?;
     }
-    let changes = configs.into_iter().map(|(name, value)| {
-        (Text::from(name), value.map_or(ConfigChange::Delete, |value| ConfigChange::Set(value.into())))
-    });
     call.client()
-        .alter_configs(Resource::Topic(name.into()), changes.collect(), false)
+        .alter_configs(Resource::Topic(name.into()), changes, false)
         .await
         .doing(format!("configuring topic `{name}`"))?;
     Ok(Reply::Json(json!({ "topic": name })))
@@ -64,6 +68,17 @@ pub async fn add_partitions(call: &Call) -> Outcome {
     Ok(Reply::Json(json!({ "topic": name })))
 }
 
+/// The offsets are fixed first, so that a retry deletes no later record.
+pub async fn empty(call: &Call) -> Outcome {
+    let name = call.params.text("topic")?;
+    call.params.confirm(name)?;
+    check_not_internal(call, name).await?;
+    let (topic, doing) = (lookup::topic(call, name).await?, format!("emptying topic `{name}`"));
+    let ends = call.client().list_offsets(lookup::partitions(&topic), OffsetAt::Latest).await.doing(&doing)?;
+    all_done(&doing, call.client().delete_records(ends).await.doing(&doing)?)?;
+    Ok(Reply::Json(json!({ "topic": name })))
+}
+
 pub async fn delete(call: &Call) -> Outcome {
     let name = call.params.text("topic")?;
     call.params.confirm(name)?;
@@ -72,7 +87,7 @@ pub async fn delete(call: &Call) -> Outcome {
     Ok(Reply::Json(json!({ "topic": name })))
 }
 
-/// Brokers allow both changes. Coordinators are chosen by the partition count, so adding partitions also loses their state.
+/// Brokers allow these changes. Coordinators are chosen by the partition count, so adding partitions also loses their state.
 async fn check_not_internal(call: &Call, name: &str) -> Result<(), ApiError> {
     if lookup::topic(call, name).await?.is_internal {
         return Err(ApiError::conflict(format!(

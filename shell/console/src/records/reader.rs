@@ -26,8 +26,13 @@ pub struct Reader {
 impl Reader {
     /// `fetch_wait_ms` should be short for bounded ranges: a fetch that waits at the end of a log delays the next one.
     pub fn new(call: &Call, partitions: usize, fetch_wait_ms: i32) -> Reader {
+        Reader::with_isolation(call, partitions, fetch_wait_ms, false)
+    }
+
+    pub fn with_isolation(call: &Call, partitions: usize, fetch_wait_ms: i32, read_committed: bool) -> Reader {
         let to_i32 = |bytes: usize| i32::try_from(bytes).unwrap_or(i32::MAX);
         Reader::of(call.client().consumer(ConsumerOptions {
+            read_committed,
             reset: Reset::Earliest,
             fetch_wait_ms,
             fetch_bytes_max: to_i32(FETCH_BYTES_MAX / 2),

@@ -64,7 +64,8 @@ impl Sessions {
         let mut values = cookies.filter_map(|cookie| cookie.trim().strip_prefix(&prefix));
         let found = values.find_map(|cookie| self.signed_in.borrow().get(&fingerprint(&[cookie, token])).cloned());
         found.filter(|session| !session.has_ended()).ok_or_else(|| {
-            ApiError::new(StatusCode::UNAUTHORIZED, "you are not signed in, or your sign-in has expired")
+            let expired = || "you are not signed in, or your sign-in has expired".to_owned();
+            ApiError::new(StatusCode::UNAUTHORIZED, misrouted(console, headers).unwrap_or_else(expired))
         })
     }
 
@@ -88,6 +89,16 @@ impl Sessions {
         });
         Ok(())
     }
+}
+
+/// Explains a token that begins with the id of another broker.
+fn misrouted(console: &Console, headers: &HeaderMap) -> Option<String> {
+    let issuer: i32 = guard::text(headers, TOKEN_HEADER)?.split_once('.')?.0.parse().ok()?;
+    let here = Some(console.options.node.as_ref()?.id()).filter(|here| *here != issuer)?;
+    Some(format!(
+        "you signed in on broker {issuer}, but this request reached broker {here}: a load balancer must send each user \
+         to one broker, as nginx does with `ip_hash`"
+    ))
 }
 
 /// 256 random bits, as text that is safe in a URL and a cookie.

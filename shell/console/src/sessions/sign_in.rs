@@ -1,6 +1,6 @@
 //! The API calls that need no session: signing in and out, and finding out how to.
 
-use super::{Identity, Session, cookie_name, fingerprint, random_token};
+use super::{Identity, Session, cookie_name, fingerprint, misrouted, random_token};
 use crate::error::{ApiError, Doing};
 use crate::guard::Location;
 use crate::host_acls;
@@ -19,7 +19,11 @@ use vltava_client::text::escape_controls;
 const USER_BYTES_MAX: usize = 255;
 
 pub fn describe(console: &Console, headers: &HeaderMap) -> Response {
-    reply::json(StatusCode::OK, &state(console, console.sessions.of(console, headers).ok().as_deref()))
+    let mut state = state(console, console.sessions.of(console, headers).ok().as_deref());
+    if let Some(problem) = misrouted(console, headers) {
+        state["problem"] = problem.into();
+    }
+    reply::json(StatusCode::OK, &state)
 }
 
 fn state(console: &Console, session: Option<&Session>) -> Value {
@@ -40,20 +44,23 @@ pub async fn sign_in(
     headers: &HeaderMap,
     params: &Params,
 ) -> Result<Response, ApiError> {
-    if !console.sessions.attempts.borrow_mut().begin(peer, Instant::now()) {
+    let user = params.optional_text("user")?.filter(|user| user.len() <= USER_BYTES_MAX);
+    // A token names no user.
+    let account = user.or(params.optional_text("password")?).unwrap_or_default();
+    if !console.sessions.attempts.borrow_mut().begin(peer, account, Instant::now()) {
         return Err(ApiError::busy("too many failed sign-ins from this address: try again in a minute"));
     }
-    let user = params.optional_text("user")?.filter(|user| user.len() <= USER_BYTES_MAX);
     let shown = escape_controls(user.unwrap_or("-"), &[]);
     let log = |error: &ApiError| tracing::warn!("console sign-in of {shown} from {peer} failed: {}", error.message);
     let session = authenticate(console, user, params).await.inspect_err(log)?;
-    console.sessions.attempts.borrow_mut().succeeded(peer);
+    console.sessions.attempts.borrow_mut().succeeded(peer, account);
     // After authentication, so that nobody learns about the ACLs of another user.
     host_acls::check(console, location, &session).await.inspect_err(log)?;
     // The brokers see only the console's address.
     tracing::info!("console sign-in of {shown} from {peer}");
     let (cookie, token) =
         (random_token().map_err(ApiError::unavailable)?, random_token().map_err(ApiError::unavailable)?);
+    let token = console.options.node.iter().fold(token, |token, node| format!("{}.{token}", node.id()));
     console.sessions.insert(console, fingerprint(&[&cookie, &token]), &session)?;
     let mut body = state(console, Some(&session));
     body["token"] = token.into();

@@ -8,10 +8,15 @@ export class ApiError extends Error {
   }
 }
 
+/** A proxy can serve several consoles under one origin. */
+const TOKEN = `token:${new URL(".", location.href).pathname}`;
+
+export const getToken = () => localStorage.getItem(TOKEN) ?? "";
+
 /** @param {string | null} token */
 export function setToken(token) {
-  if (token) localStorage.setItem("token", token);
-  else localStorage.removeItem("token");
+  if (token) localStorage.setItem(TOKEN, token);
+  else localStorage.removeItem(TOKEN);
 }
 
 /** Leaves out what is empty. @param {Query} query */
@@ -38,13 +43,13 @@ function parse(text) {
 
 /** @param {string} path @param {number} status @param {string} message */
 function refused(path, status, message) {
-  if (status === 401 && path !== "sign-in") dispatchEvent(new Event("signed-out"));
+  if (status === 401 && path !== "sign-in") dispatchEvent(new CustomEvent("signed-out", { detail: message }));
   return new ApiError(status, message);
 }
 
 /** @param {string} path @param {RequestInit} init */
 async function send(path, init) {
-  const headers = { "content-type": "application/json", "x-console-token": localStorage.getItem("token") ?? "" };
+  const headers = { "content-type": "application/json", "x-console-token": getToken() };
   const response = await fetch(`api/v1/${path}`, { ...init, headers }).catch((error) => {
     throw init.signal?.aborted
       ? error
@@ -95,13 +100,19 @@ export async function stream(path, query, signal, handle) {
 
 /** Saves a response as a file. A link cannot, because it does not send the token. @param {string} path @param {Query} query @param {string} name */
 export async function download(path, query, name) {
-  const blob = await (await send(path + encode(query), {})).blob().catch(() => {
+  const response = await send(path + encode(query), {});
+  const blob = await response.blob().catch(() => {
     throw new ApiError(
       0,
       "The download was aborted: it was too large or too slow, or a broker failed. Export fewer records, or use `vltava consume --json`.",
     );
   });
+  // A proxy can hide that the connection broke.
+  const cause = path === "records/export" && (await blob.slice(-4096).text()).match(/\nINCOMPLETE EXPORT: (.*)/)?.[1];
+  if (cause)
+    throw new ApiError(409, `The export failed: ${cause}. Export fewer records, or use \`vltava consume --json\`.`);
   const link = Object.assign(document.createElement("a"), { href: URL.createObjectURL(blob), download: name });
   link.click();
   setTimeout(() => URL.revokeObjectURL(link.href), 60_000);
+  return response.headers;
 }

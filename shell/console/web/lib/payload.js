@@ -1,4 +1,4 @@
-// Shows a key, value or header as text, JSON or hex.
+// Shows a key, value or header as text, JSON, hex, an integer or a UUID.
 
 import { fill, h } from "./dom.js";
 import { bytes } from "./format.js";
@@ -21,9 +21,18 @@ function octets({ text, base64 }) {
 /** @param {Uint8Array} data */
 const hex = (data) => [...data].map((byte) => byte.toString(16).padStart(2, "0")).join(" ");
 
-/** One line for a table. @param {Payload} payload @param {string} [nullLabel] */
-export function preview(payload, nullLabel = "null") {
+/** A signed big-endian integer, as Kafka's serializers write it, or a UUID of 16 bytes. @param {NonNullable<Payload>} payload @param {string} format */
+function decoded(payload, format) {
+  const digits = () => hex(octets(payload)).replaceAll(" ", "");
+  if (format === "Integer" && [2, 4, 8].includes(payload.size))
+    return String(BigInt.asIntN(8 * payload.size, BigInt(`0x${digits()}`)));
+  if (format === "UUID" && payload.size === 16) return digits().replace(/(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-");
+}
+
+/** One line for a table. @param {Payload} payload @param {string} [nullLabel] @param {string} [format] */
+export function preview(payload, nullLabel = "null", format = "Text") {
   if (!payload) return badge(nullLabel);
+  if (format !== "Text") return decoded(payload, format) ?? muted(`no ${format === "UUID" ? format : "integer"}`);
   if (payload.size === 0) return muted("empty");
   if (payload.text === undefined) return [badge("binary", "info"), " ", hex(octets(payload).subarray(0, 48))];
   return payload.text + (payload.truncated ? "…" : "");
@@ -85,9 +94,12 @@ export function payloadView(title, payload, nullText, download) {
   const hasJson =
     payload.text !== undefined && !payload.truncated && text.length <= SHOWN_CHARACTERS_MAX && isJson(text);
   const [pre, note] = [h("pre", { tabindex: 0, role: "group", "aria-label": title }), h("p", { class: "muted" })];
-  const tabs = [...(hasJson ? ["JSON"] : []), "Text", "Hex"].map((name) =>
-    h("button", { type: "button", onclick: () => show(name) }, name),
-  );
+  const tabs = [
+    ...(hasJson ? ["JSON"] : []),
+    "Text",
+    "Hex",
+    ...["Integer", "UUID"].filter((name) => decoded(payload, name)),
+  ].map((name) => h("button", { type: "button", onclick: () => show(name) }, name));
   /** @param {string} name */
   const show = (name) => {
     for (const tab of tabs) tab.setAttribute("aria-pressed", String(tab.textContent === name));
@@ -98,7 +110,7 @@ export function payloadView(title, payload, nullText, download) {
         ? indented(text)
         : name === "Hex"
           ? dump(data.subarray(0, HEX_BYTES_MAX))
-          : text.slice(0, SHOWN_CHARACTERS_MAX),
+          : (decoded(payload, name) ?? text.slice(0, SHOWN_CHARACTERS_MAX)),
     );
     const isCut =
       payload.truncated || (name === "Hex" ? data.length > HEX_BYTES_MAX : text.length > SHOWN_CHARACTERS_MAX);

@@ -1,6 +1,6 @@
 // ACLs, and the check that explains why an operation is allowed or denied.
 
-import { ApiError, get, post } from "../lib/api.js";
+import { get, post } from "../lib/api.js";
 import { formDialog } from "../lib/dialog.js";
 import { fill, h } from "../lib/dom.js";
 import { sentence } from "../lib/format.js";
@@ -14,6 +14,7 @@ import {
   field,
   form,
   header,
+  href,
   input,
   muted,
   notice,
@@ -48,6 +49,8 @@ const choices = (names) => names.map((name) => [name, words(name)]);
 
 /** @param {Page} page */
 export function acls(page) {
+  // A user who follows the link from a denial can rarely list the ACLs.
+  if (page.query.has("operation")) return [header("Check access", { parent: ["ACLs", href("acls")] }), check(page)];
   /** @param {Paged & {authorizer: boolean, acls: Acl[]}} data @param {Child} pages */
   const render = (data, pages) =>
     card(null, [
@@ -132,27 +135,13 @@ function check({ query, session }) {
   const submit = async () => {
     const access = values();
     try {
-      /** @type {{allowed: boolean, why: string}} */
+      /** @type {{allowed: boolean | null, why: string}} */
       const { allowed, why } = await get("acl/why", access);
-      fill(result, notice(allowed ? "good" : "bad", allowed ? "Allowed" : "Denied", h("p", {}, `${sentence(why)}.`)));
+      const text = h("p", {}, prose(`${sentence(why)}.`));
+      if (allowed === null) fill(result, notice("info", "Ask an administrator", text));
+      else fill(result, notice(allowed ? "good" : "bad", allowed ? "Allowed" : "Denied", text));
     } catch (error) {
-      const needed =
-        `${words(access.operation)} on ${words(access.resource_type).toLowerCase()} ${access.resource_name}`.trim();
-      const isDenied = error instanceof ApiError && error.status === 403;
-      fill(
-        result,
-        isDenied
-          ? notice(
-              "info",
-              "Ask an administrator",
-              h(
-                "p",
-                {},
-                prose(`You may not read the ACLs. The operation needs \`${needed}\` for \`${access.principal}\`.`),
-              ),
-            )
-          : failure(error),
-      );
+      fill(result, failure(error));
     }
   };
   if (isLinked && values().principal) submit();

@@ -75,7 +75,11 @@ function summary(data, samples) {
     [
       data.type === "share" ? "Backlog" : "Lag",
       number(data.lag),
-      data.lag_complete ? "records" : "records, in the partitions that report it",
+      data.lag_complete
+        ? "records"
+        : data.uncommitted_records
+          ? `records, and up to ${number(data.uncommitted_records)} in partitions without a commit`
+          : "records, in the partitions that report it",
     ],
     ["Lag in time", duration(data.lag_seconds), "oldest unread record"],
     ["Trend", ...trend(samples)],

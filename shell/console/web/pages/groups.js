@@ -50,6 +50,14 @@ export function groupTable(rows, hasTopics) {
       ],
       "wrap",
     ],
-    ["Lag", (row) => [number(row.lag), bar(Number(row.lag) / most, "warn")], "number"],
+    [
+      "Lag",
+      (row) => [
+        row.lag !== null && !row.lag_complete && "at least ",
+        number(row.lag),
+        bar(Number(row.lag) / most, "warn"),
+      ],
+      "number",
+    ],
   ]);
 }

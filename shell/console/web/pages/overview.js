@@ -164,7 +164,11 @@ export function brokers(all, data, actions) {
       [
         "Broker",
         (broker) => [
-          h("b", {}, broker.id),
+          h(
+            "a",
+            { href: href("broker", { broker: broker.id }), "aria-label": `Broker ${broker.id}` },
+            h("b", {}, broker.id),
+          ),
           " ",
           broker.id === data.controller && badge("controller", "info"),
           " ",

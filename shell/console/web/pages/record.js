@@ -7,6 +7,7 @@ import { time } from "../lib/format.js";
 import { payloadView, preview } from "../lib/payload.js";
 import { button, card, failure, header, href, loading, muted, table, toast } from "../lib/widgets.js";
 import { topicAccess } from "./topic.js";
+import { transactionMarks } from "./visibility.js";
 
 /** @param {Page} page */
 export function record({ query }) {
@@ -77,7 +78,14 @@ function details(at) {
     fill(
       element,
       problem,
-      h("p", {}, muted("Timestamp "), time(data.timestamp), muted(` (${data.timestamp})`)),
+      h(
+        "p",
+        {},
+        transactionMarks(at.topic)(data),
+        muted("Timestamp "),
+        time(data.timestamp),
+        muted(` (${data.timestamp})`),
+      ),
       payloadView("Key", data.key, "The record has no key.", save("key")),
       payloadView(
         "Value",

@@ -24,6 +24,7 @@ import {
 import { produce } from "./produce.js";
 import { recordLink } from "./record.js";
 import { topicAccess } from "./topic.js";
+import { transactionMarks } from "./visibility.js";
 
 const PAGE_RECORDS = 50;
 const TAIL_ROWS_MAX = 200;
@@ -137,19 +138,36 @@ class Results {
   status = h("span", { class: "muted", role: "status" });
   progress = h("progress", { max: 1, "aria-label": "Search progress" });
   stop = button("Cancel", () => this.cancel(), "small");
+  keyFormat = select(
+    [
+      ["Text", "Keys as text"],
+      ["Integer", "Keys as integers"],
+      ["UUID", "Keys as UUIDs"],
+    ],
+    null,
+    {
+      "aria-label": "Key view",
+      onchange: () =>
+        fill(
+          this.body,
+          this.rows.map((row) => tableRow(row, this.columns)),
+        ),
+    },
+  );
   placeholder = h("div");
   footer = h("div", { class: "card-footer" });
 
   /** @param {string} topic */
   constructor(topic) {
     this.topic = topic;
+    const mark = transactionMarks(topic);
     /** @type {Column<KafkaRecord>[]} */
     this.columns = [
       ["Time", (record) => time(record.timestamp), "mono"],
       ["Partition", (record) => record.partition, "number"],
       ["Offset", (record) => recordLink({ topic, ...record }, String(record.offset)), "number"],
-      ["Key", (record) => h("div", { class: "key-cell" }, preview(record.key)), "mono"],
-      ["Value", (record) => preview(record.value, "tombstone"), "mono wide"],
+      ["Key", (record) => h("div", { class: "key-cell" }, preview(record.key, "null", this.keyFormat.value)), "mono"],
+      ["Value", (record) => [mark(record), preview(record.value, "tombstone")], "mono wide"],
       ["Size", (record) => bytes((record.key?.size ?? 0) + (record.value?.size ?? 0)), "number"],
     ];
     this.table = table("Records", [], this.columns);
@@ -162,7 +180,7 @@ class Results {
       "div",
       { class: "card-header" },
       this.status,
-      h("div", { class: "actions" }, this.progress, this.stop),
+      h("div", { class: "actions" }, this.progress, this.stop, this.keyFormat),
     );
     this.element = h(
       "div",
@@ -306,21 +324,32 @@ function exportRecords(topic, query) {
     ["jsonl", "JSON lines"],
     ["csv", "CSV"],
   ]);
-  const limit = input({ type: "number", min: 1, max: 100_000, value: 10_000, required: true });
+  const limit = input({ type: "number", min: 1, max: 100_000, placeholder: "All" });
+  const isolation = select([
+    ["read_committed", "Committed records"],
+    ["read_uncommitted", "Also aborted and pending"],
+  ]);
   const from = query.from === "newest" ? "oldest" : query.from;
   formDialog({
     title: "Export records",
     text: `Downloads the whole records that match the filters, from ${from === "oldest" ? "the start of the topic" : `the chosen ${from}`} onwards. \`vltava produce --from-json\` reads JSON lines back.`,
-    body: h("div", { class: "fields" }, field("Format", format), field("Records at most", limit)),
+    body: h(
+      "div",
+      { class: "fields" },
+      field("Format", format),
+      field("Transactions", isolation),
+      field("Records at most", limit, "A limit can leave out whole partitions."),
+    ),
     label: "Download",
     access: topicAccess(topic, "READ"),
     async submit() {
-      await download(
+      const headers = await download(
         "records/export",
-        { topic, ...query, from, format: format.value, limit: limit.value },
+        { topic, ...query, from, format: format.value, isolation: isolation.value, limit: limit.value },
         `${topic}.${format.value}`,
       );
-      return `Exported ${topic}`;
+      const held = Number(headers.get("x-console-held-back"));
+      return `Exported ${topic}${held ? `, without ${count(held, "offset")} behind open transactions` : ""}`;
     },
   });
 }

@@ -1,7 +1,8 @@
 // The sign-in form.
 
-import { ApiError, post, setToken } from "../lib/api.js";
+import { ApiError, getToken, post, setToken } from "../lib/api.js";
 import { fill, h } from "../lib/dom.js";
+import { sentence } from "../lib/format.js";
 import { failure, field, form, input, notice, prose, select, shownIf } from "../lib/widgets.js";
 
 /** @param {Page} page @param {() => void} done */
@@ -33,7 +34,9 @@ export function signIn({ session, query }, done) {
     history.replaceState(null, "", "#/overview");
     submit();
   }
-  const expired = localStorage.getItem("token") ? "Your sign-in has expired. " : "";
+  const expired = session.problem
+    ? prose(`${sentence(session.problem)}. `)
+    : getToken() && "Your sign-in has expired. ";
   const hint = hasKey
     ? "Enter the access key from the URL that `vltava console` printed."
     : "Use your credentials for this cluster. Its ACLs decide what you can see and do.";

@@ -1,25 +1,12 @@
 // One topic: its records, partitions, groups and configuration.
 
 import { get, post } from "../lib/api.js";
+import { configTable, valueInput } from "../lib/configs.js";
 import { formDialog } from "../lib/dialog.js";
 import { fill, h } from "../lib/dom.js";
-import { bytes, number, UNKNOWN } from "../lib/format.js";
+import { bytes, number } from "../lib/format.js";
 import { list, live, pager } from "../lib/view.js";
-import {
-  action,
-  badge,
-  bar,
-  card,
-  checkbox,
-  empty,
-  field,
-  header,
-  href,
-  input,
-  muted,
-  stats,
-  table,
-} from "../lib/widgets.js";
+import { action, badge, bar, card, checkbox, empty, field, header, href, input, stats, table } from "../lib/widgets.js";
 import { groupTable } from "./groups.js";
 import { replica, replicaLegend } from "./overview.js";
 import { records } from "./records.js";
@@ -69,6 +56,7 @@ export function topic(page) {
   const view = live(page, load, render, { access: topicAccess(name, "DESCRIBE") });
   const changes = () => [
     action(page, "Add partitions", () => addPartitions(name, partitionCount, view.changed)),
+    action(page, "Empty topic", () => emptyTopic(name), "danger"),
     action(page, "Delete topic", () => remove(name), "danger"),
   ];
   return [header(name, { parent: ["Topics", href("topics")], actions }), view.element, below];
@@ -134,43 +122,18 @@ function groups(page) {
 
 /** @param {Page} page @param {string} name */
 function configuration(page, name) {
-  const search = input({
-    type: "search",
-    "aria-label": "Search settings",
-    placeholder: "Search settings",
-    oninput: () => view.refresh(),
-  });
-  /** @param {{configs: Config[]}} data */
-  const render = ({ configs }) => {
-    const rows = configs.filter((config) => config.name.includes(search.value.trim().toLowerCase()));
-    rows.sort((one, other) => Number(other.source === "topic") - Number(one.source === "topic"));
-    return card(
-      null,
-      rows.length === 0
-        ? empty("No setting matches")
-        : table("Configuration", rows, [
-            ["Setting", (config) => config.name, "mono"],
-            ["Value", (config) => (config.value === "" ? muted("empty") : (config.value ?? UNKNOWN)), "mono wide"],
-            ["Source", (config) => badge(config.source, config.source === "topic" ? "info" : "plain")],
-            [
-              "",
-              (config) =>
-                !config.read_only && action(page, "Edit", () => edit(name, config, view.changed), "small", config.name),
-              "end",
-            ],
-          ]),
-    );
-  };
-  /** @type {ReturnType<typeof live>} */
-  const view = live(page, (signal) => get("topic/configs", { topic: name }, signal), render, {
+  return configTable(page, {
+    path: "topic/configs",
+    query: { topic: name },
     access: topicAccess(name, "DESCRIBE_CONFIGS"),
+    own: ["topic"],
+    edit: (config, done) => edit(name, config, done),
   });
-  return h("div", { class: "stack" }, h("div", { class: "toolbar" }, search), view.element);
 }
 
 /** @param {string} topic @param {Config} config @param {() => void} done */
 function edit(topic, config, done) {
-  const value = input({ value: config.value });
+  const { box: value, units } = valueInput(config);
   const restore = input({ type: "checkbox", onchange: () => Object.assign(value, { disabled: restore.checked }) });
   const isDestructive = config.destructive;
   formDialog({
@@ -180,6 +143,7 @@ function edit(topic, config, done) {
       : undefined,
     body: [
       field("Value", value, config.documentation ?? undefined),
+      units,
       config.source === "topic" && checkbox("Restore the default", restore),
     ],
     label: "Save",
@@ -227,6 +191,24 @@ function remove(topic) {
       await post("topic/delete", { topic, confirm: topic });
       location.hash = href("topics");
       return `Deleted topic ${topic}`;
+    },
+  });
+}
+
+/** @param {string} topic */
+function emptyTopic(topic) {
+  formDialog({
+    title: "Empty topic",
+    text: "This deletes all records. The topic keeps its configuration, and its offsets continue.",
+    typed: topic,
+    label: "Empty",
+    isDestructive: true,
+    access: topicAccess(topic, "DELETE"),
+    async submit() {
+      await post("topic/empty", { topic, confirm: topic });
+      // Reloads the page with its records.
+      dispatchEvent(new Event("hashchange"));
+      return `Emptied topic ${topic}`;
     },
   });
 }

@@ -6,6 +6,7 @@ use super::Listener;
 use super::address::parse_listener;
 use super::listeners::normal;
 use super::security::{self, ListenerOverrides, ListenerSettings};
+use broker::acl::Cidr;
 use broker::config::Settings;
 use broker::sasl::{SaslMechanism, TokenValidator};
 use broker::types::SecurityProtocol;
@@ -29,6 +30,7 @@ pub struct Console {
     pub allow_insecure: bool,
     /// The host names that requests may use.
     pub hosts: Vec<String>,
+    pub proxies: Vec<Cidr>,
     pub session_lifetime: Duration,
     /// The error says why no listener is usable.
     pub listener: Result<ConsoleListener, String>,
@@ -97,7 +99,12 @@ pub(super) fn read(
             }
         }
     };
+    let proxies = settings.list("vltava.console.proxies").iter().map(|text| {
+        Cidr::parse_or_address(text)
+            .ok_or_else(|| format!("vltava.console.proxies: `{text}` is not an IP address or a CIDR range"))
+    });
     Ok(Some(Console {
+        proxies: proxies.collect::<Result<_, _>>()?,
         is_read_only: mode == "read-only",
         allow_insecure: settings.boolean("vltava.console.allow.insecure"),
         hosts,

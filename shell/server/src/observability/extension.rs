@@ -4,6 +4,7 @@ use super::http::{RESPONSE_MAX, observe};
 use super::http_listener::BoundedListener;
 use super::watchdog::Watchdog;
 use crate::runtime::mailbox::{Mail, Mailbox};
+use crate::security::audit::Audit;
 use crate::security::tls;
 use axum::Router;
 use axum::serve::ListenerExt;
@@ -23,6 +24,7 @@ pub type Extension = Box<dyn FnOnce(&[SocketAddr], NodeView) -> Router + Send>;
 pub struct NodeView {
     pub(super) shards: Vec<Mailbox>,
     pub(super) watchdog: Arc<Watchdog>,
+    pub(super) audit: Audit,
 }
 
 /// Totals since the node started.
@@ -35,6 +37,11 @@ pub struct Traffic {
 }
 
 impl NodeView {
+    /// Adds a JSON object to the audit log, with the time.
+    pub fn audit(&self, event: serde_json::Value) {
+        self.audit.note_object(event);
+    }
+
     /// What `/health` lists.
     pub async fn health_issues(&self) -> Vec<HealthIssue> {
         let mut issues: Vec<HealthIssue> = match observe(&self.shards, false).await {

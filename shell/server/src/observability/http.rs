@@ -11,6 +11,7 @@ use crate::observability::watchdog::Watchdog;
 use crate::platform;
 use crate::runtime::clock;
 use crate::runtime::mailbox::{Mail, Mailbox};
+use crate::security::audit::Audit;
 use crate::security::tls;
 use axum::Router;
 use axum::extract::{Request, State};
@@ -46,8 +47,8 @@ pub struct Endpoint {
     pub listener: TcpListener,
     tls: Option<Arc<tls::Server>>,
     password: Option<Secret>,
-    /// Further routes, and the addresses of the listeners to build them with.
-    pub extension: Option<(Extension, Vec<SocketAddr>)>,
+    /// Further routes, and the addresses of the listeners and the audit log to build them with.
+    pub extension: Option<(Extension, Vec<SocketAddr>, Audit)>,
 }
 
 /// Binds the HTTP port. A failure is only a warning unless `vltava.http.listen` is set.
@@ -71,8 +72,8 @@ pub fn bind(config: &Config) -> Result<Option<Endpoint>, String> {
 /// Serves for as long as the process runs.
 pub async fn serve(at: Endpoint, shards: Vec<Mailbox>, memory: Arc<RequestMemory>, watchdog: Arc<Watchdog>) {
     let Endpoint { listener, tls, password, extension } = at;
-    let node = NodeView { shards: shards.clone(), watchdog: watchdog.clone() };
-    let more = extension.map_or_else(Router::new, |(build, addresses)| build(&addresses, node));
+    let node = |audit| NodeView { shards: shards.clone(), watchdog: watchdog.clone(), audit };
+    let more = extension.map_or_else(Router::new, |(build, addresses, audit)| build(&addresses, node(audit)));
     let router = Router::new()
         .route("/metrics", get(metrics_page))
         .route("/health", get(health_page))
@@ -137,7 +138,7 @@ async fn metrics_page(State(sources): State<Arc<Sources>>) -> impl IntoResponse 
 
 /// Readiness: lists the failed checks, then the warnings.
 async fn health_page(State(sources): State<Arc<Sources>>) -> impl IntoResponse {
-    let node = NodeView { shards: sources.shards.clone(), watchdog: sources.watchdog.clone() };
+    let node = NodeView { shards: sources.shards.clone(), watchdog: sources.watchdog.clone(), audit: Audit::default() };
     let known = node.health_issues().await.into_iter();
     let (failures, warnings): (Vec<HealthIssue>, Vec<HealthIssue>) = known.partition(|issue| issue.hinders);
     let (status, title) = match (failures.is_empty(), warnings.is_empty()) {

@@ -56,14 +56,14 @@ impl Server {
         let placement = Placement { has_control_shard, controller_listener: peer.is_some().then_some(addresses.len()) };
         let tls_listeners = background::tls_listeners(&config);
         let mut http = http::bind(&config)?;
+        let log = config.settings.text(broker::AUDIT_LOG).map_or("", |log| log.as_str());
+        let audit = Audit::open(log)?;
         if let Some(endpoint) = &mut http {
-            endpoint.extension = extension.map(|extension| (extension, addresses.clone()));
+            endpoint.extension = extension.map(|extension| (extension, addresses.clone(), audit.clone()));
         }
         let http_address = http.as_ref().and_then(|endpoint| endpoint.listener.local_addr().ok());
         let (mailboxes, mails): (Vec<_>, Vec<_>) = shards.iter().map(|_| mpsc::unbounded_channel()).unzip();
         let (zookeeper_task, mut zookeeper) = config.zookeeper.map(ZooKeeperTask::new).unzip();
-        let log = config.settings.text(broker::AUDIT_LOG).map_or("", |log| log.as_str());
-        let audit = Audit::open(log)?;
         let resources = Resources {
             zookeeper: None,
             clock,

@@ -23,11 +23,12 @@ const SLOT_BYTES: usize = 1024;
 const EVENTS_PER_WRITE: usize = 256;
 
 /// A handle to the audit log.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Audit(Target);
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 enum Target {
+    #[default]
     Nowhere,
     OwnLog,
     File(SyncSender<Vec<u8>>),
@@ -52,11 +53,21 @@ impl Audit {
     }
 
     pub fn note(&self, event: &AuditEvent) {
+        self.write(|| line(event));
+    }
+
+    /// For an event that is not a Kafka request.
+    pub fn note_object(&self, mut event: Value) {
+        event["time_ms"] = now_ms().into();
+        self.write(|| escape_controls(&event.to_string(), &[]));
+    }
+
+    fn write(&self, line: impl FnOnce() -> String) {
         match &self.0 {
             Target::Nowhere => {}
-            Target::OwnLog => tracing::info!(target: "audit", "{}", line(event)),
+            Target::OwnLog => tracing::info!(target: "audit", "{}", line()),
             Target::File(sender) => {
-                let mut line = line(event).into_bytes();
+                let mut line = line().into_bytes();
                 line.push(b'\n');
                 // The send result is ignored, because the writer thread lives as long as the process.
                 let padding = std::iter::repeat_n(Vec::new(), line.len() / SLOT_BYTES);
@@ -89,10 +100,14 @@ fn write_all(path: &Path, mut file: File, events: &Receiver<Vec<u8>>) {
     }
 }
 
-fn line(event: &AuditEvent) -> String {
+fn now_ms() -> u64 {
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    u64::try_from(now.as_millis()).unwrap_or(u64::MAX)
+}
+
+fn line(event: &AuditEvent) -> String {
     let mut line = json!({
-        "time_ms": u64::try_from(now.as_millis()).unwrap_or(u64::MAX),
+        "time_ms": now_ms(),
         "principal": event.principal.as_str(),
         "host": event.host.as_str(),
         "client": event.client.as_deref(),

@@ -137,6 +137,8 @@ pub const TABLE: &[Definition] = &[
         "Host names under which browsers reach the web console, besides localhost, IP addresses and the \
          hosts of this node's listeners.",
     ),
+    list("vltava.console.proxies", "")
+        .doc("Addresses or CIDR ranges of the reverse proxies whose X-Forwarded-For header the web console believes."),
     string("vltava.console.listener.name", NULL).doc(
         "Listener through which the web console connects to the cluster. If unset, a SASL listener if there is \
          one, and otherwise the inter-broker listener.",

@@ -1,11 +1,12 @@
 //! Mounts the web console on the HTTP port of `vltava serve`.
 
-use server::acl::{ANY, Authorizer, WILDCARD_PRINCIPAL};
+use server::acl::{ANY, Acl, Authorizer, Cidr, Permission, WILDCARD_PRINCIPAL};
 use server::config::{Config, ConsoleListener, Listener};
 use server::extension::{Extension, NodeView};
-use std::net::SocketAddr;
+use std::collections::BTreeSet;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use vltava_client::AdminConfig;
-use web_console::{Access, Cluster, HealthIssue, LocalAcls, LocalFuture, LocalNode, Options, Traffic};
+use web_console::{Access, Cluster, HealthIssue, LocalAcls, LocalFuture, LocalNode, Options, Proxies, Traffic};
 
 /// What `vltava serve` prints about the console.
 pub struct Banner {
@@ -35,14 +36,16 @@ pub fn prepare(config: &Config) -> Option<(Extension, Banner)> {
     let banner = Banner { is_https, is_open_to_other_hosts, unavailable: console.listener.as_ref().err().cloned() };
     let (listeners, id) = (config.listeners.clone(), config.settings.node_id().0);
     let authorizer = Authorizer::of(&config.settings);
+    let audited = config.settings.list("vltava.audit.events").iter().map(ToString::to_string).collect();
     let extension = move |addresses: &[SocketAddr], view| {
-        let node = Node { id, view, authorizer, listener: console.listener.clone().ok() };
+        let node = Node { id, view, authorizer, audited, listener: console.listener.clone().ok() };
         web_console::router(Options {
             cluster: console.listener.map(|chosen| cluster(&listeners[chosen.index], addresses[chosen.index], chosen)),
             is_read_only: console.is_read_only,
             is_https,
             allow_insecure: console.allow_insecure,
             hosts: console.hosts,
+            proxies: Proxies(console.proxies),
             session_lifetime: console.session_lifetime,
             node: Some(Box::new(node)),
         })
@@ -61,6 +64,11 @@ fn cluster(listener: &Listener, bound: SocketAddr, chosen: ConsoleListener) -> C
     let config = move || {
         let mut config = AdminConfig::from_map(chosen.options.iter().map(|(name, value)| (name, &value.0)))?;
         config.options.bootstrap = vec![bootstrap.clone()];
+        // A port that a container publishes under another number is not reachable from within.
+        if bootstrap.1 != bound.port() {
+            let ip = if bound.ip().is_unspecified() { Ipv4Addr::LOCALHOST.into() } else { bound.ip() };
+            config.redirect(bootstrap.clone(), SocketAddr::new(ip, bound.port()));
+        }
         Ok(config)
     };
     Cluster { config: Box::new(config), access }
@@ -69,6 +77,8 @@ fn cluster(listener: &Listener, bound: SocketAddr, chosen: ConsoleListener) -> C
 struct Node {
     id: i32,
     view: NodeView,
+    /// The categories of the audit log.
+    audited: Vec<String>,
     authorizer: Option<Authorizer>,
     listener: Option<ConsoleListener>,
 }
@@ -96,6 +106,12 @@ impl LocalNode for Node {
         })
     }
 
+    fn audit(&self, categories: &[&str], event: serde_json::Value) {
+        if self.audited.iter().any(|it| categories.contains(&it.as_str())) {
+            self.view.audit(event);
+        }
+    }
+
     fn acls(&self) -> Option<&dyn LocalAcls> {
         Some(self)
     }
@@ -106,7 +122,7 @@ impl LocalAcls for Node {
         self.listener.as_ref()?.token_principal(token)
     }
 
-    fn has_host_acl<'a>(&'a self, principal: Option<&'a str>) -> LocalFuture<'a, Option<bool>> {
+    fn restricts<'a>(&'a self, principal: Option<&'a str>, address: Option<IpAddr>) -> LocalFuture<'a, Option<bool>> {
         Box::pin(async move {
             // These need no metadata, so an administrator can still use the console of a fenced broker.
             let Some(authorizer) = &self.authorizer else { return Some(false) };
@@ -115,7 +131,32 @@ impl LocalAcls for Node {
             }
             let applies =
                 |named: &str| named == WILDCARD_PRINCIPAL || principal.is_none_or(|principal| principal == named);
-            Some(self.view.acls().await?.iter().any(|acl| acl.host.as_str() != ANY && applies(&acl.principal)))
+            let all = self.view.acls().await?;
+            let own = Vec::from_iter(all.iter().filter(|acl| applies(&acl.principal)));
+            Some(
+                address
+                    .map_or_else(|| own.iter().any(|acl| acl.host.as_str() != ANY), |address| restrict(&own, address)),
+            )
         })
     }
+}
+
+/// Whether something is denied only to some addresses including this one, or allowed only to others.
+fn restrict(acls: &[&Acl], address: IpAddr) -> bool {
+    let host = operations::acl::host(&address.to_string()).expect("it is an address");
+    let is_here = |acl: &Acl| {
+        acl.host.as_str() == ANY || acl.host == host || Cidr::parse(&acl.host).is_some_and(|it| it.contains(address))
+    };
+    let without_host = |acl: &Acl| {
+        (
+            acl.principal.clone(),
+            acl.resource_name.clone(),
+            [acl.resource_type, acl.pattern_type, acl.operation, acl.permission_type],
+        )
+    };
+    let here = BTreeSet::from_iter(acls.iter().copied().filter(|acl| is_here(acl)).map(without_host));
+    acls.iter().any(|acl| match acl.permission_type == Permission::Allow.code() {
+        true => !here.contains(&without_host(acl)),
+        false => acl.host.as_str() != ANY && is_here(acl),
+    })
 }

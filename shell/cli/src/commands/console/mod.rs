@@ -8,11 +8,12 @@ use crate::selectors::span;
 use crate::session::Connection;
 use crate::signal::stopped;
 use clap::Args;
+use operations::acl::Cidr;
 use serde_json::json;
 use std::net::TcpListener;
 use std::time::Duration;
 use vltava_client::Client;
-use web_console::{Access, Cluster, Options};
+use web_console::{Access, Cluster, Options, Proxies};
 
 const MECHANISM: &str = "sasl.mechanism";
 const PROTOCOL: &str = "security.protocol";
@@ -39,11 +40,18 @@ pub struct Console {
     /// A host name under which browsers reach the console; may be repeated
     #[arg(long, value_name = "NAME")]
     host: Vec<String>,
+    /// A reverse proxy whose X-Forwarded-For is believed; may be repeated
+    #[arg(long, value_name = "CIDR", value_parser = proxy)]
+    proxy: Vec<Cidr>,
     /// The time after which a sign-in expires
     #[arg(long, value_name = "SPAN", default_value = "8h", value_parser = span)]
     session: i64,
     #[command(flatten)]
     connection: Connection,
+}
+
+fn proxy(text: &str) -> Result<Cidr, &'static str> {
+    Cidr::parse_or_address(text).ok_or("expected an IP address, or a range such as 10.0.0.0/8")
 }
 
 impl Console {
@@ -80,6 +88,7 @@ impl Console {
                 is_https: false,
                 allow_insecure: self.allow_insecure,
                 hosts: self.host,
+                proxies: Proxies(self.proxy),
                 session_lifetime: Duration::from_millis(self.session.unsigned_abs()),
                 node: None,
             });

@@ -225,3 +225,21 @@ fn the_standalone_console_serves_remote_users_only_if_it_sees_no_host_specific_a
     let (_console, url) = console(&broker, options);
     remote(&Browser::at(&url)).sign_in("alice", "alice").get("topics").is(200, "total");
 }
+
+#[test]
+fn a_trusted_proxy_gives_the_address_for_acls_and_the_audit_log() {
+    let (node, proxy) = start_with_orders("vltava.console.proxies=127.0.0.1\nvltava.audit.log=audit.json\n");
+    let (root, alice) = (proxy.sign_in("root", "root"), proxy.sign_in("alice", "alice"));
+    let statuses = || {
+        ["192.0.2.7", "192.0.2.7, 192.0.2.8", ""].map(|from| alice.with("x-forwarded-for", from).get("topics").status)
+    };
+    for (permission, expected) in [("DENY", [403, 200, 403]), ("ALLOW", [200, 403, 403])] {
+        let acl = acl("User:alice", permission, "192.0.2.7");
+        create(&root, &acl);
+        assert_eq!(statuses(), expected);
+        delete(&root, &acl);
+    }
+    assert_eq!(remote(&alice).post("topic/empty", json!({ "topic": "orders", "confirm": "orders" })).status, 403);
+    let event = r#""host":"192.0.2.7","name":"orders","principal":"User:alice","request":"topic/empty","status":403"#;
+    wait("the event", || node.read("audit.json").contains(event));
+}

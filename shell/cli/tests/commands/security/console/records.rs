@@ -165,3 +165,54 @@ fn a_cursor_of_ten_thousand_partitions_continues_a_tail_and_a_search() {
     assert_eq!(records.len(), 1000);
     browser.post("records/export", json!({ "topic": "rivers" })).is(405, "takes GET");
 }
+
+#[test]
+fn an_export_is_whole_or_says_that_it_is_not() {
+    let (node, browser) = start(&[PLAINTEXT]);
+    node.run("vltava topic create rivers --partitions 3; seq 12071 | vltava produce rivers");
+    assert_eq!(browser.get("records/export?topic=rivers").events().len(), 12_071);
+    node.run("seq 90000 | vltava produce rivers");
+    let body = browser.get("records/export?topic=rivers").body;
+    assert!(body.lines().last().is_some_and(|line| line.starts_with("INCOMPLETE EXPORT: it exceeds")));
+}
+
+#[test]
+fn transactions_are_marked_and_only_committed_records_are_exported() {
+    let (node, browser) = start(&[PLAINTEXT]);
+    node.run("vltava topic create rivers --partitions 1");
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+    let _open: Result<_, vltava_client::Error> = runtime.block_on(async {
+        let options = [("bootstrap.servers", node.address.as_str()), ("transactional.id", "a")];
+        let producer = vltava_client::Producer::new(vltava_client::ProducerConfig::from_map(options)?)?;
+        producer.init_transactions().await?;
+        for outcome in ["aborted", "committed", "pending"] {
+            producer.begin_transaction()?;
+            producer.send(vltava_client::ProducerRecord::new("rivers", outcome)).await?.await?;
+            match outcome {
+                "aborted" => producer.abort_transaction().await?,
+                "committed" => producer.commit_transaction().await?,
+                _ => {}
+            }
+        }
+        Ok(producer)
+    });
+    node.run("echo plain | vltava produce rivers");
+    assert_eq!(
+        browser.get("records/transactions?topic=rivers&offsets=0:4,0:0,0:2,0:5").json()["records"],
+        json!({ "0:0": "aborted", "0:2": "committed", "0:4": "pending", "0:5": "committed" })
+    );
+    let export = browser.get("records/export?topic=rivers");
+    assert_eq!(Vec::from_iter(export.events().iter().map(|it| it["value"].clone())), ["committed"]);
+    assert!(export.head.contains("x-console-held-back: 2"), "{}", export.head);
+    assert_eq!(browser.get("records/export?topic=rivers&isolation=read_uncommitted").events().len(), 4);
+}
+
+#[test]
+fn a_remapped_port_need_not_be_reachable() {
+    let advertised = format!("advertised.listeners=PLAINTEXT://{}\n", crate::security::node::free_address());
+    let (_node, browser) = start(&[PLAINTEXT, &advertised]);
+    browser.post("topic/create", json!({ "topic": "rivers" })).json();
+    wait("the topic", || browser.get("topic?topic=rivers").status == 200);
+    browser.post("record/produce", json!({ "topic": "rivers", "record": { "value": "Otava" } })).json();
+    browser.get("records?topic=rivers").is(200, "Otava");
+}

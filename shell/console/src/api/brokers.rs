@@ -1,0 +1,41 @@
+//! Shows and changes the configuration of brokers.
+
+use super::topic_changes::changes;
+use crate::call::Call;
+use crate::error::{ApiError, Doing};
+use crate::reply::{Outcome, Reply};
+use serde_json::{Value, json};
+use vltava_client::{ConfigSource, Resource};
+
+pub async fn configs(call: &Call) -> Outcome {
+    let id: i32 = call.params.integer("broker", 0..=i32::MAX.into())?;
+    if !super::lookup::brokers(call).await?.iter().any(|broker| broker.node.0 == id) {
+        return Err(ApiError::missing(format!("broker {id} is not running")));
+    }
+    let configs = call.client().configs(Resource::Broker(id.to_string().into())).await;
+    let mut configs = configs.doing(format!("describing the configuration of broker {id}"))?;
+    configs.sort_by(|one, other| one.name.cmp(&other.name));
+    let rows = configs.iter().map(|config| {
+        let source = match config.source {
+            ConfigSource::Broker => "broker",
+            ConfigSource::AllBrokers => "cluster",
+            ConfigSource::BrokerFile => "file",
+            _ => "default",
+        };
+        json!({
+            "name": config.name, "value": config.value.as_ref().filter(|_| !config.sensitive), "source": source,
+            "read_only": config.read_only, "sensitive": config.sensitive, "documentation": config.documentation,
+        })
+    });
+    Ok(Reply::Json(json!({ "configs": rows.collect::<Value>() })))
+}
+
+/// Any setting may delete records or lock clients out, so each change needs a confirmation.
+pub async fn configure(call: &Call) -> Outcome {
+    let id: Option<i32> = call.params.optional_integer("broker", 0..=i32::MAX.into())?;
+    let (name, changes) = (id.map(|id| id.to_string()), changes(call)?);
+    call.params.confirm(name.as_deref().unwrap_or("all"))?;
+    let resource = Resource::Broker(name.unwrap_or_default().into());
+    call.client().alter_configs(resource, changes, false).await.doing("configuring brokers")?;
+    Ok(Reply::Json(json!({ "broker": id })))
+}

@@ -1,0 +1,98 @@
+//! Exports records as a file. One that lacks any of the requested records fails.
+
+use super::records::{JSON_LINES, while_wanted};
+use crate::call::Call;
+use crate::error::{ApiError, Doing};
+use crate::records::export::{CSV_HEADER, csv_line};
+use crate::records::filter::Filter;
+use crate::records::reader::Reader;
+use crate::records::selection::{self, Ranges};
+use crate::reply::{self, Outcome, Reply, Sink};
+use axum::http::Version;
+use operations::record_json::json_line;
+use std::time::Duration;
+use tokio::time::timeout;
+use vltava_client::Consumed;
+
+const RECORDS_MAX: u32 = 100_000;
+const BYTES_MAX: usize = 256 << 20;
+const CHUNK_BYTES: usize = 64 << 10;
+const TIME: Duration = Duration::from_secs(50);
+
+struct Export {
+    reader: Reader,
+    filter: Filter,
+    limit: Option<u32>,
+    is_csv: bool,
+}
+
+pub async fn export(call: &Call) -> Outcome {
+    let is_csv = call.params.choice("format", &["jsonl", "csv"])? == "csv";
+    let is_committed = call.params.choice("isolation", &["read_committed", "read_uncommitted"])? == "read_committed";
+    let (limit, filter) = (call.params.optional_integer("limit", 1..=RECORDS_MAX.into())?, Filter::read(&call.params)?);
+    let mut ranges = selection::ranges(call, call.params.choice("from", &["oldest", "offset", "time"])?).await?;
+    if let Some(warning) = call.report.warnings().pop() {
+        return Err(ApiError::unavailable(warning));
+    }
+    let mut reader = Reader::with_isolation(call, ranges.len(), 10, is_committed);
+    let held_back = if is_committed { end_at_stable_offsets(&reader, &mut ranges).await? } else { 0 };
+    reader.assign(ranges).await?;
+    // Until the first records arrive, a failure such as a denial can still have its status.
+    let mut polled = reader.next().await?;
+    while polled.as_ref().is_some_and(Vec::is_empty) {
+        polled = reader.next().await?;
+    }
+    let (sink, mut response) = reply::stream(if is_csv { "text/csv; charset=utf-8" } else { JSON_LINES });
+    response.headers_mut().insert("x-console-held-back", held_back.into());
+    let (export, call) = (Export { reader, filter, limit, is_csv }, call.clone());
+    tokio::task::spawn_local(async move {
+        let result = timeout(TIME, while_wanted(&call, &sink, export.write(polled, &sink))).await;
+        if let Err(error) = result.unwrap_or_else(|_| Err(ApiError::unavailable("it took too long"))) {
+            tracing::warn!("a console export was aborted: {}", error.message);
+            sink.bytes(format!("\nINCOMPLETE EXPORT: {}\n", error.message)).await;
+            // In HTTP/1.0, which nginx uses by default, a broken connection looks like the end and could drop that line.
+            if call.version != Version::HTTP_10 {
+                sink.abort(error.message).await;
+            }
+        }
+    });
+    Ok(Reply::Other(reply::attachment(response)))
+}
+
+/// Returns the number of offsets that open transactions hold back.
+async fn end_at_stable_offsets(reader: &Reader, ranges: &mut Ranges) -> Result<i64, ApiError> {
+    let stable = reader.consumer.end_offsets(ranges.keys().cloned().collect()).await.doing("listing offsets")?;
+    let mut held_back = 0;
+    for (partition, range) in ranges {
+        let end = stable.get(partition).map_or(range.end, |stable| stable.0.clamp(range.start, range.end));
+        held_back += std::mem::replace(&mut range.end, end) - end;
+    }
+    Ok(held_back)
+}
+
+impl Export {
+    async fn write(mut self, mut polled: Option<Vec<Consumed>>, sink: &Sink) -> Result<(), ApiError> {
+        let format = if self.is_csv { csv_line } else { json_line };
+        let (mut chunk, mut sent, mut count) = (Vec::from(if self.is_csv { CSV_HEADER } else { "" }), 0, 0);
+        'all: while let Some(batches) = polled {
+            let records = batches.iter().flat_map(|it| it.records.iter().map(|record| (&it.spot, record)));
+            for (partition, record) in records.filter(|(_, record)| self.filter.matches(record)) {
+                format(partition, record, &mut chunk);
+                count += 1;
+                if count > RECORDS_MAX || sent + chunk.len() > BYTES_MAX {
+                    return Err(ApiError::conflict(format!("it exceeds {RECORDS_MAX} records or {BYTES_MAX} bytes")));
+                }
+                if self.limit == Some(count) {
+                    break 'all;
+                }
+                if chunk.len() >= CHUNK_BYTES {
+                    sent += chunk.len();
+                    sink.bytes(std::mem::take(&mut chunk)).await;
+                }
+            }
+            polled = self.reader.next().await?;
+        }
+        sink.bytes(chunk).await;
+        Ok(())
+    }
+}
