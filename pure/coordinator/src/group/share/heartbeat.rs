@@ -88,7 +88,7 @@ impl Group {
         }
         let has_new_topics = request.topics.as_ref().is_some_and(|topics| *topics != member.subscription.topics);
         let mut target = self.target_of(&request.member);
-        let mut initialization = initialization::Plan::Nothing;
+        let (mut initialization, mut awaited) = (initialization::Plan::Nothing, None);
         let mut is_settled = !has_new_topics && self.volatile.settled_version == Some(step.metadata.version);
         if !is_settled {
             let topics = self.topics_with(&request.member, &subscription.topics);
@@ -107,6 +107,7 @@ impl Group {
                 }
             }
             initialization = self.plan_initialization(step, epoch, &topics, has_new_topics)?;
+            awaited = Some(self.awaited(&*step.metadata.cluster, &topics));
             let is_assigned = target.delayed_until.is_none() && step.out.records.is_empty();
             is_settled = is_assigned && matches!(initialization, initialization::Plan::Nothing);
         }
@@ -128,6 +129,7 @@ impl Group {
             step.note(&self.id, format!("member {:?} joined the share group", request.member));
         }
         self.volatile.settled_version = is_settled.then_some(step.metadata.version);
+        self.volatile.awaited = awaited.or(self.volatile.awaited.take());
         self.start_initialization(step, &config, initialization);
         start_session(step, &config, &self.id, &request.member.detached());
         Ok(reply)

@@ -6,14 +6,15 @@
 use super::Config;
 use super::command::Partitions;
 use super::operations::{self, Kind, Results};
-use super::state::{Group, Ledger, partitions_of};
+use super::state::{Group, Ledger, of_topic, partitions_of};
 use crate::group::Step;
+use crate::group::cluster::{Cluster, Topic};
 use crate::group::command::Failure;
 use crate::group::state::milliseconds;
 use crate::machine::{Note, Record};
 use crate::share_state::{Op, UNINITIALIZED_OFFSET};
 use std::collections::BTreeSet;
-use types::{ErrorCode, Instant, Offset, PartitionIndex, Text, Timestamp, TopicPartition};
+use types::{ErrorCode, Instant, Offset, Text, Timestamp, TopicPartition};
 
 /// Most partitions that have state in one share group.
 const PARTITIONS_MAX: usize = 100_000;
@@ -102,19 +103,43 @@ impl Group {
             Plan::Initialize { state_epoch, partitions, intent } => {
                 step.out.records.push(intent);
                 let ops = partitions.into_iter().map(|partition| {
-                    let start_offset = if self.is_added(partition) { Offset::ZERO } else { UNINITIALIZED_OFFSET };
+                    let is_added = self.is_added(&*step.metadata.cluster, partition);
+                    let start_offset = if is_added { Offset::ZERO } else { UNINITIALIZED_OFFSET };
                     (partition, Op::Initialize { state_epoch, start_offset })
                 });
-                operations::start(step, &self.id, Kind::Initialize { retry_at }, ops.collect());
+                let ops = ops.collect();
+                operations::start(step, &self.id, Kind::Initialize { retry_at }, ops);
             }
             Plan::TooLarge(failure) => self.back_off(step, retry_at, &failure),
         }
     }
 
-    /// Whether the topic has got this partition since the group began to read it. All its records are then new to the group.
-    fn is_added(&self, partition: TopicPartition) -> bool {
-        let at = |index| TopicPartition { partition: PartitionIndex(index), ..partition };
-        self.ledger.initialized.range(at(0)..=at(i32::MAX)).next_back().is_some_and(|last| *last < partition)
+    /// Whether the partition was created after the group had subscribed to its topic. All its records are then new to the group.
+    fn is_added(&self, cluster: &dyn Cluster, partition: TopicPartition) -> bool {
+        match self.ledger.initialized.range(of_topic(partition.topic)).next_back() {
+            Some(last) => *last < partition,
+            None => cluster.topic_by_id(partition.topic).is_some_and(|topic| self.was_awaited(&topic)),
+        }
+    }
+
+    /// The new value of `Volatile::awaited`, when the group subscribes to `topics`.
+    pub(super) fn awaited(&self, cluster: &dyn Cluster, topics: &BTreeSet<&Text>) -> BTreeSet<Text> {
+        let is_awaited = |name: &&&Text| {
+            cluster.topic(name).is_none_or(|topic| {
+                self.was_awaited(&topic)
+                    && self.subscribers.contains_key(**name)
+                    && self.ledger.assignable(&topic).next().is_none()
+            })
+        };
+        topics.iter().filter(is_awaited).map(|name| name.detached()).collect()
+    }
+
+    fn was_awaited(&self, topic: &Topic) -> bool {
+        match &self.volatile.awaited {
+            Some(awaited) => awaited.contains(&topic.name),
+            // A heartbeat lists the subscribed topics in the ledger, so any other was created since the last one.
+            None => self.ledger.initializing.range(of_topic(topic.id)).next().is_none(),
+        }
     }
 
     pub(super) fn initialized(&mut self, step: &mut Step, retry_at: Instant, results: Results) {

@@ -127,8 +127,12 @@ pub(super) fn loaded(groups: &mut Groups, step: &mut Step) {
     topics_deleted(groups, step, &[]);
 }
 
+fn share_groups(groups: &mut Groups) -> impl Iterator<Item = &mut Group> {
+    groups.values_mut().filter_map(|group| group.as_modern_mut::<Group>())
+}
+
 fn require_verification(groups: &mut Groups) {
-    for group in groups.values_mut().filter_map(|group| group.as_modern_mut::<Group>()) {
+    for group in share_groups(groups) {
         group.volatile.needs_verification = !group.ledger.initialized.is_empty();
         group.volatile.settled_version = None;
     }
@@ -141,7 +145,11 @@ pub(super) fn topics_deleted(groups: &mut Groups, step: &mut Step, topics: &[Del
     }
     let cluster = &*step.metadata.cluster;
     let deleted: BTreeSet<TopicId> = topics.iter().map(|topic| topic.id).collect();
-    for group in groups.values().filter_map(|group| group.as_modern::<Group>()) {
+    for group in share_groups(groups) {
+        let subscribed = topics.iter().filter(|topic| group.subscribers.contains_key(&topic.name));
+        if let Some(awaited) = &mut group.volatile.awaited {
+            awaited.extend(subscribed.map(|topic| topic.name.clone()));
+        }
         let mut removed = group.ledger.topics();
         removed.retain(|topic| deleted.contains(topic) || cluster.topic_by_id(*topic).is_none());
         if !removed.is_empty() {

@@ -5,7 +5,7 @@ use super::operations::{self, Kind, Results};
 use super::state::{Group, partitions_of};
 use crate::group::command::{DeleteGroups, Failure, Reply as GroupReply};
 use crate::group::{Groups, Step, Token, admin, modern};
-use crate::share_state::Op;
+use crate::share_state::{Op, UNINITIALIZED_OFFSET};
 use std::collections::{BTreeMap, BTreeSet};
 use types::{ErrorCode, Offset, Text, TopicId, TopicPartition};
 
@@ -14,10 +14,18 @@ pub(super) fn alter(
     step: &mut Step,
     token: Token,
     id: &Text,
-    offsets: BTreeMap<TopicPartition, Offset>,
+    mut offsets: BTreeMap<TopicPartition, Offset>,
 ) -> Result<(), Failure> {
     modern::with_group(groups, step, id, true, |group: &mut Group, step| {
         group.require_idle(step)?;
+        // A topic gets its first state as a whole. Its other partitions would pass for added ones otherwise.
+        let topics = BTreeSet::from_iter(offsets.keys().map(|partition| partition.topic));
+        let topics = topics.into_iter().filter_map(|topic| step.metadata.cluster.topic_by_id(topic));
+        for topic in topics.filter(|topic| group.ledger.assignable(topic).next().is_none()) {
+            for partition in partitions_of(&topic) {
+                offsets.entry(partition).or_insert(UNINITIALIZED_OFFSET);
+            }
+        }
         // A new epoch fences the partition leaders, and any delayed request of an earlier reset.
         let state_epoch = group.next_epoch();
         if !offsets.is_empty() {

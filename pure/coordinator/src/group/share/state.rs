@@ -44,6 +44,9 @@ pub(super) struct Volatile {
     pub needs_verification: bool,
     /// No initialization or verification starts before this, after one has failed.
     pub retry_at: Option<Instant>,
+    /// The subscribed topics that did not exist at some time during the subscription, until they have their state.
+    /// `None` until the first heartbeat after the group was created or loaded.
+    pub awaited: Option<BTreeSet<Text>>,
 }
 
 impl Group {

@@ -291,8 +291,45 @@ fn only_added_partitions_start_at_their_first_record() {
     check(
         "topic t 2; join a t; persist-first; wait 30000; beat a; persist; topic t 4; wait 1000; beat a; \
          persist-first; wait 30000; beat a; persist; state",
-        expect![[""]],
+        expect![[r#"
+            join a t: epoch=2 next=50 []
+            beat a: epoch=2 next=50 unchanged
+            beat a: epoch=3 next=50 [t0 t1]
+            beat a: epoch=3 next=50 unchanged
+            state: ["t0@-1/2", "t1@-1/2", "t2@0/3", "t3@0/3"]
+        "#]],
     );
+}
+
+/// The start offsets after a script, in which -1 stands for `share.auto.offset.reset`.
+fn start_offsets(script: &str) -> Vec<i64> {
+    let mut world = World::new();
+    for step in format!("{script}; wait 1000; beat a; persist").split(';') {
+        world.step(&step.trim().split(' ').collect::<Vec<_>>());
+    }
+    let id = world.partition("t", 0).topic;
+    world.state.states().filter(|(key, _)| key.partition.topic == id).map(|(_, state)| state.start_offset.0).collect()
+}
+
+#[test]
+fn a_topic_that_is_created_during_the_subscription_starts_at_its_first_record() {
+    for script in [
+        "join a t; topic t 2",
+        "join a t; reload; topic t 2",
+        "join a t; topic t 2; reload",
+        "join a t; topic t 2; beat a; persist-first; wait 30000",
+        "topic t 2; join a t; persist; beat a; drop-topic t; lose-state; topic t 2",
+    ] {
+        assert_eq!(start_offsets(script), [0, 0], "{script}");
+    }
+    for script in ["topic t 2; join a t; reload", "join a t; leave a; topic t 2; join a t"] {
+        assert_eq!(start_offsets(script), [-1, -1], "{script}");
+    }
+}
+
+#[test]
+fn a_reset_of_one_partition_does_not_move_the_others() {
+    assert_eq!(start_offsets("topic t 3; reset t 1 7; persist; join a t"), [-1, 7, -1]);
 }
 
 #[test]
@@ -340,8 +377,8 @@ fn offsets_change_only_while_the_group_is_empty_and_idle() {
             join a t: COORDINATOR_LOAD_IN_PROGRESS
             delete-group: DeleteGroups([("g", COORDINATOR_LOAD_IN_PROGRESS)])
             persist: altered, errors []
-            join a t: epoch=3 next=50 [t0]
-            state: ["t0@5/2", "t1@-1/3"]
+            join a t: epoch=3 next=5000 [t0 t1]
+            state: ["t0@5/2", "t1@-1/2"]
             reset t 0 1: NON_EMPTY_GROUP
             delete-offsets t: NON_EMPTY_GROUP
             delete-group: DeleteGroups([("g", NON_EMPTY_GROUP)])
