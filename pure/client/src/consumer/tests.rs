@@ -599,6 +599,25 @@ fn the_position_is_validated_after_a_leader_change() {
 }
 
 #[test]
+fn moving_the_position_marks_no_record_as_processed() {
+    let mut fake = Fake::new(ConsumerOptions { reset: Reset::Earliest, ..Default::default() });
+    let poll = |fake: &mut Fake| {
+        fake.pass(1000);
+        (fake.poll(), fake.engine.processed()[&partition_a0()].0)
+    };
+    fake.log = 0..5;
+    fake.engine.use_stored_offsets();
+    fake.engine.assign(fake.now(), [(partition_a0(), Some(Offset(0)))]);
+    assert_eq!(poll(&mut fake), (vec![0, 1, 2, 3, 4], 0));
+    fake.engine.store_offset(&partition_a0(), Offset(3));
+    fake.engine.seek(fake.now(), &partition_a0(), Ok(Position::from(Offset(4))));
+    assert_eq!(poll(&mut fake), (vec![4], 3));
+    // The topic is created again.
+    fake.log = 0..2;
+    assert_eq!(poll(&mut fake), (vec![0, 1], 0));
+}
+
+#[test]
 fn a_rebalance_waits_for_the_next_poll_and_for_the_release() {
     for (assignor, is_eager) in [(Assignor::Range, true), (Assignor::CooperativeSticky, false)] {
         let mut fake = Fake::new(member(assignor));

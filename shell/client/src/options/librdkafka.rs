@@ -142,7 +142,7 @@ fn translate(name: &str, value: &str) -> Result<String, String> {
         ("auto.offset.reset", "error") => "none".into(),
         ("ssl.endpoint.identification.algorithm", "none") => String::new(),
         ("socket.send.buffer.bytes" | "socket.receive.buffer.bytes" | "connections.max.idle.ms", "0") => "-1".into(),
-        ("message.timeout.ms" | "delivery.timeout.ms", "0") => i32::MAX.to_string(),
+        ("message.timeout.ms" | "delivery.timeout.ms" | "auto.commit.interval.ms", "0") => i32::MAX.to_string(),
         ("queue.buffering.max.kbytes", _) => (number(value, 1..=u64::from(u32::MAX))? << 10).to_string(),
         ("queue.buffering.max.ms" | "linger.ms", _) if let Ok(ms) = value.parse::<f64>() => ms.ceil().to_string(),
         ("ssl.certificate.location" | "ssl.key.location", _) => {

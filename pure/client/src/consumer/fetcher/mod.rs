@@ -177,9 +177,9 @@ impl Fetcher {
     pub fn seek(&mut self, partition: &TopicPartition, to: Result<Position, Reset>) -> bool {
         let Some(partition_state) = self.states.get_mut(partition) else { return false };
         let state = to.map_or_else(State::Unknown, |_| State::At);
-        let PartitionState { is_paused, assignment, .. } = *partition_state;
+        let PartitionState { is_paused, assignment, stored, .. } = *partition_state;
         *partition_state =
-            PartitionState { is_paused, assignment, ..PartitionState::new(state, to.unwrap_or(NO_POSITION)) };
+            PartitionState { is_paused, assignment, stored, ..PartitionState::new(state, to.unwrap_or(NO_POSITION)) };
         true
     }
 
@@ -268,7 +268,8 @@ impl Fetcher {
             };
             let was_full = partition_state.is_full(least_bytes);
             let before = partition_state.position;
-            partition_state.stored.get_or_insert(before.offset);
+            // A seek, a reset or a truncation may have moved the position back.
+            partition_state.stored = Some(partition_state.stored.map_or(before.offset, |it| it.min(before.offset)));
             let mut records = Vec::new();
             let buffer = partition_state.queue.front_mut().expect("it has one");
             let read = buffer.read(&mut partition_state.position, room, &mut records);
