@@ -87,3 +87,19 @@ pub async fn positions_of(session: &dyn AdminSession, groups: &[ListedGroup]) ->
     }
     positions
 }
+
+/// The partitions that are assigned to the members of each group; none if its coordinator does not respond in time.
+pub async fn assignments_of(session: &dyn AdminSession, groups: &[&ListedGroup]) -> Vec<Vec<TopicPartition>> {
+    let assignment = async |group: &&ListedGroup| {
+        if group.state.eq_ignore_ascii_case("empty") {
+            return Vec::new();
+        }
+        let described = session.with_short_timeout(session.client().describe_group(group.id.as_str())).await;
+        described.into_iter().flat_map(|group| group.members).flat_map(|member| member.assignment).collect()
+    };
+    let mut assignments = Vec::new();
+    for chunk in groups.chunks(GROUPS_AT_ONCE) {
+        assignments.extend(all(chunk.iter().map(&assignment)).await);
+    }
+    assignments
+}

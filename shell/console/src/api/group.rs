@@ -57,10 +57,11 @@ pub async fn describe(call: &Call) -> Outcome {
         })
     });
     let lags: Vec<i64> = positions.keys().filter_map(lag).collect();
-    let uncommitted = Vec::from_iter(owners.keys().copied().filter(|it| !positions.contains_key(*it)));
+    let uncommitted =
+        Vec::from_iter(topics.iter().flat_map(lookup::partitions).filter(|it| !positions.contains_key(it)));
     let starts = lookup::offsets(call, topics.iter().filter(|_| !uncommitted.is_empty()), OffsetAt::Earliest).await;
     let uncommitted_records: Option<i64> =
-        uncommitted.iter().map(|it| Some((ends.get(*it)? - starts.get(*it)?).max(0))).sum();
+        uncommitted.iter().map(|it| Some((ends.get(it)? - starts.get(it)?).max(0))).sum();
     let is_complete = lags.len() == positions.len() && uncommitted_records == Some(0);
     Ok(Reply::Json(json!({
         "group": group.id, "type": group.group_type.name(), "state": group.state, "assignor": group.assignor, "epoch": group.epoch,

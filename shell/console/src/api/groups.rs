@@ -4,7 +4,7 @@ use super::lookup;
 use crate::call::Call;
 use crate::error::{ApiError, Doing};
 use crate::reply::{Outcome, Reply};
-use operations::group_offsets::{GroupOffsets, Position, Positions, positions_of};
+use operations::group_offsets::{GroupOffsets, Position, Positions, assignments_of, positions_of};
 use operations::session::all;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,7 +20,15 @@ pub async fn list(call: &Call) -> Outcome {
     groups.retain(|(_, group)| is_wanted(&group.id) && (wanted_type == "all" || wanted_type == type_name(group)));
     sort(&mut groups);
     let page = call.params.page(&groups)?;
-    let mut positions = positions(call, page, None).await;
+    let listed = Vec::from_iter(page.iter().map(|(_, group)| group));
+    let (mut positions, assignments) = tokio::join!(positions(call, page, None), assignments_of(call, &listed));
+    for (group, assigned) in listed.iter().zip(assignments) {
+        // Without an offset, such a partition makes the lag incomplete.
+        let Some(positions) = positions.get_mut(group.id.as_str()) else { continue };
+        for partition in assigned {
+            positions.entry(partition).or_default();
+        }
+    }
     let topics = consumed_topics(call, &positions).await?;
     let exists: BTreeSet<&Text> = topics.iter().map(|topic| &topic.name).collect();
     positions.values_mut().for_each(|positions| positions.retain(|(topic, _), _| exists.contains(topic)));
@@ -102,14 +110,14 @@ async fn summaries(call: &Call, topics: &[Topic], rows: &[(&ListedGroup, Option<
         let lags = positions
             .iter()
             .flatten()
+            .filter(|(_, position)| is_share || position.offset.is_some())
             .map(|(topic_partition, position)| lag(is_share, position, ends.get(topic_partition).copied()));
         let lags: Option<Vec<i64>> = lags.collect();
         let topics: BTreeSet<&str> = positions.iter().flatten().map(|((topic, _), _)| topic.as_str()).collect();
-        // The list does not know the assignments, so every partition of these topics counts.
         let of_topic = |name: &&str| {
             ends.range((Text::from(*name), PartitionIndex(0))..=(Text::from(*name), PartitionIndex(i32::MAX)))
         };
-        let has_position = |partition| positions.as_ref().is_some_and(|it| it.contains_key(partition));
+        let has_position = |partition| positions.as_ref().and_then(|it| it.get(partition)?.offset).is_some();
         let is_complete = lags.is_some()
             && topics.iter().flat_map(of_topic).all(|(partition, end)| *end == 0 || has_position(partition));
         json!({

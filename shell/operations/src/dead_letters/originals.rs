@@ -6,6 +6,7 @@ use crate::error::OperationError;
 use crate::session::AdminSession;
 use std::collections::BTreeMap;
 use std::time::Instant;
+use vltava_client::batches::{FetchBatches, Visibility};
 use vltava_client::{
     ConsumedRecord, Consumer, ConsumerOptions, Error, ErrorCode, Offset, OffsetAt, Reset, Resource, Text, TopicId,
     TopicPartition,
@@ -18,9 +19,19 @@ const AHEAD_CONFIG: &str = "message.timestamp.after.max.ms";
 /// Allowed between the brokers that wrote a record and its letter.
 const CLOCK_SKEW_MS: i64 = 300_000;
 
+pub enum Original {
+    Found(ConsumedRecord),
+    /// Retention, compaction or a deletion has removed it, or its transaction was aborted.
+    Gone,
+    /// It belongs to a transaction whose outcome is not known yet.
+    Undecided,
+}
+
 pub struct Originals<'a> {
     session: &'a dyn AdminSession,
     consumer: Consumer,
+    /// For a record that is not transactional, but follows an open transaction.
+    uncommitted: Consumer,
     /// Failures tend to come in runs, so the next one is often in the same poll.
     cached: BTreeMap<TopicPartition, Polled>,
     /// The `AHEAD_CONFIG` that was read last, and its topic.
@@ -35,29 +46,31 @@ struct Polled {
 
 impl<'a> Originals<'a> {
     pub fn new(session: &'a dyn AdminSession) -> Originals<'a> {
-        // A fetch that waits at the end of one partition would delay the next lookup.
-        let options = ConsumerOptions {
-            reset: Reset::None,
-            read_committed: true,
-            fetch_wait_ms: 10,
-            ..ConsumerOptions::default()
-        };
-        Originals { session, consumer: session.client().consumer(options), cached: BTreeMap::new(), ahead_ms_max: None }
+        let [consumer, uncommitted] = [true, false].map(|read_committed| {
+            // A fetch that waits at the end of one partition would delay the next lookup.
+            let options = ConsumerOptions { read_committed, fetch_wait_ms: 10, ..ConsumerOptions::default() };
+            session.client().consumer(ConsumerOptions { reset: Reset::None, ..options })
+        });
+        Originals { session, consumer, uncommitted, cached: BTreeMap::new(), ahead_ms_max: None }
     }
 
-    /// The key, value and headers of the failed record. `None` if retention, compaction or a deletion has removed it,
-    /// or its transaction was aborted.
-    pub async fn of(
-        &mut self,
-        letter: &ConsumedRecord,
-        failure: &Failure,
-    ) -> Result<Option<ConsumedRecord>, OperationError> {
+    /// The key, value and headers of the failed record.
+    pub async fn of(&mut self, letter: &ConsumedRecord, failure: &Failure) -> Result<Original, OperationError> {
         if is_copy(letter) {
-            return Ok(Some(letter.clone()));
+            return Ok(Original::Found(letter.clone()));
         }
-        let Some((topic_id, record)) = self.at_source(failure).await? else { return Ok(None) };
-        let is_other = is_of_other_topic(letter, topic_id) || self.is_newer(&record, letter, &failure.source.0).await;
-        Ok((!is_other).then_some(record))
+        let Failure { source, offset, .. } = failure;
+        if self.cached.get(source).and_then(|polled| polled.find(*offset)).is_none() {
+            let Some(polled) = self.poll(source, *offset).await? else { return Ok(Original::Undecided) };
+            if self.cached.len() >= CACHED_MAX {
+                self.cached.clear();
+            }
+            self.cached.insert(source.clone(), polled);
+        }
+        let polled = &self.cached[source];
+        let Some(record) = polled.find(*offset).cloned() else { return Ok(Original::Gone) };
+        let is_other = is_of_other_topic(letter, polled.topic_id) || self.is_newer(&record, letter, &source.0).await;
+        Ok(if is_other { Original::Gone } else { Original::Found(record) })
     }
 
     /// Whether the record was provably written after the letter. Its topic was then recreated or truncated, and it is not
@@ -76,52 +89,71 @@ impl<'a> Originals<'a> {
         self.ahead_ms_max.as_ref().is_some_and(|(_, ms_max)| ahead_ms > *ms_max)
     }
 
-    async fn at_source(&mut self, failure: &Failure) -> Result<Option<(TopicId, ConsumedRecord)>, OperationError> {
-        let Failure { source, offset, .. } = failure;
-        let find = |polled: &Polled| {
-            Some((polled.topic_id, polled.records.iter().find(|record| record.offset == *offset)?.clone()))
-        };
-        if let Some(found) = self.cached.get(source).and_then(find) {
-            return Ok(Some(found));
+    /// `None` if the record's transaction is undecided.
+    async fn poll(&self, source: &TopicPartition, offset: Offset) -> Result<Option<Polled>, OperationError> {
+        match self.fetch_with_id(source, offset).await {
+            Err(Error::OutOfRange { .. }) => Ok(Some(Polled::default())),
+            Err(error) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => Ok(Some(Polled::default())),
+            result => result.map_err(self.session.context(format!("reading {}", super::location(source, offset)))),
         }
-        let polled = match self.fetch_with_id(source, *offset).await {
-            Err(Error::OutOfRange { .. }) => Polled::default(),
-            Err(error) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => Polled::default(),
-            result => result.map_err(self.session.context(format!("reading {}", super::location(source, *offset))))?,
-        };
-        let found = find(&polled);
-        if self.cached.len() >= CACHED_MAX {
-            self.cached.clear();
-        }
-        self.cached.insert(source.clone(), polled);
-        Ok(found)
     }
 
     /// The id is read last, so that the records of a recreated topic never get the id of its predecessor.
-    async fn fetch_with_id(&self, source: &TopicPartition, offset: Offset) -> Result<Polled, Error> {
-        let records = self.fetch(source, offset).await?;
-        if records.is_empty() {
-            return Ok(Polled::default());
+    async fn fetch_with_id(&self, source: &TopicPartition, offset: Offset) -> Result<Option<Polled>, Error> {
+        let ends = self.session.client().list_offsets([source.clone()], OffsetAt::Latest).await?;
+        if ends.get(source).is_none_or(|end| *end <= Some(offset)) {
+            return Ok(Some(Polled::default()));
         }
-        Ok(Polled { topic_id: self.session.client().topic(source.0.clone()).await?.id, records })
+        let records = match self.visibility(source, offset).await? {
+            None => self.fetch(&self.consumer, source, offset).await?,
+            Some(Visibility::Committed) => {
+                self.fetch(&self.uncommitted, source, offset).await?.into_iter().take(1).collect()
+            }
+            Some(Visibility::Aborted) => Vec::new(),
+            Some(Visibility::Pending) => return Ok(None),
+        };
+        if records.is_empty() {
+            return Ok(Some(Polled::default()));
+        }
+        Ok(Some(Polled { topic_id: self.session.client().topic(source.0.clone()).await?.id, records }))
+    }
+
+    /// `None` if a `read_committed` consumer reaches the record without waiting for a transaction.
+    async fn visibility(&self, source: &TopicPartition, offset: Offset) -> Result<Option<Visibility>, Error> {
+        let client = self.session.client();
+        if self.consumer.end_offsets(vec![source.clone()]).await?.get(source).is_none_or(|stable| *stable > offset) {
+            return Ok(None);
+        }
+        let topic = client.topic(source.0.clone()).await?;
+        let leader = topic.partition(source.1).and_then(|it| Some((it.leader?, it.leader_epoch)));
+        let Some((leader, leader_epoch)) = leader else { return Ok(None) };
+        let fetch = FetchBatches { partition: source.clone(), topic_id: topic.id, leader_epoch, offset };
+        let batches = client.fetch_visibility(leader, fetch).await?;
+        Ok(Some(batches.into_iter().find(|(end, _)| *end > offset).map_or(Visibility::Pending, |(_, it)| it)))
     }
 
     /// The first records at or after an offset.
-    async fn fetch(&self, source: &TopicPartition, offset: Offset) -> Result<Vec<ConsumedRecord>, Error> {
-        let ends = self.session.client().list_offsets([source.clone()], OffsetAt::Latest).await?;
-        if ends.get(source).is_none_or(|end| *end <= Some(offset)) {
-            return Ok(Vec::new());
-        }
-        self.consumer.assign([(source.clone(), Some(offset))]).await?;
-        self.consumer.seek(source.clone(), offset).await?;
+    async fn fetch(
+        &self,
+        consumer: &Consumer,
+        source: &TopicPartition,
+        offset: Offset,
+    ) -> Result<Vec<ConsumedRecord>, Error> {
+        consumer.assign([(source.clone(), Some(offset))]).await?;
+        consumer.seek(source.clone(), offset).await?;
         let started = Instant::now();
         while started.elapsed() < self.session.stall_limit() {
-            let records = self.consumer.poll(POLL_WAIT).await?;
-            if !records.is_empty() || self.consumer.position(source)? > Some(offset) {
+            let records = consumer.poll(POLL_WAIT).await?;
+            if !records.is_empty() || consumer.position(source)? > Some(offset) {
                 return Ok(records.iter().map(|(_, record)| record.clone()).collect());
             }
         }
-        let problem = self.consumer.last_error().unwrap_or_else(|| "it waits for the end of a transaction".to_owned());
-        Err(Error::TimedOut { problem: Some(problem) })
+        Err(Error::TimedOut { problem: consumer.last_error() })
+    }
+}
+
+impl Polled {
+    fn find(&self, offset: Offset) -> Option<&ConsumedRecord> {
+        self.records.iter().find(|record| record.offset == offset)
     }
 }

@@ -244,6 +244,10 @@ impl Tally<'_> {
     async fn record_for(&mut self, entry: &Entry) -> Result<Option<ProducerRecord>, OperationError> {
         let why = match (&entry.failure, &entry.original) {
             (None, _) => "its error headers do not name a source".to_owned(),
+            (Some(Failure { source, offset, .. }), None) if entry.is_undecided => {
+                let why = format!("an open transaction holds back {}", location(source, *offset));
+                return Err(self.with_skip_hint(entry, OperationError::failed(why)));
+            }
             (Some(Failure { source, offset, .. }), None) => {
                 format!("it is not a copy, and {} is gone or aborted", location(source, *offset))
             }

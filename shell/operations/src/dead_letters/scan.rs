@@ -1,7 +1,7 @@
 //! Scans a dead-letter topic for one group's letters without changing anything.
 
 use super::letter::{Failure, is_of_group};
-use super::originals::Originals;
+use super::originals::{Original, Originals};
 use super::{POLL_WAIT, Queue, location};
 use crate::error::OperationError;
 use crate::session::AdminSession;
@@ -19,6 +19,8 @@ pub struct Entry {
     pub failure: Option<Failure>,
     /// `None` if the record is gone too.
     pub original: Option<ConsumedRecord>,
+    /// The original is missing only because its transaction has not ended.
+    pub is_undecided: bool,
 }
 
 impl Entry {
@@ -30,16 +32,19 @@ impl Entry {
         let failure = Failure::read(&letter);
         let original = match &failure {
             Some(failure) => originals.of(&letter, failure).await?,
-            None => None,
+            None => Original::Gone,
         };
-        Ok(Entry { spot: topic_partition, letter, failure, original })
+        let is_undecided = matches!(original, Original::Undecided);
+        let original = if let Original::Found(record) = original { Some(record) } else { None };
+        Ok(Entry { spot: topic_partition, letter, failure, original, is_undecided })
     }
 
-    /// `processed`, `invalid`, `gone` or `pending`.
+    /// `processed`, `invalid`, `undecided`, `gone` or `pending`.
     pub fn status(&self, pending: &BTreeMap<TopicPartition, Range<Offset>>) -> &'static str {
         match self {
             _ if pending.get(&self.spot).is_none_or(|range| self.letter.offset < range.start) => "processed",
             Entry { failure: None, .. } => "invalid",
+            Entry { is_undecided: true, .. } => "undecided",
             Entry { original: None, .. } => "gone",
             Entry { .. } => "pending",
         }

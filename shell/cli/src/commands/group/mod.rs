@@ -11,8 +11,9 @@ use crate::selectors::{PartitionSelector, selected_partitions};
 use crate::session::{DryRun, Session};
 use crate::table::{Table, count};
 use clap::Args;
-use offsets::{GroupOffsets, Positions, positions_of};
+use offsets::{GroupOffsets, Positions, assignments_of, positions_of};
 pub use operations::group_offsets as offsets;
+use operations::session::AdminSession;
 use progress::Progress;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
@@ -134,12 +135,20 @@ impl List {
 
 /// The total lag of each group, unless a part of it is not known in time.
 async fn lags(session: &Session, groups: &[ListedGroup]) -> Result<Vec<Option<i64>>, CliError> {
-    let positions = positions_of(session, groups).await;
+    let listed = Vec::from_iter(groups);
+    let (positions, assignments) = tokio::join!(positions_of(session, groups), assignments_of(session, &listed));
     let topics = session.request("listing topics", session.client.overview()).await?.topics;
-    let consumed: BTreeSet<&Text> = positions.iter().flatten().map(|((topic, _), _)| topic).collect();
+    let partitions = positions.iter().flat_map(Positions::keys).chain(assignments.iter().flatten());
+    let consumed: BTreeSet<&Text> = partitions.map(|(topic, _)| topic).collect();
     let mut ends = BTreeMap::new();
     for topic in topics.iter().filter(|topic| consumed.contains(&topic.name)) {
         ends.extend(known_offsets(session, topic, OffsetAt::Latest).await);
+    }
+    for ((group, positions), assigned) in groups.iter().zip(&positions).zip(&assignments) {
+        let has_records = |partition| ends.get(partition).copied().flatten().is_some_and(|end| end.0 > 0);
+        if !positions.is_empty() && assigned.iter().any(|it| !positions.contains_key(it) && has_records(it)) {
+            session.warn(&format!("the lag of group `{}` leaves out assigned partitions without a commit", group.id));
+        }
     }
     let lag = |(group, positions): (&ListedGroup, &Positions)| {
         let is_share = GroupOffsets::of_listed(group).is_share;

@@ -62,6 +62,11 @@ impl Progress {
         self.rows().filter_map(|(_, [_, _, lag], _)| lag).sum()
     }
 
+    /// Whether `lag` covers every partition that has records.
+    fn is_lag_complete(&self) -> bool {
+        self.rows().all(|(_, [_, end, lag], _)| lag.is_some() || end == Some(0))
+    }
+
     fn partitions(&self) -> Table {
         let mut table = Table::new(match self.is(GroupType::Share) {
             true => "topic, >partition, >start_offset=START, >end_offset=END, >lag, +MEMBERS, -members",
@@ -157,7 +162,7 @@ impl Progress {
             ("assignor", Some(if group.assignor.is_empty() { "-".to_owned() } else { group.assignor.clone() })),
             ("coordinator", Some(coordinator.to_string())),
             ("members", Some(group.members.len().to_string())),
-            ("lag", Some(self.lag().to_string())),
+            ("lag", Some(format!("{}{}", if self.is_lag_complete() { "" } else { "at least " }, self.lag()))),
         ];
         let line = |(name, value): (&str, Option<String>)| Some(format!("{name:<13}{}\n", printable(&value?)));
         let mut text: String = fields.into_iter().filter_map(line).collect();

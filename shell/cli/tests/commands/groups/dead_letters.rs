@@ -148,7 +148,7 @@ fn a_letter_that_cannot_be_sent_yet_stops_the_run() {
             note: every other group that reads these topics receives the records again
             sent back 1 dead letter of group workers
             $ group dead-letters workers --redrive --execute
-            vltava: sending dlq.jobs-0@1 to topic `jobs`: the batch has 378 bytes, but the topic's max.message.bytes is 200; raise that setting or reduce the producer's batch size (MESSAGE_TOO_LARGE); fix that and run the command again, or skip dlq.jobs-0@1 with `vltava group reset-offsets vltava-redrive.workers --to dlq.jobs:0=2 --execute`, which also skips the pending letters before it
+            vltava: sending dlq.jobs-0@1 to topic `jobs`: the batch has 679 bytes, but the topic's max.message.bytes is 200; raise that setting or reduce the producer's batch size (MESSAGE_TOO_LARGE); fix that and run the command again, or skip dlq.jobs-0@1 with `vltava group reset-offsets vltava-redrive.workers --to dlq.jobs:0=2 --execute`, which also skips the pending letters before it
             exit 1
             $ group reset-offsets vltava-redrive.workers --to dlq.jobs:0=2 --execute
             TOPIC     PARTITION  FROM  TO  LAG  NOTE
@@ -195,6 +195,11 @@ fn interrupted_and_concurrent_runs_send_each_letter_once() {
     assert_eq!(sent, Vec::from_iter(0..LETTERS));
 }
 
+/// It is not a copy. It gets the current time, because a record that is newer than its letter counts as gone.
+fn letter_of_payment(offset: i64) -> String {
+    letter(0, &format!("workers payments 0 {offset}"), None).replace(r#""timestamp":1000,"#, "")
+}
+
 #[test]
 fn an_aborted_record_is_not_sent_back() {
     let world = world();
@@ -203,9 +208,24 @@ fn an_aborted_record_is_not_sent_back() {
     let aborted =
         runtime.block_on(async { crate::transactions::open(&world, "payer").await.abort_transaction().await });
     aborted.expect("the broker coordinates it");
-    add(&world, [letter(0, "workers payments 0 0", None)]);
+    add(&world, [letter_of_payment(0)]);
     let output = world.run(REDRIVE);
     assert!(output.contains("payments-0@0 is gone or aborted") && output.contains("sent back 0"), "{output}");
+}
+
+#[test]
+fn an_open_transaction_holds_back_only_transactional_records() {
+    let world = world();
+    world.run("topic create payments --partitions 2");
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("the machine has threads");
+    let _open = runtime.block_on(crate::transactions::open(&world, "payer"));
+    world.run("produce payments --partition 0 < plain");
+    add(&world, [1, 0].map(letter_of_payment));
+    let listed = world.run("group dead-letters workers");
+    assert!(listed.contains("plain") && listed.contains("undecided"), "{listed}");
+    let output = world.run(REDRIVE);
+    assert!(output.contains("an open transaction holds back payments-0@0"), "{output}");
+    assert_eq!(world.run("consume payments --from-beginning --exit-at-end").matches("plain").count(), 2);
 }
 
 #[test]

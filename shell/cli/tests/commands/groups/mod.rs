@@ -93,6 +93,17 @@ fn consumer_groups() {
 }
 
 #[test]
+fn a_lag_that_leaves_out_a_partition_says_so() {
+    let world = world();
+    world.run("group reset-offsets partial --to jobs:1=0 --execute");
+    let member =
+        world.spawn("kafka-console-consumer --topic jobs --group partial --consumer-property enable.auto.commit=false");
+    await_match(&world, "group describe partial", "lag +at least 0");
+    await_match(&world, "group list", "the lag of group `partial` leaves out assigned partitions");
+    world.stop(member);
+}
+
+#[test]
 fn share_groups() {
     let world = world();
     check(
@@ -210,7 +221,7 @@ fn streams_groups() {
         assignor     -
         coordinator  1
         members      1
-        lag          0
+        lag          at least 0
 
         TOPIC                   PARTITION  COMMITTED  END  LAG  MEMBER
         app-by-key-repartition          0          -    0    -  thread-1
