@@ -18,6 +18,7 @@ pub struct Call {
     pub console: Rc<Console>,
     pub location: Location,
     pub version: axum::http::Version,
+    pub audit: crate::audit::Entry,
     pub session: Rc<Session>,
     pub connection: Rc<Connection>,
     pub params: Rc<Params>,

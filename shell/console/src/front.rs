@@ -80,10 +80,10 @@ impl Front {
             let is_get = matches!(*request.method(), Method::GET | Method::HEAD);
             let asset =
                 assets::find(request.uri().path()).filter(|_| is_get).ok_or_else(|| ApiError::missing("not found"))?;
-            guard::check_client(&self.options, peer, request.headers())?;
+            guard::check_client(&self.options, peer, &request)?;
             return Ok(asset);
         }
-        let location = guard::check_client(&self.options, peer, request.headers())?;
+        let location = guard::check_client(&self.options, peer, &request)?;
         guard::check_origin(&self.options, request.method(), request.headers())?;
         let permit = self.calls.clone().try_acquire_owned();
         let permit = permit

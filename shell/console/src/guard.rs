@@ -2,7 +2,8 @@
 
 use crate::error::ApiError;
 use crate::options::{Access, Options};
-use axum::http::{HeaderMap, Method, StatusCode, header};
+use axum::extract::Request;
+use axum::http::{HeaderMap, Method, StatusCode, Version, header};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 /// Not all of 127.0.0.0/8: a service mesh may deliver remote traffic from another address in it.
@@ -25,7 +26,8 @@ impl Location {
 }
 
 /// Checks the peer and the Host header.
-pub fn check_client(options: &Options, peer: IpAddr, headers: &HeaderMap) -> Result<Location, ApiError> {
+pub fn check_client(options: &Options, peer: IpAddr, request: &Request) -> Result<Location, ApiError> {
+    let headers = request.headers();
     let host = text(headers, "host")
         .and_then(host_name)
         .ok_or_else(|| ApiError::invalid("the Host header is missing or invalid"))?;
@@ -43,12 +45,14 @@ pub fn check_client(options: &Options, peer: IpAddr, headers: &HeaderMap) -> Res
     let is_direct = options.proxies.is_direct(peer, headers);
     let is_local = LOCAL_PEERS.contains(&peer) && names_loopback && is_direct;
     let has_sign_in = !matches!(cluster.access, Access::Anonymous);
+    // By default, nginx adds no header, but it uses HTTP/1.0. No browser does.
+    let may_be_proxy = request.version() == Version::HTTP_10;
     if is_local {
-        return Ok(Location::Local);
+        return Ok(if may_be_proxy { Location::Remote(None) } else { Location::Local });
     }
     if options.allow_insecure || has_sign_in && options.is_https {
         // A loopback peer that uses another host name is probably a proxy.
-        let direct = Some(peer).filter(|_| is_direct && !LOCAL_PEERS.contains(&peer));
+        let direct = Some(peer).filter(|_| is_direct && !may_be_proxy && !LOCAL_PEERS.contains(&peer));
         return Ok(Location::Remote(direct.or_else(|| options.proxies.forwarded_for(peer, headers))));
     }
     let reason = if has_sign_in { "it does not use HTTPS" } else { "the cluster does not authenticate its users" };
@@ -130,8 +134,8 @@ mod tests {
             proxies: Default::default(),
             node: None,
         };
-        let headers = HeaderMap::from_iter([(header::HOST, host.parse().expect("a valid header"))]);
-        check_client(&options, peer.parse().expect("an address"), &headers).ok()
+        let request = Request::builder().header(header::HOST, host).body(Default::default()).expect("a valid header");
+        check_client(&options, peer.parse().expect("an address"), &request).ok()
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Finds the browser's address behind trusted reverse proxies.
 
-use axum::http::HeaderMap;
+use axum::http::{HeaderMap, HeaderValue};
 use operations::acl::Cidr;
 use std::net::IpAddr;
 
@@ -28,7 +28,12 @@ impl Proxies {
             let Some(entry) = entries.next() else { break };
             address = Some(entry.trim().parse::<IpAddr>().ok()?.to_canonical());
         }
-        address
+        // A proxy that sets only this header passes the browser's own `X-Forwarded-For` on.
+        let agrees = |line: &HeaderValue| {
+            let real = line.to_str().ok().and_then(|text| text.trim().parse::<IpAddr>().ok());
+            real.map(|it| it.to_canonical()).is_some_and(|real| Some(real) == address || self.contains(real))
+        };
+        address.filter(|_| headers.get_all("x-real-ip").iter().all(agrees))
     }
 }
 

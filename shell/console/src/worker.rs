@@ -80,11 +80,11 @@ impl Console {
                 CALL_TIMEOUT.as_secs()
             ))
         };
-        let mut entry = Entry::default();
+        let mut entry = Entry::new(peer);
         let result = timeout(CALL_TIMEOUT, self.clone().respond(request, (peer, location), &mut entry)).await;
         let response = result.unwrap_or_else(|_| Err(late())).unwrap_or_else(|error| error.response());
         drop(permit);
-        entry.record(&self, peer, response.status());
+        entry.record(&self, response.status());
         // The browser may have gone.
         let _ = reply.send(response);
     }
@@ -102,7 +102,7 @@ impl Console {
             (&Method::POST, "sign-out") => return Ok(sessions::sign_out(&self, &head.headers)),
             (&Method::POST, "sign-in") => {
                 let params = params(&head, body, BODY_BYTES_MAX).await?.only("user password mechanism")?;
-                *entry = Entry::sign_in(&params);
+                *entry = Entry::sign_in(peer, &params);
                 return sessions::sign_in(&self, (peer, location), &head.headers, &params).await;
             }
             _ => {}
@@ -115,7 +115,7 @@ impl Console {
         let slot = has_records.then(|| self.slots.take(session.owner()).map(Rc::new)).transpose()?;
         let body_bytes_max = if *has_records { RECORD_BODY_BYTES_MAX } else { BODY_BYTES_MAX };
         let params = Rc::new(params(&head, body, body_bytes_max).await?.only(parameters)?);
-        *entry = Entry::call(route, session.principal.clone(), &params);
+        *entry = Entry::call(peer, route, session.principal.clone(), &params);
         // After the body has arrived, so that a slow sender cannot outwait the check.
         host_acls::check(&self, location, &session).await?;
         let connection = session.connection().await?;
@@ -123,6 +123,7 @@ impl Console {
             console: self,
             location,
             version: head.version,
+            audit: entry.clone(),
             session,
             connection,
             params,

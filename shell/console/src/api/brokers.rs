@@ -9,9 +9,7 @@ use vltava_client::{ConfigSource, Resource};
 
 pub async fn configs(call: &Call) -> Outcome {
     let id: i32 = call.params.integer("broker", 0..=i32::MAX.into())?;
-    if !super::lookup::brokers(call).await?.iter().any(|broker| broker.node.0 == id) {
-        return Err(ApiError::missing(format!("broker {id} is not running")));
-    }
+    check_running(call, id).await?;
     let configs = call.client().configs(Resource::Broker(id.to_string().into())).await;
     let mut configs = configs.doing(format!("describing the configuration of broker {id}"))?;
     configs.sort_by(|one, other| one.name.cmp(&other.name));
@@ -35,7 +33,15 @@ pub async fn configure(call: &Call) -> Outcome {
     let id: Option<i32> = call.params.optional_integer("broker", 0..=i32::MAX.into())?;
     let (name, changes) = (id.map(|id| id.to_string()), changes(call)?);
     call.params.confirm(name.as_deref().unwrap_or("all"))?;
+    if let Some(id) = id {
+        check_running(call, id).await?;
+    }
     let resource = Resource::Broker(name.unwrap_or_default().into());
     call.client().alter_configs(resource, changes, false).await.doing("configuring brokers")?;
     Ok(Reply::Json(json!({ "broker": id })))
+}
+
+async fn check_running(call: &Call, id: i32) -> Result<(), ApiError> {
+    let is_running = super::lookup::brokers(call).await?.iter().any(|broker| broker.node.0 == id);
+    if is_running { Ok(()) } else { Err(ApiError::missing(format!("broker {id} is not running"))) }
 }

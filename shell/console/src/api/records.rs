@@ -119,17 +119,19 @@ fn events(call: &Call, work: impl AsyncFnOnce(&Sink) -> Result<(), ApiError> + '
     Reply::Other(response)
 }
 
+/// A failure gets an audit event of its own, because the response began with status 200.
 pub async fn while_wanted(
     call: &Call,
     sink: &Sink,
     work: impl Future<Output = Result<(), ApiError>>,
 ) -> Result<(), ApiError> {
-    tokio::select! {
+    let result = tokio::select! {
         result = work => result,
         () = sink.closed() => Ok(()),
         () = call.session.ended() => Err(ApiError::new(StatusCode::UNAUTHORIZED, "your sign-in has ended")),
         error = host_acls::failure(call) => Err(error),
-    }
+    };
+    result.inspect_err(|error| call.audit.record(&call.console, error.status))
 }
 
 pub async fn describe(call: &Call) -> Outcome {

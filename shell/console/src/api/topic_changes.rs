@@ -4,7 +4,7 @@ use super::lookup;
 use crate::call::Call;
 use crate::error::{ApiError, Doing};
 use crate::reply::{Outcome, Reply};
-use operations::error::all_done;
+use operations::error::{all_done, is_denial};
 use serde_json::json;
 use vltava_client::{ConfigChange, NewTopic, OffsetAt, Resource, Text};
 
@@ -75,7 +75,10 @@ pub async fn empty(call: &Call) -> Outcome {
     check_not_internal(call, name).await?;
     let (topic, doing) = (lookup::topic(call, name).await?, format!("emptying topic `{name}`"));
     let ends = call.client().list_offsets(lookup::partitions(&topic), OffsetAt::Latest).await.doing(&doing)?;
-    all_done(&doing, call.client().delete_records(ends).await.doing(&doing)?)?;
+    let results = call.client().delete_records(ends).await.doing(&doing)?;
+    let is_denied = results.iter().any(|(_, result)| result.as_ref().is_err_and(|why| is_denial(why.code)));
+    all_done(&doing, results)
+        .map_err(|error| if is_denied { ApiError::forbidden(error.message) } else { error.into() })?;
     Ok(Reply::Json(json!({ "topic": name })))
 }
 

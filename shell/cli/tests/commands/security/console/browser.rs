@@ -10,6 +10,14 @@ pub struct Browser {
     /// Sent with every request.
     pub headers: Vec<(String, String)>,
     source: Option<Ipv4Addr>,
+    version: &'static str,
+}
+
+/// The body of a response, without the framing of its chunks.
+pub struct Body {
+    stream: BufReader<TcpStream>,
+    is_chunked: bool,
+    left_in_chunk: usize,
 }
 
 pub struct Response {
@@ -22,7 +30,7 @@ pub struct Response {
 impl Browser {
     pub fn at(url: &str) -> Browser {
         let address = url.split('/').nth(2).expect("a URL").to_owned();
-        let browser = Browser { address: address.clone(), headers: Vec::new(), source: None };
+        let browser = Browser { address: address.clone(), headers: Vec::new(), source: None, version: "HTTP/1.1" };
         browser.with("host", &address).with("content-type", "application/json")
     }
 
@@ -38,6 +46,11 @@ impl Browser {
         Browser { source: Some(source), ..self.clone() }
     }
 
+    /// As nginx does by default.
+    pub fn using_http_1_0(&self) -> Browser {
+        Browser { version: "HTTP/1.0", ..self.clone() }
+    }
+
     fn connect(&self) -> std::io::Result<TcpStream> {
         let Some(source) = self.source else { return TcpStream::connect(&self.address) };
         // The standard library cannot bind a socket before connecting it.
@@ -49,20 +62,20 @@ impl Browser {
         Ok(stream)
     }
 
-    /// Returns once the head has arrived. HTTP/1.0 has no chunks, so the rest is the body.
-    pub fn open(&self, method: &str, path: &str, body: &str) -> (Response, BufReader<TcpStream>) {
+    /// Returns once the head has arrived.
+    pub fn open(&self, method: &str, path: &str, body: &str) -> (Response, BufReader<Body>) {
         let mut stream = self.connect().expect("the console listens");
         stream.set_read_timeout(Some(crate::security::node::TIMEOUT)).expect("a valid timeout");
         let path = if path.starts_with('/') { path.to_owned() } else { format!("/api/v1/{path}") };
         let headers: String = self.headers.iter().map(|(name, value)| format!("{name}: {value}\r\n")).collect();
         // The server may refuse the request before it has read all of it.
-        let _ = stream.write_all(
-            format!("{method} {path} HTTP/1.0\r\n{headers}content-length: {}\r\n\r\n{body}", body.len()).as_bytes(),
-        );
+        let start = format!("{method} {path} {}\r\nconnection: close\r\n", self.version);
+        let _ = stream.write_all(format!("{start}{headers}content-length: {}\r\n\r\n{body}", body.len()).as_bytes());
         let (mut reader, mut head) = (BufReader::new(stream), String::new());
         while reader.read_line(&mut head).expect("a response") > 2 {}
         let status = head.split(' ').nth(1).and_then(|status| status.parse().ok()).expect("a status line");
-        (Response { status, head, body: String::new() }, reader)
+        let body = Body { stream: reader, is_chunked: head.contains("transfer-encoding: chunked"), left_in_chunk: 0 };
+        (Response { status, head, body: String::new() }, BufReader::new(body))
     }
 
     pub fn send(&self, method: &str, path: &str, body: &str) -> Response {
@@ -88,6 +101,22 @@ impl Browser {
         let token = response.json()["token"].as_str().expect("a token").to_owned();
         let cookie = response.head.split_once("set-cookie: ").and_then(|(_, rest)| rest.split(';').next());
         self.with("cookie", cookie.expect("a cookie")).with("x-console-token", &token)
+    }
+}
+
+impl Read for Body {
+    fn read(&mut self, buffer: &mut [u8]) -> std::io::Result<usize> {
+        if !self.is_chunked {
+            return self.stream.read(buffer);
+        }
+        if self.left_in_chunk == 0 {
+            let size =
+                (&mut self.stream).lines().find(|line| !line.as_ref().is_ok_and(String::is_empty)).transpose()?;
+            self.left_in_chunk = size.map_or(0, |size| usize::from_str_radix(&size, 16).expect("a chunk size"));
+        }
+        let count = (&mut self.stream).take(self.left_in_chunk as u64).read(buffer)?;
+        self.left_in_chunk -= count;
+        Ok(count)
     }
 }
 

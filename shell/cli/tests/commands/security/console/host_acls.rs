@@ -242,4 +242,27 @@ fn a_trusted_proxy_gives_the_address_for_acls_and_the_audit_log() {
     assert_eq!(remote(&alice).post("topic/empty", json!({ "topic": "orders", "confirm": "orders" })).status, 403);
     let event = r#""host":"192.0.2.7","name":"orders","principal":"User:alice","request":"topic/empty","status":403"#;
     wait("the event", || node.read("audit.json").contains(event));
+    remote(&alice).get("acls").is(403, "listing ACLs");
+    wait("the denial", || node.read("audit.json").contains(r#""request":"acls","status":403"#));
+    node.run(&format!("vltava topic create payroll {AS_ROOT}; echo a | vltava produce payroll {AS_ROOT}"));
+    let mut describe = acl("User:alice", "ALLOW", "*");
+    describe["operation"] = "DESCRIBE".into();
+    create(&root, &describe);
+    assert!(remote(&alice).get("records?topic=payroll").body.contains(r#""status":403"#));
+    wait("the stream's denial", || node.read("audit.json").contains(r#""request":"records","status":403"#));
+}
+
+#[test]
+fn a_proxy_that_does_not_give_the_address_is_not_believed() {
+    let (_node, local) = start_with_orders("");
+    let (root, alice) = (local.sign_in("root", "root"), local.sign_in("alice", "alice"));
+    create(&root, &acl("User:alice", "DENY", "192.0.2.7"));
+    assert_eq!(alice.get("topics").status, 200);
+    alice.using_http_1_0().get("topics").is(403, REFUSED);
+
+    let (_node, proxy) = start_with_orders("vltava.console.proxies=127.0.0.1\n");
+    let (root, alice) = (proxy.sign_in("root", "root"), proxy.sign_in("alice", "alice"));
+    create(&root, &acl("User:alice", "DENY", "192.0.2.7"));
+    let alice = alice.with("x-forwarded-for", "192.0.2.8");
+    assert_eq!(["192.0.2.8", "192.0.2.7"].map(|real| alice.with("x-real-ip", real).get("topics").status), [200, 403]);
 }

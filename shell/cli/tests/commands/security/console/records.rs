@@ -172,7 +172,7 @@ fn an_export_is_whole_or_says_that_it_is_not() {
     node.run("vltava topic create rivers --partitions 3; seq 12071 | vltava produce rivers");
     assert_eq!(browser.get("records/export?topic=rivers").events().len(), 12_071);
     node.run("seq 90000 | vltava produce rivers");
-    let body = browser.get("records/export?topic=rivers").body;
+    let body = browser.using_http_1_0().get("records/export?topic=rivers").body;
     assert!(body.lines().last().is_some_and(|line| line.starts_with("INCOMPLETE EXPORT: it exceeds")));
 }
 
