@@ -166,3 +166,24 @@ node-kraft-with-a-user:
             echo 'kafka-storage format --ignore-formatted -t 4L6g3nShT-eMCtK--X86sw -c /etc/kafka/kafka.properties --add-scram "SCRAM-SHA-512=[name=app,password=s3cret]"' >> /etc/confluent/docker/configure
             /etc/confluent/docker/run
   steps: [{run: "vltava user list --bootstrap kafka:9092 | grep app"}]
+
+appended-settings:
+  <<: *works
+  says: "Kafka Server started"
+  compose:
+    services:
+      kafka:
+        image: confluentinc/cp-kafka
+        ports: ["32771:9093"]
+        environment: {<<: *kraft, KAFKA_LOG_RETENTION_MS: 1000}
+        command:
+          - bash
+          - -c
+          - |
+            /etc/confluent/docker/configure
+            echo log.retention.ms=987654321 >> /etc/kafka/kafka.properties
+            /etc/confluent/docker/ensure
+            /etc/confluent/docker/launch
+  steps:
+    - run: "vltava config describe --broker 1 --all --bootstrap kafka:9092 | grep 987654321"
+    - run: "vltava cluster describe --bootstrap kafka:9092 | grep 4L6g3nShT-eMCtK--X86sw"

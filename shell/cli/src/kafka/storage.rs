@@ -7,7 +7,7 @@ use super::output::{joined, say};
 use super::releases::{self, LATEST, METADATA_VERSION, default_levels, feature_level, metadata_version, release_level};
 use crate::error::CliError;
 use crate::output::write_out;
-use server::config::{BOOTSTRAP_FILE, Config, Options, hash_scram_users};
+use server::config::{BOOTSTRAP_FILE, Config, Options, hash_scram_users, stands_for_variables};
 use server::{MetaProperties, read_meta_properties};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -51,10 +51,10 @@ pub const TOOL: Tool = Tool {
 
 fn read_config(path: &str) -> Result<Config, CliError> {
     let mut environment = vltava_client::sources::environment();
-    // Kafka's tool does not read the variables of a container image. Confluent's `configure` writes them to the file, and ours
-    // leaves that empty.
-    let is_empty = fs::metadata(path).is_ok_and(|file| file.is_file() && file.len() == 0);
-    environment.retain(|(name, _)| is_empty || name != "VLTAVA_KAFKA_ENV");
+    // Kafka's tool does not read the variables of a container image.
+    if !stands_for_variables(Path::new(path)) {
+        environment.retain(|(name, _)| name != "VLTAVA_KAFKA_ENV");
+    }
     let options = Options { config: Some(path.into()), ..Options::default() };
     Config::read(&options, &environment).map_err(|problems| CliError::failed(problems.join("\n")))
 }
@@ -218,7 +218,10 @@ fn unformatted<'a>(given: &Arguments, config: &'a Config, cluster_id: &str) -> R
 /// The addresses of a dynamic quorum's first voters, by id.
 fn initial_voters(given: &Arguments, config: &Config) -> Result<BTreeMap<i32, String>, CliError> {
     // From the file, because `config` includes what an earlier `format` has stored.
-    let is_static = given.properties_file("config")?.get(VOTERS).is_some_and(|voters| !voters.trim().is_empty());
+    let has_variables = stands_for_variables(Path::new(given.need("config")?));
+    let variable = std::env::var("KAFKA_CONTROLLER_QUORUM_VOTERS").ok().filter(|_| has_variables);
+    let voters = given.properties_file("config")?.remove(VOTERS).or(variable);
+    let is_static = voters.is_some_and(|voters| !voters.trim().is_empty());
     let is_controller = config.settings.list("process.roles").iter().any(|role| *role == "controller");
     match given.among(QUORUM_OPTIONS).next() {
         None if is_controller && !is_static => Err(given

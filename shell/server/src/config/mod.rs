@@ -21,6 +21,7 @@ pub use address::Address;
 pub use bootstrap::{BOOTSTRAP_FILE, hash_scram_users};
 pub use console::{Console, ConsoleListener};
 pub use dynamic::{DynamicSecurity, DynamicSecurity as Doors, limits};
+pub use image::stands_for_variables;
 pub use security::{ListenerAccess, ListenerAccess as Door};
 pub use zookeeper::ZooKeeper;
 pub(crate) use zookeeper::{JAAS, KEYSTORE, Login, TRUSTSTORE, Tls};

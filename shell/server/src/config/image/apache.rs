@@ -4,7 +4,10 @@ use super::{SINGLE_NODE, Translation, read_secret};
 use crate::config::address::parse_listener;
 use crate::config::bootstrap::CLUSTER_ID;
 use broker::config::LISTENER_PREFIX;
+use std::path::Path;
 
+const CONFLUENT_FILE: &str = "/etc/kafka/kafka.properties";
+const VARIABLES_LINE: &str = "# The variables apply first";
 const SECRETS: &str = "/etc/kafka/secrets";
 /// Variables that name a file in `SECRETS`: a store, or a file with a password.
 const SECRET_FILES: [(&str, &str); 5] = [
@@ -40,8 +43,16 @@ pub fn translate(image: &mut Translation) -> Result<(), String> {
 
 pub fn translate_confluent(image: &mut Translation) -> Result<(), String> {
     variables(image)?;
+    if stands_for_variables(Path::new(CONFLUENT_FILE)) {
+        image.mount(CONFLUENT_FILE)?;
+    }
     image.set_default("log.dirs", "/var/lib/kafka/data");
     Ok(())
+}
+
+/// Confluent's `configure` writes the variables to a file, to which callers append settings. Ours writes one line instead.
+pub fn stands_for_variables(file: &Path) -> bool {
+    file.is_file() && std::fs::read(file).is_ok_and(|text| text.starts_with(VARIABLES_LINE.as_bytes()))
 }
 
 fn variables(image: &mut Translation) -> Result<(), String> {

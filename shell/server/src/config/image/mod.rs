@@ -4,6 +4,7 @@ mod apache;
 mod bitnami;
 mod generated;
 
+pub use apache::stands_for_variables;
 pub(super) use generated::take_copied_variables;
 
 use super::Options;
