@@ -1,7 +1,7 @@
 //! The CSV format in which offset resets are exported and imported: `[GROUP,]TOPIC,PARTITION,OFFSET`.
 
 use crate::table::printable;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use vltava_client::{Offset, PartitionIndex, Text, TopicPartition};
 
@@ -22,9 +22,17 @@ pub fn read<T>(path: &Path, parse: impl FnOnce(&str) -> Result<T, String>) -> Re
 
 /// The offsets of one group. Lines of other groups, which includes a header, are skipped without validation.
 pub fn parse_group(text: &str, group: &str) -> Result<Offsets, String> {
-    let is_other = |line: &str| fields(line).nth(3).is_some_and(|name| printable(&name) != printable(group));
-    let lines = lines(text).map(|line| if is_other(line) { "" } else { line });
+    let lines = lines(text).map(|line| if other_group(line, group).is_some() { "" } else { line });
     Ok(parse(&lines.collect::<Vec<_>>().join("\n"), Some(group))?.into_values().flatten().collect())
+}
+
+/// The groups whose lines `parse_group` skips. A line with a field too many looks like one of theirs.
+pub fn skipped_groups(text: &str, group: &str) -> BTreeSet<String> {
+    lines(text).filter_map(|line| other_group(line, group)).filter(|name| !name.eq_ignore_ascii_case("group")).collect()
+}
+
+fn other_group(line: &str, group: &str) -> Option<String> {
+    fields(line).nth(3).filter(|name| printable(name) != printable(group))
 }
 
 /// Offsets by escaped group id. Lines may omit the group if only one is being reset.
@@ -39,8 +47,11 @@ pub fn parse(text: &str, only_group: Option<&str>) -> Result<BTreeMap<String, Of
     Ok(groups)
 }
 
+/// A spreadsheet's empty rows and its `sep=` line become empty lines.
 fn lines(text: &str) -> impl Iterator<Item = &str> {
-    text.trim_start_matches('\u{feff}').lines().flat_map(|line| line.split('\r'))
+    let is_filler = |line: &str| line.trim_matches([',', ';']).is_empty() || matches!(line, "sep=," | "sep=;");
+    let lines = text.trim_start_matches('\u{feff}').lines().flat_map(|line| line.split('\r'));
+    lines.map(move |line| if is_filler(line) { "" } else { line })
 }
 
 /// Reads from the right, since only the group can contain separators and quotes. Spreadsheets also separate by semicolons or tabs.
@@ -77,6 +88,8 @@ mod tests {
         }
         // A thousands separator must not pass for an offset.
         assert!(parse_group("t;0;1,500", "g").is_err());
+        assert_eq!(Vec::from_iter(skipped_groups("GROUP,TOPIC,PARTITION,OFFSET\nt,0,1,500", "g")), ["t"]);
+        assert_eq!(parse_group("sep=;\nt;0;5\n;;\nt;1;5", "g"), Ok(expected));
     }
 
     #[test]

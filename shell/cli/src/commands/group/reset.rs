@@ -4,12 +4,14 @@ use super::occupied;
 use super::offsets::GroupOffsets;
 use crate::error::{CliError, nearest};
 use crate::offsets_csv;
+use crate::output::some;
 use crate::selectors::{PartitionSelector, moment, selected_partitions, span};
 use crate::session::Session;
 use crate::table::{Table, count};
 use clap::Args;
 use operations::offset_reset::{self, Target};
 pub use operations::offset_reset::{Plan, execute};
+use operations::session::AdminSession;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -190,7 +192,7 @@ pub async fn plan(
     scenario: &Scenario,
 ) -> Result<Plan, CliError> {
     let target = match scenario {
-        Scenario { from_file: Some(file), .. } => Target::Offsets(read_file(file, group.id)?),
+        Scenario { from_file: Some(file), .. } => Target::Offsets(read_file(session, file, group.id)?),
         Scenario { to, .. } if !to.is_empty() => Target::Offsets(to.iter().cloned().collect()),
         Scenario { to_earliest: true, .. } => Target::Earliest,
         Scenario { to_latest: true, .. } => Target::Latest,
@@ -206,8 +208,15 @@ pub async fn plan(
 }
 
 /// Skips the lines of other groups.
-fn read_file(file: &Path, group: &str) -> Result<BTreeMap<TopicPartition, Offset>, CliError> {
-    let offsets = offsets_csv::read(file, |text| offsets_csv::parse_group(text, group))
-        .map_err(|why| CliError::usage(format!("--from-file {why}")))?;
+fn read_file(session: &Session, file: &Path, group: &str) -> Result<BTreeMap<TopicPartition, Offset>, CliError> {
+    let parse = |text: &str| Ok((offsets_csv::parse_group(text, group)?, offsets_csv::skipped_groups(text, group)));
+    let (offsets, skipped) =
+        offsets_csv::read(file, parse).map_err(|why| CliError::usage(format!("--from-file {why}")))?;
+    if !skipped.is_empty() {
+        session.warn(&format!(
+            "skipping the lines with four fields that name other groups: {}",
+            some(skipped.into_iter())
+        ));
+    }
     Ok(offsets.into_iter().collect())
 }

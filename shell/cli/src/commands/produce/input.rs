@@ -197,9 +197,14 @@ fn plain_text(mut input: File) -> std::io::Result<(Box<dyn Read + Send>, bool)> 
 fn with_line_feeds(mut text: Box<dyn Read + Send>) -> std::io::Result<Box<dyn Read + Send>> {
     let mut head = Vec::new();
     text.by_ref().take(BLOCK_BYTES as u64).read_to_end(&mut head)?;
-    let is_plain = head.iter().all(|byte| *byte >= b' ' || matches!(byte, b'\r' | b'\t'));
-    // The last one may be half of a CRLF.
-    let has_returns = head.split_last().is_some_and(|(_, rest)| rest.contains(&b'\r'));
+    // An editor may have added a final line feed, and the block may end in half of a CRLF.
+    let judged = match &head[..] {
+        [rest @ .., last] if head.len() == BLOCK_BYTES && *last != b'\n' => rest,
+        [rest @ .., b'\r', b'\n'] | [rest @ .., b'\n'] if head.len() < BLOCK_BYTES => rest,
+        whole => whole,
+    };
+    let is_plain = judged.iter().all(|byte| *byte >= b' ' || matches!(byte, b'\r' | b'\t'));
+    let has_returns = judged.contains(&b'\r');
     let whole = Cursor::new(head).chain(text);
     Ok(if is_plain && has_returns { Box::new(CarriageReturns(whole)) } else { Box::new(whole) })
 }

@@ -74,12 +74,15 @@ fn an_import_warns_of_expired_and_replaced_timestamps() {
 }
 
 #[test]
-fn carriage_returns_end_lines_only_in_a_file_without_line_feeds() {
+fn carriage_returns_end_lines_unless_line_feeds_do() {
     let world = World::start();
     world.run("topic create rivers --partitions 1");
-    for (text, option) in [("a\rb\r", ""), ("c\rd\ne\n", ""), ("f\rg", " --exact")] {
+    for (text, option) in [("a\rb\r", ""), ("c\rd\ne\n", ""), ("f\rg", " --exact"), ("h\ri\n", ""), ("j\r", "")] {
         std::fs::write(world.file("lines"), text).expect("the directory is writable");
         world.run(&format!("produce rivers --file {}{option}", world.file("lines")));
     }
-    assert_eq!(world.feed("consume rivers --from-beginning --exit-at-end", b"").stdout, b"a\nb\nc\rd\ne\nf\rg\n");
+    assert_eq!(
+        world.feed("consume rivers --from-beginning --exit-at-end", b"").stdout,
+        b"a\nb\nc\rd\ne\nf\rg\nh\ni\nj\n"
+    );
 }
