@@ -40,6 +40,8 @@ pub(crate) struct Context {
     pub waits: Waits,
     pub metrics: Counters,
     pub stopping: bool,
+    /// Shard 0 has compared this node's bucket with the cluster's backups, or has failed to reach it.
+    pub has_checked_bucket: bool,
     timers: BTreeSet<(Instant, Deadline)>,
     jobs: BTreeMap<Ticket, JobFor>,
     /// The jobs that use the directory of a replica.
@@ -150,6 +152,7 @@ impl Context {
             waits: Waits::default(),
             metrics: Counters::default(),
             stopping: false,
+            has_checked_bucket: false,
             timers: BTreeSet::new(),
             jobs: BTreeMap::new(),
             replica_jobs: BTreeSet::new(),

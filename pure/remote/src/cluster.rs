@@ -215,6 +215,17 @@ pub fn has_metadata_offset(
     has_object(bucket, &topic_directory(cluster_id, topic), &|id, _| matches(id.term.metadata_offset))
 }
 
+/// The highest metadata offset in the keys of a topic, apart from those of an undeleted copy.
+pub fn newest_metadata_offset(bucket: &dyn Bucket, cluster_id: &str, topic: TopicId) -> Result<i64> {
+    let mut newest = 0;
+    for partition in partitions(bucket, cluster_id, topic)?.into_iter().map(types::PartitionIndex) {
+        let keys = crate::PartitionKeys::new(cluster_id, types::TopicPartition { topic, partition });
+        let offset = crate::view::Listing::read(bucket, &keys)?.newest_term().map_or(0, |term| term.metadata_offset);
+        newest = newest.max(if offset == crate::offline::STAGED { 0 } else { offset.try_into().unwrap_or(0) });
+    }
+    Ok(newest)
+}
+
 /// Whether any leader has claimed a partition. None does so in a bucket without backups.
 pub fn has_claim(bucket: &dyn Bucket, cluster_id: &str) -> Result<bool> {
     has_object(bucket, &keys::topics(cluster_id), &|_, suffix| suffix == keys::CLAIM)

@@ -2,7 +2,7 @@
 
 use crate::document::{Decoded, Fields, Writer, ensure};
 use crate::{ManifestId, View};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use types::{Offset, PartitionIndex, Timestamp, TopicId, TopicPartition};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -10,6 +10,8 @@ pub struct Inventory {
     pub partitions: BTreeMap<TopicPartition, Uploaded>,
     /// Every transaction that was decided until then is uploaded in all its partitions, with its markers.
     pub complete_at: Option<Timestamp>,
+    /// The topics whose uploads are disabled on a leader.
+    pub excluded: BTreeSet<TopicId>,
 }
 
 /// A confirmed manifest, and its offsets.
@@ -29,6 +31,7 @@ impl Uploaded {
 impl Inventory {
     pub(crate) fn encode(&self, out: &mut Writer) {
         self.complete_at.iter().for_each(|at| out.line(format_args!("complete {}", at.0)));
+        self.excluded.iter().for_each(|topic| out.line(format_args!("excluded {topic}")));
         for (TopicPartition { topic, partition }, Uploaded { manifest, start, end }) in &self.partitions {
             out.line(format_args!("uploaded {topic} {partition} {manifest} {start} {end}"));
         }
@@ -38,6 +41,8 @@ impl Inventory {
     pub(crate) fn decode(&mut self, name: &str, fields: &mut Fields<'_>) -> Decoded<()> {
         if name == "complete" {
             self.complete_at = Some(Timestamp(fields.next()?));
+        } else if name == "excluded" {
+            self.excluded.insert(TopicId::parse(&fields.next::<String>()?).ok_or("a topic id is invalid")?);
         } else if name == "uploaded" {
             let topic = TopicId::parse(&fields.next::<String>()?).ok_or("a topic id is invalid")?;
             let partition = TopicPartition { topic, partition: PartitionIndex(fields.next()?) };

@@ -58,7 +58,7 @@ pub struct Manifest {
     pub skipped: Vec<std::ops::Range<Offset>>,
     /// In the order of their removal.
     pub retired: Vec<Retired>,
-    /// Objects that a restore could not account for. They may still arrive, so no sweep deletes them.
+    /// Objects that a restore or an election could not account for. They may still arrive, so no sweep deletes them.
     pub kept: Vec<std::ops::RangeInclusive<ObjectId>>,
 }
 

@@ -4,7 +4,7 @@ use crate::Manifest;
 use crate::{Bucket, cluster};
 use log::{Disk, Log};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering::Relaxed};
 use types::Instant;
 
 /// The longest wait before a rate limit is consulted again, because it may have been raised.
@@ -16,31 +16,37 @@ pub struct Storage {
     pub(crate) uploads: RateLimiter,
     pub(crate) downloads: RateLimiter,
     pub(crate) cached_bytes: AtomicU64,
-    has_seen_backup: AtomicBool,
+    /// The metadata offset from which the bucket is known to have a backup, or -1.
+    seen_offset: AtomicI64,
 }
 
 impl Storage {
     #[must_use]
     pub fn new(bucket: Arc<dyn Bucket>, layout: Layout) -> Arc<Storage> {
-        let (uploads, downloads, cached_bytes, has_seen_backup) = Default::default();
-        Arc::new(Storage { bucket, layout, uploads, downloads, cached_bytes, has_seen_backup })
+        let (uploads, downloads, cached_bytes) = Default::default();
+        Arc::new(Storage { bucket, layout, uploads, downloads, cached_bytes, seen_offset: AtomicI64::new(-1) })
     }
 
     /// Fails unless the bucket has a backup from `offset` on. With a wrong URL, every partition would look empty. It blocks.
     pub fn check_backup(&self, cluster_id: &str, offset: i64) -> crate::Result<()> {
         cluster::require_backup_from(&*self.bucket, cluster_id, offset)?;
-        self.note_backup();
+        self.note_backup(offset);
         Ok(())
     }
 
-    pub fn note_backup(&self) {
-        self.has_seen_backup.store(true, Relaxed);
+    pub fn note_backup(&self, offset: i64) {
+        self.seen_offset.fetch_max(offset, Relaxed);
     }
 
-    /// Whether the URL is known to name the cluster's bucket.
+    /// Whether the URL is known to name the cluster's bucket, or a copy of it.
     #[must_use]
     pub fn has_seen_backup(&self) -> bool {
-        self.has_seen_backup.load(Relaxed)
+        self.has_seen_backup_from(0)
+    }
+
+    #[must_use]
+    pub fn has_seen_backup_from(&self, offset: i64) -> bool {
+        self.seen_offset.load(Relaxed) >= offset
     }
 }
 

@@ -74,6 +74,7 @@ fn any_inventory(rng: &mut Rng) -> crate::Inventory {
     crate::Inventory {
         partitions: extents.iter().map(entry).collect(),
         complete_at: rng.one_in(2).then(|| Timestamp(number(rng, 63))),
+        excluded: rng.one_in(2).then(|| types::TopicId::random(rng)).into_iter().collect(),
     }
 }
 

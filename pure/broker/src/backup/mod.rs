@@ -108,6 +108,7 @@ impl Backups {
     pub fn check_url(&self, context: &mut Context) {
         if self.storage.is_none() {
             admission::check_missing_url(context);
+            context.has_checked_bucket = true;
         }
     }
 
@@ -167,7 +168,12 @@ impl Backups {
                 let Some(task) = active.next_task(context, &tuning, self.started_at.is_none()) else { return };
                 Some(task)
             }
-            None if storage.has_seen_backup() || !context.image.has_current_backup() => return,
+            None if !context.image.has_current_backup() => return,
+            // Each new controller's first backup is checked, because a copy of the bucket has the earlier ones.
+            None if storage.has_seen_backup_from(context.image.backed_up_offset().unwrap_or(0)) => {
+                context.has_checked_bucket = true;
+                return;
+            }
             None => None,
         };
         let running = task
@@ -181,6 +187,7 @@ impl Backups {
 
     /// Returns the status to publish, if the result settles it.
     pub fn job_done(&mut self, context: &mut Context, result: remote::Result<BackedUp>) -> Option<BackupStatus> {
+        context.has_checked_bucket = true;
         let Running::Backup { writer, deletes_topics } = self.running.take()? else {
             admission::refuse_other_bucket(
                 context,

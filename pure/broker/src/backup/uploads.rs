@@ -47,6 +47,7 @@ impl Uploads {
                 entry.uploaded = reported.progress.uploaded;
                 (self.has_changed, self.changed_at) = (true, Some(report.wall));
             }
+            self.has_changed |= reported.is_uploaded == matches!(entry.completion, Completion::Exempt);
             entry.completion = match (reported.progress.age_ms, entry.completion) {
                 _ if !reported.is_uploaded => Completion::Exempt,
                 (Some(ms), _) => Completion::Until(Now {
@@ -84,7 +85,9 @@ impl Uploads {
         self.clocks.retain(|id| image.broker(id).is_some());
         let by_slowest_clock = |oldest: Now| Timestamp(self.clocks.slowest_at(oldest).0.saturating_sub(1));
         let partitions = self.partitions.iter().filter_map(|(partition, entry)| Some((*partition, entry.uploaded?)));
-        Inventory { partitions: partitions.collect(), complete_at: oldest.map(by_slowest_clock) }
+        let excluded = self.partitions.iter().filter(|(_, entry)| matches!(entry.completion, Completion::Exempt));
+        let excluded = excluded.map(|(partition, _)| partition.topic).collect();
+        Inventory { partitions: partitions.collect(), complete_at: oldest.map(by_slowest_clock), excluded }
     }
 }
 

@@ -126,7 +126,7 @@ impl BackupJob {
             inventory: Inventory { complete_at, ..inventory },
         };
         let key = backup.put(bucket, cluster_id, writer)?;
-        self.storage.note_backup();
+        self.storage.note_backup(offset);
         let all = cluster::backups(bucket, cluster_id)?;
         cluster::prune(bucket, &all, &key, grace_ms, &|older| image.descends_from(older))?;
         let newest_offset = all.first().map_or(offset, |(offset, _)| *offset);
@@ -230,5 +230,5 @@ fn topic_records(backup: &Backup, id: TopicId) -> Vec<bytes::Bytes> {
 
 fn topic_inventory(backup: &Backup, id: TopicId) -> Inventory {
     let own = backup.inventory.partitions.iter().filter(|(partition, _)| partition.topic == id);
-    Inventory { partitions: own.map(|(partition, uploaded)| (*partition, *uploaded)).collect(), complete_at: None }
+    Inventory { partitions: own.map(|(partition, uploaded)| (*partition, *uploaded)).collect(), ..Inventory::default() }
 }

@@ -89,7 +89,8 @@ impl Membership {
             }
             return;
         }
-        if !may_change_voters(context, quorum) {
+        // A node with another bucket exits, and as a voter it would take the majority with it.
+        if !may_change_voters(context, quorum) || context.image.has_current_backup() && !context.has_checked_bucket {
             return;
         }
         let is_replaced = quorum.voters().get(context.node.id).is_some() && may_join(context);

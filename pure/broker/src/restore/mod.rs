@@ -26,7 +26,7 @@ use remote::{Bucket, ErrorKind, Inventory, Parallel};
 pub use retention::KeptConfig;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use types::{LeaderEpoch, NodeId, Now, Offset, PartitionIndex, Rng, Text, Timestamp, TopicPartition, Uuid};
+use types::{LeaderEpoch, NodeId, Now, Offset, PartitionIndex, Rng, Text, Timestamp, TopicId, TopicPartition, Uuid};
 pub use undelete::{StoredPartition, StoredTopic, TopicState};
 
 /// What to restore.
@@ -208,26 +208,55 @@ impl Restore {
         if self.options.point.is_some() && self.complete_at().is_none() {
             self.notes.push("this restore point has no offsets, so the partitions get their newest records".to_owned());
         }
+        self.notes.extend(self.excluded_topics());
+        self.check_stored_topics().map_err(|error| error.message)
+    }
+
+    /// A note on the topics that the bucket lacks by intent.
+    #[must_use]
+    pub fn excluded_topics(&self) -> Option<String> {
         let (settings, none) = (self.selection.settings.with_dynamic(&self.image), Overrides::new());
-        let is_excluded = |name: &&str| {
-            !remote_config(
-                name,
-                &TopicConfig::effective(
-                    &settings,
-                    self.image.overrides(&Resource::topic(Text::from(*name))).unwrap_or(&none),
-                ),
-            )
-            .uploads
+        let is_excluded = |topic: &&Arc<Topic>| {
+            let overrides = self.image.overrides(&Resource::topic(topic.name.clone())).unwrap_or(&none);
+            self.inventory.excluded.contains(&topic.id)
+                || !remote_config(&topic.name, &TopicConfig::effective(&settings, overrides)).uploads
         };
-        let excluded = Vec::from_iter(self.topics().map(|topic| &*topic.name).filter(is_excluded)).join(", ");
-        if !excluded.is_empty() {
-            self.notes.push(format!("uploads were disabled for these topics, so they lack records, and their parts of transactions: {excluded}"));
-        }
-        let stored = cluster::topics(&*self.bucket, &self.cluster_id).map_err(|error| error.message)?;
-        for id in stored.into_iter().filter(|id| self.image.topic(*id).is_none()) {
+        let excluded = Vec::from_iter(self.topics().filter(is_excluded).map(|topic| &*topic.name)).join(", ");
+        (!excluded.is_empty()).then(|| {
+            format!("uploads were disabled for these topics, so they lack records, and their parts of transactions: {excluded}")
+        })
+    }
+
+    /// Looks for the objects that the backup does not know.
+    fn check_stored_topics(&mut self) -> remote::Result<()> {
+        let (bucket, cluster_id) = (&*self.bucket, &*self.cluster_id);
+        let stored = cluster::topics(bucket, cluster_id)?.into_iter();
+        let (known, unknown): (Vec<TopicId>, Vec<TopicId>) = stored.partition(|id| self.image.topic(*id).is_some());
+        for id in &unknown {
             self.notes.push(format!(
                 "the objects of topic id {id} are not restored: it was deleted, or created after the metadata backup; `vltava bucket undelete` can bring it back"
             ));
+        }
+        let partitions = self.options.parallel.map(&known, |id| cluster::partitions(bucket, cluster_id, *id));
+        for (topic, stored) in known.iter().filter_map(|id| self.image.topic(*id)).zip(partitions) {
+            if let Some(first) = stored?.range(topic.partition_count()..).next() {
+                self.notes.push(format!(
+                    "the partitions of {} from {first} on are not restored: they were added after the metadata backup; `vltava bucket undelete` can copy the topic with them",
+                    topic.name
+                ));
+            }
+        }
+        // A restore claims every partition, so one known topic shows whether a restored cluster has run.
+        let mut newest = 0;
+        for id in unknown.iter().chain(known.first()) {
+            newest = cluster::newest_metadata_offset(bucket, cluster_id, *id)?.max(newest);
+        }
+        // With that cluster's offsets, this one would take its topics for deleted ones.
+        if newest > self.newest_offset.saturating_add(FORK_OFFSETS) {
+            let lost = format!("{} lacks the metadata backups of a later restore or recovery", bucket.describe(""));
+            self.newest_offset = newest;
+            self.notes.push(lost.clone());
+            self.damaged_backups.push(lost);
         }
         Ok(())
     }

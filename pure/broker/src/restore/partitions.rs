@@ -138,7 +138,8 @@ impl Restore {
         // A later restore keeps the transactions that this one has kept.
         let complete_at =
             self.inventory.complete_at.map(|at| if self.options.is_consistent { at } else { now.max(at) });
-        Ok(Inventory { partitions: published.into_iter().collect::<Result<_, _>>()?, complete_at })
+        let partitions = published.into_iter().collect::<Result<_, _>>()?;
+        Ok(Inventory { partitions, complete_at, excluded: self.inventory.excluded.clone() })
     }
 
     /// Returns the final report, because a delayed manifest may have arrived since the inspection.

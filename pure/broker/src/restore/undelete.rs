@@ -148,19 +148,18 @@ impl Restore {
                 .and_then(|it| it.partition(PartitionIndex(0)))
                 .map(|it| super::snapshot::target_replicas(it).count()),
             configs: configs.map(|(name, value)| (name.clone(), value.clone())).collect(),
-            inventory: Inventory { partitions: uploaded.collect(), complete_at: None },
+            inventory: Inventory { partitions: uploaded.collect(), ..Inventory::default() },
             name,
         })
     }
 
     pub fn stored_partitions(&self, topic: &StoredTopic) -> Result<Vec<StoredPartition>, String> {
-        let restored_offset = if topic.state == TopicState::Live { self.image.restored_offset() } else { 0 };
         self.for_partitions(topic, |partition, objects| {
             let plan = Plan::read(
                 objects,
                 Target {
                     expected: topic.inventory.partitions.get(&partition).copied(),
-                    restored_offset,
+                    restored_offset: self.restored_offset(partition),
                     ..Target::default()
                 },
             )?;
@@ -169,6 +168,11 @@ impl Restore {
             let first_offset = with_removed.first().map_or(offsets.start, |first| first.base);
             Ok(StoredPartition { partition, offsets, first_offset, damage: plan.damage(), plan, with_removed })
         })
+    }
+
+    /// A restore writes a manifest only for the partitions that its metadata has.
+    fn restored_offset(&self, partition: TopicPartition) -> u64 {
+        self.image.partition(partition).map_or(0, |_| self.image.restored_offset())
     }
 
     fn for_partitions<T: Send + Sync>(
@@ -216,7 +220,7 @@ impl Restore {
         }
         if topic.state == TopicState::Live {
             return self
-                .for_partitions(topic, |_, objects| offline::purge(objects, self.image.restored_offset()))
+                .for_partitions(topic, |partition, objects| offline::purge(objects, self.restored_offset(partition)))
                 .map(|all| all.contains(&true));
         }
         let is_newer = |offset: u64| offset != STAGED && offset > self.image.offset.unsigned_abs();

@@ -22,6 +22,7 @@ use commit::Commit;
 use garbage::{Garbage, Swept};
 use log::{Disk, Error, Exported, Log, Reason, Span};
 use splice::Splice;
+use std::sync::Arc;
 use types::{Instant, LeaderEpoch, Offset};
 use upload::{Schedule, Upload};
 
@@ -248,6 +249,10 @@ impl<F: log::DiskFile> Writer<F> {
                     log.discard(context.now, Span::Before(base.start), Reason::RemoteStart)?;
                 }
                 (self.previous, self.inherited_end) = (view.clone(), log.end_offset());
+                if leader.is_none() && view.id.is_none() && self.epoch > LeaderEpoch(0) {
+                    // An earlier leader's objects may only be late, and be the last copy of records that this log lacks.
+                    Arc::make_mut(&mut self.previous.manifest).kept.push(ObjectId::default()..=self.last_id);
+                }
                 self.deletion = log.start_offset();
                 self.schedule = Schedule::after(context, &base);
                 let removed = if base.extents.is_empty() { view.manifest.extents.clone() } else { Vec::new() };

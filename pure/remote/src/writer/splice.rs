@@ -118,7 +118,7 @@ impl<F: DiskFile> Writer<F> {
             manifest.push(segment, &exported.epochs);
             (manifest.uploaded_at, manifest.fingerprint) = (context.now.wall, exported.fingerprint);
         }
-        let needs_sweep = is_repair && self.damaged.is_empty();
+        let needs_sweep = is_repair && self.damaged.is_empty() || old.iter().any(Extent::is_page);
         let commit = self.begin_commit(context, log, manifest, Some(leader));
         commit.garbage.extend(old.iter().flat_map(|extent| context.keys.all(extent)));
         commit.needs_sweep |= needs_sweep;

@@ -79,6 +79,31 @@ fn a_node_that_has_uploaded_does_not_create_its_bucket_directory_again() {
 }
 
 #[test]
+fn undeleting_from_a_copy_of_the_bucket_is_not_reported_as_success() {
+    let [bucket, copy] = ["undelete-bucket", "undelete-copy"]
+        .map(|name| Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{name}-{}", std::process::id())));
+    let world = World::of_files(&[&format!("{SETTINGS}vltava.remote.storage.url=file://{}\n", bucket.display())]);
+    world.run("topic create rivers --partitions 1");
+    produce(&world, 0..10);
+    let is_uploaded = |bucket: &Path| {
+        let dry_run =
+            format!("restore --from 'file://{}' --data-dir '{}' --json", bucket.display(), world.file("unused"));
+        world.run(&dry_run).contains("\"end\":10")
+    };
+    wait(&world, "the copy", || {
+        let mut command = std::process::Command::new("cp");
+        is_uploaded(&bucket) && command.arg("-rT").args([&bucket, &copy]).status().is_ok() && is_uploaded(&copy)
+    });
+    let undelete = |name, from: &Path| {
+        world.run(&format!("bucket undelete rivers --as {name} --from 'file://{}'", from.display()))
+    };
+    assert!(undelete("empty", &copy).contains("was created without its records"));
+    assert!(undelete("whole", &bucket).contains("created topic whole"));
+    drop(world);
+    [bucket, copy].iter().try_for_each(std::fs::remove_dir_all).expect("the test owns the buckets");
+}
+
+#[test]
 fn a_cluster_default_without_effect_gets_a_note() {
     let output = World::start().feed("config alter --broker default remote.log.reader.threads=12", b"");
     let errors = String::from_utf8_lossy(&output.stderr);

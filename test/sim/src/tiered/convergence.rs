@@ -48,10 +48,9 @@ impl History {
                 // A restore keeps the objects of topics that its backup does not know.
                 Some(partition) if !self.live.contains_key(&partition) => self.has_lost_tail,
                 Some(partition) if key.ends_with(".claim") => claimed.insert(partition),
-                Some(partition) => state
-                    .partitions
-                    .get(&partition)
-                    .is_some_and(|it| it.keys.contains(key) || self.has_lost_tail && it.keeps(key)),
+                Some(partition) => state.partitions.get(&partition).is_some_and(|it| {
+                    it.keys.contains(key) || (self.has_lost_tail || key.ends_with(".manifest")) && it.keeps(key)
+                }),
             };
             problems.extend((!is_needed).then(|| format!("{key} leaks")));
         }

@@ -3,8 +3,9 @@
 use super::fixture::*;
 use super::restore::{FREQUENT_UPLOADS, confirm, damage, plan_at, restore_at};
 use crate::brokers::Brokers;
-use crate::directories::delete_records;
-use crate::share_partitions::queue::{Queue, create_topic};
+use crate::directories::{delete_records, produce};
+use crate::share_partitions::queue::{Queue, cluster, create_topic, message};
+use log::Disk;
 use metadata::config::ResourceKind::Topic;
 use remote::offline::{Depth, Objects, Plan, Target};
 use remote::{Parallel, PartitionKeys};
@@ -23,6 +24,80 @@ fn a_topic_that_arrives_late_is_reported_and_never_deleted() {
     brokers.bucket.memory.objects().extend(late);
     let left = confirm(&mut brokers).offload(0).objects("");
     assert!(keys.iter().all(|key| left.contains(key) || key.ends_with(".claim")), "{left:#?}");
+}
+
+#[test]
+fn objects_that_arrive_after_an_unclean_election_are_never_deleted() {
+    let mut brokers = cluster(3, &[&[URL], SETTINGS].concat());
+    create_topic(&mut brokers, "t", &[&[1]], &[SMALL_SEGMENTS, TIERED]);
+    let keys = brokers.offload(7).objects("");
+    brokers.kill(1);
+    let late = Vec::from_iter(keys.iter().map(|key| brokers.bucket.memory.objects().remove_entry(key).unwrap()));
+    brokers.disks[0][0].remove_folder("t-0").unwrap();
+    brokers.restart(1, &[0]);
+    crate::missing_replicas::elect_unclean(brokers.offload(0));
+    assert_eq!(brokers.offload(0).offload(1).consume(), [0]);
+    brokers.bucket.memory.objects().extend(late);
+    let left = brokers.offload(0).objects("");
+    assert!(keys.iter().all(|key| left.contains(key) || key.ends_with(".claim")), "{left:#?}");
+}
+
+#[test]
+fn the_topics_of_a_restored_cluster_whose_backups_are_late_are_never_deleted() {
+    let mut brokers = start(SETTINGS, &[]);
+    let original = brokers.offload(3).bucket.memory.objects().clone();
+    restore_at(&mut brokers, None).reboot();
+    create_topic(confirm(&mut brokers), "born", &[&[1]], &[]);
+    assert!(produce(&mut brokers, 1, "born", 0, "value").is_ok());
+    let before = brokers.offload(0).bucket.keys(".log");
+    brokers.bucket.memory.objects().retain(|key, _| !key.contains("/metadata/"));
+    brokers.bucket.memory.objects().extend(original.into_iter().filter(|(key, _)| key.contains("/metadata/")));
+    assert!(damage(&brokers).contains("lacks the metadata backups of a later restore"));
+    restore_at(&mut brokers, None).reboot();
+    let left = confirm(&mut brokers).offload(0).bucket.keys(".log");
+    assert!(before.iter().all(|key| left.contains(key)), "{left:#?}");
+}
+
+#[test]
+fn a_partition_that_is_newer_than_the_backup_is_named_and_can_be_copied() {
+    let mut brokers = start(SETTINGS, &[]);
+    let older = brokers.offload(3).bucket.memory.objects().clone();
+    let topics = vec![message!(create_partitions_request::CreatePartitionsTopic {
+        name: "t".into(),
+        count: 2,
+        assignments: None
+    })];
+    brokers.exchange(1, 3, &message!(CreatePartitionsRequest { topics, timeout_ms: 1000 }));
+    assert!(produce(brokers.offload(0), 1, "t", 1, "value").is_ok());
+    brokers.offload(0).bucket.memory.objects().retain(|key, _| !key.contains("/metadata/"));
+    brokers.bucket.memory.objects().extend(older.into_iter().filter(|(key, _)| key.contains("/metadata/")));
+    assert!(plan_at(&brokers, None).0.notes.concat().contains("the partitions of t from 1 on are not restored"));
+    let (restore, _) = plan_at(restore_at(&mut brokers, None), None);
+    let added = restore.stored_partitions(&restore.stored_topics().unwrap()[0]).unwrap().remove(1);
+    assert_eq!((added.offsets, added.damage), (Offset(0)..Offset(1), Vec::new()));
+}
+
+#[test]
+fn a_topic_that_a_static_setting_excludes_is_named() {
+    let mut brokers = start(&[FREQUENT_UPLOADS[0], ("vltava.log.remote.backup.enable", "false")], &[]);
+    assert!(plan_at(brokers.offload(1), None).0.excluded_topics().is_some_and(|note| note.ends_with(": t")));
+}
+
+#[test]
+#[should_panic(expected = "only outdated metadata backups")]
+fn a_node_that_keeps_the_old_bucket_after_a_move_exits() {
+    let mut brokers = cluster(3, &[&[URL], SETTINGS].concat());
+    brokers.offload(0);
+    (1..=3).for_each(|node| brokers.kill(node));
+    let old = std::sync::Arc::new(super::bucket::TestBucket::default());
+    old.memory.objects().clone_from(&brokers.bucket.memory.objects());
+    brokers.other_bucket = Some((3, old));
+    // The controller's first backup comes late, so the copy passes at first.
+    brokers.bucket.set_down(true);
+    [1, 2].into_iter().for_each(|node| brokers.restart(node, &[0]));
+    brokers.offload(0).restart(3, &[0]);
+    brokers.offload(0).bucket.set_down(false);
+    brokers.offload(0).offload(0);
 }
 
 #[test]

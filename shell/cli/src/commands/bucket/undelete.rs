@@ -9,7 +9,7 @@ use clap::Args;
 use serde_json::json;
 use server::restore::{self, Damage, Depth, Restore, StoredPartition, StoredTopic, TopicState};
 use std::ops::Range;
-use vltava_client::{ErrorCode, NewTopic, Offset, Text};
+use vltava_client::{ErrorCode, NewTopic, Offset, OffsetAt, PartitionIndex, Text, TopicPartition};
 
 /// Bring a deleted topic, or a topic's removed records, back as a new topic.
 #[derive(Debug, Args)]
@@ -123,6 +123,7 @@ impl Request {
         // The bucket's requests cannot block on a thread that runs the client.
         let copied = std::thread::scope(|scope| scope.spawn(copy).join()).expect("the copy does not panic")?;
         session.client.create_topic(new).await.map_err(refused)?;
+        check_adopted(session, &name, &copied).await?;
         self.report(session, &name, &copied)
     }
 
@@ -152,6 +153,25 @@ impl Request {
             || format!("{verb} topic {} with unlimited retention\n\n{table}\nRecords that were never uploaded are not included.\n", printable(name)),
         )
     }
+}
+
+/// A copy of the bucket has the same cluster id, but the brokers do not read it.
+async fn check_adopted(session: &Session, name: &Text, copied: &[Copied]) -> Result<(), CliError> {
+    let partitions = Vec::from_iter((0..).zip(copied).map(|(index, _)| (name.clone(), PartitionIndex(index))));
+    let Ok(ends) = session.client.list_offsets(partitions.clone(), OffsetAt::Latest).await else {
+        // A compacted partition gets its leader only after the download.
+        eprintln!("note: the topic has no leaders yet; check its offsets later with `vltava topic describe`");
+        return Ok(());
+    };
+    let is_adopted =
+        |(partition, (offsets, _)): (&TopicPartition, &Copied)| ends.get(partition) >= Some(&Some(offsets.end));
+    if partitions.iter().zip(copied).all(is_adopted) {
+        return Ok(());
+    }
+    Err(CliError::failed(format!(
+        "topic `{name}` was created without its records, because the brokers use another bucket. Delete it, copy the original \
+         topic's objects into their bucket, and undelete it from there"
+    )))
 }
 
 /// A topic that was created again under the same name is a candidate only if it has removed records.

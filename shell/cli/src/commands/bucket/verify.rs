@@ -50,7 +50,7 @@ impl Verify {
         }
         let (bytes, damaged, complete_at) =
             (reports.iter().map(|it| it.bytes).sum::<u64>(), lines.len(), plan.complete_at().map(time));
-        let notes = Vec::from_iter(reports.iter().flat_map(|it| it.skipped()));
+        let notes = Vec::from_iter(reports.iter().flat_map(|it| it.skipped()).chain(plan.excluded_topics()));
         lines.extend(notes.iter().map(|note| format!("note: {note}")));
         lines.push(format!(
             "cluster {}: {} {} in {}, {}",
