@@ -151,6 +151,7 @@ impl<D: Disk> Log<D> {
         if self.must_roll(now.wall, incoming) {
             self.roll(now.wall)?;
         }
+        self.tail.note_write(now.at, self.end);
         let preallocate = self.config.preallocate.then_some(self.config.segment_bytes);
         let dir = Self::partition_dir(&self.disk, &self.identity);
         let active = self.segments.last_mut().expect("a log always has an active segment");

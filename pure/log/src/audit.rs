@@ -204,6 +204,17 @@ pub(crate) fn loss<D: Disk>(dir: PartitionDir<'_, D>, base: Offset, position: u3
     Error::Corrupt { path: log_path(dir, base), position: position.into(), why }
 }
 
+/// The segments that are in the place of the summary's sealed ones.
+pub(crate) fn sealed_layout<D: Disk>(
+    dir: PartitionDir<'_, D>,
+    summary: &Summary,
+    contents: &Contents,
+) -> Result<Layout, Error> {
+    let index = |offset| contents.segments.partition_point(|base| *base < offset);
+    let sealed = &contents.segments[index(summary.first.min(summary.active))..index(summary.active)];
+    Ok(sizes(dir, sealed)?.into_iter().fold(Layout::default(), Layout::with))
+}
+
 fn sizes<D: Disk>(dir: PartitionDir<'_, D>, bases: &[Offset]) -> Result<Vec<(Offset, u64)>, Error> {
     let size =
         |base: &Offset| Ok((*base, dir.disk.open(&names::path(dir.path, *base, names::LOG), Open::Read)?.length()?));

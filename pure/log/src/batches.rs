@@ -21,6 +21,10 @@ impl<'a, F: DiskFile> BatchReader<'a, F> {
         BatchReader { file, at: 0, end, buffer: Vec::new(), from: 0 }
     }
 
+    pub(crate) fn position(&self) -> u32 {
+        self.at
+    }
+
     /// The next batch, with its header.
     pub(crate) fn next(&mut self) -> Result<Option<(Header, &[u8])>, Stop> {
         if self.at >= self.end {

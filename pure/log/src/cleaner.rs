@@ -10,6 +10,7 @@ use crate::txn_index::{self, Aborted};
 use crate::{Config, Disk, DiskFile, Error, Identity, Open, names};
 use record::{Cleaning, Header};
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 use types::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 use types::{Offset, ProducerEpoch, ProducerId, Timestamp};
@@ -207,8 +208,8 @@ impl<D: Disk> CleanJob<D> {
         for (at, source) in self.sources.iter().enumerate().skip(first) {
             let next = self.sources.get(at + 1).map_or(self.end, |next| next.base);
             let file = self.open(source.base)?;
-            let mut reader = BatchReader::new(&file, source.bytes);
-            while let Some((header, batch)) = self.next(&mut reader, source.base)? {
+            let (mut reader, mut left) = (BatchReader::new(&file, source.bytes), source.base..next);
+            while let Some((header, batch)) = self.next(&mut reader, source.base, &mut left)? {
                 if header.attributes.is_control() {
                     transactions.marker(&header, batch);
                 } else if !transactions.data(&header) && !self.map_keys(&mut map, &header, batch, &mut budget)? {
@@ -264,12 +265,22 @@ impl<D: Disk> CleanJob<D> {
         }
     }
 
+    /// `left` is the rest of the segment's offsets. No checksum covers a base offset, and a wrong one would make the newest
+    /// record of a key look superseded.
     fn next<'r>(
         &self,
         reader: &'r mut BatchReader<'_, D::File>,
         base: Offset,
+        left: &mut Range<Offset>,
     ) -> Result<Option<(Header, &'r [u8])>, Error> {
-        reader.next().map_err(|stop| stop.into_error(|| log_path(self.partition_dir(), base)))
+        let (path, position) = (|| log_path(self.partition_dir(), base), reader.position().into());
+        let Some((header, batch)) = reader.next().map_err(|stop| stop.into_error(path))? else { return Ok(None) };
+        if !left.contains(&header.base_offset) || header.next_offset() > left.end {
+            let why = format!("the base offset {} of a batch is out of order", header.base_offset);
+            return Err(Error::Corrupt { path: path(), position, why });
+        }
+        left.start = header.next_offset();
+        Ok(Some((header, batch)))
     }
 
     /// Cleans the first of `sources` into one segment: as many as fit `segment.bytes` and an index.
@@ -298,8 +309,8 @@ impl<D: Disk> CleanJob<D> {
             }
             count += 1;
             let file = self.open(source.base)?;
-            let mut reader = BatchReader::new(&file, source.bytes);
-            while let Some((header, batch)) = self.next(&mut reader, source.base)? {
+            let (mut reader, mut left) = (BatchReader::new(&file, source.bytes), source.base..end);
+            while let Some((header, batch)) = self.next(&mut reader, source.base, &mut left)? {
                 // The group's last batch is retained to preserve its last offset.
                 last_batch = self.clean_batch(&header, batch, map, transactions, &mut output)?;
             }

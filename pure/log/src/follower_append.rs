@@ -22,14 +22,17 @@ impl<D: Disk> Log<D> {
     }
 
     /// As `append_as_is`, for a response of the leader in `leader_epoch`, whose disk may have damaged the fields that no checksum
-    /// covers. A last batch after a gap is left for the next fetch: only a later batch or the leader can confirm its offset.
+    /// covers. A last batch after a gap or with a new epoch is left for the next fetch: only a later batch or the leader
+    /// (`check_first_batch`) can confirm those fields.
     pub fn append_fetched(&mut self, now: Now, records: &[u8], leader_epoch: LeaderEpoch) -> Result<usize, Error> {
         let mut pieces = self.pieces(records)?;
         if let Some(Piece { header, .. }) = pieces.last().filter(|last| last.header.leader_epoch > leader_epoch) {
             let why = format!("its leader epoch {} is higher than the current one", header.leader_epoch);
             return Err(corrupt(&why, header.base_offset));
         }
-        if matches!(&pieces[..], [.., before, last] if last.header.base_offset > before.header.next_offset()) {
+        if let [.., Piece { header: before, .. }, Piece { header: last, .. }] = &pieces[..]
+            && (last.base_offset, last.leader_epoch) != (before.next_offset(), before.leader_epoch)
+        {
             pieces.pop();
         }
         self.append_pieces(now, &pieces, records)

@@ -363,6 +363,12 @@ impl Producers {
         Some(Completed { producer_id: header.producer_id, first_offset, last_offset, aborted: !marker.commit })
     }
 
+    pub(crate) fn forget_transaction(&mut self, id: ProducerId) {
+        if let Some(start) = self.producers.get_mut(&id).and_then(|producer| producer.transaction_start.take()) {
+            self.open.remove(&start);
+        }
+    }
+
     /// The first offset that is undecided, or decided by a marker at or above the high watermark.
     pub(crate) fn first_unstable(&self) -> Option<Offset> {
         let open = self.open.first_key_value().map(|(first, _)| *first);

@@ -5,7 +5,7 @@ use crate::segment::{PartitionDir, first_batch, log_path};
 use crate::{Disk, DiskFile, Error, Log};
 use record::{Header, Invalid};
 use std::ops::ControlFlow;
-use types::Offset;
+use types::{Instant, Offset};
 
 /// The parameters of a read.
 #[derive(Clone, Copy, Debug)]
@@ -133,36 +133,79 @@ impl<D: Disk> Log<D> {
         {
             return Ok(Some((at, position, end)));
         }
-        let Some((last, found)) = self.seek(offset)? else { return Ok(None) };
-        if found.header.base_offset > offset {
-            (at..=last).try_for_each(|at| self.check_order(at, offset))?;
-        }
-        Ok(Some((last, found.position, found.end())))
+        Ok(self.seek_in_order(offset)?.map(|(at, found)| (at, found.position, found.end())))
     }
 
-    /// Checks that the batches of a segment around `offset` ascend. A damaged base offset looks like a gap that compaction left.
-    fn check_order(&mut self, at: usize, offset: Offset) -> Result<(), Error> {
-        if self.segments[at].bytes == 0 {
+    /// Verifies the base offset and the leader epoch of the batch at `offset`, for a reader that copies the log. That reader can
+    /// check each later batch against its neighbors, but not the first.
+    pub fn check_first_batch(&mut self, now: Instant, offset: Offset) -> Result<(), Error> {
+        if self.tail.is_recent(now, offset) { Ok(()) } else { self.check_stored_batch(offset) }
+    }
+
+    /// As `check_first_batch`, even if the batch has just been written.
+    pub fn check_stored_batch(&mut self, offset: Offset) -> Result<(), Error> {
+        if !(self.local_start_offset()..self.end).contains(&offset) {
             return Ok(());
+        }
+        let Some((at, found)) = self.seek_in_order(offset)? else { return Ok(()) };
+        let Header { base_offset, leader_epoch, .. } = found.header;
+        if self.epochs.at(base_offset).is_none_or(|expected| expected == leader_epoch) {
+            return Ok(());
+        }
+        let is_neighbor = |it: &Found| it.end() == found.position || it.position == found.end();
+        if self.batches_around(at, offset)?.iter().any(|it| is_neighbor(it) && it.header.leader_epoch == leader_epoch) {
+            return Ok(());
+        }
+        let why = format!("the batch at offset {base_offset} has the unexpected leader epoch {leader_epoch}");
+        Err(self.corrupt(at, &found, why))
+    }
+
+    /// As `seek`. A damaged base offset looks like a gap that compaction left, so the batches around a gap must ascend.
+    pub(crate) fn seek_in_order(&mut self, offset: Offset) -> Result<Option<(usize, Found)>, Error> {
+        let Some((last, found)) = self.seek(offset)? else { return Ok(None) };
+        if found.header.base_offset > offset {
+            (self.segment_of(offset)..=last).try_for_each(|at| self.check_order(at, offset))?;
+        }
+        Ok(Some((last, found)))
+    }
+
+    fn check_order(&mut self, at: usize, offset: Offset) -> Result<(), Error> {
+        let limit = self.segments.get(at + 1).map_or(self.end, |next| next.base);
+        let mut after = self.segments[at].base;
+        for found in self.batches_around(at, offset)? {
+            if found.header.base_offset < after || found.header.next_offset() > limit {
+                let why = format!("the base offset {} of a batch is out of order", found.header.base_offset);
+                return Err(self.corrupt(at, &found, why));
+            }
+            after = found.header.next_offset();
+        }
+        Ok(())
+    }
+
+    /// The batches of a segment from an index entry before `offset`, up to the successor of the first that ends after it.
+    fn batches_around(&mut self, at: usize, offset: Offset) -> Result<Vec<Found>, Error> {
+        if self.segments[at].bytes == 0 {
+            return Ok(Vec::new());
         }
         let file = self.file(at)?;
         let (segment, dir) = (&self.segments[at], Self::partition_dir(&self.disk, &self.identity));
-        let limit = self.segments.get(at + 1).map_or(self.end, |next| next.base);
         let floor = segment.floor_offset(dir, |entry| segment.base.plus(entry.relative.into()) <= offset)?;
         let earlier = segment.floor_offset(dir, |entry| floor.is_some_and(|floor| entry.position < floor.position))?;
         let mut scan = Scan::new(&file, earlier.map_or(0, |entry| entry.position), segment.bytes);
-        let mut after = segment.base;
+        let (mut batches, mut after) = (Vec::new(), segment.base);
         while let Some(found) = scan.next().map_err(|stop| stop.into_error(|| log_path(dir, segment.base)))? {
-            if found.header.base_offset < after || found.header.next_offset() > limit {
-                let why = format!("the base offset {} of a batch is out of order", found.header.base_offset);
-                return Err(Error::Corrupt { path: log_path(dir, segment.base), position: found.position.into(), why });
-            }
+            batches.push(found);
             if after > offset.max(segment.base) {
                 break;
             }
             after = found.header.next_offset();
         }
-        Ok(())
+        Ok(batches)
+    }
+
+    fn corrupt(&self, at: usize, found: &Found, why: String) -> Error {
+        let path = log_path(Self::partition_dir(&self.disk, &self.identity), self.segments[at].base);
+        Error::Corrupt { path, position: found.position.into(), why }
     }
 
     /// The first offset at or after `offset` that a batch covers, or the log end offset if there is none. Remote

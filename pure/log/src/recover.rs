@@ -14,8 +14,9 @@ use crate::txn_index::{self, Aborted};
 use crate::{
     Config, Disk, Error, ErrorKind, Evidence, Identity, Log, Open, Span, Summary, checkpoint, names, producer_snapshot,
 };
+use std::ops::Range;
 use std::sync::Arc;
-use types::{Now, Offset};
+use types::{Now, Offset, ProducerId};
 
 /// How the previous run ended, which determines how much data recovery can trust.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -382,6 +383,7 @@ impl<D: Disk> Log<D> {
 
     /// Replays the batches from `from` on into the producer state and the transaction indexes.
     pub(crate) fn replay(&mut self, from: Offset, report: &mut Report) -> Result<(), Error> {
+        self.forget_compacted_transactions(from)?;
         for at in self.segment_of(from)..self.segments.len() {
             let dir = PartitionDir { disk: &self.disk, path: &self.identity.folder };
             let segment = &mut self.segments[at];
@@ -423,6 +425,37 @@ impl<D: Disk> Log<D> {
             }
         }
         Ok(())
+    }
+
+    /// A transaction that is open in the snapshot at `from` may have been compacted away since, together with its marker.
+    fn forget_compacted_transactions(&mut self, from: Offset) -> Result<(), Error> {
+        let local = self.segments[0].base..from;
+        let open = self.producers.iter().filter_map(|(id, producer)| Some((id, producer.transaction_start?)));
+        for (id, start) in Vec::from_iter(open.filter(|(_, start)| local.contains(start))) {
+            if !self.has_batch_of(id, start..from)? {
+                self.producers.forget_transaction(id);
+            }
+        }
+        Ok(())
+    }
+
+    /// `offsets` begins where the producer has written a batch.
+    fn has_batch_of(&mut self, producer: ProducerId, offsets: Range<Offset>) -> Result<bool, Error> {
+        let Some((first, found)) = self.seek_in_order(offsets.start)? else { return Ok(false) };
+        if found.header.base_offset <= offsets.start {
+            return Ok(true);
+        }
+        let dir = PartitionDir { disk: &self.disk, path: &self.identity.folder };
+        for (at, segment) in self.segments.iter().enumerate().skip(first).filter(|(_, it)| it.bytes > 0) {
+            let file = dir.disk.open(&names::path(dir.path, segment.base, names::LOG), Open::Read)?;
+            let mut scan = Scan::new(&file, if at == first { found.position } else { 0 }, segment.bytes);
+            while let Some(found) = scan.next().map_err(|stop| stop.into_error(|| log_path(dir, segment.base)))? {
+                if found.header.base_offset >= offsets.end || found.header.producer_id == producer {
+                    return Ok(found.header.base_offset < offsets.end);
+                }
+            }
+        }
+        Ok(false)
     }
 }
 

@@ -158,7 +158,8 @@ impl<D: Disk> Replica<D> {
         let range =
             Range { from: request.offset, upper, max_bytes: request.max_bytes, min_one_batch: request.min_one_batch };
         log.touch(now.at);
-        let read = log.read(&range).and_then(|piece| match piece {
+        let checked = if request.fetcher.is_some() { log.check_first_batch(now.at, request.offset) } else { Ok(()) };
+        let read = checked.and_then(|()| log.read(&range)).and_then(|piece| match piece {
             Some(piece) if request.isolation == Isolation::Committed => {
                 slice.aborted = log.aborted_in(request.offset, &piece)?;
                 Ok(Some(piece))
@@ -232,7 +233,8 @@ impl<D: Disk> Replica<D> {
     pub fn read_own(&mut self, from: Offset, max_bytes: u32) -> Result<Option<FileRange<D::File>>, Failure> {
         let log = self.online()?;
         let range = Range { from, upper: log.end_offset(), max_bytes, min_one_batch: true };
-        log.read(&range).map_err(|error| self.failure(error))
+        let read = log.check_stored_batch(from).and_then(|()| log.read(&range));
+        read.map_err(|error| self.failure(error))
     }
 
     /// Checks that this replica may serve the reader.

@@ -312,7 +312,7 @@ impl Replicas {
         read: Result<Bytes, DiskError>,
     ) {
         let Some((replica, Move { log: Some(log), .. })) = self.end_job(partition, id) else { return };
-        match read.map(|bytes| log.append_as_is(context.now, &bytes)) {
+        match read.map(|bytes| log.append_fetched(context.now, &bytes, types::LeaderEpoch(i32::MAX))) {
             Ok(Ok(appended)) => {
                 self.throttles.moves.add(context.now.at, appended as u64);
                 self.step_move(context, partition);

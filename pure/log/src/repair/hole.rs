@@ -32,6 +32,8 @@ pub(super) struct Hole {
     pub offsets: Range<Offset>,
     /// The next intact batch, if there is one.
     pub anchor: Option<Anchor>,
+    /// By how much the file has shrunk, if the log's summary shows it.
+    pub lost_bytes: usize,
 }
 
 /// Verified records for the beginning of a hole.
@@ -39,21 +41,32 @@ pub(super) struct Hole {
 pub struct Patch {
     /// The first offset of that hole.
     pub(super) from: Offset,
+    /// The offsets before this one are given up.
+    pub(super) first: Offset,
     pub(super) records: Bytes,
     /// The offset from which the hole remains.
     pub(super) to: Offset,
+}
+
+impl Patch {
+    #[must_use]
+    pub fn first_offset(&self) -> Offset {
+        self.first
+    }
 }
 
 impl Hole {
     /// Replicas compact independently. Another's version of a range could bring back a key whose tombstone this log has
     /// removed, or lack a tombstone that this log needs. So it must have the size of the damaged bytes, or neither it nor
     /// anything behind it may be compacted.
-    pub fn accept(&self, salvaged: &Salvaged, survey: &Survey) -> Option<Patch> {
+    ///
+    /// `first` is the hole's first offset, unless the records before it are given up.
+    pub fn accept(&self, salvaged: &Salvaged, first: Offset, survey: &Survey) -> Option<Patch> {
         let (anchor, &Survey { start, compacted_to, .. }) = (self.anchor?, survey);
         let is_stored = |it: Anchor| survey.stored_epochs.at(it.offset) == Some(it.epoch);
         let is_anchored = salvaged.anchor == Some(anchor);
         let may_differ = salvaged.anchor.is_none() || compacted_to > Offset::ZERO;
-        let (mut after, mut is_complete) = (self.offsets.start, true);
+        let (mut after, mut is_complete) = (first, true);
         for batch in Batches::new(&salvaged.records) {
             let (header, batch) = batch.ok()?;
             // Without the anchor, a batch belongs to this history only if this log had that offset from the same leader.
@@ -68,13 +81,13 @@ impl Hole {
             after = header.next_offset();
         }
         let (bytes, is_last) = (salvaged.records.len(), after == self.offsets.end);
-        let has_room = self.is_at_end || bytes < self.bytes.len() && !is_last;
-        let to = match bytes == self.bytes.len() && (is_last || !self.is_at_end) {
+        let has_room = self.is_at_end || bytes < self.bytes.len() && (!is_last || first > self.offsets.start);
+        let to = match bytes == self.bytes.len() + self.lost_bytes && (is_last || !self.is_at_end) {
             true => self.offsets.end,
             false if is_complete && has_room && compacted_to <= self.offsets.start => after,
             false => return None,
         };
-        (bytes > 0).then(|| Patch { from: self.offsets.start, records: salvaged.records.clone(), to })
+        (bytes > 0).then(|| Patch { from: self.offsets.start, first, records: salvaged.records.clone(), to })
     }
 }
 

@@ -40,7 +40,7 @@ pub(super) fn patch<D: Disk>(
     let hole = &mut survey.holes[at.expect("a patch belongs to a hole of this survey")];
     let mut rewriter = Rewriter::new(recovery, Span::From(patch.from), Reason::Repair, notes)?;
     rewriter.fill(hole, patch)?;
-    rewriter.notes.push(format!("replaced offsets {} to {} with an intact copy", patch.from, patch.to.plus(-1)));
+    rewriter.notes.push(format!("replaced offsets {} to {} with an intact copy", patch.first, patch.to.plus(-1)));
     rewriter.log.limit_quarantine();
     survey.holes.retain(|hole| !hole.offsets.is_empty() || !hole.bytes.is_empty());
     Ok(survey)
@@ -113,7 +113,7 @@ impl<'a, D: Disk> Rewriter<'a, D> {
         }
         file.sync()?;
         disk.sync_folder(&self.recovery.identity.folder)?;
-        (hole.bytes.start, hole.offsets.start) = (end, patch.to);
+        (hole.bytes.start, hole.offsets.start, hole.lost_bytes) = (end, patch.to, 0);
         Ok(())
     }
 
@@ -151,6 +151,7 @@ impl<'a, D: Disk> Rewriter<'a, D> {
             is_at_end: true,
             offsets: survey.end..survey.end,
             anchor: None,
+            lost_bytes: 0,
         });
         self.remove_segments(|base| tail.as_ref().is_some_and(|tail| base > tail.segment))?;
         for base in segments.iter().copied().filter(|base| tail.as_ref().is_none_or(|tail| *base <= tail.segment)) {
@@ -158,19 +159,25 @@ impl<'a, D: Disk> Rewriter<'a, D> {
             if Some(base) < first {
                 self.log.remove_segment(base, &self.permit)?;
             } else if !holes.is_empty() || !survey.has_findings() {
+                // A hole among the deleted records may have held a marker. Whatever precedes it would open that transaction for good.
+                let deleted = holes.partition_point(|hole| hole.anchor.is_some() && hole.offsets.end <= survey.start);
+                let from = holes[..deleted].last().map_or(0, |hole| hole.bytes.start);
+                if deleted > 0 {
+                    self.recovery.disk.remove(&self.path(base, names::SNAPSHOT))?;
+                }
                 self.remove_indexes(base)?;
-                self.excise(base, &holes)?;
+                self.excise(base, from, &holes[deleted.saturating_sub(1)..])?;
             }
         }
         leftovers::remove_remains(self.recovery.partition_dir(), &self.contents, self.notes)
     }
 
-    /// Takes the bytes of the holes out of a segment.
-    fn excise(&mut self, base: Offset, holes: &[&Hole]) -> Result<(), Error> {
+    /// Takes the bytes before `from` and those of the holes out of a segment.
+    fn excise(&mut self, base: Offset, mut from: u32, holes: &[&Hole]) -> Result<(), Error> {
         let (disk, path) = (&self.recovery.disk, self.path(base, names::LOG));
         let file = disk.open(&path, Open::Write)?;
         let length = u32::try_from(file.length()?).unwrap_or(u32::MAX);
-        let (mut kept, mut from) = (Vec::new(), 0);
+        let mut kept = Vec::new();
         for hole in holes {
             let end = hole.bytes.end.min(length);
             self.log.quarantine_tail(&file, hole.bytes.start..end, hole.offsets.start, &self.permit)?;
@@ -179,7 +186,7 @@ impl<'a, D: Disk> Rewriter<'a, D> {
         }
         kept.extend((from < length).then_some(from..length));
         if kept.len() <= 1 {
-            file.truncate(kept.first().map_or(0, |bytes| bytes.end).into())?;
+            file.truncate(kept.first().filter(|bytes| bytes.start == 0).map_or(0, |bytes| bytes.end).into())?;
             return Ok(file.sync()?);
         }
         let temporary = format!("{path}.tmp");

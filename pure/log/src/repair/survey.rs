@@ -66,6 +66,15 @@ impl Survey {
         let has_shrunk = evidence.summary.is_some_and(|summary| summary.is_interrupted && survey.end < summary.end);
         survey.has_findings = !survey.holes.is_empty() || has_shrunk;
         survey.holes.truncate(unanchored);
+        if let Some(summary) = evidence.summary {
+            let sealed = audit::sealed_layout(recovery.partition_dir(), &summary, &contents)?;
+            survey.holes.iter_mut().filter(|hole| hole.is_at_end).for_each(|hole| {
+                // A missing segment without indexes shows as a hole at the end of the previous one.
+                let bases = [hole.segment, hole.offsets.start];
+                let growth = bases.into_iter().find_map(|base| sealed.growth_of(base, summary.sealed));
+                hole.lost_bytes = growth.and_then(|growth| growth.checked_neg()?.try_into().ok()).unwrap_or(0);
+            });
+        }
         Ok(survey)
     }
 
@@ -136,13 +145,20 @@ impl Survey {
     /// Verifies another replica's response to `hole_after`.
     #[must_use]
     pub fn accept(&self, wanted: &Wanted, salvaged: &Salvaged) -> Option<Patch> {
-        self.holes.iter().find(|hole| hole.offsets == wanted.offsets)?.accept(salvaged, self)
+        self.holes.iter().find(|hole| hole.offsets == wanted.offsets)?.accept(salvaged, wanted.offsets.start, self)
     }
 
-    /// The request that shows whether the leader can continue this log. `None` if compaction rules that out.
+    /// As `accept`, for a response that lacks the beginning of the hole. Its patch gives that up.
+    #[must_use]
+    pub fn accept_remainder(&self, wanted: &Wanted, salvaged: &Salvaged) -> Option<Patch> {
+        let first = Header::parse(&salvaged.records).ok()?.base_offset.max(wanted.offsets.start);
+        self.holes.iter().find(|hole| hole.offsets == wanted.offsets)?.accept(salvaged, first, self)
+    }
+
+    /// The request that shows whether the leader can continue this log.
     #[must_use]
     pub fn last_batch(&self) -> Option<Wanted> {
-        let last = self.last.filter(|_| self.compacted_to == Offset::ZERO)?;
+        let last = self.last?;
         Some(Wanted { offsets: last.offset..last.offset, anchor: last.offset })
     }
 
@@ -304,7 +320,7 @@ impl<D: Disk> Surveyor<'_, D> {
             let path = log_path(self.recovery.partition_dir(), segment);
             self.notes.push(format!("{path} is damaged at position {}, offset {}: {why}", bytes.start, offsets.start));
         }
-        self.survey.holes.push(Hole { segment, bytes, is_at_end: true, offsets, anchor: None });
+        self.survey.holes.push(Hole { segment, bytes, is_at_end: true, offsets, anchor: None, lost_bytes: 0 });
     }
 
     /// `after` is the end of the previous intact batch of the segment, or its base offset.

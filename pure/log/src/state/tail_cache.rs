@@ -1,9 +1,11 @@
 //! The positions of the active segment's newest batches, so that a fetch at the tail needs no disk read.
 
 use std::collections::VecDeque;
-use types::Offset;
+use types::{Instant, Offset};
 
 const BATCHES_MAX: usize = 256;
+/// A batch counts as just written for up to twice this long.
+const RECENT_MS: u64 = 100;
 
 #[derive(Clone, Copy, Debug)]
 struct Batch {
@@ -14,6 +16,8 @@ struct Batch {
 #[derive(Debug, Default)]
 pub(crate) struct TailCache {
     batches: VecDeque<Batch>,
+    /// The batches from this offset on were written since then.
+    recent: Option<(Offset, Instant)>,
 }
 
 impl TailCache {
@@ -23,6 +27,19 @@ impl TailCache {
             self.batches.pop_front();
         }
         self.batches.push_back(Batch { last, position });
+    }
+
+    #[inline]
+    pub(crate) fn note_write(&mut self, now: Instant, offset: Offset) {
+        if self.recent.is_none_or(|(_, since)| now.ms_since(since) >= RECENT_MS) {
+            self.recent = Some((offset, now));
+        }
+    }
+
+    /// Whether the batch at `offset` has just been written, so that it is read from memory and not from the disk.
+    #[inline]
+    pub(crate) fn is_recent(&self, now: Instant, offset: Offset) -> bool {
+        self.recent.is_some_and(|(first, since)| first <= offset && now.ms_since(since) < 2 * RECENT_MS)
     }
 
     pub(crate) fn clear(&mut self) {

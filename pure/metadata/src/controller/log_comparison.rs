@@ -97,6 +97,12 @@ impl<'a> Comparison<'a> {
             None if let Some(node) = self.unmounted() => Verdict::Wait(format!(
                 "broker {node} had its replica in a log directory that is now empty and may not be mounted"
             )),
+            None if let Some(it) = self.reported.iter().find(|it| self.claim(it) > Some(end)) => {
+                Verdict::Wait(format!(
+                    "broker {} has quarantined committed records that no log has, and was being copied again",
+                    it.node
+                ))
+            }
             None => Verdict::Elect { node: best.node, was_complete: false },
         }
     }

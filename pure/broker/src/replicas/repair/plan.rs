@@ -69,6 +69,8 @@ struct Round {
     has_patched: bool,
     sent: Option<Request>,
     patch: Option<Patch>,
+    /// The earliest records that any source has within the current hole.
+    remainder: Option<Patch>,
     leader: Leader,
 }
 
@@ -100,6 +102,7 @@ enum Request {
     Committed(NodeId, Wanted),
     Uploaded(Wanted),
     Scrub(NodeId),
+    ScrubIncomplete,
 }
 
 /// What this round has learned about the leader's log.
@@ -112,6 +115,8 @@ enum Leader {
     /// It has the records that this replica knows to be committed.
     Complete,
     Incomplete,
+    /// It is incomplete, and was asked to scrub those records.
+    Lacking,
     Intact,
     Unavailable,
 }
@@ -146,7 +151,7 @@ impl Plan {
             return Next::Run(Action::Patch(survey.clone(), patch));
         }
         if state.directory(me) == Some(GIVEN_UP) {
-            return finish(survey, Ending::GivenUp);
+            return self.round.fill_holes(survey, situation).unwrap_or_else(|| finish(survey, Ending::GivenUp));
         }
         if self.attempts >= ATTEMPTS_MAX {
             return Next::Wait("repairs have not helped, so it needs a restart");
@@ -208,7 +213,13 @@ impl Plan {
                 self.round.sent = Some(Request::Uploaded(wanted.clone()));
                 return Next::Download(wanted);
             }
-            (Leader::Incomplete, _) => return Next::Wait("its leader lacks committed records that it has"),
+            // Or its copy of them is damaged, and it does not know yet.
+            (Leader::Incomplete, _) => {
+                let from = committed.map_or(Offset::ZERO, |wanted| wanted.offsets.start);
+                let scrub = ScrubRequest { max_age_ms: now.ms_since(self.since), from };
+                (Request::ScrubIncomplete, PeerRequestKind::Scrub(scrub))
+            }
+            (Leader::Lacking, _) => return Next::Wait("its leader lacks committed records that it has"),
             (Leader::Unavailable, _) => return Next::Wait("it waits for the leader"),
             (Leader::Intact, _) => return finish(survey, Ending::Rebuilt),
             _ if !survey.has_records() && !survey.is_foreign() => return finish(survey, Ending::Rebuilt),
@@ -241,6 +252,8 @@ impl Plan {
                 round.has_patched = true;
                 return salvaged.records.len();
             }
+            let remainders = round.remainder.take().into_iter().chain(survey.accept_remainder(wanted, salvaged));
+            round.remainder = remainders.min_by_key(Patch::first_offset);
         }
         match (sent, response) {
             (Some(Request::Uploaded(wanted)), PeerResponse::Read(salvaged)) if survey.is_covered(&wanted, salvaged) => {
@@ -263,6 +276,7 @@ impl Plan {
             {
                 round.leader = Leader::Intact;
             }
+            (Some(Request::ScrubIncomplete), _) => round.leader = Leader::Lacking,
             _ => round.leader = Leader::Unavailable,
         }
         0
@@ -277,7 +291,7 @@ impl Plan {
 impl Round {
     fn next_hole(&mut self) {
         self.asked.clear();
-        self.has_asked_bucket = false;
+        (self.has_asked_bucket, self.remainder) = (false, None);
     }
 
     /// A running replica that was not asked yet, the leader first.
@@ -319,6 +333,10 @@ impl Round {
             if has_bucket && !self.has_asked_bucket {
                 self.sent = Some(Request::Download(wanted.clone()));
                 return Some(Next::Download(wanted));
+            }
+            if let Some(patch) = self.remainder.take().filter(|_| state.directory(me) == Some(GIVEN_UP)) {
+                self.next_hole();
+                return Some(Next::Run(Action::Patch(survey.clone(), patch)));
             }
             let is_unsynced = state.leader.is_none() && unsynced_from.is_some_and(|from| from <= survey.start_offset());
             let start_of = |node: NodeId| {

@@ -1,14 +1,18 @@
 //! What was read from a damaged batch does not outlive its repair.
 
-use crate::directories::partitions;
-use crate::remote_storage::fixture::SMALL_SEGMENTS;
+use crate::brokers::Brokers;
+use crate::directories::{partitions, produce_record};
+use crate::remote_storage::fixture::{EARLIEST, SMALL_SEGMENTS};
 use crate::share_partitions::queue::{Queue, cluster, create_topic, message};
 use log::Disk;
+use record::{Batches, Header};
+
+const SCRUBBING: &[(&str, &str)] =
+    &[("transaction.partition.verification.enable", "false"), ("vltava.log.scrub.interval.ms", "5000")];
 
 #[test]
 fn a_transaction_index_that_was_built_from_a_damaged_batch_is_built_again() {
-    let mut brokers =
-        cluster(3, &[("transaction.partition.verification.enable", "false"), ("vltava.log.scrub.interval.ms", "5000")]);
+    let mut brokers = cluster(3, SCRUBBING);
     create_topic(&mut brokers, "t", &[&[1, 2]], &[SMALL_SEGMENTS]);
     let mut queue = Queue::open(&mut brokers, 0);
     queue.produce_in_transaction(6, 0);
@@ -22,6 +26,58 @@ fn a_transaction_index_that_was_built_from_a_damaged_batch_is_built_again() {
     brokers.restart(2, &[0]);
     brokers.offload(0);
     assert_eq!(disk.read_small(&path("txnindex"), 100).unwrap(), intact);
+}
+
+/// Flips a bit in a batch on broker 1, and returns the last stable offset once that leads again.
+fn stable_offset_after_repair(brokers: &mut Brokers, is_damaged: impl Fn(&Header) -> bool) -> i64 {
+    let disk = brokers.disks[0][0].clone();
+    let segments = disk.files().into_iter().filter(|(path, _)| path.starts_with("t-0/") && path.ends_with(".log"));
+    let mut ends = segments.filter_map(|(path, bytes)| {
+        let mut batches = Batches::new(&bytes);
+        batches.by_ref().flatten().find(|(header, _)| is_damaged(header))?;
+        Some((path, batches.position()))
+    });
+    let (path, end) = ends.next().expect("the log has such a batch");
+    disk.rot(&path, end as u64 - 1, 1);
+    assert_eq!(brokers.offload(0).observe(1).iter().map(|shard| shard.repairs.repairs).sum::<u64>(), 1);
+    brokers.stop(2);
+    let start = brokers.offload(0).offset(EARLIEST);
+    brokers.fetch_at(start).last_stable_offset
+}
+
+#[test]
+fn a_repair_does_not_reopen_a_transaction_that_was_compacted_away() {
+    let expiry = [("producer.id.expiration.ms", "4000"), ("producer.id.expiration.check.interval.ms", "1000")];
+    let mut brokers = cluster(3, &[SCRUBBING, &expiry].concat());
+    let compacted = [SMALL_SEGMENTS, ("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0.01")];
+    create_topic(&mut brokers, "t", &[&[1, 2]], &[&compacted[..], &[("delete.retention.ms", "500")]].concat());
+    let mut queue = Queue::open(&mut brokers, 0);
+    let fill = |queue: &mut Queue, keys: std::ops::Range<i32>| {
+        for key in keys.map(|key| key.to_string()) {
+            assert!(produce_record(queue, 1, "t", 0, (Some(&key), Some(&"v".repeat(600)))).is_ok());
+        }
+    };
+    fill(&mut queue, 0..1);
+    queue.produce_in_transaction(6, 0);
+    fill(&mut queue, 1..3);
+    queue.end_transaction(6, false);
+    for round in 1..5 {
+        fill(&mut queue, 3 * round..3 * round + 3);
+        queue.offload(0);
+    }
+    assert_eq!(stable_offset_after_repair(&mut brokers, |header| header.base_offset.0 == 3), 18);
+}
+
+#[test]
+fn a_damaged_marker_among_deleted_records_does_not_reopen_its_transaction() {
+    let mut brokers = cluster(3, SCRUBBING);
+    create_topic(&mut brokers, "t", &[&[1, 2]], &[]);
+    let mut queue = Queue::open(&mut brokers, 0);
+    queue.produce_in_transaction(6, 0);
+    queue.end_transaction(6, true);
+    queue.write(5);
+    queue.delete_records(4);
+    assert_eq!(stable_offset_after_repair(&mut brokers, |header| header.attributes.is_control()), 8);
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 mod bucket;
 mod cluster;
+mod compacted;
 mod derived_state;
 mod elections;
 mod foreign_files;

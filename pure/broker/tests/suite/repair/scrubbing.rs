@@ -72,7 +72,7 @@ fn a_scrub_of_a_growing_log_ends() {
 
 #[test]
 fn a_new_follower_makes_its_leader_find_the_damage() {
-    for (offset, within) in [(4, 500), (4, 6), (9, 6), (9, 7), (9, 13), (12, 7)] {
+    for (offset, within) in [(4, 500), (4, 6), (9, 6), (9, 7), (9, 13), (12, 7), (20, 7), (24, 7)] {
         let mut cluster = Cluster::start(true, &[]);
         let ([follower, _], leader) = (cluster.followers(), cluster.leader());
         cluster.stop(follower);
@@ -80,6 +80,23 @@ fn a_new_follower_makes_its_leader_find_the_damage() {
         cluster.flip(leader, offset, within);
         cluster.start_all(&[follower]);
         cluster.assert_whole();
+    }
+}
+
+#[test]
+fn a_follower_does_not_copy_a_wrong_offset_or_epoch_of_the_newest_batch() {
+    // The base offset rises from 25 to 29, and the leader epoch from 0 to 1.
+    for (within, bit) in [(7, 4), (15, 1)] {
+        let mut cluster = Cluster::start(true, &[]);
+        let ([follower, _], leader) = (cluster.followers(), cluster.leader());
+        cluster.stop(follower);
+        cluster.write(1);
+        let (path, position) = cluster.locate(leader, 25);
+        cluster.disk(leader).rot(&path, position + within, bit);
+        cluster.sleep_ms(1000);
+        cluster.start_all(&[follower]);
+        cluster.assert_whole();
+        assert!(!cluster.lines.iter().any(|line| line.contains("truncated to")), "{:#?}", cluster.lines);
     }
 }
 
@@ -131,6 +148,23 @@ fn without_an_intact_copy_an_unclean_election_gives_up_exactly_the_damaged_batch
 }
 
 #[test]
+fn an_unclean_election_keeps_what_another_replica_has_within_the_winners_damage() {
+    let mut cluster = Cluster::start(true, &[]);
+    cluster.stop_all(NODES);
+    cluster.remove_segment(1, 10);
+    for node in [2, 3] {
+        cluster.flip(node, 10, 500);
+        cluster.disk(node).remove("t-0/00000000000000000020.log").expect("the disk works");
+    }
+    cluster.start_all(&NODES);
+    assert_eq!((cluster.leader(), cluster.plan(1).0), (-1, 1));
+    cluster.elect_unclean(1);
+    let offsets = Vec::from_iter(record::Batches::new(&cluster.log(1)).flatten().map(|(it, _)| it.base_offset.0));
+    assert_eq!(offsets, Vec::from_iter((0..25).filter(|offset| *offset != 10)));
+    assert!(NODES.into_iter().all(|node| cluster.log(node) == cluster.log(1)), "{:#?}", cluster.lines);
+}
+
+#[test]
 fn an_only_replica_stops_until_its_damaged_batch_is_given_up() {
     let mut brokers = Brokers::start(1, 1, 1, &[("vltava.log.scrub.interval.ms", "1000")]);
     create(&mut brokers, "t", 1, 1);
@@ -162,7 +196,7 @@ fn an_only_replica_stops_until_its_damaged_batch_is_given_up() {
 }
 
 #[test]
-fn a_compacted_replica_that_lost_a_segment_is_copied_again() {
+fn a_compacted_replica_that_lost_a_segment_gets_its_keys_back() {
     let mut cluster =
         Cluster::empty(true, &[("log.cleanup.policy", "compact"), ("log.cleaner.min.cleanable.ratio", "0.01")]);
     let leader = cluster.leader();
@@ -176,11 +210,7 @@ fn a_compacted_replica_that_lost_a_segment_is_copied_again() {
     cluster.stop(victim);
     cluster.remove_segment(victim, 10);
     cluster.start_all(&[victim]);
-    assert!(
-        cluster.lines.iter().any(|line| line.contains("t-0 is being copied from its leader")),
-        "{:#?}",
-        cluster.lines
-    );
+    assert_eq!(cluster.repairs(victim).repairs, 1, "{:#?}", cluster.lines);
     let offsets =
         |log: Vec<u8>| -> Vec<i64> { record::Batches::new(&log).flatten().map(|(it, _)| it.base_offset.0).collect() };
     let kept = offsets(cluster.log(victim));

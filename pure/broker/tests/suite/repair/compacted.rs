@@ -1,0 +1,120 @@
+//! Compaction neither trusts damage nor prevents its repair.
+
+use super::cluster::{Cluster, NODES, VALUE_BYTES};
+use crate::directories::produce_record;
+use crate::share_partitions::queue::alter_configs;
+use log::{Disk, DiskFile, Open};
+use metadata::config::ResourceKind::Topic;
+use types::ErrorCode;
+
+/// Of every ten offsets, the last two have the same key. The segments are not compacted yet.
+fn start() -> Cluster {
+    let mut cluster = Cluster::empty(true, &[("log.cleaner.min.cleanable.ratio", "0.01")]);
+    let (leader, value) = (cluster.leader(), "v".repeat(VALUE_BYTES));
+    for number in 0..45 {
+        let key = if number % 10 < 8 { number.to_string() } else { "again".to_owned() };
+        assert_eq!(produce_record(&mut cluster, leader, "t", 0, (Some(&key), Some(&value))), ErrorCode::NONE);
+    }
+    cluster
+}
+
+fn compact(mut cluster: Cluster) -> Cluster {
+    alter_configs(&mut cluster, 1, (Topic, "t"), &[("cleanup.policy", "compact")]).expect("it is valid");
+    cluster.sleep_ms(70_000);
+    cluster
+}
+
+#[track_caller]
+fn assert_every_key(cluster: &mut Cluster, nodes: &[i32]) {
+    for node in nodes {
+        let kept = Vec::from_iter(record::Batches::new(&cluster.log(*node)).flatten().map(|(it, _)| it.base_offset.0));
+        let mut latest = (0..45).filter(|offset| offset % 10 < 8 || *offset == 39);
+        assert!(latest.all(|offset| kept.contains(&offset)), "{node}: {kept:?}\n{}", cluster.lines.join("\n"));
+        assert_eq!(cluster.health_issues(*node), []);
+    }
+}
+
+fn was_copied(cluster: &Cluster) -> bool {
+    cluster.lines.iter().any(|line| line.contains("t-0 is being copied from its leader"))
+}
+
+#[test]
+fn a_wrong_base_offset_does_not_make_a_record_look_superseded() {
+    let mut cluster = start();
+    let leader = cluster.leader();
+    // 39 becomes 35, below the previous record of its key.
+    cluster.flip(leader, 39, 7);
+    let mut cluster = compact(cluster);
+    assert_eq!(cluster.repairs(leader).findings, 1);
+    assert_every_key(&mut cluster, &NODES);
+}
+
+#[test]
+fn a_damaged_last_batch_is_fetched_alone() {
+    let mut cluster = compact(start());
+    for node in cluster.followers() {
+        cluster.flip(node, 44, 500);
+        cluster.scrub(node);
+    }
+    cluster.sleep_ms(10_000);
+    assert_every_key(&mut cluster, &NODES);
+    assert!(!was_copied(&cluster));
+}
+
+#[test]
+fn equally_compacted_replicas_restore_each_others_segments() {
+    let mut cluster = compact(start());
+    cluster.stop_all(NODES);
+    cluster.remove_segment(1, 10);
+    cluster.disk(2).remove("t-0/00000000000000000020.log").expect("the disk works");
+    let file = cluster.disk(3).open("t-0/00000000000000000030.log", Open::Write).expect("it exists");
+    file.length().and_then(|length| file.truncate(length - 1)).expect("the disk works");
+    cluster.start_all(&NODES);
+    assert_every_key(&mut cluster, &NODES);
+}
+
+/// Two segments are lost, so their sizes are unknown and the replica must be copied again.
+fn lose_segments(cluster: &mut Cluster, node: i32) {
+    cluster.stop(node);
+    [10, 30].into_iter().for_each(|base| cluster.remove_segment(node, base));
+}
+
+#[test]
+fn a_replica_that_lost_several_segments_is_copied_again() {
+    let mut cluster = compact(start());
+    let [follower, _] = cluster.followers();
+    lose_segments(&mut cluster, follower);
+    cluster.start_all(&[follower]);
+    assert_every_key(&mut cluster, &NODES);
+    assert!(was_copied(&cluster));
+}
+
+#[test]
+fn undetected_damage_on_the_leader_does_not_stall_a_copy() {
+    let mut cluster = compact(start());
+    let ([follower, _], leader) = (cluster.followers(), cluster.leader());
+    lose_segments(&mut cluster, follower);
+    cluster.flip(leader, 44, 500);
+    cluster.start_all(&[follower]);
+    assert_every_key(&mut cluster, &NODES);
+}
+
+#[test]
+fn an_unfinished_copy_does_not_win_an_election() {
+    let mut cluster = compact(start());
+    let (followers, leader) = (cluster.followers(), cluster.leader());
+    alter_configs(&mut cluster, 1, (Topic, "t"), &[("leader.replication.throttled.replicas", "*")])
+        .expect("it is valid");
+    let (broker, rate) = (leader.to_string(), [("leader.replication.throttled.rate", "1000")]);
+    alter_configs(&mut cluster, leader, (metadata::config::ResourceKind::Broker, &broker), &rate).expect("it is valid");
+    for node in followers {
+        lose_segments(&mut cluster, node);
+        cluster.start_all(&[node]);
+    }
+    cluster.kill(leader);
+    cluster.disk(leader).remove_folder("t-0").expect("the disk works");
+    cluster.start_all(&[leader]);
+    assert_eq!(cluster.leader(), -1, "{}", cluster.lines.join("\n"));
+    cluster.elect_unclean(1);
+    assert_ne!(cluster.leader(), -1);
+}
