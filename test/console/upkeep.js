@@ -39,14 +39,14 @@ export function upkeep(world) {
 
   it("does not take the lag for complete while a partition has no commit", async () => {
     const { admin, cluster } = world;
-    await cluster.run("group reset-offsets partial --to keys:1=0 --execute");
+    await cluster.run("group reset-offsets newcomers --to keys:1=0 --execute");
     const member = cluster.spawn(
-      "kafka-console-consumer --topic keys --group partial --consumer-property enable.auto.commit=false",
+      "kafka-console-consumer --topic keys --group newcomers --consumer-property enable.auto.commit=false",
     );
-    await admin.go("group?group=partial");
+    await admin.go("group?group=newcomers");
     await admin.sees("and up to 2 in partitions without a commit");
     await admin.go("groups");
-    await admin.row("Groups", "partial", "at least 1");
+    await admin.row("Groups", "newcomers", "at least 1");
     await stop(member);
   });
 

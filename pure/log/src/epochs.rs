@@ -78,6 +78,12 @@ impl Epochs {
         above.checked_sub(1).map(|at| self.entries[at].0)
     }
 
+    /// Whether the record at `offset` has another epoch than `epoch`. A batch for which that holds is damaged, unless it also
+    /// holds for a neighbor with the same epoch.
+    pub(crate) fn contradicts(&self, offset: Offset, epoch: LeaderEpoch) -> bool {
+        self.at(offset).is_some_and(|expected| expected != epoch)
+    }
+
     /// Removes the epochs that start at or after `end`. Returns whether there were any.
     pub(crate) fn truncate_end(&mut self, end: Offset) -> bool {
         let kept = self.entries.partition_point(|(_, start)| *start < end);

@@ -172,7 +172,7 @@ impl<F: DiskFile> Export<F> {
     }
 
     /// Checks the fields that no checksum covers, because the upload may become the only copy. `stray_epoch` is the offset of
-    /// a batch whose epoch is neither its predecessor's nor the checkpoint's, until its successor confirms that epoch.
+    /// a batch whose epoch is not the checkpoint's, until its successor differs from the checkpoint in the same way.
     fn check_unprotected(
         &self,
         position: u64,
@@ -184,12 +184,12 @@ impl<F: DiskFile> Export<F> {
         if last.is_some_and(|last| offset < last.next_offset()) || header.next_offset() > self.upper {
             return Err(self.corrupt(position, format!("the base offset {offset} of a batch is out of order")));
         }
-        let is_new = last.is_none_or(|last| last.leader_epoch != header.leader_epoch);
-        if let Some(stray) = stray_epoch.filter(|_| is_new) {
+        let is_unexpected = |it: &Header| self.epochs.contradicts(it.base_offset, it.leader_epoch);
+        let is_confirmed = last.is_some_and(|it| it.leader_epoch == header.leader_epoch && is_unexpected(it));
+        if let Some(stray) = stray_epoch.filter(|_| !is_confirmed || !is_unexpected(header)) {
             return Err(self.wrong_epoch(position, stray));
         }
-        let is_unexpected = self.epochs.at(offset).is_some_and(|expected| expected != header.leader_epoch);
-        *stray_epoch = (is_new && is_unexpected).then_some(offset);
+        *stray_epoch = (is_unexpected(header) && !is_confirmed).then_some(offset);
         Ok(())
     }
 

@@ -37,16 +37,8 @@ impl<D: Disk> Log<D> {
         Ok(())
     }
 
-    /// Empties a future log from an earlier run if `original` may have been compacted since, for example while this log directory
-    /// was offline. The copy would keep records whose tombstone or abort marker is gone.
-    pub fn restart_if_compacted(&mut self, now: Now, original: &Log<D>) -> Result<(), Error> {
-        if original.config.cleanup.compact || original.cleaning.offset() > original.start {
-            self.restart_like(now, original)?;
-        }
-        Ok(())
-    }
-
-    fn restart_like(&mut self, now: Now, original: &Log<D>) -> Result<(), Error> {
+    /// Empties this log, so that it copies all of `original`.
+    pub fn restart_like(&mut self, now: Now, original: &Log<D>) -> Result<(), Error> {
         if !original.has_remote_records() {
             return self.discard(now, Span::All { restart_at: original.start }, Reason::Move);
         }
@@ -64,6 +56,7 @@ impl<D: Disk> Log<D> {
         self.gate.inherit(&original.gate);
         self.start = original.start;
         self.set_purged_offset(original.purged_offset());
+        self.rebuilt = original.rebuilt;
         self.producers = original.producers.clone();
         if self.durability.has_directory() {
             self.producer_schedule.request_snapshot();

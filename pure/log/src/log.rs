@@ -36,6 +36,8 @@ pub struct Log<D: Disk = crate::DynDisk> {
     pub(crate) durability: Durability,
     pub(crate) verification: Verification,
     pub(crate) cleaning: Cleaning,
+    /// If the log was emptied to be copied again: the offset below which it had committed records, and the leader epoch then.
+    pub(crate) rebuilt: Option<(Offset, types::LeaderEpoch)>,
     pub(crate) deletions: Deletions,
     pub(crate) open_files: OpenFiles,
     pub(crate) gate: Gate,
@@ -61,6 +63,7 @@ impl<D: Disk> Log<D> {
             durability: Durability::default(),
             verification: Verification::default(),
             cleaning: Cleaning::new(now.at),
+            rebuilt: None,
             deletions: Deletions::default(),
             open_files: OpenFiles::new(now.at),
             gate: Gate::default(),

@@ -149,15 +149,29 @@ impl<D: Disk> Log<D> {
         }
         let Some((at, found)) = self.seek_in_order(offset)? else { return Ok(()) };
         let Header { base_offset, leader_epoch, .. } = found.header;
-        if self.epochs.at(base_offset).is_none_or(|expected| expected == leader_epoch) {
+        if !self.epochs.contradicts(base_offset, leader_epoch) {
             return Ok(());
         }
         let is_neighbor = |it: &Found| it.end() == found.position || it.position == found.end();
-        if self.batches_around(at, offset)?.iter().any(|it| is_neighbor(it) && it.header.leader_epoch == leader_epoch) {
+        let mut neighbors = self.batches_around(at, offset)?.into_iter().filter(is_neighbor).map(|it| it.header);
+        if neighbors.any(|it| it.leader_epoch == leader_epoch && self.epochs.contradicts(it.base_offset, leader_epoch))
+        {
             return Ok(());
         }
         let why = format!("the batch at offset {base_offset} has the unexpected leader epoch {leader_epoch}");
         Err(self.corrupt(at, &found, why))
+    }
+
+    /// Verifies the batches on both sides of each epoch change in `piece`, the result of a read at offset `from`. A reader that
+    /// copies the log cannot tell that one of them has taken on the epoch of the other.
+    pub fn check_epoch_changes(&mut self, from: Offset, piece: &FileRange<D::File>) -> Result<(), Error> {
+        if self.is_remote(from) || self.epochs.entries().last().is_none_or(|(_, start)| *start <= from) {
+            return Ok(());
+        }
+        let within = from.plus(1)..self.offset_after(from, piece)?;
+        let starts = self.epochs.entries().iter().map(|(_, start)| *start).filter(|start| within.contains(start));
+        let offsets = Vec::from_iter(starts.flat_map(|start| [start.plus(-1), start]));
+        offsets.into_iter().try_for_each(|offset| self.check_stored_batch(offset))
     }
 
     /// As `seek`. A damaged base offset looks like a gap that compaction left, so the batches around a gap must ascend.

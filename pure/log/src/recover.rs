@@ -70,6 +70,7 @@ impl<D: Disk> Recovery<D> {
     pub fn run_with(self, evidence: Evidence) -> Result<(Log<D>, Report), Error> {
         let mut log = Log::create(self.disk.clone(), self.identity.clone(), self.config.clone(), self.now);
         log.start = self.start_offset;
+        log.rebuilt = evidence.summary.and_then(|summary| summary.rebuilt);
         let mut report = Report::default();
         if !self.disk.exists(&self.identity.folder) {
             self.check_missing_directory(evidence)?;
@@ -429,7 +430,10 @@ impl<D: Disk> Log<D> {
 
     /// A transaction that is open in the snapshot at `from` may have been compacted away since, together with its marker.
     fn forget_compacted_transactions(&mut self, from: Offset) -> Result<(), Error> {
-        let local = self.segments[0].base..from;
+        let base = self.segments[0].base;
+        // Compaction removes a first segment that has become empty.
+        let is_complete = self.config.cleanup.compact && !self.has_remote_records();
+        let local = if is_complete { Offset::ZERO } else { base }..from;
         let open = self.producers.iter().filter_map(|(id, producer)| Some((id, producer.transaction_start?)));
         for (id, start) in Vec::from_iter(open.filter(|(_, start)| local.contains(start))) {
             if !self.has_batch_of(id, start..from)? {
@@ -441,7 +445,9 @@ impl<D: Disk> Log<D> {
 
     /// `offsets` begins where the producer has written a batch.
     fn has_batch_of(&mut self, producer: ProducerId, offsets: Range<Offset>) -> Result<bool, Error> {
-        let Some((first, found)) = self.seek_in_order(offsets.start)? else { return Ok(false) };
+        let Some((first, found)) = self.seek_in_order(offsets.start.max(self.segments[0].base))? else {
+            return Ok(false);
+        };
         if found.header.base_offset <= offsets.start {
             return Ok(true);
         }

@@ -6,7 +6,7 @@
 use crate::fingerprints::{Fingerprint, Fingerprints};
 use crate::segment::Segment;
 use crate::{Disk, Log};
-use types::{Offset, Timestamp};
+use types::{LeaderEpoch, Offset, Timestamp};
 
 const VERSION: &str = "2";
 
@@ -28,6 +28,8 @@ pub struct Summary {
     pub(crate) epochs: u32,
     pub(crate) fingerprints: Fingerprints,
     pub(crate) purged: Offset,
+    /// See `Log::rebuilt`. Absent once the log has those records again.
+    pub(crate) rebuilt: Option<(Offset, LeaderEpoch)>,
     pub(crate) has_remote_records: bool,
     /// An operation may have failed halfway, so the files need not match even after a clean shutdown.
     pub(crate) is_interrupted: bool,
@@ -63,7 +65,11 @@ impl Summary {
             self.purged.0.cast_unsigned(),
             u64::from(self.has_remote_records) | u64::from(self.is_interrupted) << 1,
         ];
-        fields.iter().fold(VERSION.to_owned(), |text, field| text + &format!(":{field:x}"))
+        let rebuilt = self.rebuilt.map(|(offset, epoch)| [offset.0.cast_unsigned(), epoch.0.cast_unsigned().into()]);
+        fields
+            .iter()
+            .chain(rebuilt.iter().flatten())
+            .fold(VERSION.to_owned(), |text, field| text + &format!(":{field:x}"))
     }
 
     /// `None` if the text is invalid or of an unknown version.
@@ -94,6 +100,10 @@ impl Summary {
         };
         let flags = next().filter(|flags| *flags < 4)?;
         (summary.has_remote_records, summary.is_interrupted) = (flags & 1 != 0, flags & 2 != 0);
+        if let Some(committed) = fields.next() {
+            let (committed, epoch) = (u64::from_str_radix(committed, 16), i32::from_str_radix(fields.next()?, 16));
+            summary.rebuilt = Some((offset(committed.ok()?)?, LeaderEpoch(epoch.ok()?)));
+        }
         fields.next().is_none().then_some(summary)
     }
 
@@ -179,6 +189,18 @@ pub(crate) fn aborted_digest<F>(segments: &[Segment<F>]) -> u32 {
 }
 
 impl<D: Disk> Log<D> {
+    /// Records that this log had committed records below `offset` when it was emptied in `epoch`.
+    pub fn set_rebuilt(&mut self, offset: Offset, epoch: LeaderEpoch) {
+        self.rebuilt = Some((offset, epoch));
+    }
+
+    /// The offset below which an emptied log knows that records were committed, although it may not have copied them yet. A later
+    /// unclean election has given them up.
+    #[must_use]
+    pub fn committed_before_rebuild(&self, unclean_epoch: LeaderEpoch) -> Offset {
+        self.rebuilt.filter(|(_, epoch)| *epoch >= unclean_epoch).map_or(Offset::ZERO, |(offset, _)| offset)
+    }
+
     /// Reads no file.
     #[must_use]
     pub fn summary(&self) -> Summary {
@@ -197,6 +219,7 @@ impl<D: Disk> Log<D> {
             epochs: self.epochs.digest(first..self.end),
             fingerprints: Fingerprints::of(sealed, active),
             purged: self.purged_offset(),
+            rebuilt: self.rebuilt.filter(|(committed, _)| *committed > self.high_watermark),
             has_remote_records: self.has_remote_records(),
             is_interrupted: false,
         }
@@ -211,7 +234,8 @@ mod tests {
     fn the_text_round_trips_and_rejects_other_forms() {
         let sealed = Layout::default().with((Offset(3), 700));
         let summary = Summary { end: Offset(17), active_max_timestamp: Timestamp::NONE, sealed, ..Summary::default() };
-        for summary in [Summary::default(), summary, summary.interrupted()] {
+        let rebuilt = Summary { rebuilt: Some((Offset(40), LeaderEpoch(2))), ..summary };
+        for summary in [Summary::default(), summary, summary.interrupted(), rebuilt] {
             let text = summary.encode();
             assert_eq!(Summary::decode(&text), Some(summary));
             for bad in [&text[..text.len() - 2], &format!("{text}:0"), &format!("9{}", &text[1..]), ""] {

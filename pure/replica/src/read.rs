@@ -164,6 +164,9 @@ impl<D: Disk> Replica<D> {
                 slice.aborted = log.aborted_in(request.offset, &piece)?;
                 Ok(Some(piece))
             }
+            Some(piece) if request.fetcher.is_some() => {
+                log.check_epoch_changes(request.offset, &piece).map(|()| Some(piece))
+            }
             other => Ok(other),
         });
         match read {
@@ -234,6 +237,7 @@ impl<D: Disk> Replica<D> {
         let log = self.online()?;
         let range = Range { from, upper: log.end_offset(), max_bytes, min_one_batch: true };
         let read = log.check_stored_batch(from).and_then(|()| log.read(&range));
+        let read = read.and_then(|piece| piece.map(|it| log.check_epoch_changes(from, &it).map(|()| it)).transpose());
         read.map_err(|error| self.failure(error))
     }
 

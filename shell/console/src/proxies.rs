@@ -45,8 +45,10 @@ mod tests {
     fn nothing_that_the_browser_sends_changes_its_address() {
         let proxies = Proxies(Cidr::parse("10.0.0.0/8").into_iter().collect());
         let find = |peer: &str, lines: &[&str]| {
-            let lines = lines.iter().map(|line| ("x-forwarded-for".parse().unwrap(), line.parse().unwrap()));
-            proxies.forwarded_for(peer.parse().unwrap(), &lines.collect()).map(|it| it.to_string())
+            let lines = lines
+                .iter()
+                .map(|line| ("x-forwarded-for".parse().expect("it is valid"), line.parse().expect("it is valid")));
+            proxies.forwarded_for(peer.parse().expect("it is valid"), &lines.collect()).map(|it| it.to_string())
         };
         for forged in ["", "127.0.0.1", "10.0.0.9", "x, ::1", ",,"] {
             let joined = format!("{forged}, 192.0.2.7");

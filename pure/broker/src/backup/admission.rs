@@ -25,6 +25,7 @@ pub(super) fn check_missing_url(context: &mut Context) {
 pub(super) fn refuse_other_bucket(context: &mut Context, reason: String) {
     let image = &context.image;
     if image.has_current_backup() && image.failing_backup_node().is_none() && !context.is_bucket_read_only() {
+        let reason = format!("{reason}. The active controller has written a newer backup to its own URL");
         context.out.push(Output::Fatal { reason });
     }
 }

@@ -32,6 +32,8 @@ pub(crate) struct Backups {
     /// Since when this node has waited for the active controller to begin using the bucket.
     unclaimed_since: Option<Instant>,
     running: Option<Running>,
+    /// `Image::backed_up_offset` at the last tick.
+    backed_up_offset: Option<i64>,
     /// When it last started a job.
     started_at: Option<Instant>,
 }
@@ -159,6 +161,10 @@ impl Backups {
                 epoch.map(|epoch| Active { epoch, writer: now.wall.0.max(0), deletion_passes: 1, ..Active::default() });
             self.hurry();
         }
+        let backed_up_offset = context.image.backed_up_offset();
+        if std::mem::replace(&mut self.backed_up_offset, backed_up_offset) != backed_up_offset && epoch.is_none() {
+            self.hurry();
+        }
         if self.running.is_some() || self.started_at.is_some_and(|at| now.at.ms_since(at) < tuning.backup_interval_ms())
         {
             return;
@@ -170,7 +176,7 @@ impl Backups {
             }
             None if !context.image.has_current_backup() => return,
             // Each new controller's first backup is checked, because a copy of the bucket has the earlier ones.
-            None if storage.has_seen_backup_from(context.image.backed_up_offset().unwrap_or(0)) => {
+            None if storage.has_seen_backup_from(backed_up_offset.unwrap_or(0)) => {
                 context.has_checked_bucket = true;
                 return;
             }

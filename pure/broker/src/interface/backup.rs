@@ -83,6 +83,12 @@ impl BackupJob {
     pub(crate) fn run(mut self) -> Result<BackedUp> {
         match self.task.take() {
             Some(task) => self.back_up(task),
+            // A bucket that had backups and now has none may only be unmounted.
+            None if self.storage.has_seen_backup()
+                && cluster::backups(&*self.storage.bucket, &self.cluster_id)?.is_empty() =>
+            {
+                Ok(BackedUp::Checked)
+            }
             None => self.check_bucket().map(|()| BackedUp::Checked),
         }
     }
@@ -109,6 +115,10 @@ impl BackupJob {
             previous.inventory.partitions.iter().filter(|(it, _)| image.partition(**it).is_some())
         {
             inventory.partitions.entry(*partition).or_insert(*uploaded);
+        }
+        if inventory.complete_at.is_none() {
+            // The previous point stays, and it did not cover these topics.
+            inventory.excluded.extend(previous.inventory.excluded.iter().filter(|id| image.topic(**id).is_some()));
         }
         // A clock that was set back gives new transactions a time before the previous point.
         let complete_at = inventory.complete_at.or(previous.inventory.complete_at.filter(|at| *at < slowest_clock));

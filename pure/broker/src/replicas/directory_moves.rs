@@ -291,7 +291,8 @@ impl Replicas {
     ) {
         let Some((replica, moving)) = self.end_job(partition, id) else { return };
         let opened = opened.and_then(|mut log| {
-            replica.log().map_or(Ok(()), |original| log.restart_if_compacted(context.now, original))?;
+            // A copy from an earlier run may be damaged, or have records whose tombstone or abort marker is gone by now.
+            replica.log().map_or(Ok(()), |original| log.restart_like(context.now, original))?;
             Ok(log)
         });
         match opened {

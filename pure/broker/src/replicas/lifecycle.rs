@@ -253,6 +253,9 @@ impl Replicas {
                 if is_retry {
                     context.log_about(about, Level::Info, format!("{name} is online again"));
                 }
+                if let Some(state) = context.image.partition(partition) {
+                    self.repairs.note_rebuild(partition, state, &mut log);
+                }
                 let mut replica = open_replica(context, log, stored.high_watermark);
                 // The row may be older than its return to the ISR.
                 let has_caught_up = context.image.partition(partition).is_some_and(|it| it.counts_on(context.node.id));

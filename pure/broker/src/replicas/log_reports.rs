@@ -157,7 +157,7 @@ impl Replicas {
                 is_uploaded: log.config().remote.uploads || log.config().remote.is_tiered,
                 start_offset: log.start_offset(),
                 end_offset: log.end_offset(),
-                committed_offset: replica.high_watermark().max(self.repairs.committed_before_rebuild(partition, state)),
+                committed_offset: replica.high_watermark().max(log.committed_before_rebuild(state.unclean_epoch)),
                 epochs: last_epochs(log.epochs()),
                 ..unread
             });

@@ -184,6 +184,13 @@ impl Restore {
         self.image.topic_by_name(TRANSACTION_STATE).is_some()
     }
 
+    /// Whether transactions should be kept whole, but some partition had not reported its uploads yet.
+    #[must_use]
+    pub fn lacks_restore_point(&self) -> bool {
+        let is_expected = self.image.require(metadata::upgrade::RESTORE_POINTS).is_ok();
+        is_expected && self.options.is_consistent && self.has_transactions() && self.complete_at().is_none()
+    }
+
     /// The transactions that were committed later are aborted.
     #[must_use]
     pub fn rolls_back_after(&self) -> Option<Timestamp> {

@@ -438,6 +438,24 @@ fn a_move_resumes_after_a_restart_and_can_be_cancelled() {
 }
 
 #[test]
+fn a_move_does_not_trust_its_copy_after_a_restart() {
+    let mut brokers = Brokers::start(1, 2, 1, &[("log.segment.bytes", "1048576")]);
+    let (values, _, there) = with_partition(&mut brokers, 100, 50_000);
+    set_rate(&mut brokers, "1000000");
+    assert_eq!(move_to(&mut brokers, 1, "t", &[0], &path(there)), [ErrorCode::NONE]);
+    brokers.sleep_ms(2000);
+    brokers.stop(1);
+    let disk = brokers.disks[0][there].clone();
+    let (copy, _) =
+        disk.files().into_iter().find(|(path, _)| path.ends_with("-future/00000000000000000000.log")).unwrap();
+    disk.rot(&copy, 500, 1);
+    brokers.restart(1, &[0, 1]);
+    brokers.sleep_ms(20_000);
+    assert_eq!(places(&mut brokers, 1, "t", false)[&0], path(there));
+    assert_eq!(fetch(&mut brokers, 1, "t", 0), Ok(values));
+}
+
+#[test]
 fn a_move_interrupted_between_its_renames_is_completed_at_the_next_start() {
     let mut brokers = Brokers::start(1, 2, 1, &[]);
     let (values, here, there) = with_partition(&mut brokers, 10, 1000);

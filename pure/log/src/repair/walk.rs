@@ -107,7 +107,10 @@ impl<'a, F: DiskFile> Walk<'a, F> {
         if !self.is_in_range(header) {
             return Err((found.end(), misplaced()));
         }
-        if header.base_offset == after && header.leader_epoch == self.place.epoch {
+        let epoch = header.leader_epoch;
+        let is_unexpected = self.epochs.contradicts(header.base_offset, epoch)
+            && !(epoch == self.place.epoch && self.epochs.contradicts(after.plus(-1), epoch));
+        if header.base_offset == after && epoch == self.place.epoch && !is_unexpected {
             return Ok(());
         }
         let next = self.header_at(found.end()).ok();
@@ -117,15 +120,12 @@ impl<'a, F: DiskFile> Walk<'a, F> {
             let fills_gap = next.header.base_offset.minus(after) == header.next_offset().minus(header.base_offset);
             return Err((if fills_gap { found.end() } else { next.end() }, misplaced()));
         }
-        let epoch = header.leader_epoch;
-        let is_isolated = epoch != self.place.epoch && next.is_none_or(|next| next.header.leader_epoch != epoch);
+        let confirms = |next: &Header| next.leader_epoch == epoch && self.epochs.contradicts(next.base_offset, epoch);
         let neighbors = next
             .filter(|_| self.place.epoch != LeaderEpoch::NONE)
             .map(|next| self.place.epoch..=next.header.leader_epoch);
         let is_out_of_order = neighbors.is_some_and(|neighbors| !neighbors.is_empty() && !neighbors.contains(&epoch));
-        if is_out_of_order
-            || is_isolated && self.epochs.at(header.base_offset).is_some_and(|expected| expected != epoch)
-        {
+        if is_out_of_order || is_unexpected && !next.is_some_and(|next| confirms(&next.header)) {
             let why = format!("the batch at offset {} has the unexpected leader epoch {epoch}", header.base_offset);
             return Err((found.end(), why));
         }

@@ -5,7 +5,7 @@ use types::{Instant, Offset};
 
 const BATCHES_MAX: usize = 256;
 /// A batch counts as just written for up to twice this long.
-const RECENT_MS: u64 = 100;
+const RECENT_MS: u64 = 10;
 
 #[derive(Clone, Copy, Debug)]
 struct Batch {

@@ -252,8 +252,9 @@ impl Plan {
         for at in (0..extents.len()).filter(|at| extents[*at].id == ObjectId::default()) {
             ids.push(id_at(at.checked_sub(1), ObjectId::default()).advance()..=id_at(Some(at + 1), last));
         }
-        if self.outline.iter().any(|damage| damage.offsets.is_empty()) && self.manifest.start > Offset::ZERO {
-            ids.push(ObjectId::default()..=id_at(Some(0), last));
+        // A lost manifest may have kept any object.
+        if self.outline.iter().any(|damage| damage.offsets.is_empty()) {
+            ids.push(ObjectId::default()..=last);
         }
         ids.push(newest.advance()..=last);
         ids

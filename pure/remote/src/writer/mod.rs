@@ -249,9 +249,10 @@ impl<F: log::DiskFile> Writer<F> {
                     log.discard(context.now, Span::Before(base.start), Reason::RemoteStart)?;
                 }
                 (self.previous, self.inherited_end) = (view.clone(), log.end_offset());
-                if leader.is_none() && view.id.is_none() && self.epoch > LeaderEpoch(0) {
-                    // An earlier leader's objects may only be late, and be the last copy of records that this log lacks.
-                    Arc::make_mut(&mut self.previous.manifest).kept.push(ObjectId::default()..=self.last_id);
+                if leader.is_none() && self.epoch > LeaderEpoch(0) {
+                    // An earlier leader's newer objects may only be late, and be the last copy of records that this log lacks.
+                    let first = view.id.unwrap_or_default().advance();
+                    Arc::make_mut(&mut self.previous.manifest).kept.push(first..=self.last_id);
                 }
                 self.deletion = log.start_offset();
                 self.schedule = Schedule::after(context, &base);

@@ -178,6 +178,9 @@ impl Report {
                 "objects of {} are missing or corrupt; nothing was changed. Put them back, or add --force to restore the rest",
                 count(damaged, "partition")
             ))
+        } else if self.plan.lacks_restore_point() {
+            let cause = "the backup has no restore point, so the last transactions may be restored in part";
+            Some(format!("{cause}; nothing was changed. Choose an earlier --point, or accept that with --newest"))
         } else {
             let it = self.partitions.iter().find(|it| it.may_lack_compacted_values())?;
             Some(format!(

@@ -471,10 +471,13 @@ fn a_store_with_the_same_size_and_time_has_changed() {
     );
     options.keystore.location = path.display().to_string();
     let [first, same, renewed] = ["old", "old", "new"].map(|content| {
-        std::fs::write(&path, content).unwrap();
-        std::fs::File::open(&path).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
+        std::fs::write(&path, content).expect("the file system works");
+        std::fs::File::open(&path)
+            .expect("the file system works")
+            .set_modified(std::time::UNIX_EPOCH)
+            .expect("the file system works");
         options.stamps()
     });
-    std::fs::remove_file(&path).unwrap();
+    std::fs::remove_file(&path).expect("the file system works");
     assert!(first == same && first != renewed);
 }

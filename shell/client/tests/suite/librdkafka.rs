@@ -1,5 +1,7 @@
 //! librdkafka's options, defaults and partitioners.
 
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
+
 use crate::harness::*;
 use vltava_client::{ConsumerConfig, Producer, ProducerConfig, ProducerRecord, Reset};
 

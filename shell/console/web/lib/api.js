@@ -11,6 +11,9 @@ export class ApiError extends Error {
 /** A proxy can serve several consoles under one origin. */
 const TOKEN = `token:${new URL(".", location.href).pathname}`;
 
+const NO_RESPONSE =
+  "The console does not respond. Its broker may be down: try again, or open the console of another broker.";
+
 export const getToken = () => localStorage.getItem(TOKEN) ?? "";
 
 /** @param {string | null} token */
@@ -51,15 +54,12 @@ function refused(path, status, message) {
 async function send(path, init) {
   const headers = { "content-type": "application/json", "x-console-token": getToken() };
   const response = await fetch(`api/v1/${path}`, { ...init, headers }).catch((error) => {
-    throw init.signal?.aborted
-      ? error
-      : new ApiError(
-          0,
-          "The console does not respond. Its broker may be down: try again, or open the console of another broker.",
-        );
+    throw init.signal?.aborted ? error : new ApiError(0, NO_RESPONSE);
   });
   if (response.ok) return response;
   const body = await response.json().catch(() => ({}));
+  // A proxy responds in the console's place.
+  if (!body.error && [502, 503, 504].includes(response.status)) throw new ApiError(0, NO_RESPONSE);
   throw refused(path, response.status, body.error ?? `HTTP status ${response.status}`);
 }
 

@@ -5,14 +5,14 @@ use super::exactly_once::TOPICS;
 use super::{Cluster, RECOVERY_MS};
 use crate::ledger::SharedLedger;
 use crate::mix::Part;
-use crate::scenario::{FLEETING_PREFIX, Sim};
+use crate::scenario::Sim;
 use crate::tiered::entries;
 use broker::remote::{Manifest, MemoryBucket, PartitionKeys, View, offline};
 use broker::restore::{Depth, Mode, Options, PartitionReport, Restore, Selection};
 use log::MemoryDisk;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use types::{NodeId, Rng};
+use types::{NodeId, Rng, TopicPartition};
 
 /// A copy of the bucket, and its planned restore.
 struct Rehearsal {
@@ -26,21 +26,23 @@ impl Rehearsal {
         let (original, bucket) = (bucket(world)?, Arc::new(MemoryBucket::default()));
         bucket.objects().clone_from(&original.objects.objects());
         let options = Options { is_consistent: true, depth: Depth::Records, ..Options::default() };
-        let restore = Restore::plan_with(bucket.clone(), Selection::default(), options).ok()?;
+        let restore = Restore::plan_with(bucket.clone(), Selection::default(), options).inspect_err(|error| {
+            let has_backup = bucket.objects().keys().any(|key| key.contains("/metadata/"));
+            assert!(!has_backup || original.has_damaged(None), "an intact bucket cannot be restored: {error}");
+        });
+        let restore = restore.ok()?;
         let reports =
             restore.partitions().into_iter().map(|it| restore.inspect(it).expect("memory does not fail")).collect();
         Some(Rehearsal { bucket, restore, reports })
     }
 
     /// `counts_purges` includes the records that were deleted after the restore point and cannot return.
-    fn damage(&self, counts_purges: bool) -> Option<String> {
-        let lasting = self.reports.iter().filter(|it| !it.topic.starts_with(FLEETING_PREFIX));
-        lasting
-            .flat_map(|it| &it.damage)
-            .map(|it| &it.reason)
-            .chain(&self.restore.damaged_backups)
-            .find(|it| counts_purges || !it.contains("deleted after the restore point"))
-            .cloned()
+    fn damage(&self, counts_purges: bool) -> impl Iterator<Item = (Option<TopicPartition>, &String)> {
+        let partitions =
+            self.reports.iter().flat_map(|it| it.damage.iter().map(|damage| (Some(it.partition), &damage.reason)));
+        partitions
+            .chain(self.restore.damaged_backups.iter().map(|reason| (None, reason)))
+            .filter(move |(_, reason)| counts_purges || !reason.contains("deleted after the restore point"))
     }
 
     /// No replica can repair the objects of deleted records (F1). A wrong clock makes a restore ask for them for longer.
@@ -105,13 +107,13 @@ impl Cluster {
     fn rehearse_restore(&self, world: &Sim, ledger: Option<&SharedLedger>) {
         let Some(rehearsal) = Rehearsal::plan(world) else { return };
         // DeleteRecords does not wait for a bucket that fails.
-        let (damage, numbers) = (rehearsal.damage(false), rehearsal.apply(world));
-        assert!(
-            damage.is_none() || self.has(Part::ObjectDamage),
-            "an intact bucket is reported as damaged: {damage:?}"
-        );
-        // The command refuses these without `--force`, or says that it is not consistent.
-        let is_exact = damage.is_none()
+        let (damage, numbers) = (Vec::from_iter(rehearsal.damage(false)), rehearsal.apply(world));
+        for (partition, reason) in &damage {
+            let is_real = bucket(world).is_some_and(|it| it.has_damaged(*partition) || it.has_damaged(None));
+            assert!(is_real, "an intact bucket is reported as damaged: {reason}");
+        }
+        // The command refuses these without `--force` or `--newest`.
+        let is_exact = damage.is_empty()
             && rehearsal.restore.complete_at().is_some()
             && !rehearsal.reports.iter().any(PartitionReport::may_lack_compacted_values);
         if let Some(ledger) = ledger.filter(|_| is_exact) {
@@ -148,8 +150,9 @@ impl Cluster {
                 committed?.difference(&rehearsal.apply(world)).next().map(|number| format!("it lacks record {number}"))
             };
             let is_incomplete = rehearsal.restore.complete_at().is_none();
-            rehearsal
-                .damage(!self.has(Part::ClockSteps) && !self.has(Part::ClockDrift))
+            let damage = rehearsal.damage(!self.has(Part::ClockSteps) && !self.has(Part::ClockDrift)).next();
+            damage
+                .map(|(_, reason)| reason.clone())
                 .or(is_incomplete.then(|| "it has no restore point".to_owned()))
                 .or_else(lacking)
         };

@@ -17,6 +17,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use types::{Offset, Rng, Text};
 
+const GRACE: &str = "vltava.remote.deletion.grace.ms";
+
 pub fn run(mut scenario: Scenario, seed: u64, print: bool) -> Outcome {
     let rng = &mut scenario.rng;
     let count = pick(rng, &[1, 1, 3, 3, 3]);
@@ -47,7 +49,8 @@ pub fn run(mut scenario: Scenario, seed: u64, print: bool) -> Outcome {
     world.trace.say(world.now().at, line);
     cluster.boot_all(world);
 
-    let history = &Rc::new(RefCell::new(History::new(plan, bucket.clone())));
+    let grace_ms = settings.iter().find(|(name, _)| name == GRACE).and_then(|(_, value)| value.parse().ok());
+    let history = &Rc::new(RefCell::new(History::new(plan, bucket.clone(), grace_ms.expect("it was drawn"))));
     cluster.plan_tiered_topics(&plan);
     cluster.add_tiered_clients(world, history);
     cluster.tiered_faults(world, history);
@@ -162,7 +165,7 @@ pub(super) fn remote_settings(rng: &mut Rng, (upload_rate, download_rate): (u64,
         ("vltava.remote.cache.bytes", pick(rng, &[0, 1000, 4000, 1 << 20])),
     ];
     let texts = [
-        ("vltava.remote.deletion.grace.ms", pick(&mut rng.clone(), &[0, 300, 2000]).to_string()),
+        (GRACE, pick(&mut rng.clone(), &[0, 300, 2000]).to_string()),
         ("vltava.remote.storage.url", "file:///bucket".to_owned()),
         ("follower.fetch.last.tiered.offset.enable", rng.one_in(2).to_string()),
     ];

@@ -103,6 +103,11 @@ impl FaultyBucket {
         Some(key)
     }
 
+    /// Whether an object of `partition` was damaged and has not been written again. `None` stands for the metadata backups.
+    pub fn has_damaged(&self, partition: Option<TopicPartition>) -> bool {
+        self.state().damaged.keys().any(|key| partition_of(key) == partition)
+    }
+
     /// Counts the log messages that show a path.
     pub fn note_message(&self, text: &str) {
         if text.contains("are in remote storage") && text.contains("continuing") {

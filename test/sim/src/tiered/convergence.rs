@@ -11,8 +11,6 @@ use types::{Offset, TopicPartition};
 
 /// More than a controller keeps, because a late write is deleted only with the next backup.
 const BACKUPS_MAX: usize = 8;
-/// The longest grace period of a run.
-const GRACE_MS_MAX: i64 = 2000;
 
 impl History {
     /// Uploads have caught up, and no object leaks.
@@ -41,16 +39,16 @@ impl History {
         for key in objects.keys() {
             let is_needed = match partition_of(key) {
                 None => {
-                    let is_point = newest - created_at(key).0 < GRACE_MS_MAX && points.next().is_some();
+                    let is_point = newest - created_at(key).0 < self.grace_ms && points.next().is_some();
                     backups += usize::from(!is_point);
                     key.contains("/metadata/") && backups <= BACKUPS_MAX
                 }
                 // A restore keeps the objects of topics that its backup does not know.
                 Some(partition) if !self.live.contains_key(&partition) => self.has_lost_tail,
                 Some(partition) if key.ends_with(".claim") => claimed.insert(partition),
-                Some(partition) => state.partitions.get(&partition).is_some_and(|it| {
-                    it.keys.contains(key) || (self.has_lost_tail || key.ends_with(".manifest")) && it.keeps(key)
-                }),
+                Some(partition) => {
+                    state.partitions.get(&partition).is_some_and(|it| it.keys.contains(key) || it.keeps(key))
+                }
             };
             problems.extend((!is_needed).then(|| format!("{key} leaks")));
         }

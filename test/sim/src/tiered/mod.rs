@@ -82,6 +82,7 @@ pub enum Limit {
 pub struct History {
     pub plan: Plan,
     pub bucket: Arc<FaultyBucket>,
+    pub grace_ms: i64,
     pub ledger: SharedLedger,
     pub is_set_up: bool,
     pub is_healing: bool,
@@ -136,10 +137,11 @@ pub struct Scan {
 }
 
 impl History {
-    pub fn new(plan: Plan, bucket: Arc<FaultyBucket>) -> History {
+    pub fn new(plan: Plan, bucket: Arc<FaultyBucket>, grace_ms: i64) -> History {
         History {
             plan,
             bucket,
+            grace_ms,
             ledger: SharedLedger::default(),
             is_set_up: false,
             is_healing: false,

@@ -36,8 +36,6 @@ pub(super) struct Repairs {
     requests: Vec<PeerRequest>,
     /// When each replica was last repaired, and how many repairs in a row found nothing.
     history: BTreeMap<TopicPartition, (Instant, u32)>,
-    /// For each replica that was emptied, the offset below which it had committed records, and the leader epoch of that time.
-    rebuilt: BTreeMap<TopicPartition, (Offset, LeaderEpoch)>,
     retry_at: Option<Instant>,
 }
 
@@ -81,10 +79,17 @@ impl Repairs {
         self.history.get(&partition).map(|(at, _)| *at)
     }
 
-    /// The offset below which a rebuilt replica knows that records were committed, although it may not have copied them yet.
-    pub fn committed_before_rebuild(&self, partition: TopicPartition, state: &Partition) -> Offset {
-        let rebuilt = self.rebuilt.get(&partition).filter(|(_, epoch)| *epoch >= state.unclean_epoch);
-        rebuilt.map_or(Offset::ZERO, |(offset, _)| *offset)
+    /// If a repair has just emptied `log`, tells it which committed records it had.
+    pub fn note_rebuild(&self, partition: TopicPartition, state: &Partition, log: &mut log::Log) {
+        let Some(repair) = self.all.get(&partition).filter(|it| it.stage == Stage::Loading(Ending::Rebuilt)) else {
+            return;
+        };
+        if let Some(survey) = &repair.plan.survey
+            && survey.epochs().last().is_some_and(|(epoch, _)| *epoch >= state.unclean_epoch)
+        {
+            let committed = repair.committed_offset.min(survey.end_offset());
+            log.set_rebuilt(committed.max(log.committed_before_rebuild(state.unclean_epoch)), state.leader_epoch);
+        }
     }
 
     /// The partition's metadata has changed.
@@ -95,7 +100,6 @@ impl Repairs {
     pub fn forget(&mut self, partition: TopicPartition) {
         self.all.remove(&partition);
         self.history.remove(&partition);
-        self.rebuilt.remove(&partition);
     }
 
     pub fn health_issue(&self, context: &Context) -> Option<HealthIssue> {
@@ -216,12 +220,6 @@ impl Replicas {
                 context.start_job(JobFor::Repair { partition, id }, Job::Repair(Box::new(job)));
             }
             Next::Run(action) => {
-                if let Action::Finish(survey, Ending::Rebuilt) = &action
-                    && survey.epochs().last().is_some_and(|(epoch, _)| *epoch >= state.unclean_epoch)
-                {
-                    let committed = repair.committed_offset.min(survey.end_offset());
-                    self.repairs.rebuilt.insert(partition, (committed, state.leader_epoch));
-                }
                 repair.stage = if let Action::Finish(_, ending) = action {
                     Stage::Finishing(id, ending)
                 } else {

@@ -65,7 +65,7 @@ fn for_each_case(check: impl Fn(Case)) -> usize {
                 let (records, mut objects) = (brokers.consume(), brokers.bucket.memory.objects());
                 let intact = objects.remove(&key).expect("the run is deterministic");
                 let mut flipped = intact.to_vec();
-                flipped.iter_mut().nth(intact.len() * 3 / 4).into_iter().for_each(|byte| *byte ^= 1);
+                flipped.get_mut(intact.len() * 3 / 4).into_iter().for_each(|byte| *byte ^= 1);
                 match fault {
                     Fault::Missing | Fault::Late => {}
                     Fault::Empty => drop(objects.insert(key.clone(), Bytes::new())),

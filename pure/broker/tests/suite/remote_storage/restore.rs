@@ -1,5 +1,7 @@
 //! Rebuilding a cluster from its bucket.
 
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
+
 use super::fixture::*;
 use crate::brokers::{Brokers, ROOTS};
 use crate::directories::delete_records;

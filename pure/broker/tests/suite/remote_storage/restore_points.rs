@@ -1,5 +1,7 @@
 //! A restore knows what the bucket must hold, keeps transactions whole, and destroys nothing.
 
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
+
 use super::fixture::*;
 use super::restore::{FREQUENT_UPLOADS, confirm, damage, plan_at, restore_at};
 use crate::brokers::Brokers;
@@ -28,18 +30,35 @@ fn a_topic_that_arrives_late_is_reported_and_never_deleted() {
 
 #[test]
 fn objects_that_arrive_after_an_unclean_election_are_never_deleted() {
-    let mut brokers = cluster(3, &[&[URL], SETTINGS].concat());
-    create_topic(&mut brokers, "t", &[&[1]], &[SMALL_SEGMENTS, TIERED]);
-    let keys = brokers.offload(7).objects("");
-    brokers.kill(1);
-    let late = Vec::from_iter(keys.iter().map(|key| brokers.bucket.memory.objects().remove_entry(key).unwrap()));
-    brokers.disks[0][0].remove_folder("t-0").unwrap();
-    brokers.restart(1, &[0]);
-    crate::missing_replicas::elect_unclean(brokers.offload(0));
-    assert_eq!(brokers.offload(0).offload(1).consume(), [0]);
-    brokers.bucket.memory.objects().extend(late);
-    let left = brokers.offload(0).objects("");
-    assert!(keys.iter().all(|key| left.contains(key) || key.ends_with(".claim")), "{left:#?}");
+    for visible in [0, 2] {
+        let mut brokers = cluster(3, &[&[URL], SETTINGS].concat());
+        create_topic(&mut brokers, "t", &[&[1]], &[SMALL_SEGMENTS, TIERED]);
+        let older = brokers.offload(visible).objects("");
+        let mut stale = brokers.bucket.memory.objects().clone();
+        stale.retain(|key, _| visible > 0 && older.contains(key));
+        let mut keys = brokers.offload(7).objects("");
+        keys.retain(|key| !stale.contains_key(key));
+        brokers.kill(1);
+        let late = Vec::from_iter(keys.iter().map(|key| brokers.bucket.memory.objects().remove_entry(key).unwrap()));
+        brokers.bucket.memory.objects().extend(stale);
+        brokers.disks[0][0].remove_folder("t-0").unwrap();
+        brokers.restart(1, &[0]);
+        crate::missing_replicas::elect_unclean(brokers.offload(0));
+        assert_eq!(brokers.offload(0).offload(1).consume(), [0, 1, 2][..=visible]);
+        brokers.bucket.memory.objects().extend(late);
+        let left = brokers.offload(0).objects("");
+        assert!(keys.iter().all(|key| left.contains(key) || key.ends_with(".claim")), "{left:#?}");
+    }
+}
+
+#[test]
+fn a_forced_restore_keeps_what_an_earlier_one_has_left_out() {
+    let (mut brokers, _) = with_abandoned_history();
+    let data = brokers.objects(".log");
+    brokers.bucket.memory.objects().retain(|key, _| !key.ends_with(".manifest"));
+    restore_at(&mut brokers, None).reboot();
+    let left = confirm(&mut brokers).offload(0).objects(".log");
+    assert!(data.iter().all(|key| left.contains(key)), "{left:#?}");
 }
 
 #[test]

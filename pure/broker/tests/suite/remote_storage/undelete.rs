@@ -1,5 +1,7 @@
 //! The grace period: undoing a deletion within it, and ending it.
 
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
+
 use super::fixture::*;
 use super::restore::{FREQUENT_UPLOADS, damage, plan_at};
 use crate::brokers::Brokers;

@@ -115,6 +115,9 @@ fn an_unfinished_copy_does_not_win_an_election() {
     cluster.disk(leader).remove_folder("t-0").expect("the disk works");
     cluster.start_all(&[leader]);
     assert_eq!(cluster.leader(), -1, "{}", cluster.lines.join("\n"));
+    cluster.kill_all();
+    cluster.start_all(&NODES);
+    assert_eq!(cluster.leader(), -1, "{}", cluster.lines.join("\n"));
     cluster.elect_unclean(1);
     assert_ne!(cluster.leader(), -1);
 }

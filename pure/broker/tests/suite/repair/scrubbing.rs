@@ -101,6 +101,33 @@ fn a_follower_does_not_copy_a_wrong_offset_or_epoch_of_the_newest_batch() {
 }
 
 #[test]
+fn a_batch_that_has_taken_on_the_epoch_of_its_neighbor_is_repaired() {
+    // Offset 25 is the first of its epoch.
+    for (offset, is_scrubbed) in [(24, false), (25, false), (24, true), (25, true)] {
+        let mut cluster = Cluster::start(true, &[]);
+        let first = cluster.leader();
+        cluster.stop(first);
+        cluster.start_all(&[first]);
+        cluster.write(3);
+        let ([follower, _], leader) = (cluster.followers(), cluster.leader());
+        let log = cluster.log(leader);
+        let (last, _) = record::Batches::new(&log).flatten().last().expect("it has batches");
+        let (path, position) = cluster.locate(leader, offset);
+        cluster.disk(leader).rot(&path, position + 15, last.leader_epoch.0.try_into().expect("it is small"));
+        if is_scrubbed {
+            cluster.scrub(leader);
+            cluster.sleep_ms(10_000);
+        } else {
+            cluster.stop(follower);
+            cluster.replace_disk(follower);
+            cluster.start_all(&[follower]);
+        }
+        cluster.assert_whole();
+        assert!(cluster.log(leader).starts_with(&log), "{offset}: {:#?}", cluster.lines);
+    }
+}
+
+#[test]
 fn a_missing_index_is_rebuilt_while_the_broker_runs() {
     let mut cluster = Cluster::start(true, &[]);
     let leader = cluster.leader();
