@@ -47,25 +47,32 @@ fn stable_offset_after_repair(brokers: &mut Brokers, is_damaged: impl Fn(&Header
 
 #[test]
 fn a_repair_does_not_reopen_a_transaction_that_was_compacted_away() {
+    assert_eq!(stable_offset_after_compaction(&[0], &[1, 2]), 18);
+    // Nothing is left of the first segment.
+    assert_eq!(stable_offset_after_compaction(&[], &[3, 2]), 17);
+}
+
+/// Records with the keys `before` precede an aborted transaction, and those with the keys `during` precede its marker.
+fn stable_offset_after_compaction(before: &[i32], during: &[i32]) -> i64 {
     let expiry = [("producer.id.expiration.ms", "4000"), ("producer.id.expiration.check.interval.ms", "1000")];
     let mut brokers = cluster(3, &[SCRUBBING, &expiry].concat());
     let compacted = [SMALL_SEGMENTS, ("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0.01")];
     create_topic(&mut brokers, "t", &[&[1, 2]], &[&compacted[..], &[("delete.retention.ms", "500")]].concat());
     let mut queue = Queue::open(&mut brokers, 0);
-    let fill = |queue: &mut Queue, keys: std::ops::Range<i32>| {
-        for key in keys.map(|key| key.to_string()) {
+    let fill = |queue: &mut Queue, keys: &[i32]| {
+        for key in keys.iter().map(ToString::to_string) {
             assert!(produce_record(queue, 1, "t", 0, (Some(&key), Some(&"v".repeat(600)))).is_ok());
         }
     };
-    fill(&mut queue, 0..1);
+    fill(&mut queue, before);
     queue.produce_in_transaction(6, 0);
-    fill(&mut queue, 1..3);
+    fill(&mut queue, during);
     queue.end_transaction(6, false);
     for round in 1..5 {
-        fill(&mut queue, 3 * round..3 * round + 3);
+        fill(&mut queue, &[3 * round, 3 * round + 1, 3 * round + 2]);
         queue.offload(0);
     }
-    assert_eq!(stable_offset_after_repair(&mut brokers, |header| header.base_offset.0 == 3), 18);
+    stable_offset_after_repair(&mut brokers, |header| header.base_offset.0 == 3)
 }
 
 #[test]

@@ -119,7 +119,7 @@ fn a_batch_that_has_taken_on_the_epoch_of_its_neighbor_is_repaired() {
             cluster.sleep_ms(10_000);
         } else {
             cluster.stop(follower);
-            cluster.replace_disk(follower);
+            cluster.disk(follower).remove_folder("t-0").expect("the disk works");
             cluster.start_all(&[follower]);
         }
         cluster.assert_whole();

@@ -74,7 +74,10 @@ impl Purge {
         let plan = self.source.open(&[], Depth::Listing)?;
         let (verb, mut entries, mut text) =
             (if self.mode.dry_run { "would purge" } else { "purged" }, Vec::new(), String::new());
-        for topic in find(&plan, &self.topic)? {
+        let mut topics = find(&plan, &self.topic)?;
+        // A topic that the backup does not know may be refused, and a refused command must not have erased the others.
+        topics.sort_by_key(|topic| topic.state != TopicState::Unknown);
+        for topic in topics {
             if !self.mode.dry_run && !plan.purge(&topic).map_err(CliError::failed)? {
                 continue;
             }
