@@ -113,10 +113,20 @@ impl Summary {
         Summary { is_interrupted: true, ..self }
     }
 
+    /// See [`Log::committed_before_rebuild`].
+    #[must_use]
+    pub fn committed_before_rebuild(&self, unclean_epoch: LeaderEpoch) -> Offset {
+        committed_since(self.rebuilt, unclean_epoch)
+    }
+
     #[must_use]
     pub fn is_interrupted(&self) -> bool {
         self.is_interrupted
     }
+}
+
+fn committed_since(rebuilt: Option<(Offset, LeaderEpoch)>, unclean_epoch: LeaderEpoch) -> Offset {
+    rebuilt.filter(|(_, epoch)| *epoch >= unclean_epoch).map_or(Offset::ZERO, |(offset, _)| offset)
 }
 
 /// What the log directory knows about a log, besides Kafka's checkpoints.
@@ -198,7 +208,7 @@ impl<D: Disk> Log<D> {
     /// unclean election has given them up.
     #[must_use]
     pub fn committed_before_rebuild(&self, unclean_epoch: LeaderEpoch) -> Offset {
-        self.rebuilt.filter(|(_, epoch)| *epoch >= unclean_epoch).map_or(Offset::ZERO, |(offset, _)| offset)
+        committed_since(self.rebuilt, unclean_epoch)
     }
 
     /// Reads no file.

@@ -28,8 +28,11 @@ const COPY_BYTES: u32 = 1 << 20;
 /// The retry interval of a throttled move.
 const THROTTLE_RETRY_MS: u64 = 100;
 
-/// The copy continues in every stage but the last.
+/// The copy continues in every stage but the first and the last.
 enum Stage {
+    /// The copy is from an earlier run, so it may be damaged, or have records whose tombstone or abort marker is gone by now. It
+    /// starts over, but not while the metadata names its directory: a start that lacks the original would take it for complete.
+    Resumed,
     Copying,
     /// Most of the copy is synced, so the final sync is short. The destination must store its offsets before the source forgets
     /// them, or a crash could bring deleted records back.
@@ -174,7 +177,8 @@ impl Replicas {
 
     fn start_moving(&mut self, context: &mut Context, future: Future, log: Option<Log>) -> u64 {
         let (id, partition) = (context.next_id(), future.stored.partition);
-        let moving = Box::new(Move { id, future, has_job: log.is_none(), log, stage: Stage::Copying });
+        let stage = if log.is_some() { Stage::Copying } else { Stage::Resumed };
+        let moving = Box::new(Move { id, future, has_job: log.is_none(), log, stage });
         self.table.transition(partition, |state| match state {
             State::Online(replica) => (State::Moving(replica, moving), ()),
             _ => unreachable!("only an online replica begins to move"),
@@ -240,6 +244,15 @@ impl Replicas {
         };
         let (false, false, Some(log)) = (moving.has_job, context.stopping, &mut moving.log) else { return };
         let Some(current) = replica.log() else { return self.note_offline(context, partition) };
+        if matches!(moving.stage, Stage::Resumed) {
+            if moving.future.has_caught_up(context, &self.directories) {
+                return context.set_timer(context.now.at.plus_ms(THROTTLE_RETRY_MS), Deadline::Moves);
+            }
+            if let Err(error) = log.restart_like(context.now, current) {
+                return self.move_failed(context, partition, &error);
+            }
+            moving.stage = Stage::Copying;
+        }
         if let Err(error) = log.agree_with(context.now, current) {
             return self.move_failed(context, partition, &error);
         }
@@ -264,7 +277,7 @@ impl Replicas {
                 moving.has_job = true;
                 return context.start_job(owner, Job::Log(log::Job::Sync(log.start_sync())));
             }
-            Stage::Checkpointing | Stage::Swapping(_) => return,
+            Stage::Resumed | Stage::Checkpointing | Stage::Swapping(_) => return,
             Stage::Checkpointed => moving.stage = Stage::Assigning,
             Stage::Assigning | Stage::Confirmed => {}
         }
@@ -289,15 +302,11 @@ impl Replicas {
         id: u64,
         opened: Result<Log, log::Error>,
     ) {
-        let Some((replica, moving)) = self.end_job(partition, id) else { return };
-        let opened = opened.and_then(|mut log| {
-            // A copy from an earlier run may be damaged, or have records whose tombstone or abort marker is gone by now.
-            replica.log().map_or(Ok(()), |original| log.restart_like(context.now, original))?;
-            Ok(log)
-        });
+        let Some((_, moving)) = self.end_job(partition, id) else { return };
         match opened {
             Ok(log) => {
                 moving.log = Some(log);
+                self.assignments.consider(context, (&self.directories, &self.table), partition);
                 self.step_move(context, partition);
             }
             Err(error) => self.move_failed(context, partition, &error),

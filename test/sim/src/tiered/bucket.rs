@@ -103,7 +103,7 @@ impl FaultyBucket {
         Some(key)
     }
 
-    /// Whether an object of `partition` was damaged and has not been written again. `None` stands for the metadata backups.
+    /// Whether an object of `partition` was ever damaged. `None` stands for the metadata backups.
     pub fn has_damaged(&self, partition: Option<TopicPartition>) -> bool {
         self.state().damaged.keys().any(|key| partition_of(key) == partition)
     }

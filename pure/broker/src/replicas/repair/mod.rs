@@ -44,6 +44,8 @@ struct Repair {
     /// How the files are read.
     trust: Trust,
     committed_offset: Offset,
+    /// From before the repair, which may empty the log.
+    summary: Option<log::Summary>,
     stage: Stage,
     /// Why the last round ended without a result.
     waits_for: Option<&'static str>,
@@ -79,16 +81,16 @@ impl Repairs {
         self.history.get(&partition).map(|(at, _)| *at)
     }
 
-    /// If a repair has just emptied `log`, tells it which committed records it had.
+    /// If a repair has emptied `log`, now or before it was damaged again, tells it which committed records it had.
     pub fn note_rebuild(&self, partition: TopicPartition, state: &Partition, log: &mut log::Log) {
-        let Some(repair) = self.all.get(&partition).filter(|it| it.stage == Stage::Loading(Ending::Rebuilt)) else {
-            return;
-        };
-        if let Some(survey) = &repair.plan.survey
-            && survey.epochs().last().is_some_and(|(epoch, _)| *epoch >= state.unclean_epoch)
-        {
-            let committed = repair.committed_offset.min(survey.end_offset());
-            log.set_rebuilt(committed.max(log.committed_before_rebuild(state.unclean_epoch)), state.leader_epoch);
+        let Some(repair) = self.all.get(&partition) else { return };
+        let is_current =
+            |survey: &&Survey| survey.epochs().last().is_some_and(|(epoch, _)| *epoch >= state.unclean_epoch);
+        let emptied = repair.plan.survey.as_ref().filter(|_| repair.stage == Stage::Loading(Ending::Rebuilt));
+        let committed = emptied.filter(is_current).map(|survey| repair.committed_offset.min(survey.end_offset()));
+        let earlier = repair.summary.map(|summary| summary.committed_before_rebuild(state.unclean_epoch));
+        if let Some(offset) = committed.max(earlier).filter(|offset| *offset > Offset::ZERO) {
+            log.set_rebuilt(offset, state.leader_epoch);
         }
     }
 
@@ -133,13 +135,14 @@ impl Replicas {
                 earlier.as_ref().map_or(self.directories[row.directory].last_run.trust, |it| it.trust)
             }
         };
+        let summary = row.summary.or(earlier.as_ref().and_then(|it| it.summary));
         let relapses = repairs.history.get(&partition).filter(|(at, _)| now.ms_since(*at) < RELAPSE_MS);
         let attempts = earlier.map_or(relapses.map_or(0, |(_, count)| *count), |it| it.plan.attempts + 1);
         let leader_epoch = context.image.partition(partition).map_or(LeaderEpoch::NONE, |state| state.leader_epoch);
         let (plan, stage) = (Plan::new(origin, now, leader_epoch, attempts), Stage::Waiting);
         repairs.all.insert(
             partition,
-            Repair { plan, trust, committed_offset: committed_offset(&row, trust), stage, waits_for: None },
+            Repair { plan, trust, committed_offset: committed_offset(&row, trust), summary, stage, waits_for: None },
         );
         repairs.due.insert(partition);
         self.reports.consider(partition);

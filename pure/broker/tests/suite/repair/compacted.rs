@@ -111,6 +111,12 @@ fn an_unfinished_copy_does_not_win_an_election() {
         lose_segments(&mut cluster, node);
         cluster.start_all(&[node]);
     }
+    // The unfinished copies are lost too.
+    for node in followers {
+        cluster.stop(node);
+        cluster.remove_segment(node, 0);
+        cluster.start_all(&[node]);
+    }
     cluster.kill(leader);
     cluster.disk(leader).remove_folder("t-0").expect("the disk works");
     cluster.start_all(&[leader]);
