@@ -41,7 +41,11 @@ impl Buckets {
         let mut for_kafka = Vec::from_iter(PLUGIN_SETTINGS.split(' ').map(str::to_owned));
         for_kafka.push(format!("remote.log.storage.manager.class.path={}", self.plugin.display()));
         for_kafka.push(format!("rsm.config.dir={}", kafka.display()));
-        let for_vltava = vec![format!("vltava.remote.storage.url=file://{}", vltava.display())];
+        // Kafka has no grace period.
+        let for_vltava = vec![
+            format!("vltava.remote.storage.url=file://{}", vltava.display()),
+            "vltava.remote.deletion.grace.ms=0".to_owned(),
+        ];
         [for_kafka, for_vltava].map(|own| SHARED_SETTINGS.split(' ').map(str::to_owned).chain(own).collect())
     }
 }
