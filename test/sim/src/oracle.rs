@@ -112,8 +112,10 @@ pub struct Oracle {
     pub open: BTreeMap<usize, usize>,
     /// The final start and end offsets of each partition.
     pub ends: BTreeMap<TopicPartition, (Offset, Offset)>,
-    /// The final read from the beginning is complete.
-    pub is_audited: bool,
+    /// Set once the final read is complete: the value of `deletions` that its log start offsets reflect.
+    pub audited_deletions: Option<u64>,
+    /// How many times DeleteRecords has confirmed a higher log start offset.
+    pub deletions: u64,
     /// The records that the final read returned.
     pub last: BTreeMap<TopicPartition, Remains>,
     /// The positions of each group member.
@@ -198,7 +200,8 @@ impl Oracle {
             security_changes_seen: 0,
             open: BTreeMap::new(),
             ends: BTreeMap::new(),
-            is_audited: false,
+            audited_deletions: None,
+            deletions: 0,
             last: BTreeMap::new(),
             group_positions: BTreeMap::new(),
             group_topics: BTreeMap::new(),
@@ -498,10 +501,15 @@ impl Oracle {
     /// Records the log start offset that DeleteRecords returned.
     pub fn deleted(&mut self, now: Instant, topic_partition: TopicPartition, low: Offset) {
         let facts = self.facts.entry(topic_partition).or_default();
+        self.deletions += u64::from(low > facts.deleted);
         facts.deleted = facts.deleted.max(low);
         if now >= self.full_until {
             facts.deleted_durably = facts.deleted_durably.max(low);
         }
+    }
+
+    pub fn is_audited(&self) -> bool {
+        self.audited_deletions == Some(self.deletions)
     }
 
     /// Adds a record of the final read.

@@ -34,6 +34,8 @@ pub struct Auditor {
     positions: BTreeMap<TopicPartition, Offset>,
     next_try: Instant,
     stage: Stage,
+    /// `Oracle::deletions` when it began to list again.
+    deletions: u64,
 }
 
 impl Auditor {
@@ -51,6 +53,7 @@ impl Auditor {
             positions: BTreeMap::new(),
             next_try: Instant(0),
             stage: Stage::Listing,
+            deletions: 0,
         }
     }
 
@@ -115,7 +118,7 @@ impl Auditor {
         for (topic_partition, begin) in &mut oracle.ends {
             begin.0 = begin.0.max(self.starts[topic_partition]);
         }
-        oracle.is_audited = true;
+        oracle.audited_deletions = Some(self.deletions);
         self.stage = Stage::Done;
     }
 
@@ -158,8 +161,9 @@ impl Auditor {
         let is_read = |(topic_partition, end): (&TopicPartition, &Offset)| {
             engine.position(topic_partition).is_some_and(|at| at >= *end)
         };
-        if self.stage == Stage::Reading && self.ends.iter().all(is_read) {
-            self.stage = Stage::ListingAgain;
+        let is_outdated = self.stage == Stage::Done && !self.oracle.borrow().is_audited();
+        if is_outdated || self.stage == Stage::Reading && self.ends.iter().all(is_read) {
+            (self.stage, self.deletions) = (Stage::ListingAgain, self.oracle.borrow().deletions);
             self.starts.clear();
         }
     }

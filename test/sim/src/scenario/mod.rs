@@ -535,7 +535,7 @@ impl Scenario {
                     world.boot(process);
                 }
             }
-            let (is_audited, unread) = (self.oracle.borrow().is_audited, self.oracle.borrow().unread());
+            let (is_audited, unread) = (self.oracle.borrow().is_audited(), self.oracle.borrow().unread());
             if is_audited && unread.is_empty() {
                 break;
             }
