@@ -26,8 +26,11 @@ use ::metadata::acl::{Operation, ResourceType};
 use ::metadata::quotas::Limit;
 use log::FileRange;
 use replica::{Fetcher, Isolation, Read, ReplicaView, Slice};
-use types::{BrokerEpoch, ErrorCode, Instant, LeaderEpoch, NodeId, Offset, PartitionIndex, Text, TopicId, Uuid};
-use wire::fetch_request::FetchTopic;
+use types::{
+    BrokerEpoch, ErrorCode, Instant, LeaderEpoch, NodeId, Offset, PartitionIndex, ShardId, Text, TopicId,
+    TopicPartition, Uuid,
+};
+use wire::fetch_request::{FetchPartition, FetchTopic};
 use wire::fetch_response::{AbortedTransaction, FetchableTopicResponse, NodeEndpoint, PartitionData};
 use wire::{FetchRequest, FetchResponse, Records};
 
@@ -97,6 +100,16 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: FetchRequest) -> 
             return request.reply(&FetchResponse { error_code, ..Default::default() });
         }
     };
+    if uses_ids {
+        let partitions = body.topics.iter().flat_map(|topic| {
+            let of_topic = |part: &FetchPartition| TopicPartition {
+                topic: topic.topic_id,
+                partition: PartitionIndex(part.partition),
+            };
+            topic.partitions.iter().map(of_topic)
+        });
+        shard.fetch_sessions.add_shards(opened.id, partitions.map(|partition| shard.context.node.shard_of(partition)));
+    }
     let max_bytes = u64::try_from(body.max_bytes).unwrap_or(0).min(shard.context.settings.unsigned("fetch.max.bytes"));
     let max_bytes = match follower {
         Some(_) => max_bytes,
@@ -185,26 +198,58 @@ fn parts_of(topic: &FetchTopic, uses_ids: bool) -> impl Iterator<Item = (PartKey
 }
 
 /// Reads every partition once, or only those that may have changed.
-fn attempt(shard: &mut Shard, mut fetching: PendingFetch) -> Step {
+fn attempt(shard: &mut Shard, fetching: PendingFetch) -> Step {
     if !fetching.by_changes {
         return read(shard, fetching);
     }
     let follower_session = is_node(shard, &fetching).then_some(fetching.session);
-    let query = |owner| ShardOp::Changes {
-        shard: owner,
-        since: shard.fetch_sessions.seen(fetching.session, owner),
-        follower_session,
-    };
-    let shard_ops = shard.context.node.data_shards().map(query).collect();
+    let query = |(owner, since)| ShardOp::Changes { shard: owner, since, follower_session };
+    let shard_ops: Vec<ShardOp> = shard.fetch_sessions.shards(fetching.session).map(query).collect();
+    let owners = shard_ops.iter().map(|shard_op| shard.owner(shard_op)).collect();
     Step::all(shard_ops, move |shard, outcomes| {
-        let changed = |(shard, outcome)| match outcome {
-            Outcome::Changes { next, partitions } => Some(SessionChanges { shard, next, partitions }),
-            _ => None,
-        };
-        let changed = shard.context.node.data_shards().zip(outcomes).filter_map(changed).collect();
-        fetching.parts = shard.fetch_sessions.stale(fetching.session, fetching.follower, changed);
-        read(shard, fetching)
+        note_changes(shard, fetching.session, owners, outcomes);
+        read_stale(shard, fetching)
     })
+}
+
+/// Returns whether the changes concern the session, or `None` if there are none among the outcomes.
+fn note_changes(shard: &mut Shard, session: i32, owners: Vec<ShardId>, outcomes: Vec<Outcome>) -> Option<bool> {
+    let note = |(owner, outcome)| match outcome {
+        Outcome::Changes { next, partitions } => {
+            Some(shard.fetch_sessions.note_changes(session, SessionChanges { shard: owner, next, partitions }))
+        }
+        _ => None,
+    };
+    owners.into_iter().zip(outcomes).filter_map(note).reduce(|one, other| one | other)
+}
+
+fn read_stale(shard: &mut Shard, mut fetching: PendingFetch) -> Step {
+    fetching.parts = shard.fetch_sessions.stale(fetching.session, fetching.follower);
+    read(shard, fetching)
+}
+
+/// One watch for each shard with partitions of the session.
+fn change_watches(shard: &Shard, fetching: &PendingFetch) -> Vec<ShardOp> {
+    let is_follower = fetching.follower.is_some();
+    let watch = |(owner, since): (_, Option<u64>)| {
+        Some(ShardOp::WatchChanges { shard: owner, watch: ChangeWatch { since: since?, is_follower } })
+    };
+    shard.fetch_sessions.shards(fetching.session).filter_map(watch).collect()
+}
+
+/// Waits for the first of the watches. One of a shard returns its changes, which may all be for other sessions.
+fn wait(shard: &Shard, fetching: PendingFetch, shard_ops: Vec<ShardOp>) -> Step {
+    let until = Until::First(fetching.deadline);
+    let owners = shard_ops.iter().filter(|_| fetching.by_changes).map(|shard_op| shard.owner(shard_op)).collect();
+    let then = move |shard: &mut Shard, outcomes| match note_changes(shard, fetching.session, owners, outcomes) {
+        Some(false) if shard.context.now.at < fetching.deadline && !shard.context.stopping => {
+            let shard_ops = change_watches(shard, &fetching);
+            wait(shard, fetching, shard_ops)
+        }
+        Some(true) => read_stale(shard, fetching),
+        Some(false) | None => attempt(shard, fetching),
+    };
+    Step::Call(Call { shard_ops, until, then: Box::new(then) })
 }
 
 /// Whether an authorized follower fetches. ACLs may change while a session lasts, and while a fetch waits.
@@ -254,7 +299,7 @@ fn read(shard: &mut Shard, fetching: PendingFetch) -> Step {
     Step::all(shard_ops, move |shard, outcomes| consider(shard, fetching, outcomes))
 }
 
-fn resolve(shard: &Shard, (topic, partition): &PartKey) -> Result<types::TopicPartition, ErrorCode> {
+fn resolve(shard: &Shard, (topic, partition): &PartKey) -> Result<TopicPartition, ErrorCode> {
     match topic {
         TopicKey::Id(id) => shard.resolve_id(*id, *partition),
         TopicKey::Name(name) => shard.resolve(Uuid::ZERO, name, *partition),
@@ -303,26 +348,15 @@ fn consider(shard: &mut Shard, fetching: PendingFetch, outcomes: Vec<Outcome>) -
         }
         (Ok(_) | Err(_), _) => ShardOp::refused(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, String::new()),
     };
-    let watch_shard = |owner| {
-        let since = shard.fetch_sessions.seen(fetching.session, owner)?;
-        Some(ShardOp::WatchChanges {
-            shard: owner,
-            watch: ChangeWatch { since, is_follower: fetching.follower.is_some() },
-        })
-    };
     let shard_ops: Vec<ShardOp> = match fetching.by_changes {
-        true => shard.context.node.data_shards().filter_map(watch_shard).collect(),
+        true => change_watches(shard, &fetching),
         false => fetching.parts.iter().zip(&outcomes).map(watch).collect(),
     };
     if shard_ops.is_empty() {
         // There are no partitions, or the session was evicted, so nothing would end the wait.
         return respond(shard, &fetching, outcomes);
     }
-    Step::Call(Call {
-        shard_ops,
-        until: Until::First(fetching.deadline),
-        then: Box::new(move |shard, _| attempt(shard, fetching)),
-    })
+    wait(shard, fetching, shard_ops)
 }
 
 /// Whether the available records would exceed the consumer's quota.

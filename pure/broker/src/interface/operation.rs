@@ -88,7 +88,7 @@ pub enum ShardOp {
         /// The requesting fetch session, if it is a follower's.
         follower_session: Option<i32>,
     },
-    /// Wait until something changes on a shard.
+    /// Waits until something changes on a shard, and lists the changes.
     WatchChanges {
         shard: ShardId,
         watch: ChangeWatch,

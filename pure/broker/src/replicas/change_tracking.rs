@@ -119,7 +119,7 @@ impl Changes {
     pub fn watch(&mut self, context: &mut Context, watch: ChangeWatch, to: ReplyTo) -> Option<Outcome> {
         let waiter = context.next_id();
         if self.completes(watch) {
-            return Some(Outcome::Changed);
+            return Some(self.since(context, Some(watch.since)));
         }
         self.waiters.push(waiter);
         context.waits.insert(waiter, Waiting { to, wait: Wait::Changes(watch) });
@@ -138,13 +138,13 @@ impl Changes {
         let waiters = std::mem::take(&mut self.waiters);
         let mut completed = false;
         for waiter in waiters {
-            if context.waits.change_watch(waiter).is_none_or(|watch| self.completes(watch)) {
-                if let Some(waiting) = context.waits.take(waiter) {
-                    context.done.push((waiting.to, Outcome::Changed));
-                    completed = true;
-                }
-            } else {
+            let Some(watch) = context.waits.change_watch(waiter) else { continue };
+            if !self.completes(watch) {
                 self.waiters.push(waiter);
+            } else if let Some(waiting) = context.waits.take(waiter) {
+                let changes = self.since(context, Some(watch.since));
+                context.done.push((waiting.to, changes));
+                completed = true;
             }
         }
         completed

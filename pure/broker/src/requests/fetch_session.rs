@@ -55,8 +55,8 @@ struct Session {
     bytes: usize,
     /// The partitions that must be read again.
     stale: BTreeSet<PartKey>,
-    /// For each shard, the number of the first change that the session has not seen.
-    seen: BTreeMap<ShardId, u64>,
+    /// For each shard that has had a partition of the session, the number of the first change that it has not seen.
+    seen: BTreeMap<ShardId, Option<u64>>,
     /// The follower of the last read. Each partition must learn of a new broker epoch.
     follower: Option<(NodeId, BrokerEpoch)>,
     /// The next read covers every partition.
@@ -171,9 +171,18 @@ impl Sessions {
         self.sessions.get(&id).map_or_else(Vec::new, |session| session.in_turn(session.parts.keys()))
     }
 
-    /// The number of the first change on a shard that the session has not seen.
-    pub fn seen(&self, id: i32, shard: ShardId) -> Option<u64> {
-        self.sessions.get(&id).and_then(|session| session.seen.get(&shard).copied())
+    /// Adds the shards of newly requested partitions. The others are neither queried nor watched.
+    pub fn add_shards(&mut self, id: i32, shards: impl Iterator<Item = ShardId>) {
+        let Some(session) = self.sessions.get_mut(&id) else { return };
+        for shard in shards {
+            session.seen.entry(shard).or_default();
+        }
+    }
+
+    /// The shards of a session, each with the number of the first change that the session has not seen.
+    pub fn shards(&self, id: i32) -> impl Iterator<Item = (ShardId, Option<u64>)> {
+        let seen = self.sessions.get(&id).into_iter().flat_map(|session| &session.seen);
+        seen.map(|(shard, since)| (*shard, *since))
     }
 
     /// Makes every session read all its partitions again, because the ACLs have changed.
@@ -181,28 +190,28 @@ impl Sessions {
         self.sessions.values_mut().for_each(|session| session.is_invalid = true);
     }
 
+    /// Marks the changed partitions of a session as stale. Returns whether it may have any.
+    pub fn note_changes(&mut self, id: i32, SessionChanges { shard, next, partitions }: SessionChanges) -> bool {
+        let Some(session) = self.sessions.get_mut(&id) else { return true };
+        session.seen.insert(shard, Some(next));
+        session.is_invalid |= partitions.is_none();
+        let mut has_any = session.is_invalid;
+        for TopicPartition { topic, partition } in partitions.unwrap_or_default() {
+            let key = (TopicKey::Id(topic), partition);
+            if session.parts.contains_key(&key) {
+                session.stale.insert(key);
+                has_any = true;
+            }
+        }
+        has_any
+    }
+
     /// The partitions of a session that must be read again, in rotation order.
-    pub fn stale(
-        &mut self,
-        id: i32,
-        follower: Option<(NodeId, BrokerEpoch)>,
-        changed: Vec<SessionChanges>,
-    ) -> Vec<(PartKey, PartitionRequest)> {
+    pub fn stale(&mut self, id: i32, follower: Option<(NodeId, BrokerEpoch)>) -> Vec<(PartKey, PartitionRequest)> {
         let Some(session) = self.sessions.get_mut(&id) else {
             return Vec::new();
         };
-        let mut all = session.is_invalid || session.follower != follower;
-        for SessionChanges { shard, next, partitions } in changed {
-            session.seen.insert(shard, next);
-            match partitions {
-                Some(partitions) => {
-                    let keys = partitions.into_iter().map(|changed| (TopicKey::Id(changed.topic), changed.partition));
-                    session.stale.extend(keys.filter(|key| session.parts.contains_key(key)));
-                }
-                None => all = true,
-            }
-        }
-        if all {
+        if session.is_invalid || session.follower != follower {
             session.stale.extend(session.parts.keys().cloned());
             (session.is_invalid, session.follower) = (false, follower);
         }
@@ -428,11 +437,12 @@ mod tests {
                 changed.iter().map(named).collect()
             });
             let follower = Some((NodeId(2), BrokerEpoch(broker_epoch)));
-            let parts = sessions.stale(id, follower, vec![SessionChanges { shard, next: 7, partitions }]);
+            sessions.note_changes(id, SessionChanges { shard, next: 7, partitions });
+            let parts = sessions.stale(id, follower);
             parts.iter().map(|((_, partition), _)| partition.0).collect()
         };
         assert_eq!(read_stale(&mut sessions, 0, None), [0, 1, 2]);
-        assert_eq!(sessions.seen(id, shard), Some(7));
+        assert_eq!(Vec::from_iter(sessions.shards(id)), [(shard, Some(7))]);
         sessions.record_sent(id, &id_key(0), response);
         sessions.record_sent(id, &id_key(1), PartitionResponse { all: false, ..response });
         sessions.record_sent(id, &id_key(2), response);
@@ -453,6 +463,24 @@ mod tests {
         settle(&mut sessions, 1);
         sessions.invalidate();
         assert_eq!(read_stale(&mut sessions, 1, Some(&[])), [0, 2], "and after an ACL change");
+    }
+
+    #[test]
+    fn a_session_follows_only_its_own_shards_and_partitions() {
+        let (mut sessions, mut rng) = (Sessions::new(ShardId(0), 2), Rng::new(1));
+        let parts = vec![((TopicKey::Id(Uuid::ZERO), PartitionIndex(1)), wanted(0))];
+        let request = SessionRequest { uses_ids: true, parts, ..request(0, 0, &[], &[]) };
+        let id = sessions.open(Instant(0), &mut rng, request).expect("a new session").id;
+        sessions.add_shards(id, [ShardId(2)].into_iter());
+        assert_eq!(sessions.stale(id, None).len(), 1);
+        let changes = |index| {
+            let partition = TopicPartition { topic: Uuid::ZERO, partition: PartitionIndex(index) };
+            SessionChanges { shard: ShardId(2), next: 7, partitions: Some(vec![partition]) }
+        };
+        assert!(!sessions.note_changes(id, changes(5)));
+        assert!(sessions.note_changes(id, changes(1)));
+        sessions.add_shards(id, [ShardId(2), ShardId(4)].into_iter());
+        assert_eq!(Vec::from_iter(sessions.shards(id)), [(ShardId(2), Some(7)), (ShardId(4), None)]);
     }
 
     #[test]
