@@ -19,7 +19,7 @@ impl<D: Disk> Log<D> {
     pub(crate) fn has_wrong_epochs(&mut self, summary: &Summary) -> Result<bool, Error> {
         let Some(first) = self.segments.first().map(|segment| segment.base) else { return Ok(false) };
         let is_comparable = first == summary.first && self.end >= summary.end;
-        if is_comparable && self.epochs.digest(first..summary.end) != summary.epochs {
+        if is_comparable && !summary.confirms(&self.epochs) {
             return Ok(true);
         }
         let unchecked = if is_comparable { summary.end } else { first }..self.end;

@@ -148,7 +148,7 @@ impl<D: Disk> Recovery<D> {
         }
         match self.find_wrong_epoch(log, &audit, stored)? {
             Some((epoch, start)) => {
-                let what = format!("{} lacks its leader epoch {epoch}", names::LEADER_EPOCH_CHECKPOINT);
+                let what = format!("the batch at offset {start} has the unexpected leader epoch {epoch}");
                 Err(audit::loss(self.partition_dir(), log.segments[log.segment_of(start)].base, 0, &what))
             }
             None => Ok(()),
@@ -168,7 +168,7 @@ impl<D: Disk> Recovery<D> {
         if let Some(stored) = stored.filter(|_| self.trust != Trust::PowerLost) {
             return Ok(new.into_iter().find(|(epoch, _)| Some(*epoch) > stored.latest()));
         }
-        let summary = audit.summary.filter(|it| it.end <= log.end && it.epochs == log.epochs.digest(it.first..it.end));
+        let summary = audit.summary.filter(|it| it.end <= log.end && it.confirms(&log.epochs));
         for (epoch, start) in new.into_iter().filter(|(_, start)| summary.is_none_or(|it| it.end <= *start)) {
             let Some((_, first)) = log.seek(start)? else { continue };
             if log.seek(first.header.next_offset())?.is_some_and(|(_, next)| next.header.leader_epoch < epoch) {

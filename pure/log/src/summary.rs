@@ -3,6 +3,7 @@
 //! The sealed segments and the active one are described apart, because only the active one changes between most
 //! checkpoints.
 
+use crate::epochs::Epochs;
 use crate::fingerprints::{Fingerprint, Fingerprints};
 use crate::segment::Segment;
 use crate::{Disk, Log};
@@ -105,6 +106,11 @@ impl Summary {
             summary.rebuilt = Some((offset(committed.ok()?)?, LeaderEpoch(epoch.ok()?)));
         }
         fields.next().is_none().then_some(summary)
+    }
+
+    /// Whether these are the leader epochs of the records that it describes.
+    pub(crate) fn confirms(&self, epochs: &Epochs) -> bool {
+        self.epochs == epochs.digest(self.first..self.end)
     }
 
     /// For a log that failed, perhaps halfway through an operation. Recovery never treats the result as final.
