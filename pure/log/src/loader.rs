@@ -258,11 +258,13 @@ impl<'a, D: Disk> Loader<'a, D> {
     fn cross_gap(&mut self, current: &mut Current<'_, D::File>, next: Offset) -> Result<bool, Error> {
         let Recovery { trust, recovery_point, start_offset, cleaned_to, .. } = *self.recovery;
         let (base, end) = (current.segment.base, self.log.end);
-        let (marked, confirmed) = (self.contents.gaps.contains(&next), self.audit.confirms_below(next));
+        let marked_start = gaps::marked_start(self.dir, self.contents, next)?;
+        let (marked, confirmed) = (marked_start.is_some(), self.audit.confirms_below(next));
         let durable = marked || confirmed || trust != Trust::PowerLost || next <= recovery_point.max(cleaned_to);
         let was_longer = !confirmed && current.indexes.reach(base, end);
-        // A marker does not say where its gap begins, so it could hide the loss of the segment before it.
-        let is_explained = marked && !(end > base && self.audit.has_shrunk(end)) || confirmed || next <= start_offset;
+        // An old marker does not say where its gap begins, so it could hide the loss of the segment before it.
+        let is_covered = marked_start.is_some_and(|start| start <= end) && !(end > base && self.audit.has_shrunk(end));
+        let is_explained = is_covered || confirmed || next <= start_offset;
         // A log that has a summary was recovered before, which has marked all its gaps.
         let is_lost =
             self.audit.summary.is_some() && !is_explained && !self.audit.has_removed(self.contents, end..next);
@@ -280,7 +282,8 @@ impl<'a, D: Disk> Loader<'a, D> {
                     .notes
                     .push(format!("{missing}; unless the topic was once compacted, a segment file is lost"));
             }
-            return match if marked { Ok(()) } else { gaps::mark(self.dir, &current.file, next) } {
+            let is_current = marked_start == Some(self.after);
+            return match if is_current { Ok(()) } else { gaps::mark(self.dir, &current.file, self.after..next) } {
                 // The checkpoints cover the gap until a later start has space for the marker. Any other gap has to wait for
                 // space, because recovery removes the evidence that Kafka made it.
                 Err(Error::Full(_)) if durable => Ok(true),

@@ -7,7 +7,7 @@ pub(crate) const INDEX: &str = "index";
 pub(crate) const TIMEINDEX: &str = "timeindex";
 pub(crate) const TXNINDEX: &str = "txnindex";
 pub(crate) const SNAPSHOT: &str = "snapshot";
-/// An empty marker file: the offsets just below this segment were compacted away, not lost.
+/// A marker file: the offsets from the one that it holds up to this segment were compacted away, not lost.
 pub(crate) const GAP: &str = "vltava_gap";
 /// An empty marker file: the log may start at this offset, below its first segment, because those records are remote.
 pub(crate) const REMOTE: &str = "vltava_remote";

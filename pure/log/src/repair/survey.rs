@@ -8,7 +8,7 @@ use crate::fingerprints::Fingerprint;
 use crate::leftovers::{self, Contents};
 use crate::scan::Found;
 use crate::segment::log_path;
-use crate::{Disk, DiskFile, Error, Evidence, Open, Recovery, Summary, Trust, audit, has_legacy_messages, names};
+use crate::{Disk, DiskFile, Error, Evidence, Open, Recovery, Summary, Trust, audit, gaps, has_legacy_messages, names};
 use record::Header;
 use std::ops::Range;
 use types::{LeaderEpoch, Offset};
@@ -60,7 +60,7 @@ impl Survey {
             checked => drop(checked?),
         }
         survey.stored_epochs = recovery.load_epochs(&contents)?.unwrap_or_default();
-        let confirms = |epochs: &Epochs| evidence.summary.filter(|it| it.epochs == epochs.digest(it.first..it.end));
+        let confirms = |epochs: &Epochs| evidence.summary.filter(|it| it.confirms(epochs));
         let confirmed = confirms(&survey.stored_epochs).filter(|_| !evidence.is_only_replica);
         // A truncation may have replaced the later batches, and a power loss the checkpoint that lists their epoch.
         let confirmed = confirmed.map(|it| it.first..it.end.min(required_end)).unwrap_or_default();
@@ -85,12 +85,23 @@ impl Survey {
         let has_shrunk = evidence.summary.is_some_and(|summary| summary.is_interrupted && survey.end < summary.end);
         survey.has_findings = !survey.holes.is_empty() || has_shrunk;
         survey.holes.truncate(unanchored);
+        survey.compare_sizes(recovery, evidence, &contents)?;
+        Ok(survey)
+    }
+
+    /// The summary's segment sizes show how many bytes each hole has lost, and losses that no hole explains.
+    fn compare_sizes<D: Disk>(
+        &mut self,
+        recovery: &Recovery<D>,
+        evidence: Evidence,
+        contents: &Contents,
+    ) -> Result<(), Error> {
         let sealed = evidence
             .summary
-            .map(|it| Ok::<_, Error>((audit::sealed_layout(recovery.partition_dir(), &it, &contents)?, it.sealed)));
+            .map(|it| Ok::<_, Error>((audit::sealed_layout(recovery.partition_dir(), &it, contents)?, it.sealed)));
         let sealed = sealed.transpose()?;
         let growth_of = |base| sealed.and_then(|(found, expected)| found.growth_of(base, expected));
-        for hole in survey.holes.iter_mut().filter(|hole| hole.is_at_end) {
+        for hole in self.holes.iter_mut().filter(|hole| hole.is_at_end) {
             // A missing segment without indexes shows as a hole at the end of the previous one.
             let growth = [hole.segment, hole.offsets.start].into_iter().find_map(growth_of);
             hole.lost_bytes = growth.and_then(|growth| growth.checked_neg()?.try_into().ok()).unwrap_or(0);
@@ -98,15 +109,15 @@ impl Survey {
         // Compaction may have followed any summary but a final one.
         let is_comparable = evidence.is_final || !recovery.config.cleanup.compact;
         let hides_loss =
-            |base: &Offset| growth_of(*base).is_some_and(|growth| growth < 0) && survey.has_only_gaps_in(*base);
+            |base: &Offset| growth_of(*base).is_some_and(|growth| growth < 0) && self.has_only_gaps_in(*base);
         // Damaged bytes between consecutive offsets were either added, or a base offset or the name of a segment is wrong.
         let is_misplaced = |hole: &Hole| {
             let was_added = growth_of(hole.segment) == Some(i64::from(hole.bytes.end - hole.bytes.start));
-            hole.offsets.is_empty() && hole.offsets.end >= start && !was_added
+            hole.offsets.is_empty() && hole.offsets.end >= self.start && !was_added
         };
-        survey.has_unlocated_damage =
-            is_comparable && contents.segments.iter().any(hides_loss) || survey.holes.iter().any(is_misplaced);
-        Ok(survey)
+        self.has_unlocated_damage =
+            is_comparable && contents.segments.iter().any(hides_loss) || self.holes.iter().any(is_misplaced);
+        Ok(())
     }
 
     /// Whether nothing but a gap can explain that the segment at `base` has shrunk.
@@ -327,7 +338,7 @@ impl<D: Disk> Surveyor<'_, D> {
         }
         let ends_in_hole = self.is_open() && self.survey.holes.last().is_some_and(|hole| hole.segment == base);
         if let Some(next) = next.filter(|next| after < *next && !ends_in_hole) {
-            self.cross_gap((base, length), after..next);
+            self.cross_gap((base, length), after..next)?;
         }
         Ok(!(self.is_open() && self.is_beyond_repair()))
     }
@@ -341,15 +352,17 @@ impl<D: Disk> Surveyor<'_, D> {
         Some(is_own)
     }
 
-    fn cross_gap(&mut self, (base, length): (Offset, u32), gap: Range<Offset>) {
+    fn cross_gap(&mut self, (base, length): (Offset, u32), gap: Range<Offset>) -> Result<(), Error> {
         let has_orphans = self.contents.orphans.range(gap.clone()).next().is_some();
-        if self.contents.gaps.contains(&gap.end) && !has_orphans {
+        let marked_start = gaps::marked_start(self.recovery.partition_dir(), self.contents, gap.end)?;
+        if marked_start.is_some_and(|start| start <= gap.start) && !has_orphans {
             self.survey.compacted_to = gap.end;
         } else if self.contents.orphans.contains(&gap.start) {
             self.add(gap.start, 0..0, gap, "the file is missing");
         } else {
             self.add(base, length..length, gap, "records are missing at the end of the file");
         }
+        Ok(())
     }
 
     fn leaves_gap(&self, header: &Header, after: Offset) -> bool {

@@ -409,6 +409,19 @@ fn damage_after_a_kill_is_harmless_or_reported() {
 }
 
 #[test]
+fn a_marked_gap_does_not_hide_the_loss_of_the_records_before_it() {
+    let subject = Subject::new(Ending::Killed);
+    let marker = subject.with_suffix(".vltava_gap")[0].strip_suffix("vltava_gap").unwrap();
+    let before = subject.with_suffix(".log").into_iter().rfind(|path| path.as_str() < marker).unwrap();
+    let mut files = subject.files.clone();
+    files.retain(|path, _| !(path.starts_with(before.strip_suffix("log").unwrap()) && path.ends_with("index")));
+    assert!(subject.open(&disk_with(&files)).is_ok());
+    files.insert(before.clone(), Vec::new());
+    let error = subject.open(&disk_with(&files)).err().expect("records are lost");
+    assert!(error.to_string().contains("are missing from the end of the segment"), "{error}");
+}
+
+#[test]
 fn the_operator_can_accept_the_loss_of_any_segment() {
     for subject in [Ending::Stopped, Ending::Killed].map(Subject::new) {
         for path in subject.with_suffix(".log") {

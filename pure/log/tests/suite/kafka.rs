@@ -219,7 +219,7 @@ fn an_inherited_gap_waits_for_space_for_its_marker() {
             true => log::kafka::mark_inherited(&directory.disk, "t-0").unwrap(),
             false => directory.pad(8),
         }
-        let (operation, path, kind) = (Operation::Open, "gap".to_owned(), ErrorKind::Full);
+        let (operation, path, kind) = (Operation::Change, "gap".to_owned(), ErrorKind::Full);
         directory.disk.inject(Fault { operation, path, kind, after: 0, times: 1, torn_bytes: 0 });
         assert!(matches!(directory.try_open(Trust::PowerLost, 0), Err(Error::Full(_))));
         for _ in 0..2 {
