@@ -5,6 +5,8 @@ use crate::scan::Stop;
 use record::{Header, Invalid};
 
 const BUFFER_BYTES: usize = 1 << 20;
+/// For a reader that may stop after any batch.
+const PART_BUFFER_BYTES: usize = 16 << 10;
 
 /// Iterates over the complete batches of a file and verifies each checksum.
 pub(crate) struct BatchReader<'a, F> {
@@ -12,13 +14,18 @@ pub(crate) struct BatchReader<'a, F> {
     at: u32,
     end: u32,
     buffer: Vec<u8>,
+    buffer_bytes: usize,
     /// The file position of the start of the buffer.
     from: u32,
 }
 
 impl<'a, F: DiskFile> BatchReader<'a, F> {
     pub(crate) fn new(file: &'a F, end: u32) -> BatchReader<'a, F> {
-        BatchReader { file, at: 0, end, buffer: Vec::new(), from: 0 }
+        BatchReader { file, at: 0, end, buffer: Vec::new(), buffer_bytes: BUFFER_BYTES, from: 0 }
+    }
+
+    pub(crate) fn of_part(file: &'a F, at: u32, end: u32) -> BatchReader<'a, F> {
+        BatchReader { file, at, end, buffer: Vec::new(), buffer_bytes: PART_BUFFER_BYTES, from: at }
     }
 
     pub(crate) fn position(&self) -> u32 {
@@ -60,7 +67,7 @@ impl<'a, F: DiskFile> BatchReader<'a, F> {
             return Ok(());
         }
         self.from = self.at;
-        self.buffer.resize(bytes.max(BUFFER_BYTES).min((self.end - self.at) as usize), 0);
+        self.buffer.resize(bytes.max(self.buffer_bytes).min((self.end - self.at) as usize), 0);
         let read = self.file.read_at(u64::from(self.at), &mut self.buffer).map_err(Stop::Disk)?;
         self.buffer.truncate(read);
         match read >= bytes.min((self.end - self.at) as usize) {

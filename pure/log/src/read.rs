@@ -1,5 +1,6 @@
-//! Resolves an offset range to a file range, without reading record data.
+//! Resolves an offset range to a file range, and verifies it for the readers that act on its headers.
 
+use crate::batches::BatchReader;
 use crate::scan::{Found, Scan, Stop};
 use crate::segment::{PartitionDir, first_batch, log_path};
 use crate::{Disk, DiskFile, Error, Log};
@@ -82,7 +83,7 @@ impl<D: Disk> Log<D> {
         }))
     }
 
-    /// Visits the position and header of each whole batch of `piece`, the result of a read at offset `from`.
+    /// Visits the position and header of each whole batch of `piece`, the result of a read at offset `from`, after verifying its checksum.
     pub fn visit_headers(
         &self,
         from: Offset,
@@ -90,10 +91,11 @@ impl<D: Disk> Log<D> {
         visit: &mut dyn FnMut(u64, &Header) -> ControlFlow<()>,
     ) -> Result<(), Error> {
         let start = u32::try_from(piece.position).expect("a segment is below 4 GiB");
-        let mut scan = Scan::new(&piece.file, start, start + piece.length);
+        let mut reader = BatchReader::of_part(&piece.file, start, start + piece.length);
         loop {
-            match scan.next() {
-                Ok(Some(found)) if visit(u64::from(found.position), &found.header).is_continue() => {}
+            let position = reader.position();
+            match reader.next() {
+                Ok(Some((header, _))) if visit(u64::from(position), &header).is_continue() => {}
                 Ok(_) => return Ok(()),
                 // The size limit of the read may cut off any batch but the first.
                 Err(Stop::Bad { position, why: Invalid::Truncated { .. } }) if position > start => return Ok(()),
@@ -103,6 +105,17 @@ impl<D: Disk> Log<D> {
                 }
             }
         }
+    }
+
+    /// Verifies the base offset of the first batch of `piece`, the result of a read at offset `from`.
+    pub fn check_base_offset(&mut self, from: Offset, piece: &FileRange<D::File>) -> Result<(), Error> {
+        let mut bytes = [0; 8];
+        piece.file.read_at(piece.position, &mut bytes)?;
+        if i64::from_be_bytes(bytes) == from.0 || self.is_remote(from) {
+            return Ok(());
+        }
+        let last = self.seek(from)?.map_or(self.segments.len() - 1, |(last, _)| last);
+        (self.segment_of(from)..=last).try_for_each(|at| self.check_order(at, from))
     }
 
     /// The offset after the last whole batch of `piece`, the result of a read at offset `from`.

@@ -216,15 +216,22 @@ impl<D: Disk> Replica<D> {
         })
     }
 
-    /// See [`log::Log::visit_headers`].
+    /// See [`log::Log::visit_headers`]. The base offset of the first batch is verified too. Damage takes the replica offline.
     pub fn visit_headers(
         &mut self,
         from: Offset,
         piece: &FileRange<D::File>,
         visit: &mut dyn FnMut(u64, &Header) -> ControlFlow<()>,
     ) -> Result<(), Failure> {
+        self.check_base_offset(from, piece)?;
         let visited = self.online()?.visit_headers(from, piece, visit);
         visited.map_err(|error| self.failure(error))
+    }
+
+    /// See [`log::Log::check_base_offset`].
+    pub fn check_base_offset(&mut self, from: Offset, piece: &FileRange<D::File>) -> Result<(), Failure> {
+        let checked = self.online()?.check_base_offset(from, piece);
+        checked.map_err(|error| self.failure(error))
     }
 
     /// Whether a leadership check with the controller is pending, because a consumer fetched beyond the log end.

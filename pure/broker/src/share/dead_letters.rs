@@ -16,6 +16,7 @@ use metadata::controller::NewTopic;
 use record::{Codec, Header};
 use replica::{Isolation, Read, Replica};
 use std::collections::VecDeque;
+use std::ops::ControlFlow;
 use types::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 use types::{ErrorCode, Instant, Offset, PartitionIndex, Text, TopicPartition};
 
@@ -156,6 +157,10 @@ impl Hosted {
                 }
             } else if !slice.is_cached() {
                 break;
+            }
+            for piece in &slice.pieces {
+                let verified = replica.visit_headers(offset, piece, &mut |_, _| ControlFlow::Break(()));
+                verified.map_err(|failure| format!("failed to read: {failure}"))?;
             }
             let stored = read_ranges(&slice.pieces).map_err(|error| format!("failed to read: {error}"))?;
             // A copy is not part of the transaction, so it would turn an aborted record into a committed one.

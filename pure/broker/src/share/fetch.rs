@@ -1,4 +1,6 @@
-//! Acquires records from the log. It reads only batch headers; the response refers to ranges of segment files.
+//! Acquires records from the log. The response refers to ranges of segment files.
+//!
+//! Each batch is verified first: the group would give up a damaged one for good, although another replica has it intact.
 
 use super::hosted::Hosted;
 use super::partition::{Acquisition, SharePartition};
@@ -191,6 +193,10 @@ impl Scan<'_> {
         };
         let (mut next, first_piece) = (from, self.pieces.len());
         self.replica.visit_headers(from, piece, &mut |position, header| {
+            // Only the first batch of a read has a verified base offset, so one after a gap begins the next read.
+            if next > from && header.base_offset != next {
+                return ControlFlow::Break(());
+            }
             let batch = header.base_offset.max(next)..header.next_offset();
             let length = u32::try_from(header.size_bytes()).unwrap_or(u32::MAX);
             if length > self.limits.bytes && !self.limits.min_one_batch {

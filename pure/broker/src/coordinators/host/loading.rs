@@ -78,10 +78,13 @@ impl<M: HostedCoordinator> Host<M> {
             ..Read::default()
         };
         match replica.read(context.now, &read) {
-            Ok(slice) if slice.length() > 0 => {
-                self.reads.insert(partition, hosted.generation);
-                context.start_job(M::reading(partition), Job::Read(slice.pieces));
-            }
+            Ok(slice) if slice.length() > 0 => match replica.check_base_offset(offset, &slice.pieces[0]) {
+                Ok(()) => {
+                    self.reads.insert(partition, hosted.generation);
+                    context.start_job(M::reading(partition), Job::Read(slice.pieces));
+                }
+                Err(error) => self.fail_loading(context, partition, &error.to_string()),
+            },
             Ok(_) => {
                 // Compaction removed everything between here and an empty active segment.
                 hosted.state = State::Loading(end);
@@ -132,11 +135,17 @@ impl<M: HostedCoordinator> Host<M> {
             return Ok(());
         };
         let mut next = from;
-        for batch in Batches::new(bytes) {
-            // The last batch may be incomplete.
-            let Ok((header, batch)) = batch else {
+        // The last batch may be incomplete.
+        let mut batches = Batches::new(bytes).map_while(Result::ok).peekable();
+        while let Some((header, batch)) = batches.next() {
+            // No checksum covers a base offset. `load` has verified that of the first batch, and only a successor confirms a gap.
+            let is_first = next == from;
+            if header.next_offset() <= next || !is_first && header.base_offset < next {
+                return Err(format!("the base offset {} of a batch is out of order", header.base_offset));
+            }
+            if !is_first && header.base_offset > next && batches.peek().is_none() {
                 break;
-            };
+            }
             if !record::crc_matches(batch) {
                 return Err(format!("the batch at offset {} has a wrong CRC", header.base_offset));
             }

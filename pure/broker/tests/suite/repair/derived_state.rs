@@ -3,8 +3,9 @@
 use crate::brokers::Brokers;
 use crate::directories::{partitions, produce_record};
 use crate::remote_storage::fixture::{EARLIEST, SMALL_SEGMENTS};
-use crate::share_partitions::queue::{Queue, cluster, create_topic, message};
+use crate::share_partitions::queue::{Queue, alter_configs, cluster, create_topic, message};
 use log::Disk;
+use metadata::config::ResourceKind::Topic;
 use record::{Batches, Header};
 
 const SCRUBBING: &[(&str, &str)] =
@@ -89,6 +90,16 @@ fn a_damaged_marker_among_deleted_records_does_not_reopen_its_transaction() {
 
 #[test]
 fn a_coordinator_that_loads_a_damaged_batch_hands_over() {
+    check_damaged_coordinator(|_| (70, 1));
+}
+
+#[test]
+fn a_wrong_base_offset_does_not_make_a_coordinator_skip_the_later_segments() {
+    check_damaged_coordinator(|last_batch| (last_batch + 7, 64));
+}
+
+/// `flip` gets the position of the last batch in the first segment of the next coordinator, and returns a position and a mask.
+fn check_damaged_coordinator(flip: fn(u64) -> (u64, u8)) {
     const OFFSETS: &str = "__consumer_offsets";
     let mut brokers = cluster(3, &[("offsets.topic.num.partitions", "1"), ("offsets.topic.replication.factor", "3")]);
     create_topic(&mut brokers, "t", &[&[1]], &[]);
@@ -96,17 +107,44 @@ fn a_coordinator_that_loads_a_damaged_batch_hands_over() {
     let [first, second, third] = partitions(brokers.offload(0), 1, OFFSETS)[0].replica_nodes[..] else {
         panic!("three replicas")
     };
-    let offsets = vec![message!(offset_commit_request::OffsetCommitRequestPartition { committed_offset: 5 })];
-    let topics =
-        vec![message!(offset_commit_request::OffsetCommitRequestTopic { name: "t".into(), partitions: offsets })];
-    brokers.exchange(
-        first,
-        8,
-        &message!(OffsetCommitRequest { group_id: "g".into(), generation_id_or_member_epoch: -1, topics }),
-    );
-    brokers.disks[usize::try_from(second - 1).unwrap()][0].rot(&format!("{OFFSETS}-0/{:020}.log", 0), 70, 1);
+    let configs = [("internal.segment.bytes", "300"), ("min.compaction.lag.ms", "3600000")];
+    alter_configs(&mut brokers, 1, (Topic, OFFSETS), &configs).expect("they are valid");
+    brokers.sleep_ms(1000);
+    for committed_offset in 1..=5 {
+        let partitions = vec![message!(offset_commit_request::OffsetCommitRequestPartition { committed_offset })];
+        let topics = vec![message!(offset_commit_request::OffsetCommitRequestTopic { name: "t".into(), partitions })];
+        brokers.exchange(
+            first,
+            8,
+            &message!(OffsetCommitRequest { group_id: "g".into(), generation_id_or_member_epoch: -1, topics }),
+        );
+    }
+    let (disk, path) = (&brokers.disks[usize::try_from(second - 1).unwrap()][0], format!("{OFFSETS}-0/{:020}.log", 0));
+    let segment = disk.read_small(&path, 300).unwrap();
+    let (_, last) = Batches::new(&segment).flatten().last().unwrap();
+    let (position, mask) = flip((segment.len() - last.len()) as u64);
+    disk.rot(&path, position, mask);
     brokers.stop(first);
     let response =
         brokers.offload(0).exchange(third, 7, &message!(OffsetFetchRequest { group_id: "g".into(), topics: None }));
-    assert_eq!(response.topics[0].partitions[0].committed_offset, 5);
+    assert_eq!(response.topics[0].partitions[0].committed_offset, 5, "{:#?}", brokers.lines);
+}
+
+#[test]
+fn a_share_group_gets_no_damaged_batch() {
+    // In the records, the base offset (twice) and the control bit of the second batch.
+    for (within, mask) in [(65, 1), (5, 16), (7, 1), (22, 32)] {
+        let mut brokers = cluster(3, &[]);
+        let mut queue = Queue::create(&mut brokers, &[&[1, 2]]);
+        queue.produce(&[3, 3, 3]);
+        let (disk, path) = (queue.disks[0][0].clone(), format!("t-0/{:020}.log", 0));
+        let intact = disk.read_small(&path, 1000).unwrap();
+        disk.rot(&path, Header::parse(&intact).unwrap().size_bytes() as u64 + within, mask);
+        let mut consumer = queue.consumer("a", 0);
+        let acquired = queue.fetch(&mut consumer, 9);
+        assert!(!acquired.contains("x1"), "{acquired}");
+        queue.sleep_ms(10_000);
+        assert!(disk.read_small(&path, 1000).unwrap() == intact, "{:#?}", queue.lines);
+        assert_eq!(queue.stored().0, 0);
+    }
 }
