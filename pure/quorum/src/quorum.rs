@@ -76,6 +76,8 @@ pub struct Quorum<D: Disk = log::DynDisk> {
     tick_at: Instant,
     /// A fatal error has stopped the node.
     pub(crate) failed: bool,
+    /// The epoch whose leader is known only from `quorum-state`, which has no checksum.
+    unconfirmed_epoch: Option<LeaderEpoch>,
     /// Elections lost in a row.
     pub(crate) lost_elections: u32,
     /// How often it will still let a better log go first. 0 once it has had a leader.
@@ -165,6 +167,7 @@ impl<D: Disk> Quorum<D> {
             outputs: opened.notes.into_iter().map(Output::Note).collect(),
             tick_at: now.at.plus_ms(TICK_MS),
             failed: false,
+            unconfirmed_epoch: None,
             lost_elections: 0,
             deferrals_left: DEFERRALS,
             suspected_at: None,
@@ -196,6 +199,7 @@ impl<D: Disk> Quorum<D> {
         }
         let wait_ms = START_MS + self.rng.below(START_JITTER_MS);
         let waiting = Waiting { deadline: now.at.plus_ms(wait_ms), probe_at: now.at };
+        self.unconfirmed_epoch = saved.leader.map(|_| self.epoch);
         match saved.leader {
             Some(leader) if leader == self.config.node => self.role = Role::Resigned(waiting),
             Some(leader) => {
@@ -498,19 +502,25 @@ impl<D: Disk> Quorum<D> {
         } else if view.epoch == self.epoch
             && let Some(leader) = leader
         {
+            let is_confirmed = self.unconfirmed_epoch.take() != Some(self.epoch);
             match &self.role {
-                Role::Unattached(_) | Role::Prospective(_) | Role::Candidate(_) => {
-                    self.follow(now, leader, view.endpoint.clone());
-                    self.persist();
-                }
                 Role::Follower(following) if following.leader == leader => {
                     if view.endpoint.is_some() {
                         self.leader_endpoint.clone_from(&view.endpoint);
                     }
                 }
-                Role::Follower(_) | Role::Leader(_) | Role::Resigned(_) => {
+                Role::Follower(_) | Role::Leader(_) | Role::Resigned(_) if is_confirmed => {
                     let (epoch, own) = (self.epoch, self.leader.unwrap_or(self.config.node));
                     self.fatal(format!("nodes {own} and {leader} both claim to be the quorum leader in epoch {epoch}"));
+                }
+                Role::Follower(_)
+                | Role::Leader(_)
+                | Role::Resigned(_)
+                | Role::Unattached(_)
+                | Role::Prospective(_)
+                | Role::Candidate(_) => {
+                    self.follow(now, leader, view.endpoint.clone());
+                    self.persist();
                 }
             }
         }

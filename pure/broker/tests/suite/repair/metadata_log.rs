@@ -157,3 +157,22 @@ fn a_damaged_checkpoint_does_not_condemn_an_intact_log() {
     cluster.start_all(&NODES);
     assert_votes(&mut cluster, 2);
 }
+
+#[test]
+fn a_wrong_leader_in_the_stored_vote_is_corrected() {
+    const PATH: &str = "__cluster_metadata-0/quorum-state";
+    for wrong in 1..=3 {
+        let mut cluster = Cluster::start(true, &[]);
+        let state =
+            |cluster: &Cluster, node| String::from_utf8(cluster.disk(node).read_small(PATH, 1000).unwrap()).unwrap();
+        let field = |leader| format!("\"leaderId\":{leader}");
+        let leader =
+            NODES.into_iter().find(|node| state(&cluster, 1).contains(&field(*node))).expect("there is a leader");
+        let victim = leader % 3 + 1;
+        cluster.kill(victim);
+        let damaged = state(&cluster, victim).replace(&field(leader), &field(wrong));
+        cluster.disk(victim).write_small(PATH, damaged.as_bytes(), true).expect("the disk works");
+        cluster.start_all(&[victim]);
+        cluster.assert_whole();
+    }
+}
