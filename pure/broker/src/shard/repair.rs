@@ -66,7 +66,12 @@ impl Shard {
                 self.replicas.repair_stepped(&mut self.context, (*partition, *id), stepped);
             }
             (JobFor::Repair { partition, id }, RepairDone::Downloaded(result)) => {
-                let response = result.map_or(PeerResponse::Failed, PeerResponse::Read);
+                use remote::ErrorKind::{Conflict, Corrupt, Denied, NotFound, Unavailable};
+                let response = match result.map_err(|error| error.kind) {
+                    Ok(salvaged) => PeerResponse::Read(salvaged),
+                    Err(NotFound | Corrupt | Conflict) => PeerResponse::Read(Default::default()),
+                    Err(Denied | Unavailable) => PeerResponse::Failed,
+                };
                 self.replicas.on_peer_response(&mut self.context, *partition, *id, &response);
             }
             (JobFor::Salvage(to), RepairDone::Salvaged(result)) => {

@@ -66,13 +66,22 @@ struct Round {
     passed: Offset,
     /// The replicas that cannot fill the current hole, with their responses.
     asked: Vec<(NodeId, Option<Peer>)>,
-    has_asked_bucket: bool,
+    bucket: Bucket,
     has_patched: bool,
     sent: Option<Request>,
     patch: Option<Patch>,
     /// The earliest records that any source has within the current hole.
     remainder: Option<Patch>,
     leader: Leader,
+}
+
+/// What the bucket has responded to the current request.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum Bucket {
+    #[default]
+    Unknown,
+    Lacking,
+    Unavailable,
 }
 
 #[derive(Clone, Copy)]
@@ -216,7 +225,8 @@ impl Plan {
         let (request, kind) = match (self.round.leader, survey.last_batch().filter(|_| is_whole)) {
             // The leader may have them only in the bucket.
             (Leader::Incomplete, _)
-                if let Some(wanted) = committed.clone().filter(|_| has_bucket && !self.round.has_asked_bucket) =>
+                if let Some(wanted) =
+                    committed.clone().filter(|_| has_bucket && self.round.bucket == Bucket::Unknown) =>
             {
                 self.round.sent = Some(Request::Uploaded(wanted.clone()));
                 return Next::Download(wanted);
@@ -267,7 +277,10 @@ impl Plan {
             (Some(Request::Uploaded(wanted)), PeerResponse::Read(salvaged)) if survey.is_covered(&wanted, salvaged) => {
                 round.leader = Leader::Complete
             }
-            (Some(Request::Download(_) | Request::Uploaded(_)), _) => round.has_asked_bucket = true,
+            (Some(Request::Download(_) | Request::Uploaded(_)), PeerResponse::Read(_)) => {
+                round.bucket = Bucket::Lacking
+            }
+            (Some(Request::Download(_) | Request::Uploaded(_)), _) => round.bucket = Bucket::Unavailable,
             (Some(Request::Hole(peer, _)), PeerResponse::Read(_)) => round.asked.push((peer, Peer::of(response))),
             (Some(Request::Hole(peer, _)), _) => {
                 round.asked.push((peer, None));
@@ -299,7 +312,7 @@ impl Plan {
 impl Round {
     fn next_hole(&mut self) {
         self.asked.clear();
-        (self.has_asked_bucket, self.remainder) = (false, None);
+        (self.bucket, self.remainder) = (Bucket::Unknown, None);
     }
 
     /// A running replica that was not asked yet, the leader first.
@@ -338,9 +351,12 @@ impl Round {
                 self.sent = Some(Request::Hole(peer, wanted.clone()));
                 return Some(Next::Send(peer, PeerRequestKind::Read(wanted)));
             }
-            if has_bucket && !self.has_asked_bucket {
+            if has_bucket && self.bucket == Bucket::Unknown {
                 self.sent = Some(Request::Download(wanted.clone()));
                 return Some(Next::Download(wanted));
+            }
+            if self.bucket == Bucket::Unavailable && state.directory(me) == Some(GIVEN_UP) {
+                return Some(Next::Wait("it waits for the bucket, which may have an intact copy"));
             }
             if let Some(patch) = self.remainder.take().filter(|_| state.directory(me) == Some(GIVEN_UP)) {
                 self.next_hole();

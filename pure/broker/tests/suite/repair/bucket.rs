@@ -44,3 +44,19 @@ fn an_only_replica_is_repaired_from_the_bucket() {
     assert!(segments(&brokers) == before);
     assert_eq!(brokers.consume(), [0, 1, 2, 3, 4, 5, 6]);
 }
+
+#[test]
+fn an_unclean_election_during_an_outage_gives_up_nothing_that_the_bucket_has() {
+    let mut cluster = Cluster::start(true, &[URL, UPLOADS_SOON]);
+    cluster.sleep_ms(SETTLE_MS);
+    cluster.bucket.set_down(true);
+    NODES.into_iter().for_each(|node| cluster.flip(node, 4, 500));
+    NODES.into_iter().for_each(|node| cluster.scrub(node));
+    cluster.sleep_ms(40_000);
+    cluster.elect_unclean(1);
+    let leader = cluster.leader();
+    assert!(cluster.issue(leader, "damaged_replicas").contains("waits for the bucket"), "{:#?}", cluster.lines);
+    cluster.bucket.set_down(false);
+    cluster.sleep_ms(60_000);
+    cluster.assert_whole();
+}
