@@ -6,10 +6,12 @@ use replica::Replica;
 use std::collections::BTreeSet;
 use types::TopicPartition;
 
-/// The leaders that lack in-sync replicas, and the followers on a full disk. Entries of active partitions may be outdated.
+/// The replicas that are online, but impaired. Entries of active partitions may be outdated.
 #[derive(Default)]
 pub(super) struct Degraded {
     full_followers: BTreeSet<TopicPartition>,
+    /// Their logs have a later leader epoch than the metadata, so they take no role.
+    ahead_of_metadata: BTreeSet<TopicPartition>,
     under_min_isr: BTreeSet<TopicPartition>,
     under_replicated: BTreeSet<TopicPartition>,
 }
@@ -19,7 +21,9 @@ impl Degraded {
         let leader = replica.filter(|replica| replica.is_leader());
         let is_full = replica.is_some_and(|replica| !replica.is_leader() && replica.was_full_recently(context.now.at));
         let state = leader.and_then(|_| context.image.partition(partition));
+        let is_ahead = |epoch| context.image.partition(partition).is_some_and(|state| epoch > state.leader_epoch);
         for (set, is_member) in [
+            (&mut self.ahead_of_metadata, replica.and_then(|it| it.log()?.latest_epoch()).is_some_and(is_ahead)),
             (&mut self.full_followers, is_full),
             (&mut self.under_min_isr, leader.is_some_and(Replica::has_too_few_in_sync)),
             (&mut self.under_replicated, state.is_some_and(|state| state.isr.len() < state.replicas.len())),
@@ -49,9 +53,12 @@ impl Degraded {
         let is_full = is_refusing_writes || !self.full_followers.is_empty();
         let full = is_full.then(|| "writes are failing because a disk is full or faulty".to_owned());
         let under_min_isr = "partitions that reject acks=all because their ISR is smaller than min.insync.replicas";
+        let ahead = "replicas that do not serve because their log has a later leader epoch than the metadata, which is outdated \
+                     unless a batch header is damaged";
         let found = [
             full.map(|text| HealthIssue::hinders("refused_writes", text)),
             list("offline replicas", offline).map(|text| HealthIssue::hinders("offline_replicas", text)),
+            list(ahead, &self.ahead_of_metadata).map(|text| HealthIssue::hinders("offline_replicas", text)),
             list(under_min_isr, &self.under_min_isr).map(|text| HealthIssue::hinders("under_min_isr", text)),
             list("under-replicated partitions", &self.under_replicated)
                 .map(|text| HealthIssue::note("under_replicated", text)),

@@ -574,3 +574,15 @@ fn a_wrong_base_offset_does_not_hide_a_truncated_segment() {
     cluster.start_all(&[1]);
     cluster.assert_whole();
 }
+
+#[test]
+fn a_replica_whose_last_leader_epoch_is_ahead_of_the_metadata_says_so() {
+    let mut cluster = Cluster::start(true, &[]);
+    cluster.write(4);
+    lose_power_after_write_back(&mut cluster, |cluster| {
+        let (path, position) = cluster.locate(1, 28);
+        cluster.disk(1).rot(&path, position + 15, 64);
+    });
+    let issue = cluster.issue(1, "offline_replicas");
+    assert!(issue.contains("later leader epoch than the metadata") && issue.ends_with("t-0"), "{issue}");
+}
