@@ -5,7 +5,7 @@ use crate::discard::Permit;
 use crate::index::Index;
 use crate::maintenance::older_than;
 use crate::segment::Segment;
-use crate::{Disk, Error, Job, Log, Reason, RemoveJob, Span, names};
+use crate::{Disk, Error, Job, JobDone, Log, Reason, RemoveJob, Span, names};
 use types::{Instant, LeaderEpoch, Now, Offset, Timestamp};
 
 /// The segment files that compaction rewrites.
@@ -25,6 +25,20 @@ impl<D: Disk> Log<D> {
 
     pub fn set_purged_offset(&mut self, offset: Offset) {
         self.cleaning.purged_offset = offset;
+    }
+
+    /// Keeps a compaction that raises the purged offset until `resume_purge`, and returns any other result. If a crash lost that offset
+    /// but not the compaction, nothing would tell an older copy that it lacks tombstones.
+    pub fn postpone_purge(&mut self, done: JobDone) -> Option<JobDone> {
+        match done {
+            JobDone::Cleaned(Ok(cleaned)) => self.cleaning.postpone(cleaned).map(|it| JobDone::Cleaned(Ok(it))),
+            other => Some(other),
+        }
+    }
+
+    /// The result that `postpone_purge` has kept, for `job_done`.
+    pub fn resume_purge(&mut self) -> Option<JobDone> {
+        self.cleaning.resume().map(|cleaned| JobDone::Cleaned(Ok(cleaned)))
     }
 
     /// Starts a compaction if one is due and none is running.

@@ -57,7 +57,7 @@ pub struct OutOfRange {
 
 impl<D: Disk> Replica<D> {
     /// The next fetch. `None` without a leader, or if the fetch would acknowledge something that is not persisted:
-    /// unsynced records with `flush.messages=1`, or a log start offset that a full disk has delayed.
+    /// unsynced records with `flush.messages=1` or of a new replica, or a log start offset that a full disk has delayed.
     #[must_use]
     pub fn fetch_position(&self) -> Option<FetchPosition> {
         let (Ok(log), Role::Follower(Following { leader: Some(leader), .. })) = (&self.log, &self.role) else {
@@ -83,7 +83,8 @@ impl<D: Disk> Replica<D> {
     pub fn owes_sync(&self) -> bool {
         match (&self.log, &self.role) {
             (Ok(log), Role::Follower(Following { leader: Some(_), .. })) => {
-                log.config().flush_messages == 1 && log.synced_offset() < log.end_offset()
+                let is_required = log.config().flush_messages == 1 || Some(log.synced_offset()) < self.required_sync;
+                is_required && log.synced_offset() < log.end_offset()
             }
             (Ok(_) | Err(_), Role::Follower(_) | Role::Leader(_)) => false,
         }
@@ -133,6 +134,20 @@ impl<D: Disk> Replica<D> {
     /// For a log that copies one with this purged offset.
     pub fn adopt_purged_offset(&mut self, leader_purged: Offset) {
         self.log.iter_mut().for_each(|log| log.set_purged_offset(log.purged_offset().max(leader_purged)));
+    }
+
+    /// Empties an outdated log that no election counts on, to copy the leader's from its log start offset.
+    pub fn restart_outdated(&mut self, now: Now, restart_at: Offset) -> Result<Offset, Failure> {
+        let restarted = self.log_for_discard()?.discard(now, Span::All { restart_at }, Reason::Move);
+        self.truncated(restarted)?;
+        self.high_watermark = restart_at;
+        Ok(restart_at)
+    }
+
+    /// For a replica that a reassignment adds, once it has caught up. The old replicas are deleted when it reports that, so a
+    /// power loss must not take the records that they had on disk. Only the first call counts, or it might never join the ISR.
+    pub fn sync_before_joining(&mut self) {
+        self.required_sync = self.required_sync.or(self.log().map(Log::end_offset));
     }
 
     /// Appends the fetched batches and returns the number of bytes appended.

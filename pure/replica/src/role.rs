@@ -87,10 +87,15 @@ impl<D: Disk> Replica<D> {
         }
         self.leader_epoch = following.leader_epoch;
         self.partition_epoch = following.partition_epoch;
+        let has_other_leader = self.leader() != following.leader;
         self.role = Role::Follower(following);
         self.set_unclean_epoch(following.unclean_epoch);
         if let Ok(log) = &mut self.log {
             log.set_follows(true);
+            if has_other_leader {
+                // An unfinished copy may have values whose tombstones its source still had, and the new leader has removed.
+                log.set_purged_offset(log.purged_offset().min(log.end_offset()));
+            }
         }
         self.sends_high_watermark = false;
         // The next leader determines whether their records are committed.

@@ -22,7 +22,7 @@ impl<D: Disk> Replica<D> {
         if unsynced <= 0 {
             return false;
         }
-        if log.is_closing_files() || self.is_sync_requested {
+        if log.is_closing_files() || self.is_sync_requested || Some(log.synced_offset()) < self.required_sync {
             return true;
         }
         let config = log.config();
@@ -103,6 +103,18 @@ impl<D: Disk> Replica<D> {
         if let Ok(log) = &mut self.log {
             log.set_replicas_behind(is_any_behind);
         }
+    }
+
+    /// See [`log::Log::postpone_purge`].
+    pub fn postpone_purge(&mut self, done: JobDone) -> Option<JobDone> {
+        match &mut self.log {
+            Ok(log) => log.postpone_purge(done),
+            Err(_) => Some(done),
+        }
+    }
+
+    pub fn resume_purge(&mut self) -> Option<JobDone> {
+        self.log.as_mut().ok()?.resume_purge()
     }
 
     pub fn job_done(&mut self, now: Now, done: JobDone, jobs: &mut Vec<Job<D>>) {

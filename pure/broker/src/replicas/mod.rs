@@ -110,6 +110,8 @@ pub(crate) enum Event {
     AwaitsCheckpoint { partition: TopicPartition, move_id: Option<u64> },
     /// A follower reports this log start offset after the next checkpoint.
     AwaitsStartCheckpoint { partition: TopicPartition, start: types::Offset },
+    /// A compaction removes its tombstones and markers after the next checkpoint.
+    AwaitsPurgeCheckpoint(TopicPartition),
 }
 
 impl Replicas {

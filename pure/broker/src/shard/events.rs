@@ -41,6 +41,11 @@ impl Shard {
                         shard.replicas.start_checkpointed(partition, start)
                     });
                 }
+                replicas::Event::AwaitsPurgeCheckpoint(partition) => {
+                    self.run_internal(ShardOp::AwaitCheckpoint, move |shard, _| {
+                        shard.replicas.purge_checkpointed(&mut shard.context, partition);
+                    });
+                }
                 replicas::Event::AwaitsCheckpoint { partition, move_id } => self.await_checkpoint(partition, move_id),
                 replicas::Event::DirectoryFailed(directory) => {
                     self.checkpoints.directory_failed(&mut self.context, directory);

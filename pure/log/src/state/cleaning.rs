@@ -1,15 +1,20 @@
 //! How far a log is compacted, and whether a compaction may start.
 
 use super::Generation;
+use crate::cleaner::Cleaned;
 use types::{Instant, Offset};
 
 /// The backoff after a failed compaction.
 const BACKOFF_MS: u64 = 15_000;
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 enum Phase {
-    Idle { not_before: Instant },
+    Idle {
+        not_before: Instant,
+    },
     Running(Generation),
+    /// The result awaits a checkpoint of its purged offset.
+    Postponed(Generation, Box<Cleaned>),
 }
 
 #[derive(Debug)]
@@ -73,7 +78,7 @@ impl Cleaning {
     pub(crate) fn earliest_start(&self) -> Option<Instant> {
         match self.phase {
             Phase::Idle { not_before } => (!self.is_paused).then_some(not_before),
-            Phase::Running(_) => None,
+            Phase::Running(_) | Phase::Postponed(..) => None,
         }
     }
 
@@ -84,8 +89,28 @@ impl Cleaning {
     /// Returns the generation in which the compaction started.
     pub(crate) fn finish(&mut self, now: Instant) -> Option<Generation> {
         match std::mem::replace(&mut self.phase, Phase::Idle { not_before: now }) {
-            Phase::Running(generation) => Some(generation),
+            Phase::Running(generation) | Phase::Postponed(generation, _) => Some(generation),
             Phase::Idle { .. } => None,
+        }
+    }
+
+    /// Keeps the result of the running compaction if it raises the purged offset, and otherwise returns it.
+    pub(crate) fn postpone(&mut self, cleaned: Cleaned) -> Option<Cleaned> {
+        match self.phase {
+            Phase::Running(generation) if cleaned.purged_to > self.purged_offset => {
+                self.purged_offset = cleaned.purged_to;
+                self.phase = Phase::Postponed(generation, Box::new(cleaned));
+                None
+            }
+            Phase::Idle { .. } | Phase::Running(_) | Phase::Postponed(..) => Some(cleaned),
+        }
+    }
+
+    pub(crate) fn resume(&mut self) -> Option<Cleaned> {
+        let Phase::Postponed(generation, _) = self.phase else { return None };
+        match std::mem::replace(&mut self.phase, Phase::Running(generation)) {
+            Phase::Postponed(_, cleaned) => Some(*cleaned),
+            Phase::Idle { .. } | Phase::Running(_) => None,
         }
     }
 

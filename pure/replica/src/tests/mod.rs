@@ -236,6 +236,20 @@ fn a_restart_keeps_what_was_acknowledged() {
 }
 
 #[test]
+fn an_unfinished_copy_of_a_purged_log_continues_only_from_the_same_leader() {
+    let mut replica = replica(&MemoryDisk::new(1), Config::default());
+    replica.append(now(5), batch(&["a", "b", "c"], 5), Origin::Client, Acks::All).unwrap();
+    let outdated = [(2, 4), (2, 5), (3, 6)].map(|(leader, epoch)| {
+        let (leader, leader_epoch) = (Some(NodeId(leader)), LeaderEpoch(epoch));
+        assert!(replica.become_follower(crate::Following { leader, leader_epoch, ..Default::default() }));
+        let is_outdated = replica.is_outdated(Offset(9));
+        replica.adopt_purged_offset(Offset(9));
+        is_outdated
+    });
+    assert_eq!(outdated, [true, false, true]);
+}
+
+#[test]
 fn an_idle_partition_is_small() {
     // Ten thousand of them share a node.
     assert!(size_of::<Replica<MemoryDisk>>() <= 1024, "{}", size_of::<Replica<MemoryDisk>>());

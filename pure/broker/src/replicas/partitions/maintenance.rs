@@ -154,6 +154,23 @@ impl Replicas {
     }
 
     pub(crate) fn partition_job_done(&mut self, context: &mut Context, partition: TopicPartition, done: log::JobDone) {
+        // A move discards the result of a compaction.
+        let is_moving = self.table.is_moving(partition);
+        let Some(replica) = self.table.replica(partition) else { return };
+        match if is_moving { Some(done) } else { replica.postpone_purge(done) } {
+            Some(done) => self.apply_job_result(context, partition, done),
+            None => self.events.push(Event::AwaitsPurgeCheckpoint(partition)),
+        }
+    }
+
+    /// Continues after `Event::AwaitsPurgeCheckpoint`.
+    pub(crate) fn purge_checkpointed(&mut self, context: &mut Context, partition: TopicPartition) {
+        if let Some(done) = self.table.replica(partition).and_then(replica::Replica::resume_purge) {
+            self.apply_job_result(context, partition, done);
+        }
+    }
+
+    fn apply_job_result(&mut self, context: &mut Context, partition: TopicPartition, done: log::JobDone) {
         let now = context.now;
         let (mut jobs, is_moving) = (Vec::new(), self.table.is_moving(partition));
         if let Some(replica) = self.table.replica(partition) {

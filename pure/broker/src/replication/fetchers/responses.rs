@@ -119,10 +119,16 @@ impl Replication {
             Some(Records::External { .. }) | None => bytes::Bytes::new(),
         };
         let Some(requested) = requested else { return };
+        let me = context.node.id;
+        let is_being_added = context.image.partition(partition).is_some_and(|state| state.copies().all(|id| id != me));
         let purged = data.unknown_tagged_fields.iter().find(|(tag, _)| *tag == PURGED_TAG);
         if let Some(purged) = purged.and_then(|(_, value)| Some(Offset(i64::from_be_bytes(*value.first_chunk()?)))) {
             if replica.is_outdated(purged) && context.compares_logs(partition) {
                 return replicas.rebuild_outdated(context, partition);
+            }
+            if replica.is_outdated(purged) && is_being_added {
+                let restarted = replica.restart_outdated(now, Offset(data.log_start_offset));
+                return self.on_truncated(context, replicas, leader, partition, restarted);
             }
             replica.adopt_purged_offset(purged);
         }
@@ -139,6 +145,9 @@ impl Replication {
             },
         );
         part.caught_up = replica.log().is_some_and(|log| log.end_offset() >= high_watermark);
+        if is_being_added && part.caught_up {
+            replica.sync_before_joining();
+        }
         // Deleted records would return if this replica crashed before a checkpoint and then became the leader.
         let raised =
             start_before.zip(replica.log().map(log::Log::start_offset)).filter(|(before, after)| before != after);

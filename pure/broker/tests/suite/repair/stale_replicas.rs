@@ -2,9 +2,11 @@
 
 use super::cluster::{Cluster, NODES, VALUE_BYTES};
 use crate::directories::produce_record;
+use crate::storage::reassign;
 use log::{Disk, MemoryDisk};
 use record::Batches;
 use types::ErrorCode;
+use wire::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
 
 const DAY_MS: i64 = 86_400_000;
 
@@ -133,4 +135,44 @@ fn a_crash_after_a_compaction_does_not_let_an_older_copy_keep_a_deleted_key() {
     cluster.disks[2][0] = older;
     cluster.start_all(&NODES);
     assert_eq!(values_of_key(&cluster.log(3)), [false; 0]);
+}
+
+#[test]
+fn a_tombstone_is_removed_only_after_a_checkpoint_records_that() {
+    let mut cluster = Cluster::empty(true, COMPACTED);
+    let leader = cluster.leader();
+    assert_eq!(produce_record(&mut cluster, leader, "t", 0, (Some("key"), Some("deleted"))), ErrorCode::NONE);
+    assert_eq!(produce_record(&mut cluster, leader, "t", 0, (Some("key"), None)), ErrorCode::NONE);
+    cluster.hold_checkpoints();
+    compact_twice(&mut cluster);
+    assert_eq!(NODES.map(|node| values_of_key(&cluster.log(node))), [[false]; 3]);
+    cluster.release_checkpoints();
+    cluster.sleep_ms(1000);
+    assert_eq!(NODES.map(|node| values_of_key(&cluster.log(node))), [[false; 0]; 3]);
+}
+
+#[test]
+fn a_removed_replica_that_is_added_to_a_single_one_does_not_keep_a_deleted_key() {
+    let mut cluster = Cluster::empty(true, COMPACTED);
+    let ([away, _], leader) = (cluster.followers(), cluster.leader());
+    assert_eq!(produce_record(&mut cluster, leader, "t", 0, (Some("key"), Some("deleted"))), ErrorCode::NONE);
+    cluster.stop(away);
+    let older = cluster.disk(away).deep_copy(1);
+    cluster.start_all(&[away]);
+    reassign(&mut cluster, "t", &[leader]);
+    assert_eq!(produce_record(&mut cluster, leader, "t", 0, (Some("key"), None)), ErrorCode::NONE);
+    compact_twice(&mut cluster);
+    assert_eq!(values_of_key(&cluster.log(leader)), [false; 0]);
+    cluster.stop(away);
+    cluster.kill(away);
+    cluster.disk(away).create_folder("t-0").expect("the disk works");
+    for (path, bytes) in older.files().into_iter().filter(|(path, _)| path.starts_with("t-0/")) {
+        cluster.disk(away).write_small(&path, &bytes, true).expect("the disk works");
+    }
+    let partitions = vec![ReassignablePartition { replicas: Some(vec![leader, away]), ..Default::default() }];
+    let topics = vec![ReassignableTopic { name: "t".into(), partitions, ..Default::default() }];
+    cluster.exchange(leader, 0, &wire::AlterPartitionReassignmentsRequest { topics, ..Default::default() });
+    cluster.start_all(&[away]);
+    assert_eq!(crate::directories::partitions(&mut cluster, leader, "t")[0].isr_nodes.len(), 2);
+    assert_eq!(values_of_key(&cluster.log(away)), [false; 0]);
 }
