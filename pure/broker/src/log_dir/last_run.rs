@@ -55,8 +55,8 @@ impl LastRun {
     }
 
     /// The topic whose records the state file saw in a replica's directory.
-    pub(super) fn topic_of(&self, dir: &ReplicaDir) -> Option<TopicId> {
-        let row = self.rows.get(&(dir.topic.clone(), dir.index)).filter(|row| row.summary.is_some())?;
+    pub fn topic_of(&self, topic: &Text, index: PartitionIndex) -> Option<TopicId> {
+        let row = self.rows.get(&(topic.clone(), index)).filter(|row| row.summary.is_some())?;
         (row.recovery_point.max(row.high_watermark) > Offset::ZERO).then_some(row.partition.topic)
     }
 

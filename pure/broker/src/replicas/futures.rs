@@ -23,10 +23,16 @@ impl Future {
         directories.by_id(assigned(context, self.stored.partition)) == Some(self.stored.directory)
     }
 
-    /// Replaces a missing replica with this copy, and returns its row.
-    ///
-    /// A copy that never caught up may hold records whose tombstones the leader has removed. It is used only if no other replica
-    /// is in sync.
+    /// A copy that never caught up may hold records whose tombstones the leader has removed, and would hide from a comparison of
+    /// logs that the replica is missing. It is used only if no other replica is in sync or compared.
+    pub fn is_usable(&self, context: &Context, directories: &Directories) -> bool {
+        let partition = self.stored.partition;
+        let state = context.image.partition(partition);
+        let has_peer = state.is_some_and(|state| state.isr.iter().any(|id| *id != context.node.id));
+        !has_peer && !context.compares_logs(partition) || self.has_caught_up(context, directories)
+    }
+
+    /// Replaces a missing replica with this copy and returns its row, or makes the copy a stray if it is not usable.
     pub fn promote(
         self,
         context: &mut Context,
@@ -34,9 +40,7 @@ impl Future {
         strays: &mut Strays,
     ) -> Option<CheckpointRow> {
         let CheckpointRow { directory, ref topic, partition, .. } = self.stored;
-        let state = context.image.partition(partition);
-        let has_peer = state.is_some_and(|state| state.isr.iter().any(|id| *id != context.node.id));
-        if has_peer && !self.has_caught_up(context, directories) {
+        if !self.is_usable(context, directories) {
             strays.set_aside(context, directories, directory, &self.dir_name);
             return None;
         }

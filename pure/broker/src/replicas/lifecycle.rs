@@ -38,7 +38,10 @@ impl Replicas {
         for directory in self.directories.online().filter(|at| self.directories.disk(*at).exists(&name)) {
             // A read error is left to log recovery, which reports it and loses no data.
             let stored = self.directories.topic_id(directory, &name).unwrap_or(None);
-            // So is a wrong id in a directory to which this very replica has synced records.
+            // A log without an id may be that of a deleted topic with this name.
+            let last_run = Some(&self.directories[directory].last_run).filter(|_| self.phase == Phase::Opening);
+            let stored = stored.or_else(|| last_run?.topic_of(&place.topic, place.partition.partition));
+            // Recovery also reports a wrong id in a directory to which this very replica has synced records.
             let is_damaged = || {
                 let row = self.directories.last_row(directory, &place.topic, place.partition);
                 self.phase == Phase::Opening && row.summary.is_some() && row.recovery_point > Offset::ZERO
@@ -120,8 +123,9 @@ impl Replicas {
         };
         let has_copy = !is_only_replica(context, partition)
             || future.as_ref().is_some_and(|future| future.has_caught_up(context, &self.directories));
-        let mut loss =
-            is_opening.then(|| evidence_of_loss(context, &self.directories, &place.topic, partition)).flatten();
+        let unusable = future.as_ref().filter(|future| !future.is_usable(context, &self.directories));
+        let ignored = unusable.map(|future| future.stored.directory);
+        let mut loss = is_opening.then(|| evidence_of_loss(context, &self.directories, &place, ignored)).flatten();
         if let Some((why, stored)) = loss.take_if(|_| !has_copy) {
             let reason = format!(
                 "{why}, and there is no other replica. Restore its directory or disk and restart this node, or give up its \

@@ -136,8 +136,10 @@ impl Replicas {
         let (state, entry) = context.image.partition(partition).zip(self.table.hosted(partition))?;
         let replica = entry.state().replica()?;
         let is_damaged = entry.state().cause() == Some(Cause::Damaged) && self.directories.is_online(entry.directory());
-        // A mounted directory that had the replica shows that it is not on another disk.
-        let had_it = |row: CheckpointRow| row.freshness != Freshness::Replaced && row.high_watermark > Offset::ZERO;
+        // A mounted directory that had the replica shows that it is not on another disk. The copy of a move has no summary.
+        let had_it = |row: CheckpointRow| {
+            row.summary.is_some() && row.freshness != Freshness::Replaced && row.high_watermark > Offset::ZERO
+        };
         let may_be_unmounted =
             || self.directories.iter().len() > 1 && !self.directories.last_rows(entry.topic(), partition).any(had_it);
         let condition = match (replica.log(), replica.completeness()) {

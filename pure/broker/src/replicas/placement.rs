@@ -3,10 +3,11 @@
 use crate::context::Context;
 use crate::log_dir::{CheckpointRow, Freshness, METADATA_DIR, replica_dirs};
 use crate::replicas::directories::Directories;
+use crate::replicas::metadata_updates::Placed;
 use crate::replicas::table::Table;
 use log::{Disk, Trust};
 use std::collections::BTreeMap;
-use types::{Offset, Text, TopicId, TopicPartition, Uuid};
+use types::{Offset, TopicId, TopicPartition, Uuid};
 
 /// The requested log directories of partitions that are in the image but not hosted here yet.
 #[derive(Default)]
@@ -80,15 +81,15 @@ pub(super) fn is_only_replica(context: &Context, partition: TopicPartition) -> b
 }
 
 /// Why an absent replica may have had records, and the row that shows it, if any. Replicas get their directory with their first
-/// record, so absence alone shows neither that it is lost nor that it is empty.
+/// record, so absence alone shows neither that it is lost nor that it is empty. The directory `ignored` has only the copy of a move.
 pub(super) fn evidence_of_loss(
     context: &Context,
     directories: &Directories,
-    topic: &Text,
-    partition: TopicPartition,
+    &Placed { partition, ref topic }: &Placed,
+    ignored: Option<usize>,
 ) -> Option<(String, Option<CheckpointRow>)> {
     let assigned = assigned(context, partition);
-    let rows: Vec<_> = directories.last_rows(topic, partition).collect();
+    let rows: Vec<_> = directories.last_rows(topic, partition).filter(|row| Some(row.directory) != ignored).collect();
     // A power loss explains the loss of a log of which nothing was synced.
     let end = |row: &CheckpointRow| match directories[row.directory].last_run.trust {
         Trust::PowerLost => row.recovery_point,

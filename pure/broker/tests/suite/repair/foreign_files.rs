@@ -105,3 +105,20 @@ fn an_older_directory_with_uncommitted_records_is_copied_again() {
         cluster.assert_whole();
     }
 }
+
+#[test]
+fn a_log_without_a_topic_id_is_not_adopted_by_a_later_topic() {
+    let mut cluster = Cluster::start(true, &[]);
+    cluster.kill(3);
+    cluster.sleep_ms(1000);
+    let request = wire::DeleteTopicsRequest { topic_names: vec!["t".into()], timeout_ms: 1000, ..Default::default() };
+    assert!(cluster.exchange(1, 5, &request).responses[0].error_code.is_ok());
+    cluster.sleep_ms(1000);
+    crate::share_partitions::queue::create_topic(&mut cluster, "t", &[&NODES], &[]);
+    cluster.acknowledged = vec!["new".to_owned()];
+    assert!(crate::directories::produce(&mut cluster, 1, "t", 0, "new").is_ok());
+    cluster.disk(3).remove("t-0/partition.metadata").expect("the disk works");
+    cluster.start_all(&[3]);
+    assert!(cluster.log(3) == cluster.log(1));
+    assert!(cluster.issue(3, "stray_replicas").contains("t-0."));
+}

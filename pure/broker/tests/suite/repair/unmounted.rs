@@ -113,3 +113,33 @@ fn a_replica_that_is_lost_with_the_state_file_does_not_pass_for_an_unmounted_dis
     disk.remove_folder("t-0").and_then(|()| disk.remove(".vltava_state")).expect("the disk works");
     assert!(start_all(&mut brokers) > 4, "{:#?}", brokers.lines);
 }
+
+#[test]
+fn an_unfinished_move_does_not_replace_an_unmounted_disk() {
+    let mut brokers = start(2, "1");
+    stop(&mut brokers, &[6, 5]);
+    let copied = brokers.disks[3][1].files();
+    assert_eq!(produce(&mut brokers, 4, "t", 0, "b"), ErrorCode::NONE);
+    stop(&mut brokers, &[4]);
+    let (disk, future) = (&brokers.disks[3][0], format!("t-0.{:032x}-future", 7));
+    disk.create_folder(&future).expect("the disk works");
+    for (name, bytes) in copied.iter().filter_map(|(path, bytes)| Some((path.strip_prefix("t-0/")?, bytes))) {
+        disk.write_small(&format!("{future}/{name}"), bytes, true).expect("the disk works");
+    }
+    assert_waits(brokers, 1);
+}
+
+#[test]
+fn a_reassignment_removes_the_old_replica_only_after_the_new_one_is_synced() {
+    let mut brokers = Brokers::start(3, 1, 1, &[]);
+    brokers.sleep_ms(5000);
+    create_topic(&mut brokers, "t", &[&[1]], &[]);
+    assert_eq!(produce(&mut brokers, 1, "t", 0, "a"), ErrorCode::NONE);
+    crate::storage::reassign(&mut brokers, "t", &[2]);
+    assert_eq!(partitions(&mut brokers, 1, "t")[0].replica_nodes, [2]);
+    brokers.kill(2);
+    brokers.disks[1][0].lose_power();
+    brokers.restart(2, &[0]);
+    brokers.sleep_ms(30_000);
+    assert_eq!(fetch(&mut brokers, 2, "t", 0), Ok(vec!["a".to_owned()]));
+}
