@@ -118,6 +118,11 @@ impl Restore {
         })
     }
 
+    /// The size of a partition's objects that an earlier restore or an unclean election has left out, and that only a purge deletes.
+    pub fn kept_bytes(&self, report: &PartitionReport) -> Result<u64, String> {
+        self.with_objects(report.partition, |objects| report.plan.kept_bytes(objects))
+    }
+
     /// Fences the source's leaders, and gives every partition a manifest at `metadata_offset`. It deletes nothing.
     pub(super) fn publish(
         &self,

@@ -32,6 +32,19 @@ impl Plan {
         segments.dedup_by(|later, earlier| later.end <= earlier.end);
         Ok(segments)
     }
+
+    /// The size of the objects that stay only because a restore or an election could not account for them.
+    pub fn kept_bytes(&self, objects: Objects<'_>) -> Result<u64> {
+        if self.manifest.kept.is_empty() {
+            return Ok(0);
+        }
+        let retired = self.manifest.retired_extents();
+        let (listed, _) = objects.segments(&retired, &ALL)?;
+        let known = BTreeSet::from_iter(self.manifest.extents.iter().chain(&retired).chain(&listed).map(|it| it.id));
+        let is_kept =
+            |key: &str| keys::parse(key).is_some_and(|(id, _)| self.manifest.keeps(id) && !known.contains(&id));
+        Ok(objects.sizes()?.into_iter().filter(|(key, _)| is_kept(key.as_str())).map(|(_, size)| size).sum())
+    }
 }
 
 /// Copies `segments` from `start` on to the partition `target` of a topic that is yet to be created. All batches get leader epoch 0.

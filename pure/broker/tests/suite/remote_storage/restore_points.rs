@@ -303,7 +303,9 @@ fn only_what_a_forced_restore_has_left_out_stays_until_a_purge() {
     restore_at(&mut brokers, None).reboot();
     delete_records(confirm(&mut brokers), "t", 20);
     assert_eq!(brokers.offload(0).objects(".log"), [index.replace(".index", ".0.log")]);
-    let (restore, _) = plan_at(&brokers, None);
+    let (restore, reports) = plan_at(&brokers, None);
+    let kept = brokers.bucket.memory.objects()[&index.replace(".index", ".0.log")].len();
+    assert_eq!(restore.kept_bytes(&reports[0]), Ok(kept as u64));
     let topic = &restore.stored_topics().unwrap()[0];
     assert_eq!(
         (restore.purge(topic), restore.purge(topic), brokers.objects(".log")),
@@ -401,7 +403,7 @@ fn a_second_restore_names_what_the_first_has_left_out() {
 }
 
 /// Runs `change`, and returns the restore point from before it, whose backup stays in the bucket.
-fn point_before(brokers: &mut Brokers, change: impl FnOnce(&mut Brokers)) -> Option<types::Timestamp> {
+pub fn point_before(brokers: &mut Brokers, change: impl FnOnce(&mut Brokers)) -> Option<types::Timestamp> {
     let key = brokers.offload(0).bucket.keys(".metadata").pop().unwrap();
     let (point, backup) = (plan_at(brokers, None).0.backed_up_at, brokers.bucket.memory.objects()[&key].clone());
     change(brokers);

@@ -1,12 +1,13 @@
 //! `vltava bucket verify`: compares the bucket with what the newest metadata backup says that it must hold.
 
+use super::source::for_partitions;
 use super::{Source, inspect, time};
 use crate::error::CliError;
 use crate::output::write_out;
 use crate::table::{count, printable_lines, size};
 use clap::Args;
 use serde_json::{Value, json};
-use server::restore::Depth;
+use server::restore::{Depth, PartitionReport, Restore};
 
 /// Check that the bucket can restore the cluster; the exit status is 1 if it cannot.
 #[derive(Debug, Args)]
@@ -50,7 +51,8 @@ impl Verify {
         }
         let (bytes, damaged, complete_at) =
             (reports.iter().map(|it| it.bytes).sum::<u64>(), lines.len(), plan.complete_at().map(time));
-        let notes = Vec::from_iter(reports.iter().flat_map(|it| it.skipped()).chain(plan.excluded_topics()));
+        let mut notes = Vec::from_iter(reports.iter().flat_map(|it| it.skipped()).chain(plan.excluded_topics()));
+        notes.extend(kept_objects(&plan, &reports)?);
         lines.extend(notes.iter().map(|note| format!("note: {note}")));
         lines.push(format!(
             "cluster {}: {} {} in {}, {}",
@@ -76,4 +78,19 @@ impl Verify {
             )),
         }
     }
+}
+
+/// A note on each partition with objects that no retention deletes.
+fn kept_objects(plan: &Restore, reports: &[PartitionReport]) -> Result<Vec<String>, CliError> {
+    let sizes = for_partitions("listed", reports, |report| plan.kept_bytes(report))?;
+    let note = |(report, bytes): (&PartitionReport, u64)| {
+        format!(
+            "{}-{}: the bucket keeps {} of objects that a restore or an unclean election has left out, until the topic is \
+             deleted or purged",
+            report.topic,
+            report.partition.partition,
+            size(bytes)
+        )
+    };
+    Ok(reports.iter().zip(sizes).filter(|(_, bytes)| *bytes > 0).map(note).collect())
 }

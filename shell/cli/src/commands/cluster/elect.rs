@@ -9,7 +9,7 @@ use crate::table::count;
 use clap::Args;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
-use vltava_client::{ElectionPlan, Error, ErrorCode, TopicPartition};
+use vltava_client::{ElectionPlan, Error, ErrorCode, NodeId, Resource, TopicPartition};
 
 /// Run a preferred or unclean leader election.
 #[derive(Debug, Args)]
@@ -55,7 +55,10 @@ impl ElectLeaders {
             what.trim_end_matches(": "),
             json!({ "partitions": names, "elections": plans.iter().map(plan_json).collect::<Vec<_>>() }),
         )?;
-        if !session.connection.json && plans.iter().any(|(_, plan)| !plan.lost.is_empty()) {
+        if !session.connection.json
+            && let Some((_, plan)) = plans.iter().find(|(_, plan)| !plan.lost.is_empty())
+            && may_have_bucket(session, plan.leader).await
+        {
             eprintln!("note: if the cluster has a bucket, the lost offsets that were uploaded may return from there");
         }
         if session.connection.json { Ok(()) } else { write_out(plans.iter().map(describe).collect::<String>()) }
@@ -80,6 +83,14 @@ impl ElectLeaders {
         all_done("leader election would fail", refusals)?;
         Ok(plans)
     }
+}
+
+/// True also if the broker does not describe its settings, for example without the ACL.
+async fn may_have_bucket(session: &Session, broker: NodeId) -> bool {
+    let configs = session.client.configs(Resource::Broker(broker.to_string().into()));
+    let Ok(configs) = session.with_short_timeout(configs).await else { return true };
+    let url = configs.iter().find(|config| config.name == "vltava.remote.storage.url");
+    url.and_then(|config| config.value.as_deref()).is_some_and(|url| !url.is_empty())
 }
 
 type Planned = (TopicPartition, ElectionPlan);
