@@ -73,6 +73,7 @@ pub(crate) fn parse(key: &str) -> Option<(ObjectId, &str)> {
 }
 
 pub(crate) const CLAIM: &str = "claim";
+pub(crate) const CONFLICT: &str = "conflict";
 pub(crate) const MANIFEST: &str = "manifest";
 pub(crate) const PURGE: &str = "purge";
 
@@ -113,6 +114,11 @@ impl PartitionKeys {
     /// Says that the retired extents of that manifest were erased by intent.
     pub(crate) fn purge(&self, id: ManifestId) -> String {
         format!("{}/{id}.{PURGE}", self.manifests())
+    }
+
+    /// Says that a leader has found its log in conflict with that manifest.
+    pub(crate) fn conflict(&self, id: ManifestId) -> String {
+        format!("{}/{id}.{CONFLICT}", self.manifests())
     }
 
     /// The page, or the index of a segment.

@@ -11,9 +11,8 @@ use types::{LeaderEpoch, Offset, Text, Timestamp};
 pub(crate) const BYTES_MAX: u64 = 64 << 20;
 /// A segment is below 4 GiB, so it cannot have more parts. Bounds the keys that a manifest can name.
 pub(crate) const PARTS_MAX: u32 = 1 << 16;
-const PURGES_MAX: usize = 64;
-const RETENTION_CHANGES_MAX: usize = 64;
-const CLEANED_CHANGES_MAX: usize = 64;
+/// The most entries in each of a manifest's histories.
+const HISTORY_MAX: usize = 64;
 
 /// A remote segment, or a page of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -172,35 +171,40 @@ impl Manifest {
         self.kept.iter().any(|ids| ids.contains(&id))
     }
 
+    /// Takes over what a manifest passes on even to one that shares no extent with it.
+    pub(crate) fn inherit(&mut self, previous: &Manifest) {
+        self.purges.clone_from(&previous.purges);
+        self.retention_history.clone_from(&previous.retention_history);
+        self.cleaned_history.clone_from(&previous.cleaned_history);
+        self.kept.clone_from(&previous.kept);
+        self.copied = previous.copied;
+    }
+
     /// Beyond the maximum, the two that are closest for their age become one, which can only make a restore start earlier.
     pub(crate) fn note_purge(&mut self, now: Timestamp, previous_start: Offset) {
-        self.purges.push((now, previous_start));
-        if self.purges.len() > PURGES_MAX {
-            let closeness = |at: &usize| {
-                crate::age_ms(now, self.purges[*at].0) / crate::age_ms(self.purges[*at].0, self.purges[at - 1].0).max(1)
-            };
-            let at = (1..self.purges.len()).max_by_key(closeness).expect("there are several");
-            self.purges[at - 1].0 = self.purges.remove(at).0;
-        }
+        extend_history(&mut self.purges, Some((now, previous_start)), |purges| {
+            let closeness =
+                |at: &usize| crate::age_ms(now, purges[*at].0) / crate::age_ms(purges[*at].0, purges[at - 1].0).max(1);
+            let at = (1..purges.len()).max_by_key(closeness).expect("there are several");
+            purges[at - 1].0 = purges[at].0;
+            at
+        });
     }
 
-    /// Adds `retention` to the history if it is new in the manifest `id`.
+    /// Adds `retention` to the history if it is new in the manifest `id`. Beyond the maximum, the oldest value is forgotten.
     pub(crate) fn note_retention(&mut self, id: ObjectId) {
-        let history = &mut self.retention_history;
-        let changed = self.retention.filter(|it| history.last().is_none_or(|(_, last)| last != it));
-        history.extend(changed.map(|it| (id, it)));
-        history.drain(..history.len().saturating_sub(RETENTION_CHANGES_MAX));
+        let changed = self.retention.filter(|it| self.retention_history.last().is_none_or(|(_, last)| last != it));
+        extend_history(&mut self.retention_history, changed.map(|it| (id, it)), |_| 0);
     }
 
-    /// Continues the history of `cleaned_offset` from the manifest `id`. Beyond the maximum, the oldest two values become the higher one.
-    pub(crate) fn note_cleaned(&mut self, id: ObjectId, previous: &Manifest) {
-        let history = &mut self.cleaned_history;
-        history.clone_from(&previous.cleaned_history);
-        history.extend((self.cleaned_offset != previous.cleaned_offset).then_some((id, previous.cleaned_offset)));
-        if history.len() > CLEANED_CHANGES_MAX {
-            let (_, oldest) = history.remove(0);
-            history[0].1 = history[0].1.max(oldest);
-        }
+    /// Adds the `cleaned_offset` of the manifest `id` to the history if it has changed. Beyond the maximum, the oldest two values
+    /// become the higher one.
+    pub(crate) fn note_cleaned(&mut self, id: ObjectId, previous: Offset) {
+        let changed = (self.cleaned_offset != previous).then_some((id, previous));
+        extend_history(&mut self.cleaned_history, changed, |history| {
+            history[1].1 = history[1].1.max(history[0].1);
+            0
+        });
     }
 
     pub(crate) fn retired_extents(&self) -> Vec<Extent> {
@@ -317,6 +321,15 @@ impl Manifest {
         let ends = manifest.extents.first().zip(manifest.extents.last());
         ensure(ends.map_or(manifest.start >= manifest.end, covers), "its extents do not cover its offsets")?;
         Ok(manifest)
+    }
+}
+
+/// While the history is too long, `fold` merges an entry into a neighbor, and returns its position.
+fn extend_history<T>(history: &mut Vec<T>, entry: Option<T>, fold: impl Fn(&mut [T]) -> usize) {
+    history.extend(entry);
+    while history.len() > HISTORY_MAX {
+        let at = fold(history.as_mut_slice());
+        history.remove(at);
     }
 }
 

@@ -1,6 +1,6 @@
 //! Verifies objects just before local retention deletes the segments that may be their last intact copy.
 //!
-//! The leader reads them back. A follower checks only their sizes and indexes, because one intact copy is enough for a repair.
+//! The leader reads them back. A follower only lists their sizes, because one intact copy is enough for a repair.
 
 use crate::Result;
 use crate::audit::{Depth, Finding, Objects};
@@ -40,7 +40,7 @@ impl Offload {
         }
         self.is_running = true;
         let (keys, manifest) = (context.keys.clone(), view.manifest.clone());
-        let depth = if loader.is_own { Depth::Records } else { Depth::Indexes };
+        let depth = if loader.is_own { Depth::Records } else { Depth::Listing };
         context.start(JobClass::Upload, move |bucket| {
             Outcome::Verified(offsets.end, Objects::serial(bucket, &keys).audit(&manifest.extents, &offsets, depth))
         });

@@ -12,6 +12,9 @@ use log::{Disk, Error, Log, Reason, Resume, Span};
 use std::sync::Arc;
 use types::{LeaderEpoch, Offset};
 
+/// The shortest pause between a follower's checks for uploads. Each takes up to three requests, however many segments it finds.
+const POLL_MS: u64 = 1000;
+
 /// The replica's current role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
@@ -62,6 +65,8 @@ pub(crate) enum Agreement {
     Behind,
     /// It has other records at uploaded offsets.
     Diverged,
+    /// A leader was in conflict with the manifest, and nothing shows that this log has another history than that leader's.
+    Disputed,
     /// Some of its remote records are not in the manifest.
     Hole,
 }
@@ -186,12 +191,13 @@ impl<D: Disk> Partition<D> {
             return Ok(false);
         }
         if let Some(view) = self.reader.loader.view.as_ref().filter(|view| is_trusted && view.is_confirmed())
-            && compare(log, &view.manifest)? == Agreement::Agrees
+            && compare_view(log, view)? == Agreement::Agrees
         {
             log.set_uploaded_offset(view.manifest.tiered_end());
             context.wake_at(trusted_until);
         }
-        if log.awaits_upload(context.now.wall) {
+        let next_poll = self.reader.loader.loaded_at.plus_ms(POLL_MS.min(context.tuning.task_interval_ms));
+        if log.awaits_upload(context.now.wall) && context.is_due(next_poll) {
             self.reader.loader.request(context);
         }
         Ok(false)
@@ -345,6 +351,20 @@ pub(crate) fn compare<D: Disk>(log: &mut Log<D>, manifest: &Manifest) -> Result<
     Ok(if log.end_offset() < manifest.end { Agreement::Behind } else { Agreement::Agrees })
 }
 
+/// As `compare`. Appends, compaction and retention remove the evidence of a conflict, so after one a log must prove that it agrees.
+pub(crate) fn compare_view<D: Disk>(log: &mut Log<D>, view: &View) -> Result<Agreement, Error> {
+    let agreement = compare(log, &view.manifest)?;
+    let is_disputed = agreement == Agreement::Agrees && view.is_disputed && !continues(log, &view.manifest)?;
+    Ok(if is_disputed { Agreement::Disputed } else { agreement })
+}
+
+/// Whether the log has the last uploaded batch, or has left all uploaded records to the bucket.
+fn continues<D: Disk>(log: &mut Log<D>, manifest: &Manifest) -> Result<bool, Error> {
+    let Some(last) = last_shared(log, manifest, manifest.end) else { return Ok(log.has_remote_records()) };
+    let own = log.header_at(last)?.filter(|header| header.base_offset <= last);
+    Ok(own.and_then(|header| log::fingerprint(&header)).is_some_and(|own| Some(own) == manifest.fingerprint))
+}
+
 /// The highest offset below `end` that is both local and uploaded.
 fn last_shared<D: Disk>(log: &Log<D>, manifest: &Manifest, end: Offset) -> Option<Offset> {
     Some(manifest.end.min(end).plus(-1)).filter(|last| *last >= log.local_start_offset().max(manifest.start))
@@ -374,7 +394,7 @@ fn has_later_epoch<D: Disk>(log: &mut Log<D>, epoch: LeaderEpoch, offset: Offset
 #[cfg(test)]
 mod tests {
     use crate::{Layout, Manager, MemoryBucket, ProblemKind, Role, Storage, Tuning};
-    use log::{Config, Identity, Log, MemoryDisk, Origin, RemoteConfig};
+    use log::{Config, Identity, Log, MemoryDisk, Origin, Reason, RemoteConfig, Span};
     use std::sync::Arc;
     use types::{Instant, LeaderEpoch, Now, Offset, PartitionIndex, ShardId, Timestamp, TopicId, TopicPartition};
 
@@ -460,6 +480,20 @@ mod tests {
             node.log.set_high_watermark(Offset(1));
             assert!(node.elect());
             assert_eq!((node.log.end_offset(), node.quarantined()), (Offset(3), quarantined));
+        }
+    }
+
+    #[test]
+    fn only_a_log_with_the_last_uploaded_batch_ends_a_recorded_conflict() {
+        let bucket = Node::bucket();
+        let cases = [([0, 1, 1], 0, true), ([0, 1, 1], 3, true), ([0, 2, 2], 0, false)];
+        for (epoch, (epochs, start, is_conflict)) in (3..).map(LeaderEpoch).zip(cases) {
+            let (mut node, end) = (Node::new(&bucket, &epochs), Offset(3));
+            node.log.discard(node.now, Span::Before(Offset(start)), Reason::DeleteRecords).unwrap();
+            node.run(Role::Leader { epoch, high_watermark: end, last_stable_offset: end });
+            let is_reported = node.manager.problems(node.now.at).any(|((kind, _), _)| *kind == ProblemKind::Conflict);
+            let is_recorded = bucket.objects().keys().any(|key| key.ends_with(".conflict"));
+            assert_eq!((is_reported, is_recorded), (is_conflict, is_conflict), "epoch {epoch}");
         }
     }
 

@@ -164,6 +164,23 @@ fn indexes_and_backups_round_trip_and_detect_damage() {
 }
 
 #[test]
+fn a_full_history_errs_towards_keeping_records() {
+    let mut manifest = Manifest::default();
+    for number in 1..=100u8 {
+        let id = ObjectId { number: number.into(), ..ObjectId::default() };
+        manifest.note_purge(Timestamp(number.into()), Offset(number.into()));
+        manifest.note_cleaned(id, Offset(1000 - i64::from(number)));
+        let cleanup = log::Cleanup { delete: true, compact: false };
+        manifest.retention = Some(crate::Retention { ms: Some(number.into()), bytes: None, cleanup });
+        manifest.note_retention(id);
+    }
+    let Manifest { purges, cleaned_history, retention_history, .. } = manifest;
+    assert_eq!([purges.len(), cleaned_history.len(), retention_history.len()], [64; 3]);
+    assert_eq!((purges[0].1, purges[63].0), (Offset(1), Timestamp(100)));
+    assert_eq!((cleaned_history[0].1, retention_history[0].0.number), (Offset(999), 37));
+}
+
+#[test]
 fn golden_encodings() {
     let id =
         |number| ObjectId { term: Term { leader_epoch: LeaderEpoch(3), generation: 1, metadata_offset: 77 }, number };

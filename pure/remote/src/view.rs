@@ -3,7 +3,7 @@
 use crate::backoff::Backoff;
 use crate::context::{Context, ProblemKind};
 use crate::job::{JobClass, Outcome};
-use crate::keys::{self, CLAIM, MANIFEST, PURGE};
+use crate::keys::{self, CLAIM, CONFLICT, MANIFEST, PURGE};
 use crate::{Bucket, Error, ErrorKind, Manifest, ManifestId, PartitionKeys, Result, Retired, Term, document, manifest};
 use log::Disk;
 use std::ops::ControlFlow;
@@ -24,6 +24,8 @@ pub(crate) struct Listing {
     claims: Vec<Term>,
     /// The manifests whose retired extents were purged.
     purges: Vec<ManifestId>,
+    /// The manifests with which a leader was in conflict.
+    conflicts: Vec<ManifestId>,
 }
 
 impl Listing {
@@ -34,6 +36,7 @@ impl Listing {
                 Some((id, MANIFEST)) => listing.manifests.push(id),
                 Some((id, CLAIM)) => listing.claims.push(id.term),
                 Some((id, PURGE)) => listing.purges.push(id),
+                Some((id, CONFLICT)) => listing.conflicts.push(id),
                 Some(_) | None => {}
             }
             ControlFlow::Continue(())
@@ -86,7 +89,9 @@ impl Listing {
             **id < current && id.term.metadata_offset >= first && manifest.retired.iter().all(|it| it.manifest >= **id)
         };
         let purges = self.purges.iter().filter(is_obsolete).map(|id| keys.purge(*id));
-        self.manifests.iter().filter(is_superseded).map(|id| keys.manifest(*id)).chain(claims).chain(purges).collect()
+        let conflicts = self.conflicts.iter().filter(is_superseded).map(|id| keys.conflict(*id));
+        let manifests = self.manifests.iter().filter(is_superseded).map(|id| keys.manifest(*id));
+        manifests.chain(claims).chain(purges).chain(conflicts).collect()
     }
 }
 
@@ -99,6 +104,8 @@ pub struct View {
     pub newest_term: Option<Term>,
     /// The claim of the manifest's term, or a higher one, exists.
     pub is_claimed: bool,
+    /// A leader has recorded a conflict with the manifest.
+    pub is_disputed: bool,
 }
 
 impl View {
@@ -143,6 +150,7 @@ impl View {
                 manifest,
                 newest_term: listing.newest_term(),
                 is_claimed: listing.is_claimed(newest),
+                is_disputed: listing.conflicts.contains(&newest),
             };
             if id == known.id {
                 return Ok(view(known.manifest.clone(), &listing));

@@ -43,7 +43,8 @@ impl Uploads {
                 continue;
             }
             let entry = self.partitions.entry(reported.partition).or_insert(Entry::new(self.reviewed_at));
-            if reported.progress.uploaded > entry.uploaded {
+            // The ids can go back within a leader epoch, because an emptied bucket counts the generations from zero again.
+            if reported.progress.uploaded.is_some() && reported.progress.uploaded != entry.uploaded {
                 entry.uploaded = reported.progress.uploaded;
                 (self.has_changed, self.changed_at) = (true, Some(report.wall));
             }

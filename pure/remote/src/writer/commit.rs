@@ -126,23 +126,20 @@ impl<F: log::DiskFile> Writer<F> {
         let has_deleted = previous.manifest.start < manifest.start.min(self.deletion)
             && !is_purged_by_consumer(log, &previous.manifest);
         manifest.deleted_at = has_deleted.then_some(now).or(previous.manifest.deleted_at);
-        manifest.purges.clone_from(&previous.manifest.purges);
+        manifest.inherit(&previous.manifest);
         if manifest.start > previous.manifest.start
             && previous.id.is_some()
             && is_purged_by_consumer(log, &previous.manifest)
         {
             manifest.note_purge(now, previous.manifest.start);
         }
-        manifest.kept.clone_from(&previous.manifest.kept);
-        manifest.copied = previous.manifest.copied;
-        manifest.note_cleaned(previous.id.unwrap_or_default(), &previous.manifest);
+        manifest.note_cleaned(previous.id.unwrap_or_default(), previous.manifest.cleaned_offset);
         let mut objects = Vec::new();
         if let Some(segments) = manifest.next_page(context.storage.layout.page_segments) {
             let (page, bytes) = manifest.make_page(segments, self.last_id.advance());
             objects.push((context.keys.document(&page), bytes));
         }
         let id = self.last_id.advance();
-        manifest.retention_history.clone_from(&previous.manifest.retention_history);
         manifest.note_retention(id);
         objects.push((context.keys.manifest(id), manifest.encode()));
         let (expired_pages, segments): (Vec<_>, Vec<_>) = expired.iter().map(|it| it.extent).partition(Extent::is_page);
@@ -190,7 +187,7 @@ impl<F: log::DiskFile> Writer<F> {
         let superseded = listing.older_than((id, &manifest), &context.keys, context.tuning.unconfirmed_offset());
         self.garbage.add(garbage.into_iter().filter(|_| may_delete).chain(superseded));
         self.garbage.add_pages(expired_pages.into_iter().filter(|_| may_delete));
-        self.previous = View { id: Some(id), manifest, newest_term, is_claimed: true };
+        self.previous = View { id: Some(id), manifest, newest_term, is_claimed: true, is_disputed: false };
         reader.loader.view = Some(self.previous.clone());
         if needs_sweep {
             self.garbage.request_sweep();

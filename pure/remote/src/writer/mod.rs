@@ -12,7 +12,7 @@ mod upload;
 use crate::backoff::Backoff;
 use crate::context::{Context, ProblemKind};
 use crate::job::{self, JobClass};
-use crate::partition::{Agreement, compare};
+use crate::partition::{Agreement, compare_view};
 use crate::progress::Samples;
 use crate::reader::Reader;
 use crate::view::Listing;
@@ -41,6 +41,8 @@ enum Phase {
     Survey {
         is_passive: bool,
     },
+    /// Records a conflict with this manifest in the bucket, where every later leader finds it.
+    Dispute(ObjectId),
     Claim,
     /// Reads the manifest again, after the claim.
     Adopt,
@@ -52,6 +54,7 @@ enum Phase {
 }
 
 pub(crate) enum Outcome<F> {
+    Disputed(Result<()>),
     Claimed(Result<()>),
     /// With the number of the segment.
     Scanned(u64, std::result::Result<Exported<F>, Error>),
@@ -70,13 +73,11 @@ pub(crate) struct Writer<F> {
     phase: Phase,
     /// The last id that was assigned.
     last_id: ObjectId,
-    /// A step of the claim or of a commit is running.
+    /// A `step` is running.
     is_busy: bool,
     backoff: Backoff,
     /// The manifest that the next commit replaces.
     previous: View,
-    /// The manifest whose records this leader lacks. Appends, compaction and retention remove only the evidence of that.
-    conflict: Option<ObjectId>,
     commit: Option<Commit>,
     splice: Option<Splice>,
     /// The segments and pages to upload again.
@@ -111,7 +112,6 @@ impl<F: log::DiskFile> Writer<F> {
             is_busy: false,
             backoff: Backoff::default(),
             previous: View::default(),
-            conflict: None,
             commit: None,
             splice: None,
             damaged: Vec::new(),
@@ -165,6 +165,10 @@ impl<F: log::DiskFile> Writer<F> {
         }
         match self.phase {
             Phase::Survey { .. } | Phase::Adopt => {}
+            Phase::Dispute(manifest) => {
+                let key = context.keys.conflict(manifest);
+                self.step(context, move |bucket| Outcome::Disputed(bucket.put(&key, Bytes::new())));
+            }
             Phase::Claim => {
                 let (keys, term, storage, tuning) =
                     (context.keys.clone(), self.last_id.term, context.storage.clone(), context.tuning);
@@ -207,11 +211,7 @@ impl<F: log::DiskFile> Writer<F> {
     ) -> std::result::Result<(), Error> {
         let has_uploads = log.config().remote.uploads && (leader.is_none() || log.end_offset() > Offset::ZERO);
         let is_needless = !has_uploads && view.newest_term.is_none() && !log.has_remote_records();
-        let agreement = match leader {
-            _ if self.is_read_only || is_needless => None,
-            Some(_) if self.conflict.is_some() && self.conflict == view.id => Some(Agreement::Diverged),
-            Some(_) | None => Some(compare(log, &view.manifest)?),
-        };
+        let agreement = if self.is_read_only || is_needless { None } else { Some(compare_view(log, view)?) };
         let next = Term::after(view.newest_term, self.epoch, context.metadata_offset);
         let is_fenced =
             if self.phase == Phase::Adopt { view.newest_term > Some(self.last_id.term) } else { next.is_none() };
@@ -235,13 +235,20 @@ impl<F: log::DiskFile> Writer<F> {
                 reader.loader.request(context);
                 return Ok(());
             }
+            // The records up to the manifest's start were deleted before their upload, and then lost. New ones get their offsets.
+            (Some(Agreement::Agrees), Some(_)) if log.end_offset() < view.manifest.start => Some(Manifest::default()),
             (Some(Agreement::Agrees), _) | (Some(Agreement::Behind | Agreement::Diverged), None) => {
                 Some(Manifest::clone(&view.manifest))
             }
-            (Some(Agreement::Behind | Agreement::Diverged), Some(_)) if is_discarded(log) => Some(Manifest::default()),
+            (Some(Agreement::Behind | Agreement::Diverged | Agreement::Disputed), Some(_)) if is_discarded(log) => {
+                Some(Manifest::default())
+            }
             (Some(conflict), _) => {
-                self.conflict = view.id.filter(|_| conflict != Agreement::Hole);
                 context.report(ProblemKind::Conflict, describe_conflict(context, log, &view.manifest, conflict));
+                if let Some(manifest) = view.id.filter(|_| conflict != Agreement::Hole && !view.is_disputed) {
+                    self.phase = Phase::Dispute(manifest);
+                    return Ok(());
+                }
                 reader.loader.request(context);
                 None
             }
@@ -299,7 +306,7 @@ impl<F: log::DiskFile> Writer<F> {
         Ok(needs_sync)
     }
 
-    /// Starts the next step of the claim or of a commit, unless one is running or has just failed.
+    /// Starts the next step of a dispute, the claim or a commit, unless one is running or has just failed.
     fn step<D: Disk<File = F>>(
         &mut self,
         context: &mut Context<'_, D>,
@@ -317,8 +324,14 @@ impl<F: log::DiskFile> Writer<F> {
         reader: &mut Reader,
         outcome: Outcome<F>,
     ) -> std::result::Result<(), Error> {
-        self.is_busy &= !matches!(outcome, Outcome::Claimed(_) | Outcome::Written(_) | Outcome::Listed(_));
+        self.is_busy &=
+            !matches!(outcome, Outcome::Disputed(_) | Outcome::Claimed(_) | Outcome::Written(_) | Outcome::Listed(_));
         match outcome {
+            Outcome::Disputed(Ok(())) => {
+                context.resolve(ProblemKind::Upload);
+                (self.phase, self.backoff) = (Phase::Survey { is_passive: false }, Backoff::default());
+                reader.loader.invalidate();
+            }
             Outcome::Claimed(Ok(())) => {
                 (self.phase, self.backoff) = (Phase::Adopt, Backoff::default());
                 reader.loader.invalidate();
@@ -329,9 +342,10 @@ impl<F: log::DiskFile> Writer<F> {
             }
             Outcome::Written(Ok(())) => self.commit.iter_mut().for_each(Commit::written),
             Outcome::Listed(Ok(listing)) => self.confirm(context, reader, &listing),
-            Outcome::Claimed(Err(error)) | Outcome::Written(Err(error)) | Outcome::Listed(Err(error)) => {
-                self.failed(context, error.message)
-            }
+            Outcome::Disputed(Err(error))
+            | Outcome::Claimed(Err(error))
+            | Outcome::Written(Err(error))
+            | Outcome::Listed(Err(error)) => self.failed(context, error.message),
             Outcome::Scanned(number, scanned) => return self.scanned(context, number, scanned),
             Outcome::Uploaded(number, part, result) => self.uploaded(context, (number, part), result),
             Outcome::Deleted(result) => self.garbage.deleted(context, result),
@@ -385,6 +399,10 @@ fn describe_conflict<D: Disk>(
              objects, or delete the records before offset {local_start} to accept the loss",
             manifest.next_offset().max(log.start_offset()),
             local_start.plus(-1)
+        ),
+        Agreement::Disputed => format!(
+            "{directory} records that a leader lacked uploaded records before offset {end}, and this leader cannot show that it \
+             has them; see \"Outages and warnings\" in docs/tiered-storage.md"
         ),
         Agreement::Agrees | Agreement::Behind | Agreement::Diverged => format!(
             "the manifest in {directory} has records before offset {end} that this leader lacks; these disks are an older copy, \

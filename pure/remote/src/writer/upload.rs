@@ -148,8 +148,8 @@ impl<F: DiskFile> Writer<F> {
         }
         let is_unprotected = from < self.unprotected_end && self.rebuild.is_none() && may_rebuild(log, current, stable);
         if self.rebuild.is_none() && !is_unprotected && from == current.end {
-            let first =
-                log.local_start_offset().max(if current.is_compacted { self.unprotected_end } else { Offset::ZERO });
+            // A merge deletes its sources at once. An inherited log may lack their records, after compaction or an accepted loss.
+            let first = log.local_start_offset().max(self.unprotected_end);
             self.splice = Splice::merge(context, log, current, first);
         }
         let from = self.splice.as_ref().map_or(from, |merge| merge.left.start);
@@ -347,7 +347,7 @@ impl<F: DiskFile> Writer<F> {
         let is_replacement = is_rebuild || manifest.extents.is_empty() && !current.extents.is_empty();
         manifest.push(segment, &exported.epochs);
         (manifest.uploaded_at, manifest.fingerprint) = (context.now.wall, exported.fingerprint);
-        if exported.has_gaps && log.config().cleanup.compact {
+        if exported.has_gaps && (log.config().cleanup.compact || current.is_compacted) {
             manifest.cleaned_offset = manifest.cleaned_offset.max(log.cleaned_offset()).max(self.inherited_end);
         }
         if is_rebuild && manifest.end < self.required_end(log, current, leader.last_stable_offset) {

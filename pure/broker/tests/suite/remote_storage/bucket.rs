@@ -6,6 +6,14 @@ use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
+#[derive(Clone, Copy)]
+enum Request {
+    Put,
+    Get,
+    List,
+    Delete,
+}
+
 #[derive(Default)]
 pub struct TestBucket {
     pub memory: MemoryBucket,
@@ -15,6 +23,7 @@ pub struct TestBucket {
     pub is_flaky: AtomicBool,
     data_writes: AtomicU64,
     pub requests: AtomicU64,
+    counts: [[AtomicU64; 4]; 2],
 }
 
 impl TestBucket {
@@ -32,7 +41,13 @@ impl TestBucket {
         self.memory.objects().keys().filter(|key| key.ends_with(suffix)).cloned().collect()
     }
 
-    fn reach(&self) -> Result<&MemoryBucket> {
+    /// The writes, reads, listings and deletions since the last call: those for partitions, then all others.
+    pub fn take_counts(&self) -> [[u64; 4]; 2] {
+        self.counts.each_ref().map(|counts| counts.each_ref().map(|count| count.swap(0, Relaxed)))
+    }
+
+    fn reach(&self, request: Request, key: &str) -> Result<&MemoryBucket> {
+        self.counts[usize::from(!key.contains("/topics/"))][request as usize].fetch_add(1, Relaxed);
         self.requests.fetch_add(1, Relaxed);
         let error = || Error { kind: ErrorKind::Unavailable, message: "the bucket is down".to_owned() };
         if self.is_down.load(Relaxed) { Err(error()) } else { Ok(&self.memory) }
@@ -44,30 +59,30 @@ impl Bucket for TestBucket {
         if key.ends_with(".log") && self.is_flaky.load(Relaxed) && self.data_writes.fetch_add(1, Relaxed) % 2 == 1 {
             return Err(Error { kind: ErrorKind::Unavailable, message: "the request timed out".to_owned() });
         }
-        self.reach()?.put(key, bytes)
+        self.reach(Request::Put, key)?.put(key, bytes)
     }
 
     fn get(&self, key: &str, bytes_max: u64) -> Result<Bytes> {
-        self.reach()?.get(key, bytes_max)
+        self.reach(Request::Get, key)?.get(key, bytes_max)
     }
 
     fn get_range(&self, key: &str, range: Range<u64>, visit: &mut dyn FnMut(&[u8]) -> Result<()>) -> Result<()> {
-        self.reach()?.get_range(key, range, visit)
+        self.reach(Request::Get, key)?.get_range(key, range, visit)
     }
 
     fn list(&self, directory: &str, visit: &mut dyn FnMut(&str, u64) -> ControlFlow<()>) -> Result<()> {
-        self.reach()?.list(directory, visit)
+        self.reach(Request::List, directory)?.list(directory, visit)
     }
 
     fn list_directories(&self, directory: &str) -> Result<Vec<String>> {
-        self.reach()?.list_directories(directory)
+        self.reach(Request::List, directory)?.list_directories(directory)
     }
 
     fn delete(&self, keys: &[String]) -> Result<()> {
         if self.refuses_deletions.load(Relaxed) {
             return Err(Error { kind: ErrorKind::Denied, message: "AccessDenied".to_owned() });
         }
-        self.reach()?.delete(keys)
+        self.reach(Request::Delete, keys.first().map_or("", String::as_str))?.delete(keys)
     }
 
     fn describe(&self, key: &str) -> String {

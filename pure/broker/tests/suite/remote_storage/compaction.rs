@@ -1,7 +1,8 @@
 //! The backup of a compacted topic must never bring back a deleted key.
 
 use super::fixture::*;
-use super::restore::{FREQUENT_UPLOADS, restore};
+use super::restore::{FREQUENT_UPLOADS, plan_at, restore};
+use super::restore_points::point_before;
 use crate::brokers::Brokers;
 use broker::restore::{Mode, Selection};
 use metadata::config::ResourceKind::Topic;
@@ -111,4 +112,15 @@ fn tiering_a_formerly_compacted_topic_serves_only_what_compaction_left() {
     assert!(brokers.offload(0).offload(0).offset(EARLIEST_LOCAL) > 40);
     assert_eq!(brokers.consume(), compacted);
     assert_ne!(headers(&brokers.fetch_at(0))[0].base_offset.0, 0);
+}
+
+#[test]
+fn a_point_reports_a_compaction_that_has_ended_since() {
+    let mut brokers = with_secret(start(&[FREQUENT_UPLOADS[0], NO_GRACE], COMPACTED));
+    let point = point_before(&mut brokers, |brokers| {
+        delete_secret(brokers);
+        brokers.try_alter(Topic, "t", &[("cleanup.policy", "delete")]).unwrap();
+        brokers.offload(0);
+    });
+    assert!(plan_at(&brokers, point).1[0].may_lack_compacted_values());
 }

@@ -411,3 +411,35 @@ fn compaction_does_not_resolve_a_conflict() {
     assert!(brokers.offload(0).health_issues(2).iter().any(|issue| issue.kind == "remote_conflict"));
     assert_eq!(brokers.objects(".log"), uploaded);
 }
+
+#[test]
+fn a_conflict_outlasts_the_records_that_showed_it() {
+    let compaction = [("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0.0001")];
+    let retention = [("retention.bytes", "1000")];
+    for (removal, is_bucket_off) in [(&compaction[..], false), (&compaction[..], true), (&retention[..], false)] {
+        let mut brokers = start(&[FREQUENT_UPLOADS[0], NO_GRACE], &[]);
+        brokers.offload(1).stop(1);
+        let older = copy(&brokers.disks[0][0]);
+        brokers.reboot();
+        brokers.offload(2).stop(1);
+        // The new records get the epoch of the uploaded ones, so only their checksums differ.
+        brokers.disks[0] = vec![older];
+        brokers.reboot();
+        let uploaded = brokers.objects(".log");
+        brokers.offload(0).bucket.memory.objects().retain(|key, _| !key.ends_with(".metadata"));
+        brokers.try_alter(Broker, "", &[(READ_ONLY, "false")]).unwrap();
+        assert_ne!(brokers.offload(0).warning("remote_conflict"), "");
+
+        if is_bucket_off {
+            let off = [(URL.0, ""), ("vltava.log.remote.backup.enable", "false")];
+            brokers.own = off.map(|(name, value)| (1, name.to_owned(), value.to_owned())).into();
+            brokers.reboot();
+        }
+        brokers.try_alter(Topic, "t", removal).unwrap();
+        assert!(!brokers.offload(9).offload(3).consume().contains(&2), "{removal:?}");
+        brokers.own.clear();
+        brokers.reboot();
+        assert_ne!(brokers.offload(3).warning("remote_conflict"), "", "{removal:?} {is_bucket_off}");
+        assert_eq!(brokers.objects(".log"), uploaded);
+    }
+}

@@ -47,6 +47,37 @@ fn a_lost_bucket_is_filled_again_once_the_operator_accepts_it() {
 }
 
 #[test]
+fn the_restore_points_follow_the_uploads_to_a_replaced_bucket() {
+    let mut brokers = start(&[FREQUENT_UPLOADS[0], FREQUENT_SWEEPS], &[]);
+    let accept = |brokers: &mut Brokers| {
+        for value in ["true", "false"] {
+            brokers.offload(0).try_alter(Broker, "", &[(READ_ONLY, value)]).expect("the value is valid");
+        }
+    };
+    // The leader's generation rises within its epoch, and starts from zero in the new bucket.
+    accept(brokers.offload(3));
+    brokers.offload(0).bucket.memory.objects().clear();
+    accept(&mut brokers);
+    let point = plan_at(brokers.offload(0).offload(0).offload(0).offload(4), None).0.backed_up_at;
+    assert_eq!(plan_at(&brokers, Some(point)).1[0].offsets, Offset(0)..Offset(7));
+}
+
+#[test]
+fn records_are_uploaded_although_their_offsets_were_deleted_before_a_power_loss() {
+    let mut brokers = start(FREQUENT_UPLOADS, &[]);
+    delete_records(brokers.offload(2), "t", 2);
+    let key = brokers.offload(0).objects(".manifest").remove(0);
+    brokers.kill(1);
+    // As if three more records had been deleted, and neither they nor the log start offset had reached the disk.
+    let manifest = remote::Manifest::decode(&brokers.bucket.memory.objects()[&key]).unwrap();
+    brokers.bucket.memory.objects().insert(key, remote::Manifest { start: Offset(5), ..manifest }.encode());
+    brokers.reboot();
+    brokers.offload(6).reboot();
+    assert_eq!(brokers.consume(), Vec::from_iter(2..8));
+    assert_eq!(plan_at(&brokers, None).1[0].offsets, Offset(2)..Offset(8));
+}
+
+#[test]
 fn a_failed_part_does_not_discard_its_segment() {
     let mut brokers = start(FREQUENT_UPLOADS, &[]);
     brokers.try_alter(Topic, "t", &[(SMALL_SEGMENTS.0, "100000")]).unwrap();
@@ -97,6 +128,41 @@ fn small_uploads_are_merged() {
     assert!(brokers.objects(".index").len() <= 4, "{:#?}", brokers.objects(""));
     brokers.try_alter(Topic, "t", &[KEEPS_NOTHING]).unwrap();
     assert_eq!((brokers.offload(0).offset(EARLIEST_LOCAL), brokers.consume()), (12, Vec::from_iter(0..12)));
+}
+
+#[test]
+fn a_leader_does_not_merge_the_uploads_of_a_log_that_it_inherited() {
+    let mut brokers = start(FREQUENT_UPLOADS, &[]);
+    let upload = |brokers: &mut Brokers, count: usize| {
+        for _ in 0..count {
+            assert_eq!(produce(brokers, 1, "t", 0, "value"), ErrorCode::NONE);
+            brokers.sleep_ms(5000);
+        }
+        brokers.objects(".log")
+    };
+    let inherited = upload(brokers.offload(0), 2);
+    brokers.reboot();
+    let all = upload(&mut brokers, 6);
+    assert!(inherited.len() == 2 && all.starts_with(&inherited) && all.len() < 8, "{all:#?}");
+}
+
+#[test]
+fn an_upload_and_a_backup_take_few_requests() {
+    let mut brokers = cluster(3, &[URL]);
+    create_topic(&mut brokers, "t", &[&[1, 2, 3]], &[SMALL_SEGMENTS, TIERED, KEEPS_ACTIVE]);
+    brokers.offload(3).sleep_ms(80_000);
+    brokers.bucket.take_counts();
+    brokers.offload(2).sleep_ms(80_000);
+    let [segment, backups] = brokers.bucket.take_counts();
+
+    // The leader writes a part, an index and a manifest, confirms that, deletes the previous one, and reads the first two back.
+    // Each follower reads the manifest between two listings, lists the objects, and may have polled too early.
+    let [puts, gets, lists, deletes] = segment;
+    assert!((puts, gets, deletes) == (3, 2 + 2, 1) && lists <= 1 + 2 * (3 + 2), "{segment:?}");
+
+    // The controller reads its previous backup, and lists the backups before and after it writes one.
+    let [puts, gets, lists, deletes] = backups;
+    assert!((1..=3).contains(&puts) && (gets, lists) == (puts, 2 * puts) && deletes <= puts, "{backups:?}");
 }
 
 #[test]
