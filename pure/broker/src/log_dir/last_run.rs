@@ -6,7 +6,7 @@ use super::state::{self, StateFile, Unreadable};
 use super::{CheckpointRow, Format, Freshness, MetaProperties, Recovery, Scan, State, replica_dirs};
 use log::Trust;
 use std::collections::BTreeMap;
-use types::{Offset, PartitionIndex, Text, TopicId, TopicPartition, Uuid};
+use types::{Offset, PartitionIndex, Text, TopicPartition, Uuid};
 
 /// What the last run left behind in one directory.
 #[derive(Clone, Debug)]
@@ -54,10 +54,10 @@ impl LastRun {
         closed.map(|row| replica_dirs::name(&row.topic, row.partition.partition))
     }
 
-    /// The topic whose records the state file saw in a replica's directory.
-    pub fn topic_of(&self, topic: &Text, index: PartitionIndex) -> Option<TopicId> {
+    /// The row of a replica's directory, whichever topic had that name, if the state file saw records in it.
+    pub fn row_with_records(&self, topic: &Text, index: PartitionIndex) -> Option<&CheckpointRow> {
         let row = self.rows.get(&(topic.clone(), index)).filter(|row| row.summary.is_some())?;
-        (row.recovery_point.max(row.high_watermark) > Offset::ZERO).then_some(row.partition.topic)
+        (row.recovery_point.max(row.high_watermark) > Offset::ZERO).then_some(row)
     }
 
     /// The checkpointed offsets of a partition, unless they belong to a deleted topic of the same name.

@@ -38,9 +38,14 @@ impl Replicas {
         for directory in self.directories.online().filter(|at| self.directories.disk(*at).exists(&name)) {
             // A read error is left to log recovery, which reports it and loses no data.
             let stored = self.directories.topic_id(directory, &name).unwrap_or(None);
-            // A log without an id may be that of a deleted topic with this name.
-            let last_run = Some(&self.directories[directory].last_run).filter(|_| self.phase == Phase::Opening);
-            let stored = stored.or_else(|| last_run?.topic_of(&place.topic, place.partition.partition));
+            // The log may be that of a deleted topic with this name, whose id was lost or overwritten since.
+            let row = self.directories[directory].last_run.row_with_records(&place.topic, place.partition.partition);
+            let overrules = |row: &&CheckpointRow| {
+                let is_other = row.partition.topic != place.partition.topic;
+                stored.is_none() || is_other && row.is_final() && context.compares_logs(place.partition)
+            };
+            let row = row.filter(|_| self.phase == Phase::Opening).filter(overrules);
+            let stored = row.map(|row| row.partition.topic).or(stored);
             // Recovery also reports a wrong id in a directory to which this very replica has synced records.
             let is_damaged = || {
                 let row = self.directories.last_row(directory, &place.topic, place.partition);

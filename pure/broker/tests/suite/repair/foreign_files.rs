@@ -110,6 +110,24 @@ fn an_older_directory_with_uncommitted_records_is_copied_again() {
 fn a_log_without_a_topic_id_is_not_adopted_by_a_later_topic() {
     let mut cluster = Cluster::start(true, &[]);
     cluster.kill(3);
+    check_later_topic(cluster, |cluster| cluster.disk(3).remove(TOPIC_ID).expect("the disk works"));
+}
+
+#[test]
+fn a_log_is_not_adopted_by_a_later_topic_whose_id_it_was_given() {
+    let mut cluster = Cluster::start(true, &[]);
+    cluster.stop(3);
+    cluster.kill(3);
+    check_later_topic(cluster, |cluster| {
+        let id = cluster.disk(1).read_small(TOPIC_ID, 100).expect("it exists");
+        cluster.disk(3).write_small(TOPIC_ID, &id, true).expect("the disk works");
+    });
+}
+
+const TOPIC_ID: &str = "t-0/partition.metadata";
+
+/// Creates the topic again while node 3 is down.
+fn check_later_topic(mut cluster: Cluster, change_id: fn(&Cluster)) {
     cluster.sleep_ms(1000);
     let request = wire::DeleteTopicsRequest { topic_names: vec!["t".into()], timeout_ms: 1000, ..Default::default() };
     assert!(cluster.exchange(1, 5, &request).responses[0].error_code.is_ok());
@@ -117,7 +135,7 @@ fn a_log_without_a_topic_id_is_not_adopted_by_a_later_topic() {
     crate::share_partitions::queue::create_topic(&mut cluster, "t", &[&NODES], &[]);
     cluster.acknowledged = vec!["new".to_owned()];
     assert!(crate::directories::produce(&mut cluster, 1, "t", 0, "new").is_ok());
-    cluster.disk(3).remove("t-0/partition.metadata").expect("the disk works");
+    change_id(&cluster);
     cluster.start_all(&[3]);
     assert!(cluster.log(3) == cluster.log(1));
     assert!(cluster.issue(3, "stray_replicas").contains("t-0."));
