@@ -3,6 +3,7 @@
 use crate::batches::BatchReader;
 use crate::scan::{Found, Scan, Stop};
 use crate::segment::{PartitionDir, first_batch, log_path};
+use crate::timestamps::read_batch;
 use crate::{Disk, DiskFile, Error, Log};
 use record::{Header, Invalid};
 use std::ops::ControlFlow;
@@ -114,8 +115,8 @@ impl<D: Disk> Log<D> {
         if i64::from_be_bytes(bytes) == from.0 || self.is_remote(from) {
             return Ok(());
         }
-        let last = self.seek(from)?.map_or(self.segments.len() - 1, |(last, _)| last);
-        (self.segment_of(from)..=last).try_for_each(|at| self.check_order(at, from))
+        let found = self.seek(from)?;
+        self.check_around(from, found)
     }
 
     /// The offset after the last whole batch of `piece`, the result of a read at offset `from`.
@@ -187,19 +188,55 @@ impl<D: Disk> Log<D> {
         offsets.into_iter().try_for_each(|offset| self.check_stored_batch(offset))
     }
 
-    /// As `seek`. A damaged base offset looks like a gap that compaction left, so the batches around a gap must ascend.
+    /// As `seek`. A damaged header looks like a gap that compaction left, so the batches around a gap are verified.
     pub(crate) fn seek_in_order(&mut self, offset: Offset) -> Result<Option<(usize, Found)>, Error> {
-        let Some((last, found)) = self.seek(offset)? else { return Ok(None) };
-        if found.header.base_offset > offset {
-            (self.segment_of(offset)..=last).try_for_each(|at| self.check_order(at, offset))?;
+        let at = self.segment_of(offset);
+        if self.segments[at].bytes > 0 {
+            self.file(at)?;
         }
-        Ok(Some((last, found)))
+        let dir = Self::partition_dir(&self.disk, &self.identity);
+        if let Some((found, after)) = self.segments[at].find_with_predecessor(dir, offset)?
+            && found.header.base_offset <= offset
+            && after.is_none_or(|after| after == found.header.base_offset)
+        {
+            return Ok(Some((at, found)));
+        }
+        let found = self.seek(offset)?;
+        if offset < self.end {
+            self.check_around(offset, found)?;
+        }
+        Ok(found)
+    }
+
+    /// As `seek_in_order`, for a decision that rests on the batch's header.
+    pub(crate) fn seek_intact(&mut self, offset: Offset) -> Result<Option<Found>, Error> {
+        let Some((at, found)) = self.seek_in_order(offset)? else { return Ok(None) };
+        self.check_crc(at, &found).map(|()| Some(found))
+    }
+
+    pub(crate) fn check_crc(&mut self, at: usize, found: &Found) -> Result<(), Error> {
+        if record::crc_matches(&read_batch(&self.file(at)?, found.position, &found.header)?) {
+            return Ok(());
+        }
+        let why = format!("the checksum of the batch at offset {} does not match", found.header.base_offset);
+        Err(self.corrupt(at, found, why))
+    }
+
+    /// `found` is the result of a seek to `offset`.
+    fn check_around(&mut self, offset: Offset, found: Option<(usize, Found)>) -> Result<(), Error> {
+        let last = found.map_or(self.segments.len() - 1, |(last, _)| last);
+        (self.segment_of(offset)..=last).try_for_each(|at| self.check_order(at, offset))
     }
 
     fn check_order(&mut self, at: usize, offset: Offset) -> Result<(), Error> {
         let limit = self.segments.get(at + 1).map_or(self.end, |next| next.base);
-        let mut after = self.segments[at].base;
-        for found in self.batches_around(at, offset)? {
+        let (mut after, batches) = (self.segments[at].base, self.batches_around(at, offset)?);
+        // A wrong length or last offset of the batch before a gap would hide records.
+        let is_gap = batches.iter().all(|it| !(it.header.base_offset..it.header.next_offset()).contains(&offset));
+        if let Some(before) = batches.iter().rfind(|it| is_gap && it.header.next_offset() <= offset) {
+            self.check_crc(at, before)?;
+        }
+        for found in batches {
             if found.header.base_offset < after || found.header.next_offset() > limit {
                 let why = format!("the base offset {} of a batch is out of order", found.header.base_offset);
                 return Err(self.corrupt(at, &found, why));

@@ -12,7 +12,7 @@ use crate::summary::{aborted_digest, times_digest};
 use crate::timestamps::read_batch;
 use crate::{Disk, DiskFile, Error, Log, Open, Report, Summary, names, txn_index};
 use std::ops::Range;
-use types::{LeaderEpoch, Offset};
+use types::{LeaderEpoch, Offset, Timestamp};
 
 impl<D: Disk> Log<D> {
     /// Whether the leader epochs differ from the summary or, where that says nothing, from the batches around their starts.
@@ -65,7 +65,7 @@ impl<D: Disk> Log<D> {
 
     /// Makes sure of each segment's largest timestamp, which comes from its time index and decides its retention.
     pub(crate) fn check_time_indexes(&mut self, audit: &Audit, report: &mut Report) -> Result<(), Error> {
-        let Some(summary) = audit.summary else { return Ok(()) };
+        let Some(summary) = audit.summary else { return self.check_earlier_timestamps(report) };
         let sealed = self.sealed_in(&summary);
         let matches = |log: &Log<D>| times_digest(&log.segments[sealed.clone()]) == summary.sealed_times;
         for at in if matches(self) { sealed.end } else { 0 }..self.segments.len() {
@@ -82,6 +82,19 @@ impl<D: Disk> Log<D> {
         }
         if audit.confirms_sealed() && !matches(self) {
             sealed.clone().try_for_each(|at| self.rebuild_indexes(at, report))?;
+        }
+        Ok(())
+    }
+
+    /// Without a summary, it probes only the segments that would expire no later than those before them.
+    fn check_earlier_timestamps(&mut self, report: &mut Report) -> Result<(), Error> {
+        let mut largest = Timestamp(i64::MAX);
+        for at in 0..self.segments.len() {
+            let segment = &self.segments[at];
+            if segment.bytes > 0 && segment.max_timestamp < largest && !self.has_plausible_timestamp(at)? {
+                self.rebuild_indexes(at, report)?;
+            }
+            largest = self.segments[at].max_timestamp;
         }
         Ok(())
     }
@@ -174,7 +187,7 @@ impl<D: Disk> Log<D> {
         let before: Vec<u32> = self.segments.iter().map(|segment| segment.aborted_digest).collect();
         let (producers, from) = self.newest_snapshot(from)?;
         self.producers = producers;
-        self.replay(from, report)?;
+        self.replay(from, false, report)?;
         for (segment, _) in self.segments.iter().zip(before).filter(|(it, before)| it.aborted_digest != *before) {
             let path = self.disk.describe(&names::path(&self.identity.folder, segment.base, names::TXNINDEX));
             report.notes.push(format!("rebuilt {path}, which did not match its segment"));

@@ -5,7 +5,7 @@ use crate::discard::Permit;
 use crate::epochs::Epochs;
 use crate::leftovers::{self, Contents};
 use crate::loader::Loader;
-use crate::producers::{Producers, read_marker};
+use crate::producers::{BATCHES_KEPT, Producers, read_marker};
 use crate::scan::{Found, Scan};
 use crate::segment::{PartitionDir, log_path};
 use crate::state::Verification;
@@ -14,6 +14,7 @@ use crate::txn_index::{self, Aborted};
 use crate::{
     Config, Disk, Error, ErrorKind, Evidence, Identity, Log, Open, Span, Summary, checkpoint, names, producer_snapshot,
 };
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
 use types::{LeaderEpoch, Now, Offset, ProducerId};
@@ -103,7 +104,9 @@ impl<D: Disk> Recovery<D> {
         }
         // A shorter log may be an older copy, which still has the values of the purged tombstones.
         let purged = |it: Summary| if log.end < it.end { it.purged.min(log.end) } else { it.purged };
-        log.set_purged_offset(evidence.summary.map_or(Offset::ZERO, purged));
+        // Without a summary, tombstones may be gone wherever the cleaner has been.
+        let summary = evidence.summary.filter(|it| *it != Summary::empty());
+        log.set_purged_offset(summary.map_or(self.cleaned_to.min(log.end), purged));
         report.segments = log.segments.len();
         Ok((log, report))
     }
@@ -167,6 +170,12 @@ impl<D: Disk> Recovery<D> {
         let new = Vec::from_iter(log.epochs.entries().iter().copied().filter(|it| audit.is_repairable && is_new(it)));
         if let Some(stored) = stored.filter(|_| self.trust != Trust::PowerLost) {
             return Ok(new.into_iter().find(|(epoch, _)| Some(*epoch) > stored.latest()));
+        }
+        if let Some((stored, summary)) = stored.zip(audit.summary.filter(|_| audit.is_repairable))
+            && summary.confirms(stored)
+            && let Some(wrong) = log.find_moved_epoch_start(stored, summary.end)?
+        {
+            return Ok(Some(wrong));
         }
         let summary = audit.summary.filter(|it| it.end <= log.end && it.confirms(&log.epochs));
         for (epoch, start) in new.into_iter().filter(|(_, start)| summary.is_none_or(|it| it.end <= *start)) {
@@ -356,13 +365,30 @@ impl<D: Disk> Recovery<D> {
                 self.disk.remove(&names::path(&self.identity.folder, *offset, names::SNAPSHOT))?;
             }
         }
-        log.replay(from, report)?;
+        log.replay(from, !audit.accepts_loss(), report)?;
         log.producers.expire(self.now.wall, self.config.producer_id_expiration_ms);
         Ok(())
     }
 }
 
 impl<D: Disk> Log<D> {
+    /// The epoch and the offset of a batch below `end` that has taken on the epoch on the other side of a stored change.
+    fn find_moved_epoch_start(&mut self, stored: &Epochs, end: Offset) -> Result<Option<(LeaderEpoch, Offset)>, Error> {
+        let within = self.segments.first().map_or(self.end, |first| first.base)..end.min(self.end);
+        let moved = stored.entries().iter().filter(|entry| self.epochs.entries().binary_search(entry).is_err());
+        let probes = moved.flat_map(|(_, start)| [start.plus(-1), *start]).filter(|offset| within.contains(offset));
+        for offset in Vec::from_iter(probes) {
+            if let Some((_, Found { header, .. })) = self.seek(offset)?
+                && within.contains(&header.base_offset)
+                && Some(header.leader_epoch) <= stored.latest()
+                && stored.contradicts(header.base_offset, header.leader_epoch)
+            {
+                return Ok(Some((header.leader_epoch, header.base_offset)));
+            }
+        }
+        Ok(None)
+    }
+
     /// Takes segments that recovery cannot use out of the log.
     pub(crate) fn remove_unloaded(
         &mut self,
@@ -404,8 +430,9 @@ impl<D: Disk> Log<D> {
         Ok((Producers::default(), first))
     }
 
-    /// Replays the batches from `from` on into the producer state and the transaction indexes.
-    pub(crate) fn replay(&mut self, from: Offset, report: &mut Report) -> Result<(), Error> {
+    /// Replays the batches from `from` on into the producer state and the transaction indexes. Without `verifies`, it verifies only
+    /// the markers.
+    pub(crate) fn replay(&mut self, from: Offset, verifies: bool, report: &mut Report) -> Result<(), Error> {
         self.forget_compacted_transactions(from)?;
         for at in self.segment_of(from)..self.segments.len() {
             let dir = PartitionDir { disk: &self.disk, path: &self.identity.folder };
@@ -424,18 +451,33 @@ impl<D: Disk> Log<D> {
             aborted.retain(|entry| entry.last_offset < from);
             let mut scan = Scan::new(&file, position, segment.bytes);
             report.scanned_bytes += u64::from(segment.bytes - position);
+            let mut newest: BTreeMap<ProducerId, VecDeque<Found>> = BTreeMap::new();
             while let Some(found) = scan.next().map_err(|stop| stop.into_error(|| log_path(dir, base)))? {
                 let header = &found.header;
-                if header.base_offset < from || !header.has_producer() {
+                if header.base_offset < from || header.producer_id == ProducerId::NONE {
                     continue;
                 }
                 if !header.attributes.is_control() {
-                    self.producers.note(header);
+                    // Without a sequence, it may be a marker that has lost its control bit.
+                    if verifies && (!header.has_producer() || header.base_sequence.0 < 0) {
+                        read_verified(dir, base, &file, &found)?;
+                    }
+                    if header.has_producer() {
+                        self.producers.note(header);
+                        let kept = newest.entry(header.producer_id).or_default();
+                        kept.push_front(found);
+                        kept.truncate(BATCHES_KEPT);
+                    }
                 } else if let Some(marker) = read_marker(&read_verified(dir, base, &file, &found)?)
+                    && header.has_producer()
                     && let Some(completed) = self.producers.note_marker(header, marker)
                 {
                     aborted.extend(completed.aborted(&self.producers));
                 }
+            }
+            // A damaged sequence would make a new batch pass for a retry.
+            for found in newest.values().flatten().filter(|_| verifies) {
+                read_verified(dir, base, &file, found)?;
             }
             if torn || aborted != before {
                 txn_index::write(dir, base, &aborted)?;
@@ -487,7 +529,7 @@ impl<D: Disk> Log<D> {
     }
 }
 
-/// A damaged transaction marker could turn an abort into a commit.
+/// A damaged transaction marker, for example, could turn an abort into a commit.
 fn read_verified<D: Disk>(
     dir: PartitionDir<'_, D>,
     base: Offset,
@@ -498,6 +540,7 @@ fn read_verified<D: Disk>(
     if record::crc_matches(&batch) {
         return Ok(batch);
     }
-    let why = "the checksum of a transaction marker does not match".to_owned();
+    let what = if found.header.attributes.is_control() { "a transaction marker" } else { "a producer's batch" };
+    let why = format!("the checksum of {what} does not match");
     Err(Error::Corrupt { path: log_path(dir, base), position: found.position.into(), why })
 }

@@ -61,9 +61,11 @@ impl<D: Disk> Log<D> {
         self.segments.get(self.segment_of(offset) + 1).map(|next| next.base)
     }
 
-    /// The header of the first local batch that ends at or after `offset`.
+    /// The header of the first local batch that ends at or after `offset`. It is verified, because it decides whether the log
+    /// agrees with remote storage.
     pub fn header_at(&mut self, offset: Offset) -> Result<Option<Header>, Error> {
-        Ok(self.seek(offset)?.map(|(_, found)| found.header))
+        self.check_stored_batch(offset)?;
+        Ok(self.seek_intact(offset)?.map(|found| found.header))
     }
 
     /// The size of the local batches from `offset` on. It reads no file, so a partial segment is estimated by its offsets.

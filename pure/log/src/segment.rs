@@ -5,7 +5,7 @@ use crate::index::{Entry, Index, OffsetEntry, TimeEntry};
 use crate::scan::{Found, Scan, Stop};
 use crate::{Disk, DiskFile, Error, Open, names};
 use record::Header;
-use types::{Offset, Timestamp};
+use types::{Instant, Offset, Timestamp};
 
 #[derive(Debug)]
 pub(crate) struct Segment<F> {
@@ -33,6 +33,8 @@ pub(crate) struct Segment<F> {
     pub has_aborted: bool,
     /// The digest of that file's entries.
     pub aborted_digest: u32,
+    /// When a fetch last compared the transaction index with its digest.
+    pub aborted_verified_at: Option<Instant>,
     /// The directory entry of its `.log` file is durable.
     pub names_synced: bool,
     /// All its files were synced since it was sealed.
@@ -81,6 +83,7 @@ impl<F: DiskFile> Segment<F> {
             changed: now,
             has_aborted: false,
             aborted_digest: 0,
+            aborted_verified_at: None,
             names_synced: false,
             sealed_synced: false,
         }
@@ -167,6 +170,15 @@ impl<F: DiskFile> Segment<F> {
         dir: PartitionDir<'_, D>,
         offset: Offset,
     ) -> Result<Option<Found>, Error> {
+        Ok(self.find_with_predecessor(dir, offset)?.map(|(found, _)| found))
+    }
+
+    /// Also returns where the previous batch or the segment's base offset says that the batch begins, unless the index names it.
+    pub(crate) fn find_with_predecessor<D: Disk<File = F>>(
+        &mut self,
+        dir: PartitionDir<'_, D>,
+        offset: Offset,
+    ) -> Result<Option<(Found, Option<Offset>)>, Error> {
         if self.bytes == 0 {
             return Ok(None);
         }
@@ -177,10 +189,12 @@ impl<F: DiskFile> Segment<F> {
         let file = self.open(dir, Open::Read)?;
         let mut scan = Scan::new(file, entry.map_or(0, |entry| entry.position), end);
         let mut next = first_batch(dir, base, &mut scan, entry)?;
-        while next.is_some_and(|found| found.header.last_offset() < offset) {
+        let mut after = entry.is_none().then_some(base);
+        while let Some(found) = next.filter(|found| found.header.last_offset() < offset) {
+            after = Some(found.header.next_offset());
             next = scan.next().map_err(|stop| stop.into_error(|| log_path(dir, base)))?;
         }
-        Ok(next)
+        Ok(next.map(|found| (found, after)))
     }
 
     /// The last entry of the offset index that satisfies `holds`.

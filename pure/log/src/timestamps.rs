@@ -1,5 +1,6 @@
 //! Finding records by their timestamp.
 
+use crate::batches::BatchReader;
 use crate::segment::{PartitionDir, log_path};
 use crate::{Disk, DiskFile, Error, Log};
 use record::Header;
@@ -57,25 +58,20 @@ impl<D: Disk> Log<D> {
             }
         }
         let offset = offset.max(self.start);
-        let Some(mut found) = segment.find(dir, offset)? else { return Ok(None) };
-        let base = segment.base;
-        let mut scan = crate::scan::Scan::new(&file, found.position, segment.bytes);
-        while let Some(next) = scan.next().map_err(|stop| stop.into_error(|| log_path(dir, base)))? {
-            found = next;
-            if found.header.max_timestamp < timestamp {
+        let Some(found) = segment.find(dir, offset)? else { return Ok(None) };
+        let (base, mut after) = (segment.base, offset);
+        // A group that starts at the result does not return to what a damaged header made it skip.
+        let mut reader = BatchReader::of_part(&file, found.position, segment.bytes);
+        while let Some((header, batch)) = reader.next().map_err(|stop| stop.into_error(|| log_path(dir, base)))? {
+            let previous_end = std::mem::replace(&mut after, header.next_offset());
+            if header.max_timestamp < timestamp {
                 continue;
             }
-            let bytes = read_batch(&file, found.position, &found.header)?;
-            let first =
-                record::first_at(&bytes, timestamp, self.start).map_err(|why| match record::crc_matches(&bytes) {
-                    true => Error::Unreadable { offset: found.header.base_offset, why },
-                    false => {
-                        let position = u64::from(found.position);
-                        Error::Corrupt { path: log_path(dir, base), position, why: why.to_string() }
-                    }
-                })?;
+            let first = record::first_at(batch, timestamp, self.start)
+                .map_err(|why| Error::Unreadable { offset: header.base_offset, why })?;
             if let Some((offset, timestamp)) = first {
-                return Ok(Some(Dated { offset, timestamp, leader_epoch: found.header.leader_epoch }));
+                self.seek_in_order(previous_end)?;
+                return Ok(Some(Dated { offset, timestamp, leader_epoch: header.leader_epoch }));
             }
         }
         Ok(None)

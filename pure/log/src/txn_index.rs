@@ -11,6 +11,8 @@ const VERSION: i16 = 0;
 const ENTRY_BYTES: usize = 34;
 const BLOCK_BYTES: usize = 120 * ENTRY_BYTES;
 const BYTES_MAX: usize = 256 << 20;
+/// How long fetches rely on a verification of a whole index.
+const VERIFIED_MS: u64 = 1_000;
 
 /// One aborted transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -86,7 +88,7 @@ pub(crate) fn read_all<D: Disk>(dir: PartitionDir<'_, D>, base: Offset) -> Resul
     Ok((entries, torn))
 }
 
-/// The entries of a segment's `.txnindex`; empty if the segment has been removed.
+/// The entries of a segment's `.txnindex`, without those that a power loss has zeroed; empty if the segment has been removed.
 fn read<D: Disk>(dir: PartitionDir<'_, D>, base: Offset) -> Result<Vec<Aborted>, Error> {
     let index = match IndexFile::open(dir, base) {
         Err(Error::Corrupt { .. }) if !dir.disk.exists(&names::path(dir.path, base, names::LOG)) => {
@@ -96,7 +98,7 @@ fn read<D: Disk>(dir: PartitionDir<'_, D>, base: Offset) -> Result<Vec<Aborted>,
     };
     let mut entries = Vec::new();
     for block in 0..index.blocks() {
-        entries.extend(index.block(block)?);
+        entries.extend(index.block(block)?.into_iter().filter(|entry| entry.last_offset > Offset::ZERO));
     }
     Ok(entries)
 }
@@ -168,8 +170,13 @@ impl<D: Disk> Log<D> {
     }
 
     pub(crate) fn aborted_ranges(&self, from: Offset, upper: Offset) -> Result<Vec<AbortedRange>, Error> {
+        Ok(self.find_aborted(from, upper)?.0)
+    }
+
+    /// Also returns the last segment whose index it has read.
+    fn find_aborted(&self, from: Offset, upper: Offset) -> Result<(Vec<AbortedRange>, usize), Error> {
         let mut out = Vec::new();
-        for segment in &self.segments[self.segment_of(from)..] {
+        for (at, segment) in self.segments.iter().enumerate().skip(self.segment_of(from)) {
             if !segment.has_aborted {
                 continue;
             }
@@ -182,12 +189,12 @@ impl<D: Disk> Log<D> {
                     // A follower of Kafka's computes the offset after appending a whole fetch, and overlooks the same
                     // producer's later transactions in it. It can be trusted only up to the marker.
                     if entry.last_stable_offset.min(entry.last_offset.next()) >= upper {
-                        return Ok(out);
+                        return Ok((out, at));
                     }
                 }
             }
         }
-        Ok(out)
+        Ok((out, self.segments.len() - 1))
     }
 
     /// The aborted transactions that overlap `piece`, the result of a read at offset `from`.
@@ -199,7 +206,19 @@ impl<D: Disk> Log<D> {
             return Ok(Vec::new());
         }
         let upper = self.offset_after(from, piece)?;
-        self.aborted(from, upper)
+        let (ranges, last) = self.find_aborted(from, upper)?;
+        (self.segment_of(from)..=last).try_for_each(|at| self.verify_for_fetch(at))?;
+        Ok(ranges.iter().map(|range| (range.producer_id, range.first_offset)).collect())
+    }
+
+    /// The index has no checksum, and a reader that it makes skip committed records does not return to them.
+    fn verify_for_fetch(&mut self, at: usize) -> Result<(), Error> {
+        let (now, segment) = (self.used_at(), &mut self.segments[at]);
+        if segment.has_aborted && segment.aborted_verified_at.is_none_or(|at| now.ms_since(at) >= VERIFIED_MS) {
+            read_verified(Self::partition_dir(&self.disk, &self.identity), segment.base, segment.aborted_digest)?;
+            segment.aborted_verified_at = Some(now);
+        }
+        Ok(())
     }
 }
 

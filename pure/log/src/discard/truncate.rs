@@ -21,6 +21,10 @@ impl<D: Disk> Log<D> {
             // The log start offset must not rise: as the leader, this replica would delete the remote records below it.
             return self.truncate_fully(now, end.min(self.start), permit);
         }
+        // A damaged header would move the cut.
+        if end > first {
+            self.seek_intact(end.plus(-1))?;
+        }
         self.forget_uploads();
         self.durability.begin_truncation();
         let keep = self.segment_of(end.plus(-1)) + 1;
@@ -192,7 +196,7 @@ impl<D: Disk> Log<D> {
         let (producers, from) = self.newest_snapshot(self.end)?;
         self.producers = producers;
         self.producer_schedule.snapshot_loaded(from);
-        self.replay(from, &mut Report::default())?;
+        self.replay(from, true, &mut Report::default())?;
         self.producers.set_high_watermark(self.high_watermark);
         Ok(())
     }

@@ -5,7 +5,7 @@ use crate::directories::{partitions, produce_record};
 use crate::remote_storage::fixture::{EARLIEST, SMALL_SEGMENTS};
 use crate::share_partitions::queue::{Queue, alter_configs, cluster, create_topic, message};
 use log::Disk;
-use metadata::config::ResourceKind::Topic;
+use metadata::config::ResourceKind::{Group, Topic};
 use record::{Batches, Header};
 
 const SCRUBBING: &[(&str, &str)] =
@@ -147,4 +147,41 @@ fn a_share_group_gets_no_damaged_batch() {
         assert!(disk.read_small(&path, 1000).unwrap() == intact, "{:#?}", queue.lines);
         assert_eq!(queue.stored().0, 0);
     }
+}
+
+#[test]
+fn a_read_within_a_batch_does_not_step_over_its_damaged_header() {
+    // The last offset delta of the second batch, or of the last in its segment, drops from 2 to 0.
+    for (batch, offset) in [(1, 4), (2, 7)] {
+        let mut brokers = cluster(3, &[]);
+        Queue::create(&mut brokers, &[&[1, 2]]).produce(&[3, 3, 3]);
+        // An idle log forgets where its last batches are.
+        brokers.sleep_ms(120_000);
+        let (disk, path) = (brokers.disks[0][0].clone(), format!("t-0/{:020}.log", 0));
+        let intact = disk.read_small(&path, 1000).unwrap();
+        disk.rot(&path, Header::parse(&intact).unwrap().size_bytes() as u64 * batch + 26, 2);
+        assert!(crate::directories::fetch_from(&mut brokers, 1, "t", 0, offset).is_err());
+        brokers.sleep_ms(10_000);
+        assert!(disk.read_small(&path, 1000).unwrap() == intact, "{:#?}", brokers.lines);
+    }
+}
+
+#[test]
+fn a_share_group_does_not_act_on_a_damaged_transaction_index() {
+    let mut brokers = cluster(3, &SCRUBBING[..1]);
+    let mut queue = Queue::create(&mut brokers, &[&[1, 2]]);
+    queue.configure(Group, "g", &[("share.isolation.level", "read_committed")]);
+    for (producer, commits) in [(6, true), (7, false)] {
+        queue.produce_in_transaction(producer, 0);
+        queue.end_transaction(producer, commits);
+    }
+    let (disk, path) = (queue.disks[0][0].clone(), format!("t-0/{:020}.txnindex", 0));
+    let intact = disk.read_small(&path, 100).unwrap();
+    // Another producer's transaction seems aborted.
+    disk.rot(&path, 9, 1);
+    let mut consumer = queue.consumer("a", 0);
+    let acquired = queue.fetch(&mut consumer, 9);
+    assert!(!acquired.contains("x1"), "{acquired}");
+    queue.sleep_ms(10_000);
+    assert_eq!(disk.read_small(&path, 100).unwrap(), intact, "{:#?}", queue.lines);
 }

@@ -586,3 +586,27 @@ fn a_replica_whose_last_leader_epoch_is_ahead_of_the_metadata_says_so() {
     let issue = cluster.issue(1, "offline_replicas");
     assert!(issue.contains("later leader epoch than the metadata") && issue.ends_with("t-0"), "{issue}");
 }
+
+#[test]
+fn a_flipped_leader_epoch_does_not_move_a_checkpointed_change_after_a_power_loss() {
+    // The last batch of an epoch takes on the next one, or the first batch the previous one.
+    for offset in [24, 25] {
+        let mut cluster = Cluster::start(true, &[]);
+        let leader = cluster.leader();
+        cluster.kill(leader);
+        cluster.start_all(&[leader]);
+        cluster.write(3);
+        cluster.sleep_ms(6000);
+        let epoch_of = |cluster: &Cluster, offset| {
+            let log = cluster.log(1);
+            let (header, _) = record::Batches::new(&log).flatten().nth(offset).expect("it exists");
+            u8::try_from(header.leader_epoch.0).expect("it is small")
+        };
+        let mask = epoch_of(&cluster, 24) ^ epoch_of(&cluster, 25);
+        lose_power_after_write_back(&mut cluster, |cluster| {
+            let (path, position) = cluster.locate(1, offset);
+            cluster.disk(1).rot(&path, position + 15, mask);
+        });
+        cluster.assert_whole();
+    }
+}

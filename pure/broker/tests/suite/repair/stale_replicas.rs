@@ -176,3 +176,18 @@ fn a_removed_replica_that_is_added_to_a_single_one_does_not_keep_a_deleted_key()
     assert_eq!(crate::directories::partitions(&mut cluster, leader, "t")[0].isr_nodes.len(), 2);
     assert_eq!(values_of_key(&cluster.log(away)), [false; 0]);
 }
+
+#[test]
+fn a_leader_that_lost_its_state_file_does_not_let_an_older_copy_keep_a_deleted_key() {
+    let mut cluster = Cluster::empty(true, COMPACTED);
+    let leader = cluster.leader();
+    assert_eq!(produce_record(&mut cluster, leader, "t", 0, (Some("key"), Some("deleted"))), ErrorCode::NONE);
+    let older = cluster.disk(3).deep_copy(1);
+    assert_eq!(produce_record(&mut cluster, leader, "t", 0, (Some("key"), None)), ErrorCode::NONE);
+    compact_twice(&mut cluster);
+    cluster.stop_all([3, 2, 1]);
+    [1, 2].into_iter().for_each(|node| cluster.disk(node).remove(".vltava_state").expect("the disk works"));
+    cluster.disks[2][0] = older;
+    cluster.start_all(&NODES);
+    assert_eq!(values_of_key(&cluster.log(3)), [false; 0]);
+}
