@@ -12,7 +12,7 @@ use std::error::Error;
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
-use vltava_client::{Config, ConfigSource, Overview, Resource};
+use vltava_client::{Config, ConfigSource, Overview, Quorum, Resource};
 
 const SETTING: &str = "vltava.http.listen";
 /// The default HTTP port is the first listener's port plus this.
@@ -40,22 +40,37 @@ const SEVERE: [&str; 6] = [
     "remote_object_damaged",
 ];
 
-/// Checks each broker that has a health endpoint.
-pub async fn examine(session: &Session, overview: &Overview, time_limit: Duration) -> Vec<Finding> {
-    let mut findings = Vec::new();
+/// Checks each broker that has a health endpoint, and names the nodes whose warnings it cannot read.
+pub async fn examine(
+    session: &Session,
+    overview: &Overview,
+    quorum: Option<&Quorum>,
+    time_limit: Duration,
+) -> Vec<Finding> {
+    let (mut findings, mut runs_vltava) = (Vec::new(), false);
     for broker in &overview.brokers {
         let about = format!("broker {}", broker.node);
         let result =
             session.with_short_timeout(session.client.configs(Resource::Broker(broker.node.to_string().into()))).await;
+        if let Err(error) = &result {
+            let what = format!("skipped the broker's health checks: cannot read its configs ({error})");
+            findings.push(Finding::note(about, what));
+            continue;
+        }
         findings.extend(result.iter().flatten().find_map(|config| paused_retention(&about, config)));
         // Only Vltava brokers have this setting.
         let Some(setting) = result.iter().flatten().find(|config| &*config.name == SETTING) else { continue };
+        runs_vltava = true;
         if setting.value.as_deref().is_some_and(|set| set.starts_with("https://")) {
             let what = "skipped the broker's health checks: /health uses HTTPS, which this command does not support";
             findings.push(Finding::note(about, what));
             continue;
         }
-        let Some((host, port)) = health_address(&broker.host, broker.port, setting.value.as_deref()) else { continue };
+        let Some((host, port)) = health_address(&broker.host, broker.port, setting.value.as_deref()) else {
+            let what = format!("skipped the broker's health checks: {SETTING} names no port for /health");
+            findings.push(Finding::note(about, what).fix(format!("read the warnings in its log, or set {SETTING}")));
+            continue;
+        };
         let result = timeout(time_limit, fetch_health(&host, port)).await;
         match result.unwrap_or_else(|_| Err("timed out".into())) {
             Ok((StatusCode::UNAUTHORIZED, _)) => {
@@ -68,6 +83,12 @@ pub async fn examine(session: &Session, overview: &Overview, time_limit: Duratio
                     format!("skipped the broker's health checks: cannot reach http://{host}:{port}/health ({error})");
                 findings.push(Finding::note(about, what));
             }
+        }
+    }
+    for voter in quorum.iter().filter(|_| runs_vltava).flat_map(|quorum| &quorum.voters) {
+        if !overview.brokers.iter().any(|broker| broker.node == voter.node) {
+            let what = "skipped the node's health checks: this command reads /health only from running brokers";
+            findings.push(Finding::note(format!("node {}", voter.node), what));
         }
     }
     findings

@@ -120,7 +120,7 @@ impl Report {
         }
         self.quorum(session, &overview).await;
         self.disks(session, &overview).await;
-        self.findings.extend(health::examine(session, &overview, time_limit).await);
+        self.findings.extend(health::examine(session, &overview, self.quorum.as_ref(), time_limit).await);
         self.findings.extend(internal_topics::examine(session, &overview).await);
         // A request that fails while brokers are down is not a separate finding.
         if let Ok(health) = Health::of(session, &overview).await {

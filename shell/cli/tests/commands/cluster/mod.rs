@@ -67,13 +67,14 @@ fn doctor_reports_no_problem_on_a_healthy_broker() {
     let world = World::start();
     let report = json(&world, "doctor --json");
     assert_eq!(report["healthy"], true, "{report}");
-    // The disk may be slow while many tests run.
-    let is_unexpected = |finding: &&Value| !finding["what"].as_str().is_some_and(|what| what.contains(" is slow: "));
-    assert_eq!(report["findings"].as_array().expect("a list").iter().find(is_unexpected), None);
+    // The fixture's HTTP port is 0, and the disk may be slow while many tests run.
+    let is_other = |finding: &&Value| !finding["what"].as_str().is_some_and(|what| what.contains(" is slow: "));
+    assert_eq!(report["findings"].as_array().expect("a list").iter().filter(is_other).count(), 1, "{report}");
     assert_eq!(report["brokers"][0]["result"], "ok");
     assert_eq!(report["brokers"][0]["cluster"], report["cluster"]);
     let text = world.run("doctor");
-    assert!(text.ends_with("\nno problems found\n") || text.contains(" is slow: "), "{text}");
+    assert!(text.contains("note  broker 1: skipped the broker's health checks"), "{text}");
+    assert!(!text.contains("no problems found") && !text.contains("PROBLEM"), "{text}");
 }
 
 /// The first finding of `doctor` for a broker that advertises this address.
@@ -217,6 +218,8 @@ fn a_controller_can_be_a_dedicated_node() {
     let described = json(&world, "cluster describe --json");
     assert_eq!((&described["controller"], &described["brokers"][0]["broker"]), (&100.into(), &1.into()), "{described}");
     assert_eq!(described["brokers"].as_array().map(Vec::len), Some(1), "{described}");
+    let report = world.run("doctor");
+    assert!(["broker 1: skipped", "node 100: skipped"].iter().all(|note| report.contains(note)), "{report}");
     let directories = world.run("broker log-dirs --json");
     assert!(!directories.contains("/metadata"), "{directories}");
     let metadata = std::fs::read_dir(world.file("1/metadata")).expect("the metadata log exists");
