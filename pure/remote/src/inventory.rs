@@ -12,6 +12,8 @@ pub struct Inventory {
     pub complete_at: Option<Timestamp>,
     /// The topics whose uploads are disabled on a leader.
     pub excluded: BTreeSet<TopicId>,
+    /// The partitions whose uploads are not known to have caught up at any time, so that `complete_at` cannot advance.
+    pub pending: BTreeSet<TopicPartition>,
 }
 
 /// A confirmed manifest, and its offsets.
@@ -38,6 +40,7 @@ impl Inventory {
     pub(crate) fn encode(&self, out: &mut Writer) {
         self.complete_at.iter().for_each(|at| out.line(format_args!("complete {}", at.0)));
         self.excluded.iter().for_each(|topic| out.line(format_args!("excluded {topic}")));
+        self.pending.iter().for_each(|it| out.line(format_args!("pending {} {}", it.topic, it.partition)));
         for (TopicPartition { topic, partition }, Uploaded { manifest, start, end }) in &self.partitions {
             out.line(format_args!("uploaded {topic} {partition} {manifest} {start} {end}"));
         }
@@ -49,11 +52,16 @@ impl Inventory {
             self.complete_at = Some(Timestamp(fields.next()?));
         } else if name == "excluded" {
             self.excluded.insert(TopicId::parse(&fields.next::<String>()?).ok_or("a topic id is invalid")?);
+        } else if name == "pending" {
+            self.pending.insert(decode_partition(fields)?);
         } else if name == "uploaded" {
-            let topic = TopicId::parse(&fields.next::<String>()?).ok_or("a topic id is invalid")?;
-            let partition = TopicPartition { topic, partition: PartitionIndex(fields.next()?) };
-            self.partitions.insert(partition, Uploaded::decode(fields)?);
+            self.partitions.insert(decode_partition(fields)?, Uploaded::decode(fields)?);
         }
         Ok(())
     }
+}
+
+fn decode_partition(fields: &mut Fields<'_>) -> Decoded<TopicPartition> {
+    let topic = TopicId::parse(&fields.next::<String>()?).ok_or("a topic id is invalid")?;
+    Ok(TopicPartition { topic, partition: PartitionIndex(fields.next()?) })
 }

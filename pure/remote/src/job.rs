@@ -47,6 +47,7 @@ pub(crate) enum Outcome<D: Disk> {
     Loaded(Result<View>),
     /// With the offset up to which the objects were checked.
     Verified(types::Offset, Result<Vec<crate::audit::Finding>>),
+    Covered(Result<crate::coverage::Checked>),
     Fetched(Request, Result<Document>),
     Downloaded(Request, Result<Chunk<D::File>>),
     /// With the writer's token.

@@ -6,11 +6,14 @@ use std::str::FromStr;
 use std::sync::Arc;
 use types::{LeaderEpoch, Offset, TopicPartition};
 
+/// Bounds a generation that is taken from a metadata offset, which leaves room to count on from it.
+const GENERATION_MODULUS: u64 = 1 << 31;
+
 /// One leader's right to write a partition's objects. It is part of every name, and the highest one wins.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Term {
     pub leader_epoch: LeaderEpoch,
-    /// Counts the restarts within a leader epoch.
+    /// Rises with each claim within a leader epoch.
     pub generation: u32,
     /// An offset of the metadata log at which the topic existed.
     pub metadata_offset: u64,
@@ -36,13 +39,16 @@ impl ObjectId {
 
 impl Term {
     /// The term after `newest` for a leader, unless a later leader has claimed the partition.
+    ///
+    /// The generation follows the metadata offset, so that it also exceeds those of objects that are away and may be put back.
     pub(crate) fn after(newest: Option<Term>, leader_epoch: LeaderEpoch, metadata_offset: u64) -> Option<Term> {
         let generation = match newest {
             Some(newest) if newest.leader_epoch > leader_epoch => return None,
             Some(newest) if newest.leader_epoch == leader_epoch => newest.generation.checked_add(1)?,
             Some(_) | None => 0,
         };
-        Some(Term { leader_epoch, generation, metadata_offset })
+        let least = u32::try_from(metadata_offset % GENERATION_MODULUS).expect("the modulus fits");
+        Some(Term { leader_epoch, generation: least.max(generation), metadata_offset })
     }
 }
 

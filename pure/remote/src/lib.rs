@@ -9,6 +9,7 @@ mod bucket;
 mod cache;
 pub mod cluster;
 mod context;
+mod coverage;
 mod document;
 mod index;
 mod inventory;

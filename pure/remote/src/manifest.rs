@@ -67,6 +67,9 @@ pub struct Manifest {
     pub retired: Vec<Retired>,
     /// Objects that a restore or an election could not account for. They may still arrive, so no sweep deletes them.
     pub kept: Vec<std::ops::RangeInclusive<ObjectId>>,
+    /// The claim of the leader that found no manifest, and began this one's history. Lower ids are from another copy of the
+    /// partition, so no sweep deletes them.
+    pub origin: Option<ObjectId>,
 }
 
 /// An extent that has left the log, and whose objects stay for the grace period.
@@ -168,7 +171,13 @@ impl Manifest {
 
     #[must_use]
     pub fn keeps(&self, id: ObjectId) -> bool {
-        self.kept.iter().any(|ids| ids.contains(&id))
+        // Number 0 is a claim, which has no records.
+        self.kept.iter().any(|ids| ids.contains(&id)) || id.number > 0 && Some(id) < self.origin
+    }
+
+    /// A bound on the ids that it `keeps`, if there may be any.
+    pub(crate) fn kept_below(&self) -> Option<ObjectId> {
+        self.kept.last().map(|ids| *ids.end()).max(self.origin)
     }
 
     /// Takes over what a manifest passes on even to one that shares no extent with it.
@@ -177,7 +186,7 @@ impl Manifest {
         self.retention_history.clone_from(&previous.retention_history);
         self.cleaned_history.clone_from(&previous.cleaned_history);
         self.kept.clone_from(&previous.kept);
-        self.copied = previous.copied;
+        (self.copied, self.origin) = (previous.copied, previous.origin);
     }
 
     /// Beyond the maximum, the two that are closest for their age become one, which can only make a restore start earlier.
@@ -281,6 +290,7 @@ impl Manifest {
         self.deleted_at.iter().for_each(|at| out.line(format_args!("deleted {}", at.0)));
         self.skipped.iter().for_each(|it| out.line(format_args!("skipped {} {}", it.start, it.end)));
         self.kept.iter().for_each(|ids| out.line(format_args!("kept {} {}", ids.start(), ids.end())));
+        self.origin.iter().for_each(|id| out.line(format_args!("origin {id}")));
         out.finish("manifest")
     }
 
@@ -307,6 +317,7 @@ impl Manifest {
                 "deleted" => manifest.deleted_at = Some(Timestamp(fields.next()?)),
                 "skipped" => manifest.skipped.push(Offset(fields.next()?)..Offset(fields.next()?)),
                 "kept" => manifest.kept.push(fields.next()?..=fields.next()?),
+                "origin" => manifest.origin = Some(fields.next()?),
                 "retired" => {
                     let (at, last, mut extent) = (Timestamp(fields.next()?), fields.next()?, Vec::new());
                     Extent::decode(&fields.next::<String>()?, fields, &mut extent)?;

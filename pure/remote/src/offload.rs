@@ -1,6 +1,7 @@
 //! Verifies objects just before local retention deletes the segments that may be their last intact copy.
 //!
-//! The leader reads them back. A follower only lists their sizes, because one intact copy is enough for a repair.
+//! The leader reads them back. A follower that deletes its segments at about the same time only lists their sizes, because one intact
+//! copy is enough for a repair. One that has been away reads them back too, because the leader's copy may be long gone.
 
 use crate::Result;
 use crate::audit::{Depth, Finding, Objects};
@@ -9,20 +10,30 @@ use crate::context::{Context, ProblemKind};
 use crate::job::{JobClass, Outcome};
 use crate::view::Loader;
 use log::{Disk, Log};
-use types::Offset;
+use types::{Instant, Offset};
 
 /// The local bytes that one job verifies, unless a single segment is larger.
-const BYTES_MAX: u64 = 1 << 30;
+pub(crate) const BYTES_MAX: u64 = 1 << 30;
 
 #[derive(Default)]
 pub(crate) struct Offload {
     verified: Offset,
+    /// The end of the uploads when a follower started or returned. `None` until its next check.
+    missed_end: Option<Offset>,
+    driven_at: Instant,
     is_running: bool,
     backoff: Backoff,
 }
 
 impl Offload {
-    pub fn drive<D: Disk>(&mut self, context: &mut Context<'_, D>, loader: &Loader, log: &mut Log<D>) {
+    pub fn drive<D: Disk>(
+        &mut self,
+        context: &mut Context<'_, D>,
+        loader: &Loader,
+        log: &mut Log<D>,
+        is_in_sync: bool,
+    ) {
+        self.note_absence(context, loader, log, is_in_sync);
         if log.uploaded_offset() == Offset::ZERO {
             self.verified = Offset::ZERO;
             return;
@@ -40,10 +51,28 @@ impl Offload {
         }
         self.is_running = true;
         let (keys, manifest) = (context.keys.clone(), view.manifest.clone());
-        let depth = if loader.is_own { Depth::Records } else { Depth::Listing };
+        let reads = loader.is_own || offsets.start < *self.missed_end.get_or_insert(manifest.end);
+        let depth = if reads { Depth::Records } else { Depth::Listing };
         context.start(JobClass::Upload, move |bucket| {
             Outcome::Verified(offsets.end, Objects::serial(bucket, &keys).audit(&manifest.extents, &offsets, depth))
         });
+    }
+
+    /// Notes whatever keeps a follower from deleting its segments when its leader does.
+    fn note_absence<D: Disk>(&mut self, context: &mut Context<'_, D>, loader: &Loader, log: &Log<D>, is_in_sync: bool) {
+        let (now, interval_ms) = (context.now.at, context.tuning.task_interval_ms);
+        let has_stalled = now.ms_since(std::mem::replace(&mut self.driven_at, now)) > interval_ms.saturating_mul(2);
+        let is_behind = !is_in_sync || loader.view.as_ref().is_some_and(|view| view.manifest.end > log.end_offset());
+        let is_failing = [ProblemKind::Manifest, ProblemKind::Unverified]
+            .iter()
+            .any(|kind| context.problems.contains_key(&(*kind, context.partition)));
+        if has_stalled || is_behind || is_failing || now < log.retention_paused_until() {
+            self.missed_end = None;
+        }
+        if self.missed_end.is_some() {
+            // Otherwise an idle partition would look like a stalled process.
+            context.wake_at(now.plus_ms(interval_ms));
+        }
     }
 
     /// Returns what has to be uploaded again.

@@ -2,8 +2,9 @@
 
 use crate::cache::Document;
 use crate::context::{Context, ProblemKind};
+use crate::coverage::{Coverage, Match};
 use crate::job::Outcome;
-use crate::offload::Offload;
+use crate::offload::{self, Offload};
 use crate::reader::{Lookup, Reader, Wait};
 use crate::recall::Recalling;
 use crate::writer::{Leader, Writer};
@@ -20,6 +21,7 @@ const POLL_MS: u64 = 1000;
 pub enum Role {
     Follower {
         epoch: LeaderEpoch,
+        is_in_sync: bool,
     },
     /// It may lack records that are in the bucket, and does not lead before it has them.
     Elected {
@@ -65,7 +67,8 @@ pub(crate) enum Agreement {
     Behind,
     /// It has other records at uploaded offsets.
     Diverged,
-    /// A leader was in conflict with the manifest, and nothing shows that this log has another history than that leader's.
+    /// A leader was in conflict with the manifest, and nothing shows that this log has another history than that leader's. Or an
+    /// elected replica has other records than the bucket in the same leader epoch.
     Disputed,
     /// Some of its remote records are not in the manifest.
     Hole,
@@ -124,7 +127,7 @@ impl<D: Disk> Partition<D> {
         let mut needs = Needs::default();
         let mut recalls = may_recall && !log.config().remote.is_tiered;
         match role {
-            Role::Follower { epoch } => {
+            Role::Follower { epoch, .. } => {
                 needs.has_restarted = self.follow(context, log, epoch)?;
                 let is_conflict = context.problems.contains_key(&(ProblemKind::Conflict, context.partition));
                 needs.has_diverged = self.restart.is_some() && is_conflict;
@@ -145,7 +148,8 @@ impl<D: Disk> Partition<D> {
                 needs.sync = writer.drive(context, &mut self.reader, log, Some(leader))?;
             }
         }
-        self.offload.drive(context, &self.reader.loader, log);
+        let is_in_sync = !matches!(role, Role::Follower { is_in_sync: false, .. });
+        self.offload.drive(context, &self.reader.loader, log, is_in_sync);
         log.keep_tombstones_from(self.writer.as_ref().and_then(|writer| writer.tombstones_needed_from(&self.reader)));
         let was_recalling = !self.recalling.is_idle();
         self.is_recall_outdated &= was_recalling;
@@ -169,6 +173,7 @@ impl<D: Disk> Partition<D> {
         {
             self.writer = epoch.map(|epoch| Box::new(Writer::new(context.next_token(), epoch, is_read_only)));
             self.reader.loader.invalidate();
+            self.reader.coverage.reset();
             for kind in ProblemKind::OF_WRITER {
                 context.resolve(kind);
             }
@@ -181,6 +186,7 @@ impl<D: Disk> Partition<D> {
         if let Some(restart) = self.restart {
             return self.restart_follower(context, log, restart);
         }
+        self.reader.coverage.reset();
         // The bucket may have lost the objects since, and the local segments be the last copy.
         let trusted_until = self.reader.loader.loaded_at.plus_ms(context.tuning.task_interval_ms.saturating_mul(2));
         let is_trusted = context.now.at < trusted_until;
@@ -217,7 +223,7 @@ impl<D: Disk> Partition<D> {
         let Ok((end, index)) = self.state_at(context, first_needed) else { return Ok(false) };
         let start = restart.leader_start.max(view.manifest.start);
         let resume = Resume { start, end, producers: &index.producers, epochs: &view.manifest.epochs };
-        let has_restarted = restart_behind(context, log, &view.manifest, &resume)?;
+        let has_restarted = restart_behind(context, (&mut self.reader.coverage, u64::MAX), log, &view, &resume)?;
         self.restart.take_if(|_| has_restarted);
         Ok(has_restarted)
     }
@@ -232,11 +238,14 @@ impl<D: Disk> Partition<D> {
     fn catch_up(&mut self, context: &mut Context<'_, D>, log: &mut Log<D>, epoch: LeaderEpoch) -> Result<bool, Error> {
         let writer = self.writer.as_mut().expect("an elected replica has a writer");
         writer.drive(context, &mut self.reader, log, None)?;
+        // A writer that was passive may claim the partition after all, while this replica waits for its downloads.
+        self.caught_up.take_if(|_| !writer.is_settled());
         let view = self.reader.loader.view.clone().filter(|_| writer.is_settled() && self.caught_up != Some(epoch));
-        let Some(View { manifest, .. }) = view else { return Ok(false) };
+        let Some(view) = view else { return Ok(false) };
+        let manifest = view.manifest.clone();
         let is_lacking = log.end_offset() < manifest.next_offset() || compare(log, &manifest)? == Agreement::Diverged;
         // The source of a read-only cluster may have continued with other records than this one has.
-        let may_change = !writer.is_read_only || log.end_offset() == Offset::ZERO;
+        let may_change = !writer.is_disputed && (!writer.is_read_only || log.end_offset() == Offset::ZERO);
         let has_open = log.producers().any(|(_, it)| it.transaction_start.is_some_and(|first| first < manifest.end));
         if may_change && (is_lacking || has_open) {
             let index = match manifest.extents.is_empty() {
@@ -251,7 +260,8 @@ impl<D: Disk> Partition<D> {
             if is_lacking {
                 let (start, end) = (manifest.start, manifest.next_offset());
                 let resume = Resume { start, end, producers: &index.producers, epochs: &manifest.epochs };
-                if !restart_behind(context, log, &manifest, &resume)? {
+                // The partition has no leader meanwhile, so a large log is not read back.
+                if !restart_behind(context, (&mut self.reader.coverage, offload::BYTES_MAX), log, &view, &resume)? {
                     return Ok(false);
                 }
             }
@@ -286,6 +296,7 @@ impl<D: Disk> Partition<D> {
                 let findings = self.offload.job_done(context, &mut self.reader.loader, end, result);
                 self.writer.iter_mut().for_each(|writer| writer.repair(&findings));
             }
+            Outcome::Covered(result) => self.reader.coverage.job_done(context, result),
             Outcome::Fetched(request, result) => {
                 if let Some((id, document)) = self.reader.finish::<D, Document>(context, request, result) {
                     context.shared.documents.insert(context.partition, id, document);
@@ -312,18 +323,27 @@ impl<D: Disk> Partition<D> {
 }
 
 /// Replaces the log with the state after the remote records. Local records that differ from them are truncated first, as by a
-/// leader. Returns false, and changes nothing, if that would remove committed records.
+/// leader. The others are deleted only if their objects are read back, up to `read_bytes_max`, and are quarantined otherwise.
+///
+/// Returns false, and changes nothing, while it reads, or if it would truncate committed records.
 fn restart_behind<D: Disk>(
     context: &mut Context<'_, D>,
+    (coverage, read_bytes_max): (&mut Coverage, u64),
     log: &mut Log<D>,
-    manifest: &Manifest,
+    view: &View,
     resume: &Resume<'_>,
 ) -> Result<bool, Error> {
-    if compare(log, manifest)? == Agreement::Diverged {
-        let committed = log.committed_offset();
-        let is_committed_lost = has_diverged_before(log, manifest, committed)?;
-        let span = Span::From(if is_committed_lost { log.local_start_offset() } else { committed });
-        if !log.may_discard(context.now, span, Reason::Diverged)? {
+    let (local_start, committed) = (log.local_start_offset(), log.committed_offset());
+    let end = match compare(log, &view.manifest)? {
+        Agreement::Diverged if has_diverged_before(log, &view.manifest, committed)? => local_start,
+        Agreement::Diverged => committed,
+        Agreement::Agrees | Agreement::Behind | Agreement::Disputed | Agreement::Hole => log.end_offset(),
+    };
+    let Some(found) = coverage.compare(context, log, view, end)? else { return Ok(false) };
+    let shared = local_start..if found == Match::Different { local_start } else { end };
+    let diverged = Span::From(shared.end);
+    if shared.end < log.end_offset() {
+        if !log.may_discard(context.now, diverged, Reason::Diverged)? {
             let message = format!(
                 "{} has committed records before offset {committed} that differ from those in {}, and no unclean election \
                  has given them up; keep this directory, and see \"Recover from an incomplete leader\" in docs/disks.md",
@@ -334,8 +354,17 @@ fn restart_behind<D: Disk>(
             return Ok(false);
         }
         context.resolve(ProblemKind::Conflict);
-        log.discard(context.now, span, Reason::Diverged)?;
     }
+    let is_covered = match found == Match::Same && log.size_bytes() <= read_bytes_max {
+        true => coverage.is_intact(context, view, shared),
+        false => Some(shared.is_empty()),
+    };
+    let Some(is_covered) = is_covered else { return Ok(false) };
+    if !is_covered {
+        // In one removal, because a second one could evict the first from the quarantine.
+        return log.discard_and_resume(context.now, resume, Reason::Unverified).map(|()| true);
+    }
+    log.discard(context.now, diverged, Reason::Diverged)?;
     log.discard_and_resume(context.now, resume, Reason::Uploaded).map(|()| true)
 }
 
@@ -358,6 +387,25 @@ pub(crate) fn compare_view<D: Disk>(log: &mut Log<D>, view: &View) -> Result<Agr
     Ok(if is_disputed { Agreement::Disputed } else { agreement })
 }
 
+/// As `compare_view`, for an elected replica. One that would give up its log first compares a batch, because neither the epochs nor
+/// an unclean election, which can be automatic, rule out a rollback of the disks. `None` while that batch is being read.
+pub(crate) fn compare_elected<D: Disk>(
+    context: &mut Context<'_, D>,
+    coverage: &mut Coverage,
+    log: &mut Log<D>,
+    view: &View,
+) -> Result<Option<Agreement>, Error> {
+    let (agreement, end) = (compare_view(log, view)?, log.end_offset());
+    if end >= view.manifest.next_offset() && agreement != Agreement::Diverged {
+        return Ok(Some(agreement));
+    }
+    let Some(found) = coverage.compare(context, log, view, end.min(view.manifest.end))? else { return Ok(None) };
+    let is_empty = log.local_start_offset() == end && (end == Offset::ZERO || log.has_remote_records());
+    let is_prefix = is_empty || found == Match::Same && end <= view.manifest.end;
+    let is_disputed = found == Match::Different || view.is_disputed && !is_prefix;
+    Ok(Some(if is_disputed { Agreement::Disputed } else { agreement }))
+}
+
 /// Whether the log has the last uploaded batch, or has left all uploaded records to the bucket.
 fn continues<D: Disk>(log: &mut Log<D>, manifest: &Manifest) -> Result<bool, Error> {
     let Some(last) = last_shared(log, manifest, manifest.end) else { return Ok(log.has_remote_records()) };
@@ -372,13 +420,26 @@ fn last_shared<D: Disk>(log: &Log<D>, manifest: &Manifest, end: Offset) -> Optio
 
 /// Whether the local records below `end` differ from the uploaded ones.
 fn has_diverged_before<D: Disk>(log: &mut Log<D>, manifest: &Manifest, end: Offset) -> Result<bool, Error> {
-    let Some(last) = last_shared(log, manifest, end) else { return Ok(false) };
+    let Some(last) = last_shared(log, manifest, end) else { return contradicts_deleted_batch(log, manifest, end) };
     let Some((header, epoch)) = log.header_at(last)?.zip(manifest.epoch_at(last)) else { return Ok(false) };
     if header.base_offset > last {
         return Ok(header.leader_epoch < epoch || has_later_epoch(log, epoch, last)?);
     }
     let fingerprints = log::fingerprint(&header).zip(manifest.fingerprint).filter(|_| last.next() == manifest.end);
     Ok(header.leader_epoch != epoch || fingerprints.is_some_and(|(own, uploaded)| own != uploaded))
+}
+
+/// A manifest whose records are all deleted still has the checksum of the last batch. Another epoch there proves nothing, because an
+/// unclean election may have replaced deleted records.
+fn contradicts_deleted_batch<D: Disk>(log: &mut Log<D>, manifest: &Manifest, end: Offset) -> Result<bool, Error> {
+    let last = manifest.end.plus(-1);
+    if !(log.local_start_offset()..end).contains(&last) {
+        return Ok(false);
+    }
+    let own =
+        log.header_at(last)?.filter(|it| it.base_offset <= last && Some(it.leader_epoch) == manifest.epoch_at(last));
+    let fingerprints = own.and_then(|header| log::fingerprint(&header)).zip(manifest.fingerprint);
+    Ok(fingerprints.is_some_and(|(own, uploaded)| own != uploaded))
 }
 
 /// Whether an epoch after `epoch` has begun by `offset`, whose batch compaction has removed. A replica that copies a compacted log
@@ -407,6 +468,10 @@ mod tests {
     impl Node {
         /// It has one record of each of `epochs`, all committed.
         fn new(bucket: &Arc<MemoryBucket>, epochs: &[i32]) -> Node {
+            Node::with_value(bucket, epochs, b"value")
+        }
+
+        fn with_value(bucket: &Arc<MemoryBucket>, epochs: &[i32], value: &[u8]) -> Node {
             let now = Now { at: Instant(0), wall: Timestamp(1) };
             let remote = RemoteConfig { uploads: true, is_tiered: true, ..RemoteConfig::default() };
             let config = Config { remote, segment_bytes: 100, retention_ms: Some(1), ..Config::default() };
@@ -414,7 +479,7 @@ mod tests {
             let mut log = Log::create(MemoryDisk::new(1), identity, Arc::new(config), now);
             for epoch in epochs {
                 let mut builder = record::Builder::new(Default::default());
-                builder.append(now.wall, None, Some(b"value"), &[]);
+                builder.append(now.wall, None, Some(value), &[]);
                 let mut batches = record::validate(builder.finish(), &Default::default()).unwrap();
                 log.append(now, &mut batches, LeaderEpoch(*epoch), Origin::Client).unwrap();
             }
@@ -453,6 +518,10 @@ mod tests {
 
         fn elect(&mut self) -> bool {
             self.run(Role::Elected { epoch: LeaderEpoch(3), needs_local_records: false })
+        }
+
+        fn has_problem(&mut self, wanted: ProblemKind) -> bool {
+            self.manager.problems(self.now.at).any(|((kind, _), _)| *kind == wanted)
         }
 
         fn quarantined(&self) -> usize {
@@ -494,6 +563,47 @@ mod tests {
             let is_reported = node.manager.problems(node.now.at).any(|((kind, _), _)| *kind == ProblemKind::Conflict);
             let is_recorded = bucket.objects().keys().any(|key| key.ends_with(".conflict"));
             assert_eq!((is_reported, is_recorded), (is_conflict, is_conflict), "epoch {epoch}");
+        }
+    }
+
+    #[test]
+    fn an_elected_replica_keeps_other_records_of_the_same_epoch() {
+        for (epochs, is_unclean) in [(&[0, 2][..], false), (&[0, 2], true), (&[0, 2, 2, 2], true)] {
+            let bucket = Node::bucket();
+            let mut node = Node::with_value(&bucket, epochs, b"other");
+            node.log.set_high_watermark(Offset::ZERO);
+            node.log.set_unclean_epoch(if is_unclean { LeaderEpoch(3) } else { LeaderEpoch::NONE });
+            let files = node.log.disk().files();
+            assert!(node.elect() && node.has_problem(ProblemKind::Conflict), "{epochs:?}");
+            assert_eq!(node.log.disk().files(), files);
+            assert!(bucket.objects().keys().any(|key| key.ends_with(".conflict")));
+        }
+    }
+
+    #[test]
+    fn after_a_recorded_conflict_only_a_prefix_adopts_the_uploaded_records() {
+        for (epochs, end) in [(&[0, 1][..], 2), (&[0, 2], 3), (&[], 3)] {
+            let (bucket, epoch, two) = (Node::bucket(), LeaderEpoch(3), Offset(2));
+            Node::new(&bucket, &[0, 1]).run(Role::Leader { epoch, high_watermark: two, last_stable_offset: two });
+            let mut node = Node::new(&bucket, epochs);
+            node.log.set_unclean_epoch(epoch);
+            assert!(node.elect());
+            assert_eq!((node.log.end_offset(), node.quarantined()), (Offset(end), 0), "{epochs:?}");
+        }
+    }
+
+    #[test]
+    fn a_restart_quarantines_the_records_whose_objects_are_damaged() {
+        let epoch = LeaderEpoch(3);
+        let roles = [Role::Follower { epoch, is_in_sync: false }, Role::Elected { epoch, needs_local_records: false }];
+        for (role, base) in roles.into_iter().flat_map(|role| [(role, 0), (role, 1)]) {
+            let bucket = Node::bucket();
+            bucket.objects().retain(|key, _| !key.contains(&format!("/segments/{base:020}-")));
+            let mut node = Node::new(&bucket, &[0, 2]);
+            let partition = TopicPartition { topic: TopicId::ZERO, partition: PartitionIndex(0) };
+            node.manager.restart_follower(node.now, partition, &node.log, epoch, Offset(0)..Offset(3));
+            node.run(role);
+            assert_eq!((node.log.end_offset(), node.quarantined()), (Offset(3), 2), "{role:?} {base}");
         }
     }
 

@@ -3,6 +3,7 @@
 use crate::backoff::Backoff;
 use crate::cache::{Document, charge};
 use crate::context::{Context, ProblemKind};
+use crate::coverage::Coverage;
 use crate::job::{JobClass, Outcome};
 use crate::manifest::{covering, read_segments};
 use crate::view::Loader;
@@ -50,6 +51,7 @@ struct Failure {
 #[derive(Default)]
 pub(crate) struct Reader {
     pub loader: Loader,
+    pub coverage: Coverage,
     in_flight: BTreeSet<RequestKey>,
     failures: BTreeMap<RequestKey, Failure>,
     /// The offset of the last read, from which prefetching continues as indexes arrive.

@@ -1,7 +1,7 @@
 //! Reads uploaded batches for the repair of a damaged replica.
 
 use crate::manifest::{covering, read_segments};
-use crate::{Index, Manifest, PartitionKeys, Result, Storage, View};
+use crate::{Bucket, Extent, Index, Manifest, PartitionKeys, Result, Storage, View};
 use log::repair::{Anchor, Salvaged, Wanted};
 use record::Batches;
 use std::sync::Arc;
@@ -38,15 +38,25 @@ impl Salvage {
 
     /// Empty if the bucket does not have the offset.
     fn chunk_at(&self, manifest: &Manifest, offset: Offset) -> Result<Vec<u8>> {
-        let (bucket, mut bytes) = (&*self.storage.bucket, Vec::new());
-        let Some(extent) = covering(&manifest.extents, offset) else { return Ok(bytes) };
-        let Some(segment) = covering(&read_segments(bucket, &self.keys, &extent)?, offset) else { return Ok(bytes) };
-        let index = Index::read(bucket, &self.keys, &segment)?;
-        let chunk = index.chunks[index.chunk_at(offset)];
-        chunk.read(bucket, &self.keys.part(&segment, chunk.part), &mut |piece| {
-            bytes.extend_from_slice(piece);
-            Ok(())
-        })?;
-        Ok(bytes)
+        let Some(extent) = covering(&manifest.extents, offset) else { return Ok(Vec::new()) };
+        read_chunk(&*self.storage.bucket, &self.keys, &extent, offset)
     }
+}
+
+/// The chunk of a segment or page that covers `offset`. Empty if there is none.
+pub(crate) fn read_chunk(
+    bucket: &dyn Bucket,
+    keys: &PartitionKeys,
+    extent: &Extent,
+    offset: Offset,
+) -> Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    let Some(segment) = covering(&read_segments(bucket, keys, extent)?, offset) else { return Ok(bytes) };
+    let index = Index::read(bucket, keys, &segment)?;
+    let chunk = index.chunks[index.chunk_at(offset)];
+    chunk.read(bucket, &keys.part(&segment, chunk.part), &mut |piece| {
+        bytes.extend_from_slice(piece);
+        Ok(())
+    })?;
+    Ok(bytes)
 }

@@ -61,6 +61,7 @@ fn any_manifest(rng: &mut Rng) -> Manifest {
         retention,
         retention_history: Vec::from_iter(retention.map(|it| (ObjectId::default(), it))),
         is_compacted: rng.one_in(2),
+        origin: rng.one_in(2).then(|| any_id(rng)),
         ..manifest
     }
 }
@@ -74,8 +75,10 @@ fn any_inventory(rng: &mut Rng) -> crate::Inventory {
         };
         (partition, crate::Uploaded { manifest: it.id, start: it.base, end: it.end })
     };
+    let partitions: std::collections::BTreeMap<_, _> = extents.iter().map(entry).collect();
     crate::Inventory {
-        partitions: extents.iter().map(entry).collect(),
+        pending: partitions.keys().copied().step_by(2).collect(),
+        partitions,
         complete_at: rng.one_in(2).then(|| Timestamp(number(rng, 63))),
         excluded: rng.one_in(2).then(|| types::TopicId::random(rng)).into_iter().collect(),
     }
@@ -280,6 +283,16 @@ fn keys_round_trip() {
         assert_eq!(keys::parse(&named.claim(id.term)), Some((ObjectId { number: 0, ..id }, "claim")));
         assert_eq!(keys::parse(&named.document(&segment)), Some((id, "index")));
         assert_eq!(keys::parse(&named.part(&segment, 7)), Some((id, "7.log")));
+    }
+}
+
+#[test]
+fn a_later_claim_outranks_the_terms_that_it_cannot_see() {
+    let epoch = LeaderEpoch(4);
+    for first_offset in [20, 9_000_000_020] {
+        let claim = |newest, later: u64| Term::after(newest, epoch, first_offset + later);
+        let away = (0..3).fold(None, claim);
+        assert!(away < claim(away, 0) && away < claim(None, 3), "{away:?}");
     }
 }
 

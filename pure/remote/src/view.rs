@@ -1,5 +1,6 @@
 //! Finds a partition's current manifest, and keeps a replica's view of it up to date.
 
+use crate::audit::or_damage;
 use crate::backoff::Backoff;
 use crate::context::{Context, ProblemKind};
 use crate::job::{JobClass, Outcome};
@@ -64,6 +65,32 @@ impl Listing {
             bucket.describe(&keys.manifests())
         );
         Error { kind: ErrorKind::Conflict, message }
+    }
+
+    /// Fails if `current` outranks a manifest of another history that has later uploads. A rollback of the disks lowers the leader
+    /// epochs, so a copy that was given up and then put back can have the higher ids.
+    pub fn check_history(
+        &self,
+        (bucket, keys): (&dyn Bucket, &PartitionKeys),
+        (current, manifest): (ManifestId, &Manifest),
+        restored_offset: u64,
+    ) -> Result<()> {
+        let is_superseded = |id: &&ManifestId| {
+            id.term < current.term && id.term.metadata_offset >= restored_offset && !manifest.keeps(**id)
+        };
+        for key in self.manifests.iter().filter(is_superseded).map(|id| keys.manifest(*id)) {
+            let other = or_damage(document::read(bucket, &key, manifest::BYTES_MAX, Manifest::decode))?;
+            if other.is_ok_and(|it| it.origin != manifest.origin && it.uploaded_at > manifest.uploaded_at) {
+                let message = format!(
+                    "{} outranks {}, which is from another copy of the partition and has later uploads; move the manifest \
+                     and claim of the unwanted copy out of the prefix",
+                    bucket.describe(&keys.manifest(current)),
+                    bucket.describe(&key)
+                );
+                return Err(Error { kind: ErrorKind::Corrupt, message });
+            }
+        }
+        Ok(())
     }
 
     /// A claim is deleted only after a higher one is written, so a manifest without any has lost its neighbours.
@@ -157,8 +184,12 @@ impl View {
             }
             match document::read(bucket, &keys.manifest(newest), manifest::BYTES_MAX, Manifest::decode) {
                 Err(error) if error.kind == ErrorKind::NotFound && attempts < LOAD_ATTEMPTS => {}
-                // One listing is not a snapshot, so it cannot show that the manifest preceded every claim.
-                read => return Ok(view(Arc::new(read?), &Listing::read(bucket, keys)?)),
+                read => {
+                    // One listing is not a snapshot, so it cannot show that the manifest preceded every claim.
+                    let (manifest, listing) = (read?, Listing::read(bucket, keys)?);
+                    listing.check_history((bucket, keys), (newest, &manifest), restored_offset)?;
+                    return Ok(view(Arc::new(manifest), &listing));
+                }
             }
         }
     }

@@ -43,12 +43,13 @@ impl Uploads {
                 continue;
             }
             let entry = self.partitions.entry(reported.partition).or_insert(Entry::new(self.reviewed_at));
-            // The ids can go back within a leader epoch, because an emptied bucket counts the generations from zero again.
+            // The ids need not rise, because a leader in an emptied bucket cannot see the earlier ones.
             if reported.progress.uploaded.is_some() && reported.progress.uploaded != entry.uploaded {
                 entry.uploaded = reported.progress.uploaded;
                 (self.has_changed, self.changed_at) = (true, Some(report.wall));
             }
             self.has_changed |= reported.is_uploaded == matches!(entry.completion, Completion::Exempt);
+            self.has_changed |= reported.progress.age_ms.is_some() && matches!(entry.completion, Completion::Unknown);
             entry.completion = match (reported.progress.age_ms, entry.completion) {
                 _ if !reported.is_uploaded => Completion::Exempt,
                 (Some(ms), _) => Completion::Until(Now {
@@ -88,7 +89,9 @@ impl Uploads {
         let partitions = self.partitions.iter().filter_map(|(partition, entry)| Some((*partition, entry.uploaded?)));
         let excluded = self.partitions.iter().filter(|(_, entry)| matches!(entry.completion, Completion::Exempt));
         let excluded = excluded.map(|(partition, _)| partition.topic).collect();
-        Inventory { partitions: partitions.collect(), complete_at: oldest.map(by_slowest_clock), excluded }
+        let pending = self.partitions.iter().filter(|(_, entry)| matches!(entry.completion, Completion::Unknown));
+        let pending = pending.map(|(partition, _)| *partition).collect();
+        Inventory { partitions: partitions.collect(), complete_at: oldest.map(by_slowest_clock), excluded, pending }
     }
 }
 

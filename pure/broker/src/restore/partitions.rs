@@ -18,6 +18,8 @@ pub struct PartitionReport {
     /// Committed records that are known to be left out. Any written after the last manifest are lost too.
     pub lost_records: i64,
     pub damage: Vec<Damage>,
+    /// The cluster has no restore point, because this partition's uploads have never caught up. It may lack any of its records.
+    pub is_pending: bool,
     /// Above every epoch that the source may have used.
     pub(super) epoch: LeaderEpoch,
     pub(super) plan: Plan,
@@ -29,6 +31,12 @@ impl PartitionReport {
     #[must_use]
     pub fn has_damaged_manifest(&self) -> bool {
         self.damage.iter().any(|damage| damage.offsets.is_empty())
+    }
+
+    /// Whether it would be restored empty, although it may have had records.
+    #[must_use]
+    pub fn may_be_missing(&self) -> bool {
+        self.is_pending && self.bytes == 0
     }
 
     /// How many committed transactions a consistent restore aborts here, and the first offset of any.
@@ -112,13 +120,14 @@ impl Restore {
             bytes: manifest.bytes(),
             lost_records: known_end.minus(manifest.next_offset()).max(0),
             damage: plan.damage(),
+            is_pending: self.complete_at().is_none() && self.inventory.pending.contains(&partition),
             epoch: LeaderEpoch(known.unwrap_or_default().0.saturating_add(SKIPPED_EPOCHS)),
             plan,
             coordinator_records,
         })
     }
 
-    /// The size of a partition's objects that an earlier restore or an unclean election has left out, and that only a purge deletes.
+    /// The size of a partition's objects that an earlier restore or a leader has left out, and that only a purge deletes.
     pub fn kept_bytes(&self, report: &PartitionReport) -> Result<u64, String> {
         self.with_objects(report.partition, |objects| report.plan.kept_bytes(objects))
     }
@@ -144,7 +153,7 @@ impl Restore {
         let complete_at =
             self.inventory.complete_at.map(|at| if self.options.is_consistent { at } else { now.max(at) });
         let partitions = published.into_iter().collect::<Result<_, _>>()?;
-        Ok(Inventory { partitions, complete_at, excluded: self.inventory.excluded.clone() })
+        Ok(Inventory { partitions, complete_at, excluded: self.inventory.excluded.clone(), ..Inventory::default() })
     }
 
     /// Returns the final report, because a delayed manifest may have arrived since the inspection.

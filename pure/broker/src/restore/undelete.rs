@@ -2,11 +2,12 @@
 
 use super::{Damage, Restore};
 use crate::takeover::image_of;
+use metadata::backup_history::FORK_OFFSETS;
 use metadata::config::Resource;
 use metadata::{Image, names};
 use remote::cluster::{self, Backup};
-use remote::offline::{self, Objects, Plan, STAGED, Target};
-use remote::{ErrorKind, Extent, Inventory, PartitionKeys};
+use remote::offline::{self, Objects, Piece, Plan, STAGED, Target};
+use remote::{ErrorKind, Inventory, PartitionKeys};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use types::{Offset, PartitionIndex, Text, Timestamp, TopicId, TopicPartition};
@@ -42,10 +43,12 @@ pub struct StoredPartition {
     pub offsets: Range<Offset>,
     /// The first offset that can be brought back.
     pub first_offset: Offset,
+    /// Removed offsets whose uploads the log has not continued. It may have had other records there since.
+    pub doubtful: Range<Offset>,
     /// Of the manifest and its pages.
     pub damage: Vec<Damage>,
     plan: Plan,
-    with_removed: Vec<Extent>,
+    with_removed: Vec<Piece>,
 }
 
 /// What a purge deletes.
@@ -59,7 +62,7 @@ impl StoredPartition {
     /// The offsets from `first_offset` on that were removed before their upload.
     #[must_use]
     pub fn never_uploaded(&self) -> Vec<Range<Offset>> {
-        let next_bases = self.with_removed.iter().skip(1).map(|it| it.base).chain([self.offsets.end]);
+        let next_bases = self.with_removed.iter().skip(1).map(|it| it.segment.base).chain([self.offsets.end]);
         self.with_removed.iter().zip(next_bases).map(|(it, next)| it.end..next).filter(|gap| !gap.is_empty()).collect()
     }
 
@@ -72,7 +75,7 @@ impl StoredPartition {
     /// Whether the bucket keeps records that retention, DeleteRecords or compaction has removed.
     #[must_use]
     pub fn has_removed(&self) -> bool {
-        self.first_offset < self.offsets.start || self.with_removed != self.plan.manifest.extents
+        self.first_offset < self.offsets.start || self.with_removed != Piece::whole(&self.plan.manifest.extents)
     }
 }
 
@@ -166,20 +169,35 @@ impl Restore {
                 objects,
                 Target {
                     expected: topic.inventory.partitions.get(&partition).copied(),
-                    restored_offset: self.restored_offset(partition),
+                    restored_offset: self.restored_offset(topic, partition),
                     ..Target::default()
                 },
             )?;
-            let (with_removed, offsets) =
+            let ((with_removed, doubtful_end), offsets) =
                 (plan.with_removed(objects)?, plan.manifest.start..plan.manifest.next_offset());
-            let first_offset = with_removed.first().map_or(offsets.start, |first| first.base);
-            Ok(StoredPartition { partition, offsets, first_offset, damage: plan.damage(), plan, with_removed })
+            let first_offset = with_removed.first().map_or(offsets.start, |first| first.segment.base);
+            let doubtful = first_offset..doubtful_end.max(first_offset);
+            Ok(StoredPartition {
+                partition,
+                offsets,
+                first_offset,
+                doubtful,
+                damage: plan.damage(),
+                plan,
+                with_removed,
+            })
         })
     }
 
     /// A restore writes a manifest only for the partitions that its metadata has, and every later inventory lists those.
-    fn restored_offset(&self, partition: TopicPartition) -> u64 {
-        self.inventory.partitions.get(&partition).map_or(0, |_| self.image.restored_offset())
+    fn restored_offset(&self, topic: &StoredTopic, partition: TopicPartition) -> u64 {
+        let last_restore = self.image.restored_offset();
+        match topic.inventory.partitions.get(&partition).map(|it| it.manifest.term.metadata_offset) {
+            None => 0,
+            Some(offset) if offset >= last_restore => last_restore,
+            // It was deleted before the last restore. This is above all that an earlier one has abandoned.
+            Some(offset) => offset.saturating_sub(FORK_OFFSETS.unsigned_abs() / 2),
+        }
     }
 
     fn for_partitions<T: Send + Sync>(
@@ -203,12 +221,12 @@ impl Restore {
         now: Timestamp,
     ) -> Result<(Range<Offset>, Vec<Damage>), String> {
         let keys = &PartitionKeys::new(&self.cluster_id, TopicPartition { topic: id, ..source.partition });
-        let (segments, start) = match with_removed {
-            true => (&source.with_removed, source.first_offset),
-            false => (&source.plan.manifest.extents, source.offsets.start),
+        let (pieces, start) = match with_removed {
+            true => (source.with_removed.clone(), source.first_offset),
+            false => (Piece::whole(&source.plan.manifest.extents), source.offsets.start),
         };
         let (copied, damage) = self.with_objects(source.partition, |objects| {
-            offline::copy((objects, segments), start, (Objects { keys, ..objects }, name), now)
+            offline::copy((objects, pieces.as_slice()), start, (Objects { keys, ..objects }, name), now)
         })?;
         Ok((copied.start..copied.end, [source.damage.clone(), damage].concat()))
     }
@@ -216,6 +234,15 @@ impl Restore {
     /// Deletes a copy for which no topic was created.
     pub fn discard_copy(&self, id: TopicId) -> Result<(), String> {
         cluster::delete_topic(&*self.bucket, &self.cluster_id, id, &|offset| offset == STAGED)
+            .map_err(|error| error.message)
+    }
+
+    /// Whether it is an undeleted copy that the backup does not know. Its topic may just have been created, or never will be.
+    pub fn is_unknown_copy(&self, topic: &StoredTopic) -> Result<bool, String> {
+        if topic.state != TopicState::Unknown {
+            return Ok(false);
+        }
+        cluster::has_metadata_offset(&*self.bucket, &self.cluster_id, topic.id, &|offset| offset == STAGED)
             .map_err(|error| error.message)
     }
 
@@ -233,7 +260,7 @@ impl Restore {
         }
         if topic.state == TopicState::Live {
             let plan = |partition: TopicPartition, objects: Objects<'_>| {
-                offline::plan_purge(objects, self.restored_offset(partition))
+                offline::plan_purge(objects, self.restored_offset(topic, partition))
             };
             let partitions = Vec::from_iter(self.for_partitions(topic, plan)?.into_iter().flatten());
             return Ok((!partitions.is_empty()).then_some(Purge::Removed(partitions)));

@@ -10,6 +10,7 @@
 //! | `LeaderStart` | a committed prefix; everything, if no record is at or above the new start | no |
 //! | `RemoteStart` | any prefix, because only committed records are uploaded | no |
 //! | `Uploaded` | everything, if no record is at or above the end of the remote records | no |
+//! | `Unverified` | everything, for a restart behind remote records that are not shown to include them | yes |
 //! | `Snapshot` | any prefix; everything, if no committed record is at or above the snapshot's end | no |
 //! | `Diverged` | an uncommitted suffix; a committed one only after an unclean election | yes |
 //! | `QuorumDiverged`, `FailedAppend` | an uncommitted suffix, which was never acknowledged | no |
@@ -66,6 +67,8 @@ pub enum Reason {
     RemoteStart,
     /// Remote storage has them, and the log restarts behind it.
     Uploaded,
+    /// The log restarts behind remote storage, which may lack them or have them damaged.
+    Unverified,
     /// A snapshot of the metadata log replaces them.
     Snapshot,
     /// The leader or remote storage has other records there, or none. They may have been acknowledged with `acks=1`.
@@ -94,7 +97,8 @@ impl Reason {
 
     /// Whether the records may have been acknowledged, and nobody has requested their removal.
     fn quarantines(self) -> bool {
-        matches!(self, Reason::Diverged | Reason::Crash { .. } | Reason::AcceptedLoss | Reason::Repair)
+        use Reason::{AcceptedLoss, Crash, Diverged, Repair, Unverified};
+        matches!(self, Unverified | Diverged | Crash { .. } | AcceptedLoss | Repair)
     }
 }
 
@@ -109,6 +113,7 @@ impl fmt::Display for Reason {
             Reason::LeaderStart => "the leader's log start offset",
             Reason::RemoteStart => "the log start offset in remote storage",
             Reason::Uploaded => "a restart behind the records in remote storage",
+            Reason::Unverified => "a restart behind remote storage, whose copy of its records is not verified",
             Reason::Snapshot => "a snapshot",
             Reason::Diverged => "divergence from the leader's log",
             Reason::QuorumDiverged => "divergence from the quorum leader's log",
@@ -204,6 +209,7 @@ impl<D: Disk> Log<D> {
             (Reason::RemoteDisabled, Span::Before(offset)) => offset <= self.local_start_offset(),
             (Reason::RemoteStart | Reason::Snapshot, Span::Before(_)) => true,
             (Reason::LeaderStart | Reason::Uploaded, Span::All { restart_at }) => has_none_from(restart_at),
+            (Reason::Unverified, Span::All { .. }) => true,
             (Reason::Snapshot, Span::All { restart_at }) => !self.has_committed_from(restart_at.max(self.start))?,
             (Reason::Diverged, Span::From(offset)) => {
                 self.latest_epoch() < Some(self.gate.unclean_epoch) || !self.has_committed_from(offset)?

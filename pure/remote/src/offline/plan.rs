@@ -80,8 +80,7 @@ impl Plan {
     pub fn read(objects: Objects<'_>, target: Target) -> Result<Plan> {
         let mut listing = Listing::read(objects.bucket, objects.keys)?;
         for _ in 0..ATTEMPTS {
-            let plan =
-                Plan { newest_term: listing.newest_term(), ..Plan::read_at(objects, target, target.newest(&listing))? };
+            let plan = Plan { newest_term: listing.newest_term(), ..Plan::read_at(objects, target, &listing)? };
             if !plan.outline.is_empty() {
                 listing = Listing::read(objects.bucket, objects.keys)?;
             }
@@ -89,12 +88,11 @@ impl Plan {
                 return Ok(plan);
             }
         }
-        Plan::read_at(objects, target, target.newest(&listing))
-            .map(|plan| Plan { newest_term: listing.newest_term(), ..plan })
+        Plan::read_at(objects, target, &listing).map(|plan| Plan { newest_term: listing.newest_term(), ..plan })
     }
 
-    fn read_at(objects: Objects<'_>, target: Target, source: Option<ManifestId>) -> Result<Plan> {
-        let Objects { bucket, keys, .. } = objects;
+    fn read_at(objects: Objects<'_>, target: Target, listing: &Listing) -> Result<Plan> {
+        let (Objects { bucket, keys, .. }, source) = (objects, target.newest(listing));
         let read = source
             .map(|id| or_damage(document::read(bucket, &keys.manifest(id), BYTES_MAX, Manifest::decode)))
             .transpose()?;
@@ -105,6 +103,15 @@ impl Plan {
         };
         if reason.is_some() && target.newest(&Listing::read(bucket, keys)?) != source {
             return Ok(Plan { source, outline: reason.into_iter().map(lost_manifest).collect(), ..Plan::default() });
+        }
+        if let Some(id) = source.filter(|_| reason.is_none())
+            && let Err(outranked) =
+                or_damage(listing.check_history((bucket, keys), (id, &manifest), target.restored_offset))?
+        {
+            // A reconstruction would mix the two histories.
+            let mut plan = Plan { source, ..Plan::of(objects, manifest)? };
+            plan.outline.push(lost_manifest(outranked));
+            return Ok(plan);
         }
         let target = Target { expected: target.expected.or(manifest.copied.filter(|_| target.is_exact)), ..target };
         if manifest.kept.last().is_some_and(|ids| !target.admits(*ids.end())) {
@@ -120,10 +127,13 @@ impl Plan {
             let had_records = !manifest.extents.is_empty() || target.expected.is_some_and(|it| it.start < it.end);
             reason = had_records.then(|| later + "; that of this point is lost, or confirming that restore gave it up");
         }
-        let lacks = |it: &Uploaded| source < Some(it.manifest) && manifest.next_offset() < it.end;
+        let lacks = |it: &Uploaded| {
+            manifest.next_offset() < it.end && source.is_none_or(|id| !may_succeed((id, &manifest), it.manifest))
+        };
         reason = reason.or(target.expected.filter(lacks).map(|it| {
             let (directory, key) = (bucket.describe(&keys.manifests()), bucket.describe(&keys.manifest(it.manifest)));
-            format!("{directory} has no manifest of the records up to offset {}: {key} does not exist", it.end)
+            let why = if source < Some(it.manifest) { "does not exist" } else { "is outranked by another copy's" };
+            format!("{directory} has no manifest of the records up to offset {}: {key} {why}", it.end)
         }));
         // A leader commits a manifest before its first segment.
         if source.is_none() && reason.is_none() && crate::cluster::has_object(bucket, &keys.segments(), &|_, _| true)? {
@@ -320,6 +330,13 @@ impl Plan {
     }
 }
 
+/// Whether a manifest can be `earlier` or build on it. A higher id does not prove that if a copy was given up or put back.
+fn may_succeed((id, manifest): (ManifestId, &Manifest), earlier: ManifestId) -> bool {
+    let offset = earlier.term.metadata_offset;
+    let is_older = id.term.metadata_offset < offset && offset != super::STAGED;
+    earlier <= id && manifest.origin <= Some(earlier) && !is_older
+}
+
 fn lost_manifest(reason: String) -> Damage {
     Damage { offsets: Offset::ZERO..Offset::ZERO, reason }
 }
@@ -337,8 +354,8 @@ fn reconstruct(objects: Objects<'_>, target: Target, older: &Manifest) -> Result
     let start = extents.first().map_or(known_end, |first| first.base.max(known_start));
     let end = extents.last().map_or(start, |last| last.end);
     let (topic, retention, kept) = (older.topic.clone(), older.retention, older.kept.clone());
-    let retention_history = older.retention_history.clone();
-    Ok(Manifest { topic, start, end, retention, retention_history, kept, extents, ..Manifest::default() })
+    let (retention_history, origin) = (older.retention_history.clone(), older.origin);
+    Ok(Manifest { topic, start, end, retention, retention_history, kept, origin, extents, ..Manifest::default() })
 }
 
 /// Returns the retention to that of the manifest `point`. If that is unknown, it removes and returns the current one.

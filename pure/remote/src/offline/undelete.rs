@@ -6,7 +6,7 @@ use super::{Damage, Objects, Plan, commit};
 use crate::bucket::DELETED_AT_ONCE_MAX;
 use crate::manifest::ALL;
 use crate::view::Listing;
-use crate::{Bucket, Error, Extent, Manifest, ObjectId, Result, Term, Uploaded, View, keys};
+use crate::{Bucket, Error, Extent, Manifest, ManifestId, ObjectId, Result, Term, Uploaded, View, keys};
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use types::{LeaderEpoch, Offset, ProducerId, Text, Timestamp};
@@ -17,25 +17,64 @@ pub const STAGED: u64 = i64::MAX.unsigned_abs();
 /// so under its own id its records would be taken for duplicates.
 const COPIED_PRODUCER_BIT: i64 = 1 << 62;
 
+/// A segment, and the offset up to which it is copied.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Piece {
+    pub segment: Extent,
+    pub end: Offset,
+}
+
+impl Piece {
+    #[must_use]
+    pub fn whole(segments: &[Extent]) -> Vec<Piece> {
+        segments.iter().map(|&segment| Piece { segment, end: segment.end }).collect()
+    }
+}
+
 impl Plan {
-    /// The retired segments that a purge has left, then the current ones. Each ends beyond the one before.
-    pub fn with_removed(&self, objects: Objects<'_>) -> Result<Vec<Extent>> {
+    /// The retired segments that a purge has left, then the current ones. Each ends beyond the one before. Also returns the offset
+    /// below which they are from uploads that the log has not continued.
+    ///
+    /// Where two uploads overlap, the older one has what compaction has removed since. It is of the same history only if the leader
+    /// that last listed it made the newer one. Otherwise an unclean election or a rollback may lie between them, and the newer wins.
+    pub fn with_removed(&self, objects: Objects<'_>) -> Result<(Vec<Piece>, Offset)> {
+        let stored = self.stored_segments(objects)?;
+        let (mut pieces, mut doubtful_end) = (Vec::<Piece>::new(), Offset::ZERO);
+        for (at, &(segment, _)) in stored.iter().enumerate() {
+            if let Some(&(before, last_manifest)) = stored[..at].last()
+                && before.end != segment.base
+                && pieces.iter().any(|it| it.end > segment.base)
+                && !stored[at..].iter().any(|(later, _)| later.id.term == last_manifest.term)
+            {
+                pieces.retain(|it| it.segment.base < segment.base);
+                pieces.iter_mut().for_each(|it| it.end = it.end.min(segment.base));
+                doubtful_end = segment.base;
+            }
+            pieces.push(Piece { segment, end: segment.end });
+        }
+        pieces.dedup_by(|later, earlier| later.end <= earlier.end);
+        let beyond = pieces.last().map(|last| last.end).filter(|end| *end > self.manifest.next_offset());
+        Ok((pieces, beyond.unwrap_or(doubtful_end)))
+    }
+
+    /// In the order of their removal, each with the last manifest that had it.
+    fn stored_segments(&self, objects: Objects<'_>) -> Result<Vec<(Extent, ManifestId)>> {
         let mut segments = Vec::new();
         let retired = &self.manifest.retired;
         let listing =
             if retired.is_empty() { Listing::default() } else { Listing::read(objects.bucket, objects.keys)? };
         for retired in retired.iter().filter(|it| !listing.is_purged(it)) {
             let (listed, lost) = objects.segments(&[retired.extent], &ALL)?;
-            segments.extend(if lost.is_empty() { listed } else { objects.recover_page(&retired.extent)? });
+            let listed = if lost.is_empty() { listed } else { objects.recover_page(&retired.extent)? };
+            segments.extend(listed.into_iter().map(|segment| (segment, retired.manifest)));
         }
-        segments.extend(&self.manifest.extents);
-        segments.dedup_by(|later, earlier| later.end <= earlier.end);
+        segments.extend(self.manifest.extents.iter().map(|segment| (*segment, self.source.unwrap_or_default())));
         Ok(segments)
     }
 
-    /// The size of the objects that stay only because a restore or an election could not account for them.
+    /// The size of the objects that stay only because a restore or a leader could not account for them.
     pub fn kept_bytes(&self, objects: Objects<'_>) -> Result<u64> {
-        if self.manifest.kept.is_empty() {
+        if self.manifest.kept_below().is_none() {
             return Ok(0);
         }
         let retired = self.manifest.retired_extents();
@@ -47,10 +86,10 @@ impl Plan {
     }
 }
 
-/// Copies `segments` from `start` on to the partition `target` of a topic that is yet to be created. All batches get leader epoch 0.
+/// Copies `pieces` from `start` on to the partition `target` of a topic that is yet to be created. All batches get leader epoch 0.
 /// Also returns the damage, whose offsets are left out.
 pub fn copy(
-    (source, segments): (Objects<'_>, &[Extent]),
+    (source, pieces): (Objects<'_>, &[Piece]),
     start: Offset,
     (target, topic): (Objects<'_>, &Text),
     now: Timestamp,
@@ -68,9 +107,10 @@ pub fn copy(
         previous: Default::default(),
         now,
     };
-    let mut later = segments.iter().skip(1);
-    let findings = source.read(segments, &mut |opened| {
-        let offsets = manifest.end..opened.segment.end;
+    let segments = Vec::from_iter(pieces.iter().map(|piece| piece.segment));
+    let (mut ends, mut later) = (pieces.iter().map(|piece| piece.end), segments.iter().skip(1));
+    let findings = source.read(&segments, &mut |opened| {
+        let offsets = manifest.end..ends.next().expect("each segment is visited once");
         manifest.push(rewriter.rewrite(opened, offsets, later.next())?, &[(LeaderEpoch(0), start)]);
         Ok(())
     })?;
@@ -79,7 +119,7 @@ pub fn copy(
     Ok((commit(target, manifest, rewriter.id)?, damage))
 }
 
-/// The objects of a partition that stay only for the grace period, or because a restore has replaced them or left them out.
+/// The objects of a partition that stay only for the grace period, or because a restore or a leader has left them out.
 #[derive(Clone, Debug)]
 pub struct Purge {
     /// Without this object, the retired extents would count as damaged afterwards.
@@ -99,7 +139,7 @@ pub fn plan_purge(objects: Objects<'_>, restored_offset: u64) -> Result<Option<P
     let Objects { bucket, keys, .. } = objects;
     let view = View::refresh(bucket, keys, &View::default(), restored_offset)?;
     let (manifest, retired) = (&view.manifest, view.manifest.retired_extents());
-    if retired.is_empty() && manifest.kept.is_empty() {
+    if retired.is_empty() && manifest.kept_below().is_none() {
         return Ok(None);
     }
     let (segments, lost) = objects.segments(&manifest.extents, &ALL)?;
@@ -114,11 +154,10 @@ pub fn plan_purge(objects: Objects<'_>, restored_offset: u64) -> Result<Option<P
     }
     let live = BTreeSet::from_iter(manifest.extents.iter().chain(&segments).map(|it| it.id));
     let removed = BTreeSet::from_iter(objects.segments(&retired, &ALL)?.0.iter().chain(&retired).map(|it| it.id));
-    let restored_by = manifest.kept.last().map(|ids| *ids.end());
     let is_removed = |(id, suffix): (ObjectId, &str)| {
         ![keys::CLAIM, keys::PURGE].contains(&suffix)
             && !live.contains(&id)
-            && (removed.contains(&id) || Some(id) < restored_by)
+            && (removed.contains(&id) || Some(id) < manifest.kept_below())
     };
     let mut purged = Vec::new();
     for directory in [keys.manifests(), keys.segments()] {

@@ -174,9 +174,10 @@ fn sweep(
     let expired =
         BTreeSet::from_iter(objects.segments(expired_pages, &ALL)?.0.iter().chain(expired_pages).map(|it| it.id));
     let is_kept = |id| manifest.keeps(id) && !expired.contains(&id);
+    // A higher term is a successor's, which sweeps itself, or that of another copy, whose objects may have any id.
+    let may_delete = tuning.may_delete() && listing.newest_term() <= Some(id.term);
     let is_garbage = |key: &String| {
-        keys::parse(key)
-            .is_some_and(|(id, _)| tuning.may_delete() && id <= last_id && !live.contains(&id) && !is_kept(id))
+        keys::parse(key).is_some_and(|(id, _)| may_delete && id <= last_id && !live.contains(&id) && !is_kept(id))
             && !damaged.iter().any(|keys| keys.contains(key))
     };
     let superseded = listing

@@ -12,7 +12,7 @@ mod upload;
 use crate::backoff::Backoff;
 use crate::context::{Context, ProblemKind};
 use crate::job::{self, JobClass};
-use crate::partition::{Agreement, compare_view};
+use crate::partition::{Agreement, compare_elected, compare_view};
 use crate::progress::Samples;
 use crate::reader::Reader;
 use crate::view::Listing;
@@ -70,6 +70,8 @@ pub(crate) struct Writer<F> {
     pub token: u64,
     pub epoch: LeaderEpoch,
     pub is_read_only: bool,
+    /// The log may have another history than the bucket, so it must take nothing from there.
+    pub is_disputed: bool,
     phase: Phase,
     /// The last id that was assigned.
     last_id: ObjectId,
@@ -107,6 +109,7 @@ impl<F: log::DiskFile> Writer<F> {
             token,
             epoch,
             is_read_only,
+            is_disputed: false,
             phase: Phase::Survey { is_passive: false },
             last_id: ObjectId::default(),
             is_busy: false,
@@ -211,7 +214,15 @@ impl<F: log::DiskFile> Writer<F> {
     ) -> std::result::Result<(), Error> {
         let has_uploads = log.config().remote.uploads && (leader.is_none() || log.end_offset() > Offset::ZERO);
         let is_needless = !has_uploads && view.newest_term.is_none() && !log.has_remote_records();
-        let agreement = if self.is_read_only || is_needless { None } else { Some(compare_view(log, view)?) };
+        let agreement = match leader {
+            _ if self.is_read_only || is_needless => None,
+            Some(_) => Some(compare_view(log, view)?),
+            None => match compare_elected(context, &mut reader.coverage, log, view)? {
+                None => return Ok(()),
+                compared => compared,
+            },
+        };
+        self.is_disputed = agreement == Some(Agreement::Disputed);
         let next = Term::after(view.newest_term, self.epoch, context.metadata_offset);
         let is_fenced =
             if self.phase == Phase::Adopt { view.newest_term > Some(self.last_id.term) } else { next.is_none() };
@@ -264,7 +275,11 @@ impl<F: log::DiskFile> Writer<F> {
                     log.discard(context.now, Span::Before(base.start), Reason::RemoteStart)?;
                 }
                 (self.previous, self.inherited_end) = (view.clone(), log.end_offset());
-                if leader.is_none() && self.epoch > LeaderEpoch(0) {
+                if view.id.is_none() {
+                    Arc::make_mut(&mut self.previous.manifest).origin = Some(self.last_id);
+                }
+                let has_gap = view.id.is_some() && has_uploads && view.manifest.next_offset() < log.start_offset();
+                if has_gap || leader.is_none() && self.epoch > LeaderEpoch(0) {
                     // An earlier leader's newer objects may only be late, and be the last copy of records that this log lacks.
                     let first = view.id.unwrap_or_default().advance();
                     Arc::make_mut(&mut self.previous.manifest).kept.push(first..=self.last_id);

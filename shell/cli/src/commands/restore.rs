@@ -2,7 +2,7 @@
 
 use crate::commands::bucket::{Source, inspect, time};
 use crate::error::CliError;
-use crate::output::write_out;
+use crate::output::{some, write_out};
 use crate::table::{Table, count, size};
 use clap::Args;
 use serde_json::{Value, json};
@@ -107,6 +107,11 @@ impl Restore {
         let partitions = inspect(&plan)?;
         let offsets_ahead = plan.offsets_ahead(&partitions).map_err(CliError::failed)?;
         plan.notes.extend(partitions.iter().flat_map(PartitionReport::skipped));
+        plan.notes.extend(titles(&partitions, |it| it.is_pending).map(|titles| {
+            format!(
+                "the uploads of these partitions had never caught up, so they may lack any number of records: {titles}"
+            )
+        }));
         let mut report = Report { plan, partitions, offsets_ahead, node: config.settings.node_id(), applied: None };
         let result = self.apply(&config, &mut report);
         write_out(if self.json { format!("{}\n", report.json()) } else { report.text(result.is_ok()) })?;
@@ -177,6 +182,11 @@ impl Report {
             Some(format!(
                 "objects of {} are missing or corrupt; nothing was changed. Put them back, or add --force to restore the rest",
                 count(damaged, "partition")
+            ))
+        } else if let Some(titles) = titles(&self.partitions, PartitionReport::may_be_missing) {
+            Some(format!(
+                "the bucket has no records of {titles}, whose uploads had never caught up; nothing was changed. If another copy \
+                 of the bucket has their objects, put them back. Otherwise add --force to restore them empty"
             ))
         } else if self.plan.lacks_restore_point() {
             let cause = "the backup has no restore point, so the last transactions may be restored in part";
@@ -260,7 +270,8 @@ impl Report {
                 it.rolled_back().map(|(number, first)| format!("{} from offset {first}", count(number, "transaction")));
             let never = || if it.has_damaged_manifest() { "unknown" } else { "never" }.to_owned();
             let lost = (it.lost_records > 0).then(|| format!("at least {} records after the end", it.lost_records));
-            let missing: Vec<String> = damaged.chain(aborted).chain(lost).collect();
+            let pending = it.is_pending.then(|| "an unknown number of records".to_owned());
+            let missing: Vec<String> = damaged.chain(aborted).chain(lost.or(pending)).collect();
             let (index, uploaded) = (it.partition.partition.0, it.uploaded_at.map_or_else(never, time));
             table.row(json!([
                 it.topic.as_str(),
@@ -319,6 +330,12 @@ impl Report {
             if others.is_empty() { "" } else { &join }
         )
     }
+}
+
+/// Names the first few of the selected partitions, if there are any.
+fn titles(partitions: &[PartitionReport], is_selected: impl Fn(&PartitionReport) -> bool) -> Option<String> {
+    let selected = Vec::from_iter(partitions.iter().filter(|it| is_selected(it)));
+    (!selected.is_empty()).then(|| some(selected.iter().map(|it| format!("{}-{}", it.topic, it.partition.partition))))
 }
 
 fn list(items: &[impl ToString]) -> String {

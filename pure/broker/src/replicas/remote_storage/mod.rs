@@ -113,7 +113,7 @@ impl Replicas {
             let (high_watermark, last_stable_offset) = (replica.high_watermark(), replica.last_stable_offset());
             Role::Leader { epoch, high_watermark, last_stable_offset }
         } else {
-            Role::Follower { epoch }
+            Role::Follower { epoch, is_in_sync: state.isr.contains(&context.node.id) }
         })
     }
 

@@ -13,7 +13,7 @@ use metadata::remote_storage::READ_ONLY;
 use std::sync::Arc;
 use types::{ErrorCode, Offset};
 
-fn copy(disk: &MemoryDisk) -> MemoryDisk {
+pub fn copy(disk: &MemoryDisk) -> MemoryDisk {
     let copy = MemoryDisk::new(7).named(ROOTS[0]);
     for (path, bytes) in disk.files() {
         if let Some((folder, _)) = path.rsplit_once('/').filter(|(folder, _)| !copy.exists(folder)) {
@@ -442,4 +442,21 @@ fn a_conflict_outlasts_the_records_that_showed_it() {
         assert_ne!(brokers.offload(3).warning("remote_conflict"), "", "{removal:?} {is_bucket_off}");
         assert_eq!(brokers.objects(".log"), uploaded);
     }
+}
+
+#[test]
+fn a_conflict_is_found_although_the_uploaded_records_are_all_deleted() {
+    let mut brokers = start(&[FREQUENT_UPLOADS[0], NO_GRACE], &[]);
+    brokers.offload(1).stop(1);
+    let older = copy(&brokers.disks[0][0]);
+    brokers.reboot();
+    delete_records(brokers.offload(2), "t", 3);
+    brokers.offload(0).stop(1);
+    brokers.disks[0] = vec![older];
+    brokers.reboot();
+    brokers.offload(5).bucket.memory.objects().retain(|key, _| !key.ends_with(".metadata"));
+    brokers.try_alter(Broker, "", &[(READ_ONLY, "false")]).unwrap();
+    assert_ne!(brokers.offload(0).warning("remote_conflict"), "");
+    brokers.offload(0).reboot();
+    assert_eq!(brokers.consume(), Vec::from_iter(0..6));
 }

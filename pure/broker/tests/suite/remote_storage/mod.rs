@@ -8,6 +8,7 @@ mod damage_matrix;
 pub mod fixture;
 mod markers;
 mod reads;
+mod replacement;
 mod restore;
 mod restore_points;
 mod rules;

@@ -286,6 +286,16 @@ fn an_abandoned_manifest_never_stands_in_for_a_missing_one() {
 }
 
 #[test]
+fn an_abandoned_manifest_never_stands_in_for_that_of_a_deleted_topic() {
+    let (mut brokers, _) = with_abandoned_history();
+    let newest = brokers.objects(".manifest").pop().unwrap();
+    brokers.delete_topic().offload(0).bucket.memory.objects().remove(&newest);
+    let (restore, _) = plan_at(&brokers, None);
+    let stored = restore.stored_partitions(&restore.stored_topics().unwrap()[0]).unwrap().remove(0);
+    assert!(stored.offsets == (Offset(0)..Offset(4)) && stored.damage[0].reason.contains(&newest), "{stored:?}");
+}
+
+#[test]
 fn a_point_from_before_a_confirmed_restore_is_refused() {
     let (mut brokers, _) = with_abandoned_history();
     let key = brokers.bucket.keys(".metadata").pop().unwrap();

@@ -2,6 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+use super::conflicts::copy;
 use super::fixture::*;
 use super::restore::{FREQUENT_UPLOADS, damage, plan_at};
 use crate::brokers::Brokers;
@@ -11,6 +12,7 @@ use broker::restore::TopicState;
 use log::Disk;
 use metadata::config::REMOTE_TOPIC_ID;
 use metadata::config::ResourceKind::{Broker, Topic};
+use metadata::remote_storage::READ_ONLY;
 use remote::cluster::Backup;
 use types::{Offset, ProducerEpoch, ProducerId, Rng, Sequence, TopicId};
 
@@ -188,4 +190,46 @@ fn a_point_from_before_the_first_report_has_the_copied_records() {
     brokers.offload(3).bucket.memory.objects().insert(key, backup.encode());
     let report = plan_at(&brokers, Some(backup.created_at)).1.remove(0);
     assert_eq!((report.offsets, report.damage), (Offset(0)..Offset(5), Vec::new()));
+}
+
+#[test]
+fn the_deleted_records_return_instead_of_an_abandoned_history() {
+    const BACKUP: &str = "vltava.remote.backup.enable";
+    for first_uploaded in [1, 3] {
+        let mut brokers = start(FREQUENT_UPLOADS, &[]);
+        brokers.offload(1).stop(1);
+        let older = copy(&brokers.disks[0][0]);
+        brokers.reboot();
+        brokers.offload(8).stop(1);
+        brokers.disks[0] = vec![older];
+        brokers.reboot();
+        let written = brokers.write(5);
+        brokers.offload(0).bucket.memory.objects().retain(|key, _| !key.ends_with(".metadata"));
+        brokers.try_alter(Broker, "", &[(READ_ONLY, "false")]).unwrap();
+        brokers.offload(0).try_alter(Topic, "t", &[(BACKUP, "false")]).unwrap();
+        delete_records(brokers.offload(0).offload(0), "t", first_uploaded);
+        brokers.try_alter(Topic, "t", &[(BACKUP, "true")]).unwrap();
+        delete_records(brokers.offload(0), "t", 6);
+
+        let (restore, _) = plan_at(brokers.offload(0), None);
+        let stored = restore.stored_partitions(&restore.stored_topics().unwrap()[0]).unwrap().remove(0);
+        assert_eq!(stored.doubtful, Offset(0)..Offset(first_uploaded));
+        undelete(brokers.delete_topic().offload(0), true);
+        assert_eq!(brokers.consume(), Vec::from_iter(0..6));
+        for (offset, timestamp) in (1..).zip(written).filter(|(offset, _)| *offset >= first_uploaded) {
+            assert_eq!(headers(&brokers.fetch_at(offset))[0].max_timestamp.0, timestamp, "offset {offset}");
+        }
+    }
+}
+
+#[test]
+fn a_copy_that_no_backup_knows_is_told_apart_from_its_source() {
+    let mut brokers = start(FREQUENT_UPLOADS, &[]);
+    let (restore, _) = plan_at(brokers.offload(3).delete_topic().offload(0), None);
+    let (topic, id) = (restore.stored_topics().unwrap().remove(0), TopicId::random(&mut Rng::new(77)));
+    let source = restore.stored_partitions(&topic).unwrap().remove(0);
+    restore.copy_partition(&source, false, (id, &topic.name), brokers.now.wall).unwrap();
+    let mut copies = restore.stored_topics().unwrap();
+    copies.retain(|it| restore.is_unknown_copy(it).unwrap());
+    assert_eq!(Vec::from_iter(copies.iter().map(|it| it.id)), [id]);
 }

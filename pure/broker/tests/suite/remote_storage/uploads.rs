@@ -25,6 +25,25 @@ fn local_retention_keeps_the_last_copy_without_waiting_for_a_sweep() {
 }
 
 #[test]
+fn a_follower_that_was_away_keeps_the_last_copy_and_uploads_it_as_the_leader() {
+    for suffix in [".log", ".index"] {
+        let mut brokers = cluster(3, &[URL, FREQUENT_UPLOADS[0]]);
+        create_topic(&mut brokers, "t", &[&[1, 2]], &[SMALL_SEGMENTS, TIERED, ("min.insync.replicas", "1")]);
+        brokers.offload(7).stop(2);
+        brokers.offload(0).try_alter(Topic, "t", &[KEEPS_ACTIVE]).unwrap();
+        assert_eq!(brokers.offload(0).offset(EARLIEST_LOCAL), 6);
+        let key = brokers.objects(suffix).remove(0);
+        let length = brokers.bucket.memory.objects()[&key].len();
+        brokers.bucket.memory.objects().insert(key.clone(), vec![7; length].into());
+        brokers.restart(2, &[0]);
+        let issues = brokers.offload(0).offload(0).health_issues(2);
+        assert!(issues.iter().any(|it| it.kind == "remote_object_unverified" && it.text.contains(&key)), "{issues:?}");
+        brokers.kill(1);
+        assert_eq!(damage(brokers.offload(0).offload(0).offload(0).offload(0)), "");
+    }
+}
+
+#[test]
 fn the_sweep_names_a_missing_object_that_has_no_local_copy() {
     let mut brokers = start(&[FREQUENT_SWEEPS], &[TIERED, KEEPS_ACTIVE]);
     let key = brokers.offload(7).objects(".log").remove(1);
@@ -54,7 +73,7 @@ fn the_restore_points_follow_the_uploads_to_a_replaced_bucket() {
             brokers.offload(0).try_alter(Broker, "", &[(READ_ONLY, value)]).expect("the value is valid");
         }
     };
-    // The leader's generation rises within its epoch, and starts from zero in the new bucket.
+    // The leader claims the partition several times within its epoch.
     accept(brokers.offload(3));
     brokers.offload(0).bucket.memory.objects().clear();
     accept(&mut brokers);

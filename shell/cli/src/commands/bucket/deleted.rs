@@ -77,6 +77,13 @@ impl Purge {
         // A refused command must not have erased anything.
         let mut purges = Vec::new();
         for topic in find(&plan, &self.topic)? {
+            if topic.id.to_string() != self.topic && plan.is_unknown_copy(&topic).map_err(CliError::failed)? {
+                return Err(CliError::failed(format!(
+                    "nothing was erased: {} is an undeleted copy of that name that the last metadata backup lacks. If you have \
+                     just undeleted it, repeat the purge in 30 s; if no topic has that id, purge it by the id first",
+                    topic.id
+                )));
+            }
             purges.extend(plan.plan_purge(&topic).map_err(CliError::failed)?.map(|purge| (topic, purge)));
         }
         for (topic, purge) in purges {

@@ -105,6 +105,15 @@ impl Request {
                     it.partition.partition
                 );
             }
+            if !it.doubtful.is_empty() {
+                eprintln!(
+                    "note: offsets {} to {} of partition {} were uploaded before the topic's backup was disabled; an unclean \
+                     election or a rollback of the disks may have replaced them since",
+                    it.doubtful.start,
+                    it.doubtful.end.plus(-1),
+                    it.partition.partition
+                );
+            }
         }
         partitions.iter().flat_map(|it| it.skipped(&topic.name)).for_each(|note| eprintln!("note: {note}"));
         if topic.replication_factor.is_none() {

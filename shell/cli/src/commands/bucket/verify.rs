@@ -49,7 +49,15 @@ impl Verify {
             entries
                 .push(json!({ "topic": it.topic.as_str(), "partition": it.partition.partition.0, "reason": reason }));
         }
-        let (bytes, damaged, complete_at) =
+        let is_damaged = !entries.is_empty();
+        for it in reports.iter().filter(|it| it.is_pending) {
+            let reason =
+                "its uploads to this bucket have never caught up; if that lasts, `vltava doctor` names the cause";
+            lines.push(format!("{}-{}: {reason}", it.topic, it.partition.partition));
+            entries
+                .push(json!({ "topic": it.topic.as_str(), "partition": it.partition.partition.0, "reason": reason }));
+        }
+        let (bytes, findings, complete_at) =
             (reports.iter().map(|it| it.bytes).sum::<u64>(), lines.len(), plan.complete_at().map(time));
         let mut notes = Vec::from_iter(reports.iter().flat_map(|it| it.skipped()).chain(plan.excluded_topics()));
         notes.extend(kept_objects(&plan, &reports)?);
@@ -61,7 +69,8 @@ impl Verify {
             size(bytes),
             count(reports.len(), "partition"),
             match &complete_at {
-                _ if damaged > 0 => "damaged".to_owned(),
+                _ if is_damaged => "damaged".to_owned(),
+                _ if findings > 0 => "incomplete".to_owned(),
                 Some(at) => format!("intact and restorable to {at}"),
                 None => "intact; the backup has no complete inventory yet, so a missing partition would not show".to_owned(),
             }
@@ -71,7 +80,7 @@ impl Verify {
             "partitions": reports.len(), "size_bytes": bytes, "damage": Value::from(entries), "notes": notes,
         });
         write_out(if self.json { format!("{json}\n") } else { format!("{}\n", printable_lines(&lines.join("\n"))) })?;
-        match damaged {
+        match findings {
             0 => Ok(()),
             _ => Err(CliError::failed(
                 "the bucket cannot restore everything; see \"Repair the bucket\" in docs/tiered-storage.md",
@@ -85,8 +94,8 @@ fn kept_objects(plan: &Restore, reports: &[PartitionReport]) -> Result<Vec<Strin
     let sizes = for_partitions("listed", reports, |report| plan.kept_bytes(report))?;
     let note = |(report, bytes): (&PartitionReport, u64)| {
         format!(
-            "{}-{}: the bucket keeps {} of objects that a restore or an unclean election has left out, until the topic is \
-             deleted or purged",
+            "{}-{}: the bucket keeps {} of objects that a restore or an unclean election has left out, or that are from an \
+             earlier copy, until the topic is deleted or purged",
             report.topic,
             report.partition.partition,
             size(bytes)

@@ -1,0 +1,80 @@
+//! A bucket or a partition's directory is replaced by an empty one, and its old objects may be put back later.
+
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+use super::conflicts::copy;
+use super::fixture::*;
+use super::restore::{FREQUENT_UPLOADS, confirm, damage, plan_at, restore_at};
+use crate::brokers::Brokers;
+use bytes::Bytes;
+use metadata::config::ResourceKind::Broker;
+use metadata::remote_storage::READ_ONLY;
+use std::collections::BTreeMap;
+use types::Offset;
+
+fn set_read_only(brokers: &mut Brokers, value: &str) {
+    brokers.try_alter(Broker, "", &[(READ_ONLY, value)]).unwrap();
+    brokers.offload(0);
+}
+
+/// Returns the old objects.
+fn replace_bucket(brokers: &mut Brokers) -> BTreeMap<String, Bytes> {
+    set_read_only(brokers, "true");
+    let old = std::mem::take(&mut *brokers.bucket.memory.objects());
+    set_read_only(brokers, "false");
+    brokers.offload(0).offload(0);
+    old
+}
+
+#[test]
+fn old_objects_that_are_put_back_outrank_nothing_and_stay_until_a_purge() {
+    let mut brokers = start(&[FREQUENT_UPLOADS[0], FREQUENT_SWEEPS], &[]);
+    brokers.offload(3);
+    // The leader's generation rises within its epoch.
+    ["true", "false", "true", "false"].into_iter().for_each(|value| set_read_only(&mut brokers, value));
+    let (old_data, old) = (brokers.objects(".log"), replace_bucket(&mut brokers));
+    brokers.offload(4).bucket.memory.objects().extend(old);
+    assert_eq!(plan_at(&brokers, None).1[0].offsets, Offset(0)..Offset(7));
+    brokers.offload(1).reboot();
+    let left = brokers.offload(0).objects(".log");
+    assert!(old_data.iter().all(|key| left.contains(key)), "{left:#?}");
+    assert_eq!((damage(&brokers), brokers.warning("remote_conflict")), (String::new(), String::new()));
+
+    let (restore, _) = plan_at(&brokers, None);
+    assert_eq!(restore.purge(&restore.stored_topics().unwrap()[0]), Ok(true));
+    assert!(brokers.objects(".log").iter().all(|key| !old_data.contains(key)));
+    restore_at(&mut brokers, None).reboot();
+    assert_eq!(brokers.consume(), Vec::from_iter(0..8));
+}
+
+#[test]
+fn a_copy_with_higher_epochs_that_is_put_back_is_damage() {
+    let mut brokers = start(FREQUENT_UPLOADS, &[]);
+    brokers.offload(1).stop(1);
+    let older = copy(&brokers.disks[0][0]);
+    (0..6).for_each(|_| brokers.reboot());
+    brokers.offload(2).stop(1);
+    brokers.disks[0] = vec![older];
+    brokers.reboot();
+    let mut given_up = std::mem::take(&mut *brokers.offload(0).bucket.memory.objects());
+    given_up.retain(|key, _| key.contains("/topics/"));
+    set_read_only(&mut brokers, "false");
+    brokers.offload(0).offload(0).offload(4).bucket.memory.objects().extend(given_up);
+
+    let data = brokers.objects(".log");
+    assert!(damage(&brokers).contains("outranks"), "{}", damage(&brokers));
+    brokers.reboot();
+    assert!(brokers.warning("remote_object_damaged").contains("outranks"));
+    restore_at(&mut brokers, None).reboot();
+    assert_eq!(confirm(&mut brokers).offload(0).objects(".log"), data);
+}
+
+#[test]
+fn a_partition_that_cannot_fill_the_new_bucket_is_pending_until_its_objects_return() {
+    let mut brokers = start(FREQUENT_UPLOADS, &[TIERED, KEEPS_ACTIVE]);
+    let old = replace_bucket(brokers.offload(7));
+    assert!(plan_at(&brokers, None).1[0].may_be_missing());
+    brokers.bucket.memory.objects().extend(old);
+    let report = plan_at(brokers.offload(0).offload(0).offload(0), None).1.remove(0);
+    assert_eq!((report.is_pending, report.offsets), (false, Offset(0)..Offset(7)));
+}
