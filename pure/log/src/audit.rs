@@ -6,7 +6,7 @@
 use crate::leftovers::Contents;
 use crate::segment::{PartitionDir, log_path};
 use crate::summary::Layout;
-use crate::{Disk, DiskFile, Error, Evidence, Open, Reason, Recovery, Summary, Trust, names};
+use crate::{Disk, DiskFile, Error, Evidence, Log, Open, Reason, Recovery, Summary, Trust, names};
 use std::ops::Range;
 use types::Offset;
 
@@ -161,6 +161,26 @@ impl Audit {
         }
     }
 
+    /// The committed records of the summary's active segment must still take as many bytes, unless compaction may have followed.
+    pub(crate) fn check_active_bytes<D: Disk>(&self, log: &mut Log<D>) -> Result<(), Error> {
+        let is_binding = |it: &Summary| {
+            self.is_repairable && !it.is_interrupted && it.active_bytes > 0 && it.end <= self.required_end
+        };
+        let Some(summary) = self.summary.filter(is_binding) else { return Ok(()) };
+        let Some(at) = log.segments.iter().position(|segment| segment.base == summary.active) else { return Ok(()) };
+        if self.is_compacted && at + 1 < log.segments.len() {
+            return Ok(());
+        }
+        let later = if log.end > summary.end { log.find(at, summary.end)? } else { None };
+        let bytes = later.map_or(log.segments[at].bytes, |found| found.position);
+        if bytes >= summary.active_bytes {
+            return Ok(());
+        }
+        let what =
+            format!("its records below offset {} take {bytes} bytes, but took {}", summary.end, summary.active_bytes);
+        Err(loss(Log::partition_dir(&log.disk, &log.identity), summary.active, 0, &what))
+    }
+
     /// The error for a log that would end at `end`, below the records that must exist.
     pub(crate) fn flushed_loss<D: Disk>(
         &self,
@@ -218,6 +238,15 @@ pub(crate) fn sealed_layout<D: Disk>(
     let index = |offset| contents.segments.partition_point(|base| *base < offset);
     let sealed = &contents.segments[index(summary.first.min(summary.active))..index(summary.active)];
     Ok(sizes(dir, sealed)?.into_iter().fold(Layout::default(), Layout::with))
+}
+
+pub(crate) fn has_active_shrunk<D: Disk>(
+    dir: PartitionDir<'_, D>,
+    summary: &Summary,
+    contents: &Contents,
+) -> Result<bool, Error> {
+    let found = Vec::from_iter(contents.segments.iter().copied().filter(|base| *base == summary.active));
+    Ok(sizes(dir, &found)?.iter().any(|(_, bytes)| *bytes < summary.active_bytes.into()))
 }
 
 fn sizes<D: Disk>(dir: PartitionDir<'_, D>, bases: &[Offset]) -> Result<Vec<(Offset, u64)>, Error> {

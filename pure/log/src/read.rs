@@ -127,13 +127,17 @@ impl<D: Disk> Log<D> {
             return Ok(self.segments.get(at + 1).map_or(self.end, |next| next.base));
         }
         let dir = Self::partition_dir(&self.disk, &self.identity);
-        let indexed = segment.floor_offset(dir, |entry| entry.position <= end)?.filter(|it| it.position > position);
+        // From a batch of the piece on, whose reader verifies it. Nothing verifies the base offset of the one after the piece.
+        let last = segment.floor_offset(dir, |entry| entry.position <= end)?.map_or(0, |entry| entry.position);
+        let indexed = segment.floor_offset(dir, |entry| entry.position < last)?.filter(|it| it.position > position);
         let mut scan = Scan::new(&piece.file, indexed.map_or(position, |entry| entry.position), segment.bytes);
         let mut next = first_batch(dir, segment.base, &mut scan, indexed)?;
+        let mut after = from;
         while let Some(found) = next {
             if found.end() > end {
-                return Ok(found.header.base_offset);
+                return Ok(found.header.base_offset.max(after));
             }
+            after = found.header.next_offset();
             next = scan.next().map_err(|stop| stop.into_error(|| log_path(dir, segment.base)))?;
         }
         Ok(self.end)

@@ -142,6 +142,7 @@ impl<D: Disk> Recovery<D> {
                 "this or a later segment has the records of another log",
             ));
         }
+        audit.check_active_bytes(log)?;
         log.epochs.drop_unconfirmed();
         if stored.is_none() {
             log.epochs.clear();

@@ -115,8 +115,17 @@ impl Survey {
             let was_added = growth_of(hole.segment) == Some(i64::from(hole.bytes.end - hole.bytes.start));
             hole.offsets.is_empty() && hole.offsets.end >= self.start && !was_added
         };
-        self.has_unlocated_damage =
-            is_comparable && contents.segments.iter().any(hides_loss) || self.holes.iter().any(is_misplaced);
+        // A log that failed has not changed since its summary, so whole batches are gone if no hole explains other sizes.
+        let is_resized = match evidence.summary.filter(|it| it.is_interrupted && !self.has_findings) {
+            Some(summary) => {
+                sealed.is_some_and(|(found, expected)| found != expected)
+                    || audit::has_active_shrunk(recovery.partition_dir(), &summary, contents)?
+            }
+            None => false,
+        };
+        self.has_unlocated_damage = is_resized
+            || is_comparable && contents.segments.iter().any(hides_loss)
+            || self.holes.iter().any(is_misplaced);
         Ok(())
     }
 

@@ -439,6 +439,23 @@ fn no_decision_rests_on_a_damaged_header() {
 }
 
 #[test]
+fn a_damaged_batch_after_a_read_does_not_hide_its_aborted_records() {
+    let mut writer = Writer::new(1);
+    writer.log.set_config(Arc::new(Config::default()));
+    (0..3).for_each(|_| writer.produce(1, false));
+    writer.produce(2, true);
+    let position = writer.log.size_bytes();
+    writer.produce(1, false);
+    writer.end_transaction(2, false);
+    // Offset 4 becomes 0.
+    writer.disk.rot("t-0/00000000000000000000.log", position + 7, 4);
+    let range =
+        Range { from: Offset(0), upper: Offset(6), max_bytes: position.try_into().unwrap(), min_one_batch: true };
+    let piece = writer.log.read(&range).unwrap().unwrap();
+    assert_eq!(writer.log.aborted_in(Offset(0), &piece).unwrap(), [(ProducerId(2), Offset(3))]);
+}
+
+#[test]
 fn a_time_index_without_a_summary_does_not_expire_its_segment() {
     let mut writer = Writer::new(1);
     writer.rounds(6);

@@ -140,3 +140,25 @@ fn check_later_topic(mut cluster: Cluster, change_id: fn(&Cluster)) {
     assert!(cluster.log(3) == cluster.log(1));
     assert!(cluster.issue(3, "stray_replicas").contains("t-0."));
 }
+
+#[test]
+fn a_batch_that_is_cut_out_of_the_active_segment_returns() {
+    for is_running in [true, false] {
+        let mut cluster = Cluster::start(true, &[]);
+        let leader = cluster.leader();
+        let ((path, from), (_, to)) = (cluster.locate(leader, 21), cluster.locate(leader, 22));
+        let mut bytes = cluster.disk(leader).read_small(&path, usize::MAX).expect("it exists");
+        bytes.drain(usize::try_from(from).expect("it is small")..usize::try_from(to).expect("it is small"));
+        if !is_running {
+            cluster.kill(leader);
+        }
+        cluster.disk(leader).write_small(&path, &bytes, true).expect("the disk works");
+        if is_running {
+            cluster.scrub(leader);
+        } else {
+            cluster.restart(leader, &[0]);
+        }
+        cluster.sleep_ms(20_000);
+        cluster.assert_whole();
+    }
+}
