@@ -195,7 +195,9 @@ impl Bucket for ObjectBucket {
             match self.store()?.get_opts(&self.path(key)?, GetOptions::new().with_range(Some(range))).await {
                 Ok(object) => visit_body(object, &mut visit).await,
                 // Each back end has its own error for a range beyond the end.
-                Err(object_store::Error::Generic { source, .. }) if is_beyond_end(&source.to_string(), start) => {
+                Err(error @ object_store::Error::Generic { .. })
+                    if is_beyond_end(&format!("{error} {}", cause(&error)), start) =>
+                {
                     Ok(Ok(()))
                 }
                 Err(error) => Err(error),

@@ -57,6 +57,19 @@ fn list_range(bucket: &ObjectBucket, keys: std::ops::Range<&str>) -> Vec<String>
 }
 
 #[test]
+fn a_range_beyond_the_end_of_a_file_is_empty() {
+    let directory = std::env::temp_dir().join(format!("vltava-range-{}", std::process::id()));
+    std::fs::create_dir_all(&directory).expect("the directory is writable");
+    std::fs::write(directory.join("a"), "").expect("the directory is writable");
+    let url = format!("file://{}", directory.display());
+    let location = Location::of(&Settings::read([("vltava.remote.storage.url", &*url)]).expect("it is known"));
+    let bucket = ObjectBucket::open(location.expect("it is valid").expect("it has a URL")).expect("it exists");
+    let read = bucket.get_range("a", 0..10, &mut |piece| panic!("it returns {piece:?}"));
+    std::fs::remove_dir_all(directory).expect("the directory is writable");
+    assert_eq!(read, Ok(()));
+}
+
+#[test]
 fn only_a_missing_bucket_prevents_a_restart() {
     for (url, status, code, kind, restarts) in [
         ("s3://data", 400, "ExpiredToken", ErrorKind::Denied, true),
