@@ -9,7 +9,7 @@ const SAMPLES_MAX: usize = 32;
 /// What a leader reports to the controller.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Progress {
-    /// `None` if it has confirmed no manifest.
+    /// What the bucket must hold: the manifest that it has confirmed, or a later one than it finds if that lacks remote records.
     pub uploaded: Option<Uploaded>,
     /// The bucket has every record that the log had this long ago, and the markers of their transactions.
     pub age_ms: Option<u64>,

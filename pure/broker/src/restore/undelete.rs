@@ -45,6 +45,8 @@ pub struct StoredPartition {
     pub first_offset: Offset,
     /// Removed offsets whose uploads the log has not continued. It may have had other records there since.
     pub doubtful: Range<Offset>,
+    /// The offsets that were uploaded both before and after the backup was disabled. The later upload is used.
+    pub superseded: Option<Range<Offset>>,
     /// Of the manifest and its pages.
     pub damage: Vec<Damage>,
     plan: Plan,
@@ -173,7 +175,7 @@ impl Restore {
                     ..Target::default()
                 },
             )?;
-            let ((with_removed, doubtful_end), offsets) =
+            let (remote::offline::WithRemoved { pieces: with_removed, doubtful_end, superseded }, offsets) =
                 (plan.with_removed(objects)?, plan.manifest.start..plan.manifest.next_offset());
             let first_offset = with_removed.first().map_or(offsets.start, |first| first.segment.base);
             let doubtful = first_offset..doubtful_end.max(first_offset);
@@ -182,6 +184,7 @@ impl Restore {
                 offsets,
                 first_offset,
                 doubtful,
+                superseded,
                 damage: plan.damage(),
                 plan,
                 with_removed,

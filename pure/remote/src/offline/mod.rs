@@ -10,7 +10,7 @@ mod undelete;
 
 pub use crate::audit::{Depth, Objects};
 pub use plan::{Plan, Target};
-pub use undelete::{Piece, Purge, STAGED, copy, plan_purge};
+pub use undelete::{Piece, Purge, STAGED, WithRemoved, copy, plan_purge};
 
 use crate::view::Listing;
 use crate::{Bucket, Error, ErrorKind, Index, Manifest, ObjectId, PartitionKeys, Result, Term, View};

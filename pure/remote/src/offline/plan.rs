@@ -311,7 +311,7 @@ impl Plan {
                 manifest.extents[at] = rewriter.rewrite(
                     opened,
                     segment.base..segment.end.min(manifest.end),
-                    self.manifest.extents.get(at + 1),
+                    &self.manifest.extents[at + 1..],
                 )?;
                 Ok(())
             })?;
@@ -343,15 +343,19 @@ fn lost_manifest(reason: String) -> Damage {
 
 /// A manifest of the segments that are left. Without any, the log continues where it is known to have ended.
 fn reconstruct(objects: Objects<'_>, target: Target, older: &Manifest) -> Result<Manifest> {
-    // A cluster that this one has replaced may have had other records beyond its end.
+    // A cluster that this one has replaced may have had other records beyond the known end, and so may an earlier leader.
     let is_ours = |it: &Extent| {
-        it.id.term.metadata_offset >= target.restored_offset || target.expected.is_some_and(|known| it.end <= known.end)
+        let is_current = target.expected.is_none_or(|known| it.id.term >= known.manifest.term);
+        is_current && it.id.term.metadata_offset >= target.restored_offset
+            || target.expected.is_some_and(|known| it.end <= known.end)
     };
-    let extents = objects.find_segments(&ALL, &|it| {
+    let mut extents = objects.find_segments(&ALL, &|it| {
         is_ours(it) && (target.admits(it.id) || it.id.term.metadata_offset == super::STAGED)
     })?;
     let (known_start, known_end) = target.expected.map_or((older.start, older.start), |it| (it.start, it.end));
     let start = extents.first().map_or(known_end, |first| first.base.max(known_start));
+    // Offsets that are lost at the end must not be used again.
+    extents.extend(extents.last().filter(|last| last.end < known_end).map(|last| gap(last.end..known_end)));
     let end = extents.last().map_or(start, |last| last.end);
     let (topic, retention, kept) = (older.topic.clone(), older.retention, older.kept.clone());
     let (retention_history, origin) = (older.retention_history.clone(), older.origin);

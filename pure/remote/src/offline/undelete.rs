@@ -8,7 +8,7 @@ use crate::manifest::ALL;
 use crate::view::Listing;
 use crate::{Bucket, Error, Extent, Manifest, ManifestId, ObjectId, Result, Term, Uploaded, View, keys};
 use std::collections::BTreeSet;
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 use types::{LeaderEpoch, Offset, ProducerId, Text, Timestamp};
 
 /// The metadata offset in the keys of a topic that does not exist yet. No controller takes it for a deleted one.
@@ -31,21 +31,33 @@ impl Piece {
     }
 }
 
+/// A partition's records, including those in their grace period.
+#[derive(Clone, Debug, Default)]
+pub struct WithRemoved {
+    /// The retired segments that a purge has left, then the current ones. Each ends beyond the one before.
+    pub pieces: Vec<Piece>,
+    /// Below this offset they are from uploads that the log has not continued.
+    pub doubtful_end: Offset,
+    /// The offsets of which an earlier upload is left out.
+    pub superseded: Option<Range<Offset>>,
+}
+
 impl Plan {
-    /// The retired segments that a purge has left, then the current ones. Each ends beyond the one before. Also returns the offset
-    /// below which they are from uploads that the log has not continued.
-    ///
     /// Where two uploads overlap, the older one has what compaction has removed since. It is of the same history only if the leader
     /// that last listed it made the newer one. Otherwise an unclean election or a rollback may lie between them, and the newer wins.
-    pub fn with_removed(&self, objects: Objects<'_>) -> Result<(Vec<Piece>, Offset)> {
+    pub fn with_removed(&self, objects: Objects<'_>) -> Result<WithRemoved> {
         let stored = self.stored_segments(objects)?;
         let (mut pieces, mut doubtful_end) = (Vec::<Piece>::new(), Offset::ZERO);
+        let mut superseded: Option<Range<Offset>> = None;
         for (at, &(segment, _)) in stored.iter().enumerate() {
             if let Some(&(before, last_manifest)) = stored[..at].last()
                 && before.end != segment.base
                 && pieces.iter().any(|it| it.end > segment.base)
                 && !stored[at..].iter().any(|(later, _)| later.id.term == last_manifest.term)
             {
+                let end = pieces.iter().map(|it| it.end).fold(segment.base, Offset::max);
+                let known = superseded.unwrap_or(segment.base..end);
+                superseded = Some(known.start.min(segment.base)..known.end.max(end));
                 pieces.retain(|it| it.segment.base < segment.base);
                 pieces.iter_mut().for_each(|it| it.end = it.end.min(segment.base));
                 doubtful_end = segment.base;
@@ -54,7 +66,7 @@ impl Plan {
         }
         pieces.dedup_by(|later, earlier| later.end <= earlier.end);
         let beyond = pieces.last().map(|last| last.end).filter(|end| *end > self.manifest.next_offset());
-        Ok((pieces, beyond.unwrap_or(doubtful_end)))
+        Ok(WithRemoved { pieces, doubtful_end: beyond.unwrap_or(doubtful_end), superseded })
     }
 
     /// In the order of their removal, each with the last manifest that had it.
@@ -108,10 +120,11 @@ pub fn copy(
         now,
     };
     let segments = Vec::from_iter(pieces.iter().map(|piece| piece.segment));
-    let (mut ends, mut later) = (pieces.iter().map(|piece| piece.end), segments.iter().skip(1));
+    let mut ends = pieces.iter().map(|piece| piece.end).enumerate();
     let findings = source.read(&segments, &mut |opened| {
-        let offsets = manifest.end..ends.next().expect("each segment is visited once");
-        manifest.push(rewriter.rewrite(opened, offsets, later.next())?, &[(LeaderEpoch(0), start)]);
+        let (at, end) = ends.next().expect("each segment is visited once");
+        let segment = rewriter.rewrite(opened, manifest.end..end, &segments[at + 1..])?;
+        manifest.push(segment, &[(LeaderEpoch(0), start)]);
         Ok(())
     })?;
     let damage = findings.iter().map(|it| it.damage(start)).collect();

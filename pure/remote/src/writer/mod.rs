@@ -72,6 +72,8 @@ pub(crate) struct Writer<F> {
     pub is_read_only: bool,
     /// The log may have another history than the bucket, so it must take nothing from there.
     pub is_disputed: bool,
+    /// The records that the log has left to the bucket, while its manifest lacks them.
+    required: Option<Uploaded>,
     phase: Phase,
     /// The last id that was assigned.
     last_id: ObjectId,
@@ -110,6 +112,7 @@ impl<F: log::DiskFile> Writer<F> {
             epoch,
             is_read_only,
             is_disputed: false,
+            required: None,
             phase: Phase::Survey { is_passive: false },
             last_id: ObjectId::default(),
             is_busy: false,
@@ -145,7 +148,7 @@ impl<F: log::DiskFile> Writer<F> {
         let is_confirmed = |it: &Uploaded| self.phase == Phase::Write && it.manifest.term == self.last_id.term;
         let uploaded = Uploaded::of(&self.previous).filter(is_confirmed);
         let complete_at = self.samples.complete_at(uploaded.map_or(Offset::ZERO, |it| it.end));
-        Progress { uploaded, age_ms: complete_at.map(|at| now.ms_since(at)) }
+        Progress { uploaded: uploaded.or(self.required), age_ms: complete_at.map(|at| now.ms_since(at)) }
     }
 
     /// `leader` is `None` for an elected replica that does not lead yet. Returns whether the log needs a sync.
@@ -223,6 +226,11 @@ impl<F: log::DiskFile> Writer<F> {
             },
         };
         self.is_disputed = agreement == Some(Agreement::Disputed);
+        self.required = (agreement == Some(Agreement::Hole)).then(|| Uploaded {
+            manifest: view.id.unwrap_or_default().advance(),
+            start: log.start_offset(),
+            end: log.local_start_offset(),
+        });
         let next = Term::after(view.newest_term, self.epoch, context.metadata_offset);
         let is_fenced =
             if self.phase == Phase::Adopt { view.newest_term > Some(self.last_id.term) } else { next.is_none() };

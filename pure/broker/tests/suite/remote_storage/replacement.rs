@@ -7,7 +7,7 @@ use super::fixture::*;
 use super::restore::{FREQUENT_UPLOADS, confirm, damage, plan_at, restore_at};
 use crate::brokers::Brokers;
 use bytes::Bytes;
-use metadata::config::ResourceKind::Broker;
+use metadata::config::ResourceKind::{Broker, Topic};
 use metadata::remote_storage::READ_ONLY;
 use std::collections::BTreeMap;
 use types::Offset;
@@ -77,4 +77,40 @@ fn a_partition_that_cannot_fill_the_new_bucket_is_pending_until_its_objects_retu
     brokers.bucket.memory.objects().extend(old);
     let report = plan_at(brokers.offload(0).offload(0).offload(0), None).1.remove(0);
     assert_eq!((report.is_pending, report.offsets), (false, Offset(0)..Offset(7)));
+}
+
+#[test]
+fn an_outdated_copy_of_a_tiered_partition_is_damage() {
+    let mut brokers = start(FREQUENT_UPLOADS, &[TIERED, KEEPS_ACTIVE]);
+    let outdated = brokers.offload(3).bucket.memory.objects().clone();
+    brokers.offload(7).stop(1);
+    *brokers.bucket.memory.objects() = outdated;
+    brokers.reboot();
+    set_read_only(&mut brokers, "true");
+    set_read_only(&mut brokers, "false");
+    assert!(damage(brokers.offload(0).offload(0)).contains("has no manifest of the records"), "{:#?}", brokers.lines);
+}
+
+#[test]
+fn a_lost_manifest_is_not_rebuilt_from_an_abandoned_history() {
+    const BACKUP: &str = "vltava.remote.backup.enable";
+    let mut brokers = start(FREQUENT_UPLOADS, &[]);
+    brokers.offload(1).stop(1);
+    let older = copy(&brokers.disks[0][0]);
+    brokers.reboot();
+    brokers.offload(8).stop(1);
+    brokers.disks[0] = vec![older];
+    brokers.reboot();
+    let written = brokers.write(3);
+    brokers.offload(0).bucket.memory.objects().retain(|key, _| !key.ends_with(".metadata"));
+    set_read_only(&mut brokers, "false");
+    for value in ["false", "true"] {
+        brokers.try_alter(Topic, "t", &[(BACKUP, value)]).unwrap();
+        brokers.offload(0).offload(0);
+    }
+    brokers.stop(1);
+    brokers.bucket.memory.objects().retain(|key, _| !key.ends_with(".manifest"));
+    restore_at(&mut brokers, None).reboot();
+    assert_eq!(brokers.offload(0).consume(), [0, 1, 2, 3]);
+    assert_eq!(headers(&brokers.fetch_at(3))[0].max_timestamp.0, written[2]);
 }

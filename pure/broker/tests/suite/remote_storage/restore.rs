@@ -125,6 +125,21 @@ fn a_transaction_keeps_its_outcome_although_its_marker_is_lost() {
 }
 
 #[test]
+fn a_transaction_keeps_its_outcome_although_the_indexes_of_all_its_segments_are_lost() {
+    for commits in [true, false] {
+        let mut brokers = start(FREQUENT_UPLOADS, &[TIERED, ("internal.segment.bytes", "100")]);
+        let mut queue = Queue::open(&mut brokers, 0);
+        queue.produce_in_transaction(6, 0);
+        queue.end_transaction(6, commits);
+        assert_eq!(queue.offload(0).offload(0).objects(".index").len(), 2);
+        queue.stop(1);
+        queue.bucket.memory.objects().retain(|key, _| !key.ends_with(".index"));
+        restore_at(&mut queue, None).reboot();
+        assert_eq!(queue.offload(0).consume(), [0, 1, 2][if commits { 0 } else { 3 }..]);
+    }
+}
+
+#[test]
 fn group_offsets_beyond_the_restored_end_are_lowered() {
     let mut brokers = start(FREQUENT_UPLOADS, &[TIERED]);
     brokers.write(5);

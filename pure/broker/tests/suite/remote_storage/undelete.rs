@@ -214,6 +214,7 @@ fn the_deleted_records_return_instead_of_an_abandoned_history() {
         let (restore, _) = plan_at(brokers.offload(0), None);
         let stored = restore.stored_partitions(&restore.stored_topics().unwrap()[0]).unwrap().remove(0);
         assert_eq!(stored.doubtful, Offset(0)..Offset(first_uploaded));
+        assert_eq!(stored.superseded, Some(Offset(first_uploaded)..Offset(9)));
         undelete(brokers.delete_topic().offload(0), true);
         assert_eq!(brokers.consume(), Vec::from_iter(0..6));
         for (offset, timestamp) in (1..).zip(written).filter(|(offset, _)| *offset >= first_uploaded) {

@@ -105,6 +105,14 @@ impl Request {
                     it.partition.partition
                 );
             }
+            if let Some(Range { start, end }) = it.superseded {
+                eprintln!(
+                    "note: offsets {start} to {} of partition {} were also uploaded before the topic's backup was disabled; that \
+                     upload is left out, so the copy lacks what compaction has removed or an election has replaced since",
+                    end.plus(-1),
+                    it.partition.partition
+                );
+            }
             if !it.doubtful.is_empty() {
                 eprintln!(
                     "note: offsets {} to {} of partition {} were uploaded before the topic's backup was disabled; an unclean \
