@@ -110,6 +110,7 @@ impl<D: Disk> Log<D> {
 
     /// Verifies the base offset of the first batch of `piece`, the result of a read at offset `from`.
     pub fn check_base_offset(&mut self, from: Offset, piece: &FileRange<D::File>) -> Result<(), Error> {
+        self.check_length(from)?;
         let mut bytes = [0; 8];
         piece.file.read_at(piece.position, &mut bytes)?;
         if i64::from_be_bytes(bytes) == from.0 || self.is_remote(from) {
@@ -117,6 +118,18 @@ impl<D: Disk> Log<D> {
         }
         let found = self.seek(from)?;
         self.check_around(from, found)
+    }
+
+    /// Verifies that the segment of `offset` has not shrunk. Whole batches that it has lost would pass for a gap.
+    pub fn check_length(&mut self, offset: Offset) -> Result<(), Error> {
+        let at = self.segment_of(offset);
+        let (base, bytes) = (self.segments[at].base, self.segments[at].bytes);
+        let length = if bytes == 0 || self.is_remote(offset) { bytes.into() } else { self.file(at)?.length()? };
+        if length >= bytes.into() {
+            return Ok(());
+        }
+        let path = log_path(Self::partition_dir(&self.disk, &self.identity), base);
+        Err(Error::Corrupt { path, position: 0, why: format!("the file has {length} bytes instead of {bytes}") })
     }
 
     /// The offset after the last whole batch of `piece`, the result of a read at offset `from`.
@@ -228,6 +241,7 @@ impl<D: Disk> Log<D> {
 
     /// `found` is the result of a seek to `offset`.
     fn check_around(&mut self, offset: Offset, found: Option<(usize, Found)>) -> Result<(), Error> {
+        self.check_length(offset)?;
         let last = found.map_or(self.segments.len() - 1, |(last, _)| last);
         (self.segment_of(offset)..=last).try_for_each(|at| self.check_order(at, offset))
     }

@@ -243,7 +243,7 @@ impl<D: Disk> Replica<D> {
     pub fn read_own(&mut self, from: Offset, max_bytes: u32) -> Result<Option<FileRange<D::File>>, Failure> {
         let log = self.online()?;
         let range = Range { from, upper: log.end_offset(), max_bytes, min_one_batch: true };
-        let read = log.check_stored_batch(from).and_then(|()| log.read(&range));
+        let read = log.check_length(from).and_then(|()| log.check_stored_batch(from)).and_then(|()| log.read(&range));
         let read = read.and_then(|piece| piece.map(|it| log.check_epoch_changes(from, &it).map(|()| it)).transpose());
         read.map_err(|error| self.failure(error))
     }

@@ -116,7 +116,8 @@ impl Survey {
             hole.offsets.is_empty() && hole.offsets.end >= self.start && !was_added
         };
         // A log that failed has not changed since its summary, so whole batches are gone if no hole explains other sizes.
-        let is_resized = match evidence.summary.filter(|it| it.is_interrupted && !self.has_findings) {
+        let is_explained = self.tail.is_some() || self.holes.iter().any(|hole| hole.is_at_end);
+        let is_resized = match evidence.summary.filter(|it| it.is_interrupted && it.end <= self.end && !is_explained) {
             Some(summary) => {
                 sealed.is_some_and(|(found, expected)| found != expected)
                     || audit::has_active_shrunk(recovery.partition_dir(), &summary, contents)?

@@ -4,7 +4,7 @@ use crate::brokers::Brokers;
 use crate::directories::{partitions, produce_record};
 use crate::remote_storage::fixture::{EARLIEST, SMALL_SEGMENTS};
 use crate::share_partitions::queue::{Queue, alter_configs, cluster, create_topic, message};
-use log::Disk;
+use log::{Disk, DiskFile};
 use metadata::config::ResourceKind::{Group, Topic};
 use record::{Batches, Header};
 
@@ -119,9 +119,10 @@ fn check_damaged_coordinator(flip: fn(u64) -> (u64, u8)) {
             &message!(OffsetCommitRequest { group_id: "g".into(), generation_id_or_member_epoch: -1, topics }),
         );
     }
-    let (disk, path) = (&brokers.disks[usize::try_from(second - 1).unwrap()][0], format!("{OFFSETS}-0/{:020}.log", 0));
-    let segment = disk.read_small(&path, 300).unwrap();
-    let (_, last) = Batches::new(&segment).flatten().last().unwrap();
+    let (disk, path) =
+        (&brokers.disks[usize::try_from(second - 1).expect("a node id")][0], format!("{OFFSETS}-0/{:020}.log", 0));
+    let segment = disk.read_small(&path, 300).expect("it exists");
+    let (_, last) = Batches::new(&segment).flatten().last().expect("it has batches");
     let (position, mask) = flip((segment.len() - last.len()) as u64);
     disk.rot(&path, position, mask);
     brokers.stop(first);
@@ -184,4 +185,20 @@ fn a_share_group_does_not_act_on_a_damaged_transaction_index() {
     assert!(!acquired.contains("x1"), "{acquired}");
     queue.sleep_ms(10_000);
     assert_eq!(disk.read_small(&path, 100).unwrap(), intact, "{:#?}", queue.lines);
+}
+
+#[test]
+fn a_share_group_does_not_skip_a_batch_that_was_cut_out() {
+    let mut brokers = cluster(3, &[]);
+    let mut queue = Queue::create(&mut brokers, &[&[1, 2]]);
+    queue.produce(&[3, 3, 3]);
+    let (disk, path) = (queue.disks[0][0].clone(), format!("t-0/{:020}.log", 0));
+    let (intact, file) = (disk.read_small(&path, 1000).unwrap(), disk.open(&path, log::Open::Write).unwrap());
+    let bytes = intact.len() / 3;
+    file.write_at(bytes as u64, &[&intact[2 * bytes..]]).and_then(|()| file.truncate(2 * bytes as u64)).unwrap();
+    let mut consumer = queue.consumer("a", 0);
+    let acquired = queue.fetch(&mut consumer, 6);
+    assert!(!acquired.contains("x1"), "{acquired}");
+    queue.sleep_ms(20_000);
+    assert!(disk.read_small(&path, 1000).unwrap() == intact, "{:#?}", queue.lines);
 }

@@ -143,9 +143,12 @@ fn check_later_topic(mut cluster: Cluster, change_id: fn(&Cluster)) {
 
 #[test]
 fn a_batch_that_is_cut_out_of_the_active_segment_returns() {
-    for is_running in [true, false] {
+    for (is_running, has_flip) in [(true, false), (true, true), (false, false)] {
         let mut cluster = Cluster::start(true, &[]);
         let leader = cluster.leader();
+        if has_flip {
+            cluster.flip(leader, 4, 500);
+        }
         let ((path, from), (_, to)) = (cluster.locate(leader, 21), cluster.locate(leader, 22));
         let mut bytes = cluster.disk(leader).read_small(&path, usize::MAX).expect("it exists");
         bytes.drain(usize::try_from(from).expect("it is small")..usize::try_from(to).expect("it is small"));
