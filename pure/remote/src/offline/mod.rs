@@ -1,6 +1,7 @@
 //! Reads, checks and rewrites a partition's objects without a broker: for a restore, and to undo a deletion. Every function blocks.
 
 mod builder;
+mod outcomes;
 mod plan;
 mod recovery;
 mod rewrite;

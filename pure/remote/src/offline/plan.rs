@@ -252,8 +252,10 @@ impl Plan {
 
     /// Visits the batches that a `read_committed` consumer will see, in order.
     pub fn read_committed(&mut self, objects: Objects<'_>, visit: &mut dyn FnMut(&Header, &[u8])) -> Result<()> {
+        let mut rest = &self.manifest.extents[..];
         let findings = objects.read(&self.manifest.extents, &mut |opened| {
-            let aborted = opened.index.as_ref().map(|index| index.aborted.clone()).unwrap_or_default();
+            rest = &rest[1..];
+            let aborted = objects.aborted_in(opened, rest)?;
             opened.items(objects, self.manifest.end, &mut |item| {
                 let Item::Batch(header @ &Header { producer_id, base_offset, attributes, .. }, batch) = item else {
                     return Ok(());
@@ -270,6 +272,12 @@ impl Plan {
         })?;
         self.note(findings);
         Ok(())
+    }
+
+    /// Whether a manifest was lost, now or before an earlier restore, and with it the list of retired extents.
+    pub(super) fn has_lost_manifest(&self) -> bool {
+        self.outline.iter().any(|damage| damage.offsets.is_empty())
+            || self.manifest.kept.iter().any(|ids| *ids.start() == ObjectId::default())
     }
 
     /// The ids up to `last` of the objects that it leaves out, or that may still arrive.

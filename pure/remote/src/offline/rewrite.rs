@@ -66,44 +66,12 @@ impl Rewriter<'_> {
         for (producer_id, first_offset, _) in builder.producers.open() {
             let is_unknown = later.is_none() && first_offset >= known_below;
             let open = AbortedRange { producer_id, first_offset, last_offset: offsets.end };
-            let found = if is_unknown { self.find_abort(open, rest)? } else { None };
+            let found = if is_unknown { self.source.find_abort(open, rest, self.producer_id)? } else { None };
             aborted.extend(self.rollback.at(producer_id, first_offset).or(found));
         }
         let segment;
         (segment, self.previous) = builder.finish(&aborted, self.now)?;
         Ok(segment)
-    }
-
-    /// The outcome of a transaction that is `open` where `segments` begin, from its marker or the first intact index. `None` if it is
-    /// committed. One whose marker is lost counts as aborted.
-    fn find_abort(&self, open: AbortedRange, segments: &[Extent]) -> Result<Option<AbortedRange>> {
-        let is_own = |id| (self.producer_id)(id) == open.producer_id;
-        let mut outcome = None;
-        for segment in segments {
-            self.source.read(&[*segment], &mut |opened| {
-                if let Some(index) = &opened.index {
-                    let mut ranges = index.aborted.iter().filter(|it| is_own(it.producer_id));
-                    let range = ranges.find(|it| it.overlaps(open.first_offset, open.first_offset.next()));
-                    outcome = Some(range.map(|it| AbortedRange { last_offset: it.last_offset, ..open }));
-                    return Ok(());
-                }
-                opened.items(self.source, segment.end, &mut |item| {
-                    outcome = outcome.or_else(|| match item {
-                        Item::Batch(header, batch) if header.attributes.is_control() && is_own(header.producer_id) => {
-                            let abort = AbortedRange { last_offset: header.base_offset, ..open };
-                            Some((!is_commit(batch)).then_some(abort))
-                        }
-                        Item::Batch(..) => None,
-                        Item::Hole(_) => Some(Some(open)),
-                    });
-                    Ok(())
-                })
-            })?;
-            if let Some(outcome) = outcome {
-                return Ok(outcome);
-            }
-        }
-        Ok(Some(open))
     }
 
     fn push(&self, builder: &mut Builder<'_>, batch: &[u8]) -> Result<()> {
@@ -151,11 +119,6 @@ impl Rewriter<'_> {
         }
         Ok(())
     }
-}
-
-fn is_commit(batch: &[u8]) -> bool {
-    let Ok(mut records) = record::records(batch, batch.len()) else { return false };
-    records.next_record().ok().flatten().and_then(|record| EndTransaction::of(&record)).is_some_and(|it| it.commit)
 }
 
 /// Covers as many of the offsets as one batch can.

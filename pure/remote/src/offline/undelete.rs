@@ -81,6 +81,11 @@ impl Plan {
             segments.extend(listed.into_iter().map(|segment| (segment, retired.manifest)));
         }
         segments.extend(self.manifest.extents.iter().map(|segment| (*segment, self.source.unwrap_or_default())));
+        let first = segments.iter().map(|(it, _)| it.base).fold(self.manifest.next_offset(), Offset::min);
+        if self.has_lost_manifest() && first > Offset::ZERO {
+            let found = objects.find_segments(&(Offset::ZERO..first), &|it| Some(it.id) >= self.manifest.origin)?;
+            segments.splice(..0, found.into_iter().filter(|it| it.id != ObjectId::default()).map(|it| (it, it.id)));
+        }
         Ok(segments)
     }
 

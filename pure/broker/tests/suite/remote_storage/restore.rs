@@ -135,8 +135,36 @@ fn a_transaction_keeps_its_outcome_although_the_indexes_of_all_its_segments_are_
         queue.stop(1);
         queue.bucket.memory.objects().retain(|key, _| !key.ends_with(".index"));
         restore_at(&mut queue, None).reboot();
-        assert_eq!(queue.offload(0).consume(), [0, 1, 2][if commits { 0 } else { 3 }..]);
+        assert_eq!(queue.offload(0).consume(), [0, 1][if commits { 0 } else { 2 }..]);
     }
+}
+
+#[test]
+fn an_aborted_group_offset_stays_aborted_although_its_index_is_lost() {
+    let mut brokers = start(&[FREQUENT_UPLOADS, &[("transaction.state.log.num.partitions", "1")]].concat(), &[TIERED]);
+    brokers.write(5);
+    brokers.exchange(1, 4, &message!(FindCoordinatorRequest { key_type: 1, coordinator_keys: vec!["x".into()] }));
+    commit(&mut brokers, "g", 2);
+    let request =
+        message!(InitProducerIdRequest { transactional_id: Some("x".into()), transaction_timeout_ms: 60_000 });
+    let wire::InitProducerIdResponse { producer_id, producer_epoch, .. } = brokers.exchange(1, 4, &request);
+    let partitions = vec![message!(txn_offset_commit_request::TxnOffsetCommitRequestPartition { committed_offset: 9 })];
+    let topics =
+        vec![message!(txn_offset_commit_request::TxnOffsetCommitRequestTopic { name: "t".into(), partitions })];
+    let request = message!(TxnOffsetCommitRequest {
+        transactional_id: "x".into(),
+        group_id: "g".into(),
+        producer_id,
+        producer_epoch,
+        topics
+    });
+    assert_eq!(brokers.exchange(1, 5, &request).topics[0].partitions[0].error_code, ErrorCode::NONE);
+    let abort = message!(EndTxnRequest { transactional_id: "x".into(), producer_id, producer_epoch, committed: false });
+    assert_eq!(brokers.exchange(1, 5, &abort).error_code, ErrorCode::NONE);
+    brokers.offload(0).offload(0).stop(1);
+    brokers.bucket.memory.objects().retain(|key, _| !key.ends_with(".index"));
+    restore_at(&mut brokers, None).reboot();
+    assert_eq!(committed(brokers.offload(0), "g"), 2);
 }
 
 #[test]

@@ -234,3 +234,16 @@ fn a_copy_that_no_backup_knows_is_told_apart_from_its_source() {
     copies.retain(|it| restore.is_unknown_copy(it).unwrap());
     assert_eq!(Vec::from_iter(copies.iter().map(|it| it.id)), [id]);
 }
+
+#[test]
+fn removed_records_return_although_their_manifest_was_lost() {
+    let mut brokers = start(FREQUENT_UPLOADS, &[TIERED]);
+    delete_records(brokers.offload(9), "t", 7);
+    brokers.offload(0).offload(0).stop(1);
+    brokers.bucket.memory.objects().retain(|key, _| !key.ends_with(".manifest"));
+    super::restore::restore_at(&mut brokers, None).reboot();
+    let (restore, _) = plan_at(brokers.offload(0), None);
+    let stored = restore.stored_partitions(&restore.stored_topics().unwrap()[0]).unwrap().remove(0);
+    assert_eq!((stored.first_offset, stored.offsets.clone()), (Offset(0), Offset(7)..Offset(9)));
+    assert_eq!(stored.never_uploaded(), []);
+}
