@@ -165,7 +165,9 @@ impl Plan {
         plan.complete_to = found.into_iter().chain(point).chain(abandoned.map(|_| ObjectId::default())).min();
         plan.manifest.epochs.retain(|(_, first)| *first < plan.manifest.end);
         purged.into_iter().for_each(|offsets| plan.note_purged(objects, offsets));
+        let rebuilt = target.expected.filter(|_| reason.is_some() && wanted.is_none());
         plan.outline.extend(reason.map(lost_manifest));
+        rebuilt.into_iter().for_each(|known| plan.note_lost_head(objects, known));
         if let Some(point) = wanted {
             plan.note_missing(objects, point, gaps);
         }
@@ -206,6 +208,17 @@ impl Plan {
         let ends = ends.into_iter().filter(|offsets| !offsets.is_empty());
         self.outline.extend(ends.map(|offsets| Damage { offsets, reason: reason.clone() }));
         self.note(gaps.into_iter().map(|offsets| Finding { extent: gap(offsets), reason: reason.clone() }).collect());
+    }
+
+    /// Reports the known offsets before the first segment of a reconstructed manifest.
+    fn note_lost_head(&mut self, Objects { bucket, keys, .. }: Objects<'_>, known: Uploaded) {
+        let offsets = known.start..known.end.min(self.manifest.start);
+        if !offsets.is_empty() {
+            let directory = bucket.describe(&keys.segments());
+            let reason = format!("{directory} has no index of these records, which the metadata backup lists");
+            self.manifest.skipped.push(offsets.clone());
+            self.outline.push(Damage { offsets, reason });
+        }
     }
 
     fn note_purged(&mut self, Objects { bucket, keys, .. }: Objects<'_>, offsets: Range<Offset>) {

@@ -114,3 +114,15 @@ fn a_lost_manifest_is_not_rebuilt_from_an_abandoned_history() {
     assert_eq!(brokers.offload(0).consume(), [0, 1, 2, 3]);
     assert_eq!(headers(&brokers.fetch_at(3))[0].max_timestamp.0, written[2]);
 }
+
+#[test]
+fn the_first_records_are_named_if_their_index_is_lost_with_the_manifest() {
+    let mut brokers = start(FREQUENT_UPLOADS, &[TIERED]);
+    let first = brokers.offload(7).offload(0).objects(".index").remove(0);
+    brokers.stop(1);
+    brokers.bucket.memory.objects().retain(|key, _| !key.ends_with(".manifest") && *key != first);
+    let report = plan_at(&brokers, None).1.remove(0);
+    let lost = Offset(0)..report.offsets.start;
+    assert!(!lost.is_empty() && report.damage.iter().any(|it| it.offsets == lost), "{:?}", report.damage);
+    assert_eq!(report.skipped().len(), 1);
+}
