@@ -184,7 +184,9 @@ impl Membership {
                 if let Some(controller_host) = &mut self.controller_host {
                     controller_host.activate(now, &given, epoch);
                     let own = self.lifecycle.as_ref().map(|lifecycle| &lifecycle.broker);
-                    if let Err(reason) = controller_host.fence_after_relocation(now, own, &mut context.rng) {
+                    if !context.stopping
+                        && let Err(reason) = controller_host.fence_after_relocation(now, own, &mut context.rng)
+                    {
                         context.out.push(Output::Fatal { reason });
                     }
                 }

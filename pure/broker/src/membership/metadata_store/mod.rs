@@ -13,8 +13,11 @@ pub(crate) struct MetadataStore {
     backend: Backend,
     /// The ZooKeeper that the metadata came from and may return to.
     former: Option<Box<ZooKeeperLog>>,
-    /// Appends are rejected, because the metadata is migrating or the node is stopping.
+    /// Appends are rejected, because the metadata is migrating.
     is_closed: bool,
+    /// Appends to ZooKeeper are rejected, because they might not be mirrored. The session ends with the process, and the
+    /// leadership with it.
+    is_stopping: bool,
     /// The quorum's log is still on disk, although it is no longer the store.
     has_old_log: bool,
     resources: StoreResources,
@@ -79,6 +82,7 @@ impl MetadataStore {
             backend,
             former: None,
             is_closed: false,
+            is_stopping: false,
             has_old_log: false,
             resources,
             local_copy: CopyWriter::default(),
@@ -274,7 +278,7 @@ impl MetadataStore {
     }
 
     pub fn append(&mut self, now: Now, epoch: LeaderEpoch, records: &[Bytes]) -> Result<(), AppendError> {
-        if self.is_closed {
+        if self.is_closed || self.is_stopping && self.is_zookeeper() {
             return Err(AppendError::NotLeader);
         }
         match &mut self.backend {
@@ -319,10 +323,9 @@ impl MetadataStore {
     }
 
     pub fn stop(&mut self, now: Now) {
-        match &mut self.backend {
-            Backend::Quorum(quorum) => quorum.stop(now),
-            // The session ends with the process, and the leadership with it. A later change might not be mirrored.
-            Backend::ZooKeeper(_) => self.is_closed = true,
+        self.is_stopping = true;
+        if let Backend::Quorum(quorum) = &mut self.backend {
+            quorum.stop(now);
         }
     }
 }
