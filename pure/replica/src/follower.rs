@@ -83,7 +83,7 @@ impl<D: Disk> Replica<D> {
     pub fn owes_sync(&self) -> bool {
         match (&self.log, &self.role) {
             (Ok(log), Role::Follower(Following { leader: Some(_), .. })) => {
-                let is_required = log.config().flush_messages == 1 || Some(log.synced_offset()) < self.required_sync;
+                let is_required = log.config().flush_messages == 1 || log.synced_offset() < self.required_sync;
                 is_required && log.synced_offset() < log.end_offset()
             }
             (Ok(_) | Err(_), Role::Follower(_) | Role::Leader(_)) => false,
@@ -147,7 +147,14 @@ impl<D: Disk> Replica<D> {
     /// For a replica that a reassignment adds, once it has caught up. The old replicas are deleted when it reports that, so a
     /// power loss must not take the records that they had on disk. Only the first call counts, or it might never join the ISR.
     pub fn sync_before_joining(&mut self) {
-        self.required_sync = self.required_sync.or(self.log().map(Log::end_offset));
+        if !std::mem::replace(&mut self.has_caught_up, true) {
+            self.sync_before_fetching();
+        }
+    }
+
+    /// For a replica that a reassignment adds, when it begins to follow. It may have caught up before a restart.
+    pub fn sync_before_fetching(&mut self) {
+        self.required_sync = self.log().map_or(Offset::ZERO, Log::end_offset);
     }
 
     /// Appends the fetched batches and returns the number of bytes appended.

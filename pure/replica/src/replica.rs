@@ -87,8 +87,9 @@ pub struct Replica<D: Disk = log::DynDisk> {
     pub(crate) sends_high_watermark: bool,
     /// The log start offset that a restart would find, while a later one awaits its checkpoint.
     pub(crate) checkpointed_start: Option<Offset>,
-    /// See `sync_before_joining`.
-    pub(crate) required_sync: Option<Offset>,
+    /// See `sync_before_fetching` and `sync_before_joining`.
+    pub(crate) required_sync: Offset,
+    pub(crate) has_caught_up: bool,
     /// See `take_new_evidence`.
     pub(crate) evidence: [Offset; 3],
     pub(crate) waiters: Waiters,
@@ -138,7 +139,8 @@ impl<D: Disk> Replica<D> {
             high_watermark,
             sends_high_watermark: false,
             checkpointed_start: None,
-            required_sync: None,
+            required_sync: Offset::ZERO,
+            has_caught_up: false,
             evidence: Default::default(),
             waiters: Waiters::default(),
             unsynced_since: None,

@@ -22,7 +22,7 @@ impl<D: Disk> Replica<D> {
         if unsynced <= 0 {
             return false;
         }
-        if log.is_closing_files() || self.is_sync_requested || Some(log.synced_offset()) < self.required_sync {
+        if log.is_closing_files() || self.is_sync_requested || log.synced_offset() < self.required_sync {
             return true;
         }
         let config = log.config();

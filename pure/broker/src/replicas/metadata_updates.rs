@@ -224,6 +224,9 @@ impl Replicas {
                 partition_epoch: PartitionEpoch(state.partition_epoch),
                 unclean_epoch: state.unclean_epoch,
             });
+            if state.copies().all(|id| id != context.node.id) {
+                replica.sync_before_fetching();
+            }
         }
         self.events.push(Event::Follows { partition, leader: state.leader.filter(|_| !is_elected && serves) });
         self.touch(partition);

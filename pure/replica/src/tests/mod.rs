@@ -236,6 +236,17 @@ fn a_restart_keeps_what_was_acknowledged() {
 }
 
 #[test]
+fn an_added_replica_reports_only_what_it_has_synced() {
+    let mut replica = replica(&MemoryDisk::new(1), Config::default());
+    replica.append(now(5), batch(&["a", "b", "c"], 5), Origin::Client, Acks::All).unwrap();
+    let (leader, leader_epoch) = (Some(NodeId(2)), LeaderEpoch(4));
+    assert!(replica.become_follower(crate::Following { leader, leader_epoch, ..Default::default() }));
+    assert!(replica.fetch_position().is_some());
+    replica.sync_before_fetching();
+    assert!(replica.fetch_position().is_none() && replica.owes_sync());
+}
+
+#[test]
 fn an_unfinished_copy_of_a_purged_log_continues_only_from_the_same_leader() {
     let mut replica = replica(&MemoryDisk::new(1), Config::default());
     replica.append(now(5), batch(&["a", "b", "c"], 5), Origin::Client, Acks::All).unwrap();
