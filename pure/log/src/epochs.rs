@@ -1,6 +1,7 @@
 //! The leader epoch cache (the start offset of each epoch) and its `leader-epoch-checkpoint` file.
 
 use crate::summary::add_to_digest;
+use record::Header;
 use std::ops::Range;
 use types::{LeaderEpoch, Offset};
 
@@ -82,6 +83,16 @@ impl Epochs {
     /// holds for a neighbor with the same epoch.
     pub(crate) fn contradicts(&self, offset: Offset, epoch: LeaderEpoch) -> bool {
         self.at(offset).is_some_and(|expected| expected != epoch)
+    }
+
+    /// Fails for a batch that a later leader has replaced, and that a lost write has brought back, perhaps with its neighbors.
+    /// The epochs below `own_from` prove nothing.
+    pub(crate) fn check_current(&self, own_from: Offset, header: &Header) -> Result<(), String> {
+        let Header { base_offset, leader_epoch, .. } = *header;
+        match self.at(base_offset).is_some_and(|expected| base_offset >= own_from && leader_epoch < expected) {
+            true => Err(format!("the batch at offset {base_offset} has the outdated leader epoch {leader_epoch}")),
+            false => Ok(()),
+        }
     }
 
     /// Removes the epochs that start at or after `end`. Returns whether there were any.

@@ -16,6 +16,7 @@ pub struct Export<F> {
     from: Offset,
     upper: Offset,
     epochs: Epochs,
+    own_epochs_from: Offset,
     aborted: Vec<AbortedRange>,
     now: Timestamp,
     producer_id_expiration_ms: u64,
@@ -100,7 +101,7 @@ impl<D: Disk> Log<D> {
     /// `range.upper` must not exceed the last stable offset. `None` if the range has no batch.
     pub fn export(&mut self, now: Timestamp, range: &Range) -> Result<Option<Export<D::File>>, Error> {
         let Some(piece) = self.read(range)? else { return Ok(None) };
-        let upper = self.offset_after(range.from, &piece)?;
+        let (_, upper) = self.boundary_after(range.from, &piece)?;
         let segment = self.locate(range.from)?.map_or(0, |(at, ..)| at);
         self.verify_aborted(segment, upper)?;
         Ok(Some(Export {
@@ -110,6 +111,7 @@ impl<D: Disk> Log<D> {
             from: range.from,
             upper,
             epochs: self.epochs.clone(),
+            own_epochs_from: self.own_epochs_from,
             aborted: self.aborted_ranges(range.from, upper)?,
             now,
             producer_id_expiration_ms: self.config.producer_id_expiration_ms,
@@ -190,7 +192,7 @@ impl<F: DiskFile> Export<F> {
             return Err(self.wrong_epoch(position, stray));
         }
         *stray_epoch = (is_unexpected(header) && !is_confirmed).then_some(offset);
-        Ok(())
+        self.epochs.check_current(self.own_epochs_from, header).map_err(|why| self.corrupt(position, why))
     }
 
     fn wrong_epoch(&self, position: u64, offset: Offset) -> Error {

@@ -56,7 +56,7 @@ impl<D: Disk> Log<D> {
         self.gate.inherit(&original.gate);
         self.start = original.start;
         self.set_purged_offset(original.purged_offset());
-        self.rebuilt = original.rebuilt;
+        (self.rebuilt, self.own_epochs_from) = (original.rebuilt, original.own_epochs_from);
         self.producers = original.producers.clone();
         if self.durability.has_directory() {
             self.producer_schedule.request_snapshot();

@@ -31,6 +31,8 @@ pub struct Log<D: Disk = crate::DynDisk> {
     pub(crate) high_watermark: Offset,
     pub(crate) tail: TailCache,
     pub(crate) epochs: Epochs,
+    /// From here on, `epochs` was built from the batches. Before, it may be from a checkpoint that nothing has verified.
+    pub(crate) own_epochs_from: Offset,
     pub(crate) producers: Producers,
     pub(crate) producer_schedule: ProducerSchedule,
     pub(crate) durability: Durability,
@@ -58,6 +60,7 @@ impl<D: Disk> Log<D> {
             high_watermark: Offset::ZERO,
             tail: TailCache::default(),
             epochs: Epochs::default(),
+            own_epochs_from: Offset::ZERO,
             producers: Producers::default(),
             producer_schedule: ProducerSchedule::new(now.at),
             durability: Durability::default(),

@@ -134,10 +134,20 @@ impl<D: Disk> Log<D> {
 
     /// The offset after the last whole batch of `piece`, the result of a read at offset `from`.
     pub(crate) fn offset_after(&mut self, from: Offset, piece: &FileRange<D::File>) -> Result<Offset, Error> {
-        let Some((at, position, _)) = self.locate(from)? else { return Ok(from) };
+        self.boundary_after(from, piece).map(|(last_end, next_base)| last_end.max(next_base))
+    }
+
+    /// Where the last whole batch of `piece` ends, and where the next one begins. If they overlap, either may be damaged.
+    pub(crate) fn boundary_after(
+        &mut self,
+        from: Offset,
+        piece: &FileRange<D::File>,
+    ) -> Result<(Offset, Offset), Error> {
+        let Some((at, position, _)) = self.locate(from)? else { return Ok((from, from)) };
         let (segment, end) = (&self.segments[at], position + piece.length);
         if end == segment.bytes {
-            return Ok(self.segments.get(at + 1).map_or(self.end, |next| next.base));
+            let limit = self.segments.get(at + 1).map_or(self.end, |next| next.base);
+            return Ok((limit, limit));
         }
         let dir = Self::partition_dir(&self.disk, &self.identity);
         // From a batch of the piece on, whose reader verifies it. Nothing verifies the base offset of the one after the piece.
@@ -148,12 +158,12 @@ impl<D: Disk> Log<D> {
         let mut after = from;
         while let Some(found) = next {
             if found.end() > end {
-                return Ok(found.header.base_offset.max(after));
+                return Ok((after, found.header.base_offset));
             }
             after = found.header.next_offset();
             next = scan.next().map_err(|stop| stop.into_error(|| log_path(dir, segment.base)))?;
         }
-        Ok(self.end)
+        Ok((self.end, self.end))
     }
 
     /// The first batch that ends at or after `offset`: its segment, its position, and where it ends.
@@ -183,6 +193,7 @@ impl<D: Disk> Log<D> {
         if !self.epochs.contradicts(base_offset, leader_epoch) {
             return Ok(());
         }
+        self.epochs.check_current(self.own_epochs_from, &found.header).map_err(|why| self.corrupt(at, &found, why))?;
         let is_neighbor = |it: &Found| it.end() == found.position || it.position == found.end();
         let mut neighbors = self.batches_around(at, offset)?.into_iter().filter(is_neighbor).map(|it| it.header);
         if neighbors.any(|it| it.leader_epoch == leader_epoch && self.epochs.contradicts(it.base_offset, leader_epoch))

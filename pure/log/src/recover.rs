@@ -94,6 +94,7 @@ impl<D: Disk> Recovery<D> {
         let epochs = self.load_epochs(&contents)?;
         self.load_segments(&mut log, audit, &contents, epochs.as_ref(), &mut report)?;
         self.settle_offsets(&mut log, &audit, contents.remote_start, &mut report)?;
+        log.own_epochs_from = evidence.summary.map_or(log.end, |summary| summary.own_epochs_from.min(log.end));
         log.limit_quarantine();
         log.check_time_indexes(&audit, &mut report)?;
         self.load_producers(&mut log, &audit, &contents, &mut report)?;

@@ -9,7 +9,7 @@ use crate::segment::Segment;
 use crate::{Disk, Log};
 use types::{LeaderEpoch, Offset, Timestamp};
 
-const VERSION: &str = "2";
+const VERSION: &str = "3";
 
 /// A description of a log's files at one moment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -27,6 +27,8 @@ pub struct Summary {
     pub(crate) active_aborted: u32,
     /// The digest of the local records' leader epochs.
     pub(crate) epochs: u32,
+    /// See `Log::own_epochs_from`.
+    pub(crate) own_epochs_from: Offset,
     pub(crate) fingerprints: Fingerprints,
     pub(crate) purged: Offset,
     /// See `Log::rebuilt`. Absent once the log has those records again.
@@ -59,6 +61,7 @@ impl Summary {
             self.active_max_timestamp.0.wrapping_add(1).cast_unsigned(),
             self.active_aborted.into(),
             self.epochs.into(),
+            self.own_epochs_from.0.cast_unsigned(),
             self.fingerprints.first.0.into(),
             self.fingerprints.active.0.into(),
             self.fingerprints.sealed.0.into(),
@@ -91,6 +94,7 @@ impl Summary {
             active_max_timestamp: Timestamp(next()?.cast_signed().wrapping_sub(1)),
             active_aborted: next()?.try_into().ok()?,
             epochs: next()?.try_into().ok()?,
+            own_epochs_from: offset(next()?)?,
             fingerprints: Fingerprints {
                 first: Fingerprint(next()?.try_into().ok()?),
                 active: Fingerprint(next()?.try_into().ok()?),
@@ -233,6 +237,7 @@ impl<D: Disk> Log<D> {
             active_max_timestamp: active.max_timestamp,
             active_aborted: active.aborted_digest,
             epochs: self.epochs.digest(first..self.end),
+            own_epochs_from: self.own_epochs_from,
             fingerprints: Fingerprints::of(sealed, active),
             purged: self.purged_offset(),
             rebuilt: self.rebuilt.filter(|(committed, _)| *committed > self.high_watermark),

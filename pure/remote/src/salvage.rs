@@ -2,7 +2,7 @@
 
 use crate::manifest::{covering, read_segments};
 use crate::{Bucket, Extent, Index, Manifest, PartitionKeys, Result, Storage, View};
-use log::repair::{Anchor, Salvaged, Wanted};
+use log::repair::{Anchor, Neighbors, Salvaged, Wanted};
 use record::Batches;
 use std::sync::Arc;
 use types::Offset;
@@ -25,15 +25,23 @@ impl Salvage {
                 records.extend_from_slice(batch);
             }
         }
-        let anchor_in = |chunk: &[u8]| {
-            let mut headers = Batches::new(chunk).map_while(std::result::Result::ok).map(|(header, _)| header);
-            headers.find(|header| header.base_offset == *anchor).map(|header| Anchor::of(&header))
+        let find = |offset: Offset| {
+            let header_in = |chunk: &[u8]| {
+                let mut headers = Batches::new(chunk).map_while(std::result::Result::ok).map(|(header, _)| header);
+                headers.find(|header| (header.base_offset..header.next_offset()).contains(&offset))
+            };
+            match header_in(&chunk) {
+                None => self.chunk_at(&manifest, offset).map(|chunk| header_in(&chunk)),
+                found => Ok(found),
+            }
         };
-        let anchor = match anchor_in(&chunk) {
-            None => anchor_in(&self.chunk_at(&manifest, *anchor)?),
-            found => found,
-        };
-        Ok(Salvaged { start_offset: manifest.start, records: records.into(), is_whole, anchor })
+        let anchor = find(*anchor)?.filter(|header| header.base_offset == *anchor);
+        // Damage to an earlier object must not prevent the repair.
+        let before = find(offsets.start.plus(-1)).ok().flatten();
+        let mut neighbors = Neighbors::default();
+        before.iter().chain(&anchor).for_each(|header| neighbors.observe(&self.wanted, header));
+        let anchor = anchor.as_ref().map(Anchor::of);
+        Ok(Salvaged { start_offset: manifest.start, records: records.into(), is_whole, anchor, neighbors })
     }
 
     /// Empty if the bucket does not have the offset.

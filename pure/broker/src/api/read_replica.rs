@@ -16,6 +16,8 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: ReadReplicaReques
                 has_anchor: salvaged.anchor.is_some(),
                 anchor_epoch: salvaged.anchor.map_or(-1, |anchor| anchor.epoch.0),
                 anchor_crc: salvaged.anchor.map_or(0, |anchor| anchor.crc.cast_signed()),
+                fingerprint_before: salvaged.neighbors.before.cast_signed(),
+                fingerprint_after: salvaged.neighbors.after.cast_signed(),
                 batches: salvaged.records,
                 is_whole: salvaged.is_whole,
                 ..Default::default()

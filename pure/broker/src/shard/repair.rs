@@ -7,7 +7,7 @@ use crate::interface::rpc::{Rpc, RpcChannel};
 use crate::shard::Shard;
 use crate::shard::internal_requests::INTERNAL;
 use crate::shard::requests::Step;
-use log::repair::{Anchor, Salvaged, Wanted};
+use log::repair::{Anchor, Neighbors, Salvaged, Wanted};
 use types::{ErrorCode, LeaderEpoch, Offset, Text, TopicPartition};
 use wire::scrub_replicas_request::ScrubbedTopic;
 use wire::{Call, ReadReplicaRequest, ReadReplicaResponse, ScrubReplicasRequest, ScrubReplicasResponse};
@@ -106,6 +106,10 @@ fn salvaged(response: ReadReplicaResponse, offset: Offset) -> PeerResponse {
         records: response.batches,
         is_whole: response.is_whole,
         anchor: response.has_anchor.then_some(anchor),
+        neighbors: Neighbors {
+            before: response.fingerprint_before.cast_unsigned(),
+            after: response.fingerprint_after.cast_unsigned(),
+        },
     })
 }
 

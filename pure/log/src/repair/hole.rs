@@ -1,6 +1,7 @@
 //! A damaged or missing part of a segment, and which records of another replica may fill it.
 
-use super::{Salvaged, Survey};
+use super::{Salvaged, Survey, Wanted};
+use crate::fingerprints::Fingerprint;
 use bytes::Bytes;
 use record::{Batches, Header};
 use std::ops::Range;
@@ -21,6 +22,28 @@ impl Anchor {
     }
 }
 
+/// The [fingerprints](crate::fingerprint) of the batches around a hole, or 0 where one is unknown.
+///
+/// A misdirected write can leave intact batches of another log next to the damage that it causes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Neighbors {
+    pub before: u32,
+    pub after: u32,
+}
+
+impl Neighbors {
+    /// Takes note of a batch that may be one of them.
+    pub fn observe(&mut self, wanted: &Wanted, header: &Header) {
+        self.before = self.before.max(Fingerprint::at(wanted.offsets.start.plus(-1), header).0);
+        self.after = self.after.max(Fingerprint::at(wanted.anchor, header).0);
+    }
+
+    fn contradict(self, other: Neighbors) -> bool {
+        let differ = |own, other| Fingerprint(own).matches(Fingerprint(other)) == Some(false);
+        differ(self.before, other.before) || differ(self.after, other.after)
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Hole {
     /// The base offset of its segment, whose file may be missing.
@@ -32,6 +55,7 @@ pub(super) struct Hole {
     pub offsets: Range<Offset>,
     /// The next intact batch, if there is one.
     pub anchor: Option<Anchor>,
+    pub neighbors: Neighbors,
     /// By how much the file has shrunk, if the log's summary shows it.
     pub lost_bytes: usize,
 }
@@ -63,6 +87,9 @@ impl Hole {
     /// `first` is the hole's first offset, unless the records before it are given up.
     pub fn accept(&self, salvaged: &Salvaged, first: Offset, survey: &Survey) -> Option<Patch> {
         let (anchor, &Survey { start, compacted_to, .. }) = (self.anchor?, survey);
+        if self.neighbors.contradict(salvaged.neighbors) {
+            return None;
+        }
         let is_stored = |it: Anchor| survey.stored_epochs.at(it.offset) == Some(it.epoch);
         let is_anchored = salvaged.anchor == Some(anchor);
         let may_differ = salvaged.anchor.is_none() || compacted_to > Offset::ZERO;

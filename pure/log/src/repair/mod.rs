@@ -11,7 +11,7 @@ mod scrub;
 mod survey;
 mod walk;
 
-pub use hole::{Anchor, Patch};
+pub use hole::{Anchor, Neighbors, Patch};
 pub use rewrite::Ending;
 pub use salvage::{Salvage, Salvaged, Wanted};
 pub use scrub::{Progress, Scrub, ScrubCursor, Scrubbed};

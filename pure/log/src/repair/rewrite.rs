@@ -1,6 +1,6 @@
 //! Changes the files of a damaged log. Whatever it replaces or removes is quarantined first.
 
-use super::hole::Hole;
+use super::hole::{Hole, Neighbors};
 use super::{Patch, Survey};
 use crate::discard::Permit;
 use crate::leftovers::{self, Contents};
@@ -113,7 +113,7 @@ impl<'a, D: Disk> Rewriter<'a, D> {
         }
         file.sync()?;
         disk.sync_folder(&self.recovery.identity.folder)?;
-        (hole.bytes.start, hole.offsets.start, hole.lost_bytes) = (end, patch.to, 0);
+        (hole.bytes.start, hole.offsets.start, hole.neighbors.before, hole.lost_bytes) = (end, patch.to, 0, 0);
         Ok(())
     }
 
@@ -151,6 +151,7 @@ impl<'a, D: Disk> Rewriter<'a, D> {
             is_at_end: true,
             offsets: survey.end..survey.end,
             anchor: None,
+            neighbors: Neighbors::default(),
             lost_bytes: 0,
         });
         self.remove_segments(|base| tail.as_ref().is_some_and(|tail| base > tail.segment))?;

@@ -1,7 +1,7 @@
 //! Reads intact batches for another replica's repair, straight from the files, so that a damaged replica can serve them too.
 
-use super::Anchor;
 use super::walk::{Part, Place, Walk, reach};
+use super::{Anchor, Neighbors};
 use crate::epochs::Epochs;
 use crate::index::{Entry, Index, OffsetEntry};
 use crate::{Disk, DiskFile, DiskResult, DynDisk, Error, ErrorKind, Identity, Open, checkpoint, index_check, names};
@@ -30,6 +30,7 @@ pub struct Salvaged {
     /// `records` has all of the wanted ones, so that only compaction explains a gap.
     pub is_whole: bool,
     pub anchor: Option<Anchor>,
+    pub neighbors: Neighbors,
 }
 
 pub struct Salvage<D: Disk = DynDisk> {
@@ -56,8 +57,12 @@ impl<D: Disk> Salvage<D> {
         let segments = bases(names::LOG);
         let first = segments.first().filter(|_| self.is_start_outdated && bases(names::REMOTE).is_empty());
         let start_offset = first.map_or(self.start_offset, |first| self.start_offset.max(*first));
-        let anchor = self.anchor(&segments)?;
         let Range { start, end } = self.wanted.offsets;
+        let anchor = self.anchor(&segments)?;
+        let mut neighbors = Neighbors::default();
+        let before =
+            if start > start_offset && start < end { self.first_from(&segments, start.plus(-1))? } else { None };
+        before.iter().chain(&anchor).for_each(|header| neighbors.observe(&self.wanted, header));
         let (mut records, mut reached) = (Vec::new(), start);
         let begins_whole = self.visit(&segments, start, &mut |header, batch| {
             reached = header.base_offset;
@@ -73,7 +78,13 @@ impl<D: Disk> Salvage<D> {
         if self.anchor(&segments)? != anchor {
             return Ok(Salvaged { start_offset, ..Salvaged::default() });
         }
-        Ok(Salvaged { start_offset, records: records.into(), is_whole, anchor })
+        Ok(Salvaged {
+            start_offset,
+            records: records.into(),
+            is_whole,
+            anchor: anchor.as_ref().map(Anchor::of),
+            neighbors,
+        })
     }
 
     /// Empty if the directory is missing or belongs to another topic.
@@ -89,13 +100,18 @@ impl<D: Disk> Salvage<D> {
         Ok(existing(self.disk.list(&self.identity.folder))?.unwrap_or_default())
     }
 
-    fn anchor(&self, segments: &[Offset]) -> Result<Option<Anchor>, Error> {
-        let mut anchor = None;
-        self.visit(segments, self.wanted.anchor, &mut |header, _| {
-            anchor = (header.base_offset == self.wanted.anchor).then(|| Anchor::of(header));
+    fn anchor(&self, segments: &[Offset]) -> Result<Option<Header>, Error> {
+        Ok(self.first_from(segments, self.wanted.anchor)?.filter(|header| header.base_offset == self.wanted.anchor))
+    }
+
+    /// The first intact batch that ends after `offset`.
+    fn first_from(&self, segments: &[Offset], offset: Offset) -> Result<Option<Header>, Error> {
+        let mut first = None;
+        self.visit(segments, offset, &mut |header, _| {
+            first = Some(*header);
             ControlFlow::Break(())
         })?;
-        Ok(anchor)
+        Ok(first)
     }
 
     /// Visits the first run of intact batches that end after `from`. Returns false if damage before it may have held that offset.

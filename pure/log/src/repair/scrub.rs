@@ -48,6 +48,7 @@ pub struct Scrub<D: Disk = DynDisk> {
     bytes: u32,
     limit: Offset,
     epochs: Epochs,
+    own_epochs_from: Offset,
     directory: Arc<str>,
     aborted_digest: u32,
     fingerprint: Fingerprint,
@@ -118,7 +119,11 @@ impl<D: Disk> Scrub<D> {
                 {
                     return Err(corrupt(found.position, "the file has the records of another log".to_owned()));
                 }
-                Some(Part::Intact(_)) => *place = walk.place,
+                Some(Part::Intact(found)) => {
+                    let checked = self.epochs.check_current(self.own_epochs_from, &found.header);
+                    checked.map_err(|why| corrupt(found.position, why))?;
+                    *place = walk.place;
+                }
                 Some(Part::Damaged { bytes, why }) => return Err(corrupt(bytes.start, why)),
                 None => break,
             }
@@ -144,6 +149,7 @@ impl<D: Disk> Log<D> {
             bytes: segment.bytes,
             limit: self.segments.get(at + 1).map_or(self.end, |next| next.base),
             epochs: self.epochs.clone(),
+            own_epochs_from: self.own_epochs_from,
             directory: self.identity.folder.clone(),
             aborted_digest: segment.aborted_digest,
             fingerprint: segment.fingerprint(),

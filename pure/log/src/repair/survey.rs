@@ -1,6 +1,6 @@
 //! Reads a closed log from end to end, and lists what is damaged or missing.
 
-use super::hole::{Anchor, Hole, Patch, is_thinned};
+use super::hole::{Anchor, Hole, Neighbors, Patch, is_thinned};
 use super::walk::{Part, Place, Walk, reach};
 use super::{Salvaged, Wanted};
 use crate::epochs::Epochs;
@@ -63,13 +63,15 @@ impl Survey {
         let confirms = |epochs: &Epochs| evidence.summary.filter(|it| it.confirms(epochs));
         let confirmed = confirms(&survey.stored_epochs).filter(|_| !evidence.is_only_replica);
         // A truncation may have replaced the later batches, and a power loss the checkpoint that lists their epoch.
-        let confirmed = confirmed.map(|it| it.first..it.end.min(required_end)).unwrap_or_default();
+        let confirmed =
+            confirmed.map(|it| it.first.max(it.own_epochs_from)..it.end.min(required_end)).unwrap_or_default();
         Surveyor {
             recovery,
             evidence,
             contents: &contents,
             confirmed,
             has_own_batch: false,
+            previous: None,
             survey: &mut survey,
             notes,
         }
@@ -272,6 +274,8 @@ struct Surveyor<'a, D: Disk> {
     /// The offsets for which the summary confirms the leader epoch checkpoint.
     confirmed: Range<Offset>,
     has_own_batch: bool,
+    /// The last intact batch.
+    previous: Option<Header>,
     survey: &'a mut Survey,
     notes: &'a mut Vec<String>,
 }
@@ -404,7 +408,17 @@ impl<D: Disk> Surveyor<'_, D> {
             let path = log_path(self.recovery.partition_dir(), segment);
             self.notes.push(format!("{path} is damaged at position {}, offset {}: {why}", bytes.start, offsets.start));
         }
-        self.survey.holes.push(Hole { segment, bytes, is_at_end: true, offsets, anchor: None, lost_bytes: 0 });
+        let before = self.previous.map_or(0, |header| Fingerprint::at(offsets.start.plus(-1), &header).0);
+        let neighbors = Neighbors { before, after: 0 };
+        self.survey.holes.push(Hole {
+            segment,
+            bytes,
+            is_at_end: true,
+            offsets,
+            anchor: None,
+            neighbors,
+            lost_bytes: 0,
+        });
     }
 
     /// `after` is the end of the previous intact batch of the segment, or its base offset.
@@ -413,6 +427,7 @@ impl<D: Disk> Surveyor<'_, D> {
         let mut is_after_gap = base > after.max(survey.start);
         for hole in survey.holes.iter_mut().rev().take_while(|hole| hole.anchor.is_none()) {
             hole.anchor = Some(Anchor::of(header));
+            hole.neighbors.after = Fingerprint::at(base, header).0;
             if base < hole.offsets.end {
                 (hole.offsets.end, hole.is_at_end, is_after_gap) = (base, false, false);
             }
@@ -420,6 +435,7 @@ impl<D: Disk> Surveyor<'_, D> {
         if is_after_gap || is_thinned(header) {
             survey.compacted_to = header.next_offset();
         }
+        self.previous = Some(*header);
         survey.epochs.assign(header.leader_epoch, base);
         (survey.end, survey.last) = (header.next_offset().max(survey.start), Some(Anchor::of(header)));
     }

@@ -9,6 +9,8 @@ pub struct ReadReplicaResponse {
     pub has_anchor: bool,
     pub anchor_epoch: i32,
     pub anchor_crc: i32,
+    pub fingerprint_before: i32,
+    pub fingerprint_after: i32,
     pub is_whole: bool,
     pub batches: Bytes,
     pub unknown_tagged_fields: TaggedFields,
@@ -29,6 +31,8 @@ impl ReadReplicaResponse {
             has_anchor: r.bool()?,
             anchor_epoch: r.i32()?,
             anchor_crc: r.i32()?,
+            fingerprint_before: r.i32()?,
+            fingerprint_after: r.i32()?,
             is_whole: r.bool()?,
             batches: r.bytes(true)?,
             unknown_tagged_fields: TaggedFields::decode(r)?,
@@ -36,7 +40,7 @@ impl ReadReplicaResponse {
     }
 
     pub fn size(&self, version: i16) -> usize {
-        let mut n = 20;
+        let mut n = 28;
         n += size::bytes(true, Some(&self.batches));
         n += self.unknown_tagged_fields.size(0);
         n
@@ -48,6 +52,8 @@ impl ReadReplicaResponse {
         w.bool(self.has_anchor);
         w.i32(self.anchor_epoch);
         w.i32(self.anchor_crc);
+        w.i32(self.fingerprint_before);
+        w.i32(self.fingerprint_after);
         w.bool(self.is_whole);
         w.bytes(true, &self.batches);
         self.unknown_tagged_fields.encode(w);

@@ -2781,6 +2781,8 @@ pub static MESSAGES: &[Message] = &[
             field(Bool, 0, 0),
             field(Fixed(4), 0, 0),
             field(Fixed(4), 0, 0),
+            field(Fixed(4), 0, 0),
+            field(Fixed(4), 0, 0),
             field(Bool, 0, 0),
             field(Bytes, 0, 0),
         ]],

@@ -2,7 +2,8 @@
 
 use super::cluster::{Cluster, NODES, VALUE_BYTES};
 use crate::directories::{create, partitions, produce};
-use log::{Disk, MemoryDisk};
+use log::{Disk, DiskFile, MemoryDisk, Open};
+use std::ops::Range;
 use types::ErrorCode;
 
 /// `t-0` has 25 records, and `other-0` has `count` of the same size.
@@ -57,13 +58,17 @@ fn one_segment_of_another_log_is_found_at_startup_or_by_a_scrub() {
 
 /// Node 2 had uncommitted records at offsets 5 to 7, which a new leader has replaced. Returns its disk from before that.
 fn with_replaced_tail() -> (Cluster, MemoryDisk) {
+    with_replaced_records(b"uncommitted")
+}
+
+fn with_replaced_records(value: &[u8]) -> (Cluster, MemoryDisk) {
     let mut cluster = Cluster::empty(true, &[]);
     assert_eq!(cluster.leader(), 2);
     cluster.write(5);
     [1, 3].into_iter().for_each(|node| cluster.kill(node));
     for _ in 0..3 {
         let mut batch = record::Builder::new(Default::default());
-        batch.append(cluster.now.wall, None, Some(b"uncommitted"), &[]);
+        batch.append(cluster.now.wall, None, Some(value), &[]);
         cluster.exchange(2, 9, &crate::requests::produce("t", 0, 1, batch.finish()));
     }
     cluster.kill(2);
@@ -88,6 +93,47 @@ fn an_older_copy_of_a_segment_does_not_bring_back_uncommitted_records() {
     copy_files(&older, cluster.disk(2), "t-0/00000000000000000000.log");
     cluster.start_all(&[2]);
     cluster.assert_whole();
+}
+
+#[test]
+fn a_lost_write_does_not_bring_back_whole_uncommitted_batches() {
+    for (first, restarts) in [(5, false), (6, false), (5, true), (6, true)] {
+        let (mut cluster, older) = with_replaced_records(&vec![b'u'; VALUE_BYTES]);
+        if restarts {
+            cluster.stop(2);
+        }
+        let ((path, from), (_, to)) = (cluster.locate(2, first), cluster.locate(2, 8));
+        let old = older.read_small(&path, usize::MAX).expect("it exists");
+        assert_eq!(old.len() as u64, to);
+        write_part(&cluster, 2, &path, &old, from..to);
+        if restarts {
+            cluster.start_all(&[2]);
+        }
+        cluster.scrub(2);
+        cluster.sleep_ms(20_000);
+        cluster.assert_whole();
+    }
+}
+
+#[test]
+fn a_repair_does_not_keep_the_intact_batches_of_a_misdirected_write() {
+    for (torn_start, torn_end) in [(500, 0), (0, 500), (500, 500)] {
+        let mut cluster = with_other_log(25);
+        let victim = cluster.leader();
+        let ((path, from), (_, to)) = (cluster.locate(victim, 13), cluster.locate(victim, 16));
+        let other = cluster.disk(victim).read_small(&path.replace("t-0", "other-0"), usize::MAX).expect("it exists");
+        write_part(&cluster, victim, &path, &other, from + torn_start..to + torn_end);
+        cluster.scrub(victim);
+        cluster.sleep_ms(20_000);
+        cluster.assert_whole();
+    }
+}
+
+/// Gives the file the bytes that `source` has at the same positions.
+fn write_part(cluster: &Cluster, node: i32, path: &str, source: &[u8], positions: Range<u64>) {
+    let [from, to] = [positions.start, positions.end].map(|it| usize::try_from(it).expect("it is small"));
+    let file = cluster.disk(node).open(path, Open::Write).expect("it exists");
+    file.write_at(positions.start, &[&source[from..to]]).and_then(|()| file.sync()).expect("the disk works");
 }
 
 #[test]
