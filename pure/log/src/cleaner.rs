@@ -3,6 +3,7 @@
 //! records.
 
 use crate::batches::BatchReader;
+use crate::epochs::KnownEpochs;
 use crate::index::{Entry, OffsetEntry, TimeEntry};
 use crate::producers::read_marker;
 use crate::segment::{PartitionDir, Segment, log_path};
@@ -56,6 +57,7 @@ pub struct CleanJob<D: Disk> {
     /// Ascending. The batches on both sides of each are retained, even if empty. They show every replica that copies the log exactly
     /// where a leader epoch begins, which is the only evidence that the bucket has other records at the same offsets.
     pub(crate) epoch_starts: Vec<Offset>,
+    pub(crate) epochs: KnownEpochs,
 }
 
 /// Cleaned segments that are ready to replace their sources.
@@ -282,6 +284,7 @@ impl<D: Disk> CleanJob<D> {
             let why = format!("the base offset {} of a batch is out of order", header.base_offset);
             return Err(Error::Corrupt { path: path(), position, why });
         }
+        self.epochs.check(&header).map_err(|why| Error::Corrupt { path: path(), position, why })?;
         left.start = header.next_offset();
         Ok(Some((header, batch)))
     }

@@ -73,6 +73,7 @@ impl<D: Disk> Log<D> {
             producers: self.producers.retained_batches(),
             aborted: with_aborted.collect(),
             epoch_starts: uploaded_epochs.map(|(_, start)| *start).collect(),
+            epochs: self.known_epochs(),
             tombstones_from: match self.gate.peers.is_any_behind {
                 true => Some(Offset::ZERO),
                 false => self.remote.as_ref().and_then(|remote| remote.tombstones_from),

@@ -85,14 +85,25 @@ impl Epochs {
         self.at(offset).is_some_and(|expected| expected != epoch)
     }
 
-    /// Fails for a batch that a later leader has replaced, and that a lost write has brought back, perhaps with its neighbors.
-    /// The epochs below `own_from` prove nothing.
-    pub(crate) fn check_current(&self, own_from: Offset, header: &Header) -> Result<(), String> {
+    /// See [`KnownEpochs::check`], for epochs that are known from `from` on.
+    pub(crate) fn check_known(&self, from: Offset, header: &Header) -> Result<(), String> {
         let Header { base_offset, leader_epoch, .. } = *header;
-        match self.at(base_offset).is_some_and(|expected| base_offset >= own_from && leader_epoch < expected) {
-            true => Err(format!("the batch at offset {base_offset} has the outdated leader epoch {leader_epoch}")),
+        match base_offset >= from && self.contradicts(base_offset, leader_epoch) {
+            true => Err(format!("the batch at offset {base_offset} has the unexpected leader epoch {leader_epoch}")),
             false => Ok(()),
         }
+    }
+
+    /// Takes in a batch that fills a gap, where `observe` may have started an epoch too early. Returns whether the cache changed.
+    pub(crate) fn correct(&mut self, header: &Header) -> bool {
+        let (epoch, base, next) = (header.leader_epoch, header.base_offset, header.next_offset());
+        let is_early = self.at(base) > Some(epoch);
+        if is_early {
+            let (earlier, later) = self.entries.split_at(self.entries.partition_point(|(known, _)| *known <= epoch));
+            let later = later.iter().map(|(known, start)| (*known, next.max(*start)));
+            *self = Epochs::from_entries(earlier.iter().copied().chain([(epoch, base)]).chain(later));
+        }
+        is_early
     }
 
     /// Removes the epochs that start at or after `end`. Returns whether there were any.
@@ -152,6 +163,21 @@ impl Epochs {
             epochs.assign(LeaderEpoch(epoch.parse().ok()?), Offset(start.parse().ok()?));
         }
         Some(epochs)
+    }
+}
+
+/// The leader epochs that a log's batches are known to have, for a job that reads them.
+#[derive(Clone, Debug, Default)]
+pub struct KnownEpochs {
+    pub(crate) all: Epochs,
+    /// Elsewhere, the checkpoint may be what is wrong.
+    pub(crate) offsets: Range<Offset>,
+}
+
+impl KnownEpochs {
+    /// Fails for a batch with another epoch, even if its neighbors share that. A lost write can bring back truncated batches.
+    pub(crate) fn check(&self, header: &Header) -> Result<(), String> {
+        if header.base_offset < self.offsets.end { self.all.check_known(self.offsets.start, header) } else { Ok(()) }
     }
 }
 

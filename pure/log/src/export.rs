@@ -1,6 +1,6 @@
 //! Describes a run of local batches for upload: their chunks, checksums, leader epochs, aborted transactions and producers.
 
-use crate::epochs::Epochs;
+use crate::epochs::KnownEpochs;
 use crate::producers::{Completed, Producers, read_marker};
 use crate::segment::log_path;
 use crate::{AbortedRange, Disk, DiskFile, Error, Log, Producer, Range, producer_snapshot, txn_index};
@@ -15,8 +15,7 @@ pub struct Export<F> {
     positions: std::ops::Range<u64>,
     from: Offset,
     upper: Offset,
-    epochs: Epochs,
-    own_epochs_from: Offset,
+    epochs: KnownEpochs,
     aborted: Vec<AbortedRange>,
     now: Timestamp,
     producer_id_expiration_ms: u64,
@@ -110,8 +109,7 @@ impl<D: Disk> Log<D> {
             file: piece.file,
             from: range.from,
             upper,
-            epochs: self.epochs.clone(),
-            own_epochs_from: self.own_epochs_from,
+            epochs: self.known_epochs(),
             aborted: self.aborted_ranges(range.from, upper)?,
             now,
             producer_id_expiration_ms: self.config.producer_id_expiration_ms,
@@ -186,13 +184,13 @@ impl<F: DiskFile> Export<F> {
         if last.is_some_and(|last| offset < last.next_offset()) || header.next_offset() > self.upper {
             return Err(self.corrupt(position, format!("the base offset {offset} of a batch is out of order")));
         }
-        let is_unexpected = |it: &Header| self.epochs.contradicts(it.base_offset, it.leader_epoch);
+        let is_unexpected = |it: &Header| self.epochs.all.contradicts(it.base_offset, it.leader_epoch);
         let is_confirmed = last.is_some_and(|it| it.leader_epoch == header.leader_epoch && is_unexpected(it));
         if let Some(stray) = stray_epoch.filter(|_| !is_confirmed || !is_unexpected(header)) {
             return Err(self.wrong_epoch(position, stray));
         }
         *stray_epoch = (is_unexpected(header) && !is_confirmed).then_some(offset);
-        self.epochs.check_current(self.own_epochs_from, header).map_err(|why| self.corrupt(position, why))
+        self.epochs.check(header).map_err(|why| self.corrupt(position, why))
     }
 
     fn wrong_epoch(&self, position: u64, offset: Offset) -> Error {

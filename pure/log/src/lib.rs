@@ -59,6 +59,7 @@ pub use config::{Cleanup, Config, RemoteConfig};
 pub use discard::{Discard, Reason, Resume, Span};
 pub use disk::{Disk, DiskError, DiskFile, DiskResult, ErrorKind, Open, Space};
 pub use dyn_disk::{DynDisk, DynFile};
+pub use epochs::KnownEpochs;
 pub use error::Error;
 pub use export::{ChunkSummary, Export, Exported, ProducerReplay, fingerprint};
 pub use job::{Job, JobDone, RemoveJob};

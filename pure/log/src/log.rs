@@ -2,7 +2,7 @@
 //! on the shard's thread; blocking work is returned as a `Job`.
 
 use crate::discard::Gate;
-use crate::epochs::Epochs;
+use crate::epochs::{Epochs, KnownEpochs};
 use crate::producers::{Admission, Producers};
 use crate::remote::RemoteState;
 use crate::segment::{PartitionDir, Segment};
@@ -72,6 +72,11 @@ impl<D: Disk> Log<D> {
             gate: Gate::default(),
             remote: None,
         }
+    }
+
+    #[must_use]
+    pub fn known_epochs(&self) -> KnownEpochs {
+        KnownEpochs { all: self.epochs.clone(), offsets: self.own_epochs_from..self.end }
     }
 
     #[must_use]

@@ -193,7 +193,7 @@ impl<D: Disk> Log<D> {
         if !self.epochs.contradicts(base_offset, leader_epoch) {
             return Ok(());
         }
-        self.epochs.check_current(self.own_epochs_from, &found.header).map_err(|why| self.corrupt(at, &found, why))?;
+        self.epochs.check_known(self.own_epochs_from, &found.header).map_err(|why| self.corrupt(at, &found, why))?;
         let is_neighbor = |it: &Found| it.end() == found.position || it.position == found.end();
         let mut neighbors = self.batches_around(at, offset)?.into_iter().filter(is_neighbor).map(|it| it.header);
         if neighbors.any(|it| it.leader_epoch == leader_epoch && self.epochs.contradicts(it.base_offset, leader_epoch))

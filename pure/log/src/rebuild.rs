@@ -45,8 +45,10 @@ impl<D: Disk> Log<D> {
         Ok(false)
     }
 
-    /// Rebuilds the leader epochs from the batches. Of the present ones, only those that the batches confirm remain.
-    pub(crate) fn rebuild_epochs(&mut self) -> Result<(), Error> {
+    /// Rebuilds the leader epochs from the batches. Of the present ones, only those that the batches confirm remain. Returns
+    /// whether the offsets have no gap, in which an epoch may have begun.
+    pub(crate) fn rebuild_epochs(&mut self) -> Result<bool, Error> {
+        let mut is_exact = true;
         let dir = PartitionDir { disk: &self.disk, path: &self.identity.folder };
         self.epochs.mark_unconfirmed(Offset(i64::MIN));
         let mut after = self.segments.first().map_or(self.start, |segment| segment.base);
@@ -56,11 +58,19 @@ impl<D: Disk> Log<D> {
             while let Some(found) = scan.next().map_err(|stop| stop.into_error(|| log_path(dir, segment.base)))? {
                 let header = &found.header;
                 self.epochs.observe(header.leader_epoch, after, header.base_offset);
+                is_exact &= header.base_offset == after;
                 after = header.next_offset();
             }
         }
         self.epochs.drop_unconfirmed();
-        Ok(())
+        Ok(is_exact)
+    }
+
+    /// Whether the rebuilt epochs must be those of the summary, because no batch that it describes can have changed.
+    pub(crate) fn must_have_epochs_of(&self, summary: &Summary, audit: &Audit) -> bool {
+        let is_unchanged = !summary.is_interrupted && summary.end <= audit.required_end && !self.config.cleanup.compact;
+        let has_same_start = self.segments.first().is_some_and(|first| first.base == summary.first);
+        audit.is_repairable && is_unchanged && has_same_start && summary.own_epochs_from <= summary.first
     }
 
     /// Makes sure of each segment's largest timestamp, which comes from its time index and decides its retention.

@@ -147,9 +147,15 @@ impl<D: Disk> Recovery<D> {
         log.epochs.drop_unconfirmed();
         if stored.is_none() {
             log.epochs.clear();
-            log.rebuild_epochs()?;
-        } else if audit.summary.map_or(Ok(false), |summary| log.has_wrong_epochs(&summary))? {
-            log.rebuild_epochs()?;
+        }
+        let is_wrong = stored.is_none() || audit.summary.map_or(Ok(false), |summary| log.has_wrong_epochs(&summary))?;
+        if is_wrong
+            && log.rebuild_epochs()?
+            && let Some(summary) = audit.summary.filter(|it| log.must_have_epochs_of(it, &audit))
+            && !summary.confirms(&log.epochs)
+        {
+            let what = "the leader epochs of this or a later segment differ from the last checkpoint";
+            return Err(audit::loss(self.partition_dir(), summary.first, 0, what));
         }
         match self.find_wrong_epoch(log, &audit, stored)? {
             Some((epoch, start)) => {

@@ -3,7 +3,7 @@
 use crate::manifest::{covering, read_segments};
 use crate::{Bucket, Extent, Index, Manifest, PartitionKeys, Result, Storage, View};
 use log::repair::{Anchor, Neighbors, Salvaged, Wanted};
-use record::Batches;
+use record::{Batches, Header};
 use std::sync::Arc;
 use types::Offset;
 
@@ -25,22 +25,18 @@ impl Salvage {
                 records.extend_from_slice(batch);
             }
         }
-        let find = |offset: Offset| {
-            let header_in = |chunk: &[u8]| {
-                let mut headers = Batches::new(chunk).map_while(std::result::Result::ok).map(|(header, _)| header);
-                headers.find(|header| (header.base_offset..header.next_offset()).contains(&offset))
-            };
-            match header_in(&chunk) {
-                None => self.chunk_at(&manifest, offset).map(|chunk| header_in(&chunk)),
-                found => Ok(found),
-            }
-        };
-        let anchor = find(*anchor)?.filter(|header| header.base_offset == *anchor);
-        // Damage to an earlier object must not prevent the repair.
-        let before = find(offsets.start.plus(-1)).ok().flatten();
-        let mut neighbors = Neighbors::default();
-        before.iter().chain(&anchor).for_each(|header| neighbors.observe(&self.wanted, header));
-        let anchor = anchor.as_ref().map(Anchor::of);
+        let mut headers = headers_of(&chunk);
+        let lacks =
+            |headers: &[Header], offset| !headers.iter().any(|it| (it.base_offset..it.next_offset()).contains(&offset));
+        if lacks(&headers, *anchor) {
+            headers.extend(headers_of(&self.chunk_at(&manifest, *anchor)?));
+        }
+        if lacks(&headers, offsets.start.plus(-1)) {
+            // Damage to an earlier object must not prevent the repair.
+            headers.extend(headers_of(&self.chunk_at(&manifest, offsets.start.plus(-1)).unwrap_or_default()));
+        }
+        let anchor = headers.iter().find(|header| header.base_offset == *anchor).map(Anchor::of);
+        let neighbors = Neighbors::among(&headers, &self.wanted);
         Ok(Salvaged { start_offset: manifest.start, records: records.into(), is_whole, anchor, neighbors })
     }
 
@@ -49,6 +45,10 @@ impl Salvage {
         let Some(extent) = covering(&manifest.extents, offset) else { return Ok(Vec::new()) };
         read_chunk(&*self.storage.bucket, &self.keys, &extent, offset)
     }
+}
+
+fn headers_of(chunk: &[u8]) -> Vec<Header> {
+    Batches::new(chunk).map_while(std::result::Result::ok).map(|(header, _)| header).collect()
 }
 
 /// The chunk of a segment or page that covers `offset`. Empty if there is none.

@@ -1,7 +1,6 @@
 //! A damaged or missing part of a segment, and which records of another replica may fill it.
 
-use super::{Salvaged, Survey, Wanted};
-use crate::fingerprints::Fingerprint;
+use super::{Neighbors, Salvaged, Survey};
 use bytes::Bytes;
 use record::{Batches, Header};
 use std::ops::Range;
@@ -19,28 +18,6 @@ impl Anchor {
     #[must_use]
     pub fn of(header: &Header) -> Anchor {
         Anchor { offset: header.base_offset, epoch: header.leader_epoch, crc: header.crc }
-    }
-}
-
-/// The [fingerprints](crate::fingerprint) of the batches around a hole, or 0 where one is unknown.
-///
-/// A misdirected write can leave intact batches of another log next to the damage that it causes.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Neighbors {
-    pub before: u32,
-    pub after: u32,
-}
-
-impl Neighbors {
-    /// Takes note of a batch that may be one of them.
-    pub fn observe(&mut self, wanted: &Wanted, header: &Header) {
-        self.before = self.before.max(Fingerprint::at(wanted.offsets.start.plus(-1), header).0);
-        self.after = self.after.max(Fingerprint::at(wanted.anchor, header).0);
-    }
-
-    fn contradict(self, other: Neighbors) -> bool {
-        let differ = |own, other| Fingerprint(own).matches(Fingerprint(other)) == Some(false);
-        differ(self.before, other.before) || differ(self.after, other.after)
     }
 }
 
@@ -90,7 +67,7 @@ impl Hole {
         if self.neighbors.contradict(salvaged.neighbors) {
             return None;
         }
-        let is_stored = |it: Anchor| survey.stored_epochs.at(it.offset) == Some(it.epoch);
+        let is_stored = |it: Anchor| survey.stored_epochs.all.at(it.offset) == Some(it.epoch);
         let is_anchored = salvaged.anchor == Some(anchor);
         let may_differ = salvaged.anchor.is_none() || compacted_to > Offset::ZERO;
         let (mut after, mut is_complete) = (first, true);
@@ -101,7 +78,10 @@ impl Hole {
                 header.leader_epoch == anchor.epoch || is_stored(anchor) && is_stored(Anchor::of(&header));
             let is_ours = is_anchored && header.leader_epoch <= anchor.epoch || may_differ && has_same_leader;
             let fits = header.base_offset >= after && header.next_offset() <= self.offsets.end;
-            if !is_ours || !fits || !record::crc_matches(batch) {
+            // Only compaction explains that this log has started an epoch too early.
+            let is_known =
+                survey.is_compacted || compacted_to > Offset::ZERO || survey.stored_epochs.check(&header).is_ok();
+            if !is_ours || !is_known || !fits || !record::crc_matches(batch) {
                 return None;
             }
             is_complete &= header.base_offset <= after.max(start) && !is_thinned(&header);

@@ -5,13 +5,15 @@
 //! so a crash needs no marker.
 
 mod hole;
+mod neighbors;
 mod rewrite;
 mod salvage;
 mod scrub;
 mod survey;
 mod walk;
 
-pub use hole::{Anchor, Neighbors, Patch};
+pub use hole::{Anchor, Patch};
+pub use neighbors::Neighbors;
 pub use rewrite::Ending;
 pub use salvage::{Salvage, Salvaged, Wanted};
 pub use scrub::{Progress, Scrub, ScrubCursor, Scrubbed};

@@ -1,10 +1,11 @@
 //! Changes the files of a damaged log. Whatever it replaces or removes is quarantined first.
 
-use super::hole::{Hole, Neighbors};
-use super::{Patch, Survey};
+use super::hole::Hole;
+use super::{Neighbors, Patch, Survey};
 use crate::discard::Permit;
 use crate::leftovers::{self, Contents};
 use crate::{Disk, DiskFile, Error, Log, Open, Reason, Recovery, Span, names};
+use record::Batches;
 use types::Offset;
 
 const COPY_BYTES: u32 = 1 << 20;
@@ -39,6 +40,11 @@ pub(super) fn patch<D: Disk>(
     let at = survey.holes.iter().position(|hole| hole.offsets.start == patch.from && !hole.offsets.is_empty());
     let hole = &mut survey.holes[at.expect("a patch belongs to a hole of this survey")];
     let mut rewriter = Rewriter::new(recovery, Span::From(patch.from), Reason::Repair, notes)?;
+    let epochs = &mut survey.stored_epochs.all;
+    let headers = Batches::new(&patch.records).flatten().map(|(header, _)| header);
+    if headers.fold(false, |has_changed, header| epochs.correct(&header) || has_changed) {
+        recovery.disk.write_small(&rewriter.log.path_of(names::LEADER_EPOCH_CHECKPOINT), &epochs.encode(), true)?;
+    }
     rewriter.fill(hole, patch)?;
     rewriter.notes.push(format!("replaced offsets {} to {} with an intact copy", patch.first, patch.to.plus(-1)));
     rewriter.log.limit_quarantine();

@@ -1,8 +1,9 @@
 //! Reads intact batches for another replica's repair, straight from the files, so that a damaged replica can serve them too.
 
+use super::Anchor;
+use super::neighbors::{BATCHES_MAX, Neighbors};
 use super::walk::{Part, Place, Walk, reach};
-use super::{Anchor, Neighbors};
-use crate::epochs::Epochs;
+use crate::epochs::{Epochs, KnownEpochs};
 use crate::index::{Entry, Index, OffsetEntry};
 use crate::{Disk, DiskFile, DiskResult, DynDisk, Error, ErrorKind, Identity, Open, checkpoint, index_check, names};
 use bytes::Bytes;
@@ -41,6 +42,7 @@ pub struct Salvage<D: Disk = DynDisk> {
     pub is_start_outdated: bool,
     /// This replica may have lost some of the wanted records without leaving damaged bytes.
     pub may_lack_records: bool,
+    pub epochs: KnownEpochs,
     pub wanted: Wanted,
 }
 
@@ -59,10 +61,7 @@ impl<D: Disk> Salvage<D> {
         let start_offset = first.map_or(self.start_offset, |first| self.start_offset.max(*first));
         let Range { start, end } = self.wanted.offsets;
         let anchor = self.anchor(&segments)?;
-        let mut neighbors = Neighbors::default();
-        let before =
-            if start > start_offset && start < end { self.first_from(&segments, start.plus(-1))? } else { None };
-        before.iter().chain(&anchor).for_each(|header| neighbors.observe(&self.wanted, header));
+        let neighbors = if start < end { self.neighbors(&segments)? } else { Neighbors::default() };
         let (mut records, mut reached) = (Vec::new(), start);
         let begins_whole = self.visit(&segments, start, &mut |header, batch| {
             reached = header.base_offset;
@@ -78,13 +77,7 @@ impl<D: Disk> Salvage<D> {
         if self.anchor(&segments)? != anchor {
             return Ok(Salvaged { start_offset, ..Salvaged::default() });
         }
-        Ok(Salvaged {
-            start_offset,
-            records: records.into(),
-            is_whole,
-            anchor: anchor.as_ref().map(Anchor::of),
-            neighbors,
-        })
+        Ok(Salvaged { start_offset, records: records.into(), is_whole, anchor, neighbors })
     }
 
     /// Empty if the directory is missing or belongs to another topic.
@@ -100,18 +93,28 @@ impl<D: Disk> Salvage<D> {
         Ok(existing(self.disk.list(&self.identity.folder))?.unwrap_or_default())
     }
 
-    fn anchor(&self, segments: &[Offset]) -> Result<Option<Header>, Error> {
-        Ok(self.first_from(segments, self.wanted.anchor)?.filter(|header| header.base_offset == self.wanted.anchor))
-    }
-
-    /// The first intact batch that ends after `offset`.
-    fn first_from(&self, segments: &[Offset], offset: Offset) -> Result<Option<Header>, Error> {
-        let mut first = None;
-        self.visit(segments, offset, &mut |header, _| {
-            first = Some(*header);
+    fn anchor(&self, segments: &[Offset]) -> Result<Option<Anchor>, Error> {
+        let mut anchor = None;
+        self.visit(segments, self.wanted.anchor, &mut |header, _| {
+            anchor = (header.base_offset == self.wanted.anchor).then(|| Anchor::of(header));
             ControlFlow::Break(())
         })?;
-        Ok(first)
+        Ok(anchor)
+    }
+
+    fn neighbors(&self, segments: &[Offset]) -> Result<Neighbors, Error> {
+        let (mut headers, start) = (Vec::new(), self.wanted.offsets.start);
+        // A marker has one offset.
+        let first = start.plus(-i64::try_from(BATCHES_MAX).expect("it is small"));
+        for (from, until) in [(first, start), (self.wanted.anchor, self.wanted.anchor)] {
+            let limit = headers.len() + BATCHES_MAX;
+            self.visit(segments, from, &mut |header, _| {
+                headers.push(*header);
+                let is_last = header.next_offset() >= until && !header.attributes.is_control();
+                if is_last || headers.len() == limit { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+            })?;
+        }
+        Ok(Neighbors::among(&headers, &self.wanted))
     }
 
     /// Visits the first run of intact batches that end after `from`. Returns false if damage before it may have held that offset.
@@ -137,15 +140,15 @@ impl<D: Disk> Salvage<D> {
             }
             while let Some(part) = walk.next() {
                 match part {
-                    Part::Intact(found) => {
+                    Part::Intact(found) if self.epochs.check(&found.header).is_ok() => {
                         begins_whole |= found.header.base_offset <= from;
                         has_begun = found.header.next_offset() > from;
                         if has_begun && visit(&found.header, walk.bytes_of(&found)).is_break() {
                             return Ok(begins_whole);
                         }
                     }
-                    Part::Damaged { .. } if has_begun => return Ok(begins_whole),
-                    Part::Damaged { .. } => begins_whole = false,
+                    Part::Intact(_) | Part::Damaged { .. } if has_begun => return Ok(begins_whole),
+                    Part::Intact(_) | Part::Damaged { .. } => begins_whole = false,
                 }
             }
         }

@@ -1,7 +1,7 @@
 //! Verifies an open log piece by piece: checksums, the order of offsets, leader epochs, file sizes and transaction indexes.
 
 use super::walk::{Part, Place, Walk};
-use crate::epochs::Epochs;
+use crate::epochs::KnownEpochs;
 use crate::fingerprints::Fingerprint;
 use crate::segment::PartitionDir;
 use crate::state::Generation;
@@ -47,8 +47,7 @@ pub struct Scrub<D: Disk = DynDisk> {
     place: Place,
     bytes: u32,
     limit: Offset,
-    epochs: Epochs,
-    own_epochs_from: Offset,
+    epochs: KnownEpochs,
     directory: Arc<str>,
     aborted_digest: u32,
     fingerprint: Fingerprint,
@@ -111,7 +110,7 @@ impl<D: Disk> Scrub<D> {
             let dir = PartitionDir { disk: &self.disk, path: &self.directory };
             txn_index::read_verified(dir, self.version.base, self.aborted_digest)?;
         }
-        let mut walk = Walk::new((&file, self.bytes), self.limit, &self.epochs, *place);
+        let mut walk = Walk::new((&file, self.bytes), self.limit, &self.epochs.all, *place);
         while walk.place.position - self.place.position < PIECE_BYTES {
             match walk.next() {
                 Some(Part::Intact(found))
@@ -120,8 +119,7 @@ impl<D: Disk> Scrub<D> {
                     return Err(corrupt(found.position, "the file has the records of another log".to_owned()));
                 }
                 Some(Part::Intact(found)) => {
-                    let checked = self.epochs.check_current(self.own_epochs_from, &found.header);
-                    checked.map_err(|why| corrupt(found.position, why))?;
+                    self.epochs.check(&found.header).map_err(|why| corrupt(found.position, why))?;
                     *place = walk.place;
                 }
                 Some(Part::Damaged { bytes, why }) => return Err(corrupt(bytes.start, why)),
@@ -148,8 +146,7 @@ impl<D: Disk> Log<D> {
             place: within.map_or(Place::start_of(segment.base), |(_, place)| place),
             bytes: segment.bytes,
             limit: self.segments.get(at + 1).map_or(self.end, |next| next.base),
-            epochs: self.epochs.clone(),
-            own_epochs_from: self.own_epochs_from,
+            epochs: self.known_epochs(),
             directory: self.identity.folder.clone(),
             aborted_digest: segment.aborted_digest,
             fingerprint: segment.fingerprint(),

@@ -1,12 +1,12 @@
 //! Reads a closed log from end to end, and lists what is damaged or missing.
 
-use super::hole::{Anchor, Hole, Neighbors, Patch, is_thinned};
+use super::hole::{Anchor, Hole, Patch, is_thinned};
+use super::neighbors::{self, Neighbors};
 use super::walk::{Part, Place, Walk, reach};
 use super::{Salvaged, Wanted};
-use crate::epochs::Epochs;
+use crate::epochs::{Epochs, KnownEpochs};
 use crate::fingerprints::Fingerprint;
 use crate::leftovers::{self, Contents};
-use crate::scan::Found;
 use crate::segment::log_path;
 use crate::{Disk, DiskFile, Error, Evidence, Open, Recovery, Summary, Trust, audit, gaps, has_legacy_messages, names};
 use record::Header;
@@ -31,8 +31,9 @@ pub struct Survey {
     /// The offset after the last records that compaction may have removed.
     pub(super) compacted_to: Offset,
     epochs: Epochs,
-    /// From the leader epoch checkpoint.
-    pub(super) stored_epochs: Epochs,
+    /// From the leader epoch checkpoint, and known as far as the summary confirms that.
+    pub(super) stored_epochs: KnownEpochs,
+    pub(super) is_compacted: bool,
     /// The files belong to another topic, partition or history, so none of their records counts.
     pub(super) is_foreign: bool,
     /// They may be an older copy, whose last records were never committed.
@@ -49,7 +50,13 @@ impl Survey {
         notes: &mut Vec<String>,
     ) -> Result<Survey, Error> {
         let (start, required_end) = (recovery.start_offset, audit::required_end(recovery, evidence));
-        let mut survey = Survey { start, end: start, required_end, ..Survey::default() };
+        let mut survey = Survey {
+            start,
+            end: start,
+            required_end,
+            is_compacted: recovery.config.cleanup.compact,
+            ..Survey::default()
+        };
         if !recovery.disk.exists(&recovery.identity.folder) {
             return Ok(survey);
         }
@@ -59,19 +66,18 @@ impl Survey {
             Err(Error::Corrupt { .. }) => return Ok(Survey { is_foreign: true, ..survey }),
             checked => drop(checked?),
         }
-        survey.stored_epochs = recovery.load_epochs(&contents)?.unwrap_or_default();
+        survey.stored_epochs.all = recovery.load_epochs(&contents)?.unwrap_or_default();
         let confirms = |epochs: &Epochs| evidence.summary.filter(|it| it.confirms(epochs));
-        let confirmed = confirms(&survey.stored_epochs).filter(|_| !evidence.is_only_replica);
+        let confirmed = confirms(&survey.stored_epochs.all).filter(|_| !evidence.is_only_replica);
         // A truncation may have replaced the later batches, and a power loss the checkpoint that lists their epoch.
-        let confirmed =
+        survey.stored_epochs.offsets =
             confirmed.map(|it| it.first.max(it.own_epochs_from)..it.end.min(required_end)).unwrap_or_default();
         Surveyor {
             recovery,
             evidence,
             contents: &contents,
-            confirmed,
             has_own_batch: false,
-            previous: None,
+            recent: Vec::new(),
             survey: &mut survey,
             notes,
         }
@@ -80,7 +86,7 @@ impl Survey {
             return Ok(Survey { start, end: start, required_end, is_foreign: true, ..Survey::default() });
         }
         survey.may_be_stale =
-            survey.lacks_tail() && confirms(&survey.stored_epochs).or(confirms(&survey.epochs)).is_none();
+            survey.lacks_tail() && confirms(&survey.stored_epochs.all).or(confirms(&survey.epochs)).is_none();
         let unanchored = survey.holes.partition_point(|hole| hole.anchor.is_some());
         survey.tail = survey.holes.get(unanchored).map(|hole| (hole.segment, hole.bytes.start));
         // A follower has acknowledged records beyond its high watermark.
@@ -126,7 +132,7 @@ impl Survey {
             }
             None => false,
         };
-        self.has_unlocated_damage = is_resized
+        self.has_unlocated_damage |= is_resized
             || is_comparable && contents.segments.iter().any(hides_loss)
             || self.holes.iter().any(is_misplaced);
         Ok(())
@@ -154,6 +160,11 @@ impl Survey {
     #[must_use]
     pub fn epochs(&self) -> &[(LeaderEpoch, Offset)] {
         self.epochs.entries()
+    }
+
+    #[must_use]
+    pub fn known_epochs(&self) -> KnownEpochs {
+        self.stored_epochs.clone()
     }
 
     /// The offsets whose records are damaged or missing, in ascending order.
@@ -271,11 +282,9 @@ struct Surveyor<'a, D: Disk> {
     recovery: &'a Recovery<D>,
     evidence: Evidence,
     contents: &'a Contents,
-    /// The offsets for which the summary confirms the leader epoch checkpoint.
-    confirmed: Range<Offset>,
     has_own_batch: bool,
-    /// The last intact batch.
-    previous: Option<Header>,
+    /// The last intact data batch and the markers after it.
+    recent: Vec<Header>,
     survey: &'a mut Survey,
     notes: &'a mut Vec<String>,
 }
@@ -312,7 +321,7 @@ impl<D: Disk> Surveyor<'_, D> {
         let limit = next.or(final_end).unwrap_or(reach(base));
         let is_unbounded = next.or(final_end).is_none();
         let epochs = self.survey.stored_epochs.clone();
-        let mut walk = Walk::new((&file, length), limit, &epochs, Place::start_of(base));
+        let mut walk = Walk::new((&file, length), limit, &epochs.all, Place::start_of(base));
         let mut after = base;
         while let Some(part) = walk.next() {
             match part {
@@ -321,13 +330,10 @@ impl<D: Disk> Surveyor<'_, D> {
                     break;
                 }
                 // The walk accepts a wrong epoch that several batches share. Such batches were truncated from this log.
-                Part::Intact(Found { header, .. })
-                    if self.confirmed.contains(&header.base_offset)
-                        && epochs.contradicts(header.base_offset, header.leader_epoch) =>
-                {
-                    self.notes.push(format!("{} has the records of an older copy", log_path(dir, base)));
-                    self.survey.is_foreign = true;
-                    return Ok(false);
+                Part::Intact(found) if let Err(why) = epochs.check(&found.header) => {
+                    self.add(base, found.position..found.end(), after..limit, &why);
+                    // The file may be an older copy, which has missed a compaction.
+                    self.survey.has_unlocated_damage |= self.survey.is_compacted;
                 }
                 // Nothing confirms its base offset.
                 Part::Intact(found)
@@ -408,8 +414,7 @@ impl<D: Disk> Surveyor<'_, D> {
             let path = log_path(self.recovery.partition_dir(), segment);
             self.notes.push(format!("{path} is damaged at position {}, offset {}: {why}", bytes.start, offsets.start));
         }
-        let before = self.previous.map_or(0, |header| Fingerprint::at(offsets.start.plus(-1), &header).0);
-        let neighbors = Neighbors { before, after: 0 };
+        let neighbors = Neighbors { before: neighbors::before(&self.recent, offsets.start), after: 0 };
         self.survey.holes.push(Hole {
             segment,
             bytes,
@@ -427,7 +432,6 @@ impl<D: Disk> Surveyor<'_, D> {
         let mut is_after_gap = base > after.max(survey.start);
         for hole in survey.holes.iter_mut().rev().take_while(|hole| hole.anchor.is_none()) {
             hole.anchor = Some(Anchor::of(header));
-            hole.neighbors.after = Fingerprint::at(base, header).0;
             if base < hole.offsets.end {
                 (hole.offsets.end, hole.is_at_end, is_after_gap) = (base, false, false);
             }
@@ -435,8 +439,21 @@ impl<D: Disk> Surveyor<'_, D> {
         if is_after_gap || is_thinned(header) {
             survey.compacted_to = header.next_offset();
         }
-        self.previous = Some(*header);
         survey.epochs.assign(header.leader_epoch, base);
         (survey.end, survey.last) = (header.next_offset().max(survey.start), Some(Anchor::of(header)));
+        self.note_neighbor(header);
+    }
+
+    fn note_neighbor(&mut self, header: &Header) {
+        self.recent.push(*header);
+        if header.attributes.is_control() {
+            self.recent.drain(..self.recent.len().saturating_sub(neighbors::BATCHES_MAX));
+            return;
+        }
+        for hole in self.survey.holes.iter_mut().rev() {
+            let Some(anchor) = hole.anchor.filter(|anchor| anchor.offset >= self.recent[0].base_offset) else { break };
+            hole.neighbors.after = neighbors::after(&self.recent, anchor.offset);
+        }
+        self.recent.drain(..self.recent.len() - 1);
     }
 }

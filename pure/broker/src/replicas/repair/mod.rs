@@ -372,6 +372,10 @@ impl Replicas {
             start_offset: row.map_or(Offset::ZERO, |row| row.log_start_offset),
             is_start_outdated: plan.is_some_and(|plan| plan.origin == Origin::Loading) && !is_final,
             may_lack_records: plan.is_some_and(|plan| plan.may_lack(&wanted.offsets)),
+            epochs: match plan.and_then(|plan| plan.survey.as_ref()) {
+                Some(survey) => survey.known_epochs(),
+                None => entry.state().replica().and_then(|it| Some(it.log()?.known_epochs())).unwrap_or_default(),
+            },
             wanted,
         };
         context.start_job(JobFor::Salvage(to), Job::Repair(Box::new(RepairJob::Salvage(job))));

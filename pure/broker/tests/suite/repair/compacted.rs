@@ -3,6 +3,7 @@
 use super::cluster::{Cluster, NODES, VALUE_BYTES};
 use crate::directories::produce_record;
 use crate::share_partitions::queue::alter_configs;
+use crate::storage::reassign;
 use log::{Disk, DiskFile, Open};
 use metadata::config::ResourceKind::{Broker, Topic};
 use types::ErrorCode;
@@ -167,4 +168,36 @@ fn superseded_records_that_a_repair_brings_back_are_compacted_again() {
     cluster.sleep_ms(70_000);
     let kept = offsets(&cluster, 3);
     assert!(kept.contains(&19) && !kept.contains(&18), "{kept:?}\n{}", cluster.lines.join("\n"));
+}
+
+#[test]
+fn a_repair_corrects_an_epoch_that_a_copy_has_started_within_a_gap() {
+    let mut cluster = Cluster::empty(true, &[("log.cleaner.min.cleanable.ratio", "0.01")]);
+    let write = |cluster: &mut Cluster, keys: &[&str]| {
+        let (leader, value) = (cluster.leader(), "v".repeat(VALUE_BYTES));
+        keys.iter().for_each(|key| assert!(produce_record(cluster, leader, "t", 0, (Some(key), Some(&value))).is_ok()));
+    };
+    let lag = [("log.cleaner.min.compaction.lag.ms", "9000000000000")];
+    alter_configs(&mut cluster, 1, (Broker, "1"), &lag).expect("it is valid");
+    reassign(&mut cluster, "t", &[2, 1]);
+    write(&mut cluster, &["first", "a", "a", "a", "a"]);
+    for node in [2, 1] {
+        cluster.stop(node);
+        cluster.start_all(&[node]);
+    }
+    write(&mut cluster, &["a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k", "l", "m"]);
+    let mut cluster = compact(cluster);
+    reassign(&mut cluster, "t", &[2, 1, 3]);
+    reassign(&mut cluster, "t", &[1, 3]);
+    assert_eq!([1, 3].map(|node| offsets(&cluster, node)[1]), [1, 5]);
+    cluster.stop(3);
+    cluster.disk(3).remove("t-0/00000000000000000000.log").expect("the disk works");
+    cluster.flip(1, 16, 500);
+    cluster.start_all(&[3]);
+    [1, 3].into_iter().for_each(|node| cluster.scrub(node));
+    cluster.sleep_ms(20_000);
+    for node in [1, 3] {
+        assert_eq!(cluster.repairs(node).findings, 1, "{}", cluster.lines.join("\n"));
+        assert_eq!(cluster.health_issues(node), [], "{}", cluster.lines.join("\n"));
+    }
 }

@@ -2,7 +2,9 @@
 
 use super::cluster::{Cluster, NODES, VALUE_BYTES};
 use crate::directories::{create, partitions, produce};
+use crate::share_partitions::queue::alter_configs;
 use log::{Disk, DiskFile, MemoryDisk, Open};
+use metadata::config::ResourceKind::Topic;
 use std::ops::Range;
 use types::ErrorCode;
 
@@ -95,17 +97,23 @@ fn an_older_copy_of_a_segment_does_not_bring_back_uncommitted_records() {
     cluster.assert_whole();
 }
 
+/// Node 2 has its uncommitted batches again, from offset `first` to 7.
+fn with_lost_write(first: i64, stops: bool) -> Cluster {
+    let (mut cluster, older) = with_replaced_records(&vec![b'u'; VALUE_BYTES]);
+    if stops {
+        cluster.stop(2);
+    }
+    let ((path, from), (_, to)) = (cluster.locate(2, first), cluster.locate(2, 8));
+    let old = older.read_small(&path, usize::MAX).expect("it exists");
+    assert_eq!(old.len() as u64, to);
+    write_part(&cluster, 2, &path, &old, from..to);
+    cluster
+}
+
 #[test]
 fn a_lost_write_does_not_bring_back_whole_uncommitted_batches() {
     for (first, restarts) in [(5, false), (6, false), (5, true), (6, true)] {
-        let (mut cluster, older) = with_replaced_records(&vec![b'u'; VALUE_BYTES]);
-        if restarts {
-            cluster.stop(2);
-        }
-        let ((path, from), (_, to)) = (cluster.locate(2, first), cluster.locate(2, 8));
-        let old = older.read_small(&path, usize::MAX).expect("it exists");
-        assert_eq!(old.len() as u64, to);
-        write_part(&cluster, 2, &path, &old, from..to);
+        let mut cluster = with_lost_write(first, restarts);
         if restarts {
             cluster.start_all(&[2]);
         }
@@ -113,6 +121,31 @@ fn a_lost_write_does_not_bring_back_whole_uncommitted_batches() {
         cluster.sleep_ms(20_000);
         cluster.assert_whole();
     }
+}
+
+#[test]
+fn a_lost_write_is_found_without_the_leader_epoch_checkpoint() {
+    let mut cluster = with_lost_write(5, true);
+    cluster.disk(2).remove("t-0/leader-epoch-checkpoint").expect("the disk works");
+    cluster.start_all(&[2]);
+    cluster.assert_whole();
+}
+
+#[test]
+fn a_replica_with_a_lost_write_repairs_the_others() {
+    let mut cluster = with_lost_write(5, false);
+    [1, 3].into_iter().for_each(|node| cluster.flip(node, 12, 500));
+    NODES.into_iter().for_each(|node| cluster.scrub(node));
+    cluster.sleep_ms(20_000);
+    cluster.assert_whole();
+}
+
+#[test]
+fn compaction_finds_a_lost_write() {
+    let mut cluster = with_lost_write(5, false);
+    alter_configs(&mut cluster, 1, (Topic, "t"), &[("cleanup.policy", "compact")]).expect("it is valid");
+    cluster.sleep_ms(70_000);
+    assert_eq!(cluster.repairs(2).findings, 1);
 }
 
 #[test]
