@@ -213,8 +213,10 @@ impl Replicas {
                     replicas: state.replicas.clone(),
                 },
             );
-            // Until an ISR proposal ends the recovery, every restart waits for the bucket. No follower causes one here.
-            if state.recovering && state.replicas.len() == 1 && self.remote.is_some() {
+            // Until an ISR proposal ends the recovery, every restart waits for the bucket, and a reassignment that has added this
+            // replica does not complete. No follower may cause one.
+            let is_added = state.adding_replicas.contains(&context.node.id);
+            if state.recovering && (is_added || state.replicas.len() == 1 && self.remote.is_some()) {
                 replica.propose_unchanged_isr();
             }
         } else {
