@@ -9,6 +9,7 @@ pub mod backup_history;
 mod cluster_state;
 pub mod config;
 pub mod controller;
+pub mod cordon;
 mod delta;
 pub mod feature_support;
 mod generated;

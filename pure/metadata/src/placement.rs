@@ -2,6 +2,7 @@
 
 use crate::Refused;
 use crate::api_error::refuse;
+use crate::cordon::is_cordoned;
 use crate::image::{Broker, Image, Partition};
 use std::collections::{BTreeMap, BTreeSet};
 use types::{LeaderEpoch, NodeId, Rng, Text, Uuid};
@@ -20,8 +21,8 @@ pub(crate) struct Placer<'a> {
 
 impl<'a> Placer<'a> {
     pub fn new(image: &'a Image) -> Placer<'a> {
-        let unfenced = alternate_racks(image.brokers().filter(|broker| is_usable(broker) && !broker.fenced));
-        let fenced = alternate_racks(image.brokers().filter(|broker| is_usable(broker) && broker.fenced));
+        let unfenced = alternate_racks(image.brokers().filter(|broker| is_usable(image, broker) && !broker.fenced));
+        let fenced = alternate_racks(image.brokers().filter(|broker| is_usable(image, broker) && broker.fenced));
         let racks = unfenced.iter().map(|node| rack(image, *node)).collect::<BTreeSet<_>>().len();
         let leaderships = unfenced.iter().map(|node| image.leaderships(*node)).collect();
         Placer { image, unfenced, fenced, racks, leaderships }
@@ -37,7 +38,12 @@ impl<'a> Placer<'a> {
         living_only: bool,
         rng: &mut Rng,
     ) -> Result<Vec<Vec<NodeId>>, Refused> {
-        let refuse = |reason: String| {
+        let refuse = |mut reason: String| {
+            let cordoned = self.image.brokers().filter(|broker| is_cordoned(self.image, broker));
+            let cordoned: Vec<String> = cordoned.map(|broker| broker.id.to_string()).collect();
+            if !cordoned.is_empty() {
+                reason += &format!(" These brokers have all their log directories cordoned: {}.", cordoned.join(", "));
+            }
             refuse!(
                 INVALID_REPLICATION_FACTOR,
                 "Unable to replicate the partition {replication_factor} time(s): {reason}"
@@ -62,10 +68,8 @@ impl<'a> Placer<'a> {
 }
 
 /// Whether a broker may be given replicas, regardless of fencing.
-pub(crate) fn is_usable(broker: &Broker) -> bool {
-    let cordoned = |directory| broker.cordoned_directories.contains(directory);
-    let full = !broker.directories.is_empty() && broker.directories.iter().all(cordoned);
-    !broker.in_controlled_shutdown && !full
+pub(crate) fn is_usable(image: &Image, broker: &Broker) -> bool {
+    !broker.in_controlled_shutdown && !is_cordoned(image, broker)
 }
 
 /// The index of a random broker among those with the fewest leaderships.

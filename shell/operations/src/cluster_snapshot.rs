@@ -19,6 +19,8 @@ pub struct ClusterSnapshot {
     pub sizes: BTreeMap<(TopicPartition, NodeId), u64>,
     /// Live brokers that did not report their replica sizes.
     pub unresponsive: Vec<NodeId>,
+    /// Live brokers whose log directories are all cordoned.
+    pub cordoned: BTreeSet<NodeId>,
 }
 
 impl ClusterSnapshot {
@@ -53,14 +55,21 @@ impl ClusterSnapshot {
             moving.extend(reassignments().await?.unwrap_or_default());
         }
         let moving = moving.unwrap_or_default();
-        let mut snapshot =
-            ClusterSnapshot { roster, overview, moving, sizes: BTreeMap::new(), unresponsive: Vec::new() };
+        let (sizes, unresponsive, cordoned) = Default::default();
+        let mut snapshot = ClusterSnapshot { roster, overview, moving, sizes, unresponsive, cordoned };
         let live_brokers: Vec<NodeId> = snapshot.live_brokers().into_iter().collect();
-        let requests = live_brokers.iter().map(|node| session.with_short_timeout(session.client().broker_sizes(*node)));
+        let describe =
+            async |node| Ok((session.client().broker_sizes(node).await?, session.client().cordons(node).await?));
+        let requests = live_brokers.iter().map(|node| session.with_short_timeout(describe(*node)));
         let responses = all(requests).await;
         for (node, response) in live_brokers.into_iter().zip(responses) {
             match response {
-                Ok(found) => snapshot.sizes.extend(found.into_iter().map(|size| ((size.spot, node), size.size_bytes))),
+                Ok((sizes, cordons)) => {
+                    snapshot.sizes.extend(sizes.into_iter().map(|size| ((size.spot, node), size.size_bytes)));
+                    if !cordons.is_empty() && cordons.iter().all(|(_, is_cordoned)| *is_cordoned) {
+                        snapshot.cordoned.insert(node);
+                    }
+                }
                 Err(_) => snapshot.unresponsive.push(node),
             }
         }
@@ -109,6 +118,13 @@ impl ClusterSnapshot {
     /// Offline partitions, which have no leader to copy from.
     pub fn leaderless(&self) -> Vec<TopicPartition> {
         self.partitions().filter(|(_, _, known)| known.leader.is_none()).map(|(partition, _, _)| partition).collect()
+    }
+
+    /// As `planner_input`, without the cordoned brokers. They keep their replicas and get no more.
+    pub fn uncordoned_input(&self) -> plan::Cluster {
+        let mut input = self.planner_input();
+        input.brokers.retain(|id, _| !self.cordoned.contains(&NodeId(*id)));
+        input
     }
 
     /// The planner's input: assignments as they will be after the ongoing reassignments, without offline partitions.

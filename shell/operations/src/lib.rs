@@ -3,6 +3,7 @@
 
 pub mod acl;
 pub mod cluster_snapshot;
+pub mod cordon;
 pub mod dead_letters;
 pub mod error;
 pub mod group_offsets;
@@ -14,6 +15,7 @@ pub mod reassign;
 pub mod reassignment_plan;
 pub mod record_json;
 pub mod session;
+pub mod stranded;
 pub mod text;
 pub mod throttle;
 pub mod upgrade;

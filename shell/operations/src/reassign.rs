@@ -53,10 +53,17 @@ impl Executor<'_> {
         let throttle = self.throttle.filter(|_| all.iter().any(|known| known.adding().next().is_some()));
         if let Some(rate) = throttle {
             let refused = throttle::set(self.session, rate, &self.live_brokers, &all).await;
-            let warning = |reason: String| {
-                format!("failed to set a throttle, so replication may have run at full speed: {reason}")
-            };
-            outcome.warnings.extend(refused.into_iter().map(warning));
+            if !refused.is_empty() {
+                // Moves in progress keep whatever throttle they have.
+                if self.ongoing.is_empty() {
+                    let topics = all.into_iter().map(|known| known.topic).collect();
+                    throttle::clear(self.session, &self.live_brokers, &topics).await;
+                }
+                let reasons = refused.join("; ");
+                return Err(OperationError::failed(format!(
+                    "failed to set the throttle, so no move was started: {reasons}"
+                )));
+            }
         }
         let failed = match self.moves(&mut stop, &mut outcome).await {
             // The throttle stays, because the moves in progress continue.
@@ -69,7 +76,7 @@ impl Executor<'_> {
             let mut topics = throttle::leftovers(self.session).await;
             topics.extend(all.into_iter().map(|known| known.topic));
             let refused = throttle::clear(self.session, &self.live_brokers, &topics).await;
-            if throttle.is_some() && outcome.warnings.is_empty() {
+            if throttle.is_some() {
                 let warning = |reason| format!("failed to remove a throttle: {reason}");
                 outcome.warnings.extend(refused.into_iter().map(warning));
             }

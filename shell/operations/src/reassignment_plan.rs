@@ -1,10 +1,12 @@
 //! Plans a drain or a balance from a cluster snapshot, with notes for the user, and executes or cancels it.
 
 use crate::cluster_snapshot::ClusterSnapshot;
+use crate::cordon::cordon;
 use crate::error::OperationError;
 use crate::plan::{Cluster as PlannerInput, Move, Unplaceable, balance, busiest_bytes, drain};
 use crate::reassign::{Executor, Outcome};
 use crate::session::{AdminSession, Frontend};
+use crate::stranded;
 use crate::text::{name, some};
 use crate::throttle::{self, Rate};
 use std::collections::{BTreeMap, BTreeSet};
@@ -41,8 +43,10 @@ impl Plan {
                 "cannot drain broker {leaving}: there is no other live broker; start one first"
             )));
         }
-        let (moves, unplaceable) = drain(&snapshot.planner_input(), leaving.0);
-        let mut notes = notes(snapshot);
+        let (moves, unplaceable) = drain(&snapshot.uncordoned_input(), leaving.0);
+        let cordoned = cordoned_note(snapshot, Some(leaving));
+        let mut notes = state_notes(snapshot);
+        notes.extend(cordoned.clone());
         if !unplaceable.is_empty() {
             let names = some(unplaceable.iter().map(|known| format!("{}-{}", known.topic, known.index)));
             let count = unplaceable.len();
@@ -51,9 +55,10 @@ impl Plan {
                     Frontend::CommandLine => "use --allow-fewer-replicas",
                     Frontend::Console => "choose",
                 };
+                let cordoned = cordoned.map(|note| format!(" ({note})")).unwrap_or_default();
                 return Err(OperationError::failed(format!(
                     "{count} partitions already have a replica on every live broker, so broker {leaving} cannot be \
-                     drained: {names}; add a broker, or {allow} to reduce their replication factor"
+                     drained: {names}; add a broker, or {allow} to reduce their replication factor{cordoned}"
                 )));
             }
             notes.push(format!("the replication factor of {count} partitions will be reduced by one: {names}"));
@@ -66,14 +71,12 @@ impl Plan {
 
     /// Spreads replicas and leaders evenly over the live brokers.
     pub fn balance(snapshot: &ClusterSnapshot) -> Plan {
-        let planner_input = snapshot.planner_input();
+        let planner_input = snapshot.uncordoned_input();
         let moves = balance(&planner_input);
         let mut notes = notes(snapshot);
-        let live_brokers: BTreeSet<i32> = planner_input.brokers.keys().copied().collect();
-        let offline: BTreeSet<i32> =
-            snapshot.known().into_iter().map(|node| node.0).filter(|id| !live_brokers.contains(id)).collect();
+        let offline = &snapshot.known() - &snapshot.live_brokers();
         if !offline.is_empty() {
-            let names = some(offline.iter().map(i32::to_string));
+            let names = some(offline.iter().map(NodeId::to_string));
             notes.push(format!(
                 "skipping offline brokers {names}; use `vltava broker drain` to reassign their replicas"
             ));
@@ -115,6 +118,17 @@ impl Plan {
 
 /// The notes about the state of the cluster that every plan includes.
 pub fn notes(snapshot: &ClusterSnapshot) -> Vec<String> {
+    state_notes(snapshot).into_iter().chain(cordoned_note(snapshot, None)).collect()
+}
+
+fn cordoned_note(snapshot: &ClusterSnapshot, leaving: Option<NodeId>) -> Option<String> {
+    let cordoned: Vec<_> = snapshot.cordoned.iter().filter(|node| Some(**node) != leaving).collect();
+    let first = cordoned.first()?;
+    let names = some(cordoned.iter().map(ToString::to_string));
+    Some(format!("cordoned brokers get no replicas: {names}; `vltava broker uncordon {first}` allows them again"))
+}
+
+fn state_notes(snapshot: &ClusterSnapshot) -> Vec<String> {
     let mut notes = Vec::new();
     if !snapshot.moving.is_empty() {
         let count = snapshot.moving.len();
@@ -169,6 +183,14 @@ pub fn check_known(snapshot: &ClusterSnapshot, node: NodeId) -> Result<(), Opera
     Err(OperationError::missing(format!("broker {node} does not exist (known broker ids: {})", names.join(", "))))
 }
 
+/// Keeps new replicas off a broker before it is drained. The drain works without that, so a failure is a warning.
+pub async fn begin_drain(session: &dyn AdminSession, snapshot: &ClusterSnapshot, leaving: NodeId) {
+    let is_needed = snapshot.live_brokers().contains(&leaving) && !snapshot.cordoned.contains(&leaving);
+    if is_needed && let Err(error) = cordon(session, leaving).await {
+        session.warn(&format!("new topics may still be assigned to broker {leaving}: {}", error.message));
+    }
+}
+
 /// Fails if replicas arrived or stayed while the broker was drained. Returns what else decommissioning it needs.
 pub async fn check_drained(session: &dyn AdminSession, leaving: NodeId) -> Result<Option<String>, OperationError> {
     let snapshot = ClusterSnapshot::take(session).await?;
@@ -192,8 +214,16 @@ pub async fn check_drained(session: &dyn AdminSession, leaving: NodeId) -> Resul
         Frontend::CommandLine => "run the command again",
         Frontend::Console => "drain it again",
     };
-    let why = if snapshot.leaderless().iter().any(|partition| remaining.contains(&name(partition))) {
-        format!("offline partitions cannot be copied: start broker {leaving} and {retry}")
+    let why = if !stranded::partitions(&snapshot, leaving).is_empty() {
+        format!(
+            "no other broker has a copy: start broker {leaving} and {retry}. If it is gone for good, `vltava broker drain \
+             {leaving} --accept-loss` gives up their records"
+        )
+    } else if snapshot.leaderless().iter().any(|partition| remaining.contains(&name(partition))) {
+        format!(
+            "offline partitions cannot be copied: start broker {leaving} and {retry}. If it is gone for good, \
+             `vltava cluster elect-leaders --unclean --dry-run` shows what an election would lose"
+        )
     } else {
         retry.to_owned()
     };

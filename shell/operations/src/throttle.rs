@@ -49,7 +49,7 @@ pub fn rate(text: &str) -> Result<Rate, String> {
         .ok_or(WANTED.to_owned())
 }
 
-/// Throttles the replication of these moves. Returns the error messages; the moves can proceed without a throttle.
+/// Throttles the replication of these moves. Returns the error messages.
 pub async fn set(session: &dyn AdminSession, rate: Rate, brokers: &BTreeSet<NodeId>, moves: &[Move]) -> Vec<String> {
     let mut refused = Refusals::default();
     for broker in brokers {

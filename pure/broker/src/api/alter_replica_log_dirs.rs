@@ -25,6 +25,14 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: AlterReplicaLogDi
                 let resolved = shard.resolve(Uuid::ZERO, &topic.name, PartitionIndex(*index));
                 let shard_op = match directory {
                     None => ShardOp::refused(ErrorCode::LOG_DIR_NOT_FOUND, String::new()),
+                    Some(directory)
+                        if shard.replicas.directories[directory].is_cordoned(&shard.context.settings.values) =>
+                    {
+                        ShardOp::refused(
+                            ErrorCode::INVALID_REPLICA_ASSIGNMENT,
+                            format!("Log directory {path} is cordoned"),
+                        )
+                    }
                     Some(directory) => ShardOp::of_partition(resolved, PartitionOp::MoveTo { directory }),
                 };
                 shard_ops.push(shard_op.where_allowed(allowed));

@@ -70,6 +70,7 @@ fn result(shard: &mut Shard, directory: usize, topics: Topics) -> DescribeLogDir
     };
     let topic = |(name, partitions)| DescribeLogDirsTopic { name, partitions, ..Default::default() };
     DescribeLogDirsResult {
+        is_cordoned: shard.replicas.directories[directory].is_cordoned(&shard.context.settings.values),
         log_dir,
         topics: topics.into_iter().map(topic).collect(),
         total_bytes: space.map_or(-1, |space| bytes(space.total_bytes)),

@@ -50,7 +50,8 @@ impl Plan {
     pub fn new(start: &Start, bucket: Option<&dyn remote::Bucket>, rng: &mut Rng) -> Result<Plan, BootError> {
         takeover::compatibility::check(&start.disks, &start.settings).map_err(BootError)?;
         let mut scans = scan_all(&start.disks)?;
-        let (disk, scan) = scans.remove(metadata_dir(&start.disks)?).map_err(|missing| BootError(missing.reason))?;
+        let first_at = metadata_dir(&start.disks)?;
+        let (disk, scan) = scans.remove(first_at).map_err(|missing| BootError(missing.reason))?;
         let has_lost_metadata = has_lost_metadata(start, (&disk, &scan), &scans)?;
         let Identity { owner, must_catch_up, joining } = identity(start, &disk, &scan, bucket, rng)?;
         // Only damaged checkpoints need it.
@@ -74,6 +75,10 @@ impl Plan {
         first.record_directories(ids.filter(|(_, id)| !id.is_zero()).collect(), start.disks.len());
         directories.insert(METADATA_DIR, Planned::online(disk.clone(), first));
         directories[METADATA_DIR].directory.takes_replicas = !start.metadata_apart;
+        let positions = [first_at].into_iter().chain((0..start.disks.len()).filter(|at| *at != first_at));
+        for (planned, at) in directories.iter_mut().zip(positions) {
+            planned.directory.configured_path = configured_path(start, at);
+        }
         check_ids(&directories)?;
         Ok(Plan { owner, directories, notes: warnings.into_iter().map(|text| (Level::Warn, text)).collect() })
     }
@@ -129,6 +134,12 @@ impl Plan {
     }
 }
 
+/// The entry in `log.dirs` of the disk at this position.
+fn configured_path(start: &Start, at: usize) -> Option<Text> {
+    let paths = ["log.dirs", "log.dir"].map(|name| start.settings.list(name)).into_iter().find(|it| !it.is_empty())?;
+    paths.get(at.checked_sub(usize::from(start.metadata_apart))?).cloned()
+}
+
 impl Planned {
     fn online(disk: DynDisk, startup: Startup<'_>) -> Planned {
         let (steps, is_new, header) = (Ok(startup.steps()), startup.is_new(), startup.header().clone());
@@ -140,6 +151,7 @@ impl Planned {
             last_run: startup.last_run,
             takes_replicas: true,
             is_replacement: false,
+            configured_path: None,
         };
         Planned { directory, is_new, steps }
     }
@@ -178,7 +190,16 @@ impl Planned {
 
 fn offline(path: Text, id: Uuid) -> Directory {
     let (header, last_run) = (Header::default(), LastRun::none());
-    Directory { id, path, disk: None, header, last_run, takes_replicas: true, is_replacement: false }
+    Directory {
+        id,
+        path,
+        disk: None,
+        header,
+        last_run,
+        takes_replicas: true,
+        is_replacement: false,
+        configured_path: None,
+    }
 }
 
 type Scanned = Result<(DynDisk, Scan), Missing>;

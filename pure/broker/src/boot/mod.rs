@@ -107,6 +107,7 @@ pub(crate) fn boot(start: Start, storage: Option<Arc<remote::Storage>>) -> Resul
     }
     let bucket = storage.as_ref().map(|storage| &*storage.bucket);
     let Opened { owner, directories, last_stop, mut notes } = Plan::new(&start, bucket, &mut rng)?.apply()?;
+    let directories = Arc::new(directories);
     let inter_broker = inter_broker(&settings, &start.listeners, &mut notes);
     let trust = directories[METADATA_DIR].last_run.trust;
     let disk = directories[METADATA_DIR].disk.clone().expect("the metadata directory is online");
@@ -148,7 +149,7 @@ pub(crate) fn boot(start: Start, storage: Option<Arc<remote::Storage>>) -> Resul
     let store = MetadataStore::open(resources, has_metadata_log(&disk), now, trust, quorum_rng).map_err(metadata)?;
     let mut controller_host =
         ControllerHost::new(store, node.id, (!start.is_controller_alone).then_some(broker.incarnation));
-    let lifecycle = || Lifecycle::new(broker, last_stop, directories[METADATA_DIR].last_run.broker_epoch);
+    let lifecycle = || Lifecycle::new(broker, last_stop, directories.clone());
     let mut lifecycle = (!start.is_controller_alone).then(lifecycle);
     let mut messages = Vec::new();
     let alone = controller_host.start_single_voter(now, &settings, &mut messages).map_err(metadata)?;
@@ -175,7 +176,7 @@ pub(crate) fn boot(start: Start, storage: Option<Arc<remote::Storage>>) -> Resul
     let image = Arc::new(if alone { controller_host.initial_image() } else { Image::default() });
     let active_controller =
         alone.then(|| ActiveController { holder: node.id, epoch: controller_host.store.epoch().0, address: None });
-    let (node, directories) = (Arc::new(node), Arc::new(directories));
+    let node = Arc::new(node);
     let mut front = Some((Box::new(controller_host), lifecycle.map(Box::new)));
     let shards = (0..node.shards).map(|number| {
         Shard::new(Parts {

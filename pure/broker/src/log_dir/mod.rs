@@ -49,6 +49,8 @@ pub(crate) struct Directory {
     /// Zero if this node has never been able to read the directory.
     pub id: Uuid,
     pub path: Text,
+    /// Its entry in `log.dirs`, which may be relative or lead through a symbolic link.
+    pub configured_path: Option<Text>,
     /// `None` if the directory was unusable at startup.
     pub disk: Option<DynDisk>,
     pub header: Header,
@@ -57,6 +59,12 @@ pub(crate) struct Directory {
     pub takes_replicas: bool,
     /// The last run had another directory at this path.
     pub is_replacement: bool,
+}
+
+impl Directory {
+    pub fn is_cordoned(&self, settings: &metadata::config::Settings) -> bool {
+        self.configured_path.iter().chain([&self.path]).any(|path| metadata::cordon::includes(settings, path))
+    }
 }
 
 /// `None` if the file does not exist.

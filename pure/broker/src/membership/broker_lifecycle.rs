@@ -4,9 +4,11 @@ use crate::context::Context;
 use crate::context::Deadline;
 use crate::interface::Level;
 use crate::interface::operation::{ControllerOp, Outcome};
+use crate::log_dir::{Directory, METADATA_DIR};
 use crate::membership::{Event, Membership};
 use metadata::controller::{Command, Heartbeat, HeartbeatReply, LastStop, Registration, Reply};
 use metadata::{Broker, upgrade};
+use std::sync::Arc;
 use types::{ErrorCode, Instant, Offset, ShardId, Uuid};
 
 /// The backoff after a failed request to the controller.
@@ -26,6 +28,7 @@ pub(crate) struct Lifecycle {
     /// The registration to send. Its epoch is not known yet.
     pub broker: Broker,
     pub last_stop: LastStop,
+    directories: Arc<Vec<Directory>>,
     /// The epoch of the latest registration, if it is known.
     last_epoch: Option<i64>,
     /// When a failed registration is logged again.
@@ -48,11 +51,12 @@ pub(crate) struct Lifecycle {
 }
 
 impl Lifecycle {
-    pub fn new(broker: Broker, last_stop: LastStop, last_epoch: Option<i64>) -> Lifecycle {
+    pub fn new(broker: Broker, last_stop: LastStop, directories: Arc<Vec<Directory>>) -> Lifecycle {
         Lifecycle {
             broker,
             last_stop,
-            last_epoch,
+            last_epoch: directories[METADATA_DIR].last_run.broker_epoch,
+            directories,
             quiet_until: None,
             epoch: None,
             fenced: true,
@@ -134,9 +138,21 @@ impl Membership {
             want_fence: !self.image_known || self.shard_watchdog.wants_fence(),
             want_shutdown: self.lifecycle.as_ref().is_some_and(|lifecycle| lifecycle.leaving_until.is_some()),
             offline_directories: self.lifecycle.as_ref().map_or_else(Vec::new, |lifecycle| lifecycle.failures.clone()),
-            cordoned_directories: None,
+            cordoned_directories: self.changed_cordons(context),
             others_know: false,
         }
+    }
+
+    /// The cordoned log directories, if the registration lists others.
+    fn changed_cordons(&self, context: &Context) -> Option<Vec<Uuid>> {
+        let lifecycle = self.lifecycle.as_ref().filter(|_| self.image_known)?;
+        let cordoned = lifecycle.directories.iter().filter(|directory| {
+            lifecycle.broker.directories.contains(&directory.id) && directory.is_cordoned(&context.settings.values)
+        });
+        let cordoned: Vec<Uuid> = cordoned.map(|directory| directory.id).collect();
+        let registered = context.image.broker(context.node.id).filter(|it| Some(it.epoch) == lifecycle.epoch);
+        let is_supported = context.image.metadata_version() >= metadata::MetadataVersion::CORDONED_DIRECTORIES;
+        (is_supported && cordoned != registered.map_or(&[][..], |it| &it.cordoned_directories)).then_some(cordoned)
     }
 
     /// Handles the controller's response to a registration or heartbeat.

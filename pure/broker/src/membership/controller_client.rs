@@ -213,13 +213,17 @@ impl Membership {
             cordoned_log_dirs: heartbeat.cordoned_directories,
             ..Default::default()
         };
-        self.call_controller(context, RpcChannel::Heartbeat, 1, &request, to, |response| match response.error_code {
-            ErrorCode::NONE => Outcome::Controller(Reply::Heartbeat(Ok(HeartbeatReply {
-                is_caught_up: response.is_caught_up,
-                is_fenced: response.is_fenced,
-                should_shut_down: response.should_shut_down,
-            }))),
-            code => refusal(code),
+        // Controllers that support cordons have version 2.
+        let version = if request.cordoned_log_dirs.is_some() { 2 } else { 1 };
+        self.call_controller(context, RpcChannel::Heartbeat, version, &request, to, |response| {
+            match response.error_code {
+                ErrorCode::NONE => Outcome::Controller(Reply::Heartbeat(Ok(HeartbeatReply {
+                    is_caught_up: response.is_caught_up,
+                    is_fenced: response.is_fenced,
+                    should_shut_down: response.should_shut_down,
+                }))),
+                code => refusal(code),
+            }
         });
     }
 

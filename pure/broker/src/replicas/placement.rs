@@ -50,11 +50,12 @@ impl Placement {
     }
 }
 
-/// The directory with the fewest replicas of this shard. Each shard breaks ties differently.
+/// The directory with the fewest replicas of this shard, and a cordoned one only if all are. Each shard breaks ties differently.
 fn emptiest(context: &Context, directories: &Directories, table: &Table) -> usize {
     let count = directories.iter().len();
     let load = |directory: &usize| {
-        (table.count_in(*directory), (directory + count - usize::from(context.me.0) % count) % count)
+        let is_cordoned = directories[*directory].is_cordoned(&context.settings.values);
+        (is_cordoned, table.count_in(*directory), (directory + count - usize::from(context.me.0) % count) % count)
     };
     directories
         .online()

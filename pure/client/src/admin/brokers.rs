@@ -120,6 +120,25 @@ impl AdminRequest for DescribeLogDirs {
     }
 }
 
+/// Whether each of a broker's online log directories is cordoned (KIP-1066). Older brokers report none as cordoned.
+#[derive(Clone, Debug)]
+pub struct DescribeCordons;
+
+impl AdminRequest for DescribeCordons {
+    type Answer = Vec<(String, bool)>;
+
+    fn request(&self) -> Request {
+        DescribeLogDirs(Some(Vec::new())).request()
+    }
+
+    fn read(&self, response: Response) -> Result<Vec<(String, bool)>, Refused> {
+        let Response::DescribeLogDirs(response) = response else { return Err(Refused::foreign()) };
+        Refused::check(response.error_code, None)?;
+        let online = response.results.iter().filter(|dir| dir.error_code.is_ok());
+        Ok(online.map(|dir| (dir.log_dir.to_string(), dir.is_cordoned)).collect())
+    }
+}
+
 fn replicas(topic: &wire::describe_log_dirs_response::DescribeLogDirsTopic) -> impl Iterator<Item = ReplicaSize> {
     topic.partitions.iter().map(|known| ReplicaSize {
         spot: to_topic_partition(&topic.name, known.partition_index),

@@ -25,8 +25,8 @@ pub use acls::{
 };
 pub use api_versions::{ApiSupport, DescribeApiVersions, DescribeNode, NodeVersions};
 pub use brokers::{
-    ClusterDescription, DescribeCluster, DescribeFeatures, DescribeLogDirs, Feature, FeatureChange, Features, LogDir,
-    Registered, ReplicaSize, UnregisterBroker, UpdateFeatures,
+    ClusterDescription, DescribeCluster, DescribeCordons, DescribeFeatures, DescribeLogDirs, Feature, FeatureChange,
+    Features, LogDir, Registered, ReplicaSize, UnregisterBroker, UpdateFeatures,
 };
 pub use configs::{
     AlterConfigs, Config, ConfigChange, ConfigSource, DescribeConfigs, DescribeTopicConfigs, ListConfigResources,

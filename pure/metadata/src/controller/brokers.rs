@@ -259,6 +259,7 @@ pub(super) fn unregister(image: &Image, settings: &Settings, id: NodeId) -> Resu
     };
     let mut records = leave(image, settings, id);
     records.extend(internal_replication::on_unregister(image));
+    records.extend(crate::cordon::on_unregister(image, id));
     let (broker_id, broker_epoch) = (id.0, broker.epoch);
     records.push(Record::UnregisterBroker(UnregisterBrokerRecord { broker_id, broker_epoch, ..Default::default() }));
     Ok(records)

@@ -26,7 +26,7 @@ pub(super) fn plan(image: &Image, settings: &Settings) -> Vec<Reassignment> {
     if !image.alive_brokers().all(Broker::declares_level) {
         return Vec::new();
     }
-    let brokers: Vec<&Broker> = image.alive_brokers().filter(|broker| is_usable(broker)).collect();
+    let brokers: Vec<&Broker> = image.alive_brokers().filter(|broker| is_usable(image, broker)).collect();
     let mut planned = Vec::new();
     for (name, setting) in TOPICS {
         let Some(topic) = image.topic_by_name(name) else { continue };

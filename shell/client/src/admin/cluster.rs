@@ -81,6 +81,11 @@ impl Client {
         self.call(Target::Node(node), DescribeLogDirs(partitions)).await
     }
 
+    /// Returns the path of each of a broker's online log directories, and whether it is cordoned (KIP-1066).
+    pub async fn cordons(&self, node: NodeId) -> Result<Vec<(String, bool)>, Error> {
+        self.call(Target::Node(node), DescribeCordons).await
+    }
+
     /// Starts moving replicas between a broker's log directories. Returns a result for each partition.
     pub async fn alter_log_dirs(
         &self,

@@ -40,6 +40,7 @@ const ELSEWHERE: &[(&str, &str)] = &[
         source!("pure/broker/tests/suite/repair/scrubbing.rs"),
         "vltava.log.scrub.bytes.per.second vltava.log.scrub.interval.ms",
     ),
+    (source!("shell/cli/tests/commands/cluster/cordons.rs"), "cordoned.log.dirs"),
     (source!("pure/broker/tests/suite/listeners.rs"), "advertised.listeners inter.broker.listener.name"),
     (source!("pure/broker/tests/suite/authentication/mod.rs"), "vltava.audit.events vltava.audit.log"),
     (

@@ -1,7 +1,7 @@
 //! Broker settings for the quorum, replication and transactions.
 
 use super::super::definition::{Definition, NULL, Valid, boolean, int, list, long, short, string};
-use super::{COORDINATOR_BATCHES, DIRECTORIES, QUORUM, REPLICATION, THREADS, TWO_PHASES};
+use super::{COORDINATOR_BATCHES, QUORUM, REPLICATION, THREADS, TWO_PHASES};
 use types::limits::RATE_SAMPLES_MAX;
 
 pub const TABLE: &[Definition] = &[
@@ -63,7 +63,7 @@ pub const TABLE: &[Definition] = &[
         .at_least(1)
         .doc("Duration of each sample for controller mutation quotas."),
     int("controller.socket.timeout.ms", "30000").inactive(QUORUM),
-    list("cordoned.log.dirs", "").per_broker().inactive(DIRECTORIES),
+    list("cordoned.log.dirs", "").per_broker().doc("Log directories that get no new replicas, or * for all of them."),
     long("follower.replication.throttled.rate", "9223372036854775807")
         .at_least(0)
         .cluster_wide()

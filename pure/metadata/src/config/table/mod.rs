@@ -49,6 +49,5 @@ const COORDINATOR_BATCHES: &str = "Not active: coordinators append without linge
 const CLEANER_IO: &str = "Not active: compaction uses fixed-size I/O buffers.";
 const QUORUM: &str = "Not active: Vltava's metadata quorum does not use this setting.";
 const REPLICATION: &str = "Not active: Vltava's replication does not use this setting.";
-const DIRECTORIES: &str = "Not active: a failed log directory is reported as soon as a controller is available, and all others \
-    accept new replicas.";
+const DIRECTORIES: &str = "Not active: a failed log directory is reported as soon as a controller is available.";
 const QUEUE: &str = "Not active: requests are queued per connection and limited by queued.max.request.bytes.";

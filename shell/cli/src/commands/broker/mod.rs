@@ -1,5 +1,6 @@
-//! `vltava broker`: lists, drains and unregisters brokers.
+//! `vltava broker`: lists, cordons, drains and unregisters brokers.
 
+mod cordon;
 mod log_dirs;
 mod scrub;
 mod verify_replica;
@@ -10,8 +11,10 @@ use crate::error::CliError;
 use crate::session::{DryRun, Session};
 use crate::table::Table;
 use clap::Args;
+use operations::plan::Move;
 use operations::reassignment_plan::{self, Plan, check_known};
 use operations::session::Frontend;
+use operations::stranded;
 use serde_json::json;
 use vltava_client::NodeId;
 
@@ -23,6 +26,8 @@ actions! {
         MoveReplicas(log_dirs::MoveReplicas),
         Scrub(scrub::Scrub),
         VerifyReplica(verify_replica::VerifyReplica),
+        Cordon(cordon::Cordon),
+        Uncordon(cordon::Uncordon),
         Drain(Drain),
         Unregister(Unregister),
     }
@@ -36,8 +41,8 @@ struct List;
 #[derive(Debug, Args)]
 #[command(
     after_help = "The assignment is rack-aware and spreads replicas evenly. After Ctrl-C, ongoing reassignments \
-continue and no new ones start; run the command again to resume. New topics can still be \
-assigned to the broker until it stops.
+continue and no new ones start; run the command again to resume. The broker is cordoned first, and gets \
+no new replicas until `vltava broker uncordon`.
 
 Examples:
   vltava broker drain 3 --dry-run
@@ -50,6 +55,9 @@ struct Drain {
     /// Reduce the replication factor of partitions that already have a replica on every other live broker
     #[arg(long)]
     allow_fewer_replicas: bool,
+    /// For a broker that is gone for good: give up the records of partitions that have no other replica
+    #[arg(long)]
+    accept_loss: bool,
     #[command(flatten)]
     moving: ReassignOptions,
 }
@@ -80,7 +88,7 @@ async fn check_drained(session: &Session, broker: NodeId) -> Result<(), CliError
 
 /// The table of brokers.
 pub fn table(snapshot: &ClusterSnapshot) -> Table {
-    let columns = ">broker, +ADDRESS, -host, -port, rack, state, >replicas, >leaders, #size_bytes";
+    let columns = ">broker, +ADDRESS, -host, -port, rack, +STATE, -state, -cordoned, >replicas, >leaders, #size_bytes";
     let mut table = Table::new(columns);
     for registered in &snapshot.roster.brokers {
         let broker = &registered.broker;
@@ -89,17 +97,48 @@ pub fn table(snapshot: &ClusterSnapshot) -> Table {
         let address = if broker.host.is_empty() { String::new() } else { format!("{}:{}", broker.host, broker.port) };
         let (rack, bytes) = (broker.rack.as_deref(), is_known.then_some(bytes));
         let (id, state) = (broker.node.0, snapshot.state(registered));
-        table.row(json!([id, address, broker.host, broker.port, rack, state, replicas, leaders, bytes]));
+        let is_cordoned = snapshot.cordoned.contains(&broker.node);
+        let shown = if is_cordoned { "cordoned" } else { state };
+        table.row(json!([
+            id,
+            address,
+            broker.host,
+            broker.port,
+            rack,
+            shown,
+            state,
+            is_cordoned,
+            replicas,
+            leaders,
+            bytes
+        ]));
     }
     table
 }
 
 impl Drain {
     async fn run(&self, session: &Session) -> Result<(), CliError> {
-        let snapshot = ClusterSnapshot::take(session).await?;
-        let plan = Plan::drain(&snapshot, NodeId(self.broker), self.allow_fewer_replicas, Frontend::CommandLine)?;
+        let (node, is_dry_run) = (NodeId(self.broker), self.moving.is_dry_run());
+        let make_plan =
+            |snapshot: &ClusterSnapshot| Plan::drain(snapshot, node, self.allow_fewer_replicas, Frontend::CommandLine);
+        let mut snapshot = ClusterSnapshot::take(session).await?;
+        let mut plan = make_plan(&snapshot)?;
+        let lost = if self.accept_loss { stranded::plan(&snapshot, node)? } else { Vec::new() };
+        for Move { topic, index, to, .. } in &lost {
+            let verb = if is_dry_run { "would give up" } else { "giving up" };
+            eprintln!("{verb} the records of {topic}-{index}, which starts again on broker {}", to[0]);
+        }
+        if is_dry_run {
+            return reassignment::run(&plan, session, &snapshot, &self.moving).await;
+        }
+        if !lost.is_empty() {
+            stranded::give_up(session, &lost).await?;
+            snapshot = ClusterSnapshot::take(session).await?;
+            plan = make_plan(&snapshot)?;
+        }
+        reassignment_plan::begin_drain(session, &snapshot, node).await;
         reassignment::run(&plan, session, &snapshot, &self.moving).await?;
-        if !self.moving.is_dry_run() { check_drained(session, NodeId(self.broker)).await } else { Ok(()) }
+        check_drained(session, node).await
     }
 }
 

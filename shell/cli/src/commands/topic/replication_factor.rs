@@ -47,8 +47,9 @@ impl SetReplicationFactor {
             partition.isr.iter().map(|node| (partition.index.0, node.0)).collect()
         };
         let in_sync: BTreeSet<_> = topic.partitions.iter().flat_map(in_sync).collect();
-        let Some(moves) = resize(&snapshot.planner_input(), &self.topic, factor, &in_sync) else {
-            let running = count(snapshot.live_brokers().len(), "running broker");
+        let Some(moves) = resize(&snapshot.uncordoned_input(), &self.topic, factor, &in_sync) else {
+            let running = count(snapshot.live_brokers().len() - snapshot.cordoned.len(), "running broker");
+            let running = if snapshot.cordoned.is_empty() { running } else { running + " without a cordon" };
             return refuse(format!("the cluster has only {running}. Add brokers, or choose a lower factor"));
         };
         let mut notes = notes(&snapshot);

@@ -1,5 +1,6 @@
 //! Tests of `vltava cluster`, `broker` and `doctor`, on healthy and misconfigured clusters.
 
+mod cordons;
 mod upgrade;
 
 use crate::check;

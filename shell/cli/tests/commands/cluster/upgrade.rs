@@ -6,7 +6,7 @@ use std::time::Duration;
 const OLD: &str = "vltava.version.max=1\n";
 
 /// Node `id` listens on the port of that number.
-fn node(id: usize, roles: &str, voters: &str, more: &str) -> String {
+pub(super) fn node(id: usize, roles: &str, voters: &str, more: &str) -> String {
     let listener = if roles == "controller" { "CONTROLLER" } else { "PLAINTEXT" };
     format!(
         "node.id={id}\nprocess.roles={roles}\nlisteners={listener}://127.0.0.1:PORT{id}\ncontroller.quorum.voters={voters}\n\
@@ -15,7 +15,7 @@ fn node(id: usize, roles: &str, voters: &str, more: &str) -> String {
 }
 
 /// Repeats a command until its output has this text.
-fn await_output(world: &World, command: &str, wanted: &str) {
+pub(super) fn await_output(world: &World, command: &str, wanted: &str) {
     loop {
         let output = world.run(command);
         if output.contains(wanted) {
@@ -26,7 +26,7 @@ fn await_output(world: &World, command: &str, wanted: &str) {
     }
 }
 
-fn assert_output(world: &World, command: &str, wanted: &str) {
+pub(super) fn assert_output(world: &World, command: &str, wanted: &str) {
     let output = world.run(command);
     assert!(output.contains(wanted), "expected `{wanted}`: {output}");
 }

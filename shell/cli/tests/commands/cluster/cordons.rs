@@ -1,0 +1,122 @@
+//! Cordons, drains and the removal of a dead broker, on clusters of real processes.
+
+use super::upgrade::{assert_output, await_output, node};
+use crate::world::World;
+use serde_json::Value;
+
+/// Broker 0 is the only voter. Broker 2 has the additional settings.
+fn three_brokers(more: &str) -> World {
+    start(["", "", more])
+}
+
+fn start(settings: [&str; 3]) -> World {
+    let roles = ["broker,controller", "broker", "broker"];
+    let nodes = [0, 1, 2].map(|id| node(id, roles[id], "0@127.0.0.1:PORT0", settings[id]));
+    let world = World::of_files(&nodes.each_ref().map(String::as_str));
+    while brokers(&world).iter().filter(|broker| broker["state"] == "alive").count() < 3 {
+        assert!(world.is_within_timeout(), "{}", world.run("broker list"));
+    }
+    world
+}
+
+fn brokers(world: &World) -> Vec<Value> {
+    serde_json::from_slice(&world.feed("broker list --json", b"").stdout).unwrap_or_default()
+}
+
+/// The number of replicas on each broker, once the first has all `total` in its metadata.
+fn replicas(world: &World, total: u64) -> Vec<u64> {
+    loop {
+        let counts: Vec<u64> = brokers(world).iter().filter_map(|broker| broker["replicas"].as_u64()).collect();
+        if counts.iter().sum::<u64>() == total {
+            return counts;
+        }
+        assert!(world.is_within_timeout(), "{counts:?}");
+    }
+}
+
+#[test]
+fn a_drained_broker_gets_no_replicas_until_it_is_uncordoned() {
+    let world = three_brokers("");
+    assert_output(&world, "topic create a --partitions 6 --replication-factor 1", "created");
+    assert_output(&world, "broker drain 2", "2 partitions moved");
+    assert_output(&world, "broker list", "cordoned");
+    assert_output(&world, "topic create b --partitions 6 --replication-factor 1", "created");
+    assert_output(&world, "topic create c --replication-factor 3", "have all their log directories cordoned: 2");
+    assert_output(&world, "topic set-replication-factor a 3", "only 2 running brokers without a cordon");
+    assert_output(&world, "cluster balance", "`vltava broker uncordon 2`");
+    assert_eq!(replicas(&world, 12), [6, 6, 0]);
+    assert_output(&world, "broker uncordon 2", "uncordoned broker 2");
+    assert_output(&world, "cluster balance", "moved");
+    assert_eq!(replicas(&world, 12), [4, 4, 4]);
+    assert_output(&world, "broker cordon 1", "cordoned broker 1");
+    assert_output(&world, "broker drain 2", "moved");
+    assert_eq!(replicas(&world, 12), [8, 4, 0]);
+}
+
+#[test]
+fn a_broker_that_starts_cordoned_gets_no_replicas() {
+    let world = three_brokers("cordoned.log.dirs=*\n");
+    assert_output(&world, "topic create a --partitions 6 --replication-factor 1", "created");
+    assert_eq!(replicas(&world, 6), [3, 3, 0]);
+    assert_output(&world, "broker uncordon 2", "remove cordoned.log.dirs from its configuration file");
+}
+
+#[test]
+fn a_cordoned_log_directory_gets_no_replicas() {
+    let world = three_brokers("log.dirs=FOLDER-first,FOLDER-first/../second/\n");
+    let directories = || -> Vec<Value> {
+        serde_json::from_slice(&world.feed("broker log-dirs 2 --json", b"").stdout).expect("it is JSON")
+    };
+    let path = directories()[1]["log_dir"].as_str().expect("it is a string").to_owned();
+    assert_output(&world, "config alter --broker 2 cordoned.log.dirs=/other", "which is not in log.dirs");
+    let alter = format!("config alter --broker 2 cordoned.log.dirs={}-first/../second/", world.file("2"));
+    assert!(world.feed(&alter, b"").status.success());
+    assert_output(&world, "topic create a --partitions 6 --replication-factor 3", "created");
+    while directories()[0]["replicas"].as_array().map(Vec::len) != Some(6) {
+        assert!(world.is_within_timeout(), "{:?}", directories());
+    }
+    assert_output(&world, &format!("broker move-replicas 2 a --to {path}"), "INVALID_REPLICA_ASSIGNMENT");
+}
+
+#[test]
+fn a_dead_broker_with_an_only_replica_is_removed_once_the_loss_is_accepted() {
+    let mut world = three_brokers("");
+    assert_output(&world, "topic create a --partitions 3 --replication-factor 1", "created");
+    (0..3).for_each(|partition| {
+        assert!(world.feed(&format!("produce a --partition {partition}"), b"old\n").status.success())
+    });
+    assert_output(&world, "broker cordon 2", "cordoned broker 2");
+    assert_output(&world, "broker drain 2 --accept-loss --dry-run", "drain broker 2: 1 partitions");
+    world.stop_node(2);
+    await_output(&world, "broker list", "fenced");
+    assert_output(&world, "broker unregister 2", "run `vltava broker drain 2` first");
+    assert_output(&world, "broker drain 2", "`vltava broker drain 2 --accept-loss` gives up their records");
+    assert_output(&world, "broker drain 2 --accept-loss --dry-run", "would give up the records of a-");
+    assert_eq!(replicas(&world, 3), [1, 1, 1]);
+    assert!(world.feed("broker drain 2 --accept-loss", b"").status.success());
+    assert_output(&world, "broker unregister 2", "unregistered broker 2");
+    (0..3).for_each(|partition| {
+        assert!(world.feed(&format!("produce a --partition {partition}"), b"new\n").status.success())
+    });
+    let records = world.run("consume a --from-beginning --exit-at-end");
+    assert_eq!([records.matches("old").count(), records.matches("new").count()], [2, 3], "{records}");
+    // A broker that gets the id is not cordoned.
+    world.start_node(2);
+    while brokers(&world).get(2).is_none_or(|broker| broker["state"] != "alive") {
+        assert!(world.is_within_timeout(), "{}", world.run("broker list"));
+    }
+    assert_eq!(brokers(&world)[2]["cordoned"], false);
+}
+
+#[test]
+fn nothing_moves_if_the_throttle_cannot_be_set() {
+    let acls = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n\
+        allow.everyone.if.no.acl.found=true\n";
+    let world = start([acls; 3]);
+    assert_output(&world, "topic create a --partitions 3 --replication-factor 1", "created");
+    assert!(world.feed("acl allow ANONYMOUS --consume a", b"").status.success());
+    await_output(&world, "config alter --topic a retention.ms=1000 --dry-run", "AUTHORIZATION_FAILED");
+    assert_output(&world, "broker drain 2 --throttle 1MB/s", "failed to set the throttle, so no move was started");
+    assert_eq!(replicas(&world, 3), [1, 1, 1]);
+    assert!(!world.run("config describe --broker 1").contains("throttled"));
+}
