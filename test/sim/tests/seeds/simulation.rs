@@ -45,11 +45,18 @@ fn group_invariants_hold_under_faults() {
 
 #[test]
 fn remote_storage_invariants_hold_under_faults() {
-    let paths: Vec<_> = (0..20).chain([53]).map(|seed| run(Some(Kind::Tiered), seed).remote).collect();
-    let counts = paths.iter().map(|it| {
-        [it.downloads, it.pages, it.late_changes, it.follower_restarts, it.adoptions, it.recalls, it.restores]
-    });
-    assert!((0..7).all(|path| counts.clone().any(|counts| counts[path] > 0)), "{paths:?}");
+    let mut taken = [false; 7];
+    // Which seeds take the rarest path changes with the broker.
+    for seed in 0..400 {
+        let it = run(Some(Kind::Tiered), seed).remote;
+        let counts =
+            [it.downloads, it.pages, it.late_changes, it.follower_restarts, it.adoptions, it.recalls, it.restores];
+        taken.iter_mut().zip(counts).for_each(|(taken, count)| *taken |= count > 0);
+        if seed >= 20 && taken == [true; 7] {
+            return;
+        }
+    }
+    panic!("a path was never taken: {taken:?}");
 }
 
 #[test]
