@@ -13,16 +13,20 @@ const POLL: Duration = Duration::from_millis(500);
 const POLLS_MAX: u32 = 120;
 
 /// The offline partitions that no broker but `gone` has a copy of. Empty while it runs.
+///
+/// A replica that is being added may be complete. It must be running, so that the election can see its log.
 pub fn partitions(snapshot: &ClusterSnapshot, gone: NodeId) -> Vec<TopicPartition> {
-    let is_running = snapshot.live_brokers().contains(&gone);
+    let live = snapshot.live_brokers();
     let stranded = snapshot.partitions().filter(|(partition, _, known)| {
         let is_added = |node| snapshot.moving.get(partition).is_some_and(|moving| moving.adding.contains(node));
-        !is_running && known.leader.is_none() && known.replicas.iter().filter(|node| !is_added(node)).eq([&gone])
+        let others = known.replicas.iter().filter(|node| !(is_added(node) && live.contains(node)));
+        !live.contains(&gone) && known.leader.is_none() && others.eq([&gone])
     });
     stranded.map(|(partition, _, _)| partition).collect()
 }
 
-/// Chooses a broker for each of those partitions. Fails if all are cordoned or down.
+/// Chooses a broker for each of those partitions, except that an ongoing reassignment keeps its replicas. Fails if all
+/// brokers are cordoned or down.
 pub fn plan(snapshot: &ClusterSnapshot, gone: NodeId) -> Result<Vec<Move>, OperationError> {
     let only_on_gone = |(topic, index): TopicPartition| plan::Partition {
         topic: topic.to_string(),
@@ -30,20 +34,31 @@ pub fn plan(snapshot: &ClusterSnapshot, gone: NodeId) -> Result<Vec<Move>, Opera
         replicas: vec![gone.0],
         bytes: 0,
     };
-    let partitions = partitions(snapshot, gone).into_iter().map(only_on_gone).collect();
+    let (moving, resting): (Vec<_>, Vec<_>) =
+        partitions(snapshot, gone).into_iter().partition(|partition| snapshot.moving.contains_key(partition));
+    let kept = moving.iter().map(|partition| {
+        let to = snapshot.moving[partition].adding.iter().map(|node| node.0).collect();
+        Move { topic: partition.0.to_string(), index: partition.1.0, from: vec![gone.0], to, bytes: 0 }
+    });
+    let partitions = resting.into_iter().map(only_on_gone).collect();
     match plan::drain(&plan::Cluster { partitions, ..snapshot.uncordoned_input() }, gone.0) {
-        (moves, unplaceable) if unplaceable.is_empty() => Ok(moves),
+        (moves, unplaceable) if unplaceable.is_empty() => Ok(moves.into_iter().chain(kept).collect()),
         _ => Err(OperationError::failed(format!("no running broker can take the partitions of broker {gone}"))),
     }
 }
 
-/// Assigns the partitions to their new brokers and elects those. They start empty, or with the records in the bucket.
-pub async fn give_up(session: &dyn AdminSession, moves: &[Move]) -> Result<(), OperationError> {
+/// Assigns the partitions to their new brokers and elects those. They start with what they have copied or the bucket has.
+pub async fn give_up(
+    session: &dyn AdminSession,
+    snapshot: &ClusterSnapshot,
+    moves: &[Move],
+) -> Result<(), OperationError> {
     let target = |it: &Move| {
         ((Text::from(it.topic.as_str()), PartitionIndex(it.index)), Some(it.to.iter().copied().map(NodeId).collect()))
     };
-    let targets: BTreeMap<TopicPartition, Option<Vec<NodeId>>> = moves.iter().map(target).collect();
+    let mut targets: BTreeMap<TopicPartition, Option<Vec<NodeId>>> = moves.iter().map(target).collect();
     let mut left: Vec<TopicPartition> = targets.keys().cloned().collect();
+    targets.retain(|partition, _| !snapshot.moving.contains_key(partition));
     let mut refused = session.request("moving replicas", session.client().reassign(targets)).await?;
     for _ in 0..if refused.is_empty() { POLLS_MAX } else { 0 } {
         let elected = session.request("electing leaders", session.client().elect_leaders(true, Some(left))).await?;
@@ -57,4 +72,20 @@ pub async fn give_up(session: &dyn AdminSession, moves: &[Move]) -> Result<(), O
     }
     let names = some(refused.iter().map(|(partition, why)| format!("{} ({why})", name(partition))));
     Err(OperationError::failed(format!("failed to give up {names}")))
+}
+
+/// Fails if a drain would wait forever, for the reassignment of an offline partition with a replica on `leaving`.
+pub fn check_progress(snapshot: &ClusterSnapshot, leaving: NodeId) -> Result<(), OperationError> {
+    let offline = snapshot.partitions().filter(|(partition, _, known)| {
+        known.leader.is_none() && known.replicas.contains(&leaving) && snapshot.moving.contains_key(partition)
+    });
+    let names: Vec<String> = offline.map(|(partition, _, _)| name(&partition)).collect();
+    if names.is_empty() {
+        return Ok(());
+    }
+    Err(OperationError::failed(format!(
+        "the reassignment of {} cannot finish without a leader: start the brokers of its replicas. If one is gone for good, \
+         `vltava cluster elect-leaders --unclean --dry-run` shows what an election would lose",
+        some(names.into_iter())
+    )))
 }

@@ -126,17 +126,22 @@ impl Drain {
         let lost = if self.accept_loss { stranded::plan(&snapshot, node)? } else { Vec::new() };
         for Move { topic, index, to, .. } in &lost {
             let verb = if is_dry_run { "would give up" } else { "giving up" };
-            eprintln!("{verb} the records of {topic}-{index}, which starts again on broker {}", to[0]);
+            let to: Vec<String> = to.iter().map(i32::to_string).collect();
+            eprintln!(
+                "{verb} the records of {topic}-{index} that only broker {node} has; it continues on broker {}",
+                to.join(" or ")
+            );
         }
         if is_dry_run {
             return reassignment::run(&plan, session, &snapshot, &self.moving).await;
         }
         if !lost.is_empty() {
-            stranded::give_up(session, &lost).await?;
+            stranded::give_up(session, &snapshot, &lost).await?;
             snapshot = ClusterSnapshot::take(session).await?;
             plan = make_plan(&snapshot)?;
         }
         reassignment_plan::begin_drain(session, &snapshot, node).await;
+        stranded::check_progress(&snapshot, node)?;
         reassignment::run(&plan, session, &snapshot, &self.moving).await?;
         check_drained(session, node).await
     }

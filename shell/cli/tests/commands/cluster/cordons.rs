@@ -109,6 +109,30 @@ fn a_dead_broker_with_an_only_replica_is_removed_once_the_loss_is_accepted() {
 }
 
 #[test]
+fn accepting_a_loss_keeps_a_replica_that_is_being_added() {
+    let mut world = three_brokers("");
+    assert_output(&world, "broker cordon 0", "cordoned broker 0");
+    assert_output(&world, "broker cordon 1", "cordoned broker 1");
+    assert_output(&world, "topic create a --partitions 1 --replication-factor 1", "created");
+    assert_output(&world, "broker uncordon 0", "broker 0");
+    assert_output(&world, "broker uncordon 1", "broker 1");
+    world.stop_node(2);
+    let plan = r#"{"version":1,"partitions":[{"topic":"a","partition":0,"replicas":[1]}]}"#;
+    std::fs::write(world.file("plan.json"), plan).expect("the directory is writable");
+    let reassign = format!("kafka-reassign-partitions --execute --reassignment-json-file {}", world.file("plan.json"));
+    assert_output(&world, &reassign, "Successfully started");
+    world.stop_node(1);
+    while brokers(&world).iter().filter(|broker| broker["state"] == "fenced").count() < 2 {
+        assert!(world.is_within_timeout(), "{}", world.run("broker list"));
+    }
+    assert_output(&world, "broker drain 2 --accept-loss", "the reassignment of a-0 cannot finish without a leader");
+    world.start_node(1);
+    await_output(&world, "broker drain 2 --accept-loss --dry-run", "it continues on broker 1");
+    assert!(world.feed("broker drain 2 --accept-loss", b"").status.success());
+    assert_eq!(replicas(&world, 1), [0, 1, 0]);
+}
+
+#[test]
 fn nothing_moves_if_the_throttle_cannot_be_set() {
     let acls = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n\
         allow.everyone.if.no.acl.found=true\n";
