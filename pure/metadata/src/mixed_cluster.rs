@@ -76,14 +76,6 @@ impl Image {
         self.can_compare(partition) && self.require(upgrade::REPLICA_REPAIR).is_ok()
     }
 
-    /// Whether an unclean election chooses by reports. That includes an only copy and the replicas that are being added to it.
-    #[must_use]
-    pub fn ranks_logs(&self, partition: &Partition) -> bool {
-        partition.replicas.len() > 1
-            && !partition.replicas.iter().any(|node| self.is_kafka_broker(*node))
-            && self.require(upgrade::REPLICA_REPAIR).is_ok()
-    }
-
     /// The replica that must pass a scrub before a reassignment may remove the others, which could have the only intact copy.
     /// A reassignment that adds a replica needs none, because that one verifies what it copies.
     #[must_use]
@@ -95,7 +87,7 @@ impl Image {
 
     /// As `compares_logs`, regardless of the finalized level.
     pub(crate) fn can_compare(&self, partition: &Partition) -> bool {
-        partition.copies().count() > 1 && !partition.replicas.iter().any(|node| self.is_kafka_broker(*node))
+        partition.replicas.len() > 1 && !partition.replicas.iter().any(|node| self.is_kafka_broker(*node))
     }
 
     /// The brokers whose latest registration is Kafka's. A stopped one counts until it is replaced or unregistered.

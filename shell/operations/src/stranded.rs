@@ -7,7 +7,7 @@ use crate::session::AdminSession;
 use crate::text::{name, some};
 use std::collections::BTreeMap;
 use std::time::Duration;
-use vltava_client::{ErrorCode, NodeId, PartitionIndex, Text, TopicPartition};
+use vltava_client::{Error, ErrorCode, NodeId, PartitionIndex, Refused, Text, TopicPartition};
 
 const POLL: Duration = Duration::from_millis(500);
 const POLLS_MAX: u32 = 120;
@@ -51,6 +51,7 @@ pub fn plan(snapshot: &ClusterSnapshot, gone: NodeId) -> Result<Vec<Move>, Opera
 pub async fn give_up(
     session: &dyn AdminSession,
     snapshot: &ClusterSnapshot,
+    gone: NodeId,
     moves: &[Move],
 ) -> Result<(), OperationError> {
     let target = |it: &Move| {
@@ -61,8 +62,12 @@ pub async fn give_up(
     targets.retain(|partition, _| !snapshot.moving.contains_key(partition));
     let mut refused = session.request("moving replicas", session.client().reassign(targets)).await?;
     for _ in 0..if refused.is_empty() { POLLS_MAX } else { 0 } {
-        let elected = session.request("electing leaders", session.client().elect_leaders(true, Some(left))).await?;
-        refused = elected.into_iter().filter_map(|(partition, result)| Some((partition, result.err()?))).collect();
+        refused = check_compared(session, gone, left.clone()).await?;
+        left.retain(|partition| refused.iter().all(|(other, _)| other != partition));
+        if !left.is_empty() {
+            let elected = session.request("electing leaders", session.client().elect_leaders(true, Some(left))).await?;
+            refused.extend(elected.into_iter().filter_map(|(partition, result)| Some((partition, result.err()?))));
+        }
         refused.retain(|(_, why)| why.code != ErrorCode::ELECTION_NOT_NEEDED);
         left = refused.iter().map(|(partition, _)| partition.clone()).collect();
         tokio::time::sleep(POLL).await;
@@ -72,6 +77,29 @@ pub async fn give_up(
     }
     let names = some(refused.iter().map(|(partition, why)| format!("{} ({why})", name(partition))));
     Err(OperationError::failed(format!("failed to give up {names}")))
+}
+
+/// Fails if an election would also give up a replica on another broker than `gone`. Returns those that must wait.
+async fn check_compared(
+    session: &dyn AdminSession,
+    gone: NodeId,
+    partitions: Vec<TopicPartition>,
+) -> Result<Vec<(TopicPartition, Refused)>, OperationError> {
+    let plans = match session.client().plan_elections(partitions).await {
+        Err(Error::Unsupported) => return Ok(Vec::new()),
+        result => result.map_err(session.context("comparing the replicas"))?,
+    };
+    for (partition, plan) in &plans {
+        let mut not_compared = plan.iter().flatten().flat_map(|plan| &plan.not_compared);
+        if let Some(node) = not_compared.find(|node| **node != gone) {
+            return Err(OperationError::failed(format!(
+                "broker {node} may have records of {}: start it with all its disks. If they are lost, \
+                 `vltava cluster elect-leaders --unclean --dry-run` shows what an election would lose",
+                name(partition)
+            )));
+        }
+    }
+    Ok(plans.into_iter().filter_map(|(partition, plan)| Some((partition, plan.err()?))).collect())
 }
 
 /// Fails if a drain would wait forever, for the reassignment of an offline partition with a replica on `leaving`.

@@ -127,6 +127,7 @@ impl Replicas {
             Err(offline) => return self.open_in_offline_directory(context, place, offline, future),
         };
         let has_copy = !is_only_replica(context, partition)
+            || context.compares_logs(partition)
             || future.as_ref().is_some_and(|future| future.has_caught_up(context, &self.directories));
         let unusable = future.as_ref().filter(|future| !future.is_usable(context, &self.directories));
         let ignored = unusable.map(|future| future.stored.directory);

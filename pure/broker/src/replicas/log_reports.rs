@@ -155,7 +155,7 @@ impl Replicas {
         let is_trusted = state.counts_on(context.node.id) || self.repairs.needs_new_epoch(partition, state);
         let is_needed = match context.image.compares_logs(state) {
             true => state.leader.is_none() || condition.has_lost_records() && is_trusted,
-            false => state.leader.is_none() && (is_damaged || context.image.ranks_logs(state)),
+            false => state.leader.is_none() && is_damaged,
         };
         let unread = is_needed.then(|| LogReport::unread(partition, state.leader_epoch, condition))?;
         if let Some(log) = replica.log() {

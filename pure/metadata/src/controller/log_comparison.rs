@@ -45,7 +45,7 @@ pub struct ElectionPlan {
     pub end_offset: Offset,
     /// The offsets that are known to be lost.
     pub lost: Vec<Range<Offset>>,
-    /// The replicas whose logs are unknown. They may have records from `end_offset` on.
+    /// The replicas whose logs are unknown, or may be on an unmounted disk. They may have records that the leader lacks.
     pub not_compared: Vec<NodeId>,
 }
 
@@ -97,6 +97,9 @@ impl<'a> Comparison<'a> {
             None if let Some(node) = self.unmounted() => Verdict::Wait(format!(
                 "broker {node} had its replica in a log directory that is now empty and may not be mounted"
             )),
+            None if self.has_only_partial_copies() => Verdict::Wait(
+                "its replicas are empty, except those that a reassignment had not finished copying".to_owned(),
+            ),
             None if let Some(it) = self.reported.iter().find(|it| self.claim(it) > Some(end)) => {
                 Verdict::Wait(format!(
                     "broker {} has quarantined committed records that no log has, and was being copied again",
@@ -114,7 +117,9 @@ impl<'a> Comparison<'a> {
         let claimed = self.reported.iter().filter_map(|it| self.claim(it)).fold(best.log.reach(), Offset::max);
         let holes = best.log.damage.iter().filter(|hole| hole.start < end_offset).cloned();
         let lost = holes.chain(Some(end_offset..claimed).filter(|tail| !tail.is_empty())).collect();
-        Some(ElectionPlan { leader: best.node, end_offset, lost, not_compared: self.unknown() })
+        let unmounted = self.reported.iter().filter(|it| it.log.condition == LogCondition::Missing).map(|it| it.node);
+        let not_compared = self.unknown().into_iter().chain(unmounted).collect();
+        Some(ElectionPlan { leader: best.node, end_offset, lost, not_compared })
     }
 
     /// The log start offset that the winner must adopt first, if it has missed a deletion that a complete replica had, or that a
@@ -151,6 +156,15 @@ impl<'a> Comparison<'a> {
                 && (!is_restored || self.partition.last_known_elr.contains(&it.node))
         };
         empty.find(|it| are_several || is_missing(it)).map(|it| it.node)
+    }
+
+    /// Whether all that is left are replicas that are being added, and are not known to have been in sync.
+    fn has_only_partial_copies(&self) -> bool {
+        let partition = self.partition;
+        let is_partial =
+            |node: NodeId| partition.adding_replicas.contains(&node) && !partition.last_known_elr.contains(&node);
+        self.reported.iter().any(|it| is_partial(it.node))
+            && self.reported.iter().all(|it| is_partial(it.node) || it.log.is_new())
     }
 
     fn unknown(&self) -> Vec<NodeId> {

@@ -152,11 +152,7 @@ impl LogReports {
                 self.store(broker, broker_epoch, report);
             }
             // The operator's decision for a damaged replica may have overtaken its report.
-            if partition.directory(broker) == Some(GIVEN_UP) {
-                continue;
-            }
-            if !rules.compares_logs(partition) {
-                records.extend(self.elect_added(&rules, (topic, of), partition));
+            if !rules.compares_logs(partition) || partition.directory(broker) == Some(GIVEN_UP) {
                 continue;
             }
             // It makes the leader forget how far the replica had fetched.
@@ -250,28 +246,10 @@ impl LogReports {
         Ok(change.record(of.partition.0))
     }
 
-    /// The automatic unclean election of a partition whose only copy is lost while replicas are being added.
-    fn elect_added(
-        &self,
-        rules: &Rules<'_>,
-        (topic, of): (&Topic, TopicPartition),
-        partition: &Partition,
-    ) -> Option<Record> {
-        let topic_rules = rules.topic(topic);
-        let is_due = topic_rules.unclean && partition.leader.is_none() && rules.ranks_added_logs(partition);
-        let comparison = is_due.then(|| self.comparison(rules, of, partition)).filter(|it| !it.is_pending())?;
-        let node = Some(comparison.plan(false)?.leader).filter(|node| rules.may_lead(partition, *node))?;
-        let mut change = Change::new(rules, &topic_rules, partition);
-        change.election = Election::Winner { node, recovers: true };
-        change.record(of.partition.0)
-    }
-
     /// Whether reports decide an operator's unclean election. An only replica reports just its damage.
     pub fn decide_on(&self, rules: &Rules<'_>, of: TopicPartition, partition: &Partition) -> bool {
         let is_damaged = |it: &Candidate| it.log.condition == LogCondition::Damaged;
-        rules.compares_logs(partition)
-            || rules.ranks_added_logs(partition)
-            || self.comparison(rules, of, partition).reported.iter().any(is_damaged)
+        rules.compares_logs(partition) || self.comparison(rules, of, partition).reported.iter().any(is_damaged)
     }
 
     /// The outcome of an operator's unclean election, and whether the winner has to give up damaged records.

@@ -51,11 +51,6 @@ impl<'a> Rules<'a> {
         self.has_comparisons && self.image.can_compare(partition)
     }
 
-    /// Whether a live replica that is being added takes part in an unclean election. See [`Image::ranks_logs`].
-    pub fn ranks_added_logs(&self, partition: &Partition) -> bool {
-        partition.adding_replicas.iter().any(|node| self.is_alive(*node)) && self.image.ranks_logs(partition)
-    }
-
     /// Treats `node` as fenced.
     pub fn without(self, node: NodeId) -> Rules<'a> {
         Rules { excluded: Some(node), ..self }
@@ -297,15 +292,14 @@ impl<'a> Change<'a> {
     }
 
     /// A leader that may lack committed records: the last known leader if the ISR and ELR are empty, or else any live
-    /// replica in an unclean election that no reports decide.
+    /// replica in an unclean election.
     fn unclean_leader(&self) -> Option<NodeId> {
         let after = &self.after;
         let may_lead = |node: &NodeId| self.rules.may_lead(after, *node);
         let none_eligible = after.isr.is_empty() && after.eligible_leader_replicas.is_empty();
         let last = after.last_known_elr.first().copied().filter(|last| none_eligible && after.replicas.contains(last));
         let any_replica = || after.replicas.iter().copied().find(may_lead);
-        let takes_any = self.election == Election::Unclean && !self.rules.ranks_added_logs(after);
-        last.filter(may_lead).or_else(|| takes_any.then(any_replica).flatten())
+        last.filter(may_lead).or_else(|| (self.election == Election::Unclean).then(any_replica).flatten())
     }
 
     /// A comparison also needs the replicas that were complete until they lost records: they show which history was committed.

@@ -4,7 +4,6 @@ use super::cluster::{Cluster, NODES};
 use crate::brokers::{Brokers, ROOTS};
 use crate::directories::{fetch, partitions, produce};
 use crate::share_partitions::queue::create_topic;
-use crate::storage::reassign;
 use log::{Disk, DiskFile, MemoryDisk, Open};
 use types::ErrorCode;
 
@@ -118,30 +117,6 @@ fn an_unclean_election_takes_the_best_log() {
     assert_eq!(cluster.leader(), 2);
     cluster.start_all(&[3]);
     cluster.assert_whole();
-}
-
-#[test]
-fn an_unclean_election_takes_the_best_of_the_replicas_that_are_added_to_an_only_one() {
-    for is_automatic in ["false", "true"] {
-        let mut cluster = Cluster::start(true, &[("unclean.leader.election.enable", is_automatic)]);
-        reassign(&mut cluster, "t", &[3]);
-        cluster.sleep_ms(15_000);
-        cluster.stop(2);
-        cluster.sleep_ms(15_000);
-        reassign(&mut cluster, "t", &[3, 2, 1]);
-        cluster.sleep_ms(15_000);
-        cluster.kill(1);
-        cluster.kill(3);
-        cluster.start_all(&[2, 1]);
-        if is_automatic == "false" {
-            assert_eq!(cluster.leader(), -1);
-            assert_eq!(cluster.plan(1), (1, vec![], vec![3]));
-            cluster.elect_unclean(1);
-        }
-        assert_eq!(cluster.leader(), 1);
-        cluster.start_all(&[3]);
-        cluster.assert_whole();
-    }
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! One intact copy is enough: elections compare logs, and replicas repair each other.
 
+mod added_replicas;
 mod bucket;
 mod cluster;
 mod compacted;

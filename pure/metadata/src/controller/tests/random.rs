@@ -86,7 +86,7 @@ impl Logs {
             if *holder == node {
                 log.truncate(usize::try_from(rng.below(log.len() as u64 + 1)).expect("a length"));
                 self.damaged.insert((*of, node));
-                match image.partition(*of).is_some_and(|partition| partition.copies().count() == 1) {
+                match image.partition(*of).is_some_and(|partition| partition.replicas.len() == 1) {
                     true => self.alone.insert((*of, node)),
                     false => self.alone.remove(&(*of, node)),
                 };

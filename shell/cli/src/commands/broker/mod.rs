@@ -136,7 +136,7 @@ impl Drain {
             return reassignment::run(&plan, session, &snapshot, &self.moving).await;
         }
         if !lost.is_empty() {
-            stranded::give_up(session, &snapshot, &lost).await?;
+            stranded::give_up(session, &snapshot, node, &lost).await?;
             snapshot = ClusterSnapshot::take(session).await?;
             plan = make_plan(&snapshot)?;
         }

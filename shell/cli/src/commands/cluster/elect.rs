@@ -105,7 +105,7 @@ fn describe((partition, plan): &Planned) -> String {
     };
     if !plan.not_compared.is_empty() {
         let brokers = some(plan.not_compared.iter().map(|node| format!("broker {node}")));
-        line += &format!("; also loses any later records that only {brokers} may have");
+        line += &format!("; also loses any records that only {brokers} may have");
     }
     line + "\n"
 }

@@ -32,7 +32,7 @@ fn one_broker_is_a_cluster() {
             BROKER  ADDRESS          RACK  STATE  REPLICAS  LEADERS  SIZE
                  1  BROKER  -     alive         2        2   0 B
             $ broker list --json
-            [{"broker":1,"host":"127.0.0.1","leaders":2,"port":PORT,"rack":null,"replicas":2,"size_bytes":SIZE,"state":"alive"}]
+            [{"broker":1,"cordoned":false,"host":"127.0.0.1","leaders":2,"port":PORT,"rack":null,"replicas":2,"size_bytes":SIZE,"state":"alive"}]
             $ broker drain 1 --dry-run
             vltava: cannot drain broker 1: there is no other live broker; start one first
             exit 1
