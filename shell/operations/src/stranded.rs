@@ -26,8 +26,12 @@ pub fn partitions(snapshot: &ClusterSnapshot, gone: NodeId) -> Vec<TopicPartitio
 }
 
 /// Chooses a broker for each of those partitions, except that an ongoing reassignment keeps its replicas. Fails if all
-/// brokers are cordoned or down.
-pub fn plan(snapshot: &ClusterSnapshot, gone: NodeId) -> Result<Vec<Move>, OperationError> {
+/// brokers are cordoned or down, or if one of those replicas cannot be compared.
+pub async fn plan(
+    session: &dyn AdminSession,
+    snapshot: &ClusterSnapshot,
+    gone: NodeId,
+) -> Result<Vec<Move>, OperationError> {
     let only_on_gone = |(topic, index): TopicPartition| plan::Partition {
         topic: topic.to_string(),
         index: index.0,
@@ -36,6 +40,9 @@ pub fn plan(snapshot: &ClusterSnapshot, gone: NodeId) -> Result<Vec<Move>, Opera
     };
     let (moving, resting): (Vec<_>, Vec<_>) =
         partitions(snapshot, gone).into_iter().partition(|partition| snapshot.moving.contains_key(partition));
+    if !moving.is_empty() {
+        check_compared(session, gone, moving.clone()).await?;
+    }
     let kept = moving.iter().map(|partition| {
         let to = snapshot.moving[partition].adding.iter().map(|node| node.0).collect();
         Move { topic: partition.0.to_string(), index: partition.1.0, from: vec![gone.0], to, bytes: 0 }

@@ -32,7 +32,7 @@ pub(super) struct Comparison<'a> {
 pub(super) enum Verdict {
     /// It has every committed record that any replica holds. `was_complete` if the ISR or ELR vouches for that.
     Elect { node: NodeId, was_complete: bool },
-    /// A complete replica exists, and leads soon.
+    /// As `Wait`, even with `unclean.leader.election.enable`: a complete replica leads soon, or its disk may only be unmounted.
     Delay(String),
     /// An election could lose records.
     Wait(String),
@@ -93,13 +93,13 @@ impl<'a> Comparison<'a> {
                 Verdict::Elect { node: best.node, was_complete: true }
             }
             Some(_) => Verdict::Delay(waits_for(&unknown)),
+            None if self.has_only_partial_copies() => Verdict::Delay(
+                "its replicas are empty, except those that a reassignment had not finished copying".to_owned(),
+            ),
             None if !unknown.is_empty() => Verdict::Wait(waits_for(&unknown)),
             None if let Some(node) = self.unmounted() => Verdict::Wait(format!(
                 "broker {node} had its replica in a log directory that is now empty and may not be mounted"
             )),
-            None if self.has_only_partial_copies() => Verdict::Wait(
-                "its replicas are empty, except those that a reassignment had not finished copying".to_owned(),
-            ),
             None if let Some(it) = self.reported.iter().find(|it| self.claim(it) > Some(end)) => {
                 Verdict::Wait(format!(
                     "broker {} has quarantined committed records that no log has, and was being copied again",
@@ -163,16 +163,14 @@ impl<'a> Comparison<'a> {
         let partition = self.partition;
         let is_partial =
             |node: NodeId| partition.adding_replicas.contains(&node) && !partition.last_known_elr.contains(&node);
-        self.reported.iter().any(|it| is_partial(it.node))
-            && self.reported.iter().all(|it| is_partial(it.node) || it.log.is_new())
+        let is_new = |node: NodeId| self.reported.iter().any(|it| it.node == node && it.log.is_new());
+        let mut replicas = partition.replicas.iter().copied();
+        replicas.clone().any(is_partial) && replicas.all(|node| is_partial(node) || is_new(node))
     }
 
     fn unknown(&self) -> Vec<NodeId> {
         let is_known = |node: &NodeId| self.reported.iter().any(|it| it.node == *node && it.log.is_known());
-        // A replica that is being added may have been in sync, unless a complete one shows that it has nothing more.
-        let has_complete = self.reported.iter().any(|it| it.log.is_trusted() && self.partition.counts_on(it.node));
-        let counts = |node: &NodeId| !has_complete || self.partition.copies().any(|copy| copy == *node);
-        self.partition.replicas.iter().copied().filter(|node| counts(node) && !is_known(node)).collect()
+        self.partition.replicas.iter().copied().filter(|node| !is_known(node)).collect()
     }
 
     /// Whether a replica that counts as complete need not wait for more reports.

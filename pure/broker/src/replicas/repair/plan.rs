@@ -334,7 +334,7 @@ impl Round {
         let has_responded = |node: NodeId| node == me || self.response_of(node).is_some();
         if highest >= Some(start)
             || state.leader.is_some_and(|leader| leader != me && has_responded(leader))
-            || state.copies().all(has_responded)
+            || state.replicas.iter().copied().all(has_responded)
         {
             return Some(Next::Load { start_offset: highest.unwrap_or(start).min(start) });
         }
@@ -373,7 +373,8 @@ impl Round {
                 self.response_of(node).is_some_and(|it| !it.has_records && !it.has_anchor)
                     && start_of(node) < Some(wanted.offsets.end)
             };
-            let agreed = || state.copies().filter(|node| *node != me && !abstains(*node)).map(start_of).min().flatten();
+            let others = || state.replicas.iter().copied().filter(|node| *node != me && !abstains(*node));
+            let agreed = || others().map(start_of).min().flatten();
             let is_first = survey.is_lost_head(&wanted);
             let start =
                 state.leader.map_or_else(|| agreed().filter(|_| is_first).min(Some(wanted.offsets.end)), start_of);

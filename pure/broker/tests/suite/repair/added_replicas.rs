@@ -1,8 +1,12 @@
 //! The replicas that a reassignment adds to an only replica take part in elections and repairs.
 
-use super::cluster::Cluster;
+use super::cluster::{Cluster, VALUE_BYTES};
+use crate::brokers::Brokers;
+use crate::directories::{fetch, partitions, produce};
+use crate::share_partitions::queue::create_topic;
 use crate::storage::reassign;
-use log::Disk;
+use log::{Disk, MemoryDisk};
+use types::ErrorCode;
 
 /// Broker 3 had the only replica. Broker 1 is added and in sync, and broker 2 is added and stopped.
 fn start(settings: &[(&str, &str)]) -> Cluster {
@@ -57,13 +61,70 @@ fn an_original_that_lost_its_directory_copies_the_added_replica() {
 }
 
 #[test]
-fn an_unfinished_copy_does_not_succeed_an_emptied_original_by_itself() {
-    let mut cluster = start(&[]);
-    cluster.stop(1);
-    cluster.kill(3);
-    for node in [1, 3] {
-        cluster.disk(node).remove_folder("t-0").expect("the disk works");
+fn an_unfinished_copy_does_not_succeed_an_original_whose_disk_may_be_unmounted() {
+    for is_automatic in ["false", "true"] {
+        let mut brokers = Brokers::start(3, 1, 1, &[("unclean.leader.election.enable", is_automatic)]);
+        (0..2).for_each(|_| brokers.add(1));
+        brokers.sleep_ms(5000);
+        create_topic(&mut brokers, "t", &[&[4]], &[]);
+        assert_eq!(produce(&mut brokers, 4, "t", 0, "a"), ErrorCode::NONE);
+        brokers.stop(5);
+        reassign(&mut brokers, "t", &[4, 5]);
+        brokers.stop(4);
+        (4..=5).for_each(|node| brokers.kill(node));
+        let mounted = std::mem::replace(&mut brokers.disks[3][0], MemoryDisk::new(9));
+        for node in [4, 5] {
+            brokers.restart(node, &[0]);
+            brokers.sleep_ms(20_000);
+        }
+        assert_eq!(partitions(&mut brokers, 1, "t")[0].leader_id, -1, "{}", brokers.lines.join("\n"));
+        brokers.stop(4);
+        brokers.kill(4);
+        brokers.disks[3][0] = mounted;
+        brokers.restart(4, &[0]);
+        brokers.sleep_ms(20_000);
+        // An automatic unclean election does not wait for a stopped broker.
+        let kept = if is_automatic == "true" { vec![] } else { vec!["a".to_owned()] };
+        let leader = partitions(&mut brokers, 1, "t")[0].leader_id;
+        assert_eq!(fetch(&mut brokers, leader, "t", 0), Ok(kept), "{}", brokers.lines.join("\n"));
     }
-    cluster.start_all(&[3, 2, 1]);
-    assert_eq!(cluster.leader(), -1);
+}
+
+#[test]
+fn a_first_segment_that_only_an_added_replica_has_does_not_pass_for_deleted() {
+    let mut brokers =
+        Brokers::start(3, 1, 1, &[("log.segment.bytes", "1048576"), ("log.flush.interval.messages", "1")]);
+    (0..4).for_each(|_| brokers.add(1));
+    brokers.sleep_ms(5000);
+    create_topic(&mut brokers, "t", &[&[4, 5]], &[("min.insync.replicas", "2")]);
+    let values: Vec<String> = (0..25).map(|at| format!("{at:04}").repeat(VALUE_BYTES / 4)).collect();
+    values.iter().for_each(|value| assert_eq!(produce(&mut brokers, 4, "t", 0, value), ErrorCode::NONE));
+    brokers.stop(7);
+    reassign(&mut brokers, "t", &[4, 5, 6, 7]);
+    assert_eq!(partitions(&mut brokers, 1, "t")[0].isr_nodes.len(), 3);
+    brokers.stop(6);
+    (4..=7).for_each(|node| brokers.kill(node));
+    for disk in [&brokers.disks[3][0], &brokers.disks[4][0]] {
+        let first = disk.files().into_iter().filter(|(path, _)| path.starts_with("t-0/00000000000000000000."));
+        first.for_each(|(path, _)| disk.remove(&path).expect("the disk works"));
+    }
+    for node in [4, 5, 6, 7] {
+        brokers.restart(node, &[0]);
+        brokers.sleep_ms(15_000);
+    }
+    let leader = partitions(&mut brokers, 1, "t")[0].leader_id;
+    assert!(fetch(&mut brokers, leader, "t", 0) == Ok(values), "{}", brokers.lines.join("\n"));
+}
+
+#[test]
+fn an_added_replica_that_is_out_of_sync_refutes_a_damaged_start_offset() {
+    let mut cluster = start(&[]);
+    for node in [1, 3] {
+        cluster.stop(node);
+        cluster.kill(node);
+    }
+    cluster.disk(3).remove(".vltava_state").expect("the disk works");
+    cluster.disk(3).write_small("log-start-offset-checkpoint", b"0\n1\nt 0 22\n", true).expect("the disk works");
+    cluster.start_all(&[1, 2, 3]);
+    cluster.assert_whole();
 }

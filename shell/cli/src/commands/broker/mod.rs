@@ -123,7 +123,7 @@ impl Drain {
             |snapshot: &ClusterSnapshot| Plan::drain(snapshot, node, self.allow_fewer_replicas, Frontend::CommandLine);
         let mut snapshot = ClusterSnapshot::take(session).await?;
         let mut plan = make_plan(&snapshot)?;
-        let lost = if self.accept_loss { stranded::plan(&snapshot, node)? } else { Vec::new() };
+        let lost = if self.accept_loss { stranded::plan(session, &snapshot, node).await? } else { Vec::new() };
         for Move { topic, index, to, .. } in &lost {
             let verb = if is_dry_run { "would give up" } else { "giving up" };
             let to: Vec<String> = to.iter().map(i32::to_string).collect();
