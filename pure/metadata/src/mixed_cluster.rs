@@ -77,12 +77,13 @@ impl Image {
     }
 
     /// The replica that must pass a scrub before a reassignment may remove the others, which could have the only intact copy.
-    /// A reassignment that adds a replica needs none, because that one verifies what it copies.
+    /// An added replica is preferred, once all have caught up.
     #[must_use]
     pub fn awaited_scrub(&self, partition: &Partition) -> Option<NodeId> {
-        let only_removes = partition.adding_replicas.is_empty() && !partition.removing_replicas.is_empty();
-        let remaining = partition.replicas.iter().copied().find(|node| !partition.removing_replicas.contains(node));
-        remaining.filter(|_| only_removes && self.compares_logs(partition))
+        let Partition { replicas, adding_replicas, removing_replicas, isr, .. } = partition;
+        let is_due = !removing_replicas.is_empty() && adding_replicas.iter().all(|node| isr.contains(node));
+        let remaining = adding_replicas.iter().chain(replicas).copied().find(|node| !removing_replicas.contains(node));
+        remaining.filter(|_| is_due && self.compares_logs(partition))
     }
 
     /// As `compares_logs`, regardless of the finalized level.

@@ -128,3 +128,17 @@ fn an_added_replica_that_is_out_of_sync_refutes_a_damaged_start_offset() {
     cluster.start_all(&[1, 2, 3]);
     cluster.assert_whole();
 }
+
+#[test]
+fn a_move_keeps_its_source_until_the_copy_has_passed_a_scrub() {
+    let mut cluster = Cluster::start(true, &[]);
+    cluster.stop(2);
+    cluster.kill(2);
+    reassign(&mut cluster, "t", &[1]);
+    reassign(&mut cluster, "t", &[2]);
+    // It returns with its earlier copy.
+    cluster.flip(2, 4, 1000);
+    cluster.start_all(&[2]);
+    assert_eq!(partitions(&mut cluster, 1, "t")[0].replica_nodes, [2]);
+    assert!(fetch(&mut cluster, 2, "t", 0).as_ref() == Ok(&cluster.acknowledged), "{}", cluster.lines.join("\n"));
+}

@@ -599,7 +599,7 @@ fn replicas_move_once_the_new_ones_are_in_sync() {
             1@0 [3,4,1,2] isr [1,2] adding [3,4] removing [1,2]
             ok
             1@0 [3,4,1,2] isr [1,2,3] adding [3,4] removing [1,2]
-            NEW_LEADER_ELECTED
+            ok
             3@1 [3,4] isr [3,4]"#]],
     );
     check(
@@ -634,7 +634,7 @@ fn replicas_move_once_the_new_ones_are_in_sync() {
             t-0 ok
             t-0 ok
             1@0 [3,5,4,1,2] isr [1,2] adding [3,5] removing [4,1,2]
-            NEW_LEADER_ELECTED
+            ok
             3@1 [3,5] isr [3,5]"#]],
     );
 }
@@ -687,7 +687,7 @@ fn lowering_the_replication_factor_waits_for_all_target_replicas() {
             1@1 [3,1,2] isr [1,2]
             t-0 ok
             ok
-            NEW_LEADER_ELECTED
+            ok
             4@2 [4,3] isr [3,4]"#]],
     );
     // The replication factor is unchanged, so the replica that is down does not block completion.
