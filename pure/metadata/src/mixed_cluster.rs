@@ -77,11 +77,11 @@ impl Image {
     }
 
     /// The replica that must pass a scrub before a reassignment may remove the others, which could have the only intact copy.
-    /// An added replica is preferred, once all have caught up.
+    /// An added replica is preferred. The scrub is the last step, so that its result is recent.
     #[must_use]
     pub fn awaited_scrub(&self, partition: &Partition) -> Option<NodeId> {
-        let Partition { replicas, adding_replicas, removing_replicas, isr, .. } = partition;
-        let is_due = !removing_replicas.is_empty() && adding_replicas.iter().all(|node| isr.contains(node));
+        let Partition { replicas, adding_replicas, removing_replicas, .. } = partition;
+        let is_due = !removing_replicas.is_empty() && partition.is_ready_to_complete();
         let remaining = adding_replicas.iter().chain(replicas).copied().find(|node| !removing_replicas.contains(node));
         remaining.filter(|_| is_due && self.compares_logs(partition))
     }

@@ -222,7 +222,7 @@ pub async fn check_drained(session: &dyn AdminSession, leaving: NodeId) -> Resul
     } else if snapshot.leaderless().iter().any(|partition| remaining.contains(&name(partition))) {
         format!(
             "offline partitions cannot be copied: start broker {leaving} and {retry}. If it is gone for good, \
-             `vltava cluster elect-leaders --unclean --dry-run` shows what an election would lose"
+             `vltava cluster elect-leaders TOPIC --unclean --dry-run` shows what an election would lose"
         )
     } else {
         retry.to_owned()

@@ -101,7 +101,7 @@ async fn check_compared(
         if let Some(node) = not_compared.find(|node| **node != gone) {
             return Err(OperationError::failed(format!(
                 "broker {node} may have records of {}: start it with all its disks. If they are lost, \
-                 `vltava cluster elect-leaders --unclean --dry-run` shows what an election would lose",
+                 `vltava cluster elect-leaders TOPIC --unclean --dry-run` shows what an election would lose",
                 name(partition)
             )));
         }
@@ -120,7 +120,7 @@ pub fn check_progress(snapshot: &ClusterSnapshot, leaving: NodeId) -> Result<(),
     }
     Err(OperationError::failed(format!(
         "the reassignment of {} cannot finish without a leader: start the brokers of its replicas. If one is gone for good, \
-         `vltava cluster elect-leaders --unclean --dry-run` shows what an election would lose",
+         `vltava cluster elect-leaders TOPIC --unclean --dry-run` shows what an election would lose",
         some(names.into_iter())
     )))
 }

@@ -205,23 +205,15 @@ impl<'a> Change<'a> {
         self.difference(index)
     }
 
-    /// A reassignment completes when all adding replicas, and at least one target replica, are in sync. If it lowers
-    /// the replication factor, all target replicas must be, or it would remove some of the few up-to-date copies.
     fn complete_reassignment(&mut self) {
         let after = &mut self.after;
-        if !after.is_reassigning()
+        if !after.is_ready_to_complete()
             || self.rules.image.awaited_scrub(after).is_some_and(|node| self.scrubbed != Some(node))
         {
             return;
         }
         let stays = |node: &NodeId| !after.removing_replicas.contains(node);
         let isr: Vec<NodeId> = after.isr.iter().copied().filter(stays).collect();
-        let reduces = after.adding_replicas.len() < after.removing_replicas.len();
-        let mut awaited =
-            after.replicas.iter().filter(|node| stays(node) && (reduces || after.adding_replicas.contains(node)));
-        if isr.is_empty() || !awaited.all(|node| isr.contains(node)) {
-            return;
-        }
         let placed = after.replicas.iter().copied().zip(after.directories.iter().copied());
         let (replicas, directories) = placed.filter(|(replica, _)| stays(replica)).unzip();
         (after.replicas, after.directories, after.isr) = (replicas, directories, isr);

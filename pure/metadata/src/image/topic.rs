@@ -69,6 +69,17 @@ impl Partition {
         !self.adding_replicas.is_empty() || !self.removing_replicas.is_empty()
     }
 
+    /// Whether it is being reassigned, and all adding replicas and at least one target replica are in sync. If that lowers
+    /// the replication factor, all target replicas must be, or it would remove some of the few up-to-date copies.
+    pub(crate) fn is_ready_to_complete(&self) -> bool {
+        let target = || self.replicas.iter().filter(|node| !self.removing_replicas.contains(node));
+        let reduces = self.adding_replicas.len() < self.removing_replicas.len();
+        let mut awaited = target().filter(|node| reduces || self.adding_replicas.contains(node));
+        self.is_reassigning()
+            && target().any(|node| self.isr.contains(node))
+            && awaited.all(|node| self.isr.contains(node))
+    }
+
     /// Whether the replica counts as having all committed records: it is in the ISR, or an eligible leader replica.
     #[must_use]
     pub fn counts_on(&self, node: NodeId) -> bool {

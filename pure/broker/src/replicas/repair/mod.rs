@@ -320,6 +320,14 @@ impl Replicas {
     fn load_confirmed(&mut self, context: &mut Context, partition: TopicPartition, log_start_offset: Offset) {
         let Some((row, repair)) = self.stored_row(partition).zip(self.repairs.all.remove(&partition)) else { return };
         context.metrics.repairs.repairs += 1;
+        if log_start_offset < row.log_start_offset {
+            let text = format!(
+                "{} starts at offset {log_start_offset}, because no replica confirms {}. If the records below that were deleted, delete them again",
+                context.title(partition),
+                row.log_start_offset
+            );
+            context.log_about(context.about(partition), Level::Warn, text);
+        }
         self.load_again(
             context,
             CheckpointRow { log_start_offset, freshness: Freshness::Running, ..row },

@@ -142,3 +142,17 @@ fn a_move_keeps_its_source_until_the_copy_has_passed_a_scrub() {
     assert_eq!(partitions(&mut cluster, 1, "t")[0].replica_nodes, [2]);
     assert!(fetch(&mut cluster, 2, "t", 0).as_ref() == Ok(&cluster.acknowledged), "{}", cluster.lines.join("\n"));
 }
+
+#[test]
+fn a_reassignment_that_has_waited_does_not_rely_on_an_earlier_scrub() {
+    let mut cluster = Cluster::start(true, &[]);
+    cluster.stop(2);
+    cluster.kill(2);
+    reassign(&mut cluster, "t", &[1, 2]);
+    cluster.sleep_ms(10_000);
+    cluster.flip(1, 4, 1000);
+    reassign(&mut cluster, "t", &[1]);
+    cluster.sleep_ms(10_000);
+    assert_eq!(partitions(&mut cluster, 1, "t")[0].replica_nodes, [1]);
+    assert!(fetch(&mut cluster, 1, "t", 0).as_ref() == Ok(&cluster.acknowledged), "{}", cluster.lines.join("\n"));
+}
