@@ -10,7 +10,7 @@ use crate::interface::Level;
 use crate::interface::job::{Job, JobFor};
 use crate::interface::log_swap::{Swap, Swapping};
 use crate::interface::operation::{Outcome, PartitionOp, ReplyTo};
-use crate::interface::repair::ScrubRequest;
+use crate::interface::repair::{RepairJob, ScrubRequest};
 use crate::log_dir::{CheckpointRow, METADATA_DIR, replica_dirs};
 use crate::replicas::deletion::{deleted_name, remove_replica_dir};
 use crate::replicas::directory_assignments::is_assigned_to;
@@ -18,22 +18,26 @@ use crate::replicas::futures::Future;
 use crate::replicas::state::{Cause, State};
 use crate::replicas::{Event, Replicas};
 use bytes::Bytes;
+use log::repair::{Progress, ScrubCursor, Scrubbed};
 use log::{Disk, DiskError, Identity, Log, Synced};
 use replica::Replica;
 use std::sync::Arc;
-use types::{ErrorCode, TopicPartition};
+use types::{ErrorCode, Offset, TopicPartition};
 
 /// The size of one read from the current replica.
 const COPY_BYTES: u32 = 1 << 20;
 /// The retry interval of a throttled move.
 const THROTTLE_RETRY_MS: u64 = 100;
 
-/// The copy continues in every stage but the first and the last.
+/// The copy continues in every stage but the first, the last and `Scrubbing`.
 enum Stage {
     /// The copy is from an earlier run, so it may be damaged, or have records whose tombstone or abort marker is gone by now. It
     /// starts over, but not while the metadata names its directory: a start that lacks the original would take it for complete.
     Resumed,
     Copying,
+    /// The copy has caught up and is synced. It is read back, because the original may be the only intact one.
+    Scrubbing(ScrubCursor),
+    Scrubbed,
     /// Most of the copy is synced, so the final sync is short. The destination must store its offsets before the source forgets
     /// them, or a crash could bring deleted records back.
     Checkpointing,
@@ -259,6 +263,13 @@ impl Replicas {
         // The original has these records, or has discarded them itself.
         log.take_discards();
         let owner = JobFor::Move { partition, id: moving.id };
+        if let Stage::Scrubbing(cursor) = moving.stage {
+            if let Some(job) = log.scrub(cursor) {
+                moving.has_job = true;
+                return context.start_job(owner, Job::Repair(Box::new(RepairJob::Scrub(job))));
+            }
+            moving.stage = Stage::Scrubbed;
+        }
         if current.end_offset() > log.end_offset() {
             if budget == 0 {
                 return context.set_timer(context.now.at.plus_ms(THROTTLE_RETRY_MS), Deadline::Moves);
@@ -273,11 +284,11 @@ impl Replicas {
             };
         }
         match moving.stage {
-            Stage::Copying => {
+            Stage::Copying | Stage::Scrubbed => {
                 moving.has_job = true;
                 return context.start_job(owner, Job::Log(log::Job::Sync(log.start_sync())));
             }
-            Stage::Resumed | Stage::Checkpointing | Stage::Swapping(_) => return,
+            Stage::Resumed | Stage::Scrubbing(_) | Stage::Checkpointing | Stage::Swapping(_) => return,
             Stage::Checkpointed => moving.stage = Stage::Assigning,
             Stage::Assigning | Stage::Confirmed => {}
         }
@@ -331,7 +342,7 @@ impl Replicas {
                 let source = replica.log().map(Log::describe).unwrap_or_default();
                 let message = format!("the source replica {source} is damaged: {message}");
                 self.move_failed(context, partition, &log::Error::Refused { code, message });
-                self.request_scrub(context, partition, ScrubRequest { max_age_ms: 0, from: types::Offset::ZERO });
+                self.request_scrub(context, partition, ScrubRequest { max_age_ms: 0, from: Offset::ZERO });
             }
             Ok(Err(error)) => self.move_failed(context, partition, &error),
             Err(error) => {
@@ -354,8 +365,26 @@ impl Replicas {
         if let Err(error) = log.sync_done(synced) {
             return self.move_failed(context, partition, &error);
         }
-        *stage = Stage::Checkpointing;
-        self.events.push(Event::AwaitsCheckpoint { partition, move_id: Some(id) });
+        if matches!(stage, Stage::Copying) {
+            *stage = Stage::Scrubbing(ScrubCursor::at(Offset::ZERO));
+        } else {
+            *stage = Stage::Checkpointing;
+            self.events.push(Event::AwaitsCheckpoint { partition, move_id: Some(id) });
+        }
+        self.step_move(context, partition);
+    }
+
+    pub(crate) fn move_scrubbed(&mut self, context: &mut Context, partition: TopicPartition, id: u64, done: Scrubbed) {
+        let Some((_, Move { log: Some(log), stage, .. })) = self.end_job(partition, id) else { return };
+        let has_stalled = done.has_stalled();
+        context.metrics.repairs.scrubbed_bytes += done.bytes;
+        match log.scrubbed(done) {
+            Progress::Continues(next) => *stage = Stage::Scrubbing(next),
+            Progress::Damaged(error) => return self.move_failed(context, partition, &error),
+        }
+        if has_stalled {
+            return context.set_timer(context.now.at.plus_ms(THROTTLE_RETRY_MS), Deadline::Moves);
+        }
         self.step_move(context, partition);
     }
 

@@ -62,6 +62,9 @@ impl Shard {
             (JobFor::Scrub(partition), RepairDone::Scrubbed(done)) => {
                 self.replicas.scrubbed(&mut self.context, *partition, done)
             }
+            (JobFor::Move { partition, id }, RepairDone::Scrubbed(done)) => {
+                self.replicas.move_scrubbed(&mut self.context, *partition, *id, done)
+            }
             (JobFor::Repair { partition, id }, RepairDone::Stepped(stepped)) => {
                 self.replicas.repair_stepped(&mut self.context, (*partition, *id), stepped);
             }

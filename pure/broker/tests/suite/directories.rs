@@ -555,6 +555,25 @@ fn a_move_that_has_caught_up_is_no_longer_throttled() {
     assert_eq!(replicas.find(|replica| replica.is_future_key).unwrap().offset_lag, 0);
 }
 
+#[test]
+fn a_damaged_copy_does_not_replace_the_original() {
+    let mut brokers = Brokers::start(1, 2, 1, &[("replica.alter.log.dirs.io.max.bytes.per.second", "50000")]);
+    create(&mut brokers, "t", 1, 1);
+    let values = vec!["x".repeat(50_000); 30];
+    values.iter().for_each(|value| assert_eq!(produce(&mut brokers, 1, "t", 0, value), ErrorCode::NONE));
+    let before = places(&mut brokers, 1, "t", false);
+    let to = usize::from(before[&0] == path(0));
+    assert_eq!(move_to(&mut brokers, 1, "t", &[0], &path(to)), [ErrorCode::NONE]);
+    brokers.sleep_ms(3000);
+    let disk = &brokers.disks[0][to];
+    let copy = disk.files().into_iter().find(|(path, _)| path.contains("-future/") && path.ends_with("0.log"));
+    disk.rot(&copy.expect("the move has begun").0, 1000, 4);
+    brokers.sleep_ms(60_000);
+    assert!(brokers.lines.iter().any(|line| line.contains("failed to move t-0") && line.contains("is corrupt")));
+    assert_eq!(places(&mut brokers, 1, "t", false), before);
+    assert!(fetch(&mut brokers, 1, "t", 0) == Ok(values));
+}
+
 fn strays(brokers: &Brokers, disk: usize) -> usize {
     let is_stray = |name: &&String| {
         name.split_once('.').is_some_and(|(stem, rest)| stem == "t-0" && rest.get(16..) == Some("-stray"))
