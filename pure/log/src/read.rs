@@ -1,6 +1,7 @@
 //! Resolves an offset range to a file range, and verifies it for the readers that act on its headers.
 
 use crate::batches::BatchReader;
+use crate::fingerprints::Fingerprint;
 use crate::scan::{Found, Scan, Stop};
 use crate::segment::{PartitionDir, first_batch, log_path};
 use crate::timestamps::read_batch;
@@ -178,7 +179,7 @@ impl<D: Disk> Log<D> {
     }
 
     /// Verifies the base offset and the leader epoch of the batch at `offset`, for a reader that copies the log. That reader can
-    /// check each later batch against its neighbors, but not the first.
+    /// check each later batch against its neighbors, but not the first. Nor can it tell a segment of another log.
     pub fn check_first_batch(&mut self, now: Instant, offset: Offset) -> Result<(), Error> {
         if self.tail.is_recent(now, offset) { Ok(()) } else { self.check_stored_batch(offset) }
     }
@@ -189,6 +190,12 @@ impl<D: Disk> Log<D> {
             return Ok(());
         }
         let Some((at, found)) = self.seek_in_order(offset)? else { return Ok(()) };
+        let segment = &self.segments[at];
+        if found.position == 0
+            && Fingerprint::at(segment.base, &found.header).matches(segment.fingerprint()) == Some(false)
+        {
+            return Err(self.corrupt(at, &found, "its first batch differs from the one that was written".to_owned()));
+        }
         let Header { base_offset, leader_epoch, .. } = found.header;
         if !self.epochs.contradicts(base_offset, leader_epoch) {
             return Ok(());

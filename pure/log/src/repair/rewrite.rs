@@ -42,7 +42,7 @@ pub(super) fn patch<D: Disk>(
     let mut rewriter = Rewriter::new(recovery, Span::From(patch.from), Reason::Repair, notes)?;
     let epochs = &mut survey.stored_epochs.all;
     let headers = Batches::new(&patch.records).flatten().map(|(header, _)| header);
-    if headers.fold(false, |has_changed, header| epochs.correct(&header) || has_changed) {
+    if headers.filter(|header| epochs.correct(header)).count() > 0 {
         recovery.disk.write_small(&rewriter.log.path_of(names::LEADER_EPOCH_CHECKPOINT), &epochs.encode(), true)?;
     }
     rewriter.fill(hole, patch)?;

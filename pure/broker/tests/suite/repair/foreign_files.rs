@@ -58,6 +58,24 @@ fn one_segment_of_another_log_is_found_at_startup_or_by_a_scrub() {
     }
 }
 
+#[test]
+fn a_new_replica_does_not_copy_a_segment_of_another_log() {
+    for base in [0, 10, 20] {
+        let mut cluster = with_other_log(25);
+        let (victim, [emptied, _]) = (cluster.leader(), cluster.followers());
+        cluster.stop(emptied);
+        cluster.kill(emptied);
+        cluster.disk(emptied).remove_folder("t-0").expect("the disk works");
+        // In place, because the leader keeps the file open.
+        let (disk, name) = (cluster.disk(victim), format!("{base:020}.log"));
+        let file = disk.open(&format!("t-0/{name}"), Open::Write).expect("it exists");
+        let (_, other) = disk.files().into_iter().find(|it| it.0 == format!("other-0/{name}")).expect("it exists");
+        file.write_at(0, &[&other]).expect("the disk works");
+        cluster.start_all(&[emptied]);
+        cluster.assert_whole();
+    }
+}
+
 /// Node 2 had uncommitted records at offsets 5 to 7, which a new leader has replaced. Returns its disk from before that.
 fn with_replaced_tail() -> (Cluster, MemoryDisk) {
     with_replaced_records(b"uncommitted")
