@@ -102,6 +102,7 @@ impl<D: Disk> Log<D> {
         let Some(piece) = self.read(range)? else { return Ok(None) };
         let (_, upper) = self.boundary_after(range.from, &piece)?;
         let segment = self.locate(range.from)?.map_or(0, |(at, ..)| at);
+        self.check_fingerprint(segment)?;
         self.verify_aborted(segment, upper)?;
         Ok(Some(Export {
             path: log_path(Self::partition_dir(&self.disk, &self.identity), self.segments[segment].base),

@@ -2,10 +2,10 @@
 //!
 //! Nothing else does: `partition.metadata` names only the topic, and a segment names neither topic nor partition.
 
-use crate::segment::Segment;
+use crate::segment::{Segment, log_path};
 use crate::summary::add_to_digest;
-use crate::{Disk, Log, Summary};
-use record::Header;
+use crate::{Disk, DiskFile, Error, Log, Summary};
+use record::{HEADER_BYTES, Header};
 use types::Offset;
 
 /// The checksum of a batch, or 0 if it is unknown or compaction has changed the batch.
@@ -79,5 +79,39 @@ impl<D: Disk> Log<D> {
             (combine(&self.segments[self.sealed_in(summary)]), summary.fingerprints.sealed);
         (summary.active <= required_end && bases == expected.0 && found.matches(expected.1) == Some(false))
             .then_some(first)
+    }
+}
+
+/// The fingerprints of a log's segments by their base offsets, for a job that reads its files.
+#[derive(Debug, Default)]
+pub struct SegmentFingerprints(Vec<(Offset, Fingerprint)>);
+
+impl SegmentFingerprints {
+    /// Whether `first` is not the first batch that the segment at `base` was written with.
+    pub(crate) fn contradict(&self, base: Offset, first: &Header) -> bool {
+        let known = self.0.binary_search_by_key(&base, |(base, _)| *base).map(|at| self.0[at].1);
+        Fingerprint::at(base, first).matches(known.unwrap_or_default()) == Some(false)
+    }
+}
+
+impl<D: Disk> Log<D> {
+    #[must_use]
+    pub fn segment_fingerprints(&self) -> SegmentFingerprints {
+        SegmentFingerprints(self.segments.iter().map(|segment| (segment.base, segment.fingerprint())).collect())
+    }
+
+    /// Verifies a segment before any of its records is copied, because the copy would have a fingerprint of its own.
+    pub(crate) fn check_fingerprint(&mut self, at: usize) -> Result<(), Error> {
+        let (base, known, mut bytes) = (self.segments[at].base, self.segments[at].fingerprint(), [0; HEADER_BYTES]);
+        if known == Fingerprint::default() {
+            return Ok(());
+        }
+        self.file(at)?.read_at(0, &mut bytes)?;
+        if Header::parse(&bytes).is_ok_and(|first| Fingerprint::at(base, &first).matches(known) == Some(false)) {
+            let path = log_path(Self::partition_dir(&self.disk, &self.identity), base);
+            let why = "its first batch differs from the one that was written".to_owned();
+            return Err(Error::Corrupt { path, position: 0, why });
+        }
+        Ok(())
     }
 }

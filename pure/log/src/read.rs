@@ -1,7 +1,6 @@
 //! Resolves an offset range to a file range, and verifies it for the readers that act on its headers.
 
 use crate::batches::BatchReader;
-use crate::fingerprints::Fingerprint;
 use crate::scan::{Found, Scan, Stop};
 use crate::segment::{PartitionDir, first_batch, log_path};
 use crate::timestamps::read_batch;
@@ -190,12 +189,7 @@ impl<D: Disk> Log<D> {
             return Ok(());
         }
         let Some((at, found)) = self.seek_in_order(offset)? else { return Ok(()) };
-        let segment = &self.segments[at];
-        if found.position == 0
-            && Fingerprint::at(segment.base, &found.header).matches(segment.fingerprint()) == Some(false)
-        {
-            return Err(self.corrupt(at, &found, "its first batch differs from the one that was written".to_owned()));
-        }
+        self.check_fingerprint(at)?;
         let Header { base_offset, leader_epoch, .. } = found.header;
         if !self.epochs.contradicts(base_offset, leader_epoch) {
             return Ok(());

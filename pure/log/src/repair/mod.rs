@@ -12,6 +12,7 @@ mod scrub;
 mod survey;
 mod walk;
 
+pub use crate::fingerprints::SegmentFingerprints;
 pub use hole::{Anchor, Patch};
 pub use neighbors::Neighbors;
 pub use rewrite::Ending;

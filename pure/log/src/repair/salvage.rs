@@ -4,6 +4,7 @@ use super::Anchor;
 use super::neighbors::{BATCHES_MAX, Neighbors};
 use super::walk::{Part, Place, Walk, reach};
 use crate::epochs::{Epochs, KnownEpochs};
+use crate::fingerprints::SegmentFingerprints;
 use crate::index::{Entry, Index, OffsetEntry};
 use crate::{Disk, DiskFile, DiskResult, DynDisk, Error, ErrorKind, Identity, Open, checkpoint, index_check, names};
 use bytes::Bytes;
@@ -43,6 +44,7 @@ pub struct Salvage<D: Disk = DynDisk> {
     /// This replica may have lost some of the wanted records without leaving damaged bytes.
     pub may_lack_records: bool,
     pub epochs: KnownEpochs,
+    pub fingerprints: SegmentFingerprints,
     pub wanted: Wanted,
 }
 
@@ -133,6 +135,13 @@ impl<D: Disk> Salvage<D> {
             let length = u32::try_from(file.length()?).unwrap_or(u32::MAX);
             let limit = segments.get(at + 1).copied().unwrap_or(reach(*base));
             let mut walk = Walk::new((&file, length), limit, &epochs, Place::start_of(*base));
+            if walk.batch_at(0).is_ok_and(|first| self.fingerprints.contradict(*base, &first.header)) {
+                if has_begun {
+                    break;
+                }
+                begins_whole = false;
+                continue;
+            }
             let hint = self.indexed_position(*base, from)?.filter(|position| *position < length);
             let indexed = hint.and_then(|position| walk.batch_at(position).ok());
             if let Some(found) = indexed.filter(|found| (*base..=from).contains(&found.header.base_offset)) {

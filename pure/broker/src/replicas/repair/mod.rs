@@ -374,6 +374,7 @@ impl Replicas {
         let [row, _] = entry.rows(partition);
         let name = replica_dirs::name(entry.topic(), partition.partition);
         let is_final = row.as_ref().is_some_and(CheckpointRow::is_final);
+        let log = entry.state().replica().and_then(|replica| replica.log());
         let job = Salvage {
             disk: self.directories.disk(entry.directory()).clone(),
             identity: Identity { folder: name.into(), topic: partition.topic },
@@ -382,8 +383,9 @@ impl Replicas {
             may_lack_records: plan.is_some_and(|plan| plan.may_lack(&wanted.offsets)),
             epochs: match plan.and_then(|plan| plan.survey.as_ref()) {
                 Some(survey) => survey.known_epochs(),
-                None => entry.state().replica().and_then(|it| Some(it.log()?.known_epochs())).unwrap_or_default(),
+                None => log.map(log::Log::known_epochs).unwrap_or_default(),
             },
+            fingerprints: log.map(log::Log::segment_fingerprints).unwrap_or_default(),
             wanted,
         };
         context.start_job(JobFor::Salvage(to), Job::Repair(Box::new(RepairJob::Salvage(job))));

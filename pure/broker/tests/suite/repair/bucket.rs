@@ -2,6 +2,7 @@
 
 use super::cluster::{Cluster, NODES};
 use crate::remote_storage::fixture::{self, SETTLE_MS, URL};
+use log::{Disk, DiskFile, Open};
 
 const UPLOADS_SOON: (&str, &str) = ("vltava.remote.upload.interval.ms", "1000");
 
@@ -27,6 +28,23 @@ fn a_wrong_base_offset_or_leader_epoch_is_not_uploaded() {
         assert_eq!(cluster.repairs(leader).repairs, 1);
         cluster.assert_whole();
     }
+}
+
+#[test]
+fn a_segment_of_another_log_is_not_uploaded() {
+    let mut cluster = Cluster::start(true, &[URL, UPLOADS_SOON]);
+    cluster.sleep_ms(SETTLE_MS);
+    cluster.write(6);
+    let leader = cluster.leader();
+    let ((source, _), (path, position)) = (cluster.locate(leader, 20), cluster.locate(leader, 30));
+    let (open, size) = (|path| cluster.disk(leader).open(path, Open::Write), cluster.locate(leader, 21).1);
+    // An intact batch with other records, after the base offset.
+    let mut batch = vec![0; usize::try_from(size - 8).expect("it is small")];
+    open(&source).and_then(|file| file.read_at(8, &mut batch)).expect("the disk works");
+    open(&path).and_then(|file| file.write_at(position + 8, &[&batch])).expect("the disk works");
+    cluster.sleep_ms(SETTLE_MS);
+    assert_eq!((position, cluster.repairs(leader).repairs), (0, 1));
+    cluster.assert_whole();
 }
 
 #[test]

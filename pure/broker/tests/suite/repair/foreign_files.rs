@@ -1,7 +1,7 @@
 //! Intact files of another log never pass for a replica's own.
 
 use super::cluster::{Cluster, NODES, VALUE_BYTES};
-use crate::directories::{create, partitions, produce};
+use crate::directories::{create, delete_records, partitions, produce};
 use crate::share_partitions::queue::alter_configs;
 use log::{Disk, DiskFile, MemoryDisk, Open};
 use metadata::config::ResourceKind::Topic;
@@ -58,6 +58,46 @@ fn one_segment_of_another_log_is_found_at_startup_or_by_a_scrub() {
     }
 }
 
+/// A running broker reads this, because it keeps its files open.
+fn overwrite_in_place(cluster: &Cluster, node: i32, base: i64) {
+    let (disk, name) = (cluster.disk(node), format!("{base:020}.log"));
+    let file = disk.open(&format!("t-0/{name}"), Open::Write).expect("it exists");
+    let (_, other) = disk.files().into_iter().find(|it| it.0 == format!("other-0/{name}")).expect("it exists");
+    file.write_at(0, &[&other]).expect("the disk works");
+}
+
+#[test]
+fn a_copy_that_begins_within_a_segment_of_another_log_is_refused() {
+    let mut cluster = with_other_log(25);
+    super::start_offsets::lead(&mut cluster, 1);
+    let (victim, [emptied, _]) = (cluster.leader(), cluster.followers());
+    delete_records(&mut cluster, "t", 12);
+    cluster.stop(emptied);
+    cluster.kill(emptied);
+    cluster.disk(emptied).remove_folder("t-0").expect("the disk works");
+    overwrite_in_place(&cluster, victim, 10);
+    cluster.start_all(&[emptied]);
+    for node in NODES {
+        let log = cluster.log(node);
+        assert!(log.len() > 13 * VALUE_BYTES && !log.windows(100).any(|it| it == [b'x'; 100]), "broker {node}");
+    }
+}
+
+#[test]
+fn a_repair_does_not_copy_a_segment_of_another_log() {
+    let mut cluster = with_other_log(25);
+    let (leader, [damaged, _]) = (cluster.leader(), cluster.followers());
+    overwrite_in_place(&cluster, leader, 10);
+    cluster.remove_segment(damaged, 10);
+    cluster.scrub(damaged);
+    cluster.sleep_ms(10_000);
+    assert_eq!(cluster.repairs(damaged).findings, 1);
+    assert!(!cluster.log(damaged).windows(100).any(|it| it == [b'x'; 100]));
+    cluster.scrub(leader);
+    cluster.sleep_ms(10_000);
+    cluster.assert_whole();
+}
+
 #[test]
 fn a_new_replica_does_not_copy_a_segment_of_another_log() {
     for base in [0, 10, 20] {
@@ -66,11 +106,7 @@ fn a_new_replica_does_not_copy_a_segment_of_another_log() {
         cluster.stop(emptied);
         cluster.kill(emptied);
         cluster.disk(emptied).remove_folder("t-0").expect("the disk works");
-        // In place, because the leader keeps the file open.
-        let (disk, name) = (cluster.disk(victim), format!("{base:020}.log"));
-        let file = disk.open(&format!("t-0/{name}"), Open::Write).expect("it exists");
-        let (_, other) = disk.files().into_iter().find(|it| it.0 == format!("other-0/{name}")).expect("it exists");
-        file.write_at(0, &[&other]).expect("the disk works");
+        overwrite_in_place(&cluster, victim, base);
         cluster.start_all(&[emptied]);
         cluster.assert_whole();
     }

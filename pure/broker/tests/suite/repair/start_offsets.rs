@@ -7,7 +7,7 @@ use crate::storage::reassign;
 use log::{Disk, DiskFile, Open};
 use types::ErrorCode;
 
-fn lead(cluster: &mut Cluster, node: i32) {
+pub fn lead(cluster: &mut Cluster, node: i32) {
     reassign(cluster, "t", &[node, node % 3 + 1, (node + 1) % 3 + 1]);
     cluster.exchange(node, 2, &message!(ElectLeadersRequest { topic_partitions: None }));
     cluster.sleep_ms(3000);
