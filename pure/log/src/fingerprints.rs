@@ -19,6 +19,12 @@ impl Fingerprint {
         Fingerprint(crate::fingerprint(header).filter(|_| holds).unwrap_or(0))
     }
 
+    /// Whether `first` is not the batch that has this fingerprint, the first of the segment at `base`.
+    fn contradicts(self, base: Offset, first: &Header) -> bool {
+        // Compaction can leave a later batch at the start, but not an earlier one.
+        Fingerprint::at(base.min(first.base_offset), first).matches(self) == Some(false)
+    }
+
     /// `None` if either is unknown. Headers are read unverified, so one flipped bit is damage to the same batch.
     pub(crate) fn matches(self, other: Fingerprint) -> Option<bool> {
         (self.0 != 0 && other.0 != 0).then(|| (self.0 ^ other.0).count_ones() <= 1)
@@ -83,14 +89,14 @@ impl<D: Disk> Log<D> {
 }
 
 /// The fingerprints of a log's segments by their base offsets, for a job that reads its files.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct SegmentFingerprints(Vec<(Offset, Fingerprint)>);
 
 impl SegmentFingerprints {
     /// Whether `first` is not the first batch that the segment at `base` was written with.
     pub(crate) fn contradict(&self, base: Offset, first: &Header) -> bool {
         let known = self.0.binary_search_by_key(&base, |(base, _)| *base).map(|at| self.0[at].1);
-        Fingerprint::at(base, first).matches(known.unwrap_or_default()) == Some(false)
+        known.unwrap_or_default().contradicts(base, first)
     }
 }
 
@@ -107,7 +113,7 @@ impl<D: Disk> Log<D> {
             return Ok(());
         }
         self.file(at)?.read_at(0, &mut bytes)?;
-        if Header::parse(&bytes).is_ok_and(|first| Fingerprint::at(base, &first).matches(known) == Some(false)) {
+        if Header::parse(&bytes).is_ok_and(|first| known.contradicts(base, &first)) {
             let path = log_path(Self::partition_dir(&self.disk, &self.identity), base);
             let why = "its first batch differs from the one that was written".to_owned();
             return Err(Error::Corrupt { path, position: 0, why });

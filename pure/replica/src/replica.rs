@@ -4,6 +4,7 @@ use crate::leader::LeaderState;
 use crate::role::Role;
 use crate::waiters::{Fired, Waiters};
 use crate::{Following, Isolation, Leadership};
+use log::repair::SegmentFingerprints;
 use log::{Config, Discard, Disk, Error, Log, Summary};
 use std::sync::Arc;
 use types::{ErrorCode, Instant, LeaderEpoch, NodeId, Offset, PartitionEpoch};
@@ -37,6 +38,7 @@ impl CheckpointOffsets {
 
 /// The state of a log that outlives it.
 struct Remains {
+    fingerprints: SegmentFingerprints,
     offsets: CheckpointOffsets,
     summary: Summary,
     discards: Vec<Discard>,
@@ -335,6 +337,13 @@ impl<D: Disk> Replica<D> {
         self.log.as_ref().ok().map(Log::summary).or_else(|| self.remains.as_ref().map(|remains| remains.summary))
     }
 
+    /// Empty if the log could not be opened.
+    #[must_use]
+    pub fn segment_fingerprints(&self) -> SegmentFingerprints {
+        let remaining = || self.remains.as_ref().map(|remains| remains.fingerprints.clone()).unwrap_or_default();
+        self.log.as_ref().map_or_else(|_| remaining(), Log::segment_fingerprints)
+    }
+
     /// See [`Log::take_discards`]. Includes those from just before the replica went offline.
     pub fn take_discards(&mut self) -> Vec<Discard> {
         match (&mut self.log, &mut self.remains) {
@@ -362,7 +371,13 @@ impl<D: Disk> Replica<D> {
     fn end(&mut self, offline: Offline, is_damaged: bool) {
         if let Ok(log) = &mut self.log {
             let (offsets, summary) = (CheckpointOffsets::of(log), log.summary().interrupted());
-            self.remains = Some(Box::new(Remains { offsets, summary, discards: log.take_discards(), is_damaged }));
+            self.remains = Some(Box::new(Remains {
+                fingerprints: log.segment_fingerprints(),
+                offsets,
+                summary,
+                discards: log.take_discards(),
+                is_damaged,
+            }));
             self.log = Err(offline);
             self.waiters.fail(ErrorCode::KAFKA_STORAGE_ERROR);
         }

@@ -27,6 +27,8 @@ pub struct Step<D: Disk = DynDisk> {
     /// What the log would be recovered with.
     pub recovery: Recovery<D>,
     pub evidence: Evidence,
+    /// Known if the log was online before.
+    pub fingerprints: SegmentFingerprints,
     pub action: Action,
 }
 
@@ -51,7 +53,7 @@ impl<D: Disk> Step<D> {
     pub fn run(self) -> Result<Stepped, Error> {
         let mut notes = Vec::new();
         let survey = match self.action {
-            Action::Survey => Survey::take(&self.recovery, self.evidence, &mut notes)?,
+            Action::Survey => Survey::take(&self.recovery, self.evidence, &self.fingerprints, &mut notes)?,
             Action::Patch(survey, patch) => rewrite::patch(&self.recovery, survey, &patch, &mut notes)?,
             Action::Finish(survey, ending) => rewrite::finish(&self.recovery, survey, ending, &mut notes)?,
         };

@@ -5,7 +5,7 @@ use super::neighbors::{self, Neighbors};
 use super::walk::{Part, Place, Walk, reach};
 use super::{Salvaged, Wanted};
 use crate::epochs::{Epochs, KnownEpochs};
-use crate::fingerprints::Fingerprint;
+use crate::fingerprints::{Fingerprint, SegmentFingerprints};
 use crate::leftovers::{self, Contents};
 use crate::segment::log_path;
 use crate::{Disk, DiskFile, Error, Evidence, Open, Recovery, Summary, Trust, audit, gaps, has_legacy_messages, names};
@@ -47,6 +47,7 @@ impl Survey {
     pub(super) fn take<D: Disk>(
         recovery: &Recovery<D>,
         evidence: Evidence,
+        fingerprints: &SegmentFingerprints,
         notes: &mut Vec<String>,
     ) -> Result<Survey, Error> {
         let (start, required_end) = (recovery.start_offset, audit::required_end(recovery, evidence));
@@ -75,6 +76,7 @@ impl Survey {
         Surveyor {
             recovery,
             evidence,
+            fingerprints,
             contents: &contents,
             has_own_batch: false,
             recent: Vec::new(),
@@ -281,6 +283,7 @@ impl Survey {
 struct Surveyor<'a, D: Disk> {
     recovery: &'a Recovery<D>,
     evidence: Evidence,
+    fingerprints: &'a SegmentFingerprints,
     contents: &'a Contents,
     has_own_batch: bool,
     /// The last intact data batch and the markers after it.
@@ -323,8 +326,13 @@ impl<D: Disk> Surveyor<'_, D> {
         let epochs = self.survey.stored_epochs.clone();
         let mut walk = Walk::new((&file, length), limit, &epochs.all, Place::start_of(base));
         let mut after = base;
+        let is_replaced = walk.batch_at(0).is_ok_and(|first| self.fingerprints.contradict(base, &first.header));
         while let Some(part) = walk.next() {
             match part {
+                _ if is_replaced => {
+                    self.add(base, 0..length, base..limit, "the file has the records of another log");
+                    break;
+                }
                 Part::Intact(found) if self.compare(&found.header) == Some(false) => {
                     self.add(base, found.position..length, after..limit, "the file has the records of another log");
                     break;

@@ -232,7 +232,9 @@ impl Replicas {
                 let (trust, committed_offset) = (repair.trust, Some(repair.committed_offset));
                 let name = replica_dirs::name(&row.topic, partition.partition);
                 let Recover { recovery, evidence } = self.recovery(context, &row, &name, trust);
-                let step = Step { recovery, evidence: Evidence { committed_offset, ..evidence }, action };
+                let replica = self.table.hosted(partition).and_then(|entry| entry.state().replica());
+                let fingerprints = replica.map(|it| it.segment_fingerprints()).unwrap_or_default();
+                let step = Step { recovery, evidence: Evidence { committed_offset, ..evidence }, fingerprints, action };
                 context.start_job(JobFor::Repair { partition, id }, Job::Repair(Box::new(RepairJob::Step(step))));
             }
         }
@@ -374,7 +376,7 @@ impl Replicas {
         let [row, _] = entry.rows(partition);
         let name = replica_dirs::name(entry.topic(), partition.partition);
         let is_final = row.as_ref().is_some_and(CheckpointRow::is_final);
-        let log = entry.state().replica().and_then(|replica| replica.log());
+        let replica = entry.state().replica();
         let job = Salvage {
             disk: self.directories.disk(entry.directory()).clone(),
             identity: Identity { folder: name.into(), topic: partition.topic },
@@ -383,9 +385,9 @@ impl Replicas {
             may_lack_records: plan.is_some_and(|plan| plan.may_lack(&wanted.offsets)),
             epochs: match plan.and_then(|plan| plan.survey.as_ref()) {
                 Some(survey) => survey.known_epochs(),
-                None => log.map(log::Log::known_epochs).unwrap_or_default(),
+                None => replica.and_then(|it| Some(it.log()?.known_epochs())).unwrap_or_default(),
             },
-            fingerprints: log.map(log::Log::segment_fingerprints).unwrap_or_default(),
+            fingerprints: replica.map(|it| it.segment_fingerprints()).unwrap_or_default(),
             wanted,
         };
         context.start_job(JobFor::Salvage(to), Job::Repair(Box::new(RepairJob::Salvage(job))));

@@ -1,7 +1,7 @@
 //! Intact files of another log never pass for a replica's own.
 
 use super::cluster::{Cluster, NODES, VALUE_BYTES};
-use crate::directories::{create, delete_records, partitions, produce};
+use crate::directories::{create, delete_records, fetch_from, partitions, produce};
 use crate::share_partitions::queue::alter_configs;
 use log::{Disk, DiskFile, MemoryDisk, Open};
 use metadata::config::ResourceKind::Topic;
@@ -78,8 +78,9 @@ fn a_copy_that_begins_within_a_segment_of_another_log_is_refused() {
     overwrite_in_place(&cluster, victim, 10);
     cluster.start_all(&[emptied]);
     for node in NODES {
-        let log = cluster.log(node);
-        assert!(log.len() > 13 * VALUE_BYTES && !log.windows(100).any(|it| it == [b'x'; 100]), "broker {node}");
+        super::start_offsets::lead(&mut cluster, node);
+        let read = fetch_from(&mut cluster, node, "t", 0, 12).expect("the offset is in the log");
+        assert!(read.starts_with(&cluster.acknowledged[12..20]), "broker {node}: {}", cluster.lines.join("\n"));
     }
 }
 
@@ -95,6 +96,37 @@ fn a_repair_does_not_copy_a_segment_of_another_log() {
     assert!(!cluster.log(damaged).windows(100).any(|it| it == [b'x'; 100]));
     cluster.scrub(leader);
     cluster.sleep_ms(10_000);
+    cluster.assert_whole();
+}
+
+#[test]
+fn a_replica_that_is_offline_for_a_segment_of_another_log_does_not_serve_it() {
+    let mut cluster = with_other_log(25);
+    let (leader, [damaged, intact]) = (cluster.leader(), cluster.followers());
+    cluster.stop(intact);
+    overwrite_in_place(&cluster, leader, 10);
+    cluster.remove_segment(damaged, 10);
+    [leader, damaged].into_iter().for_each(|node| cluster.scrub(node));
+    cluster.sleep_ms(10_000);
+    assert!(!cluster.log(damaged).windows(100).any(|it| it == [b'x'; 100]));
+    cluster.start_all(&[intact]);
+    cluster.assert_whole();
+}
+
+#[test]
+fn a_new_replica_does_not_copy_a_segment_of_another_log_that_begins_earlier() {
+    let mut cluster = with_other_log(25);
+    let (victim, [emptied, _]) = (cluster.leader(), cluster.followers());
+    cluster.stop(emptied);
+    cluster.kill(emptied);
+    cluster.disk(emptied).remove_folder("t-0").expect("the disk works");
+    let files = cluster.disk(victim).files().into_iter();
+    let segments = files.filter(|(path, _)| path.starts_with("other-0/") && path.ends_with(".log"));
+    let other: Vec<u8> = segments.flat_map(|(_, bytes)| bytes).collect();
+    let size = other.len() / 25;
+    let file = cluster.disk(victim).open("t-0/00000000000000000010.log", Open::Write).expect("it exists");
+    file.write_at(0, &[&other[8 * size..18 * size]]).expect("the disk works");
+    cluster.start_all(&[emptied]);
     cluster.assert_whole();
 }
 
