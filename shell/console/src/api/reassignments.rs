@@ -5,7 +5,7 @@ use crate::call::Call;
 use crate::error::{ApiError, Doing};
 use crate::reply::{Outcome, Reply};
 use operations::cluster_snapshot::ClusterSnapshot;
-use operations::reassignment_plan::{Plan, begin_drain, cancel_moves, check_drained};
+use operations::reassignment_plan::{Plan, cancel_moves, check_drained};
 use operations::session::Frontend;
 use operations::text::count;
 use operations::throttle::{self, Rate};
@@ -65,9 +65,6 @@ pub async fn start(call: &Call) -> Outcome {
     call.params.confirm(&plan.title)?;
     let job = call.console.jobs.start(call, SUBJECT.to_owned(), plan.title.clone(), |call| {
         Box::pin(async move {
-            if let Some(broker) = drain {
-                begin_drain(&call, &snapshot, broker).await;
-            }
             let outcome = plan.execute(&call, &snapshot, throttle).await?;
             outcome.warnings.iter().for_each(|warning| call.warn(warning));
             if let Some(broker) = drain {
