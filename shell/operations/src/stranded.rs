@@ -68,7 +68,10 @@ pub async fn give_up(
     let mut left: Vec<TopicPartition> = targets.keys().cloned().collect();
     targets.retain(|partition, _| !snapshot.moving.contains_key(partition));
     let mut refused = session.request("moving replicas", session.client().reassign(targets)).await?;
-    for _ in 0..if refused.is_empty() { POLLS_MAX } else { 0 } {
+    if !refused.is_empty() {
+        return Err(not_given_up(&refused));
+    }
+    for _ in 0..POLLS_MAX {
         refused = check_compared(session, gone, left.clone()).await?;
         left.retain(|partition| refused.iter().all(|(other, _)| other != partition));
         if !left.is_empty() {
@@ -82,8 +85,12 @@ pub async fn give_up(
             return Ok(());
         }
     }
+    Err(not_given_up(&refused))
+}
+
+fn not_given_up(refused: &[(TopicPartition, Refused)]) -> OperationError {
     let names = some(refused.iter().map(|(partition, why)| format!("{} ({why})", name(partition))));
-    Err(OperationError::failed(format!("failed to give up {names}")))
+    OperationError::failed(format!("failed to give up {names}"))
 }
 
 /// Fails if an election would also give up a replica on another broker than `gone`. Returns those that must wait.
