@@ -1,12 +1,18 @@
-//! Tells a log's segments from intact ones of another log, by the checksums of their first batches.
+//! Tells a log's segments from intact ones of another log, by the checksums of their first batches (`Head`).
 //!
 //! Nothing else does: `partition.metadata` names only the topic, and a segment names neither topic nor partition.
 
+use crate::scan::Found;
 use crate::segment::{Segment, log_path};
 use crate::summary::add_to_digest;
 use crate::{Disk, DiskFile, Error, Log, Summary};
 use record::{HEADER_BYTES, Header};
 use types::Offset;
+
+/// How many transaction markers at the start of a segment are skipped to reach a data batch.
+const LEADING_MARKERS_MAX: i64 = 64;
+/// A longer batch is not a transaction marker.
+const MARKER_BYTES_MAX: usize = 2 * HEADER_BYTES;
 
 /// The checksum of a batch, or 0 if it is unknown or compaction has changed the batch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -19,15 +25,86 @@ impl Fingerprint {
         Fingerprint(crate::fingerprint(header).filter(|_| holds).unwrap_or(0))
     }
 
-    /// Whether `first` is not the batch that has this fingerprint, the first of the segment at `base`.
-    fn contradicts(self, base: Offset, first: &Header) -> bool {
-        // Compaction can leave a later batch at the start, but not an earlier one.
-        Fingerprint::at(base.min(first.base_offset), first).matches(self) == Some(false)
-    }
-
     /// `None` if either is unknown. Headers are read unverified, so one flipped bit is damage to the same batch.
     pub(crate) fn matches(self, other: Fingerprint) -> Option<bool> {
         (self.0 != 0 && other.0 != 0).then(|| (self.0 ^ other.0).count_ones() <= 1)
+    }
+}
+
+/// The fingerprints of a segment's first batch and, if that is a transaction marker, of the batch after its leading markers.
+/// A marker alone does not identify a log, because a transaction writes the same one to each of its partitions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Head {
+    base: Offset,
+    first: Fingerprint,
+    markers_end: Offset,
+    after_markers: Fingerprint,
+}
+
+impl Head {
+    pub(crate) fn empty(base: Offset) -> Head {
+        Head { base, first: Fingerprint::default(), markers_end: base, after_markers: Fingerprint::default() }
+    }
+
+    /// `batch_at` returns the batch at a position of the segment, and must verify the checksums of markers.
+    pub(crate) fn collect(base: Offset, mut batch_at: impl FnMut(u32) -> Option<Found>) -> Head {
+        let (mut head, mut position) = (Head::empty(base), 0);
+        while let Some(found) = batch_at(position) {
+            let before = head.markers_end;
+            head.note(found.position, &found.header);
+            if head.markers_end == before {
+                break;
+            }
+            position = found.end();
+        }
+        head
+    }
+
+    /// Reads only headers and markers. What is unreadable stays unknown, and the other checks report it.
+    pub(crate) fn read(base: Offset, file: &impl DiskFile, length: u32) -> Head {
+        Head::collect(base, |position| {
+            let mut buffer = [0; MARKER_BYTES_MAX];
+            let read = file.read_at(position.into(), &mut buffer).ok()?;
+            let bytes = &buffer[..read.min(length.checked_sub(position)? as usize)];
+            let header = Header::parse(bytes).ok().filter(|it| it.size_bytes() <= (length - position) as usize)?;
+            let is_intact =
+                !header.attributes.is_control() || bytes.get(..header.size_bytes()).is_some_and(record::crc_matches);
+            is_intact.then_some(Found { position, header })
+        })
+    }
+
+    /// Takes each batch of the segment, in order. A batch may be noted again.
+    pub(crate) fn note(&mut self, position: u32, header: &Header) {
+        if position == 0 {
+            // Compaction can leave a later batch at the start, but not an earlier one.
+            self.first = Fingerprint::at(self.base.min(header.base_offset), header);
+        }
+        if header.base_offset != self.markers_end {
+            return;
+        }
+        let is_marker = header.attributes.is_control() && header.size_bytes() <= MARKER_BYTES_MAX;
+        if is_marker && self.markers_end.minus(self.base) < LEADING_MARKERS_MAX {
+            self.markers_end = header.next_offset();
+        } else if self.markers_end > self.base {
+            self.after_markers = Fingerprint::at(self.markers_end, header);
+        }
+    }
+
+    pub(crate) fn truncate(&mut self, end: Offset) {
+        if end <= self.markers_end {
+            (self.markers_end, self.after_markers) = (end.max(self.base), Fingerprint::default());
+        }
+    }
+
+    /// Whether the two cannot be of the same segment.
+    pub(crate) fn contradicts(&self, other: &Head) -> bool {
+        [self.first.matches(other.first), self.after_markers.matches(other.after_markers)].contains(&Some(false))
+    }
+
+    /// The known fingerprints, with the offsets of their batches.
+    fn known(&self) -> impl Iterator<Item = (Offset, Fingerprint)> + use<> {
+        let both = [(self.base, self.first), (self.markers_end, self.after_markers)];
+        both.into_iter().filter(|(_, fingerprint)| *fingerprint != Fingerprint::default())
     }
 }
 
@@ -36,21 +113,27 @@ impl Fingerprint {
 pub(crate) struct Fingerprints {
     pub first: Fingerprint,
     pub active: Fingerprint,
-    /// A digest of the base offsets of the sealed segments that have one, and the XOR of theirs.
+    /// The batch after the markers that the active segment begins with.
+    pub active_after_markers: Option<(Offset, Fingerprint)>,
+    /// A digest of the sealed segments' base offsets, once for each known fingerprint, and the XOR of those.
     pub sealed: (u32, Fingerprint),
 }
 
 impl Fingerprints {
     pub(crate) fn of<F>(sealed: &[Segment<F>], active: &Segment<F>) -> Fingerprints {
-        let first = sealed.first().unwrap_or(active).fingerprint();
-        Fingerprints { first, active: active.fingerprint(), sealed: combine(sealed) }
+        Fingerprints {
+            first: sealed.first().unwrap_or(active).head().first,
+            active: active.head().first,
+            active_after_markers: active.head().known().find(|(offset, _)| *offset > active.base),
+            sealed: combine(sealed),
+        }
     }
 }
 
 fn combine<F>(segments: &[Segment<F>]) -> (u32, Fingerprint) {
-    let known = segments.iter().filter(|segment| segment.fingerprint() != Fingerprint::default());
-    known.fold((0, Fingerprint::default()), |(bases, all), segment| {
-        (add_to_digest(bases, &[segment.base.0]), Fingerprint(all.0 ^ segment.fingerprint().0))
+    let known = segments.iter().flat_map(|segment| segment.head().known().map(|(_, it)| (segment.base, it)));
+    known.fold((0, Fingerprint::default()), |(bases, all), (base, fingerprint)| {
+        (add_to_digest(bases, &[base.0]), Fingerprint(all.0 ^ fingerprint.0))
     })
 }
 
@@ -61,7 +144,7 @@ impl Summary {
         required_end: Offset,
     ) -> impl Iterator<Item = (Offset, Fingerprint)> + use<> {
         let all = [(self.first, self.fingerprints.first), (self.active, self.fingerprints.active)];
-        all.into_iter().filter(move |(offset, _)| *offset < required_end)
+        all.into_iter().chain(self.fingerprints.active_after_markers).filter(move |(offset, _)| *offset < required_end)
     }
 }
 
@@ -73,7 +156,7 @@ impl<D: Disk> Log<D> {
             let (dir, at) = (Self::partition_dir(&self.disk, &self.identity), self.segment_of(offset));
             let segment = &mut self.segments[at];
             let found = match segment.base == offset {
-                true => Some(segment.fingerprint()),
+                true => Some(segment.head().first),
                 // The other checks report an unreadable file.
                 false => segment.find(dir, offset).ok().flatten().map(|found| Fingerprint::at(offset, &found.header)),
             };
@@ -90,32 +173,27 @@ impl<D: Disk> Log<D> {
 
 /// The fingerprints of a log's segments by their base offsets, for a job that reads its files.
 #[derive(Clone, Debug, Default)]
-pub struct SegmentFingerprints(Vec<(Offset, Fingerprint)>);
+pub struct SegmentFingerprints(Vec<Head>);
 
 impl SegmentFingerprints {
-    /// Whether `first` is not the first batch that the segment at `base` was written with.
-    pub(crate) fn contradict(&self, base: Offset, first: &Header) -> bool {
-        let known = self.0.binary_search_by_key(&base, |(base, _)| *base).map(|at| self.0[at].1);
-        known.unwrap_or_default().contradicts(base, first)
+    /// Whether a segment does not begin with the batches that it was written with.
+    pub(crate) fn contradict(&self, found: &Head) -> bool {
+        self.0.binary_search_by_key(&found.base, |head| head.base).is_ok_and(|at| self.0[at].contradicts(found))
     }
 }
 
 impl<D: Disk> Log<D> {
     #[must_use]
     pub fn segment_fingerprints(&self) -> SegmentFingerprints {
-        SegmentFingerprints(self.segments.iter().map(|segment| (segment.base, segment.fingerprint())).collect())
+        SegmentFingerprints(self.segments.iter().map(Segment::head).collect())
     }
 
     /// Verifies a segment before any of its records is copied, because the copy would have a fingerprint of its own.
     pub(crate) fn check_fingerprint(&mut self, at: usize) -> Result<(), Error> {
-        let (base, known, mut bytes) = (self.segments[at].base, self.segments[at].fingerprint(), [0; HEADER_BYTES]);
-        if known == Fingerprint::default() {
-            return Ok(());
-        }
-        self.file(at)?.read_at(0, &mut bytes)?;
-        if Header::parse(&bytes).is_ok_and(|first| known.contradicts(base, &first)) {
-            let path = log_path(Self::partition_dir(&self.disk, &self.identity), base);
-            let why = "its first batch differs from the one that was written".to_owned();
+        let (known, length) = (self.segments[at].head(), self.segments[at].bytes);
+        if known.known().next().is_some() && known.contradicts(&Head::read(known.base, &self.file(at)?, length)) {
+            let path = log_path(Self::partition_dir(&self.disk, &self.identity), known.base);
+            let why = "it begins with other batches than those that were written".to_owned();
             return Err(Error::Corrupt { path, position: 0, why });
         }
         Ok(())

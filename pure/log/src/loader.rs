@@ -91,9 +91,7 @@ impl<'a, D: Disk> Loader<'a, D> {
         let below_recovery_point = later.first().is_some_and(|next| *next < self.recovery.recovery_point);
         segment.names_synced = below_recovery_point;
         segment.sealed_synced = below_recovery_point;
-        if let Ok(Some(first)) = Scan::new(&file, 0, length).next() {
-            segment.note_first(&first.header);
-        } else if length > 0 && self.is_takeover()? {
+        if !segment.read_head(&file, length) && length > 0 && self.is_takeover()? {
             // With usable indexes, no scan would reach them.
             self.refuse_legacy_messages(&file, base, 0)?;
         }

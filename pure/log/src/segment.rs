@@ -1,6 +1,6 @@
 //! A log segment: its data file, indexes and timestamps.
 
-use crate::fingerprints::Fingerprint;
+use crate::fingerprints::Head;
 use crate::index::{Entry, Index, OffsetEntry, TimeEntry};
 use crate::scan::{Found, Scan, Stop};
 use crate::{Disk, DiskFile, Error, Open, names};
@@ -20,8 +20,8 @@ pub(crate) struct Segment<F> {
     pub unindexed_bytes: u32,
     /// The largest timestamp of the first batch, or -1. Determines time-based rolling.
     pub first_timestamp: Timestamp,
-    /// That of the first batch.
-    pub first_fingerprint: Fingerprint,
+    /// Outdated while the segment is empty; see `head()`.
+    pub head: Head,
     pub max_timestamp: Timestamp,
     /// The last offset of the batch that has `max_timestamp`.
     pub max_timestamp_offset: Offset,
@@ -57,12 +57,8 @@ impl<D> Clone for PartitionDir<'_, D> {
 impl<D> Copy for PartitionDir<'_, D> {}
 
 impl<F> Segment<F> {
-    pub(crate) fn note_first(&mut self, header: &Header) {
-        (self.first_timestamp, self.first_fingerprint) = (header.max_timestamp, Fingerprint::at(self.base, header));
-    }
-
-    pub(crate) fn fingerprint(&self) -> Fingerprint {
-        if self.bytes > 0 { self.first_fingerprint } else { Fingerprint::default() }
+    pub(crate) fn head(&self) -> Head {
+        if self.bytes > 0 { self.head } else { Head::empty(self.base) }
     }
 }
 
@@ -76,7 +72,7 @@ impl<F: DiskFile> Segment<F> {
             times: Index::new(),
             unindexed_bytes: 0,
             first_timestamp: Timestamp::NONE,
-            first_fingerprint: Fingerprint::default(),
+            head: Head::empty(base),
             max_timestamp: Timestamp::NONE,
             max_timestamp_offset: Offset::NONE,
             created: now,
@@ -106,12 +102,24 @@ impl<F: DiskFile> Segment<F> {
         Ok(self.file.as_ref().expect("it was just opened"))
     }
 
+    /// Takes what the start of the file tells. Returns false if no batch begins there.
+    pub(crate) fn read_head(&mut self, file: &F, length: u32) -> bool {
+        let Ok(Some(first)) = Scan::new(file, 0, length).next() else { return false };
+        self.first_timestamp = first.header.max_timestamp;
+        self.head.note(0, &first.header);
+        if first.header.attributes.is_control() {
+            self.head = Head::read(self.base, file, length);
+        }
+        true
+    }
+
     /// Updates the index entries, timestamps and size for an appended batch. `interval` is `index.interval.bytes`.
     pub(crate) fn note(&mut self, header: &Header, interval: u32, now: Timestamp) {
         let bytes = u32::try_from(header.size_bytes()).expect("a batch fits a segment");
         if self.bytes == 0 {
-            self.note_first(header);
+            (self.first_timestamp, self.head) = (header.max_timestamp, Head::empty(self.base));
         }
+        self.head.note(self.bytes, header);
         if header.max_timestamp > self.max_timestamp {
             self.max_timestamp = header.max_timestamp;
             self.max_timestamp_offset = header.last_offset();
@@ -149,6 +157,7 @@ impl<F: DiskFile> Segment<F> {
 
     /// Removes the index entries at or above `end`, after the file was truncated to that offset.
     pub(crate) fn trim<D: Disk<File = F>>(&mut self, dir: PartitionDir<'_, D>, end: Offset) -> Result<(), Error> {
+        self.head.truncate(end);
         let (base, bytes) = (self.base, self.bytes);
         let below = |relative: u32| base.plus(i64::from(relative)) < end;
         // Kafka 3 indexes an append of several batches by its first position and its last offset.

@@ -48,6 +48,7 @@ impl Summary {
     /// Printable ASCII without spaces.
     #[must_use]
     pub fn encode(&self) -> String {
+        let after_markers = self.fingerprints.active_after_markers;
         let fields = [
             self.first.0.cast_unsigned(),
             self.active.0.cast_unsigned(),
@@ -67,12 +68,15 @@ impl Summary {
             self.fingerprints.sealed.0.into(),
             self.fingerprints.sealed.1.0.into(),
             self.purged.0.cast_unsigned(),
-            u64::from(self.has_remote_records) | u64::from(self.is_interrupted) << 1,
+            u64::from(self.has_remote_records)
+                | u64::from(self.is_interrupted) << 1
+                | u64::from(after_markers.is_some()) << 2,
         ];
+        let after_markers = after_markers.map(|(offset, it)| [offset.0.cast_unsigned(), it.0.into()]);
         let rebuilt = self.rebuilt.map(|(offset, epoch)| [offset.0.cast_unsigned(), epoch.0.cast_unsigned().into()]);
         fields
             .iter()
-            .chain(rebuilt.iter().flatten())
+            .chain(after_markers.iter().chain(&rebuilt).flatten())
             .fold(VERSION.to_owned(), |text, field| text + &format!(":{field:x}"))
     }
 
@@ -98,13 +102,17 @@ impl Summary {
             fingerprints: Fingerprints {
                 first: Fingerprint(next()?.try_into().ok()?),
                 active: Fingerprint(next()?.try_into().ok()?),
+                active_after_markers: None,
                 sealed: (next()?.try_into().ok()?, Fingerprint(next()?.try_into().ok()?)),
             },
             purged: offset(next()?)?,
             ..Summary::default()
         };
-        let flags = next().filter(|flags| *flags < 4)?;
+        let flags = next().filter(|flags| *flags < 8)?;
         (summary.has_remote_records, summary.is_interrupted) = (flags & 1 != 0, flags & 2 != 0);
+        if flags & 4 != 0 {
+            summary.fingerprints.active_after_markers = Some((offset(next()?)?, Fingerprint(next()?.try_into().ok()?)));
+        }
         if let Some(committed) = fields.next() {
             let (committed, epoch) = (u64::from_str_radix(committed, 16), i32::from_str_radix(fields.next()?, 16));
             summary.rebuilt = Some((offset(committed.ok()?)?, LeaderEpoch(epoch.ok()?)));
@@ -256,7 +264,10 @@ mod tests {
         let sealed = Layout::default().with((Offset(3), 700));
         let summary = Summary { end: Offset(17), active_max_timestamp: Timestamp::NONE, sealed, ..Summary::default() };
         let rebuilt = Summary { rebuilt: Some((Offset(40), LeaderEpoch(2))), ..summary };
-        for summary in [Summary::default(), summary, summary.interrupted(), rebuilt] {
+        let fingerprints =
+            Fingerprints { active_after_markers: Some((Offset(9), Fingerprint(5))), ..Default::default() };
+        let with_markers = Summary { fingerprints, ..rebuilt };
+        for summary in [Summary::default(), summary, summary.interrupted(), rebuilt, with_markers] {
             let text = summary.encode();
             assert_eq!(Summary::decode(&text), Some(summary));
             for bad in [&text[..text.len() - 2], &format!("{text}:0"), &format!("9{}", &text[1..]), ""] {

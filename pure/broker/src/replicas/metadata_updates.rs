@@ -214,7 +214,7 @@ impl Replicas {
                 },
             );
             // Until an ISR proposal ends the recovery, every restart waits for the bucket, and a reassignment that has added this
-            // replica does not complete. No follower may cause one.
+            // replica does not complete. There may be no follower whose fetch would cause one.
             let is_added = state.adding_replicas.contains(&context.node.id);
             if state.recovering && (is_added || state.replicas.len() == 1 && self.remote.is_some()) {
                 replica.propose_unchanged_isr();
@@ -226,7 +226,7 @@ impl Replicas {
                 partition_epoch: PartitionEpoch(state.partition_epoch),
                 unclean_epoch: state.unclean_epoch,
             });
-            if state.copies().all(|id| id != context.node.id) {
+            if !state.has_copy_on(context.node.id) {
                 replica.sync_before_fetching();
             }
         }

@@ -135,7 +135,7 @@ impl<D: Disk> Salvage<D> {
             let length = u32::try_from(file.length()?).unwrap_or(u32::MAX);
             let limit = segments.get(at + 1).copied().unwrap_or(reach(*base));
             let mut walk = Walk::new((&file, length), limit, &epochs, Place::start_of(*base));
-            if walk.batch_at(0).is_ok_and(|first| self.fingerprints.contradict(*base, &first.header)) {
+            if self.fingerprints.contradict(&walk.head(*base)) {
                 if has_begun {
                     break;
                 }

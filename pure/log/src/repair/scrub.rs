@@ -2,7 +2,7 @@
 
 use super::walk::{Part, Place, Walk};
 use crate::epochs::KnownEpochs;
-use crate::fingerprints::Fingerprint;
+use crate::fingerprints::Head;
 use crate::segment::PartitionDir;
 use crate::state::Generation;
 use crate::{Disk, DiskFile, DynDisk, Error, ErrorKind, Log, Open, names, txn_index};
@@ -50,7 +50,7 @@ pub struct Scrub<D: Disk = DynDisk> {
     epochs: KnownEpochs,
     directory: Arc<str>,
     aborted_digest: u32,
-    fingerprint: Fingerprint,
+    head: Head,
 }
 
 #[derive(Debug)]
@@ -111,13 +111,11 @@ impl<D: Disk> Scrub<D> {
             txn_index::read_verified(dir, self.version.base, self.aborted_digest)?;
         }
         let mut walk = Walk::new((&file, self.bytes), self.limit, &self.epochs.all, *place);
+        if place.position == 0 && self.head.contradicts(&walk.head(self.version.base)) {
+            return Err(corrupt(0, "the file has the records of another log".to_owned()));
+        }
         while walk.place.position - self.place.position < PIECE_BYTES {
             match walk.next() {
-                Some(Part::Intact(found))
-                    if Fingerprint::at(self.version.base, &found.header).matches(self.fingerprint) == Some(false) =>
-                {
-                    return Err(corrupt(found.position, "the file has the records of another log".to_owned()));
-                }
                 Some(Part::Intact(found)) => {
                     self.epochs.check(&found.header).map_err(|why| corrupt(found.position, why))?;
                     *place = walk.place;
@@ -149,7 +147,7 @@ impl<D: Disk> Log<D> {
             epochs: self.known_epochs(),
             directory: self.identity.folder.clone(),
             aborted_digest: segment.aborted_digest,
-            fingerprint: segment.fingerprint(),
+            head: segment.head(),
         })
     }
 

@@ -326,7 +326,7 @@ impl<D: Disk> Surveyor<'_, D> {
         let epochs = self.survey.stored_epochs.clone();
         let mut walk = Walk::new((&file, length), limit, &epochs.all, Place::start_of(base));
         let mut after = base;
-        let is_replaced = walk.batch_at(0).is_ok_and(|first| self.fingerprints.contradict(base, &first.header));
+        let is_replaced = self.fingerprints.contradict(&walk.head(base));
         while let Some(part) = walk.next() {
             match part {
                 _ if is_replaced => {

@@ -4,6 +4,7 @@
 
 use crate::DiskFile;
 use crate::epochs::Epochs;
+use crate::fingerprints::Head;
 use crate::scan::Found;
 use record::{HEADER_BYTES, Header};
 use std::ops::Range;
@@ -82,6 +83,11 @@ impl<'a, F: DiskFile> Walk<'a, F> {
             return Err(format!("the checksum of the batch at offset {} does not match", found.header.base_offset));
         }
         Ok(found)
+    }
+
+    /// That of the segment at `base`, as far as its batches are intact.
+    pub fn head(&mut self, base: Offset) -> Head {
+        Head::collect(base, |position| self.batch_at(position).ok())
     }
 
     pub fn bytes_of(&mut self, found: &Found) -> &[u8] {

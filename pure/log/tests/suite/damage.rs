@@ -620,3 +620,54 @@ fn an_outdated_summary_raises_no_false_alarm() {
         assert_eq!(view(checkpoint), view(without), "seed {seed}");
     }
 }
+
+/// Its second segment begins at offset 11 with two markers, which `count` records of `producer` follow.
+fn with_leading_markers(producer: i64, count: usize) -> Writer {
+    let mut writer = Writer::new(0);
+    (0..11).for_each(|at| writer.produce(2 + at % 2, true));
+    [2, 3].into_iter().for_each(|producer| writer.end_transaction(producer, true));
+    (0..count).for_each(|_| writer.produce(producer, false));
+    writer.sync();
+    writer
+}
+
+const AFTER_MARKERS: &str = "t-0/00000000000000000011.log";
+
+fn scrub_error(log: &Log<MemoryDisk>) -> Option<Error> {
+    let mut cursor = ScrubCursor::at(Offset(0));
+    loop {
+        match log.scrubbed(log.scrub(cursor)?.run()) {
+            Progress::Continues(next) => cursor = next,
+            Progress::Damaged(error) => return Some(error),
+        }
+    }
+}
+
+#[test]
+fn a_segment_of_another_log_is_found_although_it_begins_with_the_same_markers() {
+    for count in [3, 15] {
+        let (mut own, other) = (with_leading_markers(4, count), with_leading_markers(5, count));
+        let checkpoint = Checkpoint::of(&own.log, false);
+        let recover = |disk| checkpoint.recover(&disk_with(&files(disk)), config(), Trust::Killed).map(drop);
+        assert!(recover(&own.disk).is_ok() && scrub_error(&own.log).is_none());
+        let foreign = files(&other.disk).remove(AFTER_MARKERS).unwrap();
+        assert_eq!(foreign[..150], files(&own.disk)[AFTER_MARKERS][..150]);
+        own.disk.open(AFTER_MARKERS, log::Open::Write).unwrap().write_at(0, &[&foreign]).unwrap();
+        assert!(recover(&own.disk).is_err(), "{count} records");
+        assert!(scrub_error(&own.log).unwrap().to_string().contains("another log"));
+        assert!(own.log.check_stored_batch(Offset(14)).is_err());
+    }
+}
+
+#[test]
+fn a_truncation_forgets_the_batch_after_the_leading_markers() {
+    for end in [12, 13] {
+        let mut writer = with_leading_markers(4, 3);
+        writer.log.truncate_to(NOW, Offset(end)).unwrap();
+        (0..3).for_each(|_| writer.produce(5, false));
+        writer.sync();
+        assert!(scrub_error(&writer.log).is_none());
+        let (log, _) = Checkpoint::of(&writer.log, false).recover(&writer.disk, config(), Trust::Killed).unwrap();
+        assert_eq!(log.summary(), writer.log.summary());
+    }
+}

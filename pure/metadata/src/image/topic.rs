@@ -86,9 +86,10 @@ impl Partition {
         self.isr.contains(&node) || self.eligible_leader_replicas.contains(&node)
     }
 
-    /// The replicas, except those that a reassignment is still adding.
-    pub fn copies(&self) -> impl Iterator<Item = NodeId> {
-        self.replicas.iter().copied().filter(|node| !self.adding_replicas.contains(node) || self.counts_on(*node))
+    /// Whether the node has a replica, and not only one that a reassignment is still adding.
+    #[must_use]
+    pub fn has_copy_on(&self, node: NodeId) -> bool {
+        self.replicas.contains(&node) && (!self.adding_replicas.contains(&node) || self.counts_on(node))
     }
 
     /// The directory of a node's replica.

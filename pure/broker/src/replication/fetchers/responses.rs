@@ -120,7 +120,7 @@ impl Replication {
         };
         let Some(requested) = requested else { return };
         let me = context.node.id;
-        let is_being_added = context.image.partition(partition).is_some_and(|state| state.copies().all(|id| id != me));
+        let is_being_added = context.image.partition(partition).is_some_and(|state| !state.has_copy_on(me));
         let purged = data.unknown_tagged_fields.iter().find(|(tag, _)| *tag == PURGED_TAG);
         if let Some(purged) = purged.and_then(|(_, value)| Some(Offset(i64::from_be_bytes(*value.first_chunk()?)))) {
             if replica.is_outdated(purged) && context.compares_logs(partition) {

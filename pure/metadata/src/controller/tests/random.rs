@@ -103,7 +103,13 @@ impl Logs {
                 continue;
             }
             let log = self.log(of, leader).clone();
-            let copies: Vec<Vec<u64>> = partition.copies().map(|node| self.log(of, node).clone()).collect();
+            let copies: Vec<Vec<u64>> = partition
+                .replicas
+                .iter()
+                .copied()
+                .filter(|node| partition.has_copy_on(*node))
+                .map(|node| self.log(of, node).clone())
+                .collect();
             let committed = self.committed.entry(of).or_default();
             let lost = self.damaged.remove(&(of, leader));
             // An only replica stays eligible after a power loss, also if a reassignment adds others later.
