@@ -25,9 +25,13 @@ impl Fingerprint {
         Fingerprint(crate::fingerprint(header).filter(|_| holds).unwrap_or(0))
     }
 
+    fn is_known(self) -> bool {
+        self.0 != 0
+    }
+
     /// `None` if either is unknown. Headers are read unverified, so one flipped bit is damage to the same batch.
     pub(crate) fn matches(self, other: Fingerprint) -> Option<bool> {
-        (self.0 != 0 && other.0 != 0).then(|| (self.0 ^ other.0).count_ones() <= 1)
+        (self.is_known() && other.is_known()).then(|| (self.0 ^ other.0).count_ones() <= 1)
     }
 }
 
@@ -100,12 +104,6 @@ impl Head {
     pub(crate) fn contradicts(&self, other: &Head) -> bool {
         [self.first.matches(other.first), self.after_markers.matches(other.after_markers)].contains(&Some(false))
     }
-
-    /// The known fingerprints, with the offsets of their batches.
-    fn known(&self) -> impl Iterator<Item = (Offset, Fingerprint)> + use<> {
-        let both = [(self.base, self.first), (self.markers_end, self.after_markers)];
-        both.into_iter().filter(|(_, fingerprint)| *fingerprint != Fingerprint::default())
-    }
 }
 
 /// Those of a summary's segments.
@@ -113,28 +111,53 @@ impl Head {
 pub(crate) struct Fingerprints {
     pub first: Fingerprint,
     pub active: Fingerprint,
-    /// The batch after the markers that the active segment begins with.
-    pub active_after_markers: Option<(Offset, Fingerprint)>,
-    /// A digest of the sealed segments' base offsets, once for each known fingerprint, and the XOR of those.
-    pub sealed: (u32, Fingerprint),
+    pub sealed: Combined,
+    pub after_markers: AfterMarkers,
+}
+
+/// The fingerprints of the batches that follow leading markers.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct AfterMarkers {
+    pub active: (Offset, Fingerprint),
+    pub sealed: Combined,
 }
 
 impl Fingerprints {
     pub(crate) fn of<F>(sealed: &[Segment<F>], active: &Segment<F>) -> Fingerprints {
+        let head = active.head();
+        let after_markers = Some((head.markers_end, head.after_markers)).filter(|(_, it)| it.is_known());
         Fingerprints {
             first: sealed.first().unwrap_or(active).head().first,
-            active: active.head().first,
-            active_after_markers: active.head().known().find(|(offset, _)| *offset > active.base),
-            sealed: combine(sealed),
+            active: head.first,
+            sealed: Combined::of(sealed, |head| head.first),
+            after_markers: AfterMarkers {
+                active: after_markers.unwrap_or_default(),
+                sealed: Combined::of(sealed, |head| head.after_markers),
+            },
         }
     }
 }
 
-fn combine<F>(segments: &[Segment<F>]) -> (u32, Fingerprint) {
-    let known = segments.iter().flat_map(|segment| segment.head().known().map(|(_, it)| (segment.base, it)));
-    known.fold((0, Fingerprint::default()), |(bases, all), (base, fingerprint)| {
-        (add_to_digest(bases, &[base.0]), Fingerprint(all.0 ^ fingerprint.0))
-    })
+/// One fingerprint of each of several segments.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Combined {
+    /// A digest of the base offsets of the segments for which it is known.
+    pub bases: u32,
+    pub xor: Fingerprint,
+}
+
+impl Combined {
+    fn of<F>(segments: &[Segment<F>], fingerprint: fn(&Head) -> Fingerprint) -> Combined {
+        let known = segments.iter().map(Segment::head).filter(|head| fingerprint(head).is_known());
+        known.fold(Combined::default(), |all, head| Combined {
+            bases: add_to_digest(all.bases, &[head.base.0]),
+            xor: Fingerprint(all.xor.0 ^ fingerprint(&head).0),
+        })
+    }
+
+    fn contradicts(self, other: Combined) -> bool {
+        self.bases == other.bases && self.xor.matches(other.xor) == Some(false)
+    }
 }
 
 impl Summary {
@@ -143,8 +166,9 @@ impl Summary {
         &self,
         required_end: Offset,
     ) -> impl Iterator<Item = (Offset, Fingerprint)> + use<> {
-        let all = [(self.first, self.fingerprints.first), (self.active, self.fingerprints.active)];
-        all.into_iter().chain(self.fingerprints.active_after_markers).filter(move |(offset, _)| *offset < required_end)
+        let Fingerprints { first, active, after_markers, .. } = self.fingerprints;
+        let all = [(self.first, first), (self.active, active), after_markers.active];
+        all.into_iter().filter(move |(offset, fingerprint)| *offset < required_end && fingerprint.is_known())
     }
 }
 
@@ -164,10 +188,19 @@ impl<D: Disk> Log<D> {
                 return Some(segment.base);
             }
         }
-        let ((bases, found), expected) =
-            (combine(&self.segments[self.sealed_in(summary)]), summary.fingerprints.sealed);
-        (summary.active <= required_end && bases == expected.0 && found.matches(expected.1) == Some(false))
-            .then_some(first)
+        let (sealed, expected) = (&self.segments[self.sealed_in(summary)], summary.fingerprints);
+        let differs = Combined::of(sealed, |head| head.first).contradicts(expected.sealed)
+            || Combined::of(sealed, |head| head.after_markers).contradicts(expected.after_markers.sealed);
+        (summary.active <= required_end && differs).then_some(first)
+    }
+
+    /// The base offset of a sealed segment that has lost its fingerprint, which keeps `find_foreign_segment` from comparing the
+    /// others. Only for a log that is not compacted.
+    pub(crate) fn find_lost_fingerprint(&self, summary: &Summary, required_end: Offset) -> Option<Offset> {
+        let sealed = self.segments[self.sealed_in(summary)].iter().filter(|segment| segment.bytes > 0);
+        let bases = sealed.clone().fold(0, |bases, segment| add_to_digest(bases, &[segment.base.0]));
+        let had_all = summary.active <= required_end && bases == summary.fingerprints.sealed.bases;
+        sealed.map(Segment::head).find(|head| had_all && !head.first.is_known()).map(|head| head.base)
     }
 }
 
@@ -191,7 +224,7 @@ impl<D: Disk> Log<D> {
     /// Verifies a segment before any of its records is copied, because the copy would have a fingerprint of its own.
     pub(crate) fn check_fingerprint(&mut self, at: usize) -> Result<(), Error> {
         let (known, length) = (self.segments[at].head(), self.segments[at].bytes);
-        if known.known().next().is_some() && known.contradicts(&Head::read(known.base, &self.file(at)?, length)) {
+        if known.first.is_known() && known.contradicts(&Head::read(known.base, &self.file(at)?, length)) {
             let path = log_path(Self::partition_dir(&self.disk, &self.identity), known.base);
             let why = "it begins with other batches than those that were written".to_owned();
             return Err(Error::Corrupt { path, position: 0, why });

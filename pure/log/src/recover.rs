@@ -135,14 +135,7 @@ impl<D: Disk> Recovery<D> {
         let last = log.segments.last().map_or(audit.summary.map_or(log.end, |it| it.first), |segment| segment.base);
         audit.finish(self.partition_dir(), last, log.end)?;
         audit.check_last_offset(self.partition_dir(), log.segments.last().map(|it| (it.base, it.bytes)), log.end)?;
-        if let Some(base) = audit.summary.and_then(|summary| log.find_foreign_segment(&summary, audit.required_end)) {
-            return Err(audit::loss(
-                self.partition_dir(),
-                base,
-                0,
-                "this or a later segment has the records of another log",
-            ));
-        }
+        audit.check_fingerprints(log)?;
         audit.check_active_bytes(log)?;
         log.epochs.drop_unconfirmed();
         if stored.is_none() {

@@ -4,7 +4,7 @@
 //! checkpoints.
 
 use crate::epochs::Epochs;
-use crate::fingerprints::{Fingerprint, Fingerprints};
+use crate::fingerprints::{AfterMarkers, Combined, Fingerprint, Fingerprints};
 use crate::segment::Segment;
 use crate::{Disk, Log};
 use types::{LeaderEpoch, Offset, Timestamp};
@@ -48,7 +48,7 @@ impl Summary {
     /// Printable ASCII without spaces.
     #[must_use]
     pub fn encode(&self) -> String {
-        let after_markers = self.fingerprints.active_after_markers;
+        let after_markers = Some(self.fingerprints.after_markers).filter(|it| *it != AfterMarkers::default());
         let fields = [
             self.first.0.cast_unsigned(),
             self.active.0.cast_unsigned(),
@@ -65,18 +65,21 @@ impl Summary {
             self.own_epochs_from.0.cast_unsigned(),
             self.fingerprints.first.0.into(),
             self.fingerprints.active.0.into(),
-            self.fingerprints.sealed.0.into(),
-            self.fingerprints.sealed.1.0.into(),
+            self.fingerprints.sealed.bases.into(),
+            self.fingerprints.sealed.xor.0.into(),
             self.purged.0.cast_unsigned(),
             u64::from(self.has_remote_records)
                 | u64::from(self.is_interrupted) << 1
                 | u64::from(after_markers.is_some()) << 2,
         ];
-        let after_markers = after_markers.map(|(offset, it)| [offset.0.cast_unsigned(), it.0.into()]);
+        let after_markers = after_markers.map(|AfterMarkers { active, sealed }| {
+            [active.0.0.cast_unsigned(), active.1.0.into(), sealed.bases.into(), sealed.xor.0.into()]
+        });
         let rebuilt = self.rebuilt.map(|(offset, epoch)| [offset.0.cast_unsigned(), epoch.0.cast_unsigned().into()]);
         fields
             .iter()
-            .chain(after_markers.iter().chain(&rebuilt).flatten())
+            .chain(after_markers.iter().flatten())
+            .chain(rebuilt.iter().flatten())
             .fold(VERSION.to_owned(), |text, field| text + &format!(":{field:x}"))
     }
 
@@ -102,8 +105,8 @@ impl Summary {
             fingerprints: Fingerprints {
                 first: Fingerprint(next()?.try_into().ok()?),
                 active: Fingerprint(next()?.try_into().ok()?),
-                active_after_markers: None,
-                sealed: (next()?.try_into().ok()?, Fingerprint(next()?.try_into().ok()?)),
+                sealed: Combined { bases: next()?.try_into().ok()?, xor: Fingerprint(next()?.try_into().ok()?) },
+                after_markers: AfterMarkers::default(),
             },
             purged: offset(next()?)?,
             ..Summary::default()
@@ -111,7 +114,10 @@ impl Summary {
         let flags = next().filter(|flags| *flags < 8)?;
         (summary.has_remote_records, summary.is_interrupted) = (flags & 1 != 0, flags & 2 != 0);
         if flags & 4 != 0 {
-            summary.fingerprints.active_after_markers = Some((offset(next()?)?, Fingerprint(next()?.try_into().ok()?)));
+            summary.fingerprints.after_markers = AfterMarkers {
+                active: (offset(next()?)?, Fingerprint(next()?.try_into().ok()?)),
+                sealed: Combined { bases: next()?.try_into().ok()?, xor: Fingerprint(next()?.try_into().ok()?) },
+            };
         }
         if let Some(committed) = fields.next() {
             let (committed, epoch) = (u64::from_str_radix(committed, 16), i32::from_str_radix(fields.next()?, 16));
@@ -264,8 +270,9 @@ mod tests {
         let sealed = Layout::default().with((Offset(3), 700));
         let summary = Summary { end: Offset(17), active_max_timestamp: Timestamp::NONE, sealed, ..Summary::default() };
         let rebuilt = Summary { rebuilt: Some((Offset(40), LeaderEpoch(2))), ..summary };
-        let fingerprints =
-            Fingerprints { active_after_markers: Some((Offset(9), Fingerprint(5))), ..Default::default() };
+        let after_markers =
+            AfterMarkers { active: (Offset(9), Fingerprint(5)), sealed: Combined { bases: 1, xor: Fingerprint(2) } };
+        let fingerprints = Fingerprints { after_markers, ..Default::default() };
         let with_markers = Summary { fingerprints, ..rebuilt };
         for summary in [Summary::default(), summary, summary.interrupted(), rebuilt, with_markers] {
             let text = summary.encode();

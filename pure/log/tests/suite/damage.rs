@@ -660,6 +660,20 @@ fn a_segment_of_another_log_is_found_although_it_begins_with_the_same_markers() 
 }
 
 #[test]
+fn a_segment_of_another_log_is_found_if_only_one_of_them_begins_with_markers() {
+    let mut plain = Writer::new(0);
+    (0..30).for_each(|_| plain.produce(5, false));
+    plain.sync();
+    let marked = with_leading_markers(4, 15);
+    for (own, other) in [(&plain, &marked), (&marked, &plain)] {
+        let mut found = files(&own.disk);
+        found.extend(files(&other.disk).into_iter().filter(|(path, _)| path.contains("011.")));
+        let recovered = Checkpoint::of(&own.log, false).recover(&disk_with(&found), config(), Trust::Killed);
+        assert!(recovered.map(drop).unwrap_err().to_string().contains("another log"));
+    }
+}
+
+#[test]
 fn a_truncation_forgets_the_batch_after_the_leading_markers() {
     for end in [12, 13] {
         let mut writer = with_leading_markers(4, 3);

@@ -58,6 +58,22 @@ fn one_segment_of_another_log_is_found_at_startup_or_by_a_scrub() {
     }
 }
 
+#[test]
+fn a_flipped_bit_in_one_segment_does_not_hide_another_of_another_log() {
+    // In the base offset and in the record count.
+    for position in [7, 60] {
+        let mut cluster = with_other_log(35);
+        cluster.write(10);
+        cluster.sleep_ms(6000);
+        let victim = cluster.leader();
+        cluster.kill_all();
+        overwrite(&cluster, victim, &format!("{:020}.log", 20));
+        cluster.flip(victim, 10, position);
+        cluster.start_all(&NODES);
+        cluster.assert_whole();
+    }
+}
+
 /// A running broker reads this, because it keeps its files open.
 fn overwrite_in_place(cluster: &Cluster, node: i32, base: i64) {
     let (disk, name) = (cluster.disk(node), format!("{base:020}.log"));
