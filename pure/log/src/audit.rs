@@ -164,16 +164,13 @@ impl Audit {
     /// The segments must begin with the batches that the summary knows.
     pub(crate) fn check_fingerprints<D: Disk>(&self, log: &mut Log<D>) -> Result<(), Error> {
         let Some(summary) = &self.summary else { return Ok(()) };
-        let foreign = log.find_foreign_segment(summary, self.required_end);
-        let lost = log.find_lost_fingerprint(summary, self.required_end);
-        // A repair that gave up records leaves a gap too, and an interrupted summary.
-        let may_have_gap = self.is_compacted || summary.is_interrupted;
-        let (base, what) = match (foreign, lost.filter(|_| self.is_repairable && !may_have_gap)) {
-            (Some(base), _) => (base, "this or a later segment has the records of another log"),
-            (None, Some(base)) => (base, "its first batch differs from the one that was written"),
-            (None, None) => return Ok(()),
-        };
-        Err(loss(Log::partition_dir(&log.disk, &log.identity), base, 0, what))
+        if let Some(base) = log.find_foreign_segment(summary, self.required_end) {
+            let what = "this or a later segment has the records of another log";
+            return Err(loss(Log::partition_dir(&log.disk, &log.identity), base, 0, what));
+        }
+        // If damage and not compaction explains one, the comparison is repeated after its repair.
+        let mut lost = log.lost_fingerprints(summary, self.required_end).into_iter().filter(|_| self.is_repairable);
+        lost.try_for_each(|at| log.verify_first_batch(at))
     }
 
     /// The committed records of the summary's active segment must still take as many bytes, unless compaction may have followed.

@@ -194,13 +194,13 @@ impl<D: Disk> Log<D> {
         (summary.active <= required_end && differs).then_some(first)
     }
 
-    /// The base offset of a sealed segment that has lost its fingerprint, which keeps `find_foreign_segment` from comparing the
-    /// others. Only for a log that is not compacted.
-    pub(crate) fn find_lost_fingerprint(&self, summary: &Summary, required_end: Offset) -> Option<Offset> {
-        let sealed = self.segments[self.sealed_in(summary)].iter().filter(|segment| segment.bytes > 0);
-        let bases = sealed.clone().fold(0, |bases, segment| add_to_digest(bases, &[segment.base.0]));
+    /// The sealed segments that have lost their fingerprints since the summary, which keeps `find_foreign_segment` from
+    /// comparing the others.
+    pub(crate) fn lost_fingerprints(&self, summary: &Summary, required_end: Offset) -> Vec<usize> {
+        let sealed = self.sealed_in(summary).filter(|at| self.segments[*at].bytes > 0);
+        let bases = sealed.clone().fold(0, |bases, at| add_to_digest(bases, &[self.segments[at].base.0]));
         let had_all = summary.active <= required_end && bases == summary.fingerprints.sealed.bases;
-        sealed.map(Segment::head).find(|head| had_all && !head.first.is_known()).map(|head| head.base)
+        sealed.filter(|at| had_all && !self.segments[*at].head().first.is_known()).collect()
     }
 }
 

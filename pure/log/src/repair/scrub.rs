@@ -1,7 +1,7 @@
 //! Verifies an open log piece by piece: checksums, the order of offsets, leader epochs, file sizes and transaction indexes.
 
 use super::walk::{Part, Place, Walk};
-use crate::epochs::KnownEpochs;
+use crate::epochs::{Epochs, KnownEpochs};
 use crate::fingerprints::Head;
 use crate::segment::PartitionDir;
 use crate::state::Generation;
@@ -159,6 +159,19 @@ impl<D: Disk> Log<D> {
             Ok(next) => Progress::Continues(next),
             Err(error) if error.is_fatal() && is_current && cursor.is_suspect => Progress::Damaged(error),
             Err(error) => Progress::Continues(ScrubCursor { is_suspect: error.is_fatal() && is_current, ..cursor }),
+        }
+    }
+
+    /// Verifies the checksum and the offsets of a segment's first batch.
+    pub(crate) fn verify_first_batch(&self, at: usize) -> Result<(), Error> {
+        let (segment, limit) = (&self.segments[at], self.segments.get(at + 1).map_or(self.end, |next| next.base));
+        let path = names::path(&self.identity.folder, segment.base, names::LOG);
+        let (file, epochs) = (self.disk.open(&path, Open::Read)?, Epochs::default());
+        match Walk::new((&file, segment.bytes), limit, &epochs, Place::start_of(segment.base)).next() {
+            Some(Part::Damaged { why, .. }) => {
+                Err(Error::Corrupt { path: self.disk.describe(&path), position: 0, why })
+            }
+            Some(Part::Intact(_)) | None => Ok(()),
         }
     }
 

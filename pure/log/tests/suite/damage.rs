@@ -685,3 +685,21 @@ fn a_truncation_forgets_the_batch_after_the_leading_markers() {
         assert_eq!(log.summary(), writer.log.summary());
     }
 }
+
+#[test]
+fn a_compaction_after_the_checkpoint_is_no_damage_although_the_policy_has_changed_since() {
+    let mut writer = Writer::new(0);
+    (0..40).for_each(|_| writer.produce(1, false));
+    writer.sync();
+    let mut checkpoint = Checkpoint::of(&writer.log, false);
+    checkpoint.evidence.is_only_replica = false;
+    checkpoint.evidence.committed_offset = Some(Offset(40));
+    writer.log.set_config(Arc::new(Config { cleanup: Cleanup { delete: false, compact: true }, ..config() }));
+    let before = files(&writer.disk);
+    writer.tick();
+    writer.sync();
+    let first = "t-0/00000000000000000000.log";
+    assert_ne!(files(&writer.disk)[first][..8], before[first][..8]);
+    let (log, _) = checkpoint.recover(&writer.disk, config(), Trust::Killed).unwrap();
+    assert_eq!(log.end_offset(), Offset(40));
+}
