@@ -48,6 +48,11 @@ impl LastRun {
         }
     }
 
+    /// False if the rows come from Kafka's checkpoints.
+    pub fn has_summaries(&self) -> bool {
+        self.rows.values().any(|row| row.summary.is_some())
+    }
+
     /// The directory names of the replicas that had records at a clean shutdown.
     pub(super) fn closed_replicas(&self) -> impl Iterator<Item = String> {
         let closed = self.rows.values().filter(|row| row.is_final() && row.recovery_point > Offset::ZERO);

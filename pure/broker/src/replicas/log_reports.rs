@@ -137,8 +137,15 @@ impl Replicas {
         let replica = entry.state().replica()?;
         let is_damaged = entry.state().cause() == Some(Cause::Damaged) && self.directories.is_online(entry.directory());
         // A mounted directory that had the replica shows that it is not on another disk. The copy of a move has no summary.
+        // Nor have rows that were rebuilt from Kafka's checkpoints, which count unless a disk has just turned up empty.
         let had_it = |row: CheckpointRow| {
-            row.summary.is_some() && row.freshness != Freshness::Replaced && row.high_watermark > Offset::ZERO
+            let is_rebuilt = || {
+                !self.directories[row.directory].last_run.has_summaries()
+                    && !self.directories.iter().any(|it| it.is_replacement)
+            };
+            (row.summary.is_some() || is_rebuilt())
+                && row.freshness != Freshness::Replaced
+                && row.high_watermark > Offset::ZERO
         };
         let may_be_unmounted =
             || self.directories.iter().len() > 1 && !self.directories.last_rows(entry.topic(), partition).any(had_it);
