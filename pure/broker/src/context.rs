@@ -109,6 +109,8 @@ pub(crate) enum Deadline {
     Sessions,
     /// Preferred leader election.
     Balance,
+    /// Load reports, healing, balancing and decommissioning.
+    Balancer,
     /// Removes expired delegation tokens.
     Tokens,
     /// This broker's next registration attempt or heartbeat.

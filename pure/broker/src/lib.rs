@@ -6,6 +6,7 @@
 
 mod api;
 mod backup;
+mod balancer;
 mod boot;
 mod checkpoints;
 mod compat;

@@ -282,7 +282,12 @@ impl Connection {
             (response.finalized_features_epoch, level.map_or(0, |level| level.max_version_level));
         self.versions = response.api_keys.iter().filter_map(range).collect();
         if response.finalized_features.iter().any(|it| it.name == *"vltava.version" && it.max_version_level >= 4) {
-            self.versions.extend([ApiKey::ScrubReplicas, ApiKey::PlanElections].map(|key| (key, (0, 0))));
+            self.versions
+                .extend([ApiKey::ScrubReplicas, ApiKey::PlanElections, ApiKey::DescribePlan].map(|key| (key, (0, 0))));
+        }
+        // These concern only the receiving node, so they work during an upgrade.
+        if response.supported_features.iter().any(|it| it.name == *"vltava.version" && it.max_version >= 4) {
+            self.versions.extend([ApiKey::DescribeHealth, ApiKey::CheckStop].map(|key| (key, (0, 0))));
         }
         match self.sasl {
             None => self.ready(results),

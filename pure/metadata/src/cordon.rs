@@ -11,15 +11,19 @@ pub const ALL: &str = "*";
 /// Whether this broker's settings cordon its log directory at `path`.
 #[must_use]
 pub fn includes(settings: &Settings, path: &str) -> bool {
-    settings.list(SETTING).iter().any(|it| *it == ALL || it.trim_end_matches('/') == path.trim_end_matches('/'))
+    let is_own = |id: &types::Text| id.parse() == Ok(settings.node_id().0);
+    settings.list(crate::balancer::DECOMMISSIONED).iter().any(is_own)
+        || settings.list(SETTING).iter().any(|it| *it == ALL || it.trim_end_matches('/') == path.trim_end_matches('/'))
 }
 
-/// Whether all of a broker's log directories are cordoned. Its heartbeats tell that only from `metadata.version` 4.3-IV0 on,
+/// Whether all of a broker's log directories are cordoned, as a decommission does too. Its heartbeats tell that only from `metadata.version` 4.3-IV0 on,
 /// and not while it is down.
-pub(crate) fn is_cordoned(image: &Image, broker: &Broker) -> bool {
+#[must_use]
+pub fn is_cordoned(image: &Image, broker: &Broker) -> bool {
     let is_listed = |directory| broker.cordoned_directories.contains(directory);
     let configured = overrides(image, broker.id).and_then(|overrides| overrides.get(SETTING));
     configured.is_some_and(|value| value.trim() == ALL)
+        || crate::balancer::is_decommissioned(image, broker.id)
         || !broker.directories.is_empty() && broker.directories.iter().all(is_listed)
 }
 

@@ -6,6 +6,7 @@
 pub mod acl;
 mod api_error;
 pub mod backup_history;
+pub mod balancer;
 mod cluster_state;
 pub mod config;
 pub mod controller;
@@ -24,6 +25,7 @@ pub mod quotas;
 mod record_version;
 pub mod remote_storage;
 mod snapshot;
+pub mod stop_check;
 pub mod telemetry;
 pub mod upgrade;
 pub mod users;

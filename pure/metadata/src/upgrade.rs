@@ -68,6 +68,8 @@ pub const ZOOKEEPER_CONTINUATIONS: Capability = Capability { name: "continuation
 pub const REPLICA_REPAIR: Capability = Capability { name: "the comparison and repair of replicas", level: 4 };
 /// Older releases neither report their uploads nor keep objects for a grace period.
 pub const RESTORE_POINTS: Capability = Capability { name: "restore points and undeleting", level: 4 };
+/// Older releases neither report their load nor throttle the controller's moves.
+pub const BALANCER: Capability = Capability { name: "healing, balancing and decommissioning", level: 4 };
 const KAFKA_4_4_METADATA: Capability = Capability { name: "a metadata.version above 30", level: 3 };
 const KAFKA_RECORDS: Capability = Capability { name: "this metadata record", level: SECOND_RELEASE };
 
@@ -103,6 +105,15 @@ const CONFIGS: &[Capability] = &[
     Capability { name: remote_storage::GRACE, level: 4 },
     Capability { name: "vltava.log.scrub.bytes.per.second", level: 4 },
     Capability { name: "vltava.log.scrub.interval.ms", level: 4 },
+    Capability { name: crate::balancer::DECOMMISSIONED, level: 4 },
+    Capability { name: crate::balancer::RATE, level: 4 },
+    Capability { name: crate::balancer::TOPIC_SETTING, level: 4 },
+    Capability { name: "vltava.balancing.disk.percent.max", level: 4 },
+    Capability { name: "vltava.balancing.interval.ms", level: 4 },
+    Capability { name: "vltava.balancing.mode", level: 4 },
+    Capability { name: "vltava.balancing.tolerance.bytes", level: 4 },
+    Capability { name: "vltava.healing.delay.ms", level: 4 },
+    Capability { name: "vltava.healing.mode", level: 4 },
 ];
 
 /// Capabilities whose records also need a `metadata.version`.
@@ -283,6 +294,7 @@ pub fn check_command(image: &Image, command: &Command) -> Result<(), Refused> {
         Command::SetToken(_) | Command::RemoveTokens { .. } => image.require(DELEGATION_TOKENS),
         Command::AlterQuotas { .. } => image.require(QUOTAS),
         Command::ReportLogs { .. } | Command::PlanElections { .. } => image.require(REPLICA_REPAIR),
+        Command::Rebalance(_) => image.require(BALANCER),
         _ => Ok(()),
     }
 }

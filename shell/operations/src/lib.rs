@@ -5,6 +5,7 @@ pub mod acl;
 pub mod cluster_snapshot;
 pub mod cordon;
 pub mod dead_letters;
+pub mod decommission;
 pub mod error;
 pub mod group_offsets;
 pub mod health;

@@ -40,6 +40,8 @@ pub enum Part {
     Damage,
     /// Missing, late, empty and truncated objects in the bucket.
     ObjectDamage,
+    /// The controller heals and balances. Only its own kind has it, so it is in no pair.
+    Balancing,
 }
 
 impl Part {

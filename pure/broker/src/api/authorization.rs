@@ -126,6 +126,9 @@ const NEEDS: &[(ApiKey, Needs)] = &[
     (ApiKey::DeleteShareGroupOffsets, Each(&[(Delete, Group), (Read, Topic)])),
     (ApiKey::ScrubReplicas, Each(&[(Alter, TheCluster), (ClusterAction, TheCluster)])),
     (ApiKey::PlanElections, Cluster(Describe)),
+    (ApiKey::DescribePlan, Cluster(Describe)),
+    (ApiKey::DescribeHealth, Cluster(Describe)),
+    (ApiKey::CheckStop, Cluster(Describe)),
     // Requests between nodes.
     (ApiKey::Vote, Cluster(ClusterAction)),
     (ApiKey::BeginQuorumEpoch, Cluster(ClusterAction)),
@@ -141,6 +144,7 @@ const NEEDS: &[(ApiKey, Needs)] = &[
     (ApiKey::AssignReplicasToDirs, Cluster(ClusterAction)),
     (ApiKey::ReportLogs, Cluster(ClusterAction)),
     (ApiKey::ReportUploads, Cluster(ClusterAction)),
+    (ApiKey::ReportLoad, Cluster(ClusterAction)),
     (ApiKey::ReadReplica, Cluster(ClusterAction)),
 ];
 
@@ -390,6 +394,10 @@ pub(super) fn refuse(shard: &mut Shard, request: &Request) -> Option<Step> {
         ReportUploads => ReportUploadsResponse,
         ReadReplica => ReadReplicaResponse,
         PlanElections => PlanElectionsResponse,
+        ReportLoad => ReportLoadResponse,
+        DescribePlan => DescribePlanResponse,
+        DescribeHealth => DescribeHealthResponse,
+        CheckStop => CheckStopResponse,
     ))
 }
 

@@ -17,6 +17,7 @@ mod audit;
 mod authorization;
 mod broker_heartbeat;
 mod broker_registration;
+mod check_stop;
 mod client_quotas;
 mod consumer_group_describe;
 mod consumer_group_heartbeat;
@@ -30,7 +31,9 @@ mod delete_topics;
 mod describe_cluster;
 mod describe_configs;
 mod describe_groups;
+mod describe_health;
 mod describe_log_dirs;
+mod describe_plan;
 mod describe_producers;
 mod describe_quorum;
 mod describe_topic_partitions;
@@ -62,6 +65,7 @@ mod produce;
 mod produce_in_transaction;
 mod quorum;
 mod read_replica;
+mod report_load;
 mod report_logs;
 mod report_uploads;
 mod request_limits;
@@ -220,6 +224,7 @@ serve! {
         (AssignReplicasToDirs, 0, 0) => decoded(assign_replicas_to_dirs::start),
         (ReportLogs, 0, 0) => decoded(report_logs::start),
         (ReadReplica, 0, 0) => decoded(read_replica::start),
+        (ReportLoad, 0, 0) => decoded(report_load::start),
     ];
 
     /// Vltava's own administration APIs. Its client infers them from `vltava.version`.
@@ -227,6 +232,9 @@ serve! {
         (ScrubReplicas, 0, 0) => decoded(scrub_replicas::start),
         (PlanElections, 0, 0) => decoded(plan_elections::start),
         (ReportUploads, 0, 0) => decoded(report_uploads::start),
+        (DescribePlan, 0, 0) => decoded(describe_plan::start),
+        (DescribeHealth, 0, 0) => decoded(describe_health::start),
+        (CheckStop, 0, 0) => decoded(check_stop::start),
     ];
 }
 

@@ -9,6 +9,7 @@ use crate::log_dir::Checkpoint;
 use bytes::Bytes;
 use log::{Disk, DiskError, DiskFile, DynDisk, Evidence, FileRange, Log, Recovery, Report, Synced};
 use metadata::Image;
+use metadata::balancer::{Plan, Situation};
 use quorum::{SnapshotWriter, WrittenSnapshot};
 use types::TopicPartition;
 
@@ -36,6 +37,8 @@ pub enum Job<D: Disk = DynDisk> {
     Backup(Box<BackupJob>),
     /// Scrubs or repairs a partition's log, or reads it for another broker's repair.
     Repair(Box<RepairJob>),
+    /// Plans the moves of healing, balancing and decommissioning.
+    Plan(Box<Situation>),
 }
 
 /// The recovery of a log, with what its log directory knows about it.
@@ -84,6 +87,7 @@ pub enum JobDone<D: Disk = DynDisk> {
     Remote(Box<remote::Done>),
     BackedUp(remote::Result<BackedUp>),
     Repair(Box<RepairDone>),
+    Planned(Box<Plan>),
 }
 
 /// The owner of a running job.
@@ -116,6 +120,8 @@ pub(crate) enum JobFor {
         id: u64,
     },
     Salvage(ReplyTo),
+    /// For the balancer of this controller epoch.
+    Plan(types::LeaderEpoch),
     Nobody,
 }
 
@@ -151,6 +157,7 @@ impl<D: Disk> std::fmt::Debug for JobDone<D> {
             JobDone::Remote(_) => "remote",
             JobDone::BackedUp(_) => "backed up",
             JobDone::Repair(_) => "repair",
+            JobDone::Planned(_) => "planned",
         })
     }
 }
@@ -170,15 +177,17 @@ impl<D: Disk> Job<D> {
             Job::Remote(_) => "remote",
             Job::Backup(_) => "backup",
             Job::Repair(_) => "repair",
+            Job::Plan(_) => "plan",
         }
     }
 
     #[must_use]
     pub fn class(&self) -> JobClass {
         match self {
-            Job::Log(log::Job::Clean(_) | log::Job::Verify(_)) | Job::RemoveFolder { .. } | Job::Snapshot(_) => {
-                JobClass::Background
-            }
+            Job::Log(log::Job::Clean(_) | log::Job::Verify(_))
+            | Job::RemoveFolder { .. }
+            | Job::Snapshot(_)
+            | Job::Plan(_) => JobClass::Background,
             Job::Repair(job) => job.class(),
             Job::Checkpoint(_) => JobClass::Checkpoint,
             Job::Remote(job) => JobClass::Remote(job.class),
@@ -208,6 +217,7 @@ impl Job {
             Job::Remote(job) => JobDone::Remote(Box::new(job.run())),
             Job::Backup(backup) => JobDone::BackedUp(backup.run()),
             Job::Repair(job) => JobDone::Repair(Box::new(job.run())),
+            Job::Plan(situation) => JobDone::Planned(Box::new(situation.plan())),
             Job::Snapshot(snapshot) => {
                 let (writer, image) = *snapshot;
                 JobDone::Snapshot(writer.write(image.encoded_snapshot()))

@@ -5,6 +5,7 @@
 
 pub(crate) mod audit;
 pub(crate) mod backup;
+pub(crate) mod balancer;
 pub(crate) mod delayed;
 pub(crate) mod job;
 pub(crate) mod log_swap;
@@ -120,6 +121,10 @@ pub enum Input<D: Disk = DynDisk> {
     },
     /// As `Observe`, for the health issues alone. Its cost does not depend on the number of partitions.
     ObserveHealth {
+        ticket: Ticket,
+    },
+    /// Asks whether this node may stop. `Output::Observed` returns the reasons against it as health issues, within seconds.
+    CheckStop {
         ticket: Ticket,
     },
     /// Shut down cleanly: persist the state that lets the next start skip recovery, then output `Output::Stopped`.

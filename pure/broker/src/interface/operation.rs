@@ -81,6 +81,16 @@ pub enum ShardOp {
     Sizes {
         shard: ShardId,
     },
+    /// Samples a shard's replicas for the balancer. The first data shard adds the log directories.
+    Load {
+        shard: ShardId,
+    },
+    /// The health issues of a shard.
+    Health {
+        shard: ShardId,
+    },
+    /// Describes the balancer's plan.
+    DescribePlan,
     /// Lists a shard's partitions that changed since a number that an earlier outcome returned.
     Changes {
         shard: ShardId,
@@ -116,6 +126,9 @@ pub enum ControllerOp {
     /// Creates topics with the broker's own permissions, on whichever node is the active controller.
     CreateInternal(Vec<controller::NewTopic>),
     ReportUploads(super::backup::UploadReport),
+    ReportLoad(super::balancer::LoadReport),
+    /// Describes the metadata quorum, on whichever node leads it.
+    DescribeQuorum,
 }
 
 /// DeleteRecords must still free disk space while uploads are behind.
@@ -308,6 +321,9 @@ pub enum Outcome<D: Disk = DynDisk> {
     Uploads(super::backup::ShardUploads),
     Scrub(ScrubState),
     Salvaged(Box<Salvaged>),
+    Load(Vec<metadata::balancer::DirectoryLoad>, Vec<super::balancer::ReplicaSample>),
+    Health(Vec<super::metrics::HealthIssue>),
+    Plan(Box<super::balancer::PlanView>),
 }
 
 impl ShardOp {
@@ -367,6 +383,9 @@ impl Outcome {
             | Outcome::Scrub(_)
             | Outcome::Salvaged(_)
             | Outcome::Uploads(_)
+            | Outcome::Load(..)
+            | Outcome::Health(_)
+            | Outcome::Plan(_)
             | Outcome::Checkpoint(_) => foreign(),
         }
     }

@@ -57,6 +57,8 @@ pub(crate) enum RpcChannel {
     Markers,
     /// Liveness probes of suspected nodes.
     Probe,
+    /// Load reports, which may be large, and descriptions of the quorum.
+    Reports,
 }
 
 /// Why an RPC has no response.

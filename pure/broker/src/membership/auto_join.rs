@@ -11,13 +11,12 @@ use crate::interface::metrics::HealthIssue;
 use crate::interface::rpc::{Address, Rpc, RpcChannel};
 use crate::log_dir::Joining;
 use crate::membership::{Event, Membership};
-use crate::raft::METADATA_NAME;
+use crate::raft::describe_request;
 use quorum::Quorum;
 use types::{Instant, Uuid};
 use wire::add_raft_voter_request::Listener;
-use wire::describe_quorum_request::{PartitionData, TopicData};
 use wire::describe_quorum_response::{PartitionData as Described, ReplicaState};
-use wire::{AddRaftVoterRequest, DescribeQuorumRequest, RemoveRaftVoterRequest};
+use wire::{AddRaftVoterRequest, RemoveRaftVoterRequest};
 
 const AUTO_JOIN: &str = "controller.quorum.auto.join.enable";
 const INTERVAL_MS: u64 = 1_000;
@@ -54,6 +53,11 @@ fn may_change_voters(context: &Context, quorum: &Quorum) -> bool {
 impl Membership {
     pub(super) fn quorum(&mut self) -> Option<&mut Quorum> {
         self.controller_host.as_mut()?.store.quorum()
+    }
+
+    /// This node's address in the quorum, unless it must not become a voter by itself.
+    pub(crate) fn voter_endpoint(&mut self, context: &Context) -> Option<quorum::Endpoint> {
+        self.quorum().filter(|_| may_join(context)).map(|quorum| quorum.endpoint().clone())
     }
 
     pub(crate) fn note_stored_joining(&mut self, stored: Joining) {
@@ -95,9 +99,7 @@ impl Membership {
         }
         let is_replaced = quorum.voters().get(context.node.id).is_some() && may_join(context);
         let Some(to) = self.controller_address().filter(|_| is_pending || is_replaced) else { return };
-        let partitions = vec![PartitionData::default()];
-        let topics = vec![TopicData { topic_name: METADATA_NAME, partitions, ..Default::default() }];
-        let request = DescribeQuorumRequest { topics, ..Default::default() };
+        let request = describe_request();
         let at = to.clone();
         let rpc =
             Rpc { to: &at, channel: RpcChannel::Controller, version: 2, request: &request, timeout_ms: TIMEOUT_MS };
@@ -209,6 +211,8 @@ impl Membership {
         } else if !silent.is_empty() {
             let silent: Vec<String> = silent.iter().map(ToString::to_string).collect();
             format!("of {voters} voters, these are not replicating the metadata log: {}", silent.join(", "))
+        } else if quorum.is_voter() && voters == 2 && context.image.brokers().count() >= VOTERS {
+            "it has two voters, which tolerate no failure; run `vltava cluster add-voter`".to_owned()
         } else if quorum.is_voter() {
             return None;
         } else if quorum.is_static() && is_unlisted {

@@ -3,11 +3,13 @@
 
 use crate::context::Context;
 use crate::interface::backup::{PartitionUploads, UploadReport};
+use crate::interface::balancer::LoadReport;
 use crate::interface::operation::{ControllerOp, Outcome, ReplyTo};
 use crate::interface::rpc::{Rpc, RpcChannel, RpcError};
 use crate::membership::Membership;
 use crate::membership::broker_lifecycle::previous_epoch;
 use crate::probe;
+use crate::raft::describe_request;
 use metadata::controller::{
     Command, CreatedTopic, ElectionWait, Heartbeat, HeartbeatReply, IsrChange, LastStop, LogReport, NewTopic,
     PartitionState, ProducerIds, Reply, auto_topic,
@@ -22,6 +24,8 @@ use wire::assign_replicas_to_dirs_request::{
 };
 use wire::broker_registration_request::{Feature, Listener};
 use wire::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use wire::describe_quorum_response::ReplicaState;
+use wire::report_load_request::{ReportedDirectory, ReportedReplica};
 use wire::report_logs_request::{DamagedRange, EpochStart, ReportedLog};
 use wire::report_uploads_request::ReportedUploads;
 use wire::{
@@ -29,6 +33,7 @@ use wire::{
     AssignReplicasToDirsResponse, BrokerHeartbeatRequest, BrokerRegistrationRequest, CreateTopicsRequest,
     CreateTopicsResponse, ReportLogsRequest, ReportLogsResponse, ReportUploadsRequest,
 };
+use wire::{DescribeQuorumResponse, ReportLoadRequest};
 
 const TIMEOUT_MS: u64 = 10_000;
 /// Shorter than a session, so that a heartbeat to an unresponsive controller is retried in time.
@@ -69,7 +74,9 @@ impl Membership {
                 self.send_assign_replicas_to_dirs(context, broker, epoch, &assignments, to);
             }
             // Kafka would close the connection, which other requests share.
-            ControllerOp::Decide(Command::ReportLogs { .. }) | ControllerOp::ReportUploads(_)
+            ControllerOp::Decide(Command::ReportLogs { .. })
+            | ControllerOp::ReportUploads(_)
+            | ControllerOp::ReportLoad(_)
                 if self.controller().is_some_and(|id| context.image.is_kafka_controller(id)) =>
             {
                 return Some(refusal(ErrorCode::UNSUPPORTED_VERSION));
@@ -98,6 +105,18 @@ impl Membership {
                         code => refusal(code),
                     }
                 });
+            }
+            ControllerOp::ReportLoad(report) if report.broker != context.node.id => {
+                return Some(refusal(ErrorCode::NOT_CONTROLLER));
+            }
+            ControllerOp::ReportLoad(report) => {
+                self.call_controller(context, RpcChannel::Reports, 0, &reported_load(&report), to, |response| {
+                    if response.error_code.is_ok() { Outcome::Changed } else { refusal(response.error_code) }
+                });
+            }
+            ControllerOp::DescribeQuorum if self.quorum().is_none() => return Some(self.describe_quorum(context)),
+            ControllerOp::DescribeQuorum => {
+                self.call_controller(context, RpcChannel::Reports, 1, &describe_request(), to, described_quorum);
             }
             ControllerOp::AlterPartition(proposals) => {
                 let image = context.image.clone();
@@ -372,6 +391,56 @@ fn reported_log(report: LogReport) -> ReportedLog {
         damage: damage.collect(),
         ..Default::default()
     }
+}
+
+fn reported_load(LoadReport { broker, epoch, voter_endpoint, load }: &LoadReport) -> ReportLoadRequest {
+    let signed = |value: u64| i64::try_from(value).unwrap_or(i64::MAX);
+    let directories = load.directories.iter().map(|it| ReportedDirectory {
+        total_bytes: signed(it.total_bytes),
+        usable_bytes: signed(it.usable_bytes),
+        takes_replicas: it.takes_replicas,
+        ..Default::default()
+    });
+    let replicas = load.replicas.iter().map(|(partition, it)| ReportedReplica {
+        topic_id: partition.topic,
+        partition_index: partition.partition.0,
+        directory: i32::try_from(it.directory).unwrap_or(-1),
+        size_bytes: signed(it.bytes),
+        bytes_per_second: signed(it.bytes_per_second),
+        ..Default::default()
+    });
+    ReportLoadRequest {
+        broker_id: broker.0,
+        broker_epoch: *epoch,
+        voter_host: voter_endpoint.as_ref().map(|it| it.host.clone()).unwrap_or_default(),
+        voter_port: voter_endpoint.as_ref().map_or(0, |it| it.port.into()),
+        directories: directories.collect(),
+        replicas: replicas.collect(),
+        ..Default::default()
+    }
+}
+
+/// Without the endpoints.
+fn described_quorum(response: DescribeQuorumResponse) -> Outcome {
+    let partition = response.topics.first().and_then(|topic| topic.partitions.first());
+    let replica = |it: &ReplicaState| quorum::ReplicaView {
+        id: NodeId(it.replica_id),
+        directory: it.replica_directory_id,
+        log_end_offset: types::Offset(it.log_end_offset),
+        last_fetch: types::Timestamp(it.last_fetch_timestamp),
+        last_caught_up: types::Timestamp(it.last_caught_up_timestamp),
+    };
+    Outcome::QuorumView(partition.filter(|it| it.error_code.is_ok()).map(|it| {
+        Box::new(quorum::Description {
+            leader: NodeId(it.leader_id),
+            epoch: types::LeaderEpoch(it.leader_epoch),
+            high_watermark: types::Offset(it.high_watermark),
+            voters: it.current_voters.iter().map(replica).collect(),
+            observers: it.observers.iter().map(replica).collect(),
+            nodes: Vec::new(),
+            listener: Text::default(),
+        })
+    }))
 }
 
 fn reported_uploads(

@@ -45,6 +45,11 @@ impl Membership {
         }
     }
 
+    /// The voters that have stopped fetching, if this node leads the quorum.
+    pub(crate) fn silent_voters(&mut self, context: &Context) -> Vec<types::NodeId> {
+        self.quorum().map(|quorum| quorum.silent_voters(context.now)).unwrap_or_default()
+    }
+
     /// Resigns, and persists the state of a clean shutdown.
     pub(crate) fn close(&mut self, context: &mut Context) {
         let now = context.now;

@@ -80,3 +80,10 @@ pub(crate) use fetch::{fetch_request, is_of_metadata};
 pub(crate) use snapshot::snapshot_request;
 pub(crate) use vote::vote_request;
 pub(crate) use voters::update_request;
+
+pub(crate) fn describe_request() -> wire::DescribeQuorumRequest {
+    use wire::describe_quorum_request::{PartitionData, TopicData};
+    let topic =
+        TopicData { topic_name: METADATA_NAME, partitions: vec![PartitionData::default()], ..Default::default() };
+    wire::DescribeQuorumRequest { topics: vec![topic], ..Default::default() }
+}

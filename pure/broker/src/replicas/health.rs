@@ -14,6 +14,8 @@ pub(super) struct Degraded {
     ahead_of_metadata: BTreeSet<TopicPartition>,
     under_min_isr: BTreeSet<TopicPartition>,
     under_replicated: BTreeSet<TopicPartition>,
+    /// Followers outside the ISR.
+    catching_up: BTreeSet<TopicPartition>,
 }
 
 impl Degraded {
@@ -25,6 +27,7 @@ impl Degraded {
         for (set, is_member) in [
             (&mut self.ahead_of_metadata, replica.and_then(|it| it.log()?.latest_epoch()).is_some_and(is_ahead)),
             (&mut self.full_followers, is_full),
+            (&mut self.catching_up, replica.is_some() && is_catching_up(context, partition)),
             (&mut self.under_min_isr, leader.is_some_and(Replica::has_too_few_in_sync)),
             (&mut self.under_replicated, state.is_some_and(|state| state.isr.len() < state.replicas.len())),
         ] {
@@ -55,6 +58,9 @@ impl Degraded {
         let under_min_isr = "partitions that reject acks=all because their ISR is smaller than min.insync.replicas";
         let ahead = "replicas that do not serve because their log has a later leader epoch than the metadata, which is outdated \
                      unless a batch header is damaged";
+        let is_behind =
+            |partition: &TopicPartition| !offline.contains(partition) && is_catching_up(context, *partition);
+        let catching_up = self.catching_up.iter().copied().filter(is_behind).collect();
         let found = [
             full.map(|text| HealthIssue::hinders("refused_writes", text)),
             list("offline replicas", offline).map(|text| HealthIssue::hinders("offline_replicas", text)),
@@ -62,7 +68,16 @@ impl Degraded {
             list(under_min_isr, &self.under_min_isr).map(|text| HealthIssue::hinders("under_min_isr", text)),
             list("under-replicated partitions", &self.under_replicated)
                 .map(|text| HealthIssue::note("under_replicated", text)),
+            list("replicas on this broker that are not in sync yet", &catching_up)
+                .map(|text| HealthIssue::note("catching_up", text)),
         ];
         found.into_iter().flatten().collect()
     }
+}
+
+fn is_catching_up(context: &Context, partition: TopicPartition) -> bool {
+    context
+        .image
+        .partition(partition)
+        .is_some_and(|state| state.leader.is_some() && !state.isr.contains(&context.node.id))
 }

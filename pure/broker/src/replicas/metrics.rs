@@ -1,11 +1,13 @@
-//! Metrics of partitions, and the replica sizes for DescribeLogDirs.
+//! Metrics of partitions, and the replica sizes for DescribeLogDirs and the balancer.
 
 use crate::context::Context;
+use crate::interface::balancer::ReplicaSample;
 use crate::interface::metrics::{LeaderMetrics, PartitionMetrics};
-use crate::interface::operation::ReplicaSize;
+use crate::interface::operation::{Outcome, ReplicaSize};
 use crate::replicas::Replicas;
 use crate::replicas::table::Entry;
 use log::Log;
+use metadata::balancer::DirectoryLoad;
 use metadata::{Delta, Image, TopicChange};
 use replica::Replica;
 use types::{Offset, Text, TopicPartition};
@@ -59,6 +61,29 @@ impl Replicas {
             Some(ReplicaSize { directory, size_bytes, lag, is_future: true, ..current((partition, entry))? })
         };
         self.table.entries().filter_map(current).chain(self.table.all_moving().into_iter().filter_map(future)).collect()
+    }
+
+    pub(crate) fn sample_load(&self, context: &Context) -> Outcome {
+        let sample = |(partition, entry): (TopicPartition, &Entry)| {
+            let log = entry.state().replica()?.log().filter(|log| log.size_bytes() > 0)?;
+            Some(ReplicaSample {
+                partition,
+                directory: entry.directory(),
+                bytes: log.size_bytes(),
+                records: u64::try_from(log.end_offset().minus(log.local_start_offset())).unwrap_or(0),
+                end_offset: log.end_offset(),
+                is_moving: self.table.peek_move(partition).is_some(),
+            })
+        };
+        let reads_disks = context.me == context.node.first_data_shard();
+        let spaces = if reads_disks { self.directories.metrics() } else { Vec::new() };
+        let directories = self.directories.iter().zip(spaces).map(|(directory, space)| {
+            let takes_replicas = !directory.is_cordoned(&context.settings.values);
+            let load =
+                DirectoryLoad { total_bytes: space.total_bytes, usable_bytes: space.usable_bytes, takes_replicas };
+            if directory.takes_replicas && !space.failed { load } else { DirectoryLoad::default() }
+        });
+        Outcome::Load(directories.collect(), self.table.entries().filter_map(sample).collect())
     }
 
     /// Counts the ISR shrinks and expansions of the partitions that this shard leads.

@@ -6,6 +6,7 @@
 
 use crate::context::Context;
 use metadata::Partition;
+use metadata::balancer;
 use metadata::config::{ResourceKind, ThrottledReplicas};
 use std::collections::{BTreeSet, VecDeque};
 use types::{Instant, PartitionIndex, TopicPartition};
@@ -141,7 +142,13 @@ impl Throttles {
         let takes = |of: &Partition| of.replicas.contains(&me).then(|| of.leader != Some(me) && !of.isr.contains(&me));
         let leader = throttled(context, "leader.replication.throttled", sends);
         let follower = throttled(context, "follower.replication.throttled", takes);
-        let (rate, shards) = (context.settings.unsigned(MOVES_RATE), u64::from(context.node.data_shard_count()));
+        let follower = with_balancer_moves(context, follower);
+        let is_balancing = context.settings.values.text("vltava.balancing.mode").is_some_and(|mode| *mode == "on");
+        let rate = match context.settings.unsigned(MOVES_RATE) {
+            UNLIMITED if is_balancing => context.settings.unsigned(balancer::RATE),
+            rate => rate,
+        };
+        let shards = u64::from(context.node.data_shard_count());
         self.moves.rate = (rate != UNLIMITED).then(|| rate.div_ceil(shards));
         (self.moves.window.sample_ms, self.moves.window.count) =
             samples(context, "alter.log.dirs.replication.quota.window");
@@ -198,6 +205,27 @@ fn throttled(
         }
     }
     (!found.is_empty() || lagging > 0).then_some((rate, found, lagging))
+}
+
+/// Adds the controller's moves to this broker to the result of `throttled`. Both share the lower rate.
+fn with_balancer_moves(
+    context: &Context,
+    listed: Option<(u64, Vec<Candidate>, u64)>,
+) -> Option<(u64, Vec<Candidate>, u64)> {
+    let (me, mut moves) = (context.node.id, balancer::started::running(&context.image));
+    moves.retain(|step| {
+        step.to == me && context.image.partition(step.partition).is_some_and(|it| !it.isr.contains(&me))
+    });
+    if moves.is_empty() {
+        return listed;
+    }
+    // A replica must copy faster than its partition grows, or it never catches up.
+    let appends = moves.iter().map(|step| step.bytes_per_second.saturating_mul(2));
+    let own_rate = appends.fold(context.settings.unsigned(balancer::RATE), u64::saturating_add);
+    let (rate, mut candidates, lagging) = listed.unwrap_or((UNLIMITED, Vec::new(), 0));
+    let here = moves.iter().filter(|step| context.node.shard_of(step.partition) == context.me);
+    candidates.extend(here.map(|step| Candidate { partition: step.partition, lags: true }));
+    Some((rate.min(own_rate), candidates, lagging + moves.len() as u64))
 }
 
 #[cfg(test)]

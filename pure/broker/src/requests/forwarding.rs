@@ -74,6 +74,7 @@ pub(crate) fn is_for_controller(key: ApiKey) -> bool {
             | ApiKey::IncrementalAlterConfigs
             | ApiKey::ElectLeaders
             | ApiKey::PlanElections
+            | ApiKey::DescribePlan
             | ApiKey::AlterPartitionReassignments
             | ApiKey::ListPartitionReassignments
             | ApiKey::UpdateFeatures
@@ -106,6 +107,7 @@ pub(crate) fn required_by(frame: &[u8]) -> Option<Capability> {
         ApiKey::CreateAcls | ApiKey::DeleteAcls => Some(upgrade::ACLS),
         ApiKey::AlterUserScramCredentials => Some(upgrade::SCRAM_USERS),
         ApiKey::PlanElections => Some(upgrade::REPLICA_REPAIR),
+        ApiKey::DescribePlan => Some(upgrade::BALANCER),
         ApiKey::AlterClientQuotas => Some(upgrade::QUOTAS),
         ApiKey::CreateDelegationToken | ApiKey::RenewDelegationToken | ApiKey::ExpireDelegationToken => {
             Some(upgrade::DELEGATION_TOKENS)

@@ -51,6 +51,11 @@ impl Shard {
             (JobFor::Swap(swap), JobDone::Swapped(done)) => self.replicas.swapped(&mut self.context, &swap, done),
             (JobFor::Remote { .. }, JobDone::Remote(done)) => self.replicas.remote_job_done(&mut self.context, *done),
             (target, JobDone::Repair(done)) => self.repair_job_done(&target, *done),
+            (JobFor::Plan(epoch), JobDone::Planned(plan)) => {
+                if let Some(balancer) = self.balancer.as_mut().filter(|balancer| balancer.epoch == epoch) {
+                    balancer.planned(self.context.now.at, *plan);
+                }
+            }
             (JobFor::Backup, JobDone::BackedUp(result)) => {
                 if let Ok(BackedUp::Unclaimed { writer, newest }) = result {
                     self.membership.claim_backups(&mut self.context, writer, newest);

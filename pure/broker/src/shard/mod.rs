@@ -3,6 +3,7 @@
 //! `handle` takes one input and produces outputs. A shard never blocks: slow work is a job, another shard's state is
 //! reached by message, and waiting uses a waiter or a timer.
 
+mod balancing;
 mod events;
 mod forwarding;
 mod groups;
@@ -14,9 +15,11 @@ mod repair;
 pub(crate) mod requests;
 pub(crate) mod share;
 pub(crate) mod share_state;
+mod stop_check;
 mod uploads;
 
 use crate::backup::Backups;
+use crate::balancer::{self, Balancer};
 use crate::checkpoints::Checkpoints;
 use crate::context::{Context, Deadline};
 use crate::coordinators::share_state::ShareState;
@@ -25,7 +28,7 @@ use crate::health::Health;
 use crate::interface::audit::AuditFilter;
 use crate::interface::metrics::MetricsSnapshot;
 use crate::interface::node::Node;
-use crate::interface::operation::{Outcome, ReplyTo, ShardOp};
+use crate::interface::operation::{ControllerOp, Outcome, ReplyTo, ShardOp};
 use crate::interface::{Input, Message, Outbox, Output};
 use crate::log_dir::Directory;
 use crate::membership::Membership;
@@ -73,6 +76,9 @@ pub(crate) struct Shard {
     pub(crate) health: Health,
     backups: Backups,
     reporter: uploads::Reporter,
+    /// Only on the active controller.
+    balancer: Option<Box<Balancer>>,
+    load_reporter: balancer::Reporter,
     checkpoints: Checkpoints,
     /// The images to acknowledge to shard 0 once all their slices are applied.
     unacknowledged_images: Vec<u64>,
@@ -107,6 +113,8 @@ impl Shard {
             replicas: Replicas::new(&context, parts.directories, parts.storage.clone()),
             backups: Backups::new(parts.storage),
             reporter: Default::default(),
+            balancer: None,
+            load_reporter: Default::default(),
             context,
             api: parts.api,
             connections: Connections::default(),
@@ -187,6 +195,15 @@ impl Shard {
             Input::ObserveHealth { ticket } => {
                 let observation = Box::new(MetricsSnapshot { ailments: self.health_issues(), ..Default::default() });
                 self.context.out.push(Output::Observed { ticket, observation });
+            }
+            Input::CheckStop { ticket } => {
+                let step = Shard::check_stop([self.context.node.id].into(), move |shard, reasons| {
+                    let ailments = reasons.into_iter().map(|(_, reason)| reason).collect();
+                    let observation = Box::new(MetricsSnapshot { ailments, ..Default::default() });
+                    shard.context.out.push(Output::Observed { ticket, observation });
+                    requests::Step::Silent
+                });
+                self.run(internal_requests::INTERNAL, step);
             }
             Input::Stop => self.request_stop(),
         }
@@ -282,6 +299,7 @@ impl Shard {
                 Deadline::Quorum => self.membership.wake_quorum(&mut self.context),
                 Deadline::Sessions => self.membership.end_sessions(&mut self.context),
                 Deadline::Balance => self.membership.balance(&mut self.context),
+                Deadline::Balancer => self.drive_balancer(),
                 Deadline::Tokens => self.membership.end_tokens(&mut self.context),
                 Deadline::Lifecycle => self.membership.tick_lifecycle(&mut self.context),
                 Deadline::ShardProbe => self.membership.probe_shards(&mut self.context),
@@ -309,6 +327,7 @@ impl Shard {
             self.context.set_timer(self.context.now.at.plus_ms(balance_ms.max(1000)), Deadline::Balance);
             self.context.set_timer(self.context.now.at, Deadline::Tokens);
             self.context.set_timer(self.context.now.at, Deadline::Backup);
+            self.context.set_timer(self.context.now.at.plus_ms(balancer::TICK_MS), Deadline::Balancer);
             self.context
                 .set_timer(self.context.now.at.plus_ms(self.context.settings.checkpoint_ms()), Deadline::Checkpoint);
             self.membership.note_failures(self.replicas.directories.failed_ids());
@@ -353,10 +372,14 @@ impl Shard {
             ShardOp::Transaction { partition, .. } => self.owner_of(TRANSACTION_STATE, *partition),
             ShardOp::ShareState(op) => self.share_state_owner(op),
             ShardOp::Share(op) => op.shard,
-            ShardOp::Controller(_) | ShardOp::Quorum(_) | ShardOp::DescribeQuorum | ShardOp::AwaitCheckpoint => {
-                ShardId(0)
-            }
+            ShardOp::Controller(_)
+            | ShardOp::Quorum(_)
+            | ShardOp::DescribeQuorum
+            | ShardOp::DescribePlan
+            | ShardOp::AwaitCheckpoint => ShardId(0),
             ShardOp::Sizes { shard }
+            | ShardOp::Load { shard }
+            | ShardOp::Health { shard }
             | ShardOp::Checkpoint { shard }
             | ShardOp::Uploads { shard, .. }
             | ShardOp::Changes { shard, .. }
@@ -385,12 +408,21 @@ impl Shard {
             }
             ShardOp::ShareState(op) => self.perform_share_state(*op, to),
             ShardOp::Share(op) => self.shares.perform(&mut self.context, &mut self.replicas, *op, to),
-            ShardOp::Controller(shard_op) => {
-                if let crate::interface::operation::ControllerOp::ReportUploads(report) = &*shard_op {
-                    self.backups.receive(&self.context, report);
+            ShardOp::Controller(shard_op) => match (*shard_op, &mut self.balancer) {
+                (ControllerOp::ReportLoad(report), Some(balancer)) => {
+                    balancer.receive(&self.context, report);
+                    Some(Outcome::Changed)
                 }
-                self.membership.perform_controller(&mut self.context, *shard_op, to)
-            }
+                (shard_op, _) => {
+                    if let ControllerOp::ReportUploads(report) = &shard_op {
+                        self.backups.receive(&self.context, report);
+                    }
+                    self.membership.perform_controller(&mut self.context, shard_op, to)
+                }
+            },
+            ShardOp::DescribePlan => Some(self.describe_plan()),
+            ShardOp::Load { .. } => Some(self.replicas.sample_load(&self.context)),
+            ShardOp::Health { .. } => Some(Outcome::Health(self.health_issues())),
             ShardOp::Uploads { flushes, .. } => {
                 Some(Outcome::Uploads(self.replicas.uploads(&mut self.context, flushes)))
             }

@@ -32,7 +32,8 @@ impl<D: Disk> Erase<Input> for Input<D> {
         convert!(self, Input [
             Started, Opened { connection, peer, local, entrance }, Received { connection, frame }, Closed { connection },
             LinkCredentials { link, credentials }, LinkOpened { link, local, is_open }, LinkReceived { link, frame },
-            LinkClosed { link, reason }, ZooKeeper(input), Wake, Observe { ticket }, ObserveHealth { ticket }, Stop,
+            LinkClosed { link, reason }, ZooKeeper(input), Wake, Observe { ticket }, ObserveHealth { ticket },
+            CheckStop { ticket }, Stop,
         ]
             Input::JobDone { ticket, done } => Input::JobDone { ticket, done: job_done(done) },
             Input::FromShard { from, message: sent } => Input::FromShard { from, message: message(sent) },
@@ -116,7 +117,9 @@ fn job<A: Disk, B: Disk>(job: Job<A>, to_disk: fn(&A) -> B, to_file: fn(A::File)
         is_sealed,
         cached,
     };
-    convert!(job, Job [Recover(job), Log(job), Swap(job), Checkpoint(job), Snapshot(job), Remote(job), Backup(job), Repair(job)]
+    convert!(job, Job [
+        Recover(job), Log(job), Swap(job), Checkpoint(job), Snapshot(job), Remote(job), Backup(job), Repair(job), Plan(job),
+    ]
         Job::Warm(ranges) => Job::Warm(ranges.into_iter().map(range).collect()),
         Job::Read(ranges) => Job::Read(ranges.into_iter().map(range).collect()),
         Job::RemoveFolder { disk, path } => Job::RemoveFolder { disk: to_disk(&disk), path },
@@ -126,7 +129,7 @@ fn job<A: Disk, B: Disk>(job: Job<A>, to_disk: fn(&A) -> B, to_file: fn(A::File)
 fn job_done<A: Disk, B: Disk>(done: JobDone<A>) -> JobDone<B> {
     convert!(done, JobDone [
         Recovered(done), Log(done), Warmed(done), Read(done), Removed(done), Swapped(done), Checkpointed(done),
-        Snapshot(done), Remote(done), BackedUp(done), Repair(done),
+        Snapshot(done), Remote(done), BackedUp(done), Repair(done), Planned(done),
     ])
 }
 

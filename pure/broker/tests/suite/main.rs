@@ -2,6 +2,7 @@
 
 mod authentication;
 mod authorization;
+mod balancer;
 mod batches;
 mod brokers;
 mod checkpoints;

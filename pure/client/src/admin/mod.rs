@@ -14,6 +14,7 @@ mod records;
 mod repair;
 mod request;
 mod share_offsets;
+mod supervision;
 mod topics;
 mod transactions;
 mod variants;
@@ -50,6 +51,7 @@ pub use repair::{ElectionPlan, PlanElections, ScrubReplicas, ScrubState};
 pub use request::{AdminRequest, PartitionResults, Refused};
 pub(crate) use request::{by_topic, indexes_by_topic, to_topic_partition};
 pub use share_offsets::{AlterShareOffsets, DeleteShareOffsets, ListShareOffsets, ShareOffset};
+pub use supervision::{CheckStop, ClusterPlan, DescribeHealth, DescribePlan, HealthIssue, PlannedMove, StopReason};
 pub use topics::{
     CreatePartitions, CreateTopic, DeleteTopic, DescribeEligible, DescribeTopics, Eligible, NewTopic, Overview,
 };

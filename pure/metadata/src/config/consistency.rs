@@ -22,7 +22,19 @@ pub(super) fn problems(settings: &Settings) -> Vec<String> {
     let mut problems = Vec::new();
     problems.extend(ORDERED.iter().filter_map(|(low, high)| order(settings, low, high)));
     problems.extend(group_bounds(settings));
-    let checks = [ids, cordoned, retention, cleaner, memory, idle, addresses, protocols, authorizer, super_users];
+    let checks = [
+        ids,
+        cordoned,
+        decommissioned,
+        retention,
+        cleaner,
+        memory,
+        idle,
+        addresses,
+        protocols,
+        authorizer,
+        super_users,
+    ];
     problems.extend(checks.iter().filter_map(|check| check(settings)));
     problems
 }
@@ -47,6 +59,15 @@ fn cordoned(settings: &Settings) -> Option<String> {
     let known = [settings.list("log.dirs"), settings.list("log.dir")].into_iter().find(|list| !list.is_empty())?;
     let unknown = settings.list("cordoned.log.dirs").iter().find(|path| **path != "*" && !known.contains(path))?;
     Some(format!("cordoned.log.dirs contains {unknown}, which is not in log.dirs"))
+}
+
+fn decommissioned(settings: &Settings) -> Option<String> {
+    let name = crate::balancer::DECOMMISSIONED;
+    if settings.is_set_for_node(name) {
+        return Some(format!("{name} cannot be set for a single node: use `vltava broker decommission`"));
+    }
+    let invalid = settings.list(name).iter().find(|id| !id.parse().is_ok_and(|id: i32| id >= 0))?;
+    Some(format!("{name} contains {invalid}, which is not a node id"))
 }
 
 fn order(settings: &Settings, low: &str, high: &str) -> Option<String> {

@@ -198,6 +198,11 @@ impl Settings {
         is_static || self.boolean(RETENTION_PAUSED)
     }
 
+    /// Whether the setting has a static value, or a dynamic one for this node alone.
+    pub(super) fn is_set_for_node(&self, name: &str) -> bool {
+        self.layers[0].contains_key(name) || self.layers[2].contains_key(name)
+    }
+
     /// Whether the setting has a static or dynamic value.
     #[must_use]
     pub fn is_set(&self, name: &str) -> bool {

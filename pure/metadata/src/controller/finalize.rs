@@ -3,7 +3,9 @@
 use crate::api_error::refuse;
 use crate::config::Settings;
 use crate::snapshot::{METADATA_VERSION, feature_record};
-use crate::upgrade::{FEATURE, FIRST_RELEASE, GROUP_PROTOCOLS, TRANSACTION_VERSION, level_record, local_level};
+use crate::upgrade::{
+    BALANCER, FEATURE, FIRST_RELEASE, GROUP_PROTOCOLS, TRANSACTION_VERSION, level_record, local_level,
+};
 use crate::{Broker, GroupProtocol, Image, Record, Refused};
 use types::Text;
 
@@ -16,6 +18,12 @@ pub(super) fn initial_level(image: &Image, settings: &Settings, first: &Broker) 
 /// Stores an inferred level when a decision removes the evidence for it, such as the last ACL or the last old registration.
 pub(super) fn preserve(before: i16, had_vltava: bool, after: &Image) -> Option<Record> {
     (had_vltava && after.finalized_level() < before).then(|| level_record(before))
+}
+
+/// A cluster that is upgraded or migrated does not begin to move replicas until the operator says so.
+pub(super) fn advise(before: i16, has_past: bool, after: &Image) -> Option<Record> {
+    let is_reached = has_past && BALANCER.check(before).is_err() && after.require(BALANCER).is_ok();
+    is_reached.then(crate::balancer::advise_record)
 }
 
 /// Raises the finalized level. The caller has checked the voters that are not brokers.

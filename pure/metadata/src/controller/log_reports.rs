@@ -234,7 +234,13 @@ impl LogReports {
                 (node, !was_complete && comparison.reported.iter().any(|it| it.log.is_uploaded))
             }
             Verdict::Wait(reason) if topic_rules.unclean && !comparison.is_pending() => {
-                (comparison.plan(false).ok_or(reason)?.leader, true)
+                // Nobody asked for the copy that the controller is making, so it must not turn an outage into a loss.
+                let best = comparison.plan(false).map(|plan| plan.leader);
+                let is_unfinished = |node: &NodeId| {
+                    let moves = crate::balancer::started::running(rules.image);
+                    !partition.counts_on(*node) && moves.iter().any(|step| (step.partition, step.to) == (of, *node))
+                };
+                (best.filter(|node| !is_unfinished(node)).ok_or(reason)?, true)
             }
             Verdict::Wait(reason) | Verdict::Delay(reason) => return Err(reason.into()),
         };

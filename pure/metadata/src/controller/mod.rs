@@ -6,6 +6,7 @@
 
 mod acls;
 mod adoption;
+mod balancing;
 mod brokers;
 mod command;
 mod configs;
@@ -112,16 +113,19 @@ impl Controller {
     /// Handles a command, and applies its records to the controller's image before they are committed.
     pub fn decide(&mut self, command: &Command, rng: &mut Rng) -> Decision {
         let (mut records, reply) = self.dispatch(command, rng);
+        records.extend(balancing::pin(&self.image, &self.settings, command, &records));
         records.extend(crate::backup_history::acceptance_record(&self.image, &records));
         let (level, had_vltava) = (self.image.finalized_level(), self.image.has_run_vltava());
+        let has_past = self.image.topic_count() > 0 || self.image.brokers().next().is_some();
         let before = records.iter().any(|record| matches!(record, Record::Config(_))).then(|| self.image.clone());
         self.apply(&records);
         let ownership = before.and_then(|before| remote_storage::ownership(&before, &self.image, &records));
         self.apply(ownership.as_slice());
         records.extend(ownership);
         let preserved = finalize::preserve(level, had_vltava, &self.image);
-        self.apply(preserved.as_slice());
-        records.extend(preserved);
+        let followed = preserved.or_else(|| finalize::advise(level, has_past, &self.image));
+        self.apply(followed.as_slice());
+        records.extend(followed);
         if !records.is_empty() && std::mem::take(&mut self.aborts) {
             let reason = Some(Text::from_static("Controller failover"));
             records.insert(0, Record::AbortTransaction(AbortTransactionRecord { reason, ..Default::default() }));
@@ -219,6 +223,9 @@ impl Controller {
                 let (mut records, reassigned) = reassignments::alter(image, settings, partitions, allowed);
                 records.extend(internal_replication::on_reassign(image, &after(image, &records)));
                 (records, Reply::AlterPartitionReassignments(reassigned))
+            }
+            Command::Rebalance(orders) => {
+                (balancing::carry_out(image, settings, &self.voters, orders), Reply::Rebalance)
             }
             Command::AdvanceIdleLog => {
                 // Any record also aborts a transaction that the last controller left open, which holds back snapshots.

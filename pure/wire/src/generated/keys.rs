@@ -96,5 +96,9 @@ ReadReplica ReadReplicaRequest ReadReplicaResponse = 10001, 0..=0, 0, false;
 ScrubReplicas ScrubReplicasRequest ScrubReplicasResponse = 10002, 0..=0, 0, false;
 PlanElections PlanElectionsRequest PlanElectionsResponse = 10003, 0..=0, 0, false;
 ReportUploads ReportUploadsRequest ReportUploadsResponse = 10004, 0..=0, 0, false;
+ReportLoad ReportLoadRequest ReportLoadResponse = 10005, 0..=0, 0, false;
+DescribePlan DescribePlanRequest DescribePlanResponse = 10006, 0..=0, 0, false;
+DescribeHealth DescribeHealthRequest DescribeHealthResponse = 10007, 0..=0, 0, false;
+CheckStop CheckStopRequest CheckStopResponse = 10008, 0..=0, 0, false;
 } } }
 pub(crate) use for_each_key;

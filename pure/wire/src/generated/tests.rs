@@ -241,4 +241,12 @@ const CASES: &[(&str, Rewrite)] = &[
     case!(plan_elections_response::PlanElectionsResponse),
     case!(report_uploads_request::ReportUploadsRequest),
     case!(report_uploads_response::ReportUploadsResponse),
+    case!(report_load_request::ReportLoadRequest),
+    case!(report_load_response::ReportLoadResponse),
+    case!(describe_plan_request::DescribePlanRequest),
+    case!(describe_plan_response::DescribePlanResponse),
+    case!(describe_health_request::DescribeHealthRequest),
+    case!(describe_health_response::DescribeHealthResponse),
+    case!(check_stop_request::CheckStopRequest),
+    case!(check_stop_response::CheckStopResponse),
 ];

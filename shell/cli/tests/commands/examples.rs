@@ -6,7 +6,9 @@ use std::io::{BufRead, BufReader};
 use std::process::{Command, Output, Stdio};
 
 /// These need other hosts, other disks or more brokers, so only their arguments are checked.
-const ELSEWHERE: [&str; 12] = [
+const ELSEWHERE: [&str; 14] = [
+    "broker can-stop 3",
+    "broker decommission 3",
     "/mnt/first",
     "/opt/kafka",
     "broker drain 3",

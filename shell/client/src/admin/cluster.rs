@@ -197,6 +197,24 @@ impl Client {
         self.call(Target::Node(node), ScrubReplicas { partitions, max_age_ms }).await
     }
 
+    /// A broker's health issues: those of its `/health`, except slow disks, certificates and its own advertised address.
+    ///
+    /// Fails with [`Error::Unsupported`] on Apache Kafka and on releases below `vltava.version` 4, as the next two do.
+    pub async fn health_issues(&self, node: NodeId) -> Result<Vec<crate::HealthIssue>, Error> {
+        self.call(Target::Node(node), client::admin::DescribeHealth).await
+    }
+
+    /// Asks the broker `via` for the reasons not to stop each of `nodes` now, which takes about two seconds. Only a node itself knows its
+    /// repairs, its uploads and the moves between its log directories.
+    pub async fn stop_reasons(&self, nodes: Vec<NodeId>, via: NodeId) -> Result<Vec<crate::StopReason>, Error> {
+        self.call(Target::Node(via), client::admin::CheckStop(nodes)).await
+    }
+
+    /// The moves that the controller makes or advises, to heal, balance and decommission.
+    pub async fn cluster_plan(&self) -> Result<crate::ClusterPlan, Error> {
+        self.call(Target::Any, client::admin::DescribePlan).await
+    }
+
     /// Checks that the broker at the bootstrap address is `node`. The inner error describes a mismatch.
     ///
     /// Call this on a new client with one bootstrap address, before any request that opens a connection to another

@@ -1,4 +1,4 @@
-//! The HTTP endpoint: `/metrics` for Prometheus, `/health` for readiness and `/health/live` for liveness.
+//! The HTTP endpoint: `/metrics` for Prometheus, `/health` for readiness, `/health/live` for liveness, and `/health/can-stop`.
 //!
 //! Runs on the background thread and requests a snapshot from each shard.
 
@@ -32,6 +32,8 @@ use vltava_client::stores::Secret;
 
 /// A shard that takes longer to respond makes the broker unhealthy.
 pub(super) const RESPONSE_MAX: Duration = Duration::from_secs(2);
+/// A check of whether the node may stop asks the controller twice.
+const STOP_CHECK_MAX: Duration = Duration::from_secs(15);
 const PROMETHEUS_TEXT: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 /// The sources of metrics and health checks.
@@ -78,6 +80,7 @@ pub async fn serve(at: Endpoint, shards: Vec<Mailbox>, memory: Arc<RequestMemory
         .route("/metrics", get(metrics_page))
         .route("/health", get(health_page))
         .route("/health/live", get(liveness_page))
+        .route("/health/can-stop", get(stop_page))
         .with_state(Arc::new(Sources { shards, memory, watchdog, history: Mutex::default() }))
         .merge(more)
         .layer(from_fn_with_state(password, guard));
@@ -160,6 +163,26 @@ async fn liveness_page(State(sources): State<Arc<Sources>>) -> impl IntoResponse
     match observe(&sources.shards, false).await {
         Ok(_) => (StatusCode::OK, String::from("alive\n")),
         Err(stuck) => (StatusCode::SERVICE_UNAVAILABLE, stuck.text + "\n"),
+    }
+}
+
+/// 200 if this node may stop now. The query `allow-downtime` accepts the reasons that no waiting removes.
+async fn stop_page(State(sources): State<Arc<Sources>>, request: Request) -> impl IntoResponse {
+    let allows_downtime = match request.uri().query().unwrap_or_default() {
+        "" => false,
+        "allow-downtime" => true,
+        _ => return (StatusCode::BAD_REQUEST, "the only query is `allow-downtime`\n".to_owned()),
+    };
+    let (reply, response) = oneshot::channel();
+    // If the shard is gone, so is `reply`.
+    drop(sources.shards[0].send(Mail::CheckStop { reply }));
+    let reasons = match timeout(STOP_CHECK_MAX, response).await {
+        Ok(Ok(observed)) => observed.ailments,
+        Ok(Err(_)) | Err(_) => vec![HealthIssue::hinders("stuck", "a shard or the controller did not respond")],
+    };
+    match reasons.iter().any(|reason| reason.hinders || !allows_downtime) {
+        true => (StatusCode::SERVICE_UNAVAILABLE, "no:\n".to_owned() + &lines(reasons)),
+        false => (StatusCode::OK, "yes\n".to_owned() + &lines(reasons)),
     }
 }
 

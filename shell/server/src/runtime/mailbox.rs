@@ -31,6 +31,9 @@ pub enum Mail {
         reply: oneshot::Sender<Box<MetricsSnapshot>>,
         with_metrics: bool,
     },
+    CheckStop {
+        reply: oneshot::Sender<Box<MetricsSnapshot>>,
+    },
     Acls {
         reply: oneshot::Sender<Option<AclIndex>>,
     },

@@ -54,10 +54,7 @@ fn replace(cluster: &mut Cluster) -> Outcome {
             _ => cluster.serve(id, &command)?,
         }
         // The next disk fails as soon as the documented check passes.
-        for other in [id, 1, 2, 3] {
-            cluster.wait_output(&swap_nodes(&cluster.documented("/health")?, [3, other]), "healthy")?;
-        }
-        cluster.step("cluster describe")?;
+        cluster.step("can-stop")?;
     }
     cluster.wait_voters(&[1, 2, 3])
 }
@@ -95,7 +92,7 @@ fn second_disk(cluster: &mut Cluster) -> Outcome {
             cluster.kill(3)?;
             cluster.start(3)?;
         }
-        cluster.wait_output(&cluster.documented("/health")?, "healthy")?;
+        cluster.step("can-stop")?;
         cluster.wait_healthy()?;
         cluster.verify()?;
     }

@@ -8,6 +8,7 @@ mod copying;
 mod damage;
 mod disks;
 mod groups;
+mod healing;
 mod kraft;
 mod ledger;
 mod live;
@@ -60,6 +61,7 @@ fn all() -> impl Iterator<Item = &'static Drill> {
         disks::DRILLS,
         damage::DRILLS,
         scaling::DRILLS,
+        healing::DRILLS,
         upgrades::DRILLS,
         recovery::DRILLS,
         tiering::DRILLS,

@@ -6,7 +6,12 @@ use super::{Drill, Outcome};
 
 pub const DRILLS: &[Drill] = &[
     Drill { name: "restart-node", covers: &[("restarts.md", "Restart a failed node")], is_quick: false, run: node },
-    Drill { name: "rolling-restart", covers: &[("restarts.md", "Rolling restart")], is_quick: true, run: rolling },
+    Drill {
+        name: "rolling-restart",
+        covers: &[("restarts.md", "Rolling restart"), ("restarts.md", "Check whether a node may stop")],
+        is_quick: true,
+        run: rolling,
+    },
 ];
 
 fn node(cluster: &mut Cluster) -> Outcome {
@@ -29,9 +34,8 @@ fn node(cluster: &mut Cluster) -> Outcome {
             cluster.kill(id)?;
             cluster.start(id)?;
         }
-        cluster.wait_output(&swap_nodes(&cluster.documented("/health")?, [3, id]), "healthy")?;
+        cluster.step("can-stop")?;
         cluster.wait_healthy()?;
-        cluster.step("cluster describe")?;
     }
     Ok(())
 }
@@ -39,13 +43,14 @@ fn node(cluster: &mut Cluster) -> Outcome {
 fn rolling(cluster: &mut Cluster) -> Outcome {
     cluster.start_three()?;
     for id in [1, 2, 3, 3, 2, 1] {
+        cluster.step("can-stop --wait")?;
+        cluster.wait_output(&swap_nodes(&cluster.documented("/health/can-stop")?, [1, id]), "yes")?;
         cluster.stop(&[id])?;
+        cluster.refuse(&swap_nodes(&cluster.documented("can-stop 2")?, [2, id % 3 + 1]), "do not stop")?;
         cluster.start(id)?;
-        for other in 1..=3 {
-            cluster.wait_output(&swap_nodes(&cluster.documented("/health")?, [1, other]), "healthy")?;
-        }
-        cluster.progress()?;
     }
+    cluster.step("can-stop --wait")?;
+    cluster.progress()?;
     cluster.step("elect-leaders")?;
     cluster.check_no_client_errors()?;
 

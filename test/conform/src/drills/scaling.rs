@@ -110,31 +110,30 @@ fn reassign(cluster: &mut Cluster) -> Outcome {
 /// Removes two voters from a cluster of five nodes.
 fn shrink(cluster: &mut Cluster) -> Outcome {
     cluster.start_three()?;
+    let decommission = cluster.documented("decommission 3$")?;
     // Mistake: no broker is left to take the replicas.
-    cluster.refuse(&cluster.documented("drain")?, "--allow-fewer-replicas")?;
+    cluster.refuse(&decommission, "--allow-fewer-replicas")?;
     for (id, successor, voters) in [(3, 4, [1, 2, 4]), (2, 5, [1, 4, 5])] {
         join(cluster, successor)?;
-        let drain = swap_nodes(&cluster.documented("drain")?, [3, id]);
-        let unregister = swap_nodes(&cluster.documented("unregister")?, [3, id]);
+        let decommission = swap_nodes(&decommission, [3, id]);
+        let unregister = format!("vltava broker unregister {id}");
         // Mistakes: unregistering a broker that is running, or that still has replicas.
         cluster.refuse(&unregister, "stop it first")?;
         if id == 2 {
             cluster.stop(&[id])?;
             cluster.wait("the refusal", |cluster| cluster.refuse(&unregister, "still has"))?;
             cluster.start_all()?;
-            interrupt_reassignment(cluster, &drain)?;
+            cluster.admin("vltava config alter --broker default vltava.balancing.bytes.per.second=50000")?;
+            interrupt_reassignment(cluster, &decommission)?;
+            cluster.run(&swap_nodes(&cluster.documented("--cancel")?, [3, id]))?;
+            cluster.admin("vltava config delete --broker default vltava.balancing.bytes.per.second")?;
         }
-        cluster.run(&drain)?;
-        cluster.run(&drain)?;
-        cluster.run(&swap_nodes(&cluster.documented("add-voter")?, [4, successor]))?;
-        cluster.run(&swap_nodes(&cluster.documented("remove-voter")?, [3, id]))?;
+        cluster.run(&decommission)?;
+        cluster.run(&decommission)?;
         cluster.stop(&[id])?;
         cluster.nodes.remove(&id);
-        cluster.wait_output(&cluster.documented("broker list")?, "fenced")?;
-        cluster.wait("the broker to be unregistered", |cluster| cluster.run(&unregister))?;
         cluster.wait_voters(&voters)?;
         cluster.wait_healthy()?;
-        cluster.step("cluster describe")?;
         cluster.progress()?;
     }
     Ok(())

@@ -4,6 +4,7 @@
 //! after the last fault, every partition has a leader and a full ISR, all clients finish, and new ones are served.
 
 mod backups;
+mod balancing;
 mod bucket;
 mod clocks;
 mod damage;
@@ -119,6 +120,7 @@ pub fn run(scenario: Scenario, seed: u64, print: bool) -> Outcome {
     // The monitor of the groups reads their records from every broker's disks.
     let has_groups = mix.has(Part::Groups);
     let (count, voters) = match rng.below(16) {
+        _ if mix.has(Part::Balancing) => (5, 3),
         0..5 if scenario.kind == Kind::Groups => (1, 1),
         0 if !mix.has(Part::Reassignments) => (1, 1),
         _ if has_groups => (3, 3),
@@ -184,7 +186,8 @@ impl Cluster {
         groups.iter().for_each(|groups| groups.end_faults(&self.scenario.oracle.borrow()));
         self.heal(world);
         self.finalize_upgrade(world);
-        let snapshot = self.take_snapshot(world);
+        let is_balanced = self.has(Part::Balancing);
+        let snapshot = if is_balanced { None } else { self.take_snapshot(world) };
         let settle = |cluster: &mut Cluster, world: &mut Sim| {
             ledger.iter().for_each(|ledger| cluster.finish_transactions(world, ledger));
             groups.iter().for_each(|groups| cluster.settle_groups(world, groups));
@@ -199,7 +202,12 @@ impl Cluster {
         }
         self.set_follower_ahead(world);
         snapshot.into_iter().for_each(|snapshot| self.restore_snapshot(world, snapshot));
-        self.damage_replicas(world, ledger.as_ref());
+        // That damage is placed so that one copy stays intact, which assumes that replicas stay where they are.
+        if is_balanced {
+            self.check_balancer(world);
+        } else {
+            self.damage_replicas(world, ledger.as_ref());
+        }
         if self.has(Part::Records) || self.has(Part::Damage) || self.has(Part::ClockSteps) {
             settle(self, world);
         }
@@ -221,6 +229,7 @@ impl Cluster {
         let mut settings = Vec::from_iter(self.damage.as_mut().map(Damage::settings));
         let count = self.count();
         settings.extend(groups.into_iter().flat_map(|groups| groups.settings(&mut self.scenario.rng, count)));
+        settings.extend(self.balancer_settings());
         settings.extend(self.bucket_settings().into_iter().chain(self.upgrade_settings()));
         let mut world = self.world_with(print, &settings);
         self.add_bucket(&mut world);

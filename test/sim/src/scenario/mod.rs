@@ -61,6 +61,8 @@ pub enum Kind {
     Tiered,
     /// As `Cluster`, with a random subset of all workloads.
     Combined,
+    /// As `Cluster`, on five brokers that heal and balance themselves.
+    Balancer,
 }
 
 impl Kind {
@@ -81,6 +83,7 @@ impl Kind {
             "groups" => Some(Kind::Groups),
             "tiered" => Some(Kind::Tiered),
             "combined" => Some(Kind::Combined),
+            "balancer" => Some(Kind::Balancer),
             _ => None,
         }
     }
@@ -102,6 +105,7 @@ impl Kind {
             Kind::Groups => Mix::of(&[Part::Groups]),
             Kind::Tiered => Mix::of(&[Part::Tiering]),
             Kind::Combined => Mix::draw(rng),
+            Kind::Balancer => Mix::of(&[Part::Records, Part::Balancing]).with(Part::Transactions, rng.one_in(3)),
         }
     }
 
@@ -123,6 +127,7 @@ impl Kind {
             Kind::Groups => " --kind groups",
             Kind::Tiered => " --kind tiered",
             Kind::Combined => " --kind combined",
+            Kind::Balancer => " --kind balancer",
         }
     }
 }
@@ -309,7 +314,7 @@ impl Scenario {
             }
             let options = self.producer_options();
             let sender = Sender::new(number, options, self.oracle.clone(), topics, self.rng.next_u64());
-            world.add_actor(Box::new(if matches!(self.kind, Kind::Cluster | Kind::Combined) {
+            world.add_actor(Box::new(if matches!(self.kind, Kind::Cluster | Kind::Combined | Kind::Balancer) {
                 sender.lasting()
             } else {
                 sender
@@ -367,7 +372,8 @@ impl Scenario {
             cluster,
             acks,
             // A record acknowledged only by the leader may be lost with it, which leaves a gap in the sequence numbers.
-            idempotent: idempotent && (!matches!(self.kind, Kind::Cluster | Kind::Combined) || acks == Acks::All),
+            idempotent: idempotent
+                && (!matches!(self.kind, Kind::Cluster | Kind::Combined | Kind::Balancer) || acks == Acks::All),
             linger_ms: rng.below(20),
             batch_bytes: usize::try_from(200 + rng.below(2000)).expect("small"),
             delivery_timeout_ms: 15_000 + rng.below(10_000),
@@ -510,7 +516,8 @@ impl Scenario {
             | Kind::Rights
             | Kind::Groups
             | Kind::Tiered
-            | Kind::Combined => None,
+            | Kind::Combined
+            | Kind::Balancer => None,
         };
         if let Some(crash) = last.filter(|_| self.rng.one_in(2)) {
             world.crash(0, crash);

@@ -178,6 +178,8 @@ pub struct World<P: Program, A: Actor> {
     pub may_fail: bool,
     /// Whether peers detect a power loss only by timeouts. Otherwise its connections break at once.
     pub power_loss_is_silent: bool,
+    /// A part of a log line, and how many lines had it.
+    counted_logs: Option<(&'static str, u64)>,
     at: Instant,
     /// The number of events at the current instant.
     at_once: u64,
@@ -209,6 +211,7 @@ impl<P: Program, A: Actor> World<P, A> {
             wall_skew_ms: 0,
             may_fail: false,
             power_loss_is_silent: false,
+            counted_logs: None,
             at: Instant(1_000_000),
             at_once: 0,
             actors: Vec::new(),

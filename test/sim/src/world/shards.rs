@@ -244,11 +244,24 @@ impl<P: Program, A: Actor> World<P, A> {
         }
     }
 
+    /// From now on, counts the log lines that contain `part`.
+    pub fn count_logs_with(&mut self, part: &'static str) {
+        self.counted_logs = Some((part, 0));
+    }
+
+    #[must_use]
+    pub fn counted_logs(&self) -> u64 {
+        self.counted_logs.map_or(0, |(_, count)| count)
+    }
+
     fn shard_output(&mut self, process: usize, shard: ShardId, output: OutputOf<P::Shard>) {
         let run = self.processes[process].run;
         let endpoint = Endpoint { process, run, shard };
         match &output {
-            Output::Log { text } => self.trace.say(self.at, format_args!("{process}/{shard} logs {text}")),
+            Output::Log { text } => {
+                self.counted_logs.iter_mut().for_each(|(part, count)| *count += u64::from(text.contains(*part)));
+                self.trace.say(self.at, format_args!("{process}/{shard} logs {text}"));
+            }
             Output::Close { connection, reason } => {
                 self.trace.say(self.at, format_args!("{process}/{shard} closes {}: {reason}", connection.0));
             }

@@ -65,6 +65,11 @@ fn invariants_hold_with_combined_workloads() {
 }
 
 #[test]
+fn a_cluster_heals_and_balances_itself_under_faults() {
+    (0..3).for_each(|seed| check(Some(Kind::Balancer), seed));
+}
+
+#[test]
 fn regression_seeds_pass() {
     // This test takes much longer than the others, so it uses all cores.
     let (seeds, cores) = (known_seeds(), std::thread::available_parallelism().map_or(1, usize::from));

@@ -69,6 +69,9 @@ impl Membership {
             }
             ControllerOp::AlterPartition(proposals) => self.alter_partition(context, &image, proposals),
             ControllerOp::ReportUploads(_) => return Some(Outcome::Changed),
+            // The shard gives it to the balancer, once that runs.
+            ControllerOp::ReportLoad(_) => return Some(Outcome::refused(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, "")),
+            ControllerOp::DescribeQuorum => return Some(self.describe_quorum(context)),
             ControllerOp::CreateInternal(topics) => Command::CreateTopics { topics, validate_only: false },
             ControllerOp::AutoCreate(names) => {
                 // Another request may have created some of them meanwhile.

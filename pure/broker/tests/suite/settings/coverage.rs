@@ -40,6 +40,11 @@ const ELSEWHERE: &[(&str, &str)] = &[
         source!("pure/broker/tests/suite/repair/scrubbing.rs"),
         "vltava.log.scrub.bytes.per.second vltava.log.scrub.interval.ms",
     ),
+    (
+        source!("pure/broker/tests/suite/balancer.rs"),
+        "vltava.balancing.bytes.per.second vltava.balancing.disk.percent.max vltava.balancing.interval.ms vltava.balancing.mode \
+         vltava.balancing.tolerance.bytes vltava.decommissioned.brokers vltava.healing.delay.ms vltava.healing.mode",
+    ),
     (source!("shell/cli/tests/commands/cluster/cordons.rs"), "cordoned.log.dirs"),
     (source!("pure/broker/tests/suite/listeners.rs"), "advertised.listeners inter.broker.listener.name"),
     (source!("pure/broker/tests/suite/authentication/mod.rs"), "vltava.audit.events vltava.audit.log"),

@@ -1,6 +1,7 @@
 //! The definitions of all settings, each with a description or the reason why it has no effect. Vltava's own settings
 //! start with `vltava.` and belong in the file for their subject.
 
+mod balancer;
 mod client_metrics;
 mod cluster;
 mod group;
@@ -17,7 +18,7 @@ pub use non_broker::NON_BROKER;
 
 /// Configurations of the broker, by subject.
 pub const BROKER: &[&[Definition]] =
-    &[server::TABLE, log::TABLE, groups::TABLE, cluster::TABLE, security::TABLE, tiering::TABLE];
+    &[server::TABLE, log::TABLE, groups::TABLE, cluster::TABLE, balancer::TABLE, security::TABLE, tiering::TABLE];
 pub const TOPIC: &[&[Definition]] = &[topic::TABLE];
 pub const GROUP: &[&[Definition]] = &[group::TABLE];
 pub const CLIENT_METRICS: &[&[Definition]] = &[client_metrics::TABLE];

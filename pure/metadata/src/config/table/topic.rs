@@ -85,6 +85,9 @@ pub const TABLE: &[Definition] = &[
     boolean("unclean.leader.election.enable", "false")
         .doc("Allows an out-of-sync replica to become leader as a last resort, which can lose committed records."),
     // Internal, so that a topic is described as Kafka describes it.
+    boolean(crate::balancer::TOPIC_SETTING, "true")
+        .doc("Allows balancing to move the topic's replicas. While balancing is on, a manual assignment sets it to false.")
+        .internal(),
     boolean("vltava.remote.backup.enable", "true").doc("Uploads the topic although it is not tiered.").internal(),
     boolean("vltava.remote.recall.on.disable", "false")
         .doc("Allows disabling remote.storage.enable, which then downloads the records that are only remote.")

@@ -1,6 +1,8 @@
-//! `vltava broker`: lists, cordons, drains and unregisters brokers.
+//! `vltava broker`: lists, cordons, drains, decommissions and unregisters brokers.
 
+mod can_stop;
 mod cordon;
+mod decommission;
 mod log_dirs;
 mod scrub;
 mod verify_replica;
@@ -26,6 +28,8 @@ actions! {
         MoveReplicas(log_dirs::MoveReplicas),
         Scrub(scrub::Scrub),
         VerifyReplica(verify_replica::VerifyReplica),
+        CanStop(can_stop::CanStop),
+        Decommission(decommission::Decommission),
         Cordon(cordon::Cordon),
         Uncordon(cordon::Uncordon),
         Drain(Drain),
@@ -123,20 +127,11 @@ impl Drain {
             |snapshot: &ClusterSnapshot| Plan::drain(snapshot, node, self.allow_fewer_replicas, Frontend::CommandLine);
         let mut snapshot = ClusterSnapshot::take(session).await?;
         let mut plan = make_plan(&snapshot)?;
-        let lost = if self.accept_loss { stranded::plan(session, &snapshot, node).await? } else { Vec::new() };
-        for Move { topic, index, to, .. } in &lost {
-            let verb = if is_dry_run { "would give up" } else { "giving up" };
-            let to: Vec<String> = to.iter().map(i32::to_string).collect();
-            eprintln!(
-                "{verb} the records of {topic}-{index} that only broker {node} has; it continues on broker {}",
-                to.join(" or ")
-            );
-        }
+        let has_lost = self.accept_loss && give_up_stranded(session, &snapshot, node, is_dry_run).await?;
         if is_dry_run {
             return reassignment::run(&plan, session, &snapshot, &self.moving).await;
         }
-        if !lost.is_empty() {
-            stranded::give_up(session, &snapshot, node, &lost).await?;
+        if has_lost {
             snapshot = ClusterSnapshot::take(session).await?;
             plan = make_plan(&snapshot)?;
         }
@@ -145,6 +140,28 @@ impl Drain {
         reassignment::run(&plan, session, &snapshot, &self.moving).await?;
         check_drained(session, node).await
     }
+}
+
+/// Names the partitions that only a dead broker has and, unless this is a dry run, gives them up. Returns false if there is none.
+async fn give_up_stranded(
+    session: &Session,
+    snapshot: &ClusterSnapshot,
+    node: NodeId,
+    is_dry_run: bool,
+) -> Result<bool, CliError> {
+    let lost = stranded::plan(session, snapshot, node).await?;
+    for Move { topic, index, to, .. } in &lost {
+        let verb = if is_dry_run { "would give up" } else { "giving up" };
+        let to: Vec<String> = to.iter().map(i32::to_string).collect();
+        eprintln!(
+            "{verb} the records of {topic}-{index} that only broker {node} has; it continues on broker {}",
+            to.join(" or ")
+        );
+    }
+    if !is_dry_run && !lost.is_empty() {
+        stranded::give_up(session, snapshot, node, &lost).await?;
+    }
+    Ok(!lost.is_empty())
 }
 
 impl Unregister {

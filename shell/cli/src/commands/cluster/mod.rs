@@ -4,6 +4,7 @@ mod describe;
 mod elect;
 mod features;
 mod move_metadata;
+pub mod plan;
 mod recover;
 mod repair_zookeeper;
 mod upgrade;
@@ -24,6 +25,7 @@ actions! {
     /// Describe, balance and upgrade the cluster, and manage its quorum.
     Cluster {
         Describe(describe::Describe),
+        Plan(plan::ShowPlan),
         Balance(Balance),
         Moves(Moves),
         ElectLeaders(elect::ElectLeaders),

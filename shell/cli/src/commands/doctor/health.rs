@@ -1,4 +1,4 @@
-//! Reads each broker's `/health` endpoint, which reports problems that the Kafka protocol does not expose.
+//! Reads each broker's health issues over the Kafka protocol, and from `/health` those that only it has.
 
 use super::advice::Finding;
 use crate::session::Session;
@@ -12,14 +12,15 @@ use std::error::Error;
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
-use vltava_client::{Config, ConfigSource, Overview, Quorum, Resource};
+use vltava_client::{Broker, Config, ConfigSource, Overview, Quorum, Resource};
 
 const SETTING: &str = "vltava.http.listen";
 /// The default HTTP port is the first listener's port plus this.
 const PORT_STEP: u16 = 10_000;
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
 /// The health issues that other checks already report for the whole cluster.
-const KNOWN: [&str; 9] = [
+const KNOWN: [&str; 10] = [
+    "catching_up",
     "no_controller",
     "fenced",
     "brokers_away",
@@ -31,16 +32,20 @@ const KNOWN: [&str; 9] = [
     "retention_paused",
 ];
 /// Warnings that leave a broker ready, but need an operator or mean that a partition is unavailable.
-const SEVERE: [&str; 6] = [
+const SEVERE: [&str; 8] = [
     "damaged_replicas",
     "election_waiting",
     "foreign_cluster",
+    "moves_blocked",
     "remote_catch_up",
     "remote_conflict",
     "remote_object_damaged",
+    "remote_upload_failing",
 ];
+/// The health issues that the server finds outside its shards.
+const HTTP_ONLY: [&str; 4] = ["slow_disk:", "certificate:", "advertised_address:", "stuck:"];
 
-/// Checks each broker that has a health endpoint, and names the nodes whose warnings it cannot read.
+/// Checks each Vltava broker, and names the nodes whose warnings it cannot read.
 pub async fn examine(
     session: &Session,
     overview: &Overview,
@@ -61,37 +66,55 @@ pub async fn examine(
         // Only Vltava brokers have this setting.
         let Some(setting) = result.iter().flatten().find(|config| &*config.name == SETTING) else { continue };
         runs_vltava = true;
-        if setting.value.as_deref().is_some_and(|set| set.starts_with("https://")) {
-            let what = "skipped the broker's health checks: /health uses HTTPS, which this command does not support";
-            findings.push(Finding::note(about, what));
-            continue;
-        }
-        let Some((host, port)) = health_address(&broker.host, broker.port, setting.value.as_deref()) else {
-            let what = format!("skipped the broker's health checks: {SETTING} names no port for /health");
-            findings.push(Finding::note(about, what).fix(format!("read the warnings in its log, or set {SETTING}")));
-            continue;
-        };
-        let result = timeout(time_limit, fetch_health(&host, port)).await;
-        match result.unwrap_or_else(|_| Err("timed out".into())) {
-            Ok((StatusCode::UNAUTHORIZED, _)) => {
-                let what = "skipped the broker's health checks: /health requires vltava.http.password";
-                findings.push(Finding::note(about, what));
+        let issues = session.with_short_timeout(session.client.health_issues(broker.node)).await;
+        let page = read_page(broker, setting.value.as_deref(), time_limit).await;
+        let mut found = Vec::from_iter(
+            issues.iter().flatten().filter_map(|it| finding(&about, &it.kind, &it.message, it.is_failure)),
+        );
+        match (page, issues) {
+            (Ok((status, text)), Ok(_)) => {
+                let lines: Vec<&str> =
+                    text.lines().filter(|line| HTTP_ONLY.iter().any(|it| line.starts_with(it))).collect();
+                let new: Vec<Finding> = read(&about, status, &lines.join("\n"));
+                found.extend(new.into_iter().filter(|it| !found.contains(it)).collect::<Vec<_>>());
             }
-            Ok((status, text)) => findings.extend(read(&about, status, &text)),
-            Err(error) => {
-                let what =
-                    format!("skipped the broker's health checks: cannot reach http://{host}:{port}/health ({error})");
-                findings.push(Finding::note(about, what));
+            (Ok((status, text)), Err(_)) => found = read(&about, status, &text),
+            (Err(why), Ok(_)) => {
+                found.push(Finding::note(
+                    about,
+                    format!("did not check for slow disks or expiring certificates: {why}"),
+                ));
+            }
+            (Err(why), Err(_)) => {
+                found.push(Finding::note(about, format!("skipped the broker's health checks: {why}")))
             }
         }
+        findings.extend(found);
     }
     for voter in quorum.iter().filter(|_| runs_vltava).flat_map(|quorum| &quorum.voters) {
         if !overview.brokers.iter().any(|broker| broker.node == voter.node) {
-            let what = "skipped the node's health checks: this command reads /health only from running brokers";
+            let what = "skipped the node's health checks: this command asks only running brokers";
             findings.push(Finding::note(format!("node {}", voter.node), what));
         }
     }
     findings
+}
+
+/// A broker's `/health`, or why it cannot be read.
+async fn read_page(
+    broker: &Broker,
+    setting: Option<&str>,
+    time_limit: Duration,
+) -> Result<(StatusCode, String), String> {
+    if setting.is_some_and(|set| set.starts_with("https://")) {
+        return Err("/health uses HTTPS, which this command does not support".to_owned());
+    }
+    let (host, port) = health_address(&broker.host, broker.port, setting)
+        .ok_or_else(|| format!("{SETTING} names no port for /health"))?;
+    match timeout(time_limit, fetch_health(&host, port)).await.unwrap_or_else(|_| Err("timed out".into())) {
+        Ok((StatusCode::UNAUTHORIZED, _)) => Err("/health requires vltava.http.password".to_owned()),
+        page => page.map_err(|error| format!("cannot reach http://{host}:{port}/health ({error})")),
+    }
 }
 
 /// Read from the broker's settings, so that it is also found without `/health`.
@@ -143,12 +166,14 @@ async fn fetch_health(host: &str, port: u16) -> Result<(StatusCode, String), Box
 /// A finding for each line `kind: text`.
 fn read(about: &str, status: StatusCode, text: &str) -> Vec<Finding> {
     let lines = text.lines().filter_map(|line| line.split_once(": "));
-    let unreported = lines.filter(|(kind, _)| !KNOWN.contains(kind));
-    let finding = |(kind, text): (&str, &str)| match status.is_success() && !SEVERE.contains(&kind) {
-        true => Finding::note(about, text),
-        false => Finding::problem(about, text),
-    };
-    unreported.map(finding).collect()
+    lines.filter_map(|(kind, text)| finding(about, kind, text, !status.is_success())).collect()
+}
+
+/// `None` if another check reports it.
+fn finding(about: &str, kind: &str, text: &str, is_failure: bool) -> Option<Finding> {
+    let is_problem = is_failure || SEVERE.contains(&kind);
+    (!KNOWN.contains(&kind))
+        .then(|| if is_problem { Finding::problem(about, text) } else { Finding::note(about, text) })
 }
 
 #[cfg(test)]

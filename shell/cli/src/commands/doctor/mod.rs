@@ -108,7 +108,7 @@ impl Report {
             if registered.is_fenced || !overview.brokers.iter().any(|broker| broker.node == node) {
                 let what =
                     "the broker is fenced: it is not sending heartbeats, or has not caught up with the metadata log";
-                let fix = "start it or check its log; if it was decommissioned, run `vltava broker unregister`";
+                let fix = "start it or check its log; if it is gone for good, run `vltava broker decommission`";
                 self.findings.push(Finding::problem(format!("broker {node}"), what).fix(fix));
             }
         }

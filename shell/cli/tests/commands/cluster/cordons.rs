@@ -144,3 +144,52 @@ fn nothing_moves_if_the_throttle_cannot_be_set() {
     assert_eq!(replicas(&world, 3), [1, 1, 1]);
     assert!(!world.run("config describe --broker 1").contains("throttled"));
 }
+
+#[test]
+fn a_running_and_a_dead_broker_are_decommissioned() {
+    let mut world = three_brokers("");
+    assert_output(&world, "topic create a --partitions 6 --replication-factor 1", "created");
+    assert_output(&world, "broker can-stop 2 --wait", "use --allow-downtime");
+    assert_output(&world, "broker can-stop 2 --wait --allow-downtime", "node 2 may be stopped");
+    assert_output(&world, "broker can-stop 7", "neither a broker nor");
+    assert_output(&world, "broker decommission 2 --dry-run", "would decommission node 2, moving 2 replicas");
+    assert_output(&world, "broker decommission 2 --cancel", "is not being decommissioned");
+    assert_output(&world, "broker decommission 2", "stop it for good");
+    assert_output(&world, "cluster plan", "node 2 has no replicas and no vote");
+    assert_output(&world, "topic create b --partitions 2 --replication-factor 1", "created");
+    assert_eq!(replicas(&world, 8), [4, 4, 0]);
+    assert_output(&world, "broker can-stop 2", "node 2 may be stopped");
+    assert_output(&world, "broker decommission 2 --cancel", "cancelled");
+    world.stop_node(1);
+    await_output(&world, "broker list", "fenced");
+    assert_output(&world, "broker decommission 1", "give them up with --accept-loss");
+    assert_output(&world, "broker decommission 1 --accept-loss", "decommissioned node 1");
+    assert_eq!(replicas(&world, 8).len(), 2);
+}
+
+#[test]
+fn doctor_reports_a_warning_without_the_http_port() {
+    let world = three_brokers("vltava.http.listen=none\n");
+    assert_output(&world, "topic create a --replication-factor 3", "created");
+    assert_output(
+        &world,
+        "config alter --broker default vltava.decommissioned.brokers=2",
+        "vltava.decommissioned.brokers",
+    );
+    await_output(&world, "doctor", "cannot move a-0 off broker 2");
+}
+
+/// Otherwise it would be the first choice for the next vote.
+#[test]
+fn a_decommissioned_controller_stays_listed_until_it_stops() {
+    let roles = ["broker,controller", "broker", "controller"];
+    let mut nodes = [0, 1, 2].map(|id| node(id, roles[id], "0@127.0.0.1:PORT0", ""));
+    nodes[2] = nodes[2].replace("quorum.voters=0@", "quorum.bootstrap.servers=");
+    let mut world = World::of_files(&nodes.each_ref().map(String::as_str));
+    await_output(&world, "broker decommission 2", "stop it for good");
+    // A new controller finishes no decommission in its first eight seconds.
+    std::thread::sleep(std::time::Duration::from_secs(10));
+    assert_output(&world, "cluster plan", "decommissioning: node 2");
+    world.stop_node(2);
+    await_output(&world, "cluster plan --json", r#""decommissioned":[]"#);
+}

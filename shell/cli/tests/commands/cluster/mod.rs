@@ -74,7 +74,7 @@ fn doctor_reports_no_problem_on_a_healthy_broker() {
     assert_eq!(report["brokers"][0]["result"], "ok");
     assert_eq!(report["brokers"][0]["cluster"], report["cluster"]);
     let text = world.run("doctor");
-    assert!(text.contains("note  broker 1: skipped the broker's health checks"), "{text}");
+    assert!(text.contains("note  broker 1: did not check for slow disks"), "{text}");
     assert!(!text.contains("no problems found") && !text.contains("PROBLEM"), "{text}");
 }
 
@@ -220,7 +220,7 @@ fn a_controller_can_be_a_dedicated_node() {
     assert_eq!((&described["controller"], &described["brokers"][0]["broker"]), (&100.into(), &1.into()), "{described}");
     assert_eq!(described["brokers"].as_array().map(Vec::len), Some(1), "{described}");
     let report = world.run("doctor");
-    assert!(["broker 1: skipped", "node 100: skipped"].iter().all(|note| report.contains(note)), "{report}");
+    assert!(["broker 1: did not check", "node 100: skipped"].iter().all(|note| report.contains(note)), "{report}");
     let directories = world.run("broker log-dirs --json");
     assert!(!directories.contains("/metadata"), "{directories}");
     let metadata = std::fs::read_dir(world.file("1/metadata")).expect("the metadata log exists");

@@ -270,7 +270,7 @@ fn streams_groups() {
 fn doctor_checks_share_state_and_streams_groups() {
     let world = world();
     world.run("group reset-offsets workers jobs --type share --to-earliest --execute");
-    assert!(world.run("doctor").ends_with("or set vltava.http.listen\n"), "{}", world.run("doctor"));
+    assert!(world.run("doctor").ends_with("names no port for /health\n"), "{}", world.run("doctor"));
     let _member = StreamsMember::join(world.bootstrap(), "app", "missing");
     await_match(&world, "group list", "NotReady");
     world.run("topic delete-records jobs:0 --before 2");
@@ -279,8 +279,7 @@ fn doctor_checks_share_state_and_streams_groups() {
     let findings = report.rsplit_once(" ok\n").map_or(report.as_str(), |(_, findings)| findings);
     expect![[r#"
 
-        note  broker 1: skipped the broker's health checks: vltava.http.listen names no port for /health
-              fix: read the warnings in its log, or set vltava.http.listen
+        note  broker 1: did not check for slow disks or expiring certificates: vltava.http.listen names no port for /health
         PROBLEM  topic __share_group_state: it has retention.ms=604800000, so the broker deletes share group state still in use
                  fix: run `vltava topic alter __share_group_state --config retention.ms=-1`
         note  group app: it assigns no tasks, because its topics are missing or have mismatched partition counts

@@ -215,17 +215,21 @@ impl ShardDriver {
             Mail::JobDone { ticket, done } => self.input(Input::JobDone { ticket, done }),
             Mail::JobPanicked | Mail::Fatal => self.fail(),
             Mail::Observe { reply, with_metrics } => {
-                let ticket = self.next_observer.get();
-                self.next_observer.set(ticket + 1);
-                self.observers.borrow_mut().insert(ticket, reply);
-                let ticket = Ticket(ticket);
+                let ticket = self.add_observer(reply);
                 self.input(if with_metrics { Input::Observe { ticket } } else { Input::ObserveHealth { ticket } });
             }
+            Mail::CheckStop { reply } => self.input(Input::CheckStop { ticket: self.add_observer(reply) }),
             // The requester may have timed out.
             Mail::Acls { reply } => drop(reply.send(self.shard.borrow().current_acls().cloned())),
             Mail::ZooKeeper(event) => self.input(Input::ZooKeeper(event)),
             Mail::Stop => self.input(Input::Stop),
         }
+    }
+
+    fn add_observer(&self, reply: tokio::sync::oneshot::Sender<Box<broker::MetricsSnapshot>>) -> Ticket {
+        let ticket = self.next_observer.replace(self.next_observer.get() + 1);
+        self.observers.borrow_mut().insert(ticket, reply);
+        Ticket(ticket)
     }
 }
 

@@ -1,0 +1,23 @@
+//! DescribeHealth 0, Vltava's own: this node's health issues, without those that only the shell knows.
+
+use super::{Outcome, Request, Shard, ShardOp, Step};
+use std::collections::BTreeSet;
+use types::{ShardId, Text};
+use wire::describe_health_response::DescribedIssue;
+use wire::{DescribeHealthRequest, DescribeHealthResponse};
+
+pub(crate) fn start(shard: &mut Shard, request: Request, _: DescribeHealthRequest) -> Step {
+    let shard_ops = (0..shard.context.node.shards).map(|shard| ShardOp::Health { shard: ShardId(shard) }).collect();
+    Step::all(shard_ops, move |_, outcomes| {
+        let all =
+            outcomes.into_iter().flat_map(|it| if let Outcome::Health(issues) = it { issues } else { Vec::new() });
+        let distinct: BTreeSet<_> = all.map(|issue| (issue.kind, issue.text, issue.hinders)).collect();
+        let issues = distinct.into_iter().map(|(kind, text, is_failure)| DescribedIssue {
+            kind: Text::from_static(kind),
+            message: text.into(),
+            is_failure,
+            ..Default::default()
+        });
+        request.reply(&DescribeHealthResponse { issues: issues.collect(), ..Default::default() })
+    })
+}

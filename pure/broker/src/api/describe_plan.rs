@@ -1,0 +1,49 @@
+//! DescribePlan 0, Vltava's own: the moves of healing, balancing and decommissioning, and what they wait for.
+
+use super::{Outcome, Request, Shard, ShardOp, Step};
+use crate::interface::balancer::PlanView;
+use ::metadata::Image;
+use ::metadata::balancer::Move;
+use types::Text;
+use wire::describe_plan_response::DescribedMove;
+use wire::{DescribePlanRequest, DescribePlanResponse};
+
+pub(crate) fn start(_: &mut Shard, request: Request, _: DescribePlanRequest) -> Step {
+    Step::one(ShardOp::DescribePlan, move |shard, outcome| {
+        let response = match outcome {
+            Outcome::Plan(view) => response(&shard.context.image, *view),
+            other => DescribePlanResponse { error_code: other.into_failure().0, ..Default::default() },
+        };
+        shard.context.metrics.error(request.key, response.error_code);
+        request.reply(&response)
+    })
+}
+
+fn response(
+    image: &Image,
+    PlanView { policy, drained, notes, obstacles, count, moves }: PlanView,
+) -> DescribePlanResponse {
+    let described = |(step, state): (Move, &'static str)| {
+        Some(DescribedMove {
+            topic_name: image.topic(step.partition.topic)?.name.clone(),
+            partition_index: step.partition.partition.0,
+            source_id: step.from.0,
+            target_id: step.to.0,
+            size_bytes: i64::try_from(step.bytes).unwrap_or(i64::MAX),
+            reason: Text::from_static(step.reason.name()),
+            state: Text::from_static(state),
+            ..Default::default()
+        })
+    };
+    DescribePlanResponse {
+        healing_mode: Text::from_static(policy.healing.name()),
+        balancing_mode: Text::from_static(policy.balancing.name()),
+        decommissioned: policy.decommissioned.iter().map(|node| node.0).collect(),
+        drained: drained.iter().map(|node| node.0).collect(),
+        notes: notes.into_iter().map(Text::from).collect(),
+        obstacles: obstacles.into_iter().map(Text::from).collect(),
+        move_count: i32::try_from(count).unwrap_or(i32::MAX),
+        moves: moves.into_iter().filter_map(described).collect(),
+        ..Default::default()
+    }
+}

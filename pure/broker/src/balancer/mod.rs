@@ -1,0 +1,352 @@
+//! The active controller's part in healing, balancing and decommissioning: it times absences, has `metadata::balancer` plan in a
+//! job, and starts the moves a few at a time.
+//!
+//! Nothing here outlives a controller epoch. A new controller times every absence from its own start, and plans again.
+
+mod reporter;
+mod voters;
+
+pub(crate) use reporter::Reporter;
+pub(crate) use voters::Voters;
+
+use crate::context::Context;
+use crate::interface::Level;
+use crate::interface::balancer::{LoadReport, PlanView};
+use crate::interface::job::{Job, JobFor};
+use crate::interface::metrics::HealthIssue;
+use metadata::balancer::started::{self, MOVES_MAX, MOVES_PER_BROKER_MAX};
+use metadata::balancer::{Absent, Load, Mode, Move, Orders, Plan, Policy, Reason, Situation};
+use metadata::cordon::is_cordoned;
+use metadata::{Image, upgrade};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use types::{Instant, LeaderEpoch, NodeId};
+
+pub(crate) const TICK_MS: u64 = 1_000;
+/// Within this time, every running node finds a new controller and reports to it.
+const WARM_UP_MS: u64 = 8_000;
+/// The pause after a change of the voters, in which moves start even if that keeps failing.
+const VOTERS_PAUSE_MS: u64 = 2_000;
+const SHOWN_MOVES_MAX: usize = 1_000;
+
+/// What the controller is to do next. `Balancer::acted` must follow.
+pub(crate) enum Action {
+    Order(Orders),
+    ChangeVoters(quorum::Call),
+}
+
+pub(crate) struct Balancer {
+    pub epoch: LeaderEpoch,
+    warm_at: Instant,
+    reports: BTreeMap<NodeId, Received>,
+    absent_since: BTreeMap<Absent, Instant>,
+    /// When a broker last started or stopped, or a move last ran.
+    disturbed_at: Instant,
+    premise: Option<Premise>,
+    planning: Planning,
+    /// Without the moves that have started.
+    plan: Plan,
+    voter_obstacle: Option<String>,
+    voters_due_at: Instant,
+    is_acting: bool,
+}
+
+/// The latest report of a running broker.
+struct Received {
+    epoch: i64,
+    at: Instant,
+    voter_endpoint: Option<quorum::Endpoint>,
+    load: Arc<Load>,
+}
+
+/// A plan is void once any of this changes.
+#[derive(PartialEq, Eq)]
+struct Premise {
+    policy: Policy,
+    /// The running brokers, with their epochs and whether they are cordoned.
+    brokers: Vec<(NodeId, i64, bool)>,
+    gone: BTreeSet<Absent>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Planning {
+    /// The plan is void.
+    Needed,
+    Running {
+        is_void: bool,
+    },
+    Done {
+        next_at: Instant,
+    },
+}
+
+/// Why nothing may move, if so.
+pub(crate) fn pause(image: &Image, voters: impl IntoIterator<Item = NodeId>) -> Option<&'static str> {
+    if !image.kafka_nodes(voters).is_empty() {
+        return Some("nothing moves while the cluster has Kafka nodes");
+    }
+    let level = image.finalized_level();
+    let is_upgrading =
+        image.require(upgrade::BALANCER).is_err() || image.brokers().any(|it| it.supported_level() > level);
+    is_upgrading.then_some("nothing moves until the upgrade is finalized; see `vltava cluster upgrade`")
+}
+
+/// How long sizes and free space take to show a change.
+pub(crate) fn settle_ms(context: &Context, policy: &Policy) -> u64 {
+    policy.interval_ms.saturating_add(context.settings.unsigned("log.segment.delete.delay.ms"))
+}
+
+impl Balancer {
+    pub fn new(epoch: LeaderEpoch, now: Instant) -> Balancer {
+        Balancer {
+            epoch,
+            warm_at: now.plus_ms(WARM_UP_MS),
+            reports: BTreeMap::new(),
+            absent_since: BTreeMap::new(),
+            disturbed_at: now,
+            premise: None,
+            planning: Planning::Needed,
+            plan: Plan::default(),
+            voter_obstacle: None,
+            voters_due_at: now,
+            is_acting: false,
+        }
+    }
+
+    pub fn receive(&mut self, context: &Context, LoadReport { broker, epoch, voter_endpoint, load }: LoadReport) {
+        if context.image.broker(broker).is_some_and(|registered| registered.epoch == epoch) {
+            self.reports.insert(broker, Received { epoch, at: context.now.at, voter_endpoint, load: Arc::new(load) });
+        }
+    }
+
+    /// `voters` is `None` with ZooKeeper. Not to be called during a `pause`.
+    pub fn tick(&mut self, context: &mut Context, policy: &Policy, voters: Option<&Voters>) -> Option<Action> {
+        let (image, now) = (context.image.clone(), context.now.at);
+        self.time_absences(&image, now, voters);
+        self.check_premise(&image, now, policy);
+        let running = started::running(&image);
+        if !running.is_empty() || started::has_ended(&image) {
+            self.disturbed_at = now;
+        }
+        if self.is_acting || now < self.warm_at && !image.alive_brokers().all(|it| self.reports.contains_key(&it.id)) {
+            return None;
+        }
+        let has_queue = self.plan.moves.iter().any(|it| policy.mode(it.step.reason) == Mode::On);
+        match self.planning {
+            Planning::Running { .. } => return None,
+            Planning::Done { next_at } if now < next_at || has_queue => {}
+            Planning::Needed | Planning::Done { .. } => {
+                self.start_planning(context, policy);
+                return None;
+            }
+        }
+        let action =
+            self.change_voters(context, policy, voters).or_else(|| self.order(context, policy, voters, running));
+        self.is_acting = action.is_some();
+        action
+    }
+
+    pub fn acted(&mut self) {
+        self.is_acting = false;
+    }
+
+    fn time_absences(&mut self, image: &Image, now: Instant, voters: Option<&Voters>) {
+        let is_alive = |node| image.broker(node).is_some_and(|broker| broker.is_alive());
+        let brokers = image.brokers().map(|broker| Absent::Broker(broker.id));
+        let silent = voters.into_iter().flat_map(|it| &it.silent).map(|node| Absent::Voter(*node));
+        let absent = brokers.chain(silent).chain(self.plan.absent.iter().copied()).filter(|absent| match *absent {
+            Absent::Broker(node) => !is_alive(node),
+            Absent::Directory(node, id) => image.broker(node).is_some_and(|it| !it.directories.contains(&id)),
+            Absent::Voter(_) => true,
+        });
+        self.absent_since = absent.map(|it| (it, self.absent_since.get(&it).copied().unwrap_or(now))).collect();
+        self.reports
+            .retain(|node, report| image.broker(*node).is_some_and(|it| it.is_alive() && it.epoch == report.epoch));
+    }
+
+    fn check_premise(&mut self, image: &Image, now: Instant, policy: &Policy) {
+        let gone = self.absent_since.iter().filter(|(_, since)| now.ms_since(**since) >= policy.healing_delay_ms);
+        let premise = Premise {
+            policy: policy.clone(),
+            brokers: image.alive_brokers().map(|it| (it.id, it.epoch, is_cordoned(image, it))).collect(),
+            gone: gone.map(|(absent, _)| *absent).collect(),
+        };
+        if self.premise.as_ref() == Some(&premise) {
+            return;
+        }
+        if self.premise.as_ref().is_none_or(|last| last.brokers != premise.brokers) {
+            self.disturbed_at = now;
+        }
+        self.premise = Some(premise);
+        self.plan = Plan { absent: std::mem::take(&mut self.plan.absent), ..Plan::default() };
+        self.planning = match self.planning {
+            Planning::Running { .. } => Planning::Running { is_void: true },
+            Planning::Needed | Planning::Done { .. } => Planning::Needed,
+        };
+    }
+
+    fn is_gone(&self, absent: Absent) -> bool {
+        self.premise.as_ref().is_some_and(|premise| premise.gone.contains(&absent))
+    }
+
+    /// Whether every broker has sent a recent report, and sent it when its sizes had settled.
+    fn is_settled(&self, context: &Context, policy: &Policy) -> bool {
+        let (settled_at, now) = (self.disturbed_at.plus_ms(settle_ms(context, policy)), context.now.at);
+        let is_usable = |at: Instant| at >= settled_at && now.ms_since(at) <= policy.interval_ms.saturating_mul(3);
+        context.image.alive_brokers().all(|it| self.reports.get(&it.id).is_some_and(|report| is_usable(report.at)))
+    }
+
+    fn start_planning(&mut self, context: &mut Context, policy: &Policy) {
+        let situation = Situation {
+            image: context.image.clone(),
+            policy: policy.clone(),
+            loads: self.reports.iter().map(|(node, report)| (*node, report.load.clone())).collect(),
+            gone: self.premise.as_ref().map(|premise| premise.gone.clone()).unwrap_or_default(),
+            is_settled: self.is_settled(context, policy),
+        };
+        self.planning = Planning::Running { is_void: false };
+        context.start_job(JobFor::Plan(self.epoch), Job::Plan(Box::new(situation)));
+    }
+
+    pub fn planned(&mut self, now: Instant, plan: Plan) {
+        match (self.planning, &self.premise) {
+            (Planning::Running { is_void: false }, Some(Premise { policy, .. })) => {
+                (self.plan, self.planning) = (plan, Planning::Done { next_at: now.plus_ms(policy.interval_ms) });
+            }
+            _ => self.planning = Planning::Needed,
+        }
+    }
+
+    fn change_voters(&mut self, context: &mut Context, policy: &Policy, voters: Option<&Voters>) -> Option<Action> {
+        let image = &context.image;
+        let heals = policy.healing == Mode::On && !self.plan.is_mass_failure;
+        let is_maintained = |node| image.broker(node).is_some_and(|broker| is_cordoned(image, broker));
+        let is_leaving = |node: NodeId| {
+            policy.decommissioned.contains(&node) || heals && self.is_gone(Absent::Voter(node)) && !is_maintained(node)
+        };
+        let endpoint = |node| self.reports.get(&node)?.voter_endpoint.clone();
+        let change = voters?.next_change(image, is_leaving, endpoint);
+        self.voter_obstacle = change.clone().err();
+        let change = change.ok()?.filter(|_| context.now.at >= self.voters_due_at)?;
+        self.voters_due_at = context.now.at.plus_ms(VOTERS_PAUSE_MS);
+        let text = match &change {
+            quorum::Call::AddVoter(add) => format!("adding node {} as a voter, to replace another", add.voter.id),
+            quorum::Call::RemoveVoter(remove) => format!("removing node {} from the voters", remove.voter.id),
+            _ => return None,
+        };
+        context.log(Level::Info, text);
+        Some(Action::ChangeVoters(change))
+    }
+
+    fn order(
+        &mut self,
+        context: &mut Context,
+        policy: &Policy,
+        voters: Option<&Voters>,
+        mut running: Vec<Move>,
+    ) -> Option<Action> {
+        let image = context.image.clone();
+        let is_futile = |step: &&Move| {
+            let is_called_off = step.reason == Reason::Decommission && !policy.decommissioned.contains(&step.from);
+            let is_target_lost = policy.decommissioned.contains(&step.to) || self.is_gone(Absent::Broker(step.to));
+            let directory = image.partition(step.partition).and_then(|state| state.directory(step.to));
+            is_called_off || is_target_lost || directory.is_some_and(|id| self.is_gone(Absent::Directory(step.to, id)))
+        };
+        // Without a leader, a move can neither continue nor be cancelled safely.
+        running.retain(|step| image.partition(step.partition).is_some_and(|state| state.leader.is_some()));
+        let cancel = running.iter().filter(is_futile).map(|step| step.partition).collect();
+        // While it is listed, it gets no vote again.
+        let has_stopped = |node: &NodeId| {
+            context.now.at >= self.warm_at
+                && image.broker(*node).is_none_or(|broker| broker.fenced)
+                && !voters.is_some_and(|it| it.is_present(*node))
+        };
+        let rates = running.iter().filter_map(|step| Some((step.partition, self.risen_rate(&image, step)?))).collect();
+        let unregister = self.plan.drained.iter().copied().filter(has_stopped).collect();
+        let start = self.plan.moves.extract_if(.., |planned| {
+            let load = |node| running.iter().filter(|step| step.from == node || step.to == node).count();
+            let is_down = image.broker(planned.step.from).is_none_or(|broker| broker.fenced);
+            let may_start = running.len() < MOVES_MAX
+                && policy.mode(planned.step.reason) == Mode::On
+                && load(planned.step.to) < MOVES_PER_BROKER_MAX
+                && (is_down || load(planned.step.from) < MOVES_PER_BROKER_MAX);
+            running.extend(may_start.then_some(planned.step));
+            may_start
+        });
+        let orders = Orders { start: start.collect(), cancel, rates, unregister };
+        for Move { partition, from, to, reason, bytes, .. } in orders.start.iter().map(|planned| planned.step) {
+            let (title, reason) = (context.title(partition), reason.name());
+            let text = format!("moving {title} ({bytes} bytes) from broker {from} to {to}; reason: {reason}");
+            context.log_about(context.about(partition), Level::Info, text);
+        }
+        let has_ended = started::has_ended(&image);
+        if has_ended && let Planning::Done { next_at } = &mut self.planning {
+            *next_at = context.now.at;
+        }
+        (has_ended || orders != Orders::default()).then_some(Action::Order(orders))
+    }
+
+    /// The partition's rate of appends, if it has outgrown the one that the move's throttle allows for.
+    fn risen_rate(&self, image: &Image, step: &Move) -> Option<u64> {
+        let leader = self.reports.get(&image.partition(step.partition)?.leader?)?;
+        let rate = leader.load.replicas.get(&step.partition)?.bytes_per_second;
+        (rate / 5 > step.bytes_per_second / 4).then_some(rate)
+    }
+
+    pub fn view(&self, context: &Context, policy: Policy, voters: Option<&Voters>) -> PlanView {
+        let state = |step: Move| (step, if policy.mode(step.reason) == Mode::On { "queued" } else { "advised" });
+        let running = started::running(&context.image);
+        let count = running.len() + self.plan.moves.len();
+        let moves = running.into_iter().map(|step| (step, "running"));
+        let moves = moves.chain(self.plan.moves.iter().map(|it| state(it.step))).take(SHOWN_MOVES_MAX).collect();
+        let is_done =
+            |node: &NodeId| policy.decommissioned.contains(node) && !voters.is_some_and(|it| it.contains(*node));
+        let drained = self.plan.drained.iter().copied().filter(is_done).collect();
+        PlanView { drained, notes: self.notes(context, &policy), obstacles: self.obstacles(), count, moves, policy }
+    }
+
+    fn notes(&self, context: &Context, policy: &Policy) -> Vec<String> {
+        let mut notes = Vec::new();
+        for (absent, since) in self.absent_since.iter().filter(|(it, _)| self.plan.absent.contains(it)) {
+            let left_ms = policy.healing_delay_ms.saturating_sub(context.now.at.ms_since(*since));
+            let what = match absent {
+                Absent::Broker(node) | Absent::Voter(node) if policy.decommissioned.contains(node) => continue,
+                Absent::Broker(node) | Absent::Voter(node) => format!("broker {node} is down"),
+                Absent::Directory(node, _) => format!("a log directory of broker {node} has failed"),
+            };
+            let is_timed = left_ms > 0 && policy.healing != Mode::Off;
+            notes.push(if is_timed { format!("{what}; healing is due in {} s", left_ms.div_ceil(1000)) } else { what });
+        }
+        if policy.balancing != Mode::Off && self.plan.moves.is_empty() && !self.is_settled(context, policy) {
+            notes.push("balancing waits for load reports from after the last restart or move".to_owned());
+        }
+        let is_open = |node| context.image.broker(node).is_some_and(|it| !is_cordoned(&context.image, it));
+        let full = self.reports.iter().filter(|(node, it)| is_open(**node) && it.load.room(policy.fill_percent()) <= 0);
+        let full: Vec<String> = full.map(|(node, _)| node.to_string()).collect();
+        if policy.balancing != Mode::Off && !full.is_empty() {
+            let (percent, full) = (policy.fill_percent(), full.join(", "));
+            notes.push(format!(
+                "balancing gives no replicas to brokers with a disk that is over {percent} % full: {full}"
+            ));
+        }
+        notes
+    }
+
+    fn obstacles(&self) -> Vec<String> {
+        self.plan.obstacles.iter().chain(&self.voter_obstacle).cloned().collect()
+    }
+
+    pub fn health_issues(&self) -> Vec<HealthIssue> {
+        let obstacles = self.obstacles();
+        let stalled = obstacles.first().map(|first| format!("{first}; see `vltava cluster plan`"));
+        let is_advised = self.premise.as_ref().is_some_and(|it| it.policy.healing == Mode::Advise)
+            && self.plan.moves.iter().any(|it| it.step.reason == Reason::Healing);
+        let advice = "replicas have been offline for vltava.healing.delay.ms, and could be restored elsewhere. See `vltava \
+                      cluster plan`, and set vltava.healing.mode=on to do so";
+        let issues = [
+            stalled.map(|text| HealthIssue::note("moves_blocked", text)),
+            is_advised.then(|| HealthIssue::note("healing_advised", advice)),
+        ];
+        issues.into_iter().flatten().collect()
+    }
+}

@@ -1,0 +1,59 @@
+//! Turns samples of this broker's replicas into its load, with the rates of appends.
+
+use crate::context::Context;
+use crate::interface::balancer::ReplicaSample;
+use metadata::balancer::{DirectoryLoad, Load, Policy, ReplicaLoad};
+use std::collections::BTreeMap;
+use types::{Instant, NodeId, Offset, TopicPartition};
+
+/// The weight of a rate's history against its newest interval, so that a burst moves no replica.
+const SMOOTHING: u64 = 9;
+const RETRY_MS: u64 = 3_000;
+
+#[derive(Default)]
+pub(crate) struct Reporter {
+    is_running: bool,
+    sampled_at: Option<Instant>,
+    due_at: Instant,
+    /// The receiver of the last report.
+    controller: Option<NodeId>,
+    /// Of the in-sync replicas: the end offset at the last sample, and the rate if it is known.
+    history: BTreeMap<TopicPartition, (Offset, Option<u64>)>,
+    /// No replica moves between log directories until then.
+    pub directories_settle_at: Instant,
+}
+
+impl Reporter {
+    /// Whether to take samples now. If so, `load` and `finish` must follow. A new controller gets a report at once.
+    pub fn begin(&mut self, now: Instant, controller: Option<NodeId>) -> bool {
+        let is_due = !self.is_running && (now >= self.due_at || self.controller != controller);
+        if is_due {
+            (self.is_running, self.controller) = (true, controller);
+        }
+        is_due
+    }
+
+    pub fn finish(&mut self, policy: &Policy, is_received: bool) {
+        let pause_ms = if is_received { policy.interval_ms } else { policy.interval_ms.min(RETRY_MS) };
+        (self.is_running, self.due_at) = (false, self.sampled_at.unwrap_or_default().plus_ms(pause_ms));
+    }
+
+    pub fn load(&mut self, context: &Context, directories: Vec<DirectoryLoad>, samples: &[ReplicaSample]) -> Load {
+        let (now, earlier) = (context.now.at, std::mem::take(&mut self.history));
+        let elapsed_ms = self.sampled_at.replace(now).map_or(1, |at| now.ms_since(at).max(1));
+        let mut replicas = BTreeMap::new();
+        for &ReplicaSample { partition, directory, bytes, records, end_offset, .. } in samples {
+            // One that catches up grows faster than its partition.
+            let is_in_sync = context.image.partition(partition).is_some_and(|it| it.isr.contains(&context.node.id));
+            let rate = earlier.get(&partition).filter(|_| is_in_sync).map(|(end, rate)| {
+                let appended = u128::try_from(end_offset.minus(*end)).unwrap_or(0) * u128::from(bytes);
+                let per_second = appended / u128::from(records.max(1)) * 1000 / u128::from(elapsed_ms);
+                let newest = u64::try_from(per_second).unwrap_or(u64::MAX);
+                rate.map_or(newest, |rate| rate.saturating_mul(SMOOTHING).saturating_add(newest) / (SMOOTHING + 1))
+            });
+            self.history.extend(is_in_sync.then_some((partition, (end_offset, rate))));
+            replicas.insert(partition, ReplicaLoad { directory, bytes, bytes_per_second: rate.unwrap_or(0) });
+        }
+        Load { directories, replicas }
+    }
+}

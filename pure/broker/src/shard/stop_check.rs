@@ -1,0 +1,150 @@
+//! Answers whether a node may stop now.
+//!
+//! Each reason against it is a `HealthIssue`, which `hinders` if waiting can help. The others name downtime that no waiting avoids.
+
+use crate::context::Context;
+use crate::interface::metrics::HealthIssue;
+use crate::interface::operation::{ControllerOp, Outcome, ShardOp};
+use crate::requests::calls::Until;
+use crate::shard::Shard;
+use crate::shard::requests::{Call, Step};
+use metadata::stop_check::{Risk, risks};
+use quorum::{Description, ReplicaView};
+use std::collections::BTreeSet;
+use types::{ErrorCode, NodeId, TopicPartition};
+
+/// Every running node fetches the metadata log within this time.
+const OBSERVATION_MS: u64 = 1_500;
+/// The health issues of work that a stop would interrupt, or that may leave this node with the only copy of some records.
+const UNFINISHED: [&str; 6] =
+    ["starting", "stopping", "damaged_replicas", "remote_catch_up", "remote_upload_failing", "remote_upload_lag"];
+
+impl Shard {
+    /// Repairs, uploads and moves between log directories are checked only for this node.
+    pub(crate) fn check_stop(
+        nodes: BTreeSet<NodeId>,
+        then: impl FnOnce(&mut Shard, Vec<(NodeId, HealthIssue)>) -> Step + Send + 'static,
+    ) -> Step {
+        let describe_quorum = || ShardOp::Controller(Box::new(ControllerOp::DescribeQuorum));
+        Step::one(describe_quorum(), move |shard: &mut Shard, before| {
+            let finish = move |shard: &mut Shard, _| {
+                let own = &shard.context.node;
+                let shards = (0..own.shards).map(types::ShardId).filter(|_| nodes.contains(&own.id));
+                let local = shards.flat_map(|shard| [ShardOp::Health { shard }, ShardOp::Load { shard }]);
+                Step::all(local.chain([describe_quorum()]).collect(), move |shard: &mut Shard, mut outcomes| {
+                    let observed = shard.observed(before, outcomes.pop());
+                    let mut reasons = Vec::new();
+                    for node in nodes {
+                        reasons
+                            .extend(cluster_reasons(&shard.context, node, &observed).into_iter().map(|it| (node, it)));
+                    }
+                    reasons.extend(
+                        local_reasons(&shard.context, outcomes).into_iter().map(|it| (shard.context.node.id, it)),
+                    );
+                    then(shard, reasons)
+                })
+            };
+            let until = Until::Time(shard.context.now.at.plus_ms(OBSERVATION_MS));
+            Step::Call(Call { shard_ops: Vec::new(), until, then: Box::new(finish) })
+        })
+    }
+
+    fn observed(&self, before: Outcome, after: Option<Outcome>) -> Observed {
+        match (before, after) {
+            _ if !self.membership.knows_image() || self.membership.controller().is_none() => Observed::Nothing,
+            (Outcome::QuorumView(Some(before)), Some(Outcome::QuorumView(Some(after))))
+                if before.epoch == after.epoch =>
+            {
+                Observed::Quorum {
+                    voters: after.voters.iter().map(|it| it.id).collect(),
+                    running: running(&before, &after),
+                }
+            }
+            (Outcome::Refused { code: ErrorCode::UNSUPPORTED_VERSION, .. }, _) => Observed::ZooKeeper,
+            _ => Observed::Nothing,
+        }
+    }
+}
+
+/// What two descriptions of the quorum show.
+enum Observed {
+    Nothing,
+    ZooKeeper,
+    Quorum { voters: Vec<NodeId>, running: BTreeSet<NodeId> },
+}
+
+/// The nodes that have fetched between the descriptions, and have what was committed at the first. This shows a silent failure
+/// long before its broker is fenced.
+fn running(before: &Description, after: &Description) -> BTreeSet<NodeId> {
+    let fetches = before.voters.iter().chain(&before.observers).map(|it| (it.id, it.last_fetch));
+    let earlier: BTreeSet<_> = fetches.collect();
+    let is_running =
+        |it: &&ReplicaView| !earlier.contains(&(it.id, it.last_fetch)) && it.log_end_offset >= before.high_watermark;
+    after.voters.iter().chain(&after.observers).filter(is_running).map(|it| it.id).collect()
+}
+
+fn cluster_reasons(context: &Context, node: NodeId, observed: &Observed) -> Vec<HealthIssue> {
+    let is_running = |other: NodeId| match observed {
+        _ if context.image.broker(other).is_some_and(|it| it.in_controlled_shutdown) => false,
+        Observed::Quorum { running, .. } => running.contains(&other),
+        Observed::Nothing | Observed::ZooKeeper => true,
+    };
+    let of_quorum = match observed {
+        Observed::Nothing => {
+            Some(HealthIssue::hinders("no_controller", "there is no active controller, or it does not respond"))
+        }
+        Observed::Quorum { voters, .. } if voters.contains(&node) => quorum_risk(node, voters, is_running),
+        Observed::Quorum { .. } | Observed::ZooKeeper => None,
+    };
+    let risks = risks(&context.image, &context.settings.values, node, &is_running).into_iter();
+    of_quorum.into_iter().chain(risks.map(|(risk, partitions)| partition_risk(context, risk, &partitions))).collect()
+}
+
+fn local_reasons(context: &Context, outcomes: Vec<Outcome>) -> Vec<HealthIssue> {
+    let (mut unfinished, mut moving) = (BTreeSet::new(), Vec::new());
+    for outcome in outcomes {
+        match outcome {
+            Outcome::Health(issues) => {
+                unfinished
+                    .extend(issues.into_iter().filter(|it| UNFINISHED.contains(&it.kind)).map(|it| (it.kind, it.text)));
+            }
+            Outcome::Load(_, samples) => moving.extend(samples.iter().filter(|it| it.is_moving).map(|it| it.partition)),
+            _ => {}
+        }
+    }
+    if !moving.is_empty() {
+        unfinished.insert((
+            "moving",
+            format!("replicas are moving between its log directories: {}", context.titles(&moving)),
+        ));
+    }
+    unfinished.into_iter().map(|(kind, text)| HealthIssue::hinders(kind, text)).collect()
+}
+
+fn partition_risk(context: &Context, risk: Risk, partitions: &[TopicPartition]) -> HealthIssue {
+    let (kind, what) = match risk {
+        Risk::Leaderless => ("leaderless", "partitions have no leader, and may need its replica"),
+        Risk::Moving => ("moving", "partitions are being reassigned"),
+        Risk::UnderReplicated => ("under_replicated", "another replica is out of sync or does not respond"),
+        Risk::CatchingUp => ("catching_up", "its replicas are not in sync yet"),
+        Risk::TooFewReplicas => {
+            ("too_few_replicas", "partitions would be unavailable, having no more replicas than min.insync.replicas")
+        }
+    };
+    HealthIssue { kind, text: format!("{what}: {}", context.titles(partitions)), hinders: risk != Risk::TooFewReplicas }
+}
+
+fn quorum_risk(node: NodeId, voters: &[NodeId], is_running: impl Fn(NodeId) -> bool) -> Option<HealthIssue> {
+    let down: Vec<String> =
+        voters.iter().filter(|it| **it != node && !is_running(**it)).map(ToString::to_string).collect();
+    if 2 * (voters.len() - 1 - down.len()) > voters.len() {
+        return None;
+    }
+    Some(match down.is_empty() {
+        true => HealthIssue::note("too_few_voters", "the quorum would be unavailable, having fewer than three voters"),
+        false => HealthIssue::hinders(
+            "quorum_degraded",
+            format!("the quorum would lose its majority, because these voters are down or behind: {}", down.join(", ")),
+        ),
+    })
+}

@@ -1,0 +1,345 @@
+//! The controller heals, balances and decommissions by itself, and a node knows whether it may stop.
+
+use crate::brokers::Brokers;
+use crate::directories::{create, fetch, partitions, produce};
+use crate::share_partitions::queue::message;
+use crate::share_partitions::queue::{alter_configs, create_topic};
+use log::{ErrorKind, Fault, Operation};
+use metadata::config::ResourceKind::{Broker, Topic};
+use std::collections::BTreeSet;
+use types::ErrorCode;
+use wire::{CheckStopRequest, DescribeClusterRequest, DescribePlanRequest, DescribePlanResponse};
+
+const PARTITIONS: i32 = 20;
+const FAST: [(&str, &str); 5] = [
+    ("vltava.healing.delay.ms", "20000"),
+    ("vltava.balancing.interval.ms", "2000"),
+    ("vltava.balancing.tolerance.bytes", "1000"),
+    ("log.segment.delete.delay.ms", "100"),
+    ("min.insync.replicas", "2"),
+];
+const BALANCES: (&str, &str) = ("vltava.balancing.mode", "on");
+const DECOMMISSIONED: &str = "vltava.decommissioned.brokers";
+
+fn value(partition: i32) -> String {
+    format!("{partition:02}").repeat(10_000)
+}
+
+/// Three brokers have the topic `t`, and `more` have joined since.
+fn start(disks: usize, more: usize, settings: &[(&str, &str)]) -> Brokers {
+    let mut brokers = Brokers::start(3, disks, 2, &[&FAST, settings].concat());
+    brokers.sleep_ms(5000);
+    create(&mut brokers, "t", PARTITIONS, 3);
+    for partition in partitions(&mut brokers, 1, "t") {
+        let index = partition.partition_index;
+        assert_eq!(produce(&mut brokers, partition.leader_id, "t", index, &value(index)), ErrorCode::NONE);
+    }
+    (0..more).for_each(|_| brokers.add(disks));
+    brokers.sleep_ms(3000);
+    brokers
+}
+
+fn running(brokers: &Brokers) -> i32 {
+    (1..).find(|node| brokers.is_running(*node)).expect("one runs")
+}
+
+/// The number of replicas of `t` on brokers 1 to 5.
+fn counts(brokers: &mut Brokers) -> [usize; 5] {
+    let all = partitions(brokers, running(brokers), "t");
+    [1, 2, 3, 4, 5].map(|node| all.iter().filter(|it| it.replica_nodes.contains(&node)).count())
+}
+
+fn assert_whole(brokers: &mut Brokers) {
+    for partition in partitions(brokers, running(brokers), "t") {
+        let index = partition.partition_index;
+        assert_eq!((partition.replica_nodes.len(), partition.isr_nodes.len()), (3, 3), "{partition:?}");
+        assert!(fetch(brokers, partition.leader_id, "t", index) == Ok(vec![value(index)]));
+    }
+}
+
+fn plan(brokers: &mut Brokers) -> DescribePlanResponse {
+    let response = brokers.exchange(running(brokers), 0, &DescribePlanRequest::default());
+    assert_eq!(response.error_code, ErrorCode::NONE);
+    response
+}
+
+/// The leader of the quorum, and its voters.
+fn quorum(brokers: &mut Brokers) -> (i32, BTreeSet<i32>) {
+    let partitions = vec![Default::default()];
+    let topics =
+        vec![message!(describe_quorum_request::TopicData { topic_name: "__cluster_metadata".into(), partitions })];
+    let response = brokers.exchange(running(brokers), 2, &message!(DescribeQuorumRequest { topics }));
+    let described = &response.topics[0].partitions[0];
+    (described.leader_id, described.current_voters.iter().map(|voter| voter.replica_id).collect())
+}
+
+fn registered(brokers: &mut Brokers) -> BTreeSet<i32> {
+    let request = DescribeClusterRequest { include_fenced_brokers: true, ..Default::default() };
+    brokers.exchange(running(brokers), 2, &request).brokers.iter().map(|broker| broker.broker_id).collect()
+}
+
+fn configure(brokers: &mut Brokers, name: &str, value: &str) {
+    alter_configs(brokers, running(brokers), (Broker, ""), &[(name, value)]).expect("it is valid");
+}
+
+fn started_moves(brokers: &Brokers) -> usize {
+    brokers.lines.iter().filter(|line| line.contains("; reason: ")).count()
+}
+
+fn stop_reasons(brokers: &mut Brokers, node: i32) -> Vec<String> {
+    let response = brokers.exchange(node, 0, &CheckStopRequest { node_ids: vec![node], ..Default::default() });
+    response.reasons.iter().map(|reason| reason.kind.to_string()).collect()
+}
+
+#[test]
+fn a_lost_broker_is_replaced_after_the_delay() {
+    for victim in [1, 3] {
+        let mut brokers = start(1, 1, &[]);
+        brokers.kill(victim);
+        brokers.sleep_ms(18_000);
+        assert_eq!(started_moves(&brokers), 0);
+        assert!(plan(&mut brokers).notes[0].starts_with(&format!("broker {victim} is down; healing is due in")));
+        brokers.sleep_ms(40_000);
+        assert_whole(&mut brokers);
+        assert_eq!(quorum(&mut brokers).1, (1..=4).filter(|node| *node != victim).collect());
+        assert_eq!(started_moves(&brokers), 20);
+    }
+}
+
+#[test]
+fn a_failed_disk_is_replaced_after_the_delay() {
+    let mut brokers = start(2, 1, &[]);
+    for operation in [Operation::Open, Operation::Read, Operation::Write, Operation::Sync] {
+        let (path, kind) = (String::new(), ErrorKind::Failed);
+        brokers.disks[2][1].inject(Fault { operation, path, kind, after: 0, times: u32::MAX, torn_bytes: 0 });
+    }
+    brokers.restart(3, &[0]);
+    brokers.sleep_ms(60_000);
+    assert_whole(&mut brokers);
+    let [.., third, fourth, _] = counts(&mut brokers);
+    assert!(third > 0 && fourth > 0, "{third} and {fourth}");
+}
+
+#[test]
+fn healing_only_advises_or_is_off_if_told_so_and_spares_a_cordoned_broker() {
+    let mut brokers = start(1, 1, &[("vltava.healing.mode", "advise")]);
+    alter_configs(&mut brokers, 3, (Broker, "3"), &[("cordoned.log.dirs", "*")]).expect("it is valid");
+    brokers.kill(3);
+    brokers.sleep_ms(40_000);
+    assert!(plan(&mut brokers).obstacles[0].contains("counts as maintenance"));
+    brokers.restart(3, &[0]);
+    brokers.sleep_ms(15_000);
+    brokers.kill(2);
+    brokers.sleep_ms(40_000);
+    assert!(plan(&mut brokers).moves.iter().map(|it| it.state.as_str()).eq(["advised"; 20]));
+    let controller = quorum(&mut brokers).0;
+    assert!(brokers.health_issues(controller).iter().any(|issue| issue.kind == "healing_advised"));
+    configure(&mut brokers, "vltava.healing.mode", "off");
+    brokers.sleep_ms(5000);
+    assert_eq!((plan(&mut brokers).move_count, started_moves(&brokers)), (0, 0));
+    assert_eq!(quorum(&mut brokers).1, [1, 2, 3].into());
+}
+
+#[test]
+fn an_upgraded_cluster_only_advises() {
+    let mut brokers = Brokers::start(1, 1, 1, &[]);
+    assert_eq!(plan(&mut brokers).healing_mode, "on");
+    let mut brokers = Brokers::start_with(1, 1, 1, &[], &[(1, "vltava.version.max", "3")]);
+    brokers.own.clear();
+    brokers.restart(1, &[0]);
+    brokers.sleep_ms(12_000);
+    assert!(plan(&mut brokers).obstacles[0].contains("until the upgrade is finalized"));
+    let update = message!(update_features_request::FeatureUpdateKey {
+        feature: "vltava.version".into(),
+        max_version_level: 4,
+        upgrade_type: 1
+    });
+    let response = brokers.exchange(1, 2, &message!(UpdateFeaturesRequest { feature_updates: vec![update] }));
+    assert_eq!(response.error_code, ErrorCode::NONE);
+    assert_eq!(plan(&mut brokers).healing_mode, "advise");
+}
+
+#[test]
+fn new_brokers_fill_and_then_neither_time_nor_a_rolling_restart_moves_anything() {
+    let mut brokers = start(1, 2, &[]);
+    brokers.sleep_ms(10_000);
+    assert!(plan(&mut brokers).move_count > 0 && started_moves(&brokers) == 0);
+    configure(&mut brokers, BALANCES.0, BALANCES.1);
+    brokers.sleep_ms(60_000);
+    assert!(counts(&mut brokers).iter().all(|count| (11..=13).contains(count)), "{:?}", counts(&mut brokers));
+    let moved = started_moves(&brokers);
+    for node in 1..=5 {
+        assert_eq!(stop_reasons(&mut brokers, node), [""; 0]);
+        brokers.stop(node);
+        brokers.sleep_ms(5000);
+        brokers.restart(node, &[0]);
+        brokers.sleep_ms(10_000);
+    }
+    brokers.sleep_ms(30_000);
+    assert_eq!(started_moves(&brokers), moved);
+    assert_whole(&mut brokers);
+}
+
+#[test]
+fn a_filling_disk_sheds_replicas_to_another_disk_or_broker() {
+    let used = |disk: &log::MemoryDisk| disk.files().iter().map(|(_, bytes)| bytes.len() as u64).sum::<u64>();
+    let settings = [BALANCES, ("vltava.balancing.disk.percent.max", "50"), ("vltava.log.free.bytes.min", "0")];
+    for disks in [1, 2] {
+        let mut brokers = start(disks, 2 - disks, &settings);
+        brokers.sleep_ms(40_000);
+        let disk = brokers.disks[1][disks - 1].clone();
+        let capacity = used(&disk) * 100 / 55;
+        disk.set_capacity_bytes(capacity);
+        brokers.disks[1][0].set_capacity_bytes(capacity * 10u64.pow(u32::from(disks == 2)));
+        brokers.sleep_ms(60_000);
+        assert!(used(&disk) * 2 <= capacity, "{disks} disks: {} of {capacity}", used(&disk));
+        assert_whole(&mut brokers);
+    }
+}
+
+#[test]
+fn a_manual_assignment_is_not_balanced_unless_the_operator_allows_it() {
+    let mut brokers = Brokers::start(3, 1, 1, &[&FAST[..4], &[BALANCES]].concat());
+    create_topic(&mut brokers, "t", &[&[1], &[1], &[1]], &[]);
+    (0..3).for_each(|index| assert!(produce(&mut brokers, 1, "t", index, &value(index)).is_ok()));
+    brokers.sleep_ms(20_000);
+    assert_eq!(counts(&mut brokers)[..3], [3, 0, 0]);
+    alter_configs(&mut brokers, 1, (Topic, "t"), &[("vltava.balancing.enable", "true")]).expect("it is valid");
+    brokers.sleep_ms(20_000);
+    assert_eq!(counts(&mut brokers)[..3], [1, 1, 1]);
+}
+
+#[test]
+fn a_decommission_is_throttled_and_survives_a_failover() {
+    let mut brokers = start(1, 1, &[("vltava.balancing.bytes.per.second", "10000")]);
+    let (controller, _) = quorum(&mut brokers);
+    let leaving = controller % 3 + 1;
+    configure(&mut brokers, DECOMMISSIONED, &leaving.to_string());
+    brokers.sleep_ms(10_000);
+    let moves = plan(&mut brokers).moves;
+    assert!(moves.len() >= 10 && moves.iter().filter(|it| it.state == "running").count() <= 5, "{moves:?}");
+    assert!(stop_reasons(&mut brokers, leaving).contains(&"moving".to_owned()));
+    brokers.restart(controller, &[0]);
+    brokers.sleep_ms(90_000);
+    assert_eq!(plan(&mut brokers).drained, [leaving]);
+    assert_whole(&mut brokers);
+    brokers.stop(leaving);
+    brokers.kill(leaving);
+    brokers.sleep_ms(5000);
+    let rest: BTreeSet<i32> = (1..=4).filter(|node| *node != leaving).collect();
+    assert_eq!((registered(&mut brokers), quorum(&mut brokers).1), (rest.clone(), rest));
+    assert!(plan(&mut brokers).decommissioned.is_empty());
+}
+
+#[test]
+fn the_controller_and_a_dead_broker_can_be_decommissioned() {
+    let mut brokers = start(1, 2, &[("vltava.healing.mode", "off")]);
+    let (controller, _) = quorum(&mut brokers);
+    let dead = controller % 3 + 1;
+    brokers.kill(dead);
+    configure(&mut brokers, DECOMMISSIONED, &format!("{controller},{dead}"));
+    brokers.sleep_ms(60_000);
+    assert_eq!(quorum(&mut brokers).1, [6 - controller - dead, 4, 5].into());
+    assert!(!registered(&mut brokers).contains(&dead));
+    assert_eq!(plan(&mut brokers).drained, [controller]);
+    assert_whole(&mut brokers);
+}
+
+#[test]
+fn a_decommission_can_be_cancelled_and_waits_for_a_target() {
+    let mut brokers = start(1, 0, &[("vltava.balancing.bytes.per.second", "1000")]);
+    configure(&mut brokers, DECOMMISSIONED, "3");
+    brokers.sleep_ms(5000);
+    assert_eq!(plan(&mut brokers).obstacles.len(), 2);
+    brokers.add(1);
+    brokers.sleep_ms(10_000);
+    assert!(started_moves(&brokers) > 0);
+    configure(&mut brokers, DECOMMISSIONED, "");
+    brokers.sleep_ms(10_000);
+    assert!(plan(&mut brokers).moves.iter().all(|it| it.reason != "decommission"));
+    assert_whole(&mut brokers);
+    for (resource, value, why) in [("", "three", "not a node id"), ("1", "3", "single node")] {
+        let refused = alter_configs(&mut brokers, 1, (Broker, resource), &[(DECOMMISSIONED, value)]);
+        assert!(refused.expect_err("it is invalid").contains(why));
+    }
+}
+
+#[test]
+fn a_move_to_a_broker_that_is_lost_goes_to_another() {
+    let mut brokers = start(1, 2, &[("vltava.balancing.bytes.per.second", "1000")]);
+    configure(&mut brokers, DECOMMISSIONED, "3");
+    brokers.sleep_ms(5000);
+    assert!(plan(&mut brokers).moves.iter().any(|it| it.target_id == 5 && it.state == "running"));
+    brokers.kill(5);
+    configure(&mut brokers, "vltava.balancing.bytes.per.second", "1000000");
+    brokers.sleep_ms(70_000);
+    assert_eq!(counts(&mut brokers), [20, 20, 0, 20, 0]);
+    assert_whole(&mut brokers);
+}
+
+#[test]
+fn a_node_may_not_stop_while_another_is_down_or_it_is_catching_up() {
+    let mut brokers = start(1, 0, &[]);
+    assert_eq!(stop_reasons(&mut brokers, 2), [""; 0]);
+    brokers.kill(3);
+    for node in [2, 1] {
+        assert_eq!(stop_reasons(&mut brokers, node), ["quorum_degraded", "under_replicated"]);
+    }
+    configure(&mut brokers, "follower.replication.throttled.rate", "1");
+    alter_configs(&mut brokers, 1, (Topic, "t"), &[("follower.replication.throttled.replicas", "*")])
+        .expect("it is valid");
+    brokers.disks[2][0] = log::MemoryDisk::new(99).named(crate::brokers::ROOTS[0]);
+    brokers.restart(3, &[0]);
+    brokers.sleep_ms(15_000);
+    assert_eq!(stop_reasons(&mut brokers, 3), ["catching_up"]);
+    assert!(brokers.health_issues(3).iter().any(|issue| issue.kind == "catching_up"));
+    configure(&mut brokers, "follower.replication.throttled.rate", "100000000");
+    brokers.sleep_ms(15_000);
+    create(&mut brokers, "single", 3, 1);
+    assert_eq!(stop_reasons(&mut brokers, 3), ["too_few_replicas"]);
+}
+
+#[test]
+fn a_node_may_not_stop_beside_a_broker_that_hangs_and_is_not_fenced_yet() {
+    let mut brokers = start(1, 1, &[]);
+    create_topic(&mut brokers, "u", &[&[1, 2, 4]], &[]);
+    assert_eq!(stop_reasons(&mut brokers, 1), [""; 0]);
+    brokers.hold(4, 5000);
+    assert_eq!(stop_reasons(&mut brokers, 1), ["under_replicated"]);
+}
+
+#[test]
+fn an_unfinished_copy_of_the_controller_wins_no_unclean_election() {
+    let mut brokers = start(1, 2, &[("vltava.balancing.bytes.per.second", "1000")]);
+    create_topic(
+        &mut brokers,
+        "u",
+        &[&[4, 5]],
+        &[("unclean.leader.election.enable", "true"), ("min.insync.replicas", "1")],
+    );
+    let values: Vec<String> = (0..20).map(value).collect();
+    values.iter().for_each(|value| assert!(produce(&mut brokers, 4, "u", 0, value).is_ok()));
+    brokers.kill(5);
+    brokers.sleep_ms(30_000);
+    assert_eq!(partitions(&mut brokers, 1, "u")[0].replica_nodes.len(), 3);
+    brokers.kill(4);
+    brokers.sleep_ms(15_000);
+    assert_eq!(partitions(&mut brokers, 1, "u")[0].leader_id, -1);
+    brokers.restart(4, &[0]);
+    brokers.sleep_ms(15_000);
+    assert!(fetch(&mut brokers, 4, "u", 0) == Ok(values));
+}
+
+#[test]
+fn a_move_catches_up_with_writes_that_begin_after_it() {
+    let mut brokers = start(1, 2, &[("vltava.balancing.bytes.per.second", "1000")]);
+    create_topic(&mut brokers, "u", &[&[4]], &[("min.insync.replicas", "1")]);
+    (0..10).for_each(|at| assert!(produce(&mut brokers, 4, "u", 0, &value(at)).is_ok()));
+    brokers.sleep_ms(100_000);
+    configure(&mut brokers, DECOMMISSIONED, "4");
+    let has_moved = (0..120).any(|_| {
+        brokers.sleep_ms(1000);
+        produce(&mut brokers, 4, "u", 0, &value(0)) == ErrorCode::NOT_LEADER_OR_FOLLOWER
+    });
+    assert!(has_moved);
+}

@@ -1,0 +1,130 @@
+//! Decides which replicas the controller moves by itself: to decommission brokers, to heal and to balance.
+//!
+//! A plan follows from the image and the brokers' load reports alone, so a new controller continues where the last one stopped.
+
+mod directories;
+mod layout;
+mod planner;
+mod policy;
+pub mod started;
+#[cfg(test)]
+mod tests;
+
+pub use directories::next_directory_move;
+pub use planner::{Plan, Situation};
+pub use policy::{DECOMMISSIONED, Mode, Policy, RATE, TOPIC_SETTING, is_decommissioned};
+pub(crate) use policy::{advise_record, decommissioned, is_pinned, pin_record};
+
+use std::collections::BTreeMap;
+use types::{NodeId, TopicPartition, Uuid};
+
+/// What a broker reports about its disks and replicas.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Load {
+    pub directories: Vec<DirectoryLoad>,
+    /// Without the empty ones.
+    pub replicas: BTreeMap<TopicPartition, ReplicaLoad>,
+}
+
+impl Load {
+    /// The bytes that fit until `percent` of the fullest directory are used, because the broker may put a new replica into any.
+    #[must_use]
+    pub fn room(&self, percent: u64) -> i128 {
+        let open = self.directories.iter().filter(|directory| directory.takes_replicas);
+        open.map(|directory| directory.room(percent)).min().unwrap_or(-1)
+    }
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct DirectoryLoad {
+    /// Of its file system. 0 if the directory is offline.
+    pub total_bytes: u64,
+    pub usable_bytes: u64,
+    /// It is online and not cordoned.
+    pub takes_replicas: bool,
+}
+
+impl DirectoryLoad {
+    /// The bytes that fit until `percent` of it are used. Negative if more is.
+    fn room(&self, percent: u64) -> i128 {
+        let used = self.total_bytes.saturating_sub(self.usable_bytes);
+        i128::from(self.total_bytes) * i128::from(percent) / 100 - i128::from(used)
+    }
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ReplicaLoad {
+    /// An index into `Load::directories`.
+    pub directory: usize,
+    pub bytes: u64,
+    /// The rate of appends.
+    pub bytes_per_second: u64,
+}
+
+/// Something whose absence is timed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Absent {
+    Broker(NodeId),
+    /// A failed log directory of a running broker.
+    Directory(NodeId, Uuid),
+    Voter(NodeId),
+}
+
+/// Why a replica moves, in the order of urgency.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Reason {
+    Healing,
+    Decommission,
+    FullDisk,
+    Racks,
+    Bytes,
+    Traffic,
+}
+
+impl Reason {
+    const ALL: [Reason; 6] =
+        [Reason::Healing, Reason::Decommission, Reason::FullDisk, Reason::Racks, Reason::Bytes, Reason::Traffic];
+
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Reason::Healing => "healing",
+            Reason::Decommission => "decommission",
+            Reason::FullDisk => "full-disk",
+            Reason::Racks => "racks",
+            Reason::Bytes => "bytes",
+            Reason::Traffic => "traffic",
+        }
+    }
+}
+
+/// The replacement of one replica.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Move {
+    pub partition: TopicPartition,
+    pub from: NodeId,
+    pub to: NodeId,
+    pub reason: Reason,
+    /// The partition's size and rate of appends when the move was planned.
+    pub bytes: u64,
+    pub bytes_per_second: u64,
+}
+
+/// A move that holds only while its partition has these replicas.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Planned {
+    pub step: Move,
+    pub replicas: Vec<NodeId>,
+}
+
+/// What the controller is to do now. It skips whatever no longer fits its image.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Orders {
+    pub start: Vec<Planned>,
+    /// Moves that it has started.
+    pub cancel: Vec<TopicPartition>,
+    /// The new rates of appends of such moves.
+    pub rates: BTreeMap<TopicPartition, u64>,
+    /// Decommissioned nodes that have stopped.
+    pub unregister: Vec<NodeId>,
+}

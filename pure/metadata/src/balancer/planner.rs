@@ -1,0 +1,328 @@
+//! Plans moves. A plan changes one replica of a partition at most, and the next plan continues.
+//!
+//! Under constant load the moves end: each one restores a replica, adds a rack, relieves a disk that no move refills, or lowers
+//! the sum of the brokers' squared deviations from the mean.
+
+use super::layout::{BYTES, Layout, TRAFFIC, Weight};
+use super::{Absent, Load, Mode, Planned, Policy, Reason};
+use crate::cordon::is_cordoned;
+use crate::{Image, Partition};
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use types::{NodeId, TopicPartition};
+
+/// More brokers than this, or a larger share of them, suggest an outage that copying would make worse.
+const FAILED_MAX: usize = 10;
+const FAILED_PERCENT_MAX: usize = 40;
+/// Balancing begins at this deviation from the mean, and ends at half of it.
+const DEVIATION_PERCENT_MAX: i128 = 10;
+/// The tolerance for traffic is that for bytes, spread over this many seconds.
+const TOLERANCE_SECONDS: i128 = 1024;
+const PLANNED_MAX: usize = 20_000;
+/// How many replicas are tried on each side of the ideal size.
+const TRIED_MAX: usize = 64;
+
+/// The input of a plan.
+#[derive(Clone, Debug)]
+pub struct Situation {
+    pub image: Arc<Image>,
+    pub policy: Policy,
+    pub loads: BTreeMap<NodeId, Arc<Load>>,
+    /// What has been absent for `Policy::healing_delay_ms`.
+    pub gone: BTreeSet<Absent>,
+    /// Every running broker has reported its load, well after the last restart and the last move.
+    pub is_settled: bool,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Plan {
+    pub moves: Vec<Planned>,
+    /// The brokers and directories that have replicas and are down.
+    pub absent: BTreeSet<Absent>,
+    /// The decommissioned brokers that have no replicas.
+    pub drained: BTreeSet<NodeId>,
+    pub is_mass_failure: bool,
+    /// Why replicas that need a new broker do not get one.
+    pub obstacles: Vec<String>,
+}
+
+/// Why a replica stays where it is.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Obstacle {
+    Maintenance,
+    Leaderless,
+    NoBroker,
+    NoSpace,
+}
+
+impl Situation {
+    /// Its time grows with the number of partitions, so run it in a job.
+    #[must_use]
+    pub fn plan(&self) -> Plan {
+        let mut layout = Layout::new(self);
+        let mut plan = self.survey(&layout);
+        self.evacuate(&mut layout, &mut plan);
+        let is_calm = plan.absent.is_empty() && layout.items.iter().all(|item| !item.is_moving);
+        if is_calm && self.is_settled && self.policy.balancing != Mode::Off {
+            self.shed(&mut layout);
+            spread_racks(&mut layout);
+            self.even_out(&mut layout);
+        }
+        Plan { moves: layout.moves, ..plan }
+    }
+
+    fn survey(&self, layout: &Layout<'_>) -> Plan {
+        let mut plan = Plan { drained: self.policy.decommissioned.clone(), ..Plan::default() };
+        for item in &layout.items {
+            for node in &item.state.replicas {
+                plan.drained.remove(node);
+                plan.absent.extend(absence(&self.image, item.state, *node));
+            }
+        }
+        let is_failure = |it: &&Absent| matches!(it, Absent::Broker(id) if !self.policy.decommissioned.contains(id));
+        let failed = plan.absent.iter().filter(is_failure).count();
+        let all = failed + self.image.alive_brokers().count();
+        plan.is_mass_failure = failed > FAILED_MAX || failed * 100 > all * FAILED_PERCENT_MAX;
+        if plan.is_mass_failure
+            && self.policy.healing != Mode::Off
+            && plan.absent.iter().any(|it| self.gone.contains(it))
+        {
+            plan.obstacles.push(format!("healing is suspended, because {failed} of {all} brokers are down"));
+        }
+        plan
+    }
+
+    /// Moves the replicas of decommissioned brokers and of those that are gone, the largest first.
+    fn evacuate(&self, layout: &mut Layout<'_>, plan: &mut Plan) {
+        let heals = self.policy.healing != Mode::Off && !plan.is_mass_failure;
+        let reason = |state: &Partition, node: NodeId| match absence(&self.image, state, node) {
+            _ if self.policy.decommissioned.contains(&node) => Some(Reason::Decommission),
+            absent => absent.filter(|it| heals && self.gone.contains(it)).map(|_| Reason::Healing),
+        };
+        let mut leaving = Vec::new();
+        for (at, item) in layout.items.iter().enumerate().filter(|(_, item)| !item.is_moving) {
+            for node in &item.state.replicas {
+                let Some(reason) = reason(item.state, *node) else { continue };
+                // An advised move must not take the place of one that would start.
+                leaving.push((self.policy.mode(reason) != Mode::On, reason, Reverse(item.weight[BYTES]), at, *node));
+            }
+        }
+        leaving.sort_unstable();
+        let mut stuck: BTreeMap<(NodeId, Obstacle), Vec<TopicPartition>> = BTreeMap::new();
+        for (_, reason, _, at, from) in leaving {
+            if layout.items[at].is_moving || layout.moves.len() >= PLANNED_MAX {
+                continue;
+            }
+            match self.replacement(layout, at, (from, reason)) {
+                Ok(to) => layout.apply(at, (from, to), reason),
+                Err(obstacle) => stuck.entry((from, obstacle)).or_default().push(layout.items[at].partition),
+            }
+        }
+        plan.obstacles.extend(stuck.into_iter().map(|(why, partitions)| self.describe(why, &partitions)));
+    }
+
+    /// The least loaded broker, in another rack if there is one.
+    fn replacement(
+        &self,
+        layout: &Layout<'_>,
+        at: usize,
+        (from, reason): (NodeId, Reason),
+    ) -> Result<NodeId, Obstacle> {
+        let (item, image) = (&layout.items[at], &self.image);
+        let is_maintained = image.broker(from).is_some_and(|it| is_cordoned(image, it));
+        if reason == Reason::Healing && is_maintained {
+            return Err(Obstacle::Maintenance);
+        }
+        if item.state.leader.is_none() {
+            return Err(Obstacle::Leaderless);
+        }
+        let mut others = layout.members.iter().filter(|(id, _)| !item.state.replicas.contains(id)).peekable();
+        others.peek().ok_or(Obstacle::NoBroker)?;
+        let (racks, replica_bytes) = (layout.other_racks(at, from), i128::from(self.policy.tolerance_bytes / 1024) + 1);
+        let best = others.filter(|(_, it)| item.weight[BYTES] <= it.healing_room).min_by_key(|(id, it)| {
+            let shares_rack = layout.rack(**id).is_some_and(|rack| racks.contains(rack));
+            // Empty replicas count a little, so that they are spread too.
+            (shares_rack, item.weight[BYTES] > it.room, it.weight[BYTES] + it.count * replica_bytes)
+        });
+        best.map(|(id, _)| *id).ok_or(Obstacle::NoSpace)
+    }
+
+    fn describe(&self, (node, obstacle): (NodeId, Obstacle), partitions: &[TopicPartition]) -> String {
+        let name = |it: &TopicPartition| Some(format!("{}-{}", self.image.topic(it.topic)?.name, it.partition));
+        let mut names = partitions.iter().take(3).filter_map(name).collect::<Vec<_>>().join(", ");
+        if partitions.len() > 3 {
+            names += &format!(" and {} more", partitions.len() - 3);
+        }
+        let why = match obstacle {
+            Obstacle::Maintenance => {
+                "the broker is cordoned, which counts as maintenance. Start and uncordon it, or decommission it"
+            }
+            Obstacle::Leaderless => {
+                "there is no leader to copy from. Start a broker that has a replica, or see `vltava broker decommission --accept-loss`"
+            }
+            Obstacle::NoBroker => "every other running broker has a replica or is cordoned. Add a broker",
+            Obstacle::NoSpace => "no other broker has enough disk space. Add a broker or free some",
+        };
+        format!("cannot move {names} off broker {node}: {why}")
+    }
+
+    /// Relieves the disks above the limit, unless their broker has room on another.
+    fn shed(&self, layout: &mut Layout<'_>) {
+        let policy = &self.policy;
+        for (from, load) in &self.loads {
+            let Some(own) = layout.members.get(from).map(|member| member.items.clone()) else { continue };
+            let open = load.directories.iter().filter(|it| it.takes_replicas);
+            let spare = open.map(|it| it.room(policy.fill_percent())).max().unwrap_or(0);
+            for (index, directory) in load.directories.iter().enumerate() {
+                let mut excess = -directory.room(policy.shed_percent());
+                if directory.room(policy.disk_percent_max) >= 0 || spare >= excess {
+                    continue;
+                }
+                let is_there = |at: &usize| {
+                    load.replicas.get(&layout.items[*at].partition).is_some_and(|it| it.directory == index)
+                };
+                let mut left = by_weight(layout, own.iter().copied().filter(is_there), BYTES);
+                while excess > 0 {
+                    let Some(next) = nearest(&left, excess).next() else { break };
+                    left.remove(&next);
+                    if move_to_lightest(layout, next.1, *from, Reason::FullDisk, |_| true) {
+                        excess -= next.0;
+                    }
+                }
+            }
+        }
+    }
+
+    fn even_out(&self, layout: &mut Layout<'_>) {
+        let Some(all) = mean(layout, layout.members.keys()) else { return };
+        // A light broker without room would keep all others above the mean.
+        let takes_part = layout.members.iter().filter(|(_, it)| it.room > 0 || it.weight[BYTES] >= all[BYTES]);
+        let nodes: Vec<NodeId> = takes_part.map(|(id, _)| *id).collect();
+        let Some(mean) = mean(layout, nodes.iter()) else { return };
+        let tolerance = i128::from(self.policy.tolerance_bytes);
+        let tolerance = [tolerance, tolerance / TOLERANCE_SECONDS];
+        let band = [BYTES, TRAFFIC].map(|it| (mean[it] * DEVIATION_PERCENT_MAX / 100).max(tolerance[it]).max(1));
+        for (dimension, reason) in [(BYTES, Reason::Bytes), (TRAFFIC, Reason::Traffic)] {
+            let goal = Goal { mean, band, dimension, reason };
+            if nodes.iter().any(|node| goal.deviation(layout, *node).abs() > band[dimension]) {
+                goal.pursue(layout, nodes.clone());
+            }
+        }
+    }
+}
+
+/// A replica that is offline for damage is left to its repair, because it may have records that the others lack.
+fn absence(image: &Image, state: &Partition, node: NodeId) -> Option<Absent> {
+    let Some(broker) = image.broker(node).filter(|it| it.is_alive()) else { return Some(Absent::Broker(node)) };
+    let failed = state.directory(node).filter(|id| !broker.is_online(*id) && !image.is_lost(*id));
+    failed.map(|id| Absent::Directory(node, id))
+}
+
+/// Moves a replica that shares its rack with another into a rack that has none.
+fn spread_racks(layout: &mut Layout<'_>) {
+    for at in 0..layout.items.len() {
+        let replicas = &layout.items[at].state.replicas;
+        let shares_rack = |node: &&NodeId| {
+            layout
+                .rack(**node)
+                .is_some_and(|rack| replicas.iter().filter(|it| layout.rack(**it) == Some(rack)).count() > 1)
+        };
+        let Some(&from) = replicas.iter().rev().find(shares_rack) else { continue };
+        let (image, racks) = (layout.image, layout.other_racks(at, from));
+        let is_elsewhere = |to| image.broker(to).and_then(|it| it.rack.as_ref()).is_some_and(|it| !racks.contains(it));
+        move_to_lightest(layout, at, from, Reason::Racks, is_elsewhere);
+    }
+}
+
+/// Returns false if no broker can take it.
+fn move_to_lightest(
+    layout: &mut Layout<'_>,
+    at: usize,
+    from: NodeId,
+    reason: Reason,
+    is_wanted: impl Fn(NodeId) -> bool,
+) -> bool {
+    if layout.moves.len() >= PLANNED_MAX {
+        return false;
+    }
+    let fitting = layout.members.iter().filter(|(to, _)| is_wanted(**to) && layout.may_balance(at, (from, **to)));
+    let to = fitting.min_by_key(|(_, it)| (it.weight[BYTES], it.count)).map(|(to, _)| *to);
+    to.into_iter().for_each(|to| layout.apply(at, (from, to), reason));
+    to.is_some()
+}
+
+fn mean<'a>(layout: &Layout<'_>, nodes: impl Iterator<Item = &'a NodeId> + Clone) -> Option<Weight> {
+    let count = i128::try_from(nodes.clone().count()).ok().filter(|count| *count > 0)?;
+    Some([BYTES, TRAFFIC].map(|it| nodes.clone().map(|node| layout.members[node].weight[it]).sum::<i128>() / count))
+}
+
+/// Items with their weights in one dimension.
+type Candidates = BTreeSet<(i128, usize)>;
+
+fn by_weight(layout: &Layout<'_>, items: impl Iterator<Item = usize>, dimension: usize) -> Candidates {
+    let movable = items.filter(|at| !layout.items[*at].is_moving && !layout.items[*at].is_pinned);
+    movable.map(|at| (layout.items[at].weight[dimension], at)).filter(|(weight, _)| *weight > 0).collect()
+}
+
+/// The heaviest that do not exceed `ideal`, and then the lightest that do.
+fn nearest(candidates: &Candidates, ideal: i128) -> impl Iterator<Item = (i128, usize)> {
+    let (lighter, heavier) = (candidates.range(..(ideal + 1, 0)).rev(), candidates.range((ideal + 1, 0)..));
+    lighter.take(TRIED_MAX).chain(heavier.take(TRIED_MAX)).copied()
+}
+
+/// Evens out one dimension.
+struct Goal {
+    mean: Weight,
+    /// The deviation that counts as an imbalance.
+    band: Weight,
+    dimension: usize,
+    reason: Reason,
+}
+
+impl Goal {
+    fn deviation(&self, layout: &Layout<'_>, node: NodeId) -> i128 {
+        layout.members[&node].weight[self.dimension] - self.mean[self.dimension]
+    }
+
+    /// Moves replicas only from brokers above the mean to brokers below it, so that none is copied in vain.
+    fn pursue(&self, layout: &mut Layout<'_>, mut nodes: Vec<NodeId>) {
+        nodes.sort_by_key(|node| Reverse(self.deviation(layout, *node)));
+        for from in nodes.clone() {
+            if self.deviation(layout, from) <= 0 {
+                continue;
+            }
+            let mut left = by_weight(layout, layout.members[&from].items.iter().copied(), self.dimension);
+            nodes.sort_by_key(|node| self.deviation(layout, *node));
+            for to in &nodes {
+                while let Some(next) = self.choose(layout, &left, (from, *to)) {
+                    left.remove(&next);
+                    layout.apply(next.1, (from, *to), self.reason);
+                }
+            }
+        }
+    }
+
+    fn choose(&self, layout: &Layout<'_>, left: &Candidates, pair: (NodeId, NodeId)) -> Option<(i128, usize)> {
+        let (excess, lack) = (self.deviation(layout, pair.0), -self.deviation(layout, pair.1));
+        if excess.min(lack) <= 0
+            || excess.max(lack) <= self.band[self.dimension] / 2
+            || layout.moves.len() >= PLANNED_MAX
+        {
+            return None;
+        }
+        nearest(left, excess.min(lack))
+            .find(|(_, at)| self.improves(layout, *at, pair) && layout.may_balance(*at, pair))
+    }
+
+    /// Whether the move lowers the sum of the squared deviations in both dimensions, each measured in its band.
+    fn improves(&self, layout: &Layout<'_>, at: usize, (from, to): (NodeId, NodeId)) -> bool {
+        let gain = |it: usize| {
+            let (moved, band) = (layout.items[at].weight[it] as f64, self.band[it] as f64);
+            let gap = (layout.members[&from].weight[it] - layout.members[&to].weight[it]) as f64;
+            // The margin keeps small changes of the load from moving a replica back.
+            moved * (gap - 1.25 * moved) / (band * band)
+        };
+        gain(BYTES) + gain(TRAFFIC) > 0.0
+    }
+}

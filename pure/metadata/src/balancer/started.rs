@@ -1,0 +1,58 @@
+//! The moves that the controller has started. They are stored in the metadata, so that their targets throttle them, and so
+//! that the next controller can tell them from an operator's reassignments.
+
+use super::{Move, Reason};
+use crate::{Image, Record, cluster_state};
+use types::{NodeId, PartitionIndex, Text, TopicPartition, Uuid};
+
+const KEY: &str = "vltava.balancer.moves";
+/// The most at a time, in the cluster and with one broker as their source or target.
+pub const MOVES_MAX: usize = 50;
+pub const MOVES_PER_BROKER_MAX: usize = 5;
+
+/// Those that are still in progress.
+#[must_use]
+pub fn running(image: &Image) -> Vec<Move> {
+    stored(image).filter(|step| is_running(image, step)).collect()
+}
+
+/// Whether a stored move has ended. An operator's next reassignment of its partition could be taken for it.
+#[must_use]
+pub fn has_ended(image: &Image) -> bool {
+    stored(image).any(|step| !is_running(image, &step))
+}
+
+fn stored(image: &Image) -> impl Iterator<Item = Move> {
+    cluster_state::get_text(image, KEY).into_iter().flat_map(|text| text.split(',')).filter_map(decode)
+}
+
+fn is_running(image: &Image, step: &Move) -> bool {
+    image
+        .partition(step.partition)
+        .is_some_and(|it| it.adding_replicas == [step.to] && it.removing_replicas == [step.from])
+}
+
+/// `None` if these are stored already.
+pub(crate) fn record(image: &Image, moves: &[Move]) -> Option<Record> {
+    let text = Text::from(moves.iter().map(encode).collect::<Vec<_>>().join(","));
+    let text = Some(text).filter(|text| !text.is_empty());
+    (cluster_state::get_text(image, KEY) != text.as_ref()).then(|| cluster_state::text_record(KEY, text))
+}
+
+pub(super) fn encode(&Move { partition, from, to, reason, bytes, bytes_per_second }: &Move) -> String {
+    format!("{}:{}:{from}:{to}:{}:{bytes}:{bytes_per_second}", partition.topic, partition.partition, reason.name())
+}
+
+/// Ignores further fields, which a later release may add.
+pub(super) fn decode(text: &str) -> Option<Move> {
+    let mut fields = text.split(':');
+    let topic = Uuid::parse(fields.next()?)?;
+    Some(Move {
+        partition: TopicPartition { topic, partition: PartitionIndex(fields.next()?.parse().ok()?) },
+        from: NodeId(fields.next()?.parse().ok()?),
+        to: NodeId(fields.next()?.parse().ok()?),
+        reason: fields.next().and_then(|name| Reason::ALL.into_iter().find(|reason| reason.name() == name))?,
+        bytes: fields.next()?.parse().ok()?,
+        bytes_per_second: fields.next()?.parse().ok()?,
+    })
+}

@@ -1,0 +1,369 @@
+//! Plans on made-up clusters. The numbers in the comments are those of other balancers' bug reports.
+
+use super::*;
+use crate::config::Settings;
+use crate::generated::{PartitionChangeRecord, PartitionRecord, Record, TopicRecord};
+use crate::snapshot::broker_record;
+use crate::{Broker, Image};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use types::{PartitionIndex, Rng, Text};
+
+const TOPIC: Uuid = Uuid([7; 16]);
+const MB: u64 = 1 << 20;
+
+#[derive(Clone)]
+struct Cluster {
+    image: Image,
+    policy: Policy,
+    /// The size and the rate of each partition.
+    weights: Vec<(u64, u64)>,
+    /// The disks that are not huge: their sizes, and what other files use.
+    disks: BTreeMap<i32, (u64, u64)>,
+    gone: BTreeSet<Absent>,
+    copied_bytes: u64,
+}
+
+impl Cluster {
+    /// Broker `n` is in `racks[n - 1]`.
+    fn new(racks: &[&str]) -> Cluster {
+        let mut image = Image::default();
+        image
+            .apply_all(&[Record::Topic(TopicRecord { name: "t".into(), topic_id: TOPIC, ..Default::default() })])
+            .expect("valid");
+        let policy = Policy { balancing: Mode::On, tolerance_bytes: MB, ..Policy::of(&image, &Settings::default()) };
+        let (weights, disks, gone) = Default::default();
+        let mut cluster = Cluster { image, policy, weights, disks, gone, copied_bytes: 0 };
+        (1..).zip(racks).for_each(|(id, rack)| cluster.register(id, rack, false));
+        cluster
+    }
+
+    fn register(&mut self, id: i32, rack: &str, fenced: bool) {
+        self.apply(broker_record(&Broker {
+            id: NodeId(id),
+            epoch: 1,
+            incarnation: Uuid::ZERO,
+            endpoints: Vec::new(),
+            features: Vec::new(),
+            rack: (!rack.is_empty()).then(|| Text::from(rack)),
+            fenced,
+            in_controlled_shutdown: false,
+            directories: Vec::new(),
+            cordoned_directories: Vec::new(),
+        }));
+    }
+
+    fn apply(&mut self, record: Record) {
+        self.image.apply_all(&[record]).expect("it fits");
+    }
+
+    fn add(&mut self, replicas: &[i32], bytes: u64, rate: u64) {
+        let partition_id = i32::try_from(self.weights.len()).expect("few");
+        let (replicas, isr, leader) = (replicas.to_vec(), replicas.to_vec(), replicas[0]);
+        self.apply(Record::Partition(PartitionRecord {
+            partition_id,
+            topic_id: TOPIC,
+            replicas,
+            isr,
+            leader,
+            ..Default::default()
+        }));
+        self.weights.push((bytes, rate));
+    }
+
+    fn lose(&mut self, id: i32) {
+        let rack = self.image.broker(NodeId(id)).and_then(|it| it.rack.clone()).unwrap_or_default();
+        self.register(id, &rack, true);
+        self.gone.insert(Absent::Broker(NodeId(id)));
+    }
+
+    fn replicas(&self, at: usize) -> Vec<i32> {
+        self.image.topic(TOPIC).expect("it exists").partitions[at].replicas.iter().map(|node| node.0).collect()
+    }
+
+    fn situation(&self) -> Situation {
+        let mut loads: BTreeMap<NodeId, Load> = self.image.alive_brokers().map(|it| (it.id, Load::default())).collect();
+        for (index, (state, (bytes, rate))) in
+            (0..).zip(self.image.topic(TOPIC).expect("it exists").partitions.iter().zip(&self.weights))
+        {
+            let partition = TopicPartition { topic: TOPIC, partition: PartitionIndex(index) };
+            for node in &state.replicas {
+                let replica = ReplicaLoad { directory: 0, bytes: *bytes, bytes_per_second: *rate };
+                loads.get_mut(node).into_iter().for_each(|load| load.replicas.extend([(partition, replica)]));
+            }
+        }
+        for (node, load) in &mut loads {
+            let (total_bytes, other) = self.disks.get(&node.0).copied().unwrap_or((1 << 50, 0));
+            let usable_bytes =
+                total_bytes.saturating_sub(other + load.replicas.values().map(|it| it.bytes).sum::<u64>());
+            load.directories = vec![DirectoryLoad { total_bytes, usable_bytes, takes_replicas: true }];
+        }
+        let loads = loads.into_iter().map(|(node, load)| (node, Arc::new(load))).collect();
+        Situation {
+            image: Arc::new(self.image.clone()),
+            policy: self.policy.clone(),
+            loads,
+            gone: self.gone.clone(),
+            is_settled: true,
+        }
+    }
+
+    /// Completes plan after plan, until one has no moves. Returns that one.
+    fn settle(&mut self) -> Plan {
+        for _ in 0..12 {
+            let plan = self.situation().plan();
+            if plan.moves.is_empty() {
+                return plan;
+            }
+            for Planned { step, replicas } in plan.moves {
+                assert!(!replicas.contains(&step.to));
+                let replicas: Vec<i32> =
+                    replicas.iter().map(|it| if *it == step.from { step.to.0 } else { it.0 }).collect();
+                let (partition_id, leader, isr) = (step.partition.partition.0, replicas[0], Some(replicas.clone()));
+                let change = PartitionChangeRecord { partition_id, topic_id: TOPIC, isr, leader, ..Default::default() };
+                self.apply(Record::PartitionChange(PartitionChangeRecord { replicas: Some(replicas), ..change }));
+                self.copied_bytes += step.bytes;
+            }
+        }
+        panic!("constant load does not end the moves");
+    }
+
+    /// Of each running broker.
+    fn totals(&self, value: fn(&ReplicaLoad) -> u64) -> Vec<u64> {
+        self.situation().loads.values().map(|load| load.replicas.values().map(value).sum()).collect()
+    }
+
+    fn rack_count(&self, at: usize) -> usize {
+        let racks =
+            self.replicas(at).into_iter().map(|id| self.image.broker(NodeId(id)).expect("registered").rack.clone());
+        racks.collect::<BTreeSet<_>>().len()
+    }
+}
+
+fn is_even(totals: &[u64]) -> bool {
+    let mean = totals.iter().sum::<u64>() / totals.len() as u64;
+    totals.iter().all(|total| total.abs_diff(mean) <= mean / 10)
+}
+
+/// Three brokers of `count` have all replicas.
+fn grown(count: usize, rng: &mut Rng) -> Cluster {
+    let mut cluster = Cluster::new(&vec![""; count]);
+    for at in 0..90 {
+        cluster.add(&[0, 1, 2].map(|it| (at + it) % 3 + 1), (1 + rng.below(100)) * MB, 0);
+    }
+    cluster
+}
+
+#[test]
+fn new_brokers_fill_with_little_more_than_the_least_copying() {
+    for (seed, count) in (0..20).zip([4, 5, 7, 9].into_iter().cycle()) {
+        let mut cluster = grown(count, &mut Rng::new(seed));
+        let least = cluster.totals(|it| it.bytes).iter().sum::<u64>() / count as u64 * (count as u64 - 3);
+        cluster.settle();
+        assert!(is_even(&cluster.totals(|it| it.bytes)), "seed {seed}: {:?}", cluster.totals(|it| it.bytes / MB));
+        assert!(cluster.copied_bytes <= least + least * 3 / 10, "seed {seed}: {} for {least}", cluster.copied_bytes);
+    }
+}
+
+#[test]
+fn traffic_is_evened_out_although_the_bytes_are() {
+    let mut cluster = Cluster::new(&["", "", "", ""]);
+    (0..200).for_each(|at| cluster.add(&[at % 4 + 1], 10 * MB, if at % 4 == 0 { MB } else { 0 }));
+    cluster.settle();
+    assert!(is_even(&cluster.totals(|it| it.bytes_per_second)), "{:?}", cluster.totals(|it| it.bytes_per_second));
+    assert!(is_even(&cluster.totals(|it| it.bytes)), "{:?}", cluster.totals(|it| it.bytes));
+}
+
+/// Redpanda 15270 and 29241.
+#[test]
+fn any_constant_load_ends_the_moves_and_no_partition_loses_a_rack() {
+    for seed in 0..300 {
+        let rng = &mut Rng::new(seed);
+        let racks: Vec<&str> =
+            (0..3 + rng.below(6)).map(|_| ["a", "b", "c"][usize::try_from(rng.below(3)).expect("few")]).collect();
+        let mut cluster = Cluster::new(&racks);
+        for _ in 0..1 + rng.below(80) {
+            let mut nodes: Vec<i32> = (1..).take(racks.len()).collect();
+            let replicas: Vec<i32> = (0..1 + rng.below(3))
+                .map(|_| nodes.swap_remove(usize::try_from(rng.below(nodes.len() as u64)).expect("few")))
+                .collect();
+            let scale = if rng.one_in(10) { 1000 } else { 50 };
+            cluster.add(&replicas, rng.below(scale) * MB, rng.below(scale) * 1000);
+        }
+        cluster.disks = (1..).take(racks.len()).map(|id| (id, ((500 + rng.below(4000)) * MB, 0))).collect();
+        let before = cluster.clone();
+        cluster.settle();
+        assert!((0..cluster.weights.len()).all(|at| cluster.rack_count(at) >= before.rack_count(at)), "seed {seed}");
+    }
+}
+
+/// Redpanda 5839.
+#[test]
+fn a_full_disk_sheds_only_its_excess() {
+    let mut cluster = Cluster::new(&["", "", ""]);
+    (0..150).for_each(|at| cluster.add(&[at % 3 + 1], 10 * MB, 0));
+    cluster.disks.insert(1, (1000 * MB, 400 * MB));
+    cluster.settle();
+    assert_eq!(cluster.totals(|it| it.bytes / MB), [400, 550, 550]);
+}
+
+#[test]
+fn running_moves_count_against_their_target() {
+    let mut cluster = Cluster::new(&["", "", "", "", ""]);
+    (0..2).for_each(|_| cluster.add(&[1, 2], 100 * MB, 0));
+    let (replicas, adding_replicas, removing_replicas) = (Some(vec![1, 3, 2]), Some(vec![3]), Some(vec![2]));
+    let change = PartitionChangeRecord {
+        partition_id: 0,
+        topic_id: TOPIC,
+        replicas,
+        adding_replicas,
+        removing_replicas,
+        ..Default::default()
+    };
+    cluster.apply(Record::PartitionChange(change));
+    cluster.lose(2);
+    let moves = cluster.situation().plan().moves;
+    assert_eq!(moves.iter().map(|it| (it.step.partition.partition.0, it.step.to.0)).collect::<Vec<_>>(), [(1, 4)]);
+}
+
+/// Cruise Control 642.
+#[test]
+fn healing_needs_no_load_reports_and_keeps_racks_apart() {
+    let mut cluster = Cluster::new(&["a", "b", "c", "a", "c"]);
+    (0..10).for_each(|_| cluster.add(&[1, 2, 3], MB, 0));
+    cluster.lose(3);
+    let plan = Situation { loads: BTreeMap::new(), is_settled: false, ..cluster.situation() }.plan();
+    assert_eq!(plan.moves.len(), 10);
+    assert!(plan.moves.iter().all(|it| (it.step.from.0, it.step.to.0, it.step.reason) == (3, 5, Reason::Healing)));
+}
+
+#[test]
+fn racks_are_restored_when_one_returns() {
+    let mut cluster = Cluster::new(&["a", "b", "c", "a"]);
+    (0..4).for_each(|_| cluster.add(&[1, 2, 3], 0, 0));
+    cluster.lose(3);
+    cluster.settle();
+    assert_eq!(cluster.replicas(0), [1, 2, 4]);
+    cluster.register(3, "c", false);
+    cluster.settle();
+    assert_eq!(cluster.replicas(0), [1, 2, 3]);
+}
+
+/// Redpanda 25841.
+#[test]
+fn nothing_is_balanced_while_a_broker_is_down_or_reports_are_missing() {
+    let mut cluster = grown(5, &mut Rng::new(0));
+    assert!(Situation { is_settled: false, ..cluster.situation() }.plan().moves.is_empty());
+    cluster.register(1, "", true);
+    assert!(cluster.situation().plan().moves.is_empty());
+}
+
+#[test]
+fn a_replica_that_is_still_loading_does_not_look_like_free_capacity() {
+    let mut situation = grown(3, &mut Rng::new(0)).situation();
+    Arc::make_mut(situation.loads.get_mut(&NodeId(1)).expect("it runs")).replicas.clear();
+    assert!(situation.plan().moves.is_empty());
+}
+
+/// Cruise Control 1137.
+#[test]
+fn a_mass_failure_is_not_healed() {
+    let mut cluster = grown(7, &mut Rng::new(0));
+    cluster.settle();
+    [1, 2].into_iter().for_each(|id| cluster.lose(id));
+    assert!(!cluster.situation().plan().moves.is_empty());
+    cluster.lose(3);
+    let plan = cluster.situation().plan();
+    assert_eq!(
+        (plan.moves.len(), plan.obstacles),
+        (0, vec!["healing is suspended, because 3 of 7 brokers are down".to_owned()])
+    );
+}
+
+/// Redpanda 12307.
+#[test]
+fn a_replica_that_cannot_move_is_explained_and_does_not_block_others() {
+    let mut cluster = Cluster::new(&["", "", "", ""]);
+    [&[1][..], &[2, 1, 3, 4], &[2, 1], &[2, 1]]
+        .into_iter()
+        .zip([1, 1, 1, 100])
+        .for_each(|(it, mb)| cluster.add(it, mb * MB, 0));
+    cluster.apply(Record::PartitionChange(PartitionChangeRecord {
+        partition_id: 0,
+        topic_id: TOPIC,
+        leader: -1,
+        ..Default::default()
+    }));
+    cluster.disks = [3, 4].map(|id| (id, (100 * MB, 0))).into();
+    cluster.lose(1);
+    expect_test::expect![[r#"
+        cannot move t-0 off broker 1: there is no leader to copy from. Start a broker that has a replica, or see `vltava broker decommission --accept-loss`
+        cannot move t-1 off broker 1: every other running broker has a replica or is cordoned. Add a broker
+        cannot move t-3 off broker 1: no other broker has enough disk space. Add a broker or free some"#]]
+    .assert_eq(&cluster.settle().obstacles.join("\n"));
+    assert_eq!(cluster.replicas(2), [2, 3]);
+}
+
+#[test]
+fn a_damaged_replica_is_left_to_its_repair() {
+    let mut cluster = Cluster::new(&["", "", ""]);
+    cluster.add(&[1, 2], MB, 0);
+    let directories = Some(vec![Uuid::ZERO, crate::LOST]);
+    cluster.apply(Record::PartitionChange(PartitionChangeRecord {
+        partition_id: 0,
+        topic_id: TOPIC,
+        directories,
+        ..Default::default()
+    }));
+    assert!(cluster.situation().plan().absent.is_empty());
+}
+
+#[test]
+fn a_pinned_topic_is_healed_but_not_balanced() {
+    let mut cluster = grown(5, &mut Rng::new(0));
+    cluster.apply(pin_record(&cluster.image, &"t".into()).expect("it has no setting"));
+    assert!(cluster.situation().plan().moves.is_empty());
+    cluster.lose(1);
+    assert_eq!(cluster.situation().plan().moves.len(), 90);
+}
+
+#[test]
+fn a_broker_evens_out_its_disks_without_overshooting() {
+    let mut cluster = Cluster::new(&[""]);
+    (1..=20).for_each(|mb| cluster.add(&[1], mb * MB, 0));
+    let mut load = Load::clone(&cluster.situation().loads[&NodeId(1)]);
+    for _ in 0..20 {
+        let used = |at| load.replicas.values().filter(|it| it.directory == at).map(|it| it.bytes).sum::<u64>();
+        let directory =
+            |at| DirectoryLoad { total_bytes: 400 * MB, usable_bytes: 400 * MB - used(at), takes_replicas: true };
+        load.directories = vec![directory(0), directory(1)];
+        let Some((partition, to)) = next_directory_move(&cluster.image, &cluster.policy, &load) else {
+            return assert!(load.directories[0].usable_bytes.abs_diff(load.directories[1].usable_bytes) <= 44 * MB);
+        };
+        assert_eq!(to, 1);
+        load.replicas.get_mut(&partition).expect("it is there").directory = to;
+    }
+    panic!("the moves do not end");
+}
+
+#[test]
+fn stored_moves_round_trip_and_other_text_is_ignored() {
+    let rng = &mut Rng::new(0);
+    for reason in Reason::ALL.into_iter().cycle().take(200) {
+        let [partition, from, to] = [(); 3].map(|()| i32::try_from(rng.below(1 << 31)).expect("it fits"));
+        let partition = TopicPartition { topic: Uuid::random(rng), partition: PartitionIndex(partition) };
+        let step = Move {
+            partition,
+            from: NodeId(from),
+            to: NodeId(to),
+            reason,
+            bytes: rng.next_u64(),
+            bytes_per_second: rng.next_u64(),
+        };
+        let text = started::encode(&step);
+        assert_eq!(started::decode(&text), Some(step));
+        assert_eq!(started::decode(&format!("{text}:later")), Some(step));
+        let cut = usize::try_from(rng.below(text.rfind(':').expect("it has fields") as u64)).expect("short");
+        assert_eq!(started::decode(&text[..cut]), None);
+    }
+}

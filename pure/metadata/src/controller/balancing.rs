@@ -1,0 +1,101 @@
+//! Carries out the balancer's orders, and keeps it away from the replicas that an operator has placed.
+
+use super::{Command, Reassignment, after, brokers, reassignments};
+use crate::balancer::{self, Mode, Orders, Planned, Policy, Reason, started};
+use crate::config::{ResourceKind, Settings};
+use crate::placement::is_usable;
+use crate::snapshot::config_record;
+use crate::{Image, Record};
+use std::collections::BTreeSet;
+use types::{NodeId, Text, TopicPartition};
+
+pub(super) fn carry_out(image: &Image, settings: &Settings, voters: &[NodeId], orders: &Orders) -> Vec<Record> {
+    let mut moves = started::running(image);
+    for step in &mut moves {
+        step.bytes_per_second = orders.rates.get(&step.partition).copied().unwrap_or(step.bytes_per_second);
+    }
+    let cancelled = moves.iter().filter(|step| orders.cancel.contains(&step.partition));
+    let mut requests: Vec<Reassignment> = cancelled.filter_map(|step| request(image, step.partition, None)).collect();
+    for Planned { step, replicas } in orders.start.iter().filter(|planned| is_current(image, planned)) {
+        let target = replicas.iter().map(|node| if *node == step.from { step.to } else { *node });
+        requests.extend(request(image, step.partition, Some(target.collect())));
+        moves.push(*step);
+    }
+    let (mut records, _) = reassignments::alter(image, settings, &requests, false);
+    let mut next = after(image, &records);
+    moves.retain(|step| next.partition(step.partition).is_some_and(|state| state.adding_replicas.contains(&step.to)));
+    records.extend(started::record(image, &moves));
+    for node in orders.unregister.iter().filter(|node| !voters.contains(node)) {
+        let finished = finish_decommission(&next, settings, *node);
+        next = after(&next, &finished);
+        records.extend(finished);
+    }
+    records
+}
+
+fn request(image: &Image, of: TopicPartition, replicas: Option<Vec<NodeId>>) -> Option<Reassignment> {
+    Some(Reassignment { topic: image.topic(of.topic)?.name.clone(), partition: of.partition, replicas })
+}
+
+fn is_current(image: &Image, Planned { step, replicas }: &Planned) -> bool {
+    let Some((topic, state)) = image.topic(step.partition.topic).zip(image.partition(step.partition)) else {
+        return false;
+    };
+    let is_needed = match step.reason {
+        Reason::Healing => image.offline_replicas(state).contains(&step.from),
+        Reason::Decommission => balancer::is_decommissioned(image, step.from),
+        Reason::FullDisk | Reason::Racks | Reason::Bytes | Reason::Traffic => {
+            !balancer::is_pinned(image, topic) && state.isr.len() == state.replicas.len()
+        }
+    };
+    is_needed
+        && state.replicas == *replicas
+        && !state.is_reassigning()
+        && state.leader.is_some()
+        && image.broker(step.to).is_some_and(|broker| broker.is_alive() && is_usable(image, broker))
+}
+
+fn finish_decommission(image: &Image, settings: &Settings, node: NodeId) -> Vec<Record> {
+    let has_replicas = image.topics_of(node).flat_map(|topic| &topic.partitions).any(|it| it.replicas.contains(&node));
+    if has_replicas || !balancer::is_decommissioned(image, node) || image.broker(node).is_some_and(|it| !it.fenced) {
+        return Vec::new();
+    }
+    let rest: Vec<String> = balancer::decommissioned(image).filter(|id| *id != node).map(|id| id.to_string()).collect();
+    let (name, rest) = (Text::from_static(balancer::DECOMMISSIONED), Text::from(rest.join(",")));
+    let mut records = brokers::unregister(image, settings, node).unwrap_or_default();
+    let value = Some(&rest).filter(|rest| !rest.is_empty());
+    records.push(config_record(ResourceKind::Broker, &Text::from_static(""), &name, value));
+    records
+}
+
+/// Excludes the topics whose replicas a command has placed from balancing, which would move them away again.
+pub(super) fn pin(image: &Image, settings: &Settings, command: &Command, records: &[Record]) -> Vec<Record> {
+    let named: BTreeSet<&Text> = match command {
+        Command::CreateTopics { topics, .. } => {
+            topics.iter().filter(|topic| !topic.assignments.is_empty()).map(|topic| &topic.name).collect()
+        }
+        Command::CreatePartitions { topics, .. } => {
+            topics.iter().filter(|topic| topic.assignments.is_some()).map(|topic| &topic.topic).collect()
+        }
+        Command::AlterPartitionReassignments { partitions, .. } => {
+            partitions.iter().filter(|it| is_placement(image, it)).map(|it| &it.topic).collect()
+        }
+        _ => return Vec::new(),
+    };
+    let is_on = image.require(crate::upgrade::BALANCER).is_ok() && Policy::of(image, settings).balancing == Mode::On;
+    if named.is_empty() || !is_on {
+        return Vec::new();
+    }
+    let next = after(image, records);
+    let changed = named.into_iter().filter(|name| image.topic_by_name(name) != next.topic_by_name(name));
+    changed.filter_map(|name| balancer::pin_record(&next, &name.detached())).collect()
+}
+
+/// Whether it replaces a replica that could have stayed. A drain or a new replication factor chooses no place.
+fn is_placement(image: &Image, request: &Reassignment) -> bool {
+    let state = image.topic_by_name(&request.topic).and_then(|topic| topic.partition(request.partition));
+    let Some((state, target)) = state.zip(request.replicas.as_ref()) else { return false };
+    let could_stay = |node: &NodeId| image.broker(*node).is_some_and(|it| it.is_alive() && is_usable(image, it));
+    target.iter().any(|node| !state.has_copy_on(*node))
+        && state.replicas.iter().any(|node| !target.contains(node) && could_stay(node))
+}

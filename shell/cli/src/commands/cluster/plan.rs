@@ -1,0 +1,60 @@
+//! `vltava cluster plan`: what the controller moves by itself, or advises to move.
+
+use crate::error::CliError;
+use crate::output::name;
+use crate::session::Session;
+use crate::table::{Table, count};
+use clap::Args;
+use serde_json::json;
+use vltava_client::{ClusterPlan, Error, NodeId};
+
+/// Show the moves of healing, balancing and decommissioning.
+#[derive(Debug, Args)]
+#[command(
+    after_help = "A move is running, queued or only advised, as vltava.healing.mode and vltava.balancing.mode say.
+
+Examples:
+  vltava cluster plan"
+)]
+pub struct ShowPlan;
+
+impl ShowPlan {
+    pub async fn run(&self, session: &Session) -> Result<(), CliError> {
+        let plan = fetch(session).await?;
+        let mut table = Table::new("partition, >from, >to, #size_bytes, reason, state");
+        for it in &plan.moves {
+            table.row(json!([name(&it.partition), it.source.0, it.target.0, it.size_bytes, it.reason, it.state]));
+        }
+        let ids = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect::<Vec<_>>();
+        let json = || {
+            json!({ "healing": plan.healing_mode, "balancing": plan.balancing_mode, "decommissioned": ids(&plan.decommissioned),
+                "drained": ids(&plan.drained),
+                "notes": plan.notes, "obstacles": plan.obstacles, "move_count": plan.move_count, "moves": table.json() })
+        };
+        session.print(json, || text(&plan, &table))
+    }
+}
+
+fn text(plan: &ClusterPlan, table: &Table) -> String {
+    let mut lines = vec![format!("healing: {}", plan.healing_mode), format!("balancing: {}", plan.balancing_mode)];
+    lines.extend(plan.decommissioned.iter().map(|node| format!("decommissioning: node {node}")));
+    lines.extend(plan.drained.iter().map(|node| format!("note: node {node} has no replicas and no vote; stop it")));
+    lines.extend(plan.obstacles.iter().map(|obstacle| format!("blocked: {obstacle}")));
+    lines.extend(plan.notes.iter().map(|note| format!("note: {note}")));
+    let moves = match plan.move_count.saturating_sub(plan.moves.len()) {
+        0 if table.is_empty() => "no moves\n".to_owned(),
+        0 => table.to_string(),
+        more => format!("{table}and {}\n", count(more, "more move")),
+    };
+    format!("{}\n\n{moves}", lines.join("\n"))
+}
+
+pub async fn fetch(session: &Session) -> Result<ClusterPlan, CliError> {
+    match session.client.cluster_plan().await {
+        Err(Error::Unsupported) => Err(CliError::failed(
+            "the controller moves replicas only from vltava.version 4 on; see `vltava cluster upgrade`, or use `vltava broker \
+             drain` and `vltava cluster balance`",
+        )),
+        plan => plan.map_err(session.context("describing the controller's plan")),
+    }
+}
