@@ -159,7 +159,13 @@ impl Balancer {
             Absent::Directory(node, id) => image.broker(node).is_some_and(|it| !it.directories.contains(&id)),
             Absent::Voter(_) => true,
         });
-        self.absent_since = absent.map(|it| (it, self.absent_since.get(&it).copied().unwrap_or(now))).collect();
+        let absent: BTreeSet<Absent> = absent.collect();
+        // The brokers of an outage return one by one, and the last ones get as long as the first had.
+        if self.plan.is_mass_failure && self.absent_since.keys().any(|it| !absent.contains(it)) {
+            self.absent_since.clear();
+        }
+        self.absent_since =
+            absent.into_iter().map(|it| (it, self.absent_since.get(&it).copied().unwrap_or(now))).collect();
         self.reports
             .retain(|node, report| image.broker(*node).is_some_and(|it| it.is_alive() && it.epoch == report.epoch));
     }
@@ -252,9 +258,14 @@ impl Balancer {
             let directory = image.partition(step.partition).and_then(|state| state.directory(step.to));
             is_called_off || is_target_lost || directory.is_some_and(|id| self.is_gone(Absent::Directory(step.to, id)))
         };
-        // Without a leader, a move can neither continue nor be cancelled safely.
+        // Without a leader, a move copies nothing, and must not keep others from starting.
         running.retain(|step| image.partition(step.partition).is_some_and(|state| state.leader.is_some()));
-        let cancel = running.iter().filter(is_futile).map(|step| step.partition).collect();
+        let cancel = running
+            .iter()
+            .filter(is_futile)
+            .filter(|step| started::may_cancel(&image, step))
+            .map(|step| step.partition)
+            .collect();
         // While it is listed, it gets no vote again.
         let has_stopped = |node: &NodeId| {
             context.now.at >= self.warm_at

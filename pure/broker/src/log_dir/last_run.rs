@@ -16,13 +16,21 @@ pub(crate) struct LastRun {
     pub is_takeover: bool,
     /// From the clean shutdown marker, whether Kafka or Vltava wrote it.
     pub broker_epoch: Option<i64>,
+    /// The state file was damaged or missing, so the rows come from Kafka's checkpoints and have no summaries.
+    pub is_rebuilt: bool,
     rows: BTreeMap<(Text, PartitionIndex), CheckpointRow>,
 }
 
 impl LastRun {
     /// For an unreadable directory.
     pub fn none() -> LastRun {
-        LastRun { trust: Trust::PowerLost, is_takeover: false, broker_epoch: None, rows: BTreeMap::new() }
+        LastRun {
+            trust: Trust::PowerLost,
+            is_takeover: false,
+            broker_epoch: None,
+            is_rebuilt: false,
+            rows: BTreeMap::new(),
+        }
     }
 
     pub(super) fn new(scan: &Scan, state: State) -> LastRun {
@@ -44,13 +52,9 @@ impl LastRun {
             trust,
             is_takeover: state.header.recovery == Recovery::Takeover,
             broker_epoch: shutdown.broker_epoch(),
+            is_rebuilt: !matches!(scan.state_file, Some(Ok(_))) && !has_markers(scan) && !has_kafka_run(scan),
             rows: state.replicas.into_iter().map(keyed).collect(),
         }
-    }
-
-    /// False if the rows come from Kafka's checkpoints.
-    pub fn has_summaries(&self) -> bool {
-        self.rows.values().any(|row| row.summary.is_some())
     }
 
     /// The directory names of the replicas that had records at a clean shutdown.

@@ -140,7 +140,7 @@ impl Replicas {
         // Nor have rows that were rebuilt from Kafka's checkpoints, which count unless a disk has just turned up empty.
         let had_it = |row: CheckpointRow| {
             let is_rebuilt = || {
-                !self.directories[row.directory].last_run.has_summaries()
+                self.directories[row.directory].last_run.is_rebuilt
                     && !self.directories.iter().any(|it| it.is_replacement)
             };
             (row.summary.is_some() || is_rebuilt())

@@ -343,3 +343,35 @@ fn a_move_catches_up_with_writes_that_begin_after_it() {
     });
     assert!(has_moved);
 }
+
+#[test]
+fn the_delay_starts_again_when_a_mass_failure_ends() {
+    let mut brokers = start(1, 4, &[]);
+    create_topic(&mut brokers, "u", &[&[1, 5], &[1, 6], &[1, 7]], &[]);
+    (5..=7).for_each(|node| brokers.kill(node));
+    brokers.sleep_ms(40_000);
+    assert!(plan(&mut brokers).obstacles[0].starts_with("healing is suspended"));
+    brokers.restart(5, &[0]);
+    brokers.sleep_ms(15_000);
+    assert_eq!(started_moves(&brokers), 0);
+    brokers.sleep_ms(15_000);
+    assert_eq!(started_moves(&brokers), 2);
+}
+
+#[test]
+fn a_move_whose_target_is_the_only_replica_in_sync_is_not_cancelled() {
+    let mut brokers = start(1, 2, &[]);
+    let configs = [("unclean.leader.election.enable", "true"), ("min.insync.replicas", "1")];
+    create_topic(&mut brokers, "u", &[&[4]], &configs);
+    assert!(produce(&mut brokers, 4, "u", 0, "kept").is_ok());
+    // The move cannot complete without the report of its scrub.
+    brokers.dropped = Some(wire::ApiKey::ReportLogs);
+    configure(&mut brokers, DECOMMISSIONED, "4");
+    brokers.sleep_ms(10_000);
+    assert_eq!(partitions(&mut brokers, 1, "u")[0].isr_nodes, [4, 5]);
+    brokers.kill(4);
+    brokers.sleep_ms(12_000);
+    configure(&mut brokers, DECOMMISSIONED, "");
+    brokers.sleep_ms(10_000);
+    assert_eq!(fetch(&mut brokers, 5, "u", 0), Ok(vec!["kept".to_owned()]));
+}

@@ -22,6 +22,12 @@ pub fn has_ended(image: &Image) -> bool {
     stored(image).any(|step| !is_running(image, &step))
 }
 
+/// Whether a move may be cancelled: an original replica leads, and the new one does not count as a copy yet.
+#[must_use]
+pub fn may_cancel(image: &Image, step: &Move) -> bool {
+    image.partition(step.partition).is_some_and(|state| state.leader.is_some() && !state.isr.contains(&step.to))
+}
+
 fn stored(image: &Image) -> impl Iterator<Item = Move> {
     cluster_state::get_text(image, KEY).into_iter().flat_map(|text| text.split(',')).filter_map(decode)
 }

@@ -14,7 +14,8 @@ pub(super) fn carry_out(image: &Image, settings: &Settings, voters: &[NodeId], o
     for step in &mut moves {
         step.bytes_per_second = orders.rates.get(&step.partition).copied().unwrap_or(step.bytes_per_second);
     }
-    let cancelled = moves.iter().filter(|step| orders.cancel.contains(&step.partition));
+    let cancelled =
+        moves.iter().filter(|step| orders.cancel.contains(&step.partition) && started::may_cancel(image, step));
     let mut requests: Vec<Reassignment> = cancelled.filter_map(|step| request(image, step.partition, None)).collect();
     for Planned { step, replicas } in orders.start.iter().filter(|planned| is_current(image, planned)) {
         let target = replicas.iter().map(|node| if *node == step.from { step.to } else { *node });

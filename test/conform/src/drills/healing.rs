@@ -11,9 +11,10 @@ pub const DRILLS: &[Drill] = &[Drill {
     run: self_healing,
 }];
 
-/// The defaults, scaled down to a few megabytes and seconds.
+/// The defaults, scaled down to a few megabytes and seconds. All nodes share one disk, which may be nearly full.
 const SETTINGS: &str = "--set vltava.healing.delay.ms=10000 --set vltava.balancing.interval.ms=1000 \
-    --set vltava.balancing.tolerance.bytes=200000 --set log.segment.delete.delay.ms=1000";
+    --set vltava.balancing.tolerance.bytes=200000 --set log.segment.delete.delay.ms=1000 \
+    --set vltava.balancing.disk.percent.max=100";
 
 fn self_healing(cluster: &mut Cluster) -> Outcome {
     (1..=3).for_each(|id| cluster.define(id, &format!("{} {SETTINGS}", voter_command(id))));
