@@ -55,9 +55,12 @@ impl Shard {
             (Outcome::QuorumView(Some(before)), Some(Outcome::QuorumView(Some(after))))
                 if before.epoch == after.epoch =>
             {
+                let voters = |it: &Description| Vec::from_iter(it.voters.iter().map(|voter| voter.id));
                 Observed::Quorum {
-                    voters: after.voters.iter().map(|it| it.id).collect(),
-                    running: running(&before, &after),
+                    voters: voters(&after),
+                    is_changing: voters(&before) != voters(&after),
+                    running_voters: running(&before, &after.voters),
+                    running_observers: running(&before, &after.observers),
                 }
             }
             (Outcome::Refused { code: ErrorCode::UNSUPPORTED_VERSION, .. }, _) => Observed::ZooKeeper,
@@ -70,30 +73,43 @@ impl Shard {
 enum Observed {
     Nothing,
     ZooKeeper,
-    Quorum { voters: Vec<NodeId>, running: BTreeSet<NodeId> },
+    /// A voter that has returned on a new disk runs only as an observer, until it has its vote again.
+    Quorum {
+        voters: Vec<NodeId>,
+        is_changing: bool,
+        running_voters: BTreeSet<NodeId>,
+        running_observers: BTreeSet<NodeId>,
+    },
 }
 
 /// The nodes that have fetched between the descriptions, and have what was committed at the first. This shows a silent failure
 /// long before its broker is fenced.
-fn running(before: &Description, after: &Description) -> BTreeSet<NodeId> {
+fn running(before: &Description, after: &[ReplicaView]) -> BTreeSet<NodeId> {
     let fetches = before.voters.iter().chain(&before.observers).map(|it| (it.id, it.last_fetch));
     let earlier: BTreeSet<_> = fetches.collect();
     let is_running =
         |it: &&ReplicaView| !earlier.contains(&(it.id, it.last_fetch)) && it.log_end_offset >= before.high_watermark;
-    after.voters.iter().chain(&after.observers).filter(is_running).map(|it| it.id).collect()
+    after.iter().filter(is_running).map(|it| it.id).collect()
 }
 
 fn cluster_reasons(context: &Context, node: NodeId, observed: &Observed) -> Vec<HealthIssue> {
     let is_running = |other: NodeId| match observed {
         _ if context.image.broker(other).is_some_and(|it| it.in_controlled_shutdown) => false,
-        Observed::Quorum { running, .. } => running.contains(&other),
+        Observed::Quorum { running_voters, running_observers, .. } => {
+            running_voters.contains(&other) || running_observers.contains(&other)
+        }
         Observed::Nothing | Observed::ZooKeeper => true,
     };
     let of_quorum = match observed {
         Observed::Nothing => {
             Some(HealthIssue::hinders("no_controller", "there is no active controller, or it does not respond"))
         }
-        Observed::Quorum { voters, .. } if voters.contains(&node) => quorum_risk(node, voters, is_running),
+        Observed::Quorum { is_changing: true, .. } => {
+            Some(HealthIssue::hinders("quorum_degraded", "the voters are changing"))
+        }
+        Observed::Quorum { voters, running_voters, .. } if voters.contains(&node) => {
+            quorum_risk(node, voters, |other| running_voters.contains(&other) && is_running(other))
+        }
         Observed::Quorum { .. } | Observed::ZooKeeper => None,
     };
     let risks = risks(&context.image, &context.settings.values, node, &is_running).into_iter();

@@ -375,3 +375,15 @@ fn a_move_whose_target_is_the_only_replica_in_sync_is_not_cancelled() {
     brokers.sleep_ms(10_000);
     assert_eq!(fetch(&mut brokers, 5, "u", 0), Ok(vec!["kept".to_owned()]));
 }
+
+#[test]
+fn a_voter_may_not_stop_until_one_on_a_new_disk_has_its_vote_again() {
+    let mut brokers = start(1, 0, &[]);
+    brokers.dropped = Some(wire::ApiKey::RemoveRaftVoter);
+    brokers.kill(3);
+    brokers.disks[2][0] = log::MemoryDisk::new(99).named(crate::brokers::ROOTS[0]);
+    brokers.restart(3, &[0]);
+    brokers.sleep_ms(15_000);
+    assert_whole(&mut brokers);
+    assert_eq!(stop_reasons(&mut brokers, 2), ["quorum_degraded"]);
+}
