@@ -11,6 +11,8 @@ use std::time::Duration;
 use vltava_client::{Error, NodeId, Quorum, QuorumReplica, StopReason};
 
 const POLL: Duration = Duration::from_millis(500);
+/// How often a reason that waiting does not remove must recur. While a voter is replaced, the quorum looks too small for a moment.
+const CONFIRMATIONS: u32 = 3;
 
 /// Check whether a node may be stopped now.
 #[derive(Debug, Args)]
@@ -43,11 +45,12 @@ struct Reason {
 
 impl CanStop {
     pub(super) async fn run(&self, session: &Session) -> Result<(), CliError> {
-        let mut shown = BTreeSet::new();
+        let (mut shown, mut final_answers) = (BTreeSet::new(), 0);
         let reasons = loop {
             let reasons = self.check(session).await?;
-            // A voter that is joining makes the quorum look too small for a moment, so the other reasons end first.
-            if !self.wait || reasons.iter().all(|reason| !reason.is_temporary) {
+            let is_final = reasons.iter().all(|reason| !reason.is_temporary);
+            final_answers = if is_final { final_answers + 1 } else { 0 };
+            if !self.wait || is_final && (reasons.is_empty() || final_answers >= CONFIRMATIONS) {
                 break reasons;
             }
             for reason in reasons.iter().filter(|it| it.is_temporary && shown.insert((it.node, it.kind.clone()))) {
