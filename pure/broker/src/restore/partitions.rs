@@ -104,6 +104,8 @@ impl Restore {
                 plan.check(objects, depth)?;
             }
             plan.excuse_deleted(objects, self.target(partition))?;
+            // A partition that had no manifest gets one too, and `undelete` finds a topic by this name.
+            plan.manifest.topic = topic.name.clone();
             Ok((plan, records.unwrap_or_default()))
         })?;
         let known = topic
