@@ -13,6 +13,8 @@ const MOVE_LOGGED: &str = "; reason: ";
 const HEALING_DELAY_MS: u64 = 3_000;
 /// Several times what the balancer waits after a move.
 const QUIET_MS: u64 = 10_000;
+/// The writes have ended, but the load that the brokers report is constant only once their averages have decayed.
+const RATES_SETTLE_MS: u64 = 100_000;
 const MOVES_END_MS: u64 = 90_000;
 
 impl Cluster {
@@ -34,6 +36,7 @@ impl Cluster {
         let pace = self.calm(world);
         world.count_logs_with(MOVE_LOGGED);
         self.lose_broker(world);
+        world.run(world.now().at.plus_ms(RATES_SETTLE_MS));
         self.wait_until_quiet(world);
         let moves = world.counted_logs();
         for process in 0..self.count() {
