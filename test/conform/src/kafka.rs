@@ -70,7 +70,14 @@ impl Kafka {
     }
 
     fn spawn(&mut self, settings: &Path) {
-        let node = Process::spawn(java(&self.classpath, "kafka.Kafka").arg(settings), settings.with_extension("log"));
+        let mut kafka = java(&self.classpath, "kafka.Kafka");
+        kafka.arg(settings);
+        // The nodes are stopped together. One that is slower than the others loses its quorum, and would wait five
+        // minutes for a controller to approve its shutdown. Vltava reads the same file, so this is not set there.
+        if self.bootstrap.contains(',') {
+            kafka.args(["--override", "controlled.shutdown.enable=false"]);
+        }
+        let node = Process::spawn(&mut kafka, settings.with_extension("log"));
         self.nodes.push(node.expect("Java is installed"));
     }
 
@@ -80,7 +87,7 @@ impl Kafka {
         self.again();
     }
 
-    /// Stops all nodes gracefully.
+    /// Stops all nodes cleanly.
     pub fn stop(&mut self) {
         stop_all(std::mem::take(&mut self.nodes)).expect("Kafka stops");
     }
