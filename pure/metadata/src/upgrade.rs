@@ -294,7 +294,7 @@ pub fn check_command(image: &Image, command: &Command) -> Result<(), Refused> {
         Command::SetToken(_) | Command::RemoveTokens { .. } => image.require(DELEGATION_TOKENS),
         Command::AlterQuotas { .. } => image.require(QUOTAS),
         Command::ReportLogs { .. } | Command::PlanElections { .. } => image.require(REPLICA_REPAIR),
-        Command::Rebalance(_) => image.require(BALANCER),
+        Command::MoveReplicas(_) => image.require(BALANCER),
         _ => Ok(()),
     }
 }

@@ -7,7 +7,7 @@ use types::{Instant, Now};
 /// A connection, numbered by the client or shard that opened it.
 pub use broker::LinkId;
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub enum ActorInput {
     /// The time that `next_wake` named has come; also the very first input.
     Wake,

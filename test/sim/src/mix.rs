@@ -40,12 +40,12 @@ pub enum Part {
     Damage,
     /// Missing, late, empty and truncated objects in the bucket.
     ObjectDamage,
-    /// The controller heals and balances. Only its own kind has it, so it is in no pair.
+    /// The controller heals and balances.
     Balancing,
 }
 
 impl Part {
-    const ALL: [Part; 23] = {
+    const ALL: [Part; 24] = {
         use Part::*;
         [
             Records,
@@ -71,6 +71,7 @@ impl Part {
             Congestion,
             Damage,
             ObjectDamage,
+            Balancing,
         ]
     };
 }

@@ -14,8 +14,7 @@ use crate::interface::Level;
 use crate::interface::balancer::{LoadReport, PlanView};
 use crate::interface::job::{Job, JobFor};
 use crate::interface::metrics::HealthIssue;
-use metadata::balancer::started::{self, MOVES_MAX, MOVES_PER_BROKER_MAX};
-use metadata::balancer::{Absent, Load, Mode, Move, Orders, Plan, Policy, Reason, Situation};
+use metadata::balancer::{Absent, Load, Mode, Move, Orders, Plan, Policy, Reason, Situation, started};
 use metadata::cordon::is_cordoned;
 use metadata::{Image, upgrade};
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,7 +30,7 @@ const SHOWN_MOVES_MAX: usize = 1_000;
 
 /// What the controller is to do next. `Balancer::acted` must follow.
 pub(crate) enum Action {
-    Order(Orders),
+    Move(Orders),
     ChangeVoters(quorum::Call),
 }
 
@@ -40,9 +39,11 @@ pub(crate) struct Balancer {
     warm_at: Instant,
     reports: BTreeMap<NodeId, Received>,
     absent_since: BTreeMap<Absent, Instant>,
-    /// When a broker last started or stopped, or a move last ran.
-    disturbed_at: Instant,
-    premise: Option<Premise>,
+    /// When a broker last started or stopped.
+    restarted_at: Instant,
+    /// When a move last ran.
+    moved_at: Instant,
+    preconditions: Option<Preconditions>,
     planning: Planning,
     /// Without the moves that have started.
     plan: Plan,
@@ -59,9 +60,9 @@ struct Received {
     load: Arc<Load>,
 }
 
-/// A plan is void once any of this changes.
+/// A plan is stale once any of this changes.
 #[derive(PartialEq, Eq)]
-struct Premise {
+struct Preconditions {
     policy: Policy,
     /// The running brokers, with their epochs and whether they are cordoned.
     brokers: Vec<(NodeId, i64, bool)>,
@@ -70,10 +71,10 @@ struct Premise {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Planning {
-    /// The plan is void.
+    /// The plan is stale.
     Needed,
     Running {
-        is_void: bool,
+        is_stale: bool,
     },
     Done {
         next_at: Instant,
@@ -103,8 +104,9 @@ impl Balancer {
             warm_at: now.plus_ms(WARM_UP_MS),
             reports: BTreeMap::new(),
             absent_since: BTreeMap::new(),
-            disturbed_at: now,
-            premise: None,
+            restarted_at: now,
+            moved_at: now,
+            preconditions: None,
             planning: Planning::Needed,
             plan: Plan::default(),
             voter_obstacle: None,
@@ -123,10 +125,10 @@ impl Balancer {
     pub fn tick(&mut self, context: &mut Context, policy: &Policy, voters: Option<&Voters>) -> Option<Action> {
         let (image, now) = (context.image.clone(), context.now.at);
         self.time_absences(&image, now, voters);
-        self.check_premise(&image, now, policy);
+        self.check_preconditions(&image, now, policy);
         let running = started::running(&image);
         if !running.is_empty() || started::has_ended(&image) {
-            self.disturbed_at = now;
+            self.moved_at = now;
         }
         if self.is_acting || now < self.warm_at && !image.alive_brokers().all(|it| self.reports.contains_key(&it.id)) {
             return None;
@@ -141,7 +143,7 @@ impl Balancer {
             }
         }
         let action =
-            self.change_voters(context, policy, voters).or_else(|| self.order(context, policy, voters, running));
+            self.change_voters(context, policy, voters).or_else(|| self.next_moves(context, policy, voters, running));
         self.is_acting = action.is_some();
         action
     }
@@ -170,34 +172,36 @@ impl Balancer {
             .retain(|node, report| image.broker(*node).is_some_and(|it| it.is_alive() && it.epoch == report.epoch));
     }
 
-    fn check_premise(&mut self, image: &Image, now: Instant, policy: &Policy) {
+    fn check_preconditions(&mut self, image: &Image, now: Instant, policy: &Policy) {
         let gone = self.absent_since.iter().filter(|(_, since)| now.ms_since(**since) >= policy.healing_delay_ms);
-        let premise = Premise {
+        let preconditions = Preconditions {
             policy: policy.clone(),
             brokers: image.alive_brokers().map(|it| (it.id, it.epoch, is_cordoned(image, it))).collect(),
             gone: gone.map(|(absent, _)| *absent).collect(),
         };
-        if self.premise.as_ref() == Some(&premise) {
+        if self.preconditions.as_ref() == Some(&preconditions) {
             return;
         }
-        if self.premise.as_ref().is_none_or(|last| last.brokers != premise.brokers) {
-            self.disturbed_at = now;
+        if self.preconditions.as_ref().is_none_or(|last| last.brokers != preconditions.brokers) {
+            self.restarted_at = now;
         }
-        self.premise = Some(premise);
+        self.preconditions = Some(preconditions);
         self.plan = Plan { absent: std::mem::take(&mut self.plan.absent), ..Plan::default() };
         self.planning = match self.planning {
-            Planning::Running { .. } => Planning::Running { is_void: true },
+            Planning::Running { .. } => Planning::Running { is_stale: true },
             Planning::Needed | Planning::Done { .. } => Planning::Needed,
         };
     }
 
     fn is_gone(&self, absent: Absent) -> bool {
-        self.premise.as_ref().is_some_and(|premise| premise.gone.contains(&absent))
+        self.preconditions.as_ref().is_some_and(|preconditions| preconditions.gone.contains(&absent))
     }
 
-    /// Whether every broker has sent a recent report, and sent it when its sizes had settled.
+    /// Whether every broker has sent a recent report, and sent it when its sizes and rates had settled.
     fn is_settled(&self, context: &Context, policy: &Policy) -> bool {
-        let (settled_at, now) = (self.disturbed_at.plus_ms(settle_ms(context, policy)), context.now.at);
+        let sizes_at = self.moved_at.max(self.restarted_at).plus_ms(settle_ms(context, policy));
+        let rates_at = self.restarted_at.plus_ms(policy.interval_ms.saturating_mul(reporter::RATE_INTERVALS));
+        let (settled_at, now) = (sizes_at.max(rates_at), context.now.at);
         let is_usable = |at: Instant| at >= settled_at && now.ms_since(at) <= policy.interval_ms.saturating_mul(3);
         context.image.alive_brokers().all(|it| self.reports.get(&it.id).is_some_and(|report| is_usable(report.at)))
     }
@@ -207,16 +211,16 @@ impl Balancer {
             image: context.image.clone(),
             policy: policy.clone(),
             loads: self.reports.iter().map(|(node, report)| (*node, report.load.clone())).collect(),
-            gone: self.premise.as_ref().map(|premise| premise.gone.clone()).unwrap_or_default(),
+            gone: self.preconditions.as_ref().map(|preconditions| preconditions.gone.clone()).unwrap_or_default(),
             is_settled: self.is_settled(context, policy),
         };
-        self.planning = Planning::Running { is_void: false };
+        self.planning = Planning::Running { is_stale: false };
         context.start_job(JobFor::Plan(self.epoch), Job::Plan(Box::new(situation)));
     }
 
     pub fn planned(&mut self, now: Instant, plan: Plan) {
-        match (self.planning, &self.premise) {
-            (Planning::Running { is_void: false }, Some(Premise { policy, .. })) => {
+        match (self.planning, &self.preconditions) {
+            (Planning::Running { is_stale: false }, Some(Preconditions { policy, .. })) => {
                 (self.plan, self.planning) = (plan, Planning::Done { next_at: now.plus_ms(policy.interval_ms) });
             }
             _ => self.planning = Planning::Needed,
@@ -244,7 +248,7 @@ impl Balancer {
         Some(Action::ChangeVoters(change))
     }
 
-    fn order(
+    fn next_moves(
         &mut self,
         context: &mut Context,
         policy: &Policy,
@@ -252,17 +256,17 @@ impl Balancer {
         mut running: Vec<Move>,
     ) -> Option<Action> {
         let image = context.image.clone();
-        let is_futile = |step: &&Move| {
-            let is_called_off = step.reason == Reason::Decommission && !policy.decommissioned.contains(&step.from);
+        let is_obsolete = |step: &&Move| {
+            let is_cancelled = step.reason == Reason::Decommission && !policy.decommissioned.contains(&step.from);
             let is_target_lost = policy.decommissioned.contains(&step.to) || self.is_gone(Absent::Broker(step.to));
             let directory = image.partition(step.partition).and_then(|state| state.directory(step.to));
-            is_called_off || is_target_lost || directory.is_some_and(|id| self.is_gone(Absent::Directory(step.to, id)))
+            is_cancelled || is_target_lost || directory.is_some_and(|id| self.is_gone(Absent::Directory(step.to, id)))
         };
         // Without a leader, a move copies nothing, and must not keep others from starting.
         running.retain(|step| image.partition(step.partition).is_some_and(|state| state.leader.is_some()));
         let cancel = running
             .iter()
-            .filter(is_futile)
+            .filter(is_obsolete)
             .filter(|step| started::may_cancel(&image, step))
             .map(|step| step.partition)
             .collect();
@@ -274,17 +278,8 @@ impl Balancer {
         };
         let rates = running.iter().filter_map(|step| Some((step.partition, self.risen_rate(&image, step)?))).collect();
         let unregister = self.plan.drained.iter().copied().filter(has_stopped).collect();
-        let start = self.plan.moves.extract_if(.., |planned| {
-            let load = |node| running.iter().filter(|step| step.from == node || step.to == node).count();
-            let is_down = image.broker(planned.step.from).is_none_or(|broker| broker.fenced);
-            let may_start = running.len() < MOVES_MAX
-                && policy.mode(planned.step.reason) == Mode::On
-                && load(planned.step.to) < MOVES_PER_BROKER_MAX
-                && (is_down || load(planned.step.from) < MOVES_PER_BROKER_MAX);
-            running.extend(may_start.then_some(planned.step));
-            may_start
-        });
-        let orders = Orders { start: start.collect(), cancel, rates, unregister };
+        let start = started::admit(&image, policy, running, &mut self.plan.moves);
+        let orders = Orders { start, cancel, rates, unregister };
         for Move { partition, from, to, reason, bytes, .. } in orders.start.iter().map(|planned| planned.step) {
             let (title, reason) = (context.title(partition), reason.name());
             let text = format!("moving {title} ({bytes} bytes) from broker {from} to {to}; reason: {reason}");
@@ -294,7 +289,7 @@ impl Balancer {
         if has_ended && let Planning::Done { next_at } = &mut self.planning {
             *next_at = context.now.at;
         }
-        (has_ended || orders != Orders::default()).then_some(Action::Order(orders))
+        (has_ended || orders != Orders::default()).then_some(Action::Move(orders))
     }
 
     /// The partition's rate of appends, if it has outgrown the one that the move's throttle allows for.
@@ -350,7 +345,7 @@ impl Balancer {
     pub fn health_issues(&self) -> Vec<HealthIssue> {
         let obstacles = self.obstacles();
         let stalled = obstacles.first().map(|first| format!("{first}; see `vltava cluster plan`"));
-        let is_advised = self.premise.as_ref().is_some_and(|it| it.policy.healing == Mode::Advise)
+        let is_advised = self.preconditions.as_ref().is_some_and(|it| it.policy.healing == Mode::Advise)
             && self.plan.moves.iter().any(|it| it.step.reason == Reason::Healing);
         let advice = "replicas have been offline for vltava.healing.delay.ms, and could be restored elsewhere. See `vltava \
                       cluster plan`, and set vltava.healing.mode=on to do so";

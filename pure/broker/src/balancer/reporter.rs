@@ -6,8 +6,8 @@ use metadata::balancer::{DirectoryLoad, Load, Policy, ReplicaLoad};
 use std::collections::BTreeMap;
 use types::{Instant, NodeId, Offset, TopicPartition};
 
-/// The weight of a rate's history against its newest interval, so that a burst moves no replica.
-const SMOOTHING: u64 = 9;
+/// A rate is averaged over this many intervals, so that a burst moves no replica.
+pub(super) const RATE_INTERVALS: u64 = 10;
 const RETRY_MS: u64 = 3_000;
 
 #[derive(Default)]
@@ -17,10 +17,24 @@ pub(crate) struct Reporter {
     due_at: Instant,
     /// The receiver of the last report.
     controller: Option<NodeId>,
-    /// Of the in-sync replicas: the end offset at the last sample, and the rate if it is known.
-    history: BTreeMap<TopicPartition, (Offset, Option<u64>)>,
+    /// Of the in-sync replicas: the end offset at the last sample, and the rate until then.
+    history: BTreeMap<TopicPartition, (Offset, Average)>,
     /// No replica moves between log directories until then.
     pub directories_settle_at: Instant,
+}
+
+/// The mean of the first samples, and then their exponential moving average. Otherwise the first would count for too much.
+#[derive(Clone, Copy, Default)]
+struct Average {
+    value: u64,
+    samples: u64,
+}
+
+impl Average {
+    fn with(self, sample: u64) -> Average {
+        let samples = (self.samples + 1).min(RATE_INTERVALS);
+        Average { value: self.value.saturating_mul(samples - 1).saturating_add(sample) / samples, samples }
+    }
 }
 
 impl Reporter {
@@ -45,14 +59,14 @@ impl Reporter {
         for &ReplicaSample { partition, directory, bytes, records, end_offset, .. } in samples {
             // One that catches up grows faster than its partition.
             let is_in_sync = context.image.partition(partition).is_some_and(|it| it.isr.contains(&context.node.id));
-            let rate = earlier.get(&partition).filter(|_| is_in_sync).map(|(end, rate)| {
+            let rate = earlier.get(&partition).filter(|_| is_in_sync).map(|(end, average)| {
                 let appended = u128::try_from(end_offset.minus(*end)).unwrap_or(0) * u128::from(bytes);
                 let per_second = appended / u128::from(records.max(1)) * 1000 / u128::from(elapsed_ms);
-                let newest = u64::try_from(per_second).unwrap_or(u64::MAX);
-                rate.map_or(newest, |rate| rate.saturating_mul(SMOOTHING).saturating_add(newest) / (SMOOTHING + 1))
+                average.with(u64::try_from(per_second).unwrap_or(u64::MAX))
             });
+            let rate = rate.unwrap_or_default();
             self.history.extend(is_in_sync.then_some((partition, (end_offset, rate))));
-            replicas.insert(partition, ReplicaLoad { directory, bytes, bytes_per_second: rate.unwrap_or(0) });
+            replicas.insert(partition, ReplicaLoad { directory, bytes, bytes_per_second: rate.value });
         }
         Load { directories, replicas }
     }

@@ -6,7 +6,7 @@
 
 use crate::context::Context;
 use metadata::Partition;
-use metadata::balancer;
+use metadata::balancer::{self, Mode};
 use metadata::config::{ResourceKind, ThrottledReplicas};
 use std::collections::{BTreeSet, VecDeque};
 use types::{Instant, PartitionIndex, TopicPartition};
@@ -143,7 +143,7 @@ impl Throttles {
         let leader = throttled(context, "leader.replication.throttled", sends);
         let follower = throttled(context, "follower.replication.throttled", takes);
         let follower = with_balancer_moves(context, follower);
-        let is_balancing = context.settings.values.text("vltava.balancing.mode").is_some_and(|mode| *mode == "on");
+        let is_balancing = Mode::of_balancing(&context.settings.values) == Mode::On;
         let rate = match context.settings.unsigned(MOVES_RATE) {
             UNLIMITED if is_balancing => context.settings.unsigned(balancer::RATE),
             rate => rate,

@@ -28,7 +28,7 @@ impl Shard {
         let Some((balancer, epoch)) = self.balancer.as_mut().zip(epoch) else { return };
         let shard_op = match balancer.tick(&mut self.context, &policy, voters.as_ref()) {
             None => return,
-            Some(Action::Order(orders)) => ShardOp::controller(Command::Rebalance(orders)),
+            Some(Action::Move(orders)) => ShardOp::controller(Command::MoveReplicas(orders)),
             Some(Action::ChangeVoters(call)) => ShardOp::Quorum(Box::new(quorum::Request { cluster_id: None, call })),
         };
         // What fails is planned again.

@@ -162,7 +162,7 @@ fn an_upgraded_cluster_only_advises() {
 #[test]
 fn new_brokers_fill_and_then_neither_time_nor_a_rolling_restart_moves_anything() {
     let mut brokers = start(1, 2, &[]);
-    brokers.sleep_ms(10_000);
+    brokers.sleep_ms(30_000);
     assert!(plan(&mut brokers).move_count > 0 && started_moves(&brokers) == 0);
     configure(&mut brokers, BALANCES.0, BALANCES.1);
     brokers.sleep_ms(60_000);

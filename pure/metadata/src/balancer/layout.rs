@@ -60,7 +60,8 @@ impl<'a> Layout<'a> {
                 let reported = |node: &NodeId| loads.get(node)?.replicas.get(&partition);
                 // A replica that is loading or catching up reports too little.
                 let bytes = state.replicas.iter().filter_map(reported).map(|it| it.bytes).max();
-                let traffic = state.leader.as_ref().and_then(reported).map(|it| it.bytes_per_second);
+                // A replica that has just joined has an average of few samples.
+                let traffic = median(state.isr.iter().filter_map(reported).map(|it| it.bytes_per_second).collect());
                 let weight = [bytes, traffic].map(|it| it.unwrap_or(0).into());
                 layout.add(Item { partition, state, weight, is_pinned, is_moving: state.is_reassigning() });
             }
@@ -116,6 +117,11 @@ impl<'a> Layout<'a> {
             && item.weight[BYTES] <= self.members[&to].room
             && keeps_racks()
     }
+}
+
+fn median(mut values: Vec<u64>) -> Option<u64> {
+    values.sort_unstable();
+    values.get(values.len() / 2).copied()
 }
 
 impl Member {

@@ -32,6 +32,11 @@ impl Mode {
         }
     }
 
+    #[must_use]
+    pub fn of_balancing(settings: &Settings) -> Mode {
+        Mode::of(settings, "vltava.balancing.mode").unwrap_or(Mode::Off)
+    }
+
     fn of(settings: &Settings, name: &str) -> Option<Mode> {
         let text = settings.text(name)?;
         [Mode::Off, Mode::Advise, Mode::On].into_iter().find(|mode| *text == mode.name())
@@ -60,7 +65,7 @@ impl Policy {
         Policy {
             healing: Mode::of(settings, "vltava.healing.mode").unwrap_or(default),
             healing_delay_ms: unsigned("vltava.healing.delay.ms"),
-            balancing: Mode::of(settings, "vltava.balancing.mode").unwrap_or(Mode::Off),
+            balancing: Mode::of_balancing(settings),
             interval_ms: unsigned("vltava.balancing.interval.ms"),
             tolerance_bytes: unsigned("vltava.balancing.tolerance.bytes"),
             disk_percent_max: unsigned("vltava.balancing.disk.percent.max"),

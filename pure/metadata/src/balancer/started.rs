@@ -1,19 +1,34 @@
 //! The moves that the controller has started. They are stored in the metadata, so that their targets throttle them, and so
 //! that the next controller can tell them from an operator's reassignments.
 
-use super::{Move, Reason};
+use super::{Mode, Move, Planned, Policy, Reason};
 use crate::{Image, Record, cluster_state};
 use types::{NodeId, PartitionIndex, Text, TopicPartition, Uuid};
 
 const KEY: &str = "vltava.balancer.moves";
 /// The most at a time, in the cluster and with one broker as their source or target.
-pub const MOVES_MAX: usize = 50;
-pub const MOVES_PER_BROKER_MAX: usize = 5;
+const MOVES_MAX: usize = 50;
+const MOVES_PER_BROKER_MAX: usize = 5;
 
 /// Those that are still in progress.
 #[must_use]
 pub fn running(image: &Image) -> Vec<Move> {
     stored(image).filter(|step| is_running(image, step)).collect()
+}
+
+/// Takes the moves that may start beside the `running` ones out of the queue.
+pub fn admit(image: &Image, policy: &Policy, mut running: Vec<Move>, queue: &mut Vec<Planned>) -> Vec<Planned> {
+    let admitted = queue.extract_if(.., |Planned { step, .. }| {
+        let has_room =
+            |node| running.iter().filter(|it| it.from == node || it.to == node).count() < MOVES_PER_BROKER_MAX;
+        let may_start = running.len() < MOVES_MAX
+            && policy.mode(step.reason) == Mode::On
+            && has_room(step.to)
+            && (image.broker(step.from).is_none_or(|broker| broker.fenced) || has_room(step.from));
+        running.extend(may_start.then_some(*step));
+        may_start
+    });
+    admitted.collect()
 }
 
 /// Whether a stored move has ended. An operator's next reassignment of its partition could be taken for it.

@@ -1,7 +1,7 @@
 //! Carries out the balancer's orders, and keeps it away from the replicas that an operator has placed.
 
 use super::{Command, Reassignment, after, brokers, reassignments};
-use crate::balancer::{self, Mode, Orders, Planned, Policy, Reason, started};
+use crate::balancer::{self, Mode, Orders, Planned, Reason, started};
 use crate::config::{ResourceKind, Settings};
 use crate::placement::is_usable;
 use crate::snapshot::config_record;
@@ -83,8 +83,8 @@ pub(super) fn pin(image: &Image, settings: &Settings, command: &Command, records
         }
         _ => return Vec::new(),
     };
-    let is_on = image.require(crate::upgrade::BALANCER).is_ok() && Policy::of(image, settings).balancing == Mode::On;
-    if named.is_empty() || !is_on {
+    if named.is_empty() || image.require(crate::upgrade::BALANCER).is_err() || Mode::of_balancing(settings) != Mode::On
+    {
         return Vec::new();
     }
     let next = after(image, records);

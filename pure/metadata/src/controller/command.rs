@@ -97,7 +97,7 @@ pub enum Command {
     /// Adds replicas to internal topics that have fewer than configured, where brokers for them are running.
     RaiseInternalReplication,
     /// Starts and cancels the balancer's moves, and completes decommissions.
-    Rebalance(crate::balancer::Orders),
+    MoveReplicas(crate::balancer::Orders),
     /// Appends a `NoOpRecord` if there are Kafka nodes, which measure their metadata lag by the age of the last record.
     AdvanceIdleLog,
     UpdateFeatures {
@@ -357,7 +357,7 @@ pub enum Reply {
         more: bool,
     },
     RetryElections,
-    Rebalance,
+    MoveReplicas,
     AdvanceIdleLog,
     AlterPartitionReassignments(Vec<(Text, PartitionIndex, Result<(), Refused>)>),
     UpdateFeatures(Result<(), Refused>),
@@ -394,7 +394,7 @@ impl Reply {
             | Reply::PlanElections(_)
             | Reply::BalanceLeaders { .. }
             | Reply::RetryElections
-            | Reply::Rebalance
+            | Reply::MoveReplicas
             | Reply::AdvanceIdleLog
             | Reply::AlterPartitionReassignments(_)
             | Reply::CreateAcls(_)

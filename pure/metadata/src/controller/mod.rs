@@ -224,8 +224,8 @@ impl Controller {
                 records.extend(internal_replication::on_reassign(image, &after(image, &records)));
                 (records, Reply::AlterPartitionReassignments(reassigned))
             }
-            Command::Rebalance(orders) => {
-                (balancing::carry_out(image, settings, &self.voters, orders), Reply::Rebalance)
+            Command::MoveReplicas(orders) => {
+                (balancing::carry_out(image, settings, &self.voters, orders), Reply::MoveReplicas)
             }
             Command::AdvanceIdleLog => {
                 // Any record also aborts a transaction that the last controller left open, which holds back snapshots.

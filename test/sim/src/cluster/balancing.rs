@@ -1,21 +1,29 @@
-//! Healing and balancing run under all faults. Afterwards a lost broker must be replaced without an operator, the moves must
-//! end, and a rolling restart must not cause any.
+//! Healing and balancing run under all faults. Afterwards a lost broker must be replaced without an operator. Under
+//! constant load the moves must end with even brokers, and a rolling restart must not cause any.
 
+use super::disks::VOTE_RESTORED_MS;
 use super::{Cluster, RECOVERY_MS, STOP_MS, failover, node, session_ms};
+use crate::actors::{Phase, SteadyLoad, SteadyWriter};
 use crate::mix::Part;
 use crate::node::Crash;
-use crate::scenario::Sim;
-use types::Instant;
+use crate::scenario::{Kind, Scenario, Sim};
+use std::cell::RefCell;
+use std::rc::Rc;
+use types::{Instant, NodeId, Rng};
 
 /// Part of the line that the controller logs for each move.
 const MOVE_LOGGED: &str = "; reason: ";
 /// Longer than a calm restart, and shorter than many faults.
 const HEALING_DELAY_MS: u64 = 3_000;
-/// Several times what the balancer waits after a move.
-const QUIET_MS: u64 = 10_000;
-/// The writes have ended, but the load that the brokers report is constant only once their averages have decayed.
-const RATES_SETTLE_MS: u64 = 100_000;
+/// Longer than the balancer waits after a restart or a move.
+const QUIET_MS: u64 = 16_000;
 const MOVES_END_MS: u64 = 90_000;
+const SALT: u64 = 0x6261_6c14;
+
+/// It has its own random stream, so that the other seeds do not change. The monitor of the groups needs three brokers.
+pub(super) fn is_drawn(scenario: &Scenario, seed: u64) -> bool {
+    scenario.kind == Kind::Combined && !scenario.mix.has(Part::Groups) && Rng::new(seed ^ SALT).one_in(8)
+}
 
 impl Cluster {
     pub(super) fn balancer_settings(&mut self) -> Vec<(String, String)> {
@@ -23,6 +31,7 @@ impl Cluster {
             return Vec::new();
         }
         let settings = [
+            ("vltava.healing.mode", "on".to_owned()),
             ("vltava.balancing.mode", "on".to_owned()),
             ("vltava.balancing.interval.ms", "1000".to_owned()),
             ("vltava.balancing.tolerance.bytes", (1 + self.scenario.rng.below(20_000)).to_string()),
@@ -33,12 +42,45 @@ impl Cluster {
     }
 
     pub(super) fn check_balancer(&mut self, world: &mut Sim) {
-        let pace = self.calm(world);
+        if !self.has(Part::Balancing) {
+            return;
+        }
+        let (pace, load) = (self.calm(world), Rc::<RefCell<SteadyLoad>>::default());
         world.count_logs_with(MOVE_LOGGED);
+        world.add_actor(Box::new(SteadyWriter::new(self.client_options(), load.clone())));
+        await_phase(world, &load, Phase::Writing);
+        // A quorum that is still adding a voter tolerates no failure.
+        world.run(world.now().at.plus_ms(VOTE_RESTORED_MS));
         self.lose_broker(world);
-        world.run(world.now().at.plus_ms(RATES_SETTLE_MS));
+        self.wait_until_even(world, &load);
         self.wait_until_quiet(world);
-        let moves = world.counted_logs();
+        let (moves, acknowledged) = (world.counted_logs(), load.borrow().acknowledged);
+        self.restart_all_in_turn(world);
+        world.run(world.now().at.plus_ms(QUIET_MS));
+        assert_eq!(world.counted_logs(), moves, "a rolling restart caused moves");
+        assert!(load.borrow().acknowledged > acknowledged + 100, "the load has stopped");
+        load.borrow_mut().phase = Phase::Deleting;
+        await_phase(world, &load, Phase::Deleted);
+        // The remaining checks read the disks, where a move in progress would look like missing records.
+        self.wait_until_quiet(world);
+        world.pace = pace;
+    }
+
+    /// At first the other topics' bytes can outweigh the constant load, until its partitions have grown.
+    fn wait_until_even(&self, world: &mut Sim, load: &RefCell<SteadyLoad>) {
+        let until = world.now().at.plus_ms(MOVES_END_MS);
+        loop {
+            let replicas = load.borrow().replicas.clone();
+            let count = |broker: &NodeId| replicas.iter().filter(|id| **id == broker.0).count();
+            if self.nodes().iter().all(|broker| count(broker) > 0 && count(broker) * self.count() == replicas.len()) {
+                return;
+            }
+            assert!(world.now().at < until, "the load is uneven after {MOVES_END_MS} ms: {replicas:?}");
+            world.run(world.now().at.plus_ms(1000));
+        }
+    }
+
+    fn restart_all_in_turn(&mut self, world: &mut Sim) {
         for process in 0..self.count() {
             world.stop(process);
             let until = world.now().at.plus_ms(STOP_MS);
@@ -48,9 +90,6 @@ impl Cluster {
             self.scenario.oracle.borrow_mut().views.clear();
             self.wait_until_healthy(world);
         }
-        world.run(world.now().at.plus_ms(QUIET_MS));
-        assert_eq!(world.counted_logs(), moves, "a rolling restart caused moves");
-        world.pace = pace;
     }
 
     /// Under load. It returns once all partitions are fully replicated without it.
@@ -86,7 +125,15 @@ impl Cluster {
             if world.counted_logs() == before {
                 return self.wait_until_healthy(world);
             }
-            assert!(world.now().at < until, "replicas still move {MOVES_END_MS} ms after the last write");
+            assert!(world.now().at < until, "replicas still move {MOVES_END_MS} ms after the last fault");
         }
+    }
+}
+
+fn await_phase(world: &mut Sim, load: &RefCell<SteadyLoad>, phase: Phase) {
+    let until = world.now().at.plus_ms(RECOVERY_MS);
+    while load.borrow().phase != phase {
+        assert!(world.now().at < until, "the constant load is not in the phase {phase:?}");
+        world.run(world.now().at.plus_ms(200));
     }
 }

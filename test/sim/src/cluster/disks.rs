@@ -8,7 +8,7 @@ use broker::{PartitionFate, Recovery};
 use log::MemoryDisk;
 
 /// A voter that has caught up on an empty disk can vote again within this time.
-const VOTE_RESTORED_MS: u64 = 6_000;
+pub(super) const VOTE_RESTORED_MS: u64 = 6_000;
 
 impl Cluster {
     pub(super) fn lose_disks(&mut self, world: &mut Sim) {

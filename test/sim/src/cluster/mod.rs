@@ -116,6 +116,7 @@ struct Cluster {
 
 pub fn run(scenario: Scenario, seed: u64, print: bool) -> Outcome {
     let mut scenario = scenario;
+    scenario.mix = scenario.mix.with(Part::Balancing, balancing::is_drawn(&scenario, seed));
     let (rng, mix) = (&mut scenario.rng, scenario.mix);
     // The monitor of the groups reads their records from every broker's disks.
     let has_groups = mix.has(Part::Groups);
@@ -186,8 +187,7 @@ impl Cluster {
         groups.iter().for_each(|groups| groups.end_faults(&self.scenario.oracle.borrow()));
         self.heal(world);
         self.finalize_upgrade(world);
-        let is_balanced = self.has(Part::Balancing);
-        let snapshot = if is_balanced { None } else { self.take_snapshot(world) };
+        let snapshot = self.take_snapshot(world);
         let settle = |cluster: &mut Cluster, world: &mut Sim| {
             ledger.iter().for_each(|ledger| cluster.finish_transactions(world, ledger));
             groups.iter().for_each(|groups| cluster.settle_groups(world, groups));
@@ -202,13 +202,9 @@ impl Cluster {
         }
         self.set_follower_ahead(world);
         snapshot.into_iter().for_each(|snapshot| self.restore_snapshot(world, snapshot));
-        // That damage is placed so that one copy stays intact, which assumes that replicas stay where they are.
-        if is_balanced {
-            self.check_balancer(world);
-        } else {
-            self.damage_replicas(world, ledger.as_ref());
-        }
-        if self.has(Part::Records) || self.has(Part::Damage) || self.has(Part::ClockSteps) {
+        self.damage_replicas(world, ledger.as_ref());
+        self.check_balancer(world);
+        if [Part::Records, Part::Damage, Part::ClockSteps, Part::Balancing].into_iter().any(|part| self.has(part)) {
             settle(self, world);
         }
         self.scenario.audit(world);

@@ -1,12 +1,15 @@
-//! The controller of a large simulated cluster: broker loss, a rolling restart, snapshots and controller failover.
+//! The controller of a large simulated cluster: broker loss, a rolling restart, snapshots, controller failover, and
+//! planning moves.
 //!
 //! Brokers are reduced to their requests. Times cover the decision, and encoding, decoding and applying its records.
 
 #![expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "the benchmark measures real time")]
 
 use super::*;
+use crate::balancer::{Absent, DirectoryLoad, Load, Mode, Orders, Policy, ReplicaLoad, Situation, started};
 use bytes::Bytes;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use types::{Offset, TopicPartition};
 
@@ -108,6 +111,42 @@ impl Simulation {
         while matches!(self.decide(&Command::BalanceLeaders), Reply::BalanceLeaders { more: true, .. }) {}
     }
 
+    /// Sizes of 1 to 2 GB, on disks with room for any number.
+    fn loads(&mut self) -> BTreeMap<NodeId, Arc<Load>> {
+        let directory = DirectoryLoad { total_bytes: 1 << 50, usable_bytes: 1 << 50, takes_replicas: true };
+        let empty = |id| (id, Load { directories: vec![directory], ..Load::default() });
+        let mut loads: BTreeMap<NodeId, Load> = self.committed.alive_brokers().map(|it| empty(it.id)).collect();
+        for topic in self.committed.topics() {
+            for (partition, state) in (0..).map(PartitionIndex).zip(&topic.partitions) {
+                let bytes = 1_000_000_000 + self.rng.below(1_000_000_000);
+                for node in &state.replicas {
+                    let load = ReplicaLoad { directory: 0, bytes, bytes_per_second: bytes / 100_000 };
+                    let replica = (TopicPartition { topic: topic.id, partition }, load);
+                    loads.get_mut(node).into_iter().for_each(|it| it.replicas.extend([replica]));
+                }
+            }
+        }
+        loads.into_iter().map(|(id, load)| (id, Arc::new(load))).collect()
+    }
+
+    /// Plans as the broker's job does. Then starts the first moves and cancels them, as its control thread does.
+    fn plan(&mut self, gone: Option<NodeId>) {
+        let (image, gone) = (Arc::new(self.committed.clone()), gone.map(Absent::Broker).into_iter().collect());
+        let policy = Policy { balancing: Mode::On, ..Policy::of(&image, &Settings::default()) };
+        let situation = Situation { image, policy, loads: self.loads(), gone, is_settled: true };
+        let start = Instant::now();
+        let mut queue = situation.plan().moves;
+        println!("plan {} moves in a job: {:.1?}", queue.len(), start.elapsed());
+        let begin = Instant::now();
+        let start = started::admit(&self.committed, &situation.policy, Vec::new(), &mut queue);
+        println!("admit {} moves: {:.1?}", start.len(), begin.elapsed());
+        let cancel: Vec<_> = start.iter().map(|planned| planned.step.partition).collect();
+        self.decide(&Command::MoveReplicas(Orders { start, ..Orders::default() }));
+        assert!(!cancel.is_empty() && started::running(&self.committed).len() == cancel.len());
+        self.decide(&Command::MoveReplicas(Orders { cancel, ..Orders::default() }));
+        self.report("start and cancel them");
+    }
+
     /// The new controller starts from a snapshot. Returns its predecessor.
     fn fail_over(&mut self) -> Controller {
         let start = Instant::now();
@@ -171,6 +210,14 @@ fn simulate(brokers: i32, topics: i32) {
     cluster.report(&format!("restart {RESTARTS} brokers"));
     let mut partitions = cluster.committed.topics().flat_map(|topic| &topic.partitions);
     assert!(partitions.all(|state| state.isr.len() == 3 && state.leader == Some(state.replicas[0])));
+    drop(partitions);
+
+    (brokers + 1..=brokers + brokers / 10).for_each(|id| cluster.register(id));
+    cluster.report("add a tenth more brokers");
+    cluster.plan(None);
+    cluster.decide(&Command::FenceBroker { broker: lost, epoch: cluster.epoch_of(lost) });
+    cluster.report("lose a broker for good");
+    cluster.plan(Some(lost));
 }
 
 #[test]
