@@ -64,17 +64,19 @@ impl Head {
         head
     }
 
-    /// Reads only headers and markers. What is unreadable stays unknown, and the other checks report it.
-    pub(crate) fn read(base: Offset, file: &impl DiskFile, length: u32) -> Head {
-        Head::collect(base, |position| {
+    /// Reads only headers and markers. What is malformed stays unknown, and the other checks report it.
+    pub(crate) fn read(base: Offset, file: &impl DiskFile, length: u32) -> Result<Head, Error> {
+        let mut failure = None;
+        let head = Head::collect(base, |position| {
             let mut buffer = [0; MARKER_BYTES_MAX];
-            let read = file.read_at(position.into(), &mut buffer).ok()?;
+            let read = file.read_at(position.into(), &mut buffer).map_err(|error| failure = Some(error)).ok()?;
             let bytes = &buffer[..read.min(length.checked_sub(position)? as usize)];
             let header = Header::parse(bytes).ok().filter(|it| it.size_bytes() <= (length - position) as usize)?;
             let is_intact =
                 !header.attributes.is_control() || bytes.get(..header.size_bytes()).is_some_and(record::crc_matches);
             is_intact.then_some(Found { position, header })
-        })
+        });
+        failure.map_or(Ok(head), |error| Err(error.into()))
     }
 
     /// Takes each batch of the segment, in order. A batch may be noted again.
@@ -224,7 +226,7 @@ impl<D: Disk> Log<D> {
     /// Verifies a segment before any of its records is copied, because the copy would have a fingerprint of its own.
     pub(crate) fn check_fingerprint(&mut self, at: usize) -> Result<(), Error> {
         let (known, length) = (self.segments[at].head(), self.segments[at].bytes);
-        if known.first.is_known() && known.contradicts(&Head::read(known.base, &self.file(at)?, length)) {
+        if known.first.is_known() && known.contradicts(&Head::read(known.base, &self.file(at)?, length)?) {
             let path = log_path(Self::partition_dir(&self.disk, &self.identity), known.base);
             let why = "it begins with other batches than those that were written".to_owned();
             return Err(Error::Corrupt { path, position: 0, why });

@@ -107,8 +107,10 @@ impl<F: DiskFile> Segment<F> {
         let Ok(Some(first)) = Scan::new(file, 0, length).next() else { return false };
         self.first_timestamp = first.header.max_timestamp;
         self.head.note(0, &first.header);
-        if first.header.attributes.is_control() {
-            self.head = Head::read(self.base, file, length);
+        if first.header.attributes.is_control()
+            && let Ok(head) = Head::read(self.base, file, length)
+        {
+            self.head = head;
         }
         true
     }
