@@ -54,6 +54,7 @@ OPTIONAL = [
     "slow-disk",
     "light-load",
     "scrub",
+    "healing",
     "tiered",
     "restore",
 ]

@@ -2,7 +2,7 @@
 
 import time
 
-from harness.load import IDEMPOTENT, Load
+from harness.load import IDEMPOTENT, Load, Topic
 from harness.trial import Group, Trial
 from scenarios import latency, throughput
 
@@ -57,7 +57,25 @@ def failover(trial: Trial) -> None:
     trial.record("next ack of other partitions, ms", max(delays[False], default=0))
 
 
+def healing(trial: Trial) -> None:
+    """One of four brokers is lost with its 1.5 GB of replicas. Both samples are taken on the other three."""
+    history, live = Topic("history", 16), Topic("live", 1)
+    for topic in (history, live):
+        trial.run(Load("create", topic, replicas=3))
+    trial.run(throughput.bulk(history, trial.seconds(60), trial.count(2_000_000_000 // 1024)))
+    trial.cluster.kill(trial.cluster.nodes[-1])
+    load = latency.fixed_rate(trial, live, rate=1000, seconds=9)
+    trial.run(load)
+    trial.record("p99 before, ms", trial.measure(load)["p99"])
+    before, start = trial.cluster.disk_bytes(history.name), time.monotonic()
+    trial.cli("config", "alter", "--broker", "default", "vltava.healing.delay.ms=1000")
+    trial.record("p99 while healing, ms", trial.measure(load)["p99"])
+    copied = trial.cluster.disk_bytes(history.name) - before
+    trial.record("copied, MB/s", copied / 1e6 / (time.monotonic() - start))
+
+
 GROUPS = [
+    Group("healing", {"e2e-1k-healing": healing}, nodes=4),
     Group(
         "cluster",
         {"rf3-produce-1k": produce, "rf3-e2e-1k-1000rps": latency.end_to_end, "rf3-failover": failover},
