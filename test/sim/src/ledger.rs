@@ -4,6 +4,7 @@
 use client::TopicPartition;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::rc::Rc;
 use types::{Instant, Offset, Text};
 
@@ -192,15 +193,25 @@ impl Ledger {
     }
 
     /// Checks the records of a consistent restore. The order between transactions rests on the brokers' clocks.
-    pub fn check_restored(&self, numbers: &BTreeSet<u64>, clocks_agree: bool) {
+    pub fn check_restored(&self, numbers: &BTreeSet<u64>, clocks_agree: bool, unreported_steps: &[Range<Instant>]) {
         for number in numbers {
             let Written { transaction, source, .. } = self.records[number];
             let it = &self.transactions[transaction];
             assert!(matches!(it.fate, Fate::CommitRequested | Fate::Committed), "a restore shows {it:?}");
-            assert!(it.records.iter().all(|other| numbers.contains(other)), "a restore has a part of {it:?}");
+            let is_whole = it.records.iter().all(|other| numbers.contains(other));
+            // It may have been decided by a clock that was set to before the restore point (F21).
+            let is_excused = || unreported_steps.iter().any(|span| self.may_be_open_in(transaction, span));
+            assert!(is_whole || is_excused(), "a restore has a part of {it:?}");
             let has_source = source.is_none_or(|source| numbers.contains(&source));
             assert!(has_source || !clocks_agree, "a restore has record {number} without its source {source:?}");
         }
+    }
+
+    /// A transaction ends before the next one of its transactional id begins.
+    fn may_be_open_in(&self, transaction: usize, span: &Range<Instant>) -> bool {
+        let it = &self.transactions[transaction];
+        let next = self.transactions[transaction + 1..].iter().find(|next| next.producer == it.producer);
+        it.at <= span.end && next.is_none_or(|next| next.at >= span.start)
     }
 
     /// Whether the final reader has reached all end offsets, as requested after `since`.

@@ -4,11 +4,26 @@ use super::{Cluster, node};
 use crate::mix::Part;
 use crate::node::Crash;
 use crate::scenario::Sim;
+use std::ops::Range;
+use types::{Instant, Timestamp};
 
 /// Below `message.timestamp.after.max.ms`, so that brokers accept the clients' timestamps.
 const STEP_MS: u64 = 1_800_000;
 /// Beyond the default retention.
 const AHEAD_MS: i64 = 8 * 86_400_000;
+/// Two of the longest intervals between a broker's reports of its clock.
+const REPORTED_MS: u64 = 1_200;
+
+/// When a clock was set to before the restore `point`, too briefly for a backup to take that into account (F21).
+pub(super) fn unreported_steps(world: &Sim, point: Timestamp) -> Vec<Range<Instant>> {
+    let steps = &world.clock_steps;
+    let early = steps.iter().enumerate().filter(|(_, (_, shown))| shown.wall <= point);
+    let spans = early.map(|(index, (process, shown))| {
+        let next = steps[index + 1..].iter().find(|(other, _)| other == process);
+        shown.at..next.map_or(world.now().at, |(_, next)| next.at)
+    });
+    spans.filter(|span| span.end.ms_since(span.start) < REPORTED_MS).collect()
+}
 
 impl Cluster {
     pub(super) fn step_clock(&mut self, world: &mut Sim) {
