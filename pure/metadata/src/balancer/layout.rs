@@ -1,25 +1,29 @@
 //! The assignment as it will be after the running and the planned moves.
 
 use super::policy::is_pinned;
-use super::{Move, Planned, Reason, Situation};
+use super::{Reason, Situation};
+use crate::Partition;
 use crate::placement::is_usable;
-use crate::{Image, Partition};
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use types::{NodeId, PartitionIndex, Text, TopicPartition};
 
 /// A move that restores a replica may fill a disk up to this percentage.
-const HEALING_PERCENT_MAX: u64 = 95;
+pub(super) const HEALING_PERCENT_MAX: u64 = 95;
 
 /// The size in bytes, and the bytes appended per second.
 pub(super) type Weight = [i128; 2];
 pub(super) const BYTES: usize = 0;
 pub(super) const TRAFFIC: usize = 1;
 
+/// A partition of the image. A list of them is indexed like `Layout::items`.
+pub(super) type Origin<'a> = (TopicPartition, &'a Partition);
+
 pub(super) struct Item<'a> {
-    pub partition: TopicPartition,
-    pub state: &'a Partition,
+    pub replicas: Cow<'a, [NodeId]>,
     pub weight: Weight,
     pub is_pinned: bool,
+    pub is_in_sync: bool,
     /// It is being reassigned, or this plan moves it.
     pub is_moving: bool,
 }
@@ -36,15 +40,24 @@ pub(super) struct Member {
     pub healing_room: i128,
 }
 
+/// A planned move of one of `Layout::items`.
+pub(super) struct Step {
+    pub at: usize,
+    pub from: NodeId,
+    pub to: NodeId,
+    pub reason: Reason,
+}
+
 pub(super) struct Layout<'a> {
-    pub image: &'a Image,
+    /// Also of the brokers that are no members.
+    pub racks: BTreeMap<NodeId, &'a Text>,
     pub items: Vec<Item<'a>>,
     pub members: BTreeMap<NodeId, Member>,
-    pub moves: Vec<Planned>,
+    pub moves: Vec<Step>,
 }
 
 impl<'a> Layout<'a> {
-    pub fn new(situation: &'a Situation) -> Layout<'a> {
+    pub fn new(situation: &'a Situation) -> (Layout<'a>, Vec<Origin<'a>>) {
         let (image, loads) = (&*situation.image, &situation.loads);
         let member = |id: NodeId| {
             let room = |percent| loads.get(&id).map_or(i64::MAX.into(), |load| load.room(percent));
@@ -52,7 +65,8 @@ impl<'a> Layout<'a> {
             (id, Member { room, healing_room, ..Member::default() })
         };
         let members = image.alive_brokers().filter(|it| is_usable(image, it)).map(|it| member(it.id)).collect();
-        let mut layout = Layout { image, items: Vec::new(), members, moves: Vec::new() };
+        let racks = image.brokers().filter_map(|it| Some((it.id, it.rack.as_ref()?))).collect();
+        let (mut layout, mut origins) = (Layout { racks, items: Vec::new(), members, moves: Vec::new() }, Vec::new());
         for topic in image.topics() {
             let is_pinned = is_pinned(image, topic);
             for (index, state) in (0..).map(PartitionIndex).zip(&topic.partitions) {
@@ -63,18 +77,21 @@ impl<'a> Layout<'a> {
                 // A replica that has just joined has an average of few samples.
                 let traffic = median(state.isr.iter().filter_map(reported).map(|it| it.bytes_per_second).collect());
                 let weight = [bytes, traffic].map(|it| it.unwrap_or(0).into());
-                layout.add(Item { partition, state, weight, is_pinned, is_moving: state.is_reassigning() });
+                let (replicas, is_in_sync) = (Cow::from(&state.replicas), state.isr.len() == state.replicas.len());
+                let item = Item { replicas, weight, is_pinned, is_in_sync, is_moving: state.is_reassigning() };
+                layout.add(item, &state.adding_replicas, &state.removing_replicas);
+                origins.push((partition, &**state));
             }
         }
-        layout
+        (layout, origins)
     }
 
-    fn add(&mut self, item: Item<'a>) {
-        for node in item.state.replicas.iter().filter(|node| !item.state.removing_replicas.contains(node)) {
+    pub fn add(&mut self, item: Item<'a>, adding: &[NodeId], removing: &[NodeId]) {
+        for node in item.replicas.iter().filter(|node| !removing.contains(node)) {
             let Some(member) = self.members.get_mut(node) else { continue };
             member.items.push(self.items.len());
             member.count(item.weight, 1);
-            if item.state.adding_replicas.contains(node) {
+            if adding.contains(node) {
                 member.reserve(item.weight[BYTES]);
             }
         }
@@ -82,24 +99,36 @@ impl<'a> Layout<'a> {
     }
 
     pub fn apply(&mut self, at: usize, (from, to): (NodeId, NodeId), reason: Reason) {
+        self.begin(at, (from, to));
+        self.moves.push(Step { at, from, to, reason });
+    }
+
+    /// Counts a replica for its new broker.
+    pub fn begin(&mut self, at: usize, (from, to): (NodeId, NodeId)) {
         let item = &mut self.items[at];
         item.is_moving = true;
         self.members.get_mut(&from).into_iter().for_each(|source| source.count(item.weight, -1));
         let target = self.members.get_mut(&to).expect("only members get replicas");
         target.count(item.weight, 1);
         target.reserve(item.weight[BYTES]);
-        let [bytes, bytes_per_second] = item.weight.map(|it| u64::try_from(it).unwrap_or(u64::MAX));
-        let step = Move { partition: item.partition, from, to, reason, bytes, bytes_per_second };
-        self.moves.push(Planned { step, replicas: item.state.replicas.clone() });
+    }
+
+    /// Takes a move that has begun as done, so that its partition may move again.
+    pub fn complete(&mut self, at: usize, (from, to): (NodeId, NodeId)) {
+        let item = &mut self.items[at];
+        item.is_moving = false;
+        item.replicas.to_mut().iter_mut().filter(|node| **node == from).for_each(|node| *node = to);
+        self.members.get_mut(&from).into_iter().for_each(|source| source.items.retain(|it| *it != at));
+        self.members.get_mut(&to).expect("only members get replicas").items.push(at);
     }
 
     pub fn rack(&self, node: NodeId) -> Option<&'a Text> {
-        self.image.broker(node)?.rack.as_ref()
+        self.racks.get(&node).copied()
     }
 
     /// The racks of a partition's replicas, except the one on `from`.
     pub fn other_racks(&self, at: usize, from: NodeId) -> BTreeSet<&'a Text> {
-        self.items[at].state.replicas.iter().filter(|node| **node != from).filter_map(|node| self.rack(*node)).collect()
+        self.items[at].replicas.iter().filter(|node| **node != from).filter_map(|node| self.rack(*node)).collect()
     }
 
     /// Whether balancing may make this move: it fits, and the partition spans as many racks afterwards.
@@ -112,8 +141,8 @@ impl<'a> Layout<'a> {
         };
         !item.is_moving
             && !item.is_pinned
-            && item.state.isr.len() == item.state.replicas.len()
-            && !item.state.replicas.contains(&to)
+            && item.is_in_sync
+            && !item.replicas.contains(&to)
             && item.weight[BYTES] <= self.members[&to].room
             && keeps_racks()
     }

@@ -1,19 +1,22 @@
 //! Decides which replicas the controller moves by itself: to decommission brokers, to heal and to balance.
 //!
 //! A plan follows from the image and the brokers' load reports alone, so a new controller continues where the last one stopped.
+//! [`Assignment`] plans by the same rules when an operator requests a drain or a balance.
 
 mod directories;
 mod layout;
 mod planner;
 mod policy;
+mod requested;
 pub mod started;
 #[cfg(test)]
 mod tests;
 
 pub use directories::next_directory_move;
-pub use planner::{Plan, Situation};
+pub use planner::{Plan, Situation, titles};
 pub use policy::{DECOMMISSIONED, Mode, Policy, RATE, TOPIC_SETTING, is_decommissioned};
 pub(crate) use policy::{advise_record, decommissioned, is_pinned, pin_record};
+pub use requested::{Assigned, Assignment, Replacement};
 
 use std::collections::BTreeMap;
 use types::{NodeId, TopicPartition, Uuid};

@@ -3,14 +3,14 @@
 //! Under constant load the moves end: each one restores a replica, adds a rack, relieves a disk that no move refills, or lowers
 //! the sum of the brokers' squared deviations from the mean.
 
-use super::layout::{BYTES, Layout, TRAFFIC, Weight};
-use super::{Absent, Load, Mode, Planned, Policy, Reason};
+use super::layout::{BYTES, Layout, Origin, Step, TRAFFIC, Weight};
+use super::{Absent, Load, Mode, Move, Planned, Policy, Reason};
 use crate::cordon::is_cordoned;
 use crate::{Image, Partition};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use types::{NodeId, TopicPartition};
+use types::{NodeId, Text, TopicPartition};
 
 /// More brokers than this, or a larger share of them, suggest an outage that copying would make worse.
 const FAILED_MAX: usize = 10;
@@ -22,6 +22,7 @@ const TOLERANCE_SECONDS: i128 = 1024;
 const PLANNED_MAX: usize = 20_000;
 /// How many replicas are tried on each side of the ideal size.
 const TRIED_MAX: usize = 64;
+const NAMED_MAX: usize = 3;
 
 /// The input of a plan.
 #[derive(Clone, Debug)]
@@ -49,7 +50,7 @@ pub struct Plan {
 
 /// Why a replica stays where it is.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Obstacle {
+pub(super) enum Obstacle {
     Maintenance,
     Leaderless,
     NoBroker,
@@ -60,24 +61,30 @@ impl Situation {
     /// Its time grows with the number of partitions, so run it in a job.
     #[must_use]
     pub fn plan(&self) -> Plan {
-        let mut layout = Layout::new(self);
-        let mut plan = self.survey(&layout);
-        self.evacuate(&mut layout, &mut plan);
+        let (mut layout, origins) = Layout::new(self);
+        let mut plan = self.survey(&origins);
+        self.evacuate(&mut layout, &origins, &mut plan);
         let is_calm = plan.absent.is_empty() && layout.items.iter().all(|item| !item.is_moving);
         if is_calm && self.is_settled && self.policy.balancing != Mode::Off {
-            self.shed(&mut layout);
+            self.shed(&mut layout, &origins);
             spread_racks(&mut layout);
-            self.even_out(&mut layout);
+            even_out(&mut layout, self.policy.tolerance_bytes);
         }
-        Plan { moves: layout.moves, ..plan }
+        let planned = |&Step { at, from, to, reason }: &Step| {
+            let (partition, state) = origins[at];
+            let [bytes, bytes_per_second] = layout.items[at].weight.map(|it| u64::try_from(it).unwrap_or(u64::MAX));
+            let step = Move { partition, from, to, reason, bytes, bytes_per_second };
+            Planned { step, replicas: state.replicas.clone() }
+        };
+        Plan { moves: layout.moves.iter().map(planned).collect(), ..plan }
     }
 
-    fn survey(&self, layout: &Layout<'_>) -> Plan {
+    fn survey(&self, origins: &[Origin<'_>]) -> Plan {
         let mut plan = Plan { drained: self.policy.decommissioned.clone(), ..Plan::default() };
-        for item in &layout.items {
-            for node in &item.state.replicas {
+        for (_, state) in origins {
+            for node in &state.replicas {
                 plan.drained.remove(node);
-                plan.absent.extend(absence(&self.image, item.state, *node));
+                plan.absent.extend(absence(&self.image, state, *node));
             }
         }
         let is_failure = |it: &&Absent| matches!(it, Absent::Broker(id) if !self.policy.decommissioned.contains(id));
@@ -94,7 +101,7 @@ impl Situation {
     }
 
     /// Moves the replicas of decommissioned brokers and of those that are gone, the largest first.
-    fn evacuate(&self, layout: &mut Layout<'_>, plan: &mut Plan) {
+    fn evacuate(&self, layout: &mut Layout<'_>, origins: &[Origin<'_>], plan: &mut Plan) {
         let heals = self.policy.healing != Mode::Off && !plan.is_mass_failure;
         let reason = |state: &Partition, node: NodeId| match absence(&self.image, state, node) {
             _ if self.policy.decommissioned.contains(&node) => Some(Reason::Decommission),
@@ -102,8 +109,8 @@ impl Situation {
         };
         let mut leaving = Vec::new();
         for (at, item) in layout.items.iter().enumerate().filter(|(_, item)| !item.is_moving) {
-            for node in &item.state.replicas {
-                let Some(reason) = reason(item.state, *node) else { continue };
+            for node in item.replicas.iter() {
+                let Some(reason) = reason(origins[at].1, *node) else { continue };
                 // An advised move must not take the place of one that would start.
                 leaving.push((self.policy.mode(reason) != Mode::On, reason, Reverse(item.weight[BYTES]), at, *node));
             }
@@ -114,46 +121,26 @@ impl Situation {
             if layout.items[at].is_moving || layout.moves.len() >= PLANNED_MAX {
                 continue;
             }
-            match self.replacement(layout, at, (from, reason)) {
+            let (partition, state) = origins[at];
+            let to = self.check_source(state, from, reason);
+            match to.and_then(|()| replacement(layout, at, from, self.policy.tolerance_bytes)) {
                 Ok(to) => layout.apply(at, (from, to), reason),
-                Err(obstacle) => stuck.entry((from, obstacle)).or_default().push(layout.items[at].partition),
+                Err(obstacle) => stuck.entry((from, obstacle)).or_default().push(partition),
             }
         }
         plan.obstacles.extend(stuck.into_iter().map(|(why, partitions)| self.describe(why, &partitions)));
     }
 
-    /// The least loaded broker, in another rack if there is one.
-    fn replacement(
-        &self,
-        layout: &Layout<'_>,
-        at: usize,
-        (from, reason): (NodeId, Reason),
-    ) -> Result<NodeId, Obstacle> {
-        let (item, image) = (&layout.items[at], &self.image);
-        let is_maintained = image.broker(from).is_some_and(|it| is_cordoned(image, it));
+    fn check_source(&self, state: &Partition, from: NodeId, reason: Reason) -> Result<(), Obstacle> {
+        let is_maintained = self.image.broker(from).is_some_and(|it| is_cordoned(&self.image, it));
         if reason == Reason::Healing && is_maintained {
             return Err(Obstacle::Maintenance);
         }
-        if item.state.leader.is_none() {
-            return Err(Obstacle::Leaderless);
-        }
-        let mut others = layout.members.iter().filter(|(id, _)| !item.state.replicas.contains(id)).peekable();
-        others.peek().ok_or(Obstacle::NoBroker)?;
-        let (racks, replica_bytes) = (layout.other_racks(at, from), i128::from(self.policy.tolerance_bytes / 1024) + 1);
-        let best = others.filter(|(_, it)| item.weight[BYTES] <= it.healing_room).min_by_key(|(id, it)| {
-            let shares_rack = layout.rack(**id).is_some_and(|rack| racks.contains(rack));
-            // Empty replicas count a little, so that they are spread too.
-            (shares_rack, item.weight[BYTES] > it.room, it.weight[BYTES] + it.count * replica_bytes)
-        });
-        best.map(|(id, _)| *id).ok_or(Obstacle::NoSpace)
+        state.leader.map(drop).ok_or(Obstacle::Leaderless)
     }
 
     fn describe(&self, (node, obstacle): (NodeId, Obstacle), partitions: &[TopicPartition]) -> String {
-        let name = |it: &TopicPartition| Some(format!("{}-{}", self.image.topic(it.topic)?.name, it.partition));
-        let mut names = partitions.iter().take(3).filter_map(name).collect::<Vec<_>>().join(", ");
-        if partitions.len() > 3 {
-            names += &format!(" and {} more", partitions.len() - 3);
-        }
+        let names = titles(&self.image, partitions, NAMED_MAX);
         let why = match obstacle {
             Obstacle::Maintenance => {
                 "the broker is cordoned, which counts as maintenance. Start and uncordon it, or decommission it"
@@ -168,7 +155,7 @@ impl Situation {
     }
 
     /// Relieves the disks above the limit, unless their broker has room on another.
-    fn shed(&self, layout: &mut Layout<'_>) {
+    fn shed(&self, layout: &mut Layout<'_>, origins: &[Origin<'_>]) {
         let policy = &self.policy;
         for (from, load) in &self.loads {
             let Some(own) = layout.members.get(from).map(|member| member.items.clone()) else { continue };
@@ -179,9 +166,7 @@ impl Situation {
                 if directory.room(policy.disk_percent_max) >= 0 || spare >= excess {
                     continue;
                 }
-                let is_there = |at: &usize| {
-                    load.replicas.get(&layout.items[*at].partition).is_some_and(|it| it.directory == index)
-                };
+                let is_there = |at: &usize| load.replicas.get(&origins[*at].0).is_some_and(|it| it.directory == index);
                 let mut left = by_weight(layout, own.iter().copied().filter(is_there), BYTES);
                 while excess > 0 {
                     let Some(next) = nearest(&left, excess).next() else { break };
@@ -193,21 +178,51 @@ impl Situation {
             }
         }
     }
+}
 
-    fn even_out(&self, layout: &mut Layout<'_>) {
-        let Some(all) = mean(layout, layout.members.keys()) else { return };
-        // A light broker without room would keep all others above the mean.
-        let takes_part = layout.members.iter().filter(|(_, it)| it.room > 0 || it.weight[BYTES] >= all[BYTES]);
-        let nodes: Vec<NodeId> = takes_part.map(|(id, _)| *id).collect();
-        let Some(mean) = mean(layout, nodes.iter()) else { return };
-        let tolerance = i128::from(self.policy.tolerance_bytes);
-        let tolerance = [tolerance, tolerance / TOLERANCE_SECONDS];
-        let band = [BYTES, TRAFFIC].map(|it| (mean[it] * DEVIATION_PERCENT_MAX / 100).max(tolerance[it]).max(1));
-        for (dimension, reason) in [(BYTES, Reason::Bytes), (TRAFFIC, Reason::Traffic)] {
-            let goal = Goal { mean, band, dimension, reason };
-            if nodes.iter().any(|node| goal.deviation(layout, *node).abs() > band[dimension]) {
-                goal.pursue(layout, nodes.clone());
-            }
+/// The first `named_max` of these partitions by name, and how many more there are.
+#[must_use]
+pub fn titles(image: &Image, partitions: &[TopicPartition], named_max: usize) -> String {
+    let title = |it: &TopicPartition| {
+        let topic = image.topic(it.topic).map_or_else(|| it.topic.to_string(), |topic| topic.name.to_string());
+        format!("{topic}-{}", it.partition)
+    };
+    let names = partitions.iter().take(named_max).map(title).collect::<Vec<_>>().join(", ");
+    match partitions.len().saturating_sub(named_max) {
+        0 => names,
+        more => format!("{names} and {more} more"),
+    }
+}
+
+/// The size that counts as much as having a replica at all.
+pub(super) fn replica_bytes(tolerance_bytes: u64) -> i128 {
+    i128::from(tolerance_bytes / 1024) + 1
+}
+
+/// The least loaded broker, in another rack if there is one.
+pub(super) fn replacement(
+    layout: &Layout<'_>,
+    at: usize,
+    from: NodeId,
+    tolerance_bytes: u64,
+) -> Result<NodeId, Obstacle> {
+    let item = &layout.items[at];
+    let mut others = layout.members.iter().filter(|(id, _)| !item.replicas.contains(id)).peekable();
+    others.peek().ok_or(Obstacle::NoBroker)?;
+    let (racks, replica_bytes) = (layout.other_racks(at, from), replica_bytes(tolerance_bytes));
+    let best = others.filter(|(_, it)| item.weight[BYTES] <= it.healing_room).min_by_key(|(id, it)| {
+        let shares_rack = layout.rack(**id).is_some_and(|rack| racks.contains(rack));
+        // Empty replicas count a little, so that they are spread too.
+        (shares_rack, item.weight[BYTES] > it.room, it.weight[BYTES] + it.count * replica_bytes)
+    });
+    best.map(|(id, _)| *id).ok_or(Obstacle::NoSpace)
+}
+
+pub(super) fn even_out(layout: &mut Layout<'_>, tolerance_bytes: u64) {
+    let Some((nodes, bytes)) = Goal::of_bytes(layout, tolerance_bytes) else { return };
+    for goal in [bytes, Goal { dimension: TRAFFIC, reason: Reason::Traffic, ..bytes }] {
+        if nodes.iter().any(|node| goal.deviation(layout, *node).abs() > goal.band[goal.dimension]) {
+            goal.pursue(layout, nodes.clone());
         }
     }
 }
@@ -220,33 +235,34 @@ fn absence(image: &Image, state: &Partition, node: NodeId) -> Option<Absent> {
 }
 
 /// Moves a replica that shares its rack with another into a rack that has none.
-fn spread_racks(layout: &mut Layout<'_>) {
+pub(super) fn spread_racks(layout: &mut Layout<'_>) {
     for at in 0..layout.items.len() {
-        let replicas = &layout.items[at].state.replicas;
+        let replicas = &layout.items[at].replicas;
         let shares_rack = |node: &&NodeId| {
             layout
                 .rack(**node)
                 .is_some_and(|rack| replicas.iter().filter(|it| layout.rack(**it) == Some(rack)).count() > 1)
         };
         let Some(&from) = replicas.iter().rev().find(shares_rack) else { continue };
-        let (image, racks) = (layout.image, layout.other_racks(at, from));
-        let is_elsewhere = |to| image.broker(to).and_then(|it| it.rack.as_ref()).is_some_and(|it| !racks.contains(it));
+        let racks = layout.other_racks(at, from);
+        let is_elsewhere = |rack: Option<&Text>| rack.is_some_and(|it| !racks.contains(it));
         move_to_lightest(layout, at, from, Reason::Racks, is_elsewhere);
     }
 }
 
-/// Returns false if no broker can take it.
+/// Returns false if no broker in a wanted rack can take it.
 fn move_to_lightest(
     layout: &mut Layout<'_>,
     at: usize,
     from: NodeId,
     reason: Reason,
-    is_wanted: impl Fn(NodeId) -> bool,
+    is_wanted: impl Fn(Option<&Text>) -> bool,
 ) -> bool {
     if layout.moves.len() >= PLANNED_MAX {
         return false;
     }
-    let fitting = layout.members.iter().filter(|(to, _)| is_wanted(**to) && layout.may_balance(at, (from, **to)));
+    let fitting =
+        layout.members.iter().filter(|(to, _)| is_wanted(layout.rack(**to)) && layout.may_balance(at, (from, **to)));
     let to = fitting.min_by_key(|(_, it)| (it.weight[BYTES], it.count)).map(|(to, _)| *to);
     to.into_iter().for_each(|to| layout.apply(at, (from, to), reason));
     to.is_some()
@@ -272,7 +288,8 @@ fn nearest(candidates: &Candidates, ideal: i128) -> impl Iterator<Item = (i128, 
 }
 
 /// Evens out one dimension.
-struct Goal {
+#[derive(Clone, Copy)]
+pub(super) struct Goal {
     mean: Weight,
     /// The deviation that counts as an imbalance.
     band: Weight,
@@ -281,6 +298,24 @@ struct Goal {
 }
 
 impl Goal {
+    /// Also returns the brokers that take part.
+    pub fn of_bytes(layout: &Layout<'_>, tolerance_bytes: u64) -> Option<(Vec<NodeId>, Goal)> {
+        let all = mean(layout, layout.members.keys())?;
+        // A light broker without room would keep all others above the mean.
+        let takes_part = layout.members.iter().filter(|(_, it)| it.room > 0 || it.weight[BYTES] >= all[BYTES]);
+        let nodes: Vec<NodeId> = takes_part.map(|(id, _)| *id).collect();
+        let (mean, tolerance) = (mean(layout, nodes.iter())?, i128::from(tolerance_bytes));
+        let tolerance = [tolerance, tolerance / TOLERANCE_SECONDS];
+        let band = [BYTES, TRAFFIC].map(|it| (mean[it] * DEVIATION_PERCENT_MAX / 100).max(tolerance[it]).max(1));
+        Some((nodes, Goal { mean, band, dimension: BYTES, reason: Reason::Bytes }))
+    }
+
+    /// Whether a move for another purpose takes neither broker further from the mean than balancing leaves it.
+    pub fn tolerates(&self, layout: &Layout<'_>, at: usize, (from, to): (NodeId, NodeId)) -> bool {
+        let (moved, limit) = (layout.items[at].weight[self.dimension], self.band[self.dimension] / 2);
+        moved == 0 || self.deviation(layout, from) - moved >= -limit && self.deviation(layout, to) + moved <= limit
+    }
+
     fn deviation(&self, layout: &Layout<'_>, node: NodeId) -> i128 {
         layout.members[&node].weight[self.dimension] - self.mean[self.dimension]
     }

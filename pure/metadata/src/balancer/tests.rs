@@ -367,3 +367,74 @@ fn stored_moves_round_trip_and_other_text_is_ignored() {
         assert_eq!(started::decode(&text[..cut]), None);
     }
 }
+
+/// Brokers from 1 in these racks, and partitions with their sizes in MiB.
+fn assignment(racks: &[&str], partitions: impl IntoIterator<Item = (Vec<i32>, u64)>) -> Assignment {
+    let assigned = |(replicas, size): (Vec<i32>, u64)| Assigned {
+        topic: "t".into(),
+        replicas: replicas.into_iter().map(NodeId).collect(),
+        bytes: size * MB,
+    };
+    let brokers = || (1..).map(NodeId).zip(racks);
+    Assignment {
+        brokers: brokers().map(|(id, _)| (id, None)).collect(),
+        racks: brokers().filter(|(_, rack)| !rack.is_empty()).map(|(id, rack)| (id, Text::from(*rack))).collect(),
+        partitions: partitions.into_iter().map(assigned).collect(),
+    }
+}
+
+/// Applies the steps. Returns their reasons, and each broker's replica count and MiB.
+fn perform(assignment: &mut Assignment, steps: &[Replacement]) -> (BTreeSet<&'static str>, Vec<(usize, u64)>) {
+    for step in steps {
+        let replicas = &mut assignment.partitions[step.partition].replicas;
+        assert!(!replicas.contains(&step.to));
+        *replicas.iter_mut().find(|node| **node == step.from).expect("it has a replica") = step.to;
+    }
+    let share = |node: &NodeId| {
+        let own = assignment.partitions.iter().filter(|it| it.replicas.contains(node));
+        (own.clone().count(), own.map(|it| it.bytes / MB).sum())
+    };
+    (steps.iter().map(|step| step.reason).collect(), assignment.brokers.keys().map(share).collect())
+}
+
+#[test]
+fn a_requested_balance_evens_out_sizes_and_then_counts() {
+    let large = (0..4).map(|_| (vec![1], 10_000));
+    let mut uneven = assignment(&["", ""], large.chain((0..4).map(|_| (vec![2], 0))));
+    let steps = uneven.balance();
+    assert_eq!(perform(&mut uneven, &steps), (["bytes", "replica-count"].into(), vec![(4, 20_000), (4, 20_000)]));
+    // Equal counts would need unequal sizes.
+    assert_eq!(assignment(&["", ""], (0..8).map(|_| (vec![2], 5_000)).chain([(vec![1], 40_000)])).balance(), []);
+    assert_eq!(Policy::of(&Image::default(), &Settings::default()).tolerance_bytes, requested::TOLERANCE_BYTES);
+}
+
+#[test]
+fn requested_plans_avoid_a_full_disk() {
+    let mut cluster = assignment(&["", "", ""], (0..6).map(|_| (vec![1], 10_000)));
+    let directories = vec![DirectoryLoad { total_bytes: 100_000 * MB, usable_bytes: 5_000 * MB, takes_replicas: true }];
+    cluster.brokers.insert(NodeId(2), Some(Load { directories, ..Load::default() }));
+    assert_eq!(perform(&mut cluster.clone(), &cluster.balance()).1, [(3, 30_000), (0, 0), (3, 30_000)]);
+    assert_eq!(perform(&mut cluster.clone(), &cluster.drain(NodeId(1))).1, [(0, 0), (0, 0), (6, 60_000)]);
+}
+
+#[test]
+fn a_requested_balance_is_complete_and_uses_every_rack() {
+    for seed in 0..300 {
+        let rng = &mut Rng::new(seed);
+        let racks: Vec<&str> =
+            (0..3 + rng.below(6)).map(|_| ["a", "b", "c"][usize::try_from(rng.below(3)).expect("few")]).collect();
+        let partitions = (0..1 + rng.below(60)).map(|_| {
+            let (first, scale) = (rng.below(3), [1, 100, 5_000, 100_000][usize::try_from(rng.below(4)).expect("few")]);
+            let replicas = (0..1 + rng.below(3)).map(|it| i32::try_from((first + it) % 3 + 1).expect("few"));
+            (replicas.collect(), rng.below(scale))
+        });
+        let mut cluster = assignment(&racks, partitions);
+        let steps = cluster.balance();
+        perform(&mut cluster, &steps);
+        assert_eq!(cluster.balance(), [], "seed {seed}");
+        for Assigned { replicas, .. } in &cluster.partitions {
+            let used: BTreeSet<_> = replicas.iter().map(|node| &cluster.racks[node]).collect();
+            assert_eq!(used.len(), replicas.len().min(BTreeSet::from_iter(&racks).len()), "seed {seed}");
+        }
+    }
+}
