@@ -150,7 +150,7 @@ export function administration(world) {
       await admin.sees("already have a replica on every live broker", "or choose to reduce");
       await admin.dialog.getByLabel("Reduce the replication factor").check();
       await admin.press("Preview");
-      await admin.row("Moves", "archive", "MiB");
+      await admin.row("Moves", "archive", "MiB", "drain");
     };
     await admin.go("balance");
     await drain("100kB/s");

@@ -220,9 +220,14 @@ type Acl = Record<
 type Quota = { entity: Record<string, string | null>; limits: Record<string, number> };
 type Reassignment = { topic: string; partition: number; replicas: number[]; adding: number[]; removing: number[] };
 
+interface StopCheck {
+  can_stop: boolean;
+  reasons: { kind: string; reason: string; temporary: boolean }[];
+}
+
 interface ReassignmentPlan extends Paged {
   title: string;
-  moves: { topic: string; partition: number; from: number[]; to: number[]; bytes: number }[];
+  moves: { topic: string; partition: number; from: number[]; to: number[]; bytes: number; reasons: string[] }[];
   elections: number;
   bytes: number;
   estimated_seconds: number;

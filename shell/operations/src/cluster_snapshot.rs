@@ -3,9 +3,10 @@
 use crate::error::OperationError;
 use crate::plan;
 use crate::session::{AdminSession, all};
+use metadata::balancer::{DirectoryLoad, Load};
 use std::collections::{BTreeMap, BTreeSet};
 use vltava_client::{
-    ClusterDescription, Error, NodeId, Overview, Partition, Reassignment, Registered, Topic, TopicPartition,
+    ClusterDescription, Error, LogDir, NodeId, Overview, Partition, Reassignment, Registered, Topic, TopicPartition,
 };
 
 #[derive(Debug)]
@@ -17,6 +18,8 @@ pub struct ClusterSnapshot {
     pub moving: BTreeMap<TopicPartition, Reassignment>,
     /// The size of each replica on the brokers that responded.
     pub sizes: BTreeMap<(TopicPartition, NodeId), u64>,
+    /// The log directories of the brokers that reported the size of each.
+    pub disks: BTreeMap<NodeId, Load>,
     /// Live brokers that did not report their replica sizes.
     pub unresponsive: Vec<NodeId>,
     /// Live brokers whose log directories are all cordoned.
@@ -55,17 +58,20 @@ impl ClusterSnapshot {
             moving.extend(reassignments().await?.unwrap_or_default());
         }
         let moving = moving.unwrap_or_default();
-        let (sizes, unresponsive, cordoned) = Default::default();
-        let mut snapshot = ClusterSnapshot { roster, overview, moving, sizes, unresponsive, cordoned };
+        let (sizes, disks, unresponsive, cordoned) = Default::default();
+        let mut snapshot = ClusterSnapshot { roster, overview, moving, sizes, disks, unresponsive, cordoned };
         let live_brokers: Vec<NodeId> = snapshot.live_brokers().into_iter().collect();
         let describe =
-            async |node| Ok((session.client().broker_sizes(node).await?, session.client().cordons(node).await?));
+            async |node| Ok((session.client().log_dirs(node, None).await?, session.client().cordons(node).await?));
         let requests = live_brokers.iter().map(|node| session.with_short_timeout(describe(*node)));
         let responses = all(requests).await;
         for (node, response) in live_brokers.into_iter().zip(responses) {
             match response {
-                Ok((sizes, cordons)) => {
-                    snapshot.sizes.extend(sizes.into_iter().map(|size| ((size.spot, node), size.size_bytes)));
+                Ok((mut directories, cordons)) => {
+                    directories.retain(|directory| directory.error.is_ok());
+                    snapshot.disks.extend(disks_of(&directories, &cordons).map(|disks| (node, disks)));
+                    let sizes = directories.into_iter().flat_map(|it| it.replicas).filter(|size| !size.is_future);
+                    snapshot.sizes.extend(sizes.map(|size| ((size.spot, node), size.size_bytes)));
                     if !cordons.is_empty() && cordons.iter().all(|(_, is_cordoned)| *is_cordoned) {
                         snapshot.cordoned.insert(node);
                     }
@@ -123,7 +129,8 @@ impl ClusterSnapshot {
     /// As `planner_input`, without the cordoned brokers. They keep their replicas and get no more.
     pub fn uncordoned_input(&self) -> plan::Cluster {
         let mut input = self.planner_input();
-        input.brokers.retain(|id, _| !self.cordoned.contains(&NodeId(*id)));
+        let cordoned = input.brokers.extract_if(.., |id, _| self.cordoned.contains(&NodeId(*id)));
+        input.other_racks.extend(cordoned.filter_map(|(id, rack)| Some((id, rack?))));
         input
     }
 
@@ -147,6 +154,18 @@ impl ClusterSnapshot {
                 bytes: known.replicas.iter().map(size).max().unwrap_or(0),
             }
         });
-        plan::Cluster { brokers, partitions: partitions.collect() }
+        let offline = self.roster.brokers.iter().map(|it| &it.broker).filter(|it| !live_brokers.contains(&it.node));
+        let other_racks = offline.filter_map(|it| Some((it.node.0, it.rack.as_ref()?.to_string()))).collect();
+        let disks = self.disks.iter().map(|(node, disks)| (node.0, disks.clone())).collect();
+        plan::Cluster { brokers, other_racks, disks, partitions: partitions.collect() }
     }
+}
+
+/// `None` if the broker is too old to report the size of a directory.
+fn disks_of(directories: &[LogDir], cordons: &[(String, bool)]) -> Option<Load> {
+    let directories = directories.iter().map(|it| {
+        let takes_replicas = !cordons.iter().any(|(path, is_cordoned)| *is_cordoned && *path == it.path);
+        Some(DirectoryLoad { total_bytes: it.total_bytes?, usable_bytes: it.usable_bytes?, takes_replicas })
+    });
+    Some(Load { directories: directories.collect::<Option<_>>()?, ..Load::default() })
 }

@@ -268,7 +268,7 @@ fn as_move(((topic, index), moving): (&TopicPartition, &Reassignment)) -> Move {
     let target = moving.target();
     let from = target.iter().chain(&moving.removing).filter(|node| !moving.adding.contains(node));
     let (from, to) = (from.map(|node| node.0).collect(), target.iter().map(|node| node.0).collect());
-    Move { topic: topic.to_string(), index: index.0, from, to, bytes: 0 }
+    Move { topic: topic.to_string(), index: index.0, from, to, ..Move::default() }
 }
 
 fn topic_partition(known: &Move) -> TopicPartition {

@@ -45,7 +45,7 @@ pub async fn plan(
     }
     let kept = moving.iter().map(|partition| {
         let to = snapshot.moving[partition].adding.iter().map(|node| node.0).collect();
-        Move { topic: partition.0.to_string(), index: partition.1.0, from: vec![gone.0], to, bytes: 0 }
+        Move { topic: partition.0.to_string(), index: partition.1.0, from: vec![gone.0], to, ..Move::default() }
     });
     let partitions = resting.into_iter().map(only_on_gone).collect();
     match plan::drain(&plan::Cluster { partitions, ..snapshot.uncordoned_input() }, gone.0) {

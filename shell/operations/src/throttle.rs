@@ -160,7 +160,7 @@ mod tests {
             index,
             from: from.to_vec(),
             to: to.to_vec(),
-            bytes: 1,
+            ..Move::default()
         };
         let moves = [known(0, &[1, 2], &[3, 2]), known(1, &[1, 2], &[2, 1])];
         assert_eq!(replicas(&moves)["a"], ("0:1,0:2".to_owned(), "0:3".to_owned()));

@@ -60,9 +60,9 @@ pub async fn run(
 }
 
 fn to_table(plan: &Plan, shown: usize) -> Table {
-    let mut table = Table::new("topic, >partition, from, to, #bytes=COPIES");
+    let mut table = Table::new("topic, >partition, from, to, #bytes=COPIES, reasons");
     for known in plan.moves.iter().take(shown) {
-        table.row(json!([known.topic, known.index, known.from, known.to, known.bytes_copied()]));
+        table.row(json!([known.topic, known.index, known.from, known.to, known.bytes_copied(), known.reasons]));
     }
     table
 }

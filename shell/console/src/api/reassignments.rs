@@ -52,7 +52,7 @@ async fn planned(call: &Call) -> Result<Planned, ApiError> {
 pub async fn plan(call: &Call) -> Outcome {
     let Planned { plan, throttle, .. } = planned(call).await?;
     let moves = call.params.page(&plan.moves)?.iter().map(|known| {
-        json!({ "topic": known.topic, "partition": known.index, "from": known.from, "to": known.to, "bytes": known.bytes_copied() })
+        json!({ "topic": known.topic, "partition": known.index, "from": known.from, "to": known.to, "bytes": known.bytes_copied(), "reasons": known.reasons })
     });
     Ok(Reply::Json(json!({
         "title": plan.title, "total": plan.moves.len(), "moves": moves.collect::<Value>(), "elections": plan.elect.len(),

@@ -119,6 +119,7 @@ function confirmPlan(plan, options, started) {
           ["From", (move) => move.from.join(", ")],
           ["To", (move) => move.to.join(", ")],
           ["Copies", (move) => bytes(move.bytes), "number"],
+          ["Reason", (move) => move.reasons.join(", ")],
         ]),
       plan.total > plan.moves.length && muted(`And ${plan.total - plan.moves.length} more.`),
     ],

@@ -17,7 +17,7 @@ pub fn even(layout: &mut Layout<'_>, may_change: impl Fn(usize) -> bool, leaving
 /// Replaces each offline preferred leader with the first live replica.
 fn revive(layout: &mut Layout<'_>, may_change: &impl Fn(usize) -> bool) {
     for at in (0..layout.replicas.len()).filter(|at| may_change(*at)) {
-        let alive = layout.replicas[at].iter().copied().find(|id| layout.load.contains_key(id));
+        let alive = layout.replicas[at].iter().copied().find(|id| layout.cluster.brokers.contains_key(id));
         if let Some(first) = alive {
             lead(&mut layout.replicas[at], first);
         }
@@ -34,7 +34,7 @@ fn lead(replicas: &mut [Id], first: Id) {
 /// A chain of leadership transfers, each a partition and its new leader, from a broker to one that leads at least two
 /// fewer partitions. The brokers in between keep their counts.
 fn path(layout: &Layout<'_>, may_change: &impl Fn(usize) -> bool, leaving: Option<Id>) -> Option<Vec<(usize, Id)>> {
-    let mut counts: BTreeMap<Id, usize> = layout.load.keys().map(|id| (*id, 0)).collect();
+    let mut counts: BTreeMap<Id, usize> = layout.cluster.brokers.keys().map(|id| (*id, 0)).collect();
     let mut led: BTreeMap<Id, Vec<usize>> = BTreeMap::new();
     for (at, replicas) in layout.replicas.iter().enumerate() {
         let Some(first) = replicas.first() else { continue };

@@ -1,45 +1,72 @@
 //! Changes the number of replicas of one topic's partitions. Existing replicas do not move.
 
-use super::{Cluster, Id, Layout, Move};
+use super::{Cluster, Id, Layout, Move, Partition};
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// `in_sync` holds the ISRs as pairs of partition and broker. None if there are too few running brokers.
 pub fn resize(cluster: &Cluster, topic: &str, factor: usize, in_sync: &BTreeSet<(i32, Id)>) -> Option<Vec<Move>> {
-    let mut layout = Layout::new(cluster);
+    let (mut layout, mut shares) = (Layout::new(cluster), BTreeMap::<Id, Share>::new());
+    for partition in &cluster.partitions {
+        partition.replicas.iter().for_each(|id| shares.entry(*id).or_default().count(partition, topic, 1));
+    }
     for (at, partition) in cluster.partitions.iter().enumerate().filter(|(_, partition)| partition.topic == topic) {
-        while layout.replicas[at].len() < factor {
-            let replicas = &layout.replicas[at];
+        let replicas = &mut layout.replicas[at];
+        while replicas.len() < factor {
             let added = cluster.brokers.keys().copied().filter(|id| !replicas.contains(id)).min_by_key(|id| {
-                let racks = layout.racks(replicas.iter().copied().chain([*id]));
-                (Reverse(racks), layout.of_topic(at, *id), layout.load[id])
+                let racks = racks(cluster, replicas.iter().copied().chain([*id]));
+                (Reverse(racks), shares.get(id).copied().unwrap_or_default())
             })?;
-            layout.replicas[at].push(added);
-            layout.count(partition, added, true);
+            replicas.push(added);
+            shares.entry(added).or_default().count(partition, topic, 1);
         }
-        while layout.replicas[at].len() > factor {
-            let replicas = &layout.replicas[at];
+        while replicas.len() > factor {
             let removed = replicas.iter().copied().max_by_key(|id| {
                 let (is_down, lags) = (!cluster.brokers.contains_key(id), !in_sync.contains(&(partition.index, *id)));
-                let racks = layout.racks(replicas.iter().copied().filter(|other| other != id));
-                (is_down, lags, replicas.first() != Some(id), racks, layout.of_topic(at, *id))
+                let racks = racks(cluster, replicas.iter().copied().filter(|other| other != id));
+                (is_down, lags, replicas.first() != Some(id), racks, shares[id].of_topic)
             })?;
-            layout.drop(at, removed);
+            replicas.retain(|id| *id != removed);
+            shares.entry(removed).or_default().count(partition, topic, -1);
         }
+        layout.reasons[at].insert("replication-factor");
     }
     Some(layout.moves())
+}
+
+/// What a broker has. The fields are in the order of their importance.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Share {
+    /// The replicas of the topic that is resized.
+    of_topic: i128,
+    replicas: i128,
+    bytes: i128,
+}
+
+impl Share {
+    fn count(&mut self, partition: &Partition, topic: &str, sign: i128) {
+        self.of_topic += sign * i128::from(partition.topic == topic);
+        self.replicas += sign;
+        self.bytes += sign * i128::from(partition.bytes);
+    }
+}
+
+/// The number of racks that these brokers span. A broker without a rack counts as its own.
+fn racks(cluster: &Cluster, ids: impl Iterator<Item = Id>) -> usize {
+    let rack = |id: Id| cluster.brokers.get(&id).map_or(cluster.other_racks.get(&id), Option::as_ref).ok_or(id);
+    ids.map(rack).collect::<BTreeSet<_>>().len()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::Partition;
 
     /// Brokers 1 and 2 share a rack, and 4 is down.
     fn resized(replicas: &[Id], isr: &[Id], factor: usize) -> Option<Vec<Id>> {
         let cluster = Cluster {
             brokers: [(1, "a"), (2, "a"), (3, "b")].map(|(id, rack)| (id, Some(rack.to_owned()))).into(),
             partitions: vec![Partition { topic: "t".to_owned(), index: 0, replicas: replicas.to_vec(), bytes: 0 }],
+            ..Cluster::default()
         };
         let moves = resize(&cluster, "t", factor, &isr.iter().map(|id| (0, *id)).collect())?;
         Some(moves.into_iter().flat_map(|planned| planned.to).collect())

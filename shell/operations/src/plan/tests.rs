@@ -264,9 +264,26 @@ fn balance_leaves_replicas_on_offline_brokers() {
 }
 
 #[test]
+fn each_move_has_its_reasons() {
+    let reasons = |moves: Vec<Move>| Vec::from_iter(moves.iter().map(|it| it.reasons.join("+")));
+    assert_eq!(reasons(balance(&cluster("brokers 1 2\na/0-1 replicas=1 bytes=9000000000"))), ["bytes"]);
+    assert_eq!(reasons(balance(&cluster("brokers 1 2\na/0-1 replicas=1 bytes=9000000"))), ["replica-count"]);
+    assert_eq!(reasons(balance(&cluster("brokers 1 2\na/0-1 replicas=1,2"))), ["leader-count"]);
+    assert_eq!(reasons(balance(&cluster("brokers 1@x 2@x 3@y\na/0 replicas=1,2"))), ["racks"]);
+    assert_eq!(reasons(drain(&cluster("brokers 1 2\na/0 replicas=1\na/1 replicas=1,2"), 1).0), ["drain", "drain"]);
+}
+
+#[test]
+fn the_rack_of_an_offline_broker_counts() {
+    let mut cluster = cluster("brokers 1@x 2@y 3@z\na/0 replicas=1,4");
+    cluster.other_racks.insert(4, "y".to_owned());
+    assert_eq!(drain(&cluster, 1).0[0].to, [3, 4]);
+}
+
+#[test]
 fn large_cluster_is_balanced() {
     let mut large =
-        Cluster { brokers: (1..=6).map(|id| (id, Some(format!("r{}", id % 3)))).collect(), partitions: vec![] };
+        Cluster { brokers: (1..=6).map(|id| (id, Some(format!("r{}", id % 3)))).collect(), ..Cluster::default() };
     for index in 0_i32..600 {
         // The last three brokers are new.
         let replicas = vec![1 + index % 3, 1 + (index + 1) % 3, 1 + (index + 2) % 3];

@@ -43,15 +43,13 @@ actions! {
 
 /// Spread replicas and leaders evenly over the live brokers.
 #[derive(Debug, Args)]
-#[command(
-    after_help = "The assignment is rack-aware and moves only the replicas needed for an even spread. Preferred \
-leaders are elected afterwards. After Ctrl-C, ongoing reassignments continue and no new ones \
+#[command(after_help = "It spreads each partition over the racks, evens out the brokers' sizes, then their replica \
+counts, and elects the preferred leaders. After Ctrl-C, ongoing reassignments continue and no new ones \
 start; run the command again to resume.
 
 Examples:
   vltava cluster balance --dry-run
-  vltava cluster balance --throttle 50MB/s"
-)]
+  vltava cluster balance --throttle 50MB/s")]
 struct Balance {
     #[command(flatten)]
     moving: ReassignOptions,

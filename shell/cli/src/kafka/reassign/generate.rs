@@ -60,7 +60,7 @@ fn select_brokers(given: &Arguments, cluster: &mut Cluster) -> Result<(), CliErr
 }
 
 /// Puts every replica on a selected broker, in the rack that has the fewest of its partition.
-fn place(Cluster { brokers, partitions }: &mut Cluster) -> Result<(), CliError> {
+fn place(Cluster { brokers, partitions, .. }: &mut Cluster) -> Result<(), CliError> {
     for (turn, partition) in partitions.iter_mut().enumerate() {
         let (factor, count) = (partition.replicas.len(), brokers.len());
         if factor > count {
