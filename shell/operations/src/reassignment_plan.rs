@@ -37,6 +37,20 @@ impl Plan {
         allow_fewer_replicas: bool,
         frontend: Frontend,
     ) -> Result<Plan, OperationError> {
+        let remedy = match frontend {
+            Frontend::CommandLine => "use --allow-fewer-replicas",
+            Frontend::Console => "choose",
+        };
+        Plan::evacuate(snapshot, leaving, (!allow_fewer_replicas).then_some(remedy))
+    }
+
+    /// Approximates the controller's moves for a decommission. Fails if a replica fits nowhere.
+    pub fn decommission(snapshot: &ClusterSnapshot, leaving: NodeId) -> Result<Plan, OperationError> {
+        Plan::evacuate(snapshot, leaving, Some(&format!("run `vltava broker drain {leaving} --allow-fewer-replicas`")))
+    }
+
+    /// With a `remedy`, a replica that fits nowhere is an error, which names it as the way to allow fewer replicas.
+    fn evacuate(snapshot: &ClusterSnapshot, leaving: NodeId, remedy: Option<&str>) -> Result<Plan, OperationError> {
         check_known(snapshot, leaving)?;
         if snapshot.live_brokers().iter().all(|node| *node == leaving) {
             return Err(OperationError::failed(format!(
@@ -50,21 +64,17 @@ impl Plan {
         if !unplaceable.is_empty() {
             let names = some(unplaceable.iter().map(|known| format!("{}-{}", known.topic, known.index)));
             let count = unplaceable.len();
-            if !allow_fewer_replicas {
-                let allow = match frontend {
-                    Frontend::CommandLine => "use --allow-fewer-replicas",
-                    Frontend::Console => "choose",
-                };
+            if let Some(remedy) = remedy {
                 let cordoned = cordoned.map(|note| format!(" ({note})")).unwrap_or_default();
                 return Err(OperationError::failed(format!(
                     "{count} partitions already have a replica on every live broker, so broker {leaving} cannot be \
-                     drained: {names}; add a broker, or {allow} to reduce their replication factor{cordoned}"
+                     drained: {names}; add a broker, or {remedy} to reduce their replication factor{cordoned}"
                 )));
             }
             notes.push(format!("the replication factor of {count} partitions will be reduced by one: {names}"));
             notes.extend(awaited(snapshot, &unplaceable));
         }
-        let option = if allow_fewer_replicas { " --allow-fewer-replicas" } else { "" };
+        let option = if remedy.is_none() { " --allow-fewer-replicas" } else { "" };
         let resume_command = format!("vltava broker drain {leaving}{option}");
         Ok(Plan { title: format!("drain broker {leaving}"), moves, elect: vec![], notes, resume_command })
     }

@@ -10,7 +10,7 @@ use crate::table::{count, size};
 use clap::Args;
 use operations::decommission::{begin, cancel};
 use operations::reassignment_plan::{Plan, check_known};
-use operations::session::{Frontend, Unit};
+use operations::session::Unit;
 use operations::stranded;
 use serde_json::json;
 use std::time::Duration;
@@ -19,6 +19,8 @@ use vltava_client::{Error, ErrorCode, NodeId, Quorum};
 const POLL: Duration = Duration::from_millis(500);
 /// The command gives up after this many polls in a row with an obstacle and no move.
 const BLOCKED_POLLS_MAX: u32 = 20;
+/// The number of polls between updates of the progress bar, which need the metadata of all topics.
+const PROGRESS_EVERY: u32 = 10;
 
 /// Remove a node: move its replicas, hand over its vote, unregister it.
 #[derive(Debug, Args)]
@@ -93,11 +95,7 @@ impl Decommission {
 
     /// Fails unless every replica has somewhere to go and something to copy from. Returns the bytes to copy.
     async fn prepare(&self, session: &Session, snapshot: &ClusterSnapshot, node: NodeId) -> Result<u64, CliError> {
-        let drain = Plan::drain(snapshot, node, false, Frontend::CommandLine).map_err(|mut error| {
-            let drain = format!("run `vltava broker drain {node} --allow-fewer-replicas`");
-            error.message = error.message.replace("use --allow-fewer-replicas", &drain);
-            error
-        })?;
+        let drain = Plan::decommission(snapshot, node)?;
         let lost = stranded::partitions(snapshot, node);
         if self.accept_loss {
             give_up_stranded(session, snapshot, node, self.mode.dry_run).await?;
@@ -122,21 +120,22 @@ async fn quorum(session: &Session) -> Result<Option<Quorum>, CliError> {
 
 /// Waits until the node has no replicas and no vote. Returns whether it is still running.
 async fn follow(session: &Session, node: NodeId, total: usize) -> Result<bool, CliError> {
-    let (bar, mut blocked_polls) = (session.bar(Some(total as u64), Unit::Items), 0);
+    let (bar, mut polls, mut blocked_polls) = (session.bar(Some(total as u64), Unit::Items), 0_u32, 0);
     loop {
         tokio::time::sleep(POLL).await;
         let plan = plan::fetch(session).await?;
         let roster = session.request("describing the cluster", session.client.describe_cluster()).await?;
-        let overview = session.request("describing the cluster", session.client.overview()).await?;
         let registered = roster.brokers.iter().find(|it| it.broker.node == node);
-        let left =
-            overview.topics.iter().flat_map(|it| &it.partitions).filter(|it| it.replicas.contains(&node)).count();
-        bar.set_position(total.saturating_sub(left) as u64);
+        if !bar.is_hidden() && polls.is_multiple_of(PROGRESS_EVERY) {
+            bar.set_position(total.saturating_sub(replica_count(session, node).await?) as u64);
+        }
+        polls = polls.wrapping_add(1);
         let is_pending = plan.decommissioned.contains(&node);
         // A dedicated controller stays pending for as long as it runs.
         let is_running = registered.map_or(is_pending, |it| !it.is_fenced);
         // The controller's word counts, because this user may not see every topic.
-        if plan.drained.contains(&node) && is_running || !is_pending && registered.is_none() && left == 0 {
+        let is_drained = plan.drained.contains(&node) && is_running;
+        if is_drained || !is_pending && registered.is_none() && replica_count(session, node).await? == 0 {
             bar.finish_and_clear();
             return Ok(is_running);
         }
@@ -149,4 +148,9 @@ async fn follow(session: &Session, node: NodeId, total: usize) -> Result<bool, C
             }));
         }
     }
+}
+
+async fn replica_count(session: &Session, node: NodeId) -> Result<usize, CliError> {
+    let overview = session.request("describing the cluster", session.client.overview()).await?;
+    Ok(overview.topics.iter().flat_map(|it| &it.partitions).filter(|it| it.replicas.contains(&node)).count())
 }
