@@ -50,20 +50,17 @@ impl Executor<'_> {
         // From here on, a stop must be handled, so that the user learns what was left in place.
         let mut stop = pin!(self.session.stopped());
         let all: Vec<Move> = self.ongoing.iter().map(as_move).chain(self.moves.iter().cloned()).collect();
-        let throttle = self.throttle.filter(|_| all.iter().any(|known| known.adding().next().is_some()));
-        if let Some(rate) = throttle {
-            let refused = throttle::set(self.session, rate, &self.live_brokers, &all).await;
-            if !refused.is_empty() {
-                // Moves in progress keep whatever throttle they have.
-                if self.ongoing.is_empty() {
-                    let topics = all.into_iter().map(|known| known.topic).collect();
-                    throttle::clear(self.session, &self.live_brokers, &topics).await;
-                }
-                let reasons = refused.join("; ");
-                return Err(OperationError::failed(format!(
-                    "failed to set the throttle, so no move was started: {reasons}"
-                )));
+        let copies = throttle::copies(&all);
+        let throttle = self.throttle.filter(|_| !copies.is_empty());
+        if let Some(rate) = throttle
+            && let Err(error) = throttle::set(self.session, rate, &self.live_brokers, &copies).await
+        {
+            // Moves in progress keep whatever throttle they have.
+            if self.ongoing.is_empty() {
+                let topics = all.into_iter().map(|known| known.topic).collect();
+                throttle::clear(self.session, &self.live_brokers, &topics).await;
             }
+            return Err(error);
         }
         let failed = match self.moves(&mut stop, &mut outcome).await {
             // The throttle stays, because the moves in progress continue.

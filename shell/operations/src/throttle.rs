@@ -1,14 +1,20 @@
-//! Sets Kafka's replication throttles before a reassignment, and removes them afterwards.
+//! Sets Kafka's replication throttles before a reassignment, and removes them afterwards. The native commands, the
+//! console and `kafka-reassign-partitions` all use it.
 
+use crate::error::OperationError;
 use crate::plan::Move;
 use crate::session::AdminSession;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use vltava_client::{ConfigChange, NodeId, Resource, Text};
+use vltava_client::{ConfigChange, NodeId, PartitionIndex, Resource, Text, TopicPartition};
 
 pub const RATES: [&str; 2] = ["leader.replication.throttled.rate", "follower.replication.throttled.rate"];
 pub const LEADERS: &str = "leader.replication.throttled.replicas";
 pub const FOLLOWERS: &str = "follower.replication.throttled.replicas";
+pub const LOG_DIR_RATE: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
+
+/// The source and the destination brokers of each partition.
+pub type Copies = BTreeMap<TopicPartition, [Vec<NodeId>; 2]>;
 
 /// Bytes per second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,34 +55,77 @@ pub fn rate(text: &str) -> Result<Rate, String> {
         .ok_or(WANTED.to_owned())
 }
 
-/// Throttles the replication of these moves. Returns the error messages.
-pub async fn set(session: &dyn AdminSession, rate: Rate, brokers: &BTreeSet<NodeId>, moves: &[Move]) -> Vec<String> {
-    let mut refused = Refusals::default();
-    for broker in brokers {
-        let set = RATES.iter().map(|name| (*name, rate.0.to_string()));
-        refused.note(session.client().alter_configs(resource(*broker), sets(set), false).await);
-    }
-    for (topic, (leaders, followers)) in replicas(moves) {
-        let set = sets([(LEADERS, leaders), (FOLLOWERS, followers)]);
-        refused.note(session.client().alter_configs(Resource::Topic(text(topic)), set, false).await);
-    }
-    refused.messages
+/// The moves that copy a replica.
+pub fn copies(moves: &[Move]) -> Copies {
+    let copy = |it: &Move| {
+        let sides = [it.from.iter().copied().map(NodeId).collect(), it.adding().map(NodeId).collect()];
+        ((Text::from(it.topic.as_str()), PartitionIndex(it.index)), sides)
+    };
+    moves.iter().filter(|it| it.adding().next().is_some()).map(copy).collect()
 }
 
-/// Removes the throttles of these topics and brokers. Returns the error messages.
+/// Throttles these copies. If it fails, the caller must not start them, because they would run at full speed.
+///
+/// Only `live` brokers get the rate. A source may be down: that is often the reason for the reassignment.
+pub async fn set(
+    session: &dyn AdminSession,
+    rate: Rate,
+    live: &BTreeSet<NodeId>,
+    copies: &Copies,
+) -> Result<(), OperationError> {
+    for ((topic, setting), replicas) in lists(copies) {
+        alter(session, Resource::Topic(topic.clone()), &[setting], Some(&replicas)).await.map_err(not_set)?;
+    }
+    let involved: BTreeSet<NodeId> = copies.values().flatten().flatten().copied().collect();
+    set_rates(session, &(&involved & live), &RATES, rate).await
+}
+
+/// Sets some of `RATES` and `LOG_DIR_RATE`.
+pub async fn set_rates(
+    session: &dyn AdminSession,
+    brokers: &BTreeSet<NodeId>,
+    names: &[&'static str],
+    rate: Rate,
+) -> Result<(), OperationError> {
+    for node in brokers {
+        alter(session, broker(*node), names, Some(&rate.0.to_string())).await.map_err(not_set)?;
+    }
+    Ok(())
+}
+
+fn not_set(error: OperationError) -> OperationError {
+    OperationError {
+        message: format!("failed to set the throttle, so no move was started: {}", error.message),
+        ..error
+    }
+}
+
+/// Removes the replication throttles of these topics and brokers, as far as it can. Returns the distinct errors.
 pub async fn clear(session: &dyn AdminSession, brokers: &BTreeSet<NodeId>, topics: &BTreeSet<String>) -> Vec<String> {
-    let mut refused = Refusals::default();
-    let deletes = |names: [&'static str; 2]| {
-        names.into_iter().map(|name| (Text::from_static(name), ConfigChange::Delete)).collect::<Vec<_>>()
-    };
+    let errors = clear_topics(session, topics).await.into_iter().chain(clear_rates(session, brokers, &RATES).await);
+    errors.map(|error| error.message).collect::<BTreeSet<_>>().into_iter().collect()
+}
+
+/// Continues after an error, and returns them all.
+pub async fn clear_topics(session: &dyn AdminSession, topics: &BTreeSet<String>) -> Vec<OperationError> {
+    let mut errors = Vec::new();
     for topic in topics {
-        let resource = Resource::Topic(text(topic));
-        refused.note(session.client().alter_configs(resource, deletes([LEADERS, FOLLOWERS]), false).await);
+        errors.extend(alter(session, Resource::Topic(topic.as_str().into()), &[LEADERS, FOLLOWERS], None).await.err());
     }
-    for broker in brokers {
-        refused.note(session.client().alter_configs(resource(*broker), deletes(RATES), false).await);
+    errors
+}
+
+/// Continues after an error, and returns them all.
+pub async fn clear_rates(
+    session: &dyn AdminSession,
+    brokers: &BTreeSet<NodeId>,
+    names: &[&'static str],
+) -> Vec<OperationError> {
+    let mut errors = Vec::new();
+    for node in brokers {
+        errors.extend(alter(session, broker(*node), names, None).await.err());
     }
-    refused.messages
+    errors
 }
 
 /// The topics that list throttled replicas although none of their partitions is moving, as an interrupted command
@@ -96,44 +145,31 @@ pub async fn leftovers(session: &dyn AdminSession) -> BTreeSet<String> {
     found
 }
 
-/// Distinct error messages, since all brokers tend to fail for the same reason.
-#[derive(Default)]
-struct Refusals {
-    messages: Vec<String>,
-}
-
-impl Refusals {
-    fn note(&mut self, done: Result<(), vltava_client::Error>) {
-        if let Err(error) = done {
-            let message = error.to_string();
-            if !self.messages.contains(&message) {
-                self.messages.push(message);
-            }
+/// Each topic's throttled leader and follower replicas, in the format of its configs: `0:1,0:2,1:3`.
+fn lists(copies: &Copies) -> BTreeMap<(&Text, &'static str), String> {
+    let mut lists: BTreeMap<_, BTreeSet<String>> = BTreeMap::new();
+    for ((topic, index), sides) in copies {
+        for (setting, nodes) in [LEADERS, FOLLOWERS].into_iter().zip(sides) {
+            lists.entry((topic, setting)).or_default().extend(nodes.iter().map(|node| format!("{index}:{node}")));
         }
     }
+    lists.into_iter().map(|(key, replicas)| (key, Vec::from_iter(replicas).join(","))).collect()
 }
 
-/// Each topic's throttled leader and follower replicas, in the format of its configs: `0:1,0:2,1:3`.
-fn replicas(moves: &[Move]) -> BTreeMap<&str, (String, String)> {
-    let mut lists: BTreeMap<&str, (Vec<String>, Vec<String>)> = BTreeMap::new();
-    for known in moves.iter().filter(|known| known.adding().next().is_some()) {
-        let (leaders, followers) = lists.entry(&known.topic).or_default();
-        leaders.extend(known.from.iter().map(|id| format!("{}:{id}", known.index)));
-        followers.extend(known.adding().map(|id| format!("{}:{id}", known.index)));
-    }
-    lists.into_iter().map(|(topic, (leaders, followers))| (topic, (leaders.join(","), followers.join(",")))).collect()
+fn broker(node: NodeId) -> Resource {
+    Resource::Broker(Text::from(node.to_string()))
 }
 
-fn sets(pairs: impl IntoIterator<Item = (&'static str, String)>) -> Vec<(Text, ConfigChange)> {
-    pairs.into_iter().map(|(name, value)| (Text::from_static(name), ConfigChange::Set(text(&value)))).collect()
-}
-
-fn resource(broker: NodeId) -> Resource {
-    Resource::Broker(text(&broker.0.to_string()))
-}
-
-fn text(plain: &str) -> Text {
-    Text::from(plain)
+/// Deletes the settings if there is no value.
+async fn alter(
+    session: &dyn AdminSession,
+    resource: Resource,
+    names: &[&'static str],
+    value: Option<&str>,
+) -> Result<(), OperationError> {
+    let change = || value.map_or(ConfigChange::Delete, |value| ConfigChange::Set(Text::from(value)));
+    let changes = names.iter().map(|name| (Text::from_static(name), change())).collect();
+    session.request("changing throttles", session.client().alter_configs(resource, changes, false)).await
 }
 
 #[cfg(test)]
@@ -163,6 +199,8 @@ mod tests {
             ..Move::default()
         };
         let moves = [known(0, &[1, 2], &[3, 2]), known(1, &[1, 2], &[2, 1])];
-        assert_eq!(replicas(&moves)["a"], ("0:1,0:2".to_owned(), "0:3".to_owned()));
+        let (copies, topic) = (copies(&moves), Text::from("a"));
+        let expected = [((&topic, LEADERS), "0:1,0:2".to_owned()), ((&topic, FOLLOWERS), "0:3".to_owned())];
+        assert_eq!(lists(&copies), expected.into());
     }
 }

@@ -177,7 +177,7 @@ async fn execute(
     }
     write_out(format!("Current partition replica assignment\n\n{}\n\n", current.to_json()))?;
     say("Save this to use as the --reassignment-json-file option during rollback")?;
-    throttles::set(given, session, throttles::copies(snapshot, plan, &current.replicas), plan).await?;
+    throttles::set(given, session, snapshot, plan, &current.replicas).await?;
     let (mut targets, mut errors) = (BTreeMap::new(), Vec::new());
     for (partition, nodes) in &plan.replicas {
         let factor =

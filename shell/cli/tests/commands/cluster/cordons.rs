@@ -46,6 +46,7 @@ fn a_drained_broker_gets_no_replicas_until_it_is_uncordoned() {
     assert_output(&world, "cluster balance", "`vltava broker uncordon 2`");
     assert_eq!(replicas(&world, 12), [6, 6, 0]);
     assert_output(&world, "broker uncordon 2", "uncordoned broker 2");
+    assert_output(&world, "cluster balance --dry-run", "replica-count");
     assert_output(&world, "cluster balance", "moved");
     assert_eq!(replicas(&world, 12), [4, 4, 4]);
     assert_output(&world, "broker cordon 1", "cordoned broker 1");
@@ -140,7 +141,17 @@ fn nothing_moves_if_the_throttle_cannot_be_set() {
     assert_output(&world, "topic create a --partitions 3 --replication-factor 1", "created");
     assert!(world.feed("acl allow ANONYMOUS --consume a", b"").status.success());
     await_output(&world, "config alter --topic a retention.ms=1000 --dry-run", "AUTHORIZATION_FAILED");
-    assert_output(&world, "broker drain 2 --throttle 1MB/s", "failed to set the throttle, so no move was started");
+    let plan = (0..3).map(|index| format!(r#"{{"topic":"a","partition":{index},"replicas":[1]}}"#));
+    let plan = format!(r#"{{"version":1,"partitions":[{}]}}"#, plan.collect::<Vec<_>>().join(","));
+    std::fs::write(world.file("plan.json"), plan).expect("the directory is writable");
+    let reassign = format!("kafka-reassign-partitions --execute --reassignment-json-file {}", world.file("plan.json"));
+    for command in ["broker drain 2", "topic set-replication-factor a 2", &reassign] {
+        assert_output(
+            &world,
+            &format!("{command} --throttle 1MB/s"),
+            "failed to set the throttle, so no move was started",
+        );
+    }
     assert_eq!(replicas(&world, 3), [1, 1, 1]);
     assert!(!world.run("config describe --broker 1").contains("throttled"));
 }
@@ -171,6 +182,7 @@ fn a_running_and_a_dead_broker_are_decommissioned() {
 fn doctor_reports_a_warning_without_the_http_port() {
     let world = three_brokers("vltava.http.listen=none\n");
     assert_output(&world, "topic create a --replication-factor 3", "created");
+    await_output(&world, "broker decommission 2", "or run `vltava broker drain 2 --allow-fewer-replicas` to reduce");
     assert_output(
         &world,
         "config alter --broker default vltava.decommissioned.brokers=2",
