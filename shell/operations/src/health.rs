@@ -5,7 +5,7 @@ use crate::session::AdminSession;
 use crate::text::name;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use vltava_client::{Overview, PartitionIndex, Text, TopicPartition};
+use vltava_client::{ErrorCode, Overview, PartitionIndex, Quorum, QuorumReplica, Text, TopicPartition};
 
 const MIN_ISR: &str = "min.insync.replicas";
 /// A disk is nearly full below 1/20 free space, or below `FREE_MIN_BYTES` if that is less. Retention may then be too
@@ -14,6 +14,40 @@ const FREE_MIN_SHARE: u64 = 20;
 const FREE_MIN_BYTES: u64 = 10 << 30;
 /// A voter that has not fetched for longer counts as down.
 pub const SILENCE_MS_MAX: i64 = 3_000;
+
+/// Whether a node has stopped fetching the metadata log. The leader's own last fetch is the time of its response.
+pub fn is_silent(quorum: &Quorum, replica: &QuorumReplica) -> bool {
+    let leader = quorum.voters.iter().find(|voter| Some(voter.node) == quorum.leader);
+    let Some(now) = leader.and_then(|leader| leader.last_fetch) else { return false };
+    replica.last_fetch.is_none_or(|at| now.0.saturating_sub(at.0) > SILENCE_MS_MAX)
+}
+
+/// The effective `min.insync.replicas` of these topics, and why some are missing, if any is.
+pub(crate) async fn min_isr(
+    session: &dyn AdminSession,
+    topics: &[Text],
+) -> (BTreeMap<Text, usize>, Option<OperationError>) {
+    let described = match session.client().topic_configs(topics, &[Text::from_static(MIN_ISR)]).await {
+        Ok(described) => described,
+        Err(error) => return (BTreeMap::new(), Some(session.context("describing topic configurations")(error))),
+    };
+    let (mut found, mut failure) = (BTreeMap::new(), None);
+    for (topic, configs) in described {
+        match configs {
+            Ok(configs) => {
+                let config = configs.iter().find(|config| config.name == MIN_ISR);
+                found.insert(topic, config.and_then(|config| config.value.as_ref()?.parse().ok()).unwrap_or(1));
+            }
+            // It was deleted meanwhile.
+            Err(refused) if refused.code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => {}
+            Err(refused) => {
+                let doing = format!("describing the configuration of topic `{topic}`");
+                failure.get_or_insert_with(|| session.context(doing)(refused.into()));
+            }
+        }
+    }
+    (found, failure)
+}
 
 pub fn is_nearly_full(free_bytes: u64, total_bytes: u64) -> bool {
     free_bytes < (total_bytes / FREE_MIN_SHARE).min(FREE_MIN_BYTES)
@@ -59,19 +93,9 @@ impl Health {
             .filter(|name| behind.contains_key(*name))
             .cloned()
             .collect();
-        let described = match session.client().topic_configs(&topics, &[Text::from_static(MIN_ISR)]).await {
-            Ok(described) => described,
-            Err(error) => return (health, Some(session.context("describing topic configurations")(error))),
-        };
-        let mut failure = None;
-        for (topic, configs) in described {
-            let configs = configs.unwrap_or_else(|refused| {
-                let doing = format!("describing the configuration of topic `{topic}`");
-                failure.get_or_insert_with(|| session.context(doing)(refused.into()));
-                Vec::new()
-            });
-            let min_isr = configs.iter().find(|config| config.name == MIN_ISR);
-            let min_isr: usize = min_isr.and_then(|config| config.value.as_ref()?.parse().ok()).unwrap_or(1);
+        let (found, failure) = min_isr(session, &topics).await;
+        for topic in topics {
+            let min_isr = found.get(&topic).copied().unwrap_or(1);
             let under = behind.get(&topic).into_iter().flatten().filter(|(_, in_sync)| *in_sync < min_isr);
             health.under_min_isr.extend(under.map(|(index, _)| (topic.clone(), *index)));
         }

@@ -16,6 +16,7 @@ pub mod reassign;
 pub mod reassignment_plan;
 pub mod record_json;
 pub mod session;
+pub mod stop_check;
 pub mod stranded;
 pub mod text;
 pub mod throttle;

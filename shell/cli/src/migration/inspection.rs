@@ -1,27 +1,20 @@
 //! Builds the inventory of a running cluster. Sends only read-only requests, and connects to every node.
 
-use super::safety::caught_up_since;
 use super::{BrokerState, Inventory, MIN_ISR, Node, Quorum, Report, Settings, Topic, ZooKeeperUse};
 use crate::error::CliError;
-use crate::output::name;
 use crate::session::{Session, all};
 use server::inspect::compatibility::METADATA_VERSION;
 use server::inspect::{KafkaRejection, Source};
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
 use vltava_client::{
     AdminConfig, Client, Config, ConfigSource, Error, ErrorCode, NodeId, Overview, QuorumReplica, Resource, Text,
 };
 
 const TOPIC_SETTINGS: [&str; 3] = [MIN_ISR, "remote.storage.enable", "message.format.version"];
-/// How long the voters have to catch up. An idle one fetches twice a second.
-const CATCH_UP_MAX: Duration = Duration::from_secs(3);
-const CATCH_UP_POLL: Duration = Duration::from_millis(150);
 /// The leader lists an observer for minutes after it has left.
 const OBSERVER_SILENCE_MS_MAX: i64 = 10_000;
 
 type Address = (String, u16);
-type DescribedQuorum = Result<vltava_client::Quorum, Error>;
 
 /// The client configurations for broker listeners and for controller listeners.
 pub struct Access {
@@ -44,8 +37,8 @@ type Contact = (Result<Report, String>, Result<BTreeSet<Text>, String>);
 
 pub async fn inspect(session: &Session, access: &Access) -> Result<Inventory, CliError> {
     let client = &session.client;
-    let first_quorum = client.quorum().await;
-    let members = members(session, access, first_quorum.as_ref().ok()).await?;
+    let described = client.quorum().await;
+    let members = members(session, access, described.as_ref().ok()).await?;
     let contacts = all(members.iter().map(|(id, member)| contact(*id, member, access))).await;
     let (mut nodes, mut stored) = (BTreeMap::new(), Vec::new());
     for ((id, member), (report, topics)) in members.into_iter().zip(contacts) {
@@ -53,15 +46,13 @@ pub async fn inspect(session: &Session, access: &Access) -> Result<Inventory, Cl
         nodes.insert(id, Node { broker: member.broker, is_controller: member.is_controller, report });
     }
     // The state that can change is read last, so that it is at least as new as the nodes' responses.
-    let (quorum, reassigning) = tokio::join!(quorum(client, first_quorum), client.reassignments());
     let overview = session.request("listing topics", client.overview()).await?;
     note_fenced(&mut nodes, &overview);
     Ok(Inventory {
         nodes,
-        quorum,
+        quorum: quorum(described),
         hidden_topics: hidden_topics(client, &overview, stored).await,
         topics: topics(client, overview).await,
-        reassigning: reassigning.map(|all| all.keys().map(name).collect()).map_err(|error| error.to_string()),
     })
 }
 
@@ -176,26 +167,12 @@ fn settings(configs: Vec<Config>, is_wanted: fn(ConfigSource) -> bool) -> Settin
     configs.into_iter().filter(|config| is_wanted(config.source)).map(|config| (config.name, config.value)).collect()
 }
 
-/// Watches the quorum until every voter has caught up.
-async fn quorum(client: &Client, first: DescribedQuorum) -> Quorum {
-    let watched = async {
-        first?;
-        let (earlier, deadline) = (client.quorum().await?, Instant::now() + CATCH_UP_MAX);
-        let mut later = earlier.clone();
-        loop {
-            let caught_up = caught_up_since(&earlier, &later);
-            if caught_up.len() == later.voters.len() || later.epoch != earlier.epoch || Instant::now() >= deadline {
-                let voters = later.voters.iter().map(|voter| voter.node).collect();
-                return Ok(Quorum::Kraft { leader: later.leader, voters, caught_up });
-            }
-            tokio::time::sleep(CATCH_UP_POLL).await;
-            later = client.quorum().await?;
-        }
-    };
-    watched.await.unwrap_or_else(|error: Error| match error {
-        Error::Unsupported => Quorum::ZooKeeper,
-        error => Quorum::Unknown(error.to_string()),
-    })
+fn quorum(described: Result<vltava_client::Quorum, Error>) -> Quorum {
+    match described {
+        Ok(it) => Quorum::Kraft { leader: it.leader, voters: it.voters.iter().map(|voter| voter.node).collect() },
+        Err(Error::Unsupported) => Quorum::ZooKeeper,
+        Err(error) => Quorum::Unknown(error.to_string()),
+    }
 }
 
 /// Metadata omits fenced brokers. Kafka 3.9 lists them nowhere else, and a broker may have been fenced during the inspection.

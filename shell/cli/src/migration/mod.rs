@@ -1,6 +1,6 @@
 //! The state of a running cluster of Kafka and Vltava nodes, and what follows from it for a live migration.
 //!
-//! Only `inspection` sends requests. Whatever it could not read is an `Err` with the reason, which no rule takes as fine.
+//! Only `inspection` and the stop check send requests. Whatever it could not read is an `Err` with the reason, which no rule takes as fine.
 
 pub mod findings;
 pub mod inspection;
@@ -25,8 +25,6 @@ pub struct Inventory {
     pub topics: Vec<Topic>,
     /// Why `topics` may be incomplete.
     pub hidden_topics: Option<String>,
-    /// The names of the partitions that are being reassigned.
-    pub reassigning: Result<Vec<String>, String>,
 }
 
 #[derive(Clone, Debug)]
@@ -71,7 +69,7 @@ pub enum Software {
 
 #[derive(Clone, Debug)]
 pub enum Quorum {
-    Kraft { leader: Option<NodeId>, voters: BTreeSet<NodeId>, caught_up: BTreeSet<NodeId> },
+    Kraft { leader: Option<NodeId>, voters: BTreeSet<NodeId> },
     ZooKeeper,
     Unknown(String),
 }

@@ -2,10 +2,11 @@
 
 use super::findings::findings;
 use super::rollback::rollback;
-use super::safety::{assess, caught_up_since};
+use super::safety::assess;
 use super::*;
 use expect_test::{Expect, expect};
-use vltava_client::{ErrorCode, Feature, LeaderEpoch, Offset, PartitionIndex, QuorumReplica, Timestamp, Uuid};
+use operations::stop_check::Reason;
+use vltava_client::{ErrorCode, Feature, LeaderEpoch, PartitionIndex};
 
 const KAFKA_SETTINGS: &str =
     "process.roles=broker controller.listener.names=CONTROLLER controller.quorum.bootstrap.servers=a:9093";
@@ -35,10 +36,9 @@ fn inventory(script: &str) -> Inventory {
     let node = Node { broker: Some(BrokerState::Unfenced), is_controller: true, report: Ok(report) };
     let mut inventory = Inventory {
         nodes: (1..=3).map(|id| (NodeId(id), node.clone())).collect(),
-        quorum: Quorum::Kraft { leader: Some(NodeId(1)), voters: ids("123"), caught_up: ids("123") },
+        quorum: Quorum::Kraft { leader: Some(NodeId(1)), voters: ids("123") },
         topics: Vec::new(),
         hidden_topics: None,
-        reassigning: Ok(Vec::new()),
     };
     for statement in script.split(';').filter(|statement| !statement.trim().is_empty()) {
         match statement.split_whitespace().collect::<Vec<_>>()[..] {
@@ -61,12 +61,10 @@ fn inventory(script: &str) -> Inventory {
             }
             ["voters", voters, caught_up] => {
                 let caught_up: BTreeSet<NodeId> = ids(caught_up.trim_matches('-'));
-                inventory.quorum = Quorum::Kraft { leader: caught_up.first().copied(), voters: ids(voters), caught_up };
+                inventory.quorum = Quorum::Kraft { leader: caught_up.first().copied(), voters: ids(voters) };
             }
             ["quorum", "zookeeper"] => inventory.quorum = Quorum::ZooKeeper,
             ["quorum", why] => inventory.quorum = Quorum::Unknown(why.to_owned()),
-            ["reassigning", "denied"] => inventory.reassigning = Err("denied".to_owned()),
-            ["reassigning", name] => inventory.reassigning = Ok(vec![name.to_owned()]),
             ["hidden"] => inventory.hidden_topics = Some("topics are hidden".to_owned()),
             [nodes, ref change @ ..] => {
                 for id in ids::<Vec<_>>(nodes) {
@@ -120,10 +118,15 @@ fn found(inventory: &Inventory) -> Vec<String> {
 }
 
 /// The verdicts of all nodes, then the reasons and warnings of node 1.
-fn verdicts(inventory: &Inventory) -> Vec<String> {
-    let all: Vec<&str> = inventory.nodes.keys().map(|id| assess(inventory, *id).verdict.name()).collect();
-    let first = assess(inventory, NodeId(1));
+fn verdicts_after(inventory: &Inventory, checked: &Result<Vec<Reason>, String>) -> Vec<String> {
+    let all: Vec<&str> = inventory.nodes.keys().map(|id| assess(inventory, checked, *id).verdict.name()).collect();
+    let first = assess(inventory, checked, NodeId(1));
     [vec![all.join(" ")], first.reasons, first.warnings].concat()
+}
+
+/// The stop check has found nothing.
+fn verdicts(inventory: &Inventory) -> Vec<String> {
+    verdicts_after(inventory, &Ok(Vec::new()))
 }
 
 fn rolled_back(inventory: &Inventory) -> Vec<String> {
@@ -237,83 +240,38 @@ fn uninspected_state_is_reported() {
 }
 
 #[test]
-fn the_quorum_must_keep_a_majority() {
+fn the_stop_check_decides_the_verdict() {
+    let after = |script: &str, kind: &str| {
+        verdicts_after(&inventory(script), &Ok(vec![Reason::temporary(NodeId(1), kind, "why")])).join("; ")
+    };
+    for kind in ["under_replicated", "quorum_degraded", "too_few_voters", "moving", "remote_upload_lag"] {
+        assert_eq!(after("", kind), "unsafe safe safe; why");
+    }
+    assert_eq!(after("", "unreachable"), "unknown safe safe; why");
+    assert_eq!(after("", "catching_up"), "safe safe safe; why");
+    let single = "partitions with one replica will be offline: b-0";
+    assert_eq!(after("topic a 12 12; topic b 1 1", "too_few_replicas"), format!("safe safe safe; {single}"));
+    assert_eq!(
+        after("topic a 12 12; topic b 1 1; 3 settings min.insync.replicas=2", "too_few_replicas"),
+        format!("unsafe safe safe; why; {single}")
+    );
+    assert_eq!(after("", "too_few_replicas"), "unsafe safe safe; why");
+    assert_eq!(verdicts_after(&inventory(""), &Err("denied".to_owned())), ["unknown unknown unknown", "denied"]);
+}
+
+#[test]
+fn a_migration_needs_kraft_and_all_brokers() {
     check(
         "voters 123 123
-        voters 123 12
-        voters 123 -
-        voters 1 1
-        45 controller; voters 12345 1234
-        456 controller; voters 456 456; 6 down
-        3 controller; 3 down
-        quorum denied
-        quorum zookeeper",
+        quorum zookeeper
+        3 fenced",
         verdicts,
         expect![[r#"
             voters 123 123
                 safe safe safe
-            voters 123 12
-                unsafe unsafe safe
-                the quorum would have no majority; voters that have not caught up with the metadata log: 3
-            voters 123 -
-                unsafe unsafe unsafe
-                the cluster has no active controller
-            voters 1 1
-                unsafe safe safe
-                the quorum would have no majority; it has fewer than three voters
-            45 controller; voters 12345 1234
-                safe safe safe safe safe
-                voters that have not caught up with the metadata log: 5
-            456 controller; voters 456 456; 6 down
-                safe safe safe unknown unknown unknown
-            3 controller; 3 down
-                unknown unknown unknown
-                the majority depends on voters that could not be inspected: 3
-            quorum denied
-                unknown unknown unknown
-                cannot describe the quorum: denied
             quorum zookeeper
                 unsafe unsafe unsafe
                 the metadata is in ZooKeeper, and a live migration needs KRaft
-        "#]],
-    );
-}
-
-#[test]
-fn partitions_must_stay_available() {
-    check(
-        "topic a 123 123 min.insync.replicas=2; topic b 1 1
-        topic a 123 12 min.insync.replicas=2
-        topic a 123 12
-        topic a 12 12; 3 settings min.insync.replicas=2
-        topic a 12 12 min.insync.replicas=1; 123 settings min.insync.replicas=2
-        topic a 23 -
-        reassigning a-0
-        3 fenced",
-        verdicts,
-        expect![[r#"
-            topic a 123 123 min.insync.replicas=2; topic b 1 1
-                safe safe safe
-                partitions with one replica will be offline: b-0
-            topic a 123 12 min.insync.replicas=2
-                unsafe unsafe safe
-                under-replicated partitions: a-0
-                partitions that would be below min.insync.replicas: a-0
-            topic a 123 12
-                unsafe unsafe safe
-                under-replicated partitions: a-0
-            topic a 12 12; 3 settings min.insync.replicas=2
-                unsafe unsafe safe
-                partitions that would be below min.insync.replicas: a-0
-            topic a 12 12 min.insync.replicas=1; 123 settings min.insync.replicas=2
-                safe safe safe
-            topic a 23 -
-                unsafe unsafe unsafe
-                offline partitions: a-0
-                under-replicated partitions: a-0
-            reassigning a-0
-                unsafe unsafe unsafe
-                partitions that are being reassigned: a-0
             3 fenced
                 unsafe unsafe safe
                 brokers that are fenced: 3
@@ -325,22 +283,26 @@ fn partitions_must_stay_available() {
 fn unknown_state_is_never_safe() {
     check(
         "topic a 123 123; 3 down
-        topic a 123 12; 3 fenced; 3 down
+        456 controller; voters 456 456; 6 down
+        3 controller; 3 down
+        quorum denied
         2 settings denied
         topic a 123 123 denied
-        hidden
-        reassigning denied",
+        hidden",
         verdicts,
         expect![[r#"
             topic a 123 123; 3 down
                 unknown unknown unknown
                 the majority depends on voters that could not be inspected: 3
                 brokers that could not be inspected: 3
-            topic a 123 12; 3 fenced; 3 down
-                unsafe unsafe unknown
+            456 controller; voters 456 456; 6 down
+                safe safe safe unknown unknown unknown
+            3 controller; 3 down
+                unknown unknown unknown
                 the majority depends on voters that could not be inspected: 3
-                brokers that are fenced: 3
-                under-replicated partitions: a-0
+            quorum denied
+                unknown unknown unknown
+                cannot describe the quorum: denied
             2 settings denied
                 unknown unknown unknown
                 cannot read min.insync.replicas of broker 2: denied
@@ -350,9 +312,6 @@ fn unknown_state_is_never_safe() {
             hidden
                 unknown unknown unknown
                 topics are hidden
-            reassigning denied
-                unknown unknown unknown
-                cannot list the reassignments: denied
         "#]],
     );
 }
@@ -393,26 +352,4 @@ fn a_rollback_needs_the_feature_levels_and_kafkas_settings() {
                 the metadata is in ZooKeeper, so only an offline rollback is possible
         "#]],
     );
-}
-
-#[test]
-fn a_voter_must_catch_up_during_the_inspection() {
-    let quorum = |epoch, caught_up_at: [Option<i64>; 3]| {
-        let voter = |(id, at): (i32, Option<i64>)| {
-            let (end, at) = (Some(Offset(5)), at.map(Timestamp));
-            QuorumReplica { node: NodeId(id), directory: Uuid::ZERO, end, last_fetch: at, last_caught_up: at }
-        };
-        vltava_client::Quorum {
-            leader: Some(NodeId(1)),
-            epoch: LeaderEpoch(epoch),
-            high_watermark: Offset(5),
-            voters: (1..).zip(caught_up_at).map(voter).collect(),
-            observers: Vec::new(),
-            listeners: BTreeMap::new(),
-        }
-    };
-    let earlier = quorum(1, [Some(1000), Some(900), Some(999)]);
-    assert_eq!(caught_up_since(&earlier, &quorum(1, [Some(1500), Some(1400), Some(999)])), ids("12"));
-    assert_eq!(caught_up_since(&earlier, &quorum(1, [Some(1500), None, Some(1000)])), ids("13"));
-    assert_eq!(caught_up_since(&earlier, &quorum(2, [Some(1500); 3])), ids("1"));
 }

@@ -61,7 +61,8 @@ fn status_follows_the_restart_of_a_node() {
     world.stop_node(2);
     let status = report(&world, "migrate status --node 0 --wait 1", 1);
     assert_eq!(column(&status["nodes"], "stop"), json!(["unsafe", "unsafe", "unknown"]));
-    for reason in ["the quorum would have no majority", "under-replicated partitions: rivers-0"] {
+    for reason in ["the quorum would lose its majority", "another replica is out of sync or does not respond: rivers-0"]
+    {
         assert!(status["nodes"][0]["reasons"].to_string().contains(reason), "{status}");
     }
     assert_eq!(report(&world, "migrate status --node 2", 5)["nodes"][2]["software"], "unknown");
@@ -75,7 +76,7 @@ fn status_follows_the_restart_of_a_node() {
     report(&world, "migrate status --node 0 --wait 60", 0);
     world.run("config alter --topic rivers min.insync.replicas=3");
     assert_output(&world, "migrate check", &["BLOCKER  these topics reject acks=all", "result: blocked", "exit 1"]);
-    assert_output(&world, "migrate status", &["node 2: partitions that would be below", "possible to Kafka 4.3, 4.4"]);
+    assert_output(&world, "migrate status", &["node 2: partitions would be unavailable", "possible to Kafka 4.3, 4.4"]);
 }
 
 #[test]

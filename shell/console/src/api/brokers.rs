@@ -1,11 +1,12 @@
-//! Shows and changes the configuration of brokers.
+//! Shows and changes the configuration of brokers, and checks whether one may stop.
 
 use super::topic_changes::changes;
 use crate::call::Call;
 use crate::error::{ApiError, Doing};
 use crate::reply::{Outcome, Reply};
+use operations::stop_check::{self, Reason};
 use serde_json::{Value, json};
-use vltava_client::{ConfigSource, Resource};
+use vltava_client::{ConfigSource, NodeId, Resource};
 
 pub async fn configs(call: &Call) -> Outcome {
     let id: i32 = call.params.integer("broker", 0..=i32::MAX.into())?;
@@ -26,6 +27,14 @@ pub async fn configs(call: &Call) -> Outcome {
         })
     });
     Ok(Reply::Json(json!({ "configs": rows.collect::<Value>() })))
+}
+
+pub async fn can_stop(call: &Call) -> Outcome {
+    let id: i32 = call.params.integer("broker", 0..=i32::MAX.into())?;
+    let reasons = stop_check::check(call, Some(NodeId(id))).await?;
+    Ok(Reply::Json(
+        json!({ "can_stop": reasons.is_empty(), "reasons": reasons.iter().map(Reason::json).collect::<Value>() }),
+    ))
 }
 
 /// Any setting may delete records or lock clients out, so each change needs a confirmation.

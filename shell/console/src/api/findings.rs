@@ -2,11 +2,11 @@
 
 use super::overview::Node;
 use crate::call::Call;
-use operations::health::{Health, SILENCE_MS_MAX, is_nearly_full};
+use operations::health::{Health, is_nearly_full, is_silent};
 use operations::text::{count, name, size, some};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
-use vltava_client::{Error, LogDir, NodeId, Overview, Quorum, QuorumReplica, TopicPartition};
+use vltava_client::{Error, LogDir, NodeId, Overview, Quorum, TopicPartition};
 
 /// The local broker's health issues that the findings from the protocol already cover for the whole cluster.
 const COVERED: [&str; 7] = [
@@ -85,13 +85,6 @@ fn remedy(kind: &str) -> &'static str {
         _ if kind.starts_with("remote_") => "See the table of warnings in the manual's page on tiered storage.",
         _ => "Check this broker's log, and the table of health checks in the manual's page on monitoring.",
     }
-}
-
-/// Whether a node has stopped fetching the metadata log, by the leader's clock.
-pub fn is_silent(quorum: &Quorum, replica: &QuorumReplica) -> bool {
-    let leader = quorum.voters.iter().find(|voter| Some(voter.node) == quorum.leader);
-    let Some(now) = leader.and_then(|leader| leader.last_fetch) else { return false };
-    replica.last_fetch.is_none_or(|at| now.0.saturating_sub(at.0) > SILENCE_MS_MAX)
 }
 
 impl Findings {

@@ -64,6 +64,7 @@ const ROUTES: &[Route] = routes! {
     Read "charts" charts::sample, "";
     Read "tiering" tiering::list, "";
     Read "broker/configs" brokers::configs, "broker";
+    Read "broker/can-stop" brokers::can_stop, "broker";
     Write "broker/configure" brokers::configure, "broker configs confirm";
     Read "topics" topics::list, "search internal sort skip limit";
     Read "topic" topics::describe, "topic skip limit";

@@ -129,7 +129,7 @@ fn broker(id: NodeId, node: &Node<'_>, dirs: Option<&Vec<LogDir>>) -> Value {
 fn quorum_json(quorum: &Quorum) -> Value {
     let node = |role: &str, replica: &QuorumReplica| {
         let role = if Some(replica.node) == quorum.leader { "leader" } else { role };
-        json!({ "id": replica.node.0, "role": role, "lag": quorum.lag(replica), "silent": findings::is_silent(quorum, replica) })
+        json!({ "id": replica.node.0, "role": role, "lag": quorum.lag(replica), "silent": operations::health::is_silent(quorum, replica) })
     };
     let nodes = quorum
         .voters

@@ -1,9 +1,12 @@
-// One broker's configuration.
+// Whether one broker may stop, and its configuration.
 
-import { post } from "../lib/api.js";
+import { get, post } from "../lib/api.js";
 import { configTable, valueInput } from "../lib/configs.js";
 import { formDialog } from "../lib/dialog.js";
-import { checkbox, field, header, href, input, select } from "../lib/widgets.js";
+import { h } from "../lib/dom.js";
+import { sentence } from "../lib/format.js";
+import { live } from "../lib/view.js";
+import { checkbox, field, header, href, input, notice, prose, select } from "../lib/widgets.js";
 import { clusterAccess } from "./acls.js";
 
 /** @param {Page} page */
@@ -11,6 +14,9 @@ export function broker(page) {
   const id = page.query.get("broker") ?? "";
   return [
     header(`Broker ${id}`, { parent: ["Overview", href("overview")] }),
+    live(page, (signal) => get("broker/can-stop", { broker: id }, signal), stopCheck, {
+      access: clusterAccess("DESCRIBE"),
+    }).element,
     configTable(page, {
       path: "broker/configs",
       query: { broker: id },
@@ -19,6 +25,15 @@ export function broker(page) {
       edit: (config, done) => edit(id, config, done),
     }),
   ];
+}
+
+/** @param {StopCheck} check */
+function stopCheck({ can_stop, reasons }) {
+  if (can_stop) return notice("good", "This broker may be stopped now", h("p", {}, "Stop one node at a time."));
+  const lines = reasons.map(({ reason }) => h("p", {}, prose(sentence(reason))));
+  return reasons.some(({ temporary }) => temporary)
+    ? notice("bad", "Do not stop this broker now", lines)
+    : notice("warn", "Stopping this broker causes downtime", lines);
 }
 
 /** @param {string} id @param {Config} config @param {() => void} done */

@@ -7,7 +7,7 @@ mod internal_topics;
 mod probe;
 
 use crate::error::CliError;
-use crate::health::{Health, SILENCE_MS_MAX, is_nearly_full};
+use crate::health::{Health, is_nearly_full, is_silent};
 use crate::output::{name, some};
 use crate::session::{Connection, Session, all};
 use crate::table::{Table, size};
@@ -200,14 +200,11 @@ impl Report {
             let fix = "synchronize both clocks with NTP; record timestamps and retention depend on them";
             self.findings.push(Finding::problem(format!("controller {leader}"), what).fix(fix));
         }
-        for voter in quorum.voters.iter().filter(|voter| voter.node != leader) {
-            let silence_ms = voter.last_fetch.map(|at| now.0.saturating_sub(at.0));
-            if silence_ms.is_none_or(|silence_ms| silence_ms > SILENCE_MS_MAX) {
-                let since = silence_ms.map_or("at all".to_owned(), |ms| format!("for {} s", ms / 1000));
-                let what = format!("this voter has not fetched the metadata log {since}");
-                let fix = "start it, or remove it with `vltava cluster remove-voter`";
-                self.findings.push(Finding::problem(format!("node {}", voter.node), what).fix(fix));
-            }
+        for voter in quorum.voters.iter().filter(|voter| is_silent(quorum, voter)) {
+            let since = voter.last_fetch.map(|at| format!("for {} s", now.0.saturating_sub(at.0) / 1000));
+            let what = format!("this voter has not fetched the metadata log {}", since.as_deref().unwrap_or("at all"));
+            let fix = "start it, or remove it with `vltava cluster remove-voter`";
+            self.findings.push(Finding::problem(format!("node {}", voter.node), what).fix(fix));
         }
     }
 

@@ -6,7 +6,7 @@ mod status;
 use crate::error::CliError;
 use crate::migration::inspection::{Access, inspect};
 use crate::migration::{Inventory, Node, Software};
-use crate::session::Connection;
+use crate::session::{Connection, Session};
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 use server::inspect::compatibility::KafkaRelease;
@@ -62,14 +62,18 @@ impl Migrate {
 }
 
 impl Target {
-    /// Connects afresh, so that no state of a restarted node is reused.
     fn inspect(&self) -> Result<Inventory, CliError> {
-        let mut inventory = None;
+        self.connect(async |session| inspect(session, &self.access).await)
+    }
+
+    /// Connects afresh, so that no state of a restarted node is reused.
+    fn connect<T>(&self, requests: impl AsyncFnOnce(&Session) -> Result<T, CliError>) -> Result<T, CliError> {
+        let mut result = None;
         self.connection.clone().run(async |session| {
-            inventory = Some(inspect(session, &self.access).await?);
+            result = Some(requests(session).await?);
             Ok(())
         })?;
-        Ok(inventory.expect("the command has run"))
+        Ok(result.expect("the command has run"))
     }
 }
 

@@ -2,12 +2,15 @@
 
 use super::{NODE_COLUMNS, Target, node_cells};
 use crate::error::{CliError, Kind};
+use crate::migration::inspection::inspect;
 use crate::migration::rollback::{Rollback, rollback};
 use crate::migration::safety::{Assessment, Verdict, assess};
-use crate::migration::{Inventory, Quorum};
+use crate::migration::{BrokerState, Inventory, Quorum};
 use crate::output::{some, write_out};
+use crate::session::Session;
 use crate::table::{Table, printable};
 use clap::Args;
+use operations::stop_check::{self, Reason};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -70,8 +73,13 @@ impl Status {
     }
 
     fn report(&self, target: &Target) -> Result<Report, CliError> {
-        let inventory = target.inspect()?;
-        let assessments: BTreeMap<_, _> = inventory.nodes.keys().map(|id| (*id, assess(&inventory, *id))).collect();
+        let (inventory, checked) = target.connect(async |session| {
+            let inventory = inspect(session, &target.access).await?;
+            let checked = check_stops(session, &inventory).await;
+            Ok((inventory, checked))
+        })?;
+        let assessments: BTreeMap<_, _> =
+            inventory.nodes.keys().map(|id| (*id, assess(&inventory, &checked, *id))).collect();
         let worst = assessments.iter().rev().max_by_key(|(_, assessment)| assessment.verdict).map(|(id, _)| *id);
         match self.node.map(NodeId).or(worst) {
             Some(deciding) if assessments.contains_key(&deciding) => Ok(Report { inventory, assessments, deciding }),
@@ -82,6 +90,13 @@ impl Status {
             None => Err(CliError::missing("the cluster lists no node")),
         }
     }
+}
+
+/// Leaves out the nodes that did not respond, because their verdict is `unknown` anyway.
+async fn check_stops(session: &Session, inventory: &Inventory) -> Result<Vec<Reason>, String> {
+    let nodes: Vec<NodeId> = inventory.reports().map(|(id, _)| id).collect();
+    let live = nodes.iter().copied().filter(|id| inventory.nodes[id].broker == Some(BrokerState::Unfenced)).collect();
+    stop_check::reasons(session, nodes, &live).await.map_err(|error| error.message)
 }
 
 impl Report {

@@ -1,0 +1,125 @@
+//! Whether stopping a node now would make anything unavailable, or interrupt a repair or a move.
+//!
+//! A broker of this release answers, also for the nodes that cannot. Where all brokers are Kafka or older, `fallback` does.
+
+mod fallback;
+#[cfg(test)]
+mod tests;
+
+use crate::error::OperationError;
+use crate::health::is_silent;
+use crate::session::{AdminSession, all};
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+use vltava_client::{Error, NodeId};
+
+/// Why a node should not stop.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Reason {
+    pub node: NodeId,
+    /// A stable identifier, which `docs/restarts.md` lists.
+    pub kind: String,
+    pub message: String,
+    /// Waiting can help. Otherwise the cluster has too few replicas or voters to stay available.
+    pub is_temporary: bool,
+}
+
+impl Reason {
+    pub fn temporary(node: NodeId, kind: &str, message: impl Into<String>) -> Reason {
+        Reason { node, kind: kind.to_owned(), message: message.into(), is_temporary: true }
+    }
+
+    pub fn json(&self) -> Value {
+        json!({ "node": self.node.0, "kind": self.kind, "reason": self.message, "temporary": self.is_temporary })
+    }
+}
+
+/// The reasons against stopping a node. Without one, those against any node, and the nodes that are down.
+pub async fn check(session: &dyn AdminSession, node: Option<NodeId>) -> Result<Vec<Reason>, OperationError> {
+    let roster = session.request("describing the cluster", session.client().describe_cluster()).await?;
+    let live = roster.brokers.iter().filter(|it| !it.is_fenced).map(|it| it.broker.node).collect();
+    let mut known: BTreeSet<NodeId> = roster.brokers.iter().map(|it| it.broker.node).collect();
+    let mut down = &known - &live;
+    // The brokers report it if there is no quorum to describe.
+    let quorum = session.with_short_timeout(session.client().quorum()).await;
+    if let Ok(quorum) = &quorum {
+        known.extend(quorum.voters.iter().chain(&quorum.observers).map(|it| it.node));
+        down.extend(quorum.voters.iter().filter(|voter| is_silent(quorum, voter)).map(|voter| voter.node));
+    }
+    match node {
+        Some(node) if !known.contains(&node) && !matches!(quorum, Err(Error::TimedOut { .. })) => {
+            Err(OperationError::missing(format!("node {node} is neither a broker nor in the metadata quorum")))
+        }
+        Some(node) => reasons(session, vec![node], &live).await,
+        None => {
+            let mut found = reasons(session, known.into_iter().collect(), &live).await?;
+            found.extend(down.into_iter().map(|node| Reason::temporary(node, "down", "it is not running")));
+            found.sort_by_key(|reason| reason.node);
+            Ok(found)
+        }
+    }
+}
+
+/// The reasons against stopping each of `nodes` alone. `live` are the unfenced brokers.
+///
+/// Each broker is sent its own request, because only it knows its repairs and uploads. One request covers all other nodes.
+pub async fn reasons(
+    session: &dyn AdminSession,
+    nodes: Vec<NodeId>,
+    live: &BTreeSet<NodeId>,
+) -> Result<Vec<Reason>, OperationError> {
+    let (brokers, mut others): (Vec<NodeId>, Vec<NodeId>) = nodes.into_iter().partition(|node| live.contains(node));
+    let responses = all(brokers.iter().map(|node| request(session, vec![*node], *node))).await;
+    let mut found = Vec::new();
+    for (node, response) in brokers.into_iter().zip(responses) {
+        match response? {
+            Response::Reasons(reasons) => found.extend(reasons),
+            Response::Unsupported => others.push(node),
+            Response::Unreachable(error) => {
+                found.push(Reason::temporary(node, "unreachable", format!("it does not respond: {error}")));
+            }
+        }
+    }
+    if !others.is_empty() {
+        found.extend(request_from_any(session, others, live).await?);
+    }
+    Ok(found)
+}
+
+async fn request_from_any(
+    session: &dyn AdminSession,
+    nodes: Vec<NodeId>,
+    live: &BTreeSet<NodeId>,
+) -> Result<Vec<Reason>, OperationError> {
+    let mut has_response = false;
+    for broker in live {
+        match request(session, nodes.clone(), *broker).await? {
+            Response::Reasons(reasons) => return Ok(reasons),
+            Response::Unsupported => has_response = true,
+            Response::Unreachable(_) => {}
+        }
+    }
+    if has_response {
+        return fallback::reasons(session, &nodes).await;
+    }
+    Ok(nodes.into_iter().map(|node| Reason::temporary(node, "unreachable", "no broker responds")).collect())
+}
+
+enum Response {
+    Reasons(Vec<Reason>),
+    /// The broker is Kafka or an older release.
+    Unsupported,
+    Unreachable(Error),
+}
+
+async fn request(session: &dyn AdminSession, nodes: Vec<NodeId>, broker: NodeId) -> Result<Response, OperationError> {
+    let found = match session.client().stop_reasons(nodes, broker).await {
+        Err(Error::Unsupported) => return Ok(Response::Unsupported),
+        Err(error) if error.code().is_none() => return Ok(Response::Unreachable(error)),
+        found => found.map_err(session.context("checking whether a node may stop"))?,
+    };
+    let reasons = found.into_iter();
+    let reasons =
+        reasons.map(|it| Reason { node: it.node, kind: it.kind, message: it.message, is_temporary: it.is_temporary });
+    Ok(Response::Reasons(reasons.collect()))
+}
