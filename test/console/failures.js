@@ -37,6 +37,17 @@ export function failures(world) {
     await admin.review("overview-broker-down");
   });
 
+  it("says why another broker must not stop meanwhile", async () => {
+    const { admin } = world;
+    await admin.go("broker?broker=2");
+    await admin.sees(
+      "Do not stop this broker now",
+      "these voters are down or behind: 3",
+      "Another replica is out of sync",
+    );
+    await admin.review("broker-cannot-stop");
+  });
+
   it("keeps working with a broker down", async () => {
     const { admin } = world;
     await admin.go("topics");

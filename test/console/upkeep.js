@@ -8,6 +8,7 @@ export function upkeep(world) {
     const { admin } = world;
     await admin.go("overview");
     await admin.follow("Broker 2");
+    await admin.sees(/This broker may be stopped now|Stopping this broker causes downtime/);
     await admin.fill({ "Search settings": "log.roll" });
     await admin.submit("Edit log.roll.ms", { Value: "93600000", "Apply to": "all" }, "Save");
     await admin.row("Configuration", "log.roll.ms", "1 d 2 h", "cluster");
