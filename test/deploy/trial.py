@@ -5,6 +5,7 @@ import json
 import shutil
 import signal
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import clients
@@ -37,20 +38,24 @@ def observe(containers, deployment):
     return seen | {"data": " ".join(f"/{path.parent.relative_to(root)}" for path in root.rglob("meta.properties"))}
 
 
-def passes_probes(container):
+def probe(container):
+    """The statuses of the startup, liveness and readiness probes."""
+    statuses = []
     for port, path in container.probes:
-        connection = http.client.HTTPConnection(container.names[0], port, timeout=10)
+        connection = http.client.HTTPConnection(container.names[0], port, timeout=20)
         connection.request("GET", path)
-        if connection.getresponse().status != 200:
-            return False
-    return True
+        statuses.append(connection.getresponse().status)
+    return statuses
 
 
 def check_health(containers):
-    for container in containers:
-        assert wait_for(lambda container=container: passes_probes(container), 60), "a probe fails"
+    def check(container):
+        assert wait_for(lambda: set(probe(container)) <= {200}, 60), "a probe fails"
         if container.healthcheck:
             container.execute(container.healthcheck)
+
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(check, containers))
 
 
 def perform(step, containers, deployment):
@@ -59,6 +64,8 @@ def perform(step, containers, deployment):
             containers[0].execute(["bash", "-euc", script])
         case {"client": name, "expect": expected}:
             assert wait_for(lambda: clients.produce(deployment["clients"][name]) == expected, 30), step
+        case {"probe": index, "expect": expected}:
+            assert wait_for(lambda: probe(containers[index]) == expected, 30), step
         case {"stop": index}:
             assert containers[index].stop() == 0, "SIGTERM must stop the node cleanly"
         case {"wipe": index, "path": path}:

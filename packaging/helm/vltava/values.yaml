@@ -40,7 +40,9 @@ resources:
 # Admits only the cluster's own pods to the controller and inter-broker ports.
 networkPolicy: true
 updateStrategy: RollingUpdate
-# The time that a restarted pod gets to catch up before the next one stops.
+# A pod that starts becomes ready only once /health/can-stop passes. Turn this off for an image that lacks that route.
+waitUntilSafe: true
+# The time that an update waits after a pod has become ready.
 minReadySeconds: 30
 podAnnotations: {}
 nodeSelector: {}

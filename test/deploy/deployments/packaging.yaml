@@ -23,7 +23,13 @@ helm-single-node:
 helm-four-nodes:
   helm: {replicas: 4, rack: {names: [a, b, c, a]}}
   clients: {anonymous: {at: "kafka:9092"}}
-  steps: [stop: 2, {wipe: 2, path: /var/lib/vltava/data}, start: 2, {client: anonymous, expect: writes}]
+  steps:
+    - stop: 2
+    # A pod that started now would hold back an update, but one that is running stays ready.
+    - {probe: 1, expect: [503, 200, 200]}
+    - {wipe: 2, path: /var/lib/vltava/data}
+    - start: 2
+    - {client: anonymous, expect: writes}
   expect:
     start: started
     client anonymous: writes

@@ -13,6 +13,10 @@ spec:
   minReadySeconds: {{ .Values.minReadySeconds }}
   updateStrategy:
     type: {{ .Values.updateStrategy }}
+    {{- if eq .Values.updateStrategy "RollingUpdate" }}
+    # Without this, a broken pod that is deleted during an update can return with the previous revision.
+    rollingUpdate: {partition: 0}
+    {{- end }}
   selector:
     matchLabels: {{- include "vltava.selector" . | nindent 6 }}
   template:
@@ -99,10 +103,20 @@ spec:
             - {name: internal, containerPort: 9094}
             - {name: http, containerPort: 19092}
           startupProbe:
+            {{- if .Values.waitUntilSafe }}
+            # Until this passes the pod is not ready, which holds back updates and evictions. As the readiness probe, it would make
+            # all pods unready when one breaks, and the disruption budget would then protect the broken one.
+            httpGet: {path: "/health/can-stop?allow-downtime", port: http}
+            periodSeconds: 5
+            timeoutSeconds: 20
+            # Catching up may take any time, and a restart would not shorten it.
+            failureThreshold: 1000000
+            {{- else }}
             httpGet: {path: /health/live, port: http}
             periodSeconds: 2
             timeoutSeconds: 5
             failureThreshold: 300
+            {{- end }}
           livenessProbe:
             httpGet: {path: /health/live, port: http}
             timeoutSeconds: 5
