@@ -40,9 +40,10 @@ pub use interface::audit::{AuditAction, AuditEvent, Details as AuditDetails, Fie
 pub use interface::job::{Job, JobClass, JobDone, JobTarget};
 pub use interface::loggers::{LogLevel, Loggers};
 pub use interface::metrics::{
-    ApiMetrics, ClusterMetrics, DirectoryMetrics, GroupMetrics, HealthIssue, LATENCY_BUCKETS, LatencyHistogram,
-    LeaderMetrics, MetricsSnapshot, PHASES, PartitionMetrics, RemoteMetrics, RepairMetrics, ShareCounters,
-    ShareMetrics, SharePartitionMetrics, SharePosition, TopicMetrics, TransactionMetrics, bucket_bound_us,
+    ApiMetrics, BrokerState, ClusterMetrics, DirectoryMetrics, FetcherMetrics, GroupMetrics, HealthIssue,
+    LATENCY_BUCKETS, LatencyHistogram, LeaderMetrics, ListenerMetrics, MetadataLogMetrics, MetricsSnapshot, PHASES,
+    PartitionMetrics, RaftChannelMetrics, RemoteMetrics, RepairMetrics, ShareCounters, ShareMetrics,
+    SharePartitionMetrics, SharePosition, TopicMetrics, TransactionMetrics, bucket_bound_us,
 };
 pub use interface::node::Listener;
 pub use interface::operation::{CallId, ControllerOp, Outcome, PartitionOp, ReplicaSize, ShardOp};

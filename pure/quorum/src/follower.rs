@@ -152,7 +152,8 @@ impl<D: Disk> Quorum<D> {
                 Ok(())
             }
             // Only here are the logs known to match up to this log's end, so that the leader's high watermark applies.
-            (None, None) => self.storage.append_fetched(now, &fetched.records, self.epoch).map(|()| {
+            (None, None) => self.storage.append_fetched(now, &fetched.records, self.epoch).map(|records| {
+                self.fetched_records += records;
                 self.learn_high_watermark(now, fetched.high_watermark);
                 if self.standing != Standing::Complete && fetched.records.is_empty() {
                     self.end_catch_up();

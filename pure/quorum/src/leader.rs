@@ -96,6 +96,7 @@ impl<D: Disk> Quorum<D> {
     pub(crate) fn append_control(&mut self, now: Now, records: &[Control]) -> Result<(), StorageError> {
         let batch = control::batch(Template::default(), now.wall, records);
         self.storage.append(now, batch, self.epoch)?;
+        self.appended_records += records.len() as u64;
         self.serve_parked(now);
         self.sync();
         Ok(())
@@ -116,6 +117,7 @@ impl<D: Disk> Quorum<D> {
         }
         match self.storage.append(now, builder.finish(), epoch) {
             Ok(()) => {
+                self.appended_records += records.len() as u64;
                 self.serve_parked(now);
                 self.sync();
                 Ok(self.storage.end())

@@ -45,5 +45,5 @@ pub use repair::{force_voter, recorded_listener, rename_listener, voter_ids};
 pub use scrub::{Scrub, Scrubbed};
 pub use snapshot::{SnapshotWriter, WrittenSnapshot, snapshot_records};
 pub use storage::Entry;
-pub use view::{Description, ReplicaView};
+pub use view::{Description, Metrics, ReplicaView};
 pub use voters::{DEFAULT_LISTENER, Voter, VoterSet};

@@ -97,6 +97,9 @@ pub struct Quorum<D: Disk = log::DynDisk> {
     /// A committed batch that no leader has confirmed since the start.
     pub(crate) unverified: Option<BatchId>,
     announced: (Option<NodeId>, LeaderEpoch),
+    /// Records appended as the leader, and as a follower, since the start.
+    pub(crate) appended_records: u64,
+    pub(crate) fetched_records: u64,
 }
 
 /// Whether this node has every record that it may have acknowledged.
@@ -175,6 +178,8 @@ impl<D: Disk> Quorum<D> {
             has_unchecked_pre_vote: false,
             probes: 0,
             announced: (None, LeaderEpoch::NONE),
+            appended_records: 0,
+            fetched_records: 0,
         };
         quorum
             .outputs

@@ -459,9 +459,9 @@ impl<D: Disk> Storage<D> {
     }
 
     /// Appends the batches from the leader of `epoch`. Ignores a partial batch, and fails at one that does not continue
-    /// the log.
-    pub fn append_fetched(&mut self, now: Now, bytes: &Bytes, epoch: LeaderEpoch) -> Result<(), StorageError> {
-        let mut at = 0;
+    /// the log. Returns the number of records.
+    pub fn append_fetched(&mut self, now: Now, bytes: &Bytes, epoch: LeaderEpoch) -> Result<u64, StorageError> {
+        let (mut at, start) = (0, self.end());
         for (header, batch) in complete_batches(bytes) {
             let batch = bytes.slice(at..at + batch.len());
             at += batch.len();
@@ -479,7 +479,7 @@ impl<D: Disk> Storage<D> {
             }
             self.append(now, batch, header.leader_epoch)?;
         }
-        Ok(())
+        Ok(self.end().minus(start).unsigned_abs())
     }
 
     fn note_voters(&mut self, header: &Header, batch: &[u8]) -> Result<(), StorageError> {

@@ -31,6 +31,22 @@ pub struct Description {
     pub listener: Text,
 }
 
+/// This node's place in the quorum.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Metrics {
+    /// The role, by Kafka's name for it.
+    pub state: &'static str,
+    pub is_voter: bool,
+    pub leader: Option<NodeId>,
+    pub voted: Option<NodeId>,
+    pub epoch: LeaderEpoch,
+    pub high_watermark: Offset,
+    pub log_end_offset: Offset,
+    /// Records appended as the leader, and as a follower, since the start.
+    pub appended_records: u64,
+    pub fetched_records: u64,
+}
+
 fn replica(id: NodeId, directory: Uuid, progress: Option<&Progress>) -> ReplicaView {
     ReplicaView {
         id,
@@ -137,6 +153,31 @@ impl<D: Disk> Quorum<D> {
     #[must_use]
     pub fn last_epoch(&self) -> LeaderEpoch {
         self.storage.last_epoch()
+    }
+
+    #[must_use]
+    pub fn metrics(&self) -> Metrics {
+        let state = match (&self.role, self.voted) {
+            (Role::Leader(_), _) => "leader",
+            (Role::Follower(_), _) if self.is_voter() => "follower",
+            (Role::Follower(_), _) => "observer",
+            (Role::Candidate(_), _) => "candidate",
+            (Role::Prospective(_), None) => "prospective",
+            (Role::Prospective(_), Some(_)) => "prospective-voted",
+            (Role::Unattached(_), Some(_)) => "unattached-voted",
+            (Role::Unattached(_), None) | (Role::Resigned(_), _) => "unattached",
+        };
+        Metrics {
+            state,
+            is_voter: self.is_voter(),
+            leader: self.leader,
+            voted: self.voted.map(|key| key.id),
+            epoch: self.epoch,
+            high_watermark: self.high_watermark,
+            log_end_offset: self.storage.end(),
+            appended_records: self.appended_records,
+            fetched_records: self.fetched_records,
+        }
     }
 
     /// The newest voter set in the log, committed or not.

@@ -118,7 +118,7 @@ fn write_snappy(encoder: &mut snap::raw::Encoder, waiting: &mut Vec<u8>, mut pla
 }
 
 /// Appends the compressed form of `plain` to `out`.
-pub(crate) fn compress(codec: Codec, level: i32, plain: &[u8], out: &mut Vec<u8>) {
+pub fn compress(codec: Codec, level: i32, plain: &[u8], out: &mut Vec<u8>) {
     let size = u64::try_from(plain.len()).expect("sizes fit 64 bits");
     let mut encoder = Encoder::new(codec, level, Some(size), std::mem::take(out));
     encoder.write(plain);
@@ -126,7 +126,7 @@ pub(crate) fn compress(codec: Codec, level: i32, plain: &[u8], out: &mut Vec<u8>
 }
 
 /// Decompresses all of `body`, which must give at most `limit_bytes`.
-pub(crate) fn decompress(codec: Codec, body: &[u8], limit_bytes: usize) -> Result<Vec<u8>, Invalid> {
+pub fn decompress(codec: Codec, body: &[u8], limit_bytes: usize) -> Result<Vec<u8>, Invalid> {
     let mut pieces = Decompressor::new(codec, body, limit_bytes)?;
     let mut plain = Vec::new();
     while pieces.refill()? {

@@ -38,6 +38,7 @@ use disabled_codec as zstd;
 pub use batches::Batches;
 pub use builder::{Builder, Template, halve, with_producer};
 pub use clean::{Cleaned, Cleaning, clean, empty_batch};
+pub use codec::{compress, decompress};
 pub use control::{ControlType, EndTransaction};
 pub use error::{Invalid, Rejected};
 pub use header::{Attributes, Codec, Crc32, Crc32c, HEADER_BYTES, Header, TimestampType, crc_matches, crc32c};

@@ -58,6 +58,10 @@ struct PendingFetch {
 
 pub(crate) fn start(shard: &mut Shard, request: Request, body: FetchRequest) -> Step {
     let caller = Caller::of(shard, &request);
+    let follower = follower(&request, &body);
+    if follower.is_some() {
+        shard.connections.note_follower_fetch(&mut shard.context, &request);
+    }
     if is_of_metadata(&body) {
         if let Err(error_code) = caller.may_on_cluster(shard, Operation::ClusterAction) {
             shard.context.metrics.error(request.key, error_code);
@@ -71,7 +75,6 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: FetchRequest) -> 
             "Fetch request for a topic on the controller listener, which serves only the metadata log".to_owned(),
         );
     }
-    let follower = follower(&request, &body);
     if follower.is_some() {
         // Replicas are exempt from client quotas.
         shard.quotas.timed = None;
@@ -93,7 +96,9 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: FetchRequest) -> 
     };
     let session_request = SessionRequest { id, epoch, is_of_follower: follower.is_some(), uses_ids, parts, forgotten };
     let now = shard.context.now.at;
-    let opened = match shard.fetch_sessions.open(now, &mut shard.context.rng, session_request) {
+    let opened = shard.fetch_sessions.open(now, &mut shard.context.rng, session_request);
+    shard.count_fetch_requests();
+    let opened = match opened {
         Ok(opened) => opened,
         Err(error_code) => {
             shard.context.metrics.error(request.key, error_code);
@@ -425,6 +430,11 @@ fn respond(shard: &mut Shard, fetching: &PendingFetch, outcomes: Vec<Outcome>) -
             data.current_leader.leader_epoch = epoch;
         }
         shard.context.metrics.error(fetching.request.key, data.error_code);
+        if matches!(data.error_code, ErrorCode::CORRUPT_MESSAGE | ErrorCode::UNKNOWN_SERVER_ERROR)
+            && let Ok(partition) = resolve(shard, key)
+        {
+            shard.context.metrics.topic(partition.topic).failed_fetch_requests += 1;
+        }
         let whole: u64 = pieces.iter().map(|piece| u64::from(piece.length)).sum();
         let length = budget.take(&mut pieces, wanted.max_bytes);
         if let Some(aborted) = data.aborted_transactions.as_mut().filter(|_| length == 0) {
@@ -450,7 +460,7 @@ fn respond(shard: &mut Shard, fetching: &PendingFetch, outcomes: Vec<Outcome>) -
             push(&mut responses, &key.0, data);
         }
         let topic = if length > 0 { resolve(shard, key).ok().map(|partition| partition.topic) } else { None };
-        shard.context.metrics.fetched(topic, u64::from(length));
+        shard.context.metrics.fetched(topic, u64::from(length), fetching.follower.is_some());
     }
     // Partitions that did not fit come first in the next response, where they always do.
     if let Some(key) = last_in_turn {

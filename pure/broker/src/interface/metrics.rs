@@ -1,7 +1,9 @@
 //! A shard's metrics and health issues, as plain values. The shell formats and exports them.
 
+use metadata::Image;
 use std::collections::BTreeMap;
-use types::{ErrorCode, Instant, Offset, PartitionIndex, Text, Timestamp, TopicId};
+use std::sync::Arc;
+use types::{ErrorCode, Instant, NodeId, Offset, PartitionIndex, Text, Timestamp, TopicId};
 use wire::ApiKey;
 
 /// Upper bounds in microseconds of the latency histogram's buckets: powers of two from 16 us to 67 s, then no bound.
@@ -13,10 +15,15 @@ pub fn bucket_bound_us(bucket: usize) -> Option<u64> {
     (bucket + 1 < LATENCY_BUCKETS).then(|| 16 << bucket)
 }
 
+/// No API has more versions.
+const VERSIONS_MAX: usize = 32;
+
 /// Requests of one API key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ApiMetrics {
     pub requests: u64,
+    /// `requests` by API version.
+    pub versions: [u64; VERSIONS_MAX],
     pub request_bytes: u64,
     pub response_bytes: u64,
     /// From receiving the request to sending its response.
@@ -25,6 +32,22 @@ pub struct ApiMetrics {
     pub phases: [LatencyHistogram; PHASES.len()],
     /// Requests that were throttled by a quota.
     pub throttled: u64,
+}
+
+impl ApiMetrics {
+    fn note_request(&mut self, version: i16, bytes: usize) {
+        self.requests += 1;
+        self.versions[usize::from(version.unsigned_abs()).min(VERSIONS_MAX - 1)] += 1;
+        self.request_bytes += bytes as u64;
+    }
+
+    /// `times` holds when the request arrived, when it started, and when its response was ready and was sent.
+    fn note_response(&mut self, times: [Instant; 4], bytes: u64) {
+        let between = |from: usize, to: usize| times[to].0.saturating_sub(times[from].0);
+        self.response_bytes += bytes;
+        self.total.note(between(0, 3));
+        self.phases.iter_mut().enumerate().for_each(|(at, histogram)| histogram.note(between(at, at + 1)));
+    }
 }
 
 /// The phases of a request: waiting for earlier requests, processing (which may wait for other nodes or for records),
@@ -40,7 +63,7 @@ pub struct LatencyHistogram {
 }
 
 impl LatencyHistogram {
-    fn note(&mut self, us: u64) {
+    pub fn note(&mut self, us: u64) {
         self.us_sum += us;
         self.buckets[(64 - (us >> 4).leading_zeros() as usize).min(LATENCY_BUCKETS - 1)] += 1;
     }
@@ -86,7 +109,63 @@ pub struct LeaderMetrics {
 pub struct TopicMetrics {
     pub records_in: u64,
     pub bytes_in: u64,
+    /// To consumers and followers.
     pub bytes_out: u64,
+    /// The part of `bytes_out` that went to followers.
+    pub replication_bytes_out: u64,
+    /// As in Kafka, a request counts once for each of its partitions, and only an unexpected error is a failure.
+    pub produce_requests: u64,
+    pub failed_produce_requests: u64,
+    pub fetch_requests: u64,
+    pub failed_fetch_requests: u64,
+}
+
+/// The inbound connections of one listener on one shard.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ListenerMetrics {
+    pub open: u64,
+    /// Since the broker started.
+    pub created: u64,
+    /// The open connections by the client's software name and version.
+    pub software: BTreeMap<(Text, Text), u64>,
+}
+
+/// One shard's replica fetcher for one leader.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct FetcherMetrics {
+    pub requests: u64,
+    /// The most records by which a replica was behind its leader's high watermark after its last fetch.
+    pub lag_max: u64,
+}
+
+/// The requests that this node sends to other nodes of the quorum, and their responses.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RaftChannelMetrics {
+    pub requests: u64,
+    pub responses: u64,
+    pub outgoing_bytes: u64,
+    pub incoming_bytes: u64,
+}
+
+/// What this node has seen of the metadata log since it started.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct MetadataLogMetrics {
+    pub unclean_elections: u64,
+    /// The batches that it committed as the active controller.
+    pub commits: u64,
+    /// The sum of their commit latencies, each divided by its number of records, as in Kafka.
+    pub commit_us_sum: u64,
+}
+
+/// With Kafka's numbers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BrokerState {
+    Starting = 1,
+    /// It has the cluster's metadata, and waits to be unfenced.
+    Recovery = 2,
+    Running = 3,
+    PendingControlledShutdown = 6,
+    ShuttingDown = 7,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -103,12 +182,19 @@ pub struct ClusterMetrics {
     /// The live brokers. `registered` counts all.
     pub brokers: usize,
     pub registered: usize,
+    pub fenced: usize,
     pub topics: usize,
     pub partitions: usize,
     /// Partitions without a leader.
     pub leaderless: usize,
     /// This node is the active controller.
     pub is_controller: bool,
+    /// `None` on a dedicated controller.
+    pub broker_state: Option<BrokerState>,
+    /// `None` while the metadata is in ZooKeeper.
+    pub quorum: Option<quorum::Metrics>,
+    pub raft_channel: RaftChannelMetrics,
+    pub metadata_log: MetadataLogMetrics,
 }
 
 /// A failed health check.
@@ -216,10 +302,28 @@ pub struct RepairMetrics {
 pub struct MetricsSnapshot {
     pub keys: BTreeMap<ApiKey, ApiMetrics>,
     pub errors: BTreeMap<(ApiKey, ErrorCode), u64>,
+    /// The Fetch requests among `keys` that came from replicas.
+    pub follower_fetches: ApiMetrics,
     pub connections: usize,
+    pub listeners: BTreeMap<Text, ListenerMetrics>,
     pub waiting_requests: usize,
+    /// Requests that have not started, and responses that wait for earlier ones.
+    pub queued_requests: usize,
+    pub queued_responses: usize,
+    pub fetch_sessions: usize,
+    pub fetch_session_evictions: u64,
+    /// By leader.
+    pub fetchers: BTreeMap<NodeId, FetcherMetrics>,
+    /// The paths of stray replicas.
+    pub strays: Vec<String>,
+    /// It runs only the control plane.
+    pub is_control_shard: bool,
+    /// How long the shard's thread has worked since it started. The shell measures it.
+    pub busy_us: u64,
     /// On shard 0.
     pub cluster: ClusterMetrics,
+    /// On shard 0, for metrics that visit every partition, which would delay the controller.
+    pub image: Option<Arc<Image>>,
     /// This shard's health issues.
     pub ailments: Vec<HealthIssue>,
     /// On shard 0.
@@ -247,6 +351,8 @@ pub struct MetricsSnapshot {
 pub(crate) struct Counters {
     pub keys: BTreeMap<ApiKey, ApiMetrics>,
     pub errors: BTreeMap<(ApiKey, ErrorCode), u64>,
+    pub follower_fetches: ApiMetrics,
+    pub raft_channel: RaftChannelMetrics,
     pub bytes_appended: u64,
     pub bytes_fetched: u64,
     pub telemetry_bytes: u64,
@@ -257,34 +363,55 @@ pub(crate) struct Counters {
 }
 
 impl Counters {
+    pub fn topic(&mut self, topic: TopicId) -> &mut TopicMetrics {
+        self.traffic.entry(topic).or_default()
+    }
+
     pub fn appended(&mut self, topic: TopicId, records: u64, bytes: u64) {
         self.bytes_appended += bytes;
-        let traffic = self.traffic.entry(topic).or_default();
+        let traffic = self.topic(topic);
+        traffic.produce_requests += 1;
         traffic.records_in += records;
         traffic.bytes_in += bytes;
     }
 
-    pub fn fetched(&mut self, topic: Option<TopicId>, bytes: u64) {
+    pub fn append_refused(&mut self, topic: TopicId, code: ErrorCode) {
+        let expected = [
+            ErrorCode::NOT_LEADER_OR_FOLLOWER,
+            ErrorCode::MESSAGE_TOO_LARGE,
+            ErrorCode::RECORD_LIST_TOO_LARGE,
+            ErrorCode::CORRUPT_MESSAGE,
+            ErrorCode::KAFKA_STORAGE_ERROR,
+        ];
+        let traffic = self.topic(topic);
+        traffic.produce_requests += 1;
+        traffic.failed_produce_requests += u64::from(!expected.contains(&code));
+    }
+
+    pub fn fetched(&mut self, topic: Option<TopicId>, bytes: u64, by_follower: bool) {
         self.bytes_fetched += bytes;
         if let Some(topic) = topic.filter(|_| bytes > 0) {
-            self.traffic.entry(topic).or_default().bytes_out += bytes;
+            let traffic = self.topic(topic);
+            traffic.bytes_out += bytes;
+            traffic.replication_bytes_out += if by_follower { bytes } else { 0 };
         }
     }
 
-    pub fn request(&mut self, key: ApiKey, bytes: usize) {
-        let metrics = self.keys.entry(key).or_default();
-        metrics.requests += 1;
-        metrics.request_bytes += bytes as u64;
+    pub fn request(&mut self, key: ApiKey, version: i16, bytes: usize) {
+        self.keys.entry(key).or_default().note_request(version, bytes);
     }
 
-    /// Records a response. `times` holds when the request arrived, when it started, and when its response was ready and
-    /// was sent.
+    /// Counts a Fetch request, which `request` has counted, as a follower's.
+    pub fn follower_request(&mut self, version: i16, bytes: usize) {
+        self.follower_fetches.note_request(version, bytes);
+    }
+
     pub fn responded(&mut self, key: ApiKey, times: [Instant; 4], bytes: u64) {
-        let between = |from: usize, to: usize| times[to].0.saturating_sub(times[from].0);
-        let metrics = self.keys.entry(key).or_default();
-        metrics.response_bytes += bytes;
-        metrics.total.note(between(0, 3));
-        metrics.phases.iter_mut().enumerate().for_each(|(at, histogram)| histogram.note(between(at, at + 1)));
+        self.keys.entry(key).or_default().note_response(times, bytes);
+    }
+
+    pub fn responded_to_follower(&mut self, times: [Instant; 4], bytes: u64) {
+        self.follower_fetches.note_response(times, bytes);
     }
 
     /// Counts a request that was throttled by a quota.

@@ -87,6 +87,13 @@ impl Node {
         self.listeners.iter().find(|listener| listener.is_at(local))
     }
 
+    /// The name of the client or controller listener at this local address.
+    pub(crate) fn listener_name(&self, local: SocketAddr) -> Text {
+        let name = self.listener_at(local).map(|listener| &listener.name);
+        let name = name.or(self.controller_endpoint.as_ref().map(|endpoint| &endpoint.name));
+        name.cloned().unwrap_or(quorum::DEFAULT_LISTENER)
+    }
+
     /// A broker's inter-broker endpoint, or its first if it has no listener of that name.
     pub fn endpoint_of<'a>(&self, broker: &'a Broker) -> Option<&'a Endpoint> {
         broker.endpoint(&self.inter_broker).or(broker.endpoints.first())

@@ -1,7 +1,7 @@
 //! Cluster-level health checks and metrics: the controller, fenced brokers, offline partitions and ZooKeeper.
 
 use crate::context::Context;
-use crate::interface::metrics::{ClusterMetrics, HealthIssue};
+use crate::interface::metrics::{BrokerState, ClusterMetrics, HealthIssue};
 use crate::membership::Membership;
 use metadata::names::{CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE};
 use types::{PartitionIndex, TopicPartition};
@@ -14,16 +14,35 @@ const INTERNAL_TOPICS: [(&str, &str, &str); 3] = [
 ];
 
 impl Membership {
-    pub fn cluster_metrics(&self, context: &Context) -> ClusterMetrics {
+    pub fn cluster_metrics(&mut self, context: &Context) -> ClusterMetrics {
         let image = &context.image;
         ClusterMetrics {
             brokers: image.alive_brokers().count(),
             registered: image.brokers().count(),
+            fenced: image.brokers().filter(|broker| broker.fenced).count(),
             topics: image.topic_count(),
             partitions: image.partition_count(),
             leaderless: image.leaderless_count(),
             is_controller: self.is_active_controller(context),
+            broker_state: self.broker_state(context),
+            quorum: self.quorum().map(|quorum| quorum.metrics()),
+            raft_channel: context.metrics.raft_channel,
+            metadata_log: self
+                .controller_host
+                .as_ref()
+                .map(|controller_host| controller_host.metrics)
+                .unwrap_or_default(),
         }
+    }
+
+    fn broker_state(&self, context: &Context) -> Option<BrokerState> {
+        Some(match self.lifecycle.as_ref()? {
+            _ if context.stopping => BrokerState::ShuttingDown,
+            lifecycle if lifecycle.leaving_until.is_some() => BrokerState::PendingControlledShutdown,
+            lifecycle if lifecycle.was_unfenced => BrokerState::Running,
+            _ if self.image_known => BrokerState::Recovery,
+            _ => BrokerState::Starting,
+        })
     }
 
     /// The health issues of the cluster and of this broker's membership.

@@ -177,10 +177,10 @@ impl Membership {
                 self.must_apply(context, loaded);
             }
             QuorumOutput::Committed { entries, end_offset } => {
-                let applied = self
-                    .controller_host
-                    .as_mut()
-                    .map_or(Ok(()), |controller_host| controller_host.commit(&entries, end_offset));
+                let applied = self.controller_host.as_mut().map_or(Ok(()), |controller_host| {
+                    controller_host.note_commit_latency(context.now.at, end_offset);
+                    controller_host.commit(&entries, end_offset)
+                });
                 self.must_apply(context, applied);
             }
             QuorumOutput::Leader(view) => self.leader_changed(context, view),

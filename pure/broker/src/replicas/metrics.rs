@@ -39,6 +39,10 @@ impl Replicas {
         loaded.map(metrics).collect()
     }
 
+    pub(crate) fn stray_paths(&self) -> Vec<String> {
+        self.strays.paths(&self.directories).collect()
+    }
+
     /// The current replicas, and then the future ones.
     pub(crate) fn partition_sizes(&self) -> Vec<ReplicaSize> {
         let current = |(partition, entry): (TopicPartition, &Entry)| {

@@ -60,15 +60,16 @@ impl Strays {
         self.0.insert((directory, stray));
     }
 
-    /// A warning until the operator has removed the directories.
-    pub fn warning(&self, directories: &Directories) -> Option<HealthIssue> {
+    /// The directories that the operator has not removed yet.
+    pub fn paths(&self, directories: &Directories) -> impl Iterator<Item = String> {
         let online = self.0.iter().filter(|(directory, _)| directories.is_online(*directory));
-        let mut left = online.filter(|(directory, name)| directories.disk(*directory).exists(name));
-        let named: Vec<String> = left
-            .by_ref()
-            .take(NAMED_MAX)
-            .map(|(directory, name)| directories.disk(*directory).describe(name))
-            .collect();
+        let left = online.filter(|(directory, name)| directories.disk(*directory).exists(name));
+        left.map(|(directory, name)| directories.disk(*directory).describe(name))
+    }
+
+    pub fn warning(&self, directories: &Directories) -> Option<HealthIssue> {
+        let mut left = self.paths(directories);
+        let named: Vec<String> = left.by_ref().take(NAMED_MAX).collect();
         let more = if left.next().is_some() { " and more" } else { "" };
         let text =
             format!("stray replicas use disk space; delete them if they are not needed: {}{more}", named.join(", "));

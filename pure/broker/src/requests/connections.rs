@@ -4,6 +4,8 @@
 //! and WriteShareGroupState requests are pipelined, so that they share one round of replication.
 
 use crate::context::Context;
+use crate::interface::metrics::ListenerMetrics;
+use crate::interface::node::Node;
 use crate::interface::operation::CallId;
 use crate::interface::{ConnId, Frame, Level, LogFields, Output};
 use crate::requests::authorizer::Requester;
@@ -16,6 +18,10 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use types::{HashMap, Instant, NodeId, Text, limits};
 use wire::ApiKey;
+
+/// Clients choose their software name and version. Further or longer ones are reported together.
+const SOFTWARE_PER_LISTENER_MAX: usize = 100;
+const SOFTWARE_BYTES_MAX: usize = 200;
 
 /// A client's addresses, software and principal.
 #[derive(Clone, Debug)]
@@ -39,6 +45,8 @@ pub(crate) struct Connections {
     early: Vec<ConnId>,
     /// Connections that are muted because their clients exceeded a quota.
     muted: BTreeSet<(Instant, ConnId)>,
+    /// How many connections each listener has had.
+    created: BTreeMap<Text, u64>,
 }
 
 struct Session {
@@ -66,6 +74,7 @@ struct Mute {
 struct Slot {
     number: u64,
     key: ApiKey,
+    is_follower_fetch: bool,
     received: Instant,
     started: Instant,
     /// The client id and API version, if request logging is enabled.
@@ -154,6 +163,40 @@ impl Connections {
         self.sessions.len()
     }
 
+    pub fn note_created(&mut self, node: &Node, local: SocketAddr) {
+        *self.created.entry(node.listener_name(local)).or_default() += 1;
+    }
+
+    pub fn listener_metrics(&self, node: &Node) -> BTreeMap<Text, ListenerMetrics> {
+        let mut listeners: BTreeMap<Text, ListenerMetrics> =
+            node.listeners.iter().map(|listener| (listener.name.clone(), ListenerMetrics::default())).collect();
+        for (name, created) in &self.created {
+            listeners.entry(name.clone()).or_default().created = *created;
+        }
+        for Session { peer, .. } in self.sessions.values() {
+            let listener = listeners.entry(node.listener_name(peer.local)).or_default();
+            let known = |text: &Text| if text.is_empty() { Text::from_static("unknown") } else { text.clone() };
+            let mut software = (known(&peer.software_name), known(&peer.software_version));
+            let fits = listener.software.len() < SOFTWARE_PER_LISTENER_MAX || listener.software.contains_key(&software);
+            if !fits || software.0.len() + software.1.len() > SOFTWARE_BYTES_MAX {
+                software = (Text::from_static("(other)"), Text::from_static("(other)"));
+            }
+            listener.open += 1;
+            *listener.software.entry(software).or_default() += 1;
+        }
+        listeners
+    }
+
+    /// Requests that have not started.
+    pub fn queued_requests(&self) -> usize {
+        self.sessions.values().map(|session| session.queue.len()).sum()
+    }
+
+    /// Responses that wait for earlier ones.
+    pub fn queued_responses(&self) -> usize {
+        self.sessions.values().flat_map(|session| &session.slots).filter(|slot| slot.done.is_some()).count()
+    }
+
     pub fn is_open(&self, connection: ConnId) -> bool {
         self.sessions.contains_key(&connection)
     }
@@ -212,7 +255,17 @@ impl Connections {
         if let Some(session) = self.sessions.get_mut(&slot.connection) {
             let number = slot.number;
             let (client, waits_for, done) = (None, None, None);
-            session.slots.push_back(Slot { number, key, received, started, client, waits_for, frame, done });
+            session.slots.push_back(Slot {
+                number,
+                key,
+                is_follower_fetch: false,
+                received,
+                started,
+                client,
+                waits_for,
+                frame,
+                done,
+            });
         }
     }
 
@@ -222,6 +275,17 @@ impl Connections {
         if let Some(slot) = session.and_then(|session| session.slots.back_mut()) {
             let client = request.client_id.as_ref().map(Text::detached).unwrap_or_default();
             slot.client = Some((client, request.version));
+        }
+    }
+
+    /// Counts the Fetch request that has just started as a follower's.
+    pub fn note_follower_fetch(&mut self, context: &mut Context, request: &Request) {
+        let session = self.sessions.get_mut(&request.slot.connection);
+        if let Some(slot) = session.and_then(|session| session.slots.back_mut())
+            && slot.key == ApiKey::Fetch
+        {
+            slot.is_follower_fetch = true;
+            context.metrics.follower_request(request.version, request.bytes);
         }
     }
 
@@ -258,6 +322,9 @@ impl Connections {
             let bytes = frame.as_ref().map_or(0, Frame::length);
             let times = [first.received, first.started, done, context.now.at];
             context.metrics.responded(first.key, times, bytes);
+            if first.is_follower_fetch {
+                context.metrics.responded_to_follower(times, bytes);
+            }
             if let Some((client, version)) = first.client {
                 let took_ms = context.now.at.0.saturating_sub(first.received.0) as f64 / 1000.0;
                 log_lines.push((

@@ -12,6 +12,8 @@ use types::{
 
 /// A session that was idle for this long may be evicted.
 const EVICT_AFTER_MS: u64 = 120_000;
+/// The capacity that `Sessions::uncounted` keeps.
+const UNCOUNTED_KEPT: usize = 64;
 
 /// Identifies a topic in a session: by id from version 13 on, by name before.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -43,6 +45,8 @@ struct Entry {
     /// The last value sent to the client. `NONE` if it must be sent again.
     sent_high_watermark: Offset,
     sent_log_start_offset: Offset,
+    /// The session's requests up to this number did not cover the partition, or are counted for its topic.
+    counted: u64,
 }
 
 #[derive(Debug)]
@@ -64,6 +68,8 @@ struct Session {
     /// The next response begins after this partition, so that each partition is first in turn.
     cursor: Option<PartKey>,
     used: Instant,
+    /// Each covers all partitions. Counting it for their topics at once would mean visiting the idle ones.
+    requests: u64,
 }
 
 /// The sessions of one shard.
@@ -72,6 +78,9 @@ pub(crate) struct Sessions {
     shard: ShardId,
     slots_max: usize,
     sessions: BTreeMap<i32, Session>,
+    evictions: u64,
+    /// Requests for a topic's partitions, until `take_request_counts`.
+    uncounted: Vec<(TopicKey, u64)>,
 }
 
 /// A Fetch request, resolved against its session.
@@ -110,14 +119,40 @@ fn entry_bytes((topic, _): &PartKey) -> usize {
 
 impl Sessions {
     pub fn new(shard: ShardId, slots_max: usize) -> Sessions {
-        Sessions { shard, slots_max, sessions: BTreeMap::new() }
+        Sessions { shard, slots_max, sessions: BTreeMap::new(), evictions: 0, uncounted: Vec::new() }
+    }
+
+    pub fn count(&self) -> usize {
+        self.sessions.len()
+    }
+
+    pub fn evictions(&self) -> u64 {
+        self.evictions
+    }
+
+    /// Passes on how often each topic's partitions were fetched. Call it after `open`. Partitions that are still in a
+    /// session are left out until `collect_request_counts`.
+    pub fn take_request_counts(&mut self, mut count: impl FnMut(&TopicKey, u64)) {
+        self.uncounted.drain(..).for_each(|(topic, requests)| count(&topic, requests));
+        self.uncounted.shrink_to(UNCOUNTED_KEPT);
+    }
+
+    pub fn collect_request_counts(&mut self) {
+        self.sessions.values_mut().for_each(|session| session.collect_request_counts(&mut self.uncounted));
+    }
+
+    fn close(&mut self, id: i32) {
+        if let Some(mut session) = self.sessions.remove(&id) {
+            session.collect_request_counts(&mut self.uncounted);
+        }
     }
 
     /// Creates, continues or closes a session, according to the request.
     pub fn open(&mut self, now: Instant, rng: &mut Rng, request: SessionRequest) -> Result<Opened, ErrorCode> {
         if request.epoch <= 0 {
-            self.sessions.remove(&request.id);
+            self.close(request.id);
             let id = if request.epoch == 0 { self.create(now, rng, &request) } else { 0 };
+            request.parts.iter().for_each(|((topic, _), _)| add_requests(&mut self.uncounted, topic, 1));
             return Ok(Opened { id, incremental: false, count: request.parts.len(), parts: request.parts });
         }
         let session = self.sessions.get_mut(&request.id).ok_or(ErrorCode::FETCH_SESSION_ID_NOT_FOUND)?;
@@ -136,18 +171,22 @@ impl Sessions {
                 Some(entry) => entry.wanted = wanted,
                 None => {
                     session.bytes += entry_bytes(&key);
-                    session.parts.insert(detached(key), Entry::new(wanted));
+                    session.parts.insert(detached(key), Entry::new(wanted, session.requests));
                 }
             }
         }
         // A partition that one request both lists and forgets is forgotten.
         for key in &request.forgotten {
-            session.bytes -= session.parts.remove(key).map_or(0, |_| entry_bytes(key));
+            if let Some(entry) = session.parts.remove(key) {
+                session.bytes -= entry_bytes(key);
+                add_requests(&mut self.uncounted, &key.0, session.requests - entry.counted);
+            }
             session.stale.remove(key);
         }
+        session.requests += 1;
         let (count, is_of_follower) = (session.parts.len(), session.is_of_follower);
         if session.bytes > bytes_before && !self.make_room(now, is_of_follower, 0) {
-            self.sessions.remove(&request.id);
+            self.close(request.id);
             return Err(ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
         }
         Ok(Opened { id: request.id, incremental: true, count, parts: Vec::new() })
@@ -162,7 +201,11 @@ impl Sessions {
         if fits(&self.sessions) {
             return true;
         }
-        self.sessions.retain(|_, session| now.ms_since(session.used) < EVICT_AFTER_MS);
+        let is_idle = |_: &i32, session: &mut Session| now.ms_since(session.used) >= EVICT_AFTER_MS;
+        for (_, mut session) in self.sessions.extract_if(.., is_idle) {
+            session.collect_request_counts(&mut self.uncounted);
+            self.evictions += 1;
+        }
         fits(&self.sessions)
     }
 
@@ -229,12 +272,13 @@ impl Sessions {
             };
             let evictable = self.sessions.iter().filter(|(_, session)| is_evictable(session));
             match evictable.min_by_key(|(_, session)| session.used).map(|(id, _)| *id) {
-                Some(id) => self.sessions.remove(&id),
+                Some(id) => self.close(id),
                 None => return 0,
-            };
+            }
+            self.evictions += 1;
         }
         let id = self.unused_id(rng);
-        let parts = request.parts.iter().map(|(key, wanted)| (detached(key.clone()), Entry::new(*wanted))).collect();
+        let parts = request.parts.iter().map(|(key, wanted)| (detached(key.clone()), Entry::new(*wanted, 0))).collect();
         let session = Session {
             epoch: 1,
             is_of_follower: request.is_of_follower,
@@ -247,6 +291,7 @@ impl Sessions {
             is_invalid: true,
             cursor: None,
             used: now,
+            requests: 0,
         };
         self.sessions.insert(id, session);
         id
@@ -314,6 +359,12 @@ pub(crate) struct SessionChanges {
 }
 
 impl Session {
+    fn collect_request_counts(&mut self, counts: &mut Vec<(TopicKey, u64)>) {
+        for ((topic, _), entry) in &mut self.parts {
+            add_requests(counts, topic, self.requests - std::mem::replace(&mut entry.counted, self.requests));
+        }
+    }
+
     /// The given partitions, beginning where the last response was full.
     fn in_turn<'a>(&'a self, keys: impl Iterator<Item = &'a PartKey>) -> Vec<(PartKey, PartitionRequest)> {
         let pair = |key: &PartKey| self.parts.get(key).map(|entry| (key.clone(), entry.wanted));
@@ -327,8 +378,15 @@ impl Session {
 }
 
 impl Entry {
-    fn new(wanted: PartitionRequest) -> Entry {
-        Entry { wanted, sent_high_watermark: Offset::NONE, sent_log_start_offset: Offset::NONE }
+    fn new(wanted: PartitionRequest, counted: u64) -> Entry {
+        Entry { wanted, sent_high_watermark: Offset::NONE, sent_log_start_offset: Offset::NONE, counted }
+    }
+}
+
+fn add_requests(counts: &mut Vec<(TopicKey, u64)>, topic: &TopicKey, requests: u64) {
+    match counts.last_mut() {
+        Some((last, sum)) if last == topic => *sum += requests,
+        Some(_) | None => counts.push((topic.clone(), requests)),
     }
 }
 
@@ -374,6 +432,28 @@ mod tests {
 
     fn offsets(sessions: &Sessions, id: i32) -> Vec<(i32, i64)> {
         sessions.all(id).iter().map(|((_, partition), wanted)| (partition.0, wanted.fetch_offset.0)).collect()
+    }
+
+    #[test]
+    fn a_request_counts_once_for_each_partition_that_it_covers() {
+        let (mut sessions, mut rng) = (Sessions::new(ShardId(3), 1), Rng::new(1));
+        let mut fetch = |at_ms, request, collects| {
+            let id = sessions.open(Instant(0).plus_ms(at_ms), &mut rng, request).expect("a valid request").id;
+            if collects {
+                sessions.collect_request_counts();
+            }
+            let mut sum = 0;
+            sessions.take_request_counts(|_, requests| sum += requests);
+            (id, sum)
+        };
+        assert_eq!(fetch(0, request(0, -1, &[(0, 0), (1, 0)], &[]), false), (0, 2));
+        let (id, first) = fetch(0, request(0, 0, &[(0, 0), (1, 0), (2, 0)], &[]), true);
+        assert_eq!(first, 3);
+        assert_eq!(fetch(0, request(id, 1, &[], &[]), true).1, 3);
+        assert_eq!(fetch(0, request(id, 2, &[(3, 0)], &[]), false).1, 0);
+        assert_eq!(fetch(0, request(id, 3, &[], &[0]), false).1, 1);
+        assert_eq!(fetch(EVICT_AFTER_MS, request(0, 0, &[(0, 0)], &[]), true).1, 2 * 3 + 1);
+        assert_eq!((sessions.count(), sessions.evictions()), (1, 1));
     }
 
     #[test]

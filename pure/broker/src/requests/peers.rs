@@ -56,6 +56,10 @@ enum LinkState {
 }
 
 impl<S> Link<S> {
+    fn is_of_quorum(&self) -> bool {
+        matches!(self.channel, RpcChannel::Metadata | RpcChannel::Election)
+    }
+
     /// Sends the held requests in order, as far as the link's state allows.
     fn flush(&mut self, context: &mut Context, id: LinkId) {
         while matches!(self.state, LinkState::Ready)
@@ -76,7 +80,12 @@ impl<S> Link<S> {
             match adapted {
                 Ok(rpc) => {
                     in_flight.version = rpc.version;
-                    context.out.push(Output::SendLink { link: id, frame: rpc.numbered(correlation_id) });
+                    let frame = rpc.numbered(correlation_id);
+                    if self.is_of_quorum() {
+                        context.metrics.raft_channel.requests += 1;
+                        context.metrics.raft_channel.outgoing_bytes += frame.len() as u64;
+                    }
+                    context.out.push(Output::SendLink { link: id, frame });
                 }
                 Err(error) => {
                     in_flight.unsent = Some(error);
@@ -219,6 +228,11 @@ impl<S> Peers<S> {
             // After a response to an unknown request, no other response on this link can be trusted.
             return self.drop_link(context, id, "received a response with an unknown correlation id", true);
         };
+        if link.is_of_quorum() {
+            context.metrics.raft_channel.responses += 1;
+            // The frame has lost its length prefix.
+            context.metrics.raft_channel.incoming_bytes += (size_of::<i32>() + frame.len()) as u64;
+        }
         // Another request may have the same deadline.
         if !link.in_flight.iter().any(|other| other.until == in_flight.until) {
             context.cancel_timer(in_flight.until, Deadline::Link(id));

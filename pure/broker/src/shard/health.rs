@@ -2,6 +2,7 @@
 
 use crate::health;
 use crate::interface::metrics::{ClusterMetrics, HealthIssue, MetricsSnapshot, ShareMetrics, SharePosition};
+use crate::requests::fetch_session::TopicKey;
 use crate::shard::Shard;
 use types::ShardId;
 
@@ -48,7 +49,23 @@ impl Shard {
         positions.collect()
     }
 
+    /// Adds the Fetch requests that the sessions report to the metrics of their topics.
+    pub(crate) fn count_fetch_requests(&mut self) {
+        let context = &mut self.context;
+        self.fetch_sessions.take_request_counts(|topic, requests| {
+            let topic = match topic {
+                TopicKey::Id(id) => context.image.topic(*id),
+                TopicKey::Name(name) => context.image.topic_by_name(name),
+            };
+            if let Some(topic) = topic {
+                context.metrics.topic(topic.id).fetch_requests += requests;
+            }
+        });
+    }
+
     pub(crate) fn observe(&mut self) -> MetricsSnapshot {
+        self.fetch_sessions.collect_request_counts();
+        self.count_fetch_requests();
         let image = self.context.image.clone();
         // Drop the metrics of deleted topics.
         self.context.metrics.traffic.retain(|topic, _| image.topic(*topic).is_some());
@@ -60,8 +77,19 @@ impl Shard {
         MetricsSnapshot {
             keys: metrics.keys.clone(),
             errors: metrics.errors.clone(),
+            follower_fetches: metrics.follower_fetches.clone(),
             connections: self.connections.count(),
+            listeners: self.connections.listener_metrics(&self.context.node),
             waiting_requests: self.calls.count(),
+            queued_requests: self.connections.queued_requests(),
+            queued_responses: self.connections.queued_responses(),
+            fetch_sessions: self.fetch_sessions.count(),
+            fetch_session_evictions: self.fetch_sessions.evictions(),
+            fetchers: self.replication.fetcher_metrics(),
+            strays: self.replicas.stray_paths(),
+            is_control_shard: self.context.is_control_shard(),
+            busy_us: 0,
+            image: is_first.then(|| image.clone()),
             cluster: if is_first { self.membership.cluster_metrics(&self.context) } else { ClusterMetrics::default() },
             ailments,
             directories: if reads_disks { self.replicas.directories.metrics() } else { Vec::new() },

@@ -153,6 +153,7 @@ impl Shard {
                     self.authorization.note_event(event);
                 }
                 self.connections.open(connection, peer, local, entrance.certified);
+                self.connections.note_created(&self.context.node, local);
                 if entrance.is_stranger {
                     self.health.unauthenticated.opened(connection);
                 }

@@ -91,7 +91,7 @@ impl Shard {
         if self.sasl_sessions.expects_raw_token(slot.connection) {
             // It takes a slot like a request, so that later frames wait behind a delayed failure.
             self.connections.start(slot, ApiKey::SaslAuthenticate, times, None);
-            self.context.metrics.request(ApiKey::SaslAuthenticate, frame.len());
+            self.context.metrics.request(ApiKey::SaslAuthenticate, 0, frame.len());
             let step = (self.api.on_raw_sasl)(self, slot.connection, frame);
             return self.run(slot, step);
         }
@@ -112,7 +112,7 @@ impl Shard {
         if self.context.node.loggers.logs_requests() {
             self.connections.log_request(&request);
         }
-        self.context.metrics.request(key, request.bytes);
+        self.context.metrics.request(key, version, request.bytes);
         self.throttler().count_time_of(&request);
         let is_controller = self.membership.is_active_controller(&self.context);
         if is_for_controller(key)

@@ -24,6 +24,7 @@ mod kafka_nodes;
 mod large_changes;
 mod listeners;
 mod matrices;
+mod metrics;
 mod missing_replicas;
 mod producers;
 mod quotas;

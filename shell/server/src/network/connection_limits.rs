@@ -2,7 +2,7 @@
 //! lock it only when a connection opens or closes.
 
 use crate::platform::descriptors::Descriptor;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::{Duration, Instant};
@@ -50,6 +50,8 @@ struct Open {
     per_listener: HashMap<Arc<str>, usize>,
     /// Only addresses that have a connection.
     per_ip: HashMap<IpAddr, usize>,
+    /// How long each listener has waited for its limits.
+    blocked: BTreeMap<Arc<str>, Duration>,
 }
 
 /// One connection's slot, released on drop.
@@ -82,10 +84,11 @@ impl ConnectionLimiter {
         Arc::clone(&self.limits.read().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Waits until the listener's creation rate allows one more connection.
-    pub async fn throttle(&self, listener: &Endpoint, window: &mut RateWindow) {
-        let Some(rate) = self.limits().rates.get(&*listener.name).copied() else { return };
-        if let Some(end) = window.end.filter(|_| window.count >= rate) {
+    /// Waits until the listener's creation rate allows one more connection. Returns whether it had to wait.
+    pub async fn throttle(&self, listener: &Endpoint, window: &mut RateWindow) -> bool {
+        let Some(rate) = self.limits().rates.get(&*listener.name).copied() else { return false };
+        let full_until = window.end.filter(|_| window.count >= rate);
+        if let Some(end) = full_until {
             tokio::time::sleep_until(end.into()).await;
         }
         let now = Instant::now();
@@ -93,6 +96,7 @@ impl ConnectionLimiter {
             *window = RateWindow { end: Some(now + Duration::from_secs(1)), count: 0 };
         }
         window.count += 1;
+        full_until.is_some()
     }
 
     /// Waits until the limits allow another connection. Returns whether it had to wait.
@@ -111,6 +115,14 @@ impl ConnectionLimiter {
             waited = true;
             closed.await;
         }
+    }
+
+    pub fn note_blocked(&self, listener: &Endpoint, time: Duration) {
+        self.with(|open| *open.blocked.entry(listener.name.clone()).or_default() += time);
+    }
+
+    pub fn blocked(&self) -> BTreeMap<Arc<str>, Duration> {
+        self.with(|open| open.blocked.clone())
     }
 
     /// Admits a connection, or returns the limit of its IP address.

@@ -4,6 +4,7 @@
 
 use crate::config::Config;
 use crate::network::buffers::RequestMemory;
+use crate::network::connection_limits::ConnectionLimiter;
 use crate::network::listener;
 use crate::observability::extension::{self, Extension, NodeView};
 use crate::observability::metrics::{self, History, Process};
@@ -13,6 +14,7 @@ use crate::runtime::clock;
 use crate::runtime::mailbox::{Mail, Mailbox};
 use crate::security::audit::Audit;
 use crate::security::tls;
+use crate::zookeeper::metadata_store::SharedMetrics;
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::http::{StatusCode, header};
@@ -25,7 +27,7 @@ use broker::{HealthIssue, MetricsSnapshot};
 use std::collections::BTreeSet;
 use std::net::{SocketAddr, TcpListener};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 use vltava_client::stores::Secret;
@@ -37,11 +39,14 @@ const STOP_CHECK_MAX: Duration = Duration::from_secs(15);
 const PROMETHEUS_TEXT: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 /// The sources of metrics and health checks.
-struct Sources {
-    shards: Vec<Mailbox>,
-    memory: Arc<RequestMemory>,
-    watchdog: Arc<Watchdog>,
-    history: Mutex<History>,
+pub struct Sources {
+    pub shards: Vec<Mailbox>,
+    pub memory: Arc<RequestMemory>,
+    pub connections: Arc<ConnectionLimiter>,
+    pub zookeeper: SharedMetrics,
+    pub watchdog: Arc<Watchdog>,
+    pub started: Instant,
+    pub history: Mutex<History>,
 }
 
 /// The bound HTTP socket and its security settings.
@@ -72,16 +77,16 @@ pub fn bind(config: &Config) -> Result<Option<Endpoint>, String> {
 }
 
 /// Serves for as long as the process runs.
-pub async fn serve(at: Endpoint, shards: Vec<Mailbox>, memory: Arc<RequestMemory>, watchdog: Arc<Watchdog>) {
+pub async fn serve(at: Endpoint, sources: Sources) {
     let Endpoint { listener, tls, password, extension } = at;
-    let node = |audit| NodeView { shards: shards.clone(), watchdog: watchdog.clone(), audit };
+    let node = |audit| NodeView { shards: sources.shards.clone(), watchdog: sources.watchdog.clone(), audit };
     let more = extension.map_or_else(Router::new, |(build, addresses, audit)| build(&addresses, node(audit)));
     let router = Router::new()
         .route("/metrics", get(metrics_page))
         .route("/health", get(health_page))
         .route("/health/live", get(liveness_page))
         .route("/health/can-stop", get(stop_page))
-        .with_state(Arc::new(Sources { shards, memory, watchdog, history: Mutex::default() }))
+        .with_state(Arc::new(sources))
         .merge(more)
         .layer(from_fn_with_state(password, guard));
     if let Err(error) = extension::serve(listener, tls, router).await {
@@ -119,6 +124,8 @@ async fn metrics_page(State(sources): State<Arc<Sources>>) -> impl IntoResponse 
     match observe(&sources.shards, true).await {
         Ok(mut shards) => {
             shards[0].ailments.extend(sources.watchdog.warnings());
+            let uptime = sources.started.elapsed();
+            let stray_bytes = directory_bytes(shards.iter().flat_map(|shard| shard.strays.clone()).collect()).await;
             let mut history = sources.history.lock().unwrap_or_else(PoisonError::into_inner);
             let disks = sources.watchdog.latencies().to_vec();
             let process = Process {
@@ -128,6 +135,10 @@ async fn metrics_page(State(sources): State<Arc<Sources>>) -> impl IntoResponse 
                 usage: platform::usage(),
                 tls: tls::certificates(),
                 bucket: sources.watchdog.bucket(),
+                uptime,
+                stray_bytes,
+                acceptors_blocked: sources.connections.blocked(),
+                zookeeper: sources.zookeeper.get(),
             };
             (StatusCode::OK, [(header::CONTENT_TYPE, PROMETHEUS_TEXT)], metrics::text(shards, process, &mut history))
         }
@@ -137,6 +148,18 @@ async fn metrics_page(State(sources): State<Arc<Sources>>) -> impl IntoResponse 
             (StatusCode::SERVICE_UNAVAILABLE, [(header::CONTENT_TYPE, "text/plain")], text)
         }
     }
+}
+
+/// The size of the files in these directories. `None` if the disk is too slow.
+async fn directory_bytes(paths: Vec<String>) -> Option<u64> {
+    if paths.is_empty() {
+        return Some(0);
+    }
+    let sum = tokio::task::spawn_blocking(move || {
+        let files = paths.iter().flat_map(std::fs::read_dir).flatten().flatten();
+        files.flat_map(|file| file.metadata()).map(|file| file.len()).sum()
+    });
+    timeout(RESPONSE_MAX, sum).await.ok()?.ok()
 }
 
 /// Readiness: lists the failed checks, then the warnings.

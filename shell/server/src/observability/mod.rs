@@ -5,5 +5,5 @@ pub(crate) mod http;
 mod http_listener;
 pub(crate) mod log_limiter;
 pub mod logging;
-mod metrics;
+pub(crate) mod metrics;
 pub(crate) mod watchdog;

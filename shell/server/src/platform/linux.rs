@@ -157,7 +157,11 @@ pub fn usage() -> Option<super::Usage> {
     let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
     let ticks = fields.get(11)?.parse::<f64>().ok()? + fields.get(12)?.parse::<f64>().ok()?;
     let pages: u64 = fields.get(21)?.parse().ok()?;
+    let io = std::fs::read_to_string("/proc/self/io").unwrap_or_default();
+    let io_bytes = |name| io.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok());
     Some(super::Usage {
+        disk_read_bytes: io_bytes("read_bytes:"),
+        disk_write_bytes: io_bytes("write_bytes:"),
         cpu_seconds: ticks / rustix::param::clock_ticks_per_second() as f64,
         memory_bytes: pages * rustix::param::page_size() as u64,
         open_files: std::fs::read_dir("/proc/self/fd").ok()?.count() as u64,

@@ -23,6 +23,9 @@ pub struct Usage {
     pub memory_bytes: u64,
     pub open_files: u64,
     pub max_files: u64,
+    /// Read from and written to storage devices. `None` if the kernel does not account for I/O.
+    pub disk_read_bytes: Option<u64>,
+    pub disk_write_bytes: Option<u64>,
 }
 
 /// Lets the shards run first when the cores are busy. Only Linux has a priority for each thread.

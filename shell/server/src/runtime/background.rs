@@ -2,6 +2,7 @@
 
 use crate::config::{Config, DynamicSecurity, ZooKeeper};
 use crate::network::buffers::RequestMemory;
+use crate::network::connection_limits::ConnectionLimiter;
 use crate::observability::http;
 use crate::observability::watchdog::Watchdog;
 use crate::runtime::executor;
@@ -11,7 +12,7 @@ use crate::security::tls;
 use crate::storage::disk::Root;
 use crate::zookeeper::metadata_store;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::{Notify, mpsc};
 
 /// How long shutdown waits for the ZooKeeper session to close.
@@ -26,6 +27,7 @@ pub(super) struct BackgroundThread {
     pub zookeeper_task: Option<ZooKeeperTask>,
     pub shards: Vec<Mailbox>,
     pub memory: Arc<RequestMemory>,
+    pub connections: Arc<ConnectionLimiter>,
     pub tls_listeners: tls::Listeners,
     pub doors: Arc<DynamicSecurity>,
 }
@@ -37,8 +39,10 @@ impl BackgroundThread {
             Ok(runtime) => runtime.block_on(async {
                 let first = self.shards[0].clone();
                 let watchdog = Arc::new(self.watchdog);
-                let zookeeper_task =
-                    self.zookeeper_task.map(|zookeeper| tokio::task::spawn_local(zookeeper.run(first.clone())));
+                let zookeeper = metadata_store::SharedMetrics::default();
+                let zookeeper_task = self
+                    .zookeeper_task
+                    .map(|task| tokio::task::spawn_local(task.run(first.clone(), zookeeper.clone())));
                 if let Some(directory) = self.metadata_dir {
                     tokio::task::spawn_local(stop_when_vanished(directory, first.clone()));
                 }
@@ -46,7 +50,16 @@ impl BackgroundThread {
                 let clients = move || self.doors.current().outward.link_tls.values().cloned().collect();
                 tokio::task::spawn_local(tls::keep(self.tls_listeners, clients));
                 if let Some(open) = self.http {
-                    tokio::task::spawn_local(http::serve(open, self.shards, self.memory, watchdog.clone()));
+                    let sources = http::Sources {
+                        shards: self.shards,
+                        memory: self.memory,
+                        connections: self.connections,
+                        zookeeper,
+                        watchdog: watchdog.clone(),
+                        started: Instant::now(),
+                        history: Default::default(),
+                    };
+                    tokio::task::spawn_local(http::serve(open, sources));
                 }
                 tokio::select! {
                     () = first.closed() => {}
@@ -97,14 +110,14 @@ impl ZooKeeperTask {
     }
 
     /// Connects when the shard asks for a session, which it may never do.
-    async fn run(mut self, shard: Mailbox) {
+    async fn run(mut self, shard: Mailbox, metrics: metadata_store::SharedMetrics) {
         let connect = tokio::select! {
             () = self.connect.notified() => true,
             // No request precedes the session, so the channel has closed.
             _ = self.requests.recv() => false,
         };
         if connect {
-            metadata_store::run(self.to, self.requests, shard).await;
+            metadata_store::run(self.to, self.requests, shard, metrics).await;
         }
     }
 }

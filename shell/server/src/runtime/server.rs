@@ -85,6 +85,7 @@ impl Server {
             zookeeper_task,
             shards: mailboxes.clone(),
             memory: resources.memory.clone(),
+            connections: resources.connections.clone(),
             tls_listeners,
             doors: config.doors,
         };

@@ -74,7 +74,7 @@ impl Response {
                 }
             }
             if let Records::External { length, .. } = data.records {
-                shard.context.metrics.fetched(Some(key.topic), length.into());
+                shard.context.metrics.fetched(Some(key.topic), length.into(), false);
                 sent += u64::from(length);
             }
             match responses.last_mut() {

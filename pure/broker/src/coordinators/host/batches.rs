@@ -12,7 +12,7 @@ const BATCH_OVERHEAD_BYTES: usize = 1_024;
 
 /// Appends the first records as one batch. Returns its offset and the number of records in it.
 pub(super) fn append_batch(
-    context: &Context,
+    context: &mut Context,
     replicas: &mut Replicas,
     partition: TopicPartition,
     producer: Option<Producer>,
@@ -39,7 +39,13 @@ pub(super) fn append_batch(
     for record in &records[..count] {
         builder.append(context.now.wall, Some(&record.key), record.value.as_deref(), &[]);
     }
-    let appended = replica.append(context.now, builder.finish(), Origin::Coordinator, Acks::All);
+    let batch = builder.finish();
+    let bytes = batch.len() as u64;
+    let appended = replica.append(context.now, batch, Origin::Coordinator, Acks::All);
+    match &appended {
+        Ok(_) => context.metrics.appended(partition.topic, count as u64, bytes),
+        Err(rejected) => context.metrics.append_refused(partition.topic, rejected.code),
+    }
     replicas.touch(partition);
     appended.map(|appended| (appended.base_offset, count)).map_err(|rejected| rejected.code)
 }

@@ -12,6 +12,7 @@ mod single_node;
 mod snapshots;
 mod voter_features;
 
+use crate::interface::metrics::MetadataLogMetrics;
 use crate::interface::operation::ReplyTo;
 use crate::membership::controller::publisher::Unseen;
 use crate::membership::metadata_store::MetadataStore;
@@ -58,6 +59,7 @@ pub(crate) struct ControllerHost {
     pub quorum_requests: BTreeMap<u64, ReplyTo>,
     sessions_at: Option<Instant>,
     pub woken_at: Option<Instant>,
+    pub metrics: MetadataLogMetrics,
 }
 
 /// State that exists only on the active controller.
@@ -80,6 +82,7 @@ struct Decided {
     end_offset: Offset,
     /// As they were appended.
     records: Vec<Bytes>,
+    appended_at: Instant,
     to: Option<ReplyTo>,
     reply: Reply,
 }
@@ -107,6 +110,7 @@ impl ControllerHost {
             quorum_requests: BTreeMap::new(),
             sessions_at: None,
             woken_at: None,
+            metrics: MetadataLogMetrics::default(),
         }
     }
 
@@ -153,9 +157,26 @@ impl ControllerHost {
         }
         let delta = self.image.apply_all(&decoded).map_err(|error| error.to_string())?;
         self.delta.merge(delta);
+        // Before the first image, the records are those of earlier runs.
+        if self.published > 0 {
+            let is_unclean = |record: &&Record| matches!(record, Record::PartitionChange(change) if change.leader_recovery_state > 0);
+            self.metrics.unclean_elections += decoded.iter().filter(is_unclean).count() as u64;
+        }
         self.applied = self.ended.map_or(end_offset, |ended| ended.end_offset);
         self.unsnapshotted_bytes += entries.iter().map(|entry| entry.value.len() as u64).sum::<u64>();
         Ok(())
+    }
+
+    /// Measures the decisions that the next `commit`, up to `end_offset`, completes.
+    pub fn note_commit_latency(&mut self, now: Instant, end_offset: Offset) {
+        let waiting = self.active.iter().flat_map(|active| &active.waiting);
+        for decided in waiting.take_while(|decided| decided.end_offset <= end_offset) {
+            if decided.end_offset > self.applied && !decided.records.is_empty() {
+                self.metrics.commits += 1;
+                self.metrics.commit_us_sum +=
+                    now.0.saturating_sub(decided.appended_at.0) / decided.records.len() as u64;
+            }
+        }
     }
 
     /// Makes this node the active controller. Everything committed before `epoch` has been applied.
@@ -238,7 +259,13 @@ impl ControllerHost {
         }
         let end_offset = self.store.log_end_offset();
         active.liveness.decided(&decision.records, end_offset, now.at);
-        active.waiting.push_back(Decided { end_offset, records, to, reply: decision.reply.clone() });
+        active.waiting.push_back(Decided {
+            end_offset,
+            records,
+            appended_at: now.at,
+            to,
+            reply: decision.reply.clone(),
+        });
         (decision, Ok(false))
     }
 

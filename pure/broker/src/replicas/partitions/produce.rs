@@ -31,6 +31,7 @@ impl Replicas {
                 if replica.is_checking_leadership() {
                     self.work.followed.insert(partition);
                 }
+                context.metrics.append_refused(partition.topic, rejected.code);
                 self.note_refused(context, partition, &rejected);
                 self.touch(partition);
                 let silent = [ErrorCode::MESSAGE_TOO_LARGE, ErrorCode::CORRUPT_MESSAGE, ErrorCode::KAFKA_STORAGE_ERROR];

@@ -10,6 +10,7 @@ mod responses;
 pub(crate) use out_of_range::Range;
 
 use crate::context::{Context, Deadline};
+use crate::interface::metrics::FetcherMetrics;
 use crate::interface::rpc::{Address, FULL_TAG, Rpc, RpcChannel};
 use crate::replicas::Replicas;
 use crate::replication::Replication;
@@ -55,6 +56,8 @@ pub(crate) struct Fetcher {
     retry_at: Option<Instant>,
     /// The last request got no response.
     has_failed: bool,
+    /// Completed requests.
+    requests: u64,
 }
 
 #[derive(Default)]
@@ -68,6 +71,8 @@ struct Part {
     local_start: Option<Offset>,
     /// It had reached the high watermark in the last response, so the leader may wait for it before committing more.
     caught_up: bool,
+    /// The records that it then lacked.
+    lag: u64,
     /// The last replication error that was logged, so that retries do not repeat it.
     logged_error: Option<String>,
     /// When the leader was last told to scrub its log.
@@ -100,6 +105,14 @@ impl Fetcher {
 }
 
 impl Replication {
+    pub(crate) fn fetcher_metrics(&self) -> BTreeMap<NodeId, FetcherMetrics> {
+        let metrics = |(leader, fetcher): (&NodeId, &Fetcher)| {
+            let lag_max = fetcher.parts.values().map(|part| part.lag).max()?;
+            Some((*leader, FetcherMetrics { requests: fetcher.requests, lag_max }))
+        };
+        self.fetchers.iter().filter_map(metrics).collect()
+    }
+
     /// Makes a partition follow `leader`, or updates its fetch position.
     pub(crate) fn follow(&mut self, replicas: &mut Replicas, partition: TopicPartition, leader: NodeId) {
         self.stop_following_but(partition, Some(leader));

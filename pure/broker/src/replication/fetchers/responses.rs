@@ -24,6 +24,7 @@ impl Replication {
     ) {
         let Some(fetcher) = self.fetchers.get_mut(&leader) else { return };
         fetcher.busy = false;
+        fetcher.requests += 1;
         let response = match result {
             Ok(response) => response,
             Err(error) => {
@@ -145,6 +146,8 @@ impl Replication {
             },
         );
         part.caught_up = replica.log().is_some_and(|log| log.end_offset() >= high_watermark);
+        part.lag =
+            replica.log().map_or(0, |log| high_watermark.0.saturating_sub(log.end_offset().0).max(0).unsigned_abs());
         if is_being_added && part.caught_up {
             replica.sync_before_joining();
         }

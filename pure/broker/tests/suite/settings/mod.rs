@@ -13,7 +13,7 @@ macro_rules! message {
 mod consumer_groups;
 mod coordinators;
 mod coverage;
-mod fixture;
+pub mod fixture;
 mod quorum;
 mod remote_storage;
 mod replication;

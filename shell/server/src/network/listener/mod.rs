@@ -154,6 +154,7 @@ impl Acceptor {
         };
         let bound = listener.local_addr().ok().filter(|address| !address.ip().is_unspecified());
         let (endpoint, mut window) = (self.doors.endpoint(number), RateWindow::default());
+        self.connections.note_blocked(&endpoint, Duration::ZERO);
         loop {
             while !descriptors::has_room() {
                 self.log_accept_error("too many open files");
@@ -163,8 +164,13 @@ impl Acceptor {
                 Ok((stream, peer)) => {
                     // After the accept, because limits may change and other listeners may fill up while this one waits
                     // for a client.
-                    self.connections.throttle(&endpoint, &mut window).await;
-                    if self.connections.room(&endpoint).await {
+                    let start = Instant::now();
+                    let was_throttled = self.connections.throttle(&endpoint, &mut window).await;
+                    let was_full = self.connections.room(&endpoint).await;
+                    if was_throttled || was_full {
+                        self.connections.note_blocked(&endpoint, start.elapsed());
+                    }
+                    if was_full {
                         let text =
                             format!("listener {} reached max.connections: new connections had to wait", endpoint.name);
                         self.log_limiter.borrow_mut().warn(Instant::now(), &text);

@@ -28,6 +28,11 @@ impl<S> Definition<S> {
         Definition { kind: MetricType::Counter, ..Self::gauge(name, read) }
     }
 
+    /// A counter whose name lacks `_total`, which OpenMetrics allows only for a metric of unknown type.
+    pub const fn total(name: &'static str, read: fn(&S) -> Vec<Sample>) -> Self {
+        Self::gauge(name, read).untyped(name)
+    }
+
     pub const fn histogram(name: &'static str, read: fn(&S) -> Vec<Sample>) -> Self {
         Definition { kind: MetricType::Histogram, ..Self::gauge(name, read) }
     }
@@ -35,6 +40,11 @@ impl<S> Definition<S> {
     /// The same metric under another name.
     pub const fn named(self, name: &'static str) -> Self {
         Definition { name, alias: None, ..self }
+    }
+
+    /// The same counter under a name without `_total`.
+    pub const fn untyped(self, name: &'static str) -> Self {
+        Definition { kind: MetricType::Unknown, ..self.named(name) }
     }
 
     pub const fn alias(self, alias: &'static str) -> Self {
@@ -62,6 +72,7 @@ pub struct Sample {
 
 pub enum Value {
     Integer(u64),
+    Signed(i64),
     Float(f64),
     Histogram(Box<LatencyHistogram>),
 }
@@ -78,6 +89,18 @@ impl From<usize> for Value {
     }
 }
 
+impl From<f64> for Value {
+    fn from(value: f64) -> Value {
+        Value::Float(value)
+    }
+}
+
+impl From<i64> for Value {
+    fn from(value: i64) -> Value {
+        Value::Signed(value)
+    }
+}
+
 impl From<bool> for Value {
     fn from(value: bool) -> Value {
         Value::Integer(value.into())
@@ -91,6 +114,11 @@ pub fn sample(labels: &[&dyn Display], value: impl Into<Value>) -> Sample {
 /// One sample without labels.
 pub fn single(value: impl Into<Value>) -> Vec<Sample> {
     vec![sample(&[], value)]
+}
+
+/// One sample without labels, or none.
+pub fn optional(value: Option<impl Into<Value>>) -> Vec<Sample> {
+    value.map(single).unwrap_or_default()
 }
 
 pub fn number(offset: Offset) -> u64 {

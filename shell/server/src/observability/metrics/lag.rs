@@ -19,11 +19,11 @@ pub struct Lag {
 
 /// High watermarks sampled at earlier scrapes, which show approximately when each offset was written.
 #[derive(Debug, Default)]
-pub struct History {
+pub struct Watermarks {
     ends: BTreeMap<(Text, PartitionIndex), VecDeque<(Timestamp, Offset)>>,
 }
 
-impl History {
+impl Watermarks {
     pub fn lags(&mut self, shards: &[MetricsSnapshot], now: Timestamp) -> Vec<Lag> {
         let partitions = shards.iter().flat_map(|shard| &shard.partitions);
         let ends: BTreeMap<(&Text, PartitionIndex), Offset> =
@@ -78,7 +78,7 @@ mod tests {
 
     #[test]
     fn lag_in_seconds_is_the_age_of_the_first_unconsumed_record() {
-        let mut history = History::default();
+        let mut history = Watermarks::default();
         let mut lag = |seconds: i64, end, committed| {
             let lags = history.lags(&[at(end, committed)], Timestamp(seconds * 1000));
             (lags[0].records, lags[0].seconds)

@@ -6,6 +6,7 @@
 mod definition;
 mod kafka;
 mod lag;
+mod recent;
 mod remote;
 mod scrape;
 mod share;
@@ -13,8 +14,7 @@ mod share;
 mod tests;
 mod vltava;
 
-pub use lag::History;
-pub use scrape::Process;
+pub use scrape::{History, Process};
 
 use broker::{MetricsSnapshot, bucket_bound_us};
 use definition::{Sample, Value, seconds};
@@ -39,7 +39,14 @@ const SECTIONS: &[(&str, &[Metric])] = &[
     ("Transactions", vltava::TRANSACTIONS),
     ("TLS", vltava::TLS),
     ("Process (Linux only)", vltava::PROCESS),
-    ("JMX exporter names", kafka::METRICS),
+    ("JMX exporter names: topics", kafka::topics::METRICS),
+    ("JMX exporter names: replicas", kafka::replicas::METRICS),
+    ("JMX exporter names: requests", kafka::requests::METRICS),
+    ("JMX exporter names: connections and threads", kafka::network::METRICS),
+    ("JMX exporter names: groups", kafka::groups::METRICS),
+    ("JMX exporter names: controller", kafka::controller::METRICS),
+    ("JMX exporter names: KRaft", kafka::raft::METRICS),
+    ("JMX exporter names: ZooKeeper", kafka::zookeeper::METRICS),
 ];
 
 #[must_use]
@@ -90,6 +97,7 @@ fn encode_value(encoder: &mut MetricEncoder<'_>, kind: MetricType, value: &Value
         (Value::Integer(value), MetricType::Counter) => encoder.encode_counter::<NoLabelSet, _, u64>(value, None),
         (Value::Float(value), MetricType::Counter) => encoder.encode_counter::<NoLabelSet, _, u64>(value, None),
         (Value::Integer(value), _) => encoder.encode_gauge(&i64::try_from(*value).unwrap_or(i64::MAX)),
+        (Value::Signed(value), _) => encoder.encode_gauge(value),
         (Value::Float(value), _) => encoder.encode_gauge(value),
         (Value::Histogram(times), _) => {
             let bounds = (0..).map(|index| bucket_bound_us(index).map_or(f64::INFINITY, seconds));

@@ -16,10 +16,7 @@ pub const METRICS: &[Metric] = &[
         .labels(PARTITION_LABELS)
         .help("The estimated size of those records.")
         .mbean("kafka.server:type=BrokerTopicMetrics,name=RemoteCopyLagBytes"),
-    Metric::gauge("vltava_remote_size_bytes", |scrape| per_leader(scrape, |it| it.size_bytes))
-        .labels(PARTITION_LABELS)
-        .help("Size of the partition's records in the bucket.")
-        .mbean("kafka.server:type=BrokerTopicMetrics,name=RemoteLogSizeBytes"),
+    SIZE_BYTES,
     Metric::gauge("vltava_local_log_start_offset", |scrape| per_leader(scrape, |it| Some(number(it.local_start_offset))))
         .labels(PARTITION_LABELS)
         .help("The first offset on the leader's disk. Earlier records are read from the bucket."),
@@ -41,6 +38,12 @@ pub const METRICS: &[Metric] = &[
     })
     .help("Disk space reserved for downloaded records, at least 1 MiB per chunk. See vltava.remote.cache.bytes."),
 ];
+
+pub const SIZE_BYTES: Metric =
+    Metric::gauge("vltava_remote_size_bytes", |scrape| per_leader(scrape, |it| it.size_bytes))
+        .labels(PARTITION_LABELS)
+        .help("Size of the partition's records in the bucket.")
+        .mbean("kafka.server:type=BrokerTopicMetrics,name=RemoteLogSizeBytes");
 
 fn per_leader(scrape: &Scrape, value: fn(RemoteMetrics) -> Option<u64>) -> Vec<Sample> {
     scrape.partitions().filter_map(|log| Some(sample(&[&log.topic, &log.partition], value(log.remote?)?))).collect()

@@ -1,18 +1,21 @@
 //! Combines the snapshots of all shards for one request to `/metrics`.
 
 use super::definition::{Definition, Sample, Value, sample, single};
-use super::lag::{History, Lag};
+use super::lag::{Lag, Watermarks};
+use super::recent::{Recent, Samples};
 use crate::platform::Usage;
 use crate::remote::ObjectBucket;
 use crate::security::tls;
 use crate::storage::disk_latency::{CallTotals, DiskLatency};
 use crate::storage::write_back::WriteBack;
+use crate::zookeeper::metadata_store::SessionMetrics;
 use broker::types::{Text, Timestamp};
 use broker::{
     ApiMetrics, ClusterMetrics, DirectoryMetrics, LeaderMetrics, MetricsSnapshot, PartitionMetrics, TopicMetrics,
 };
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Limits cardinality: only this many topics get their own traffic series, and the rest are summed as `OTHERS`.
 pub const TOPICS_MAX: usize = 500;
@@ -29,6 +32,18 @@ pub struct Process {
     pub usage: Option<Usage>,
     pub tls: Vec<tls::TlsMetrics>,
     pub(crate) bucket: Option<Arc<ObjectBucket>>,
+    pub uptime: Duration,
+    pub stray_bytes: Option<u64>,
+    /// By listener.
+    pub acceptors_blocked: BTreeMap<Arc<str>, Duration>,
+    pub zookeeper: Option<SessionMetrics>,
+}
+
+/// What one scrape keeps for later ones.
+#[derive(Default)]
+pub struct History {
+    watermarks: Watermarks,
+    samples: Samples,
 }
 
 /// Everything that metrics are computed from.
@@ -38,13 +53,19 @@ pub struct Scrape {
     /// Summed over all shards, by API name.
     pub apis: BTreeMap<String, ApiMetrics>,
     pub traffic: BTreeMap<Text, TopicMetrics>,
+    /// `apis` under Kafka's request names, which include `FetchConsumer` and `FetchFollower`.
+    pub requests: BTreeMap<String, ApiMetrics>,
+    pub recent: Recent,
     lags: Vec<Lag>,
 }
 
 impl Scrape {
     pub fn new(shards: Vec<MetricsSnapshot>, process: Process, history: &mut History) -> Scrape {
-        let lags = history.lags(&shards, process.now);
-        Scrape { apis: by_key(&shards), traffic: traffic(&shards), shards, process, lags }
+        let lags = history.watermarks.lags(&shards, process.now);
+        let apis = by_key(&shards);
+        let requests = with_fetch_kinds(apis.clone(), &shards);
+        let recent = history.samples.advance(&shards, &process, &requests);
+        Scrape { apis, requests, recent, traffic: traffic(&shards), shards, process, lags }
     }
 
     /// Only the first shard reports on the cluster.
@@ -111,20 +132,35 @@ impl Scrape {
 fn by_key(shards: &[MetricsSnapshot]) -> BTreeMap<String, ApiMetrics> {
     let mut keys: BTreeMap<String, ApiMetrics> = BTreeMap::new();
     for (key, one) in shards.iter().flat_map(|shard| &shard.keys) {
-        add(keys.entry(key.to_string()).or_default(), one);
+        combine(keys.entry(key.to_string()).or_default(), one, u64::saturating_add);
     }
     keys
 }
 
-fn add(sum: &mut ApiMetrics, one: &ApiMetrics) {
-    sum.requests += one.requests;
-    sum.request_bytes += one.request_bytes;
-    sum.response_bytes += one.response_bytes;
-    sum.throttled += one.throttled;
-    let phases = sum.phases.iter_mut().zip(&one.phases);
-    for (sum, one) in phases.chain([(&mut sum.total, &one.total)]) {
-        sum.us_sum += one.us_sum;
-        sum.buckets.iter_mut().zip(one.buckets).for_each(|(sum, one)| *sum += one);
+fn with_fetch_kinds(
+    mut apis: BTreeMap<String, ApiMetrics>,
+    shards: &[MetricsSnapshot],
+) -> BTreeMap<String, ApiMetrics> {
+    let Some(mut consumers) = apis.get("Fetch").cloned() else { return apis };
+    let mut followers = ApiMetrics::default();
+    shards.iter().for_each(|shard| combine(&mut followers, &shard.follower_fetches, u64::saturating_add));
+    combine(&mut consumers, &followers, u64::saturating_sub);
+    apis.extend([("FetchConsumer".to_owned(), consumers), ("FetchFollower".to_owned(), followers)]);
+    apis
+}
+
+/// Applies `operation` to each pair of counters.
+fn combine(into: &mut ApiMetrics, other: &ApiMetrics, operation: fn(u64, u64) -> u64) {
+    let apply = |(into, other): (&mut u64, u64)| *into = operation(*into, other);
+    apply((&mut into.requests, other.requests));
+    apply((&mut into.request_bytes, other.request_bytes));
+    apply((&mut into.response_bytes, other.response_bytes));
+    apply((&mut into.throttled, other.throttled));
+    into.versions.iter_mut().zip(other.versions).for_each(apply);
+    let phases = into.phases.iter_mut().zip(&other.phases);
+    for (into, other) in phases.chain([(&mut into.total, &other.total)]) {
+        apply((&mut into.us_sum, other.us_sum));
+        into.buckets.iter_mut().zip(other.buckets).for_each(apply);
     }
 }
 
@@ -135,6 +171,11 @@ fn traffic(shards: &[MetricsSnapshot]) -> BTreeMap<Text, TopicMetrics> {
         sum.records_in += one.records_in;
         sum.bytes_in += one.bytes_in;
         sum.bytes_out += one.bytes_out;
+        sum.replication_bytes_out += one.replication_bytes_out;
+        sum.produce_requests += one.produce_requests;
+        sum.failed_produce_requests += one.failed_produce_requests;
+        sum.fetch_requests += one.fetch_requests;
+        sum.failed_fetch_requests += one.failed_fetch_requests;
     };
     for (topic, one) in shards.iter().flat_map(|shard| &shard.traffic) {
         add(sums.entry(topic.clone()).or_default(), one);

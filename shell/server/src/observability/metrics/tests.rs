@@ -8,9 +8,10 @@ use crate::security::tls;
 use crate::storage::disk_latency::{Call, DiskLatency};
 use crate::storage::write_back::Limit;
 use broker::Settings;
-use broker::types::{ErrorCode, Offset, PartitionIndex, Text, Timestamp};
+use broker::types::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex, Text, Timestamp};
 use broker::{ApiMetrics, DirectoryMetrics, GroupMetrics, LeaderMetrics, TopicMetrics};
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 /// Two shards that yield a sample for every metric.
 fn fixture() -> (Vec<MetricsSnapshot>, Process) {
@@ -41,23 +42,70 @@ fn fixture() -> (Vec<MetricsSnapshot>, Process) {
     one.partitions[0].led = Some(LeaderMetrics { replicas: 3, in_sync: 1, min_in_sync: 2 });
     one.ailments.push(broker::HealthIssue::hinders("under_min_isr", ""));
     one.ailments.push(broker::HealthIssue::note("slow_disk", ""));
-    let traffic = TopicMetrics { records_in: 5, bytes_in: 50, bytes_out: 20 };
+    let traffic =
+        TopicMetrics { records_in: 5, bytes_in: 50, bytes_out: 20, replication_bytes_out: 15, ..Default::default() };
     one.traffic.insert(Text::from("orders"), traffic);
     other.traffic.insert(Text::from("orders"), traffic);
     let mut key = ApiMetrics { requests: 4, ..ApiMetrics::default() };
     (key.total.buckets[0], key.total.buckets[broker::LATENCY_BUCKETS - 1]) = (3, 1);
+    key.versions[9] = 4;
     one.keys.insert(broker::ApiKey::Produce, key);
+    add_kafka_values(&mut one, &mut other);
     let disks = vec![DiskLatency::new(std::path::Path::new("/data"))];
     disks[0].time(Call::Sync, 0, || ());
     disks[0].write_back().set_limit(Limit::Fixed(1000));
     (one.isr_growths, one.cluster.leaderless) = (8, 9);
     one.errors.insert((broker::ApiKey::Produce, ErrorCode::CLUSTER_AUTHORIZATION_FAILED), 1);
     one.directories.push(DirectoryMetrics::default());
-    let usage = Some(Usage { cpu_seconds: 1.5, memory_bytes: 2, open_files: 3, max_files: 4 });
+    let usage = Some(Usage {
+        cpu_seconds: 1.5,
+        memory_bytes: 2,
+        open_files: 3,
+        max_files: 4,
+        disk_read_bytes: Some(5),
+        disk_write_bytes: Some(6),
+    });
     let tls = vec![tls::TlsMetrics { listener: "SSL".to_owned(), ends: 1234, made: 2, failed: 1 }];
     one.partitions[0].remote = Some(broker::RemoteMetrics { size_bytes: Some(9), ..Default::default() });
     let bucket = Some(unused_bucket());
-    (vec![one, other], Process { request_memory_bytes: 7, now: Timestamp(66_000), disks, usage, tls, bucket })
+    let process = Process {
+        request_memory_bytes: 7,
+        now: Timestamp(66_000),
+        disks,
+        usage,
+        tls,
+        bucket,
+        uptime: Duration::from_secs(10),
+        stray_bytes: Some(0),
+        acceptors_blocked: [("SSL".into(), Duration::from_millis(2))].into(),
+        zookeeper: Some(Default::default()),
+    };
+    (vec![one, other], process)
+}
+
+/// The values that only the metrics with Kafka's names read.
+fn add_kafka_values(control: &mut MetricsSnapshot, data: &mut MetricsSnapshot) {
+    control.cluster.broker_state = Some(broker::BrokerState::Running);
+    control.cluster.metadata_log =
+        broker::MetadataLogMetrics { unclean_elections: 1, commits: 20, commit_us_sum: 50_000 };
+    control.cluster.quorum = Some(broker::quorum::Metrics {
+        state: "follower",
+        is_voter: true,
+        leader: Some(NodeId(2)),
+        voted: None,
+        epoch: LeaderEpoch(3),
+        high_watermark: Offset(40),
+        log_end_offset: Offset(41),
+        appended_records: 0,
+        fetched_records: 40,
+    });
+    (control.is_control_shard, data.busy_us) = (true, 2_500_000);
+    let software = [(("java".into(), "4.3".into()), 1)].into();
+    data.listeners.insert("SSL".into(), broker::ListenerMetrics { open: 1, created: 21, software });
+    data.fetchers.insert(NodeId(2), broker::FetcherMetrics { requests: 20, lag_max: 7 });
+    data.fetchers.insert(NodeId(3), broker::FetcherMetrics { requests: 50, lag_max: 0 });
+    let fetches = data.keys.entry(broker::ApiKey::Fetch).or_default();
+    (fetches.versions[17], data.follower_fetches.versions[17]) = (10, 7);
 }
 
 /// No request is made to it.
@@ -70,7 +118,11 @@ fn unused_bucket() -> std::sync::Arc<ObjectBucket> {
 #[track_caller]
 fn check(lines: &[&str]) {
     let (shards, process) = fixture();
-    let page = text(shards, process, &mut History::default());
+    check_page(&text(shards, process, &mut History::default()), lines);
+}
+
+#[track_caller]
+fn check_page(page: &str, lines: &[&str]) {
     for line in lines {
         assert!(page.lines().any(|known| known == *line), "{line} is missing in\n{page}");
     }
@@ -101,6 +153,56 @@ fn values_are_summed_over_shards() {
         "kafka_server_brokertopicmetrics_bytesin_total 100",
         "kafka_server_brokertopicmetrics_bytesin_total{topic=\"orders\"} 100",
     ]);
+}
+
+#[test]
+fn metrics_with_kafkas_names_have_its_meaning() {
+    check(&[
+        "kafka_server_brokertopicmetrics_bytesout_total{topic=\"orders\"} 10",
+        "kafka_server_brokertopicmetrics_bytesoutpersec{topic=\"orders\"} 10",
+        "kafka_server_brokertopicmetrics_replicationbytesout_total 30",
+        "kafka_network_requestmetrics_requestspersec{request=\"Fetch\",version=\"17\"} 10",
+        "kafka_network_requestmetrics_requestspersec{request=\"FetchConsumer\",version=\"17\"} 3",
+        "kafka_network_requestmetrics_requestspersec{request=\"FetchFollower\",version=\"17\"} 7",
+        "kafka_cluster_partition_underminisr{topic=\"orders\",partition=\"0\"} 1",
+        "kafka_controller_kafkacontroller_offlinepartitionscount 9",
+        "kafka_server_raftmetrics_current_state{current_state=\"follower\"} 1",
+        "kafka_server_raftmetrics_current_vote -1",
+        "kafka_server_raftmetrics_fetch_records_rate 4.0",
+        "kafka_server_raftmetrics_commit_latency_avg 2.5",
+        "kafka_server_replicafetchermanager_minfetchrate{clientid=\"Replica\"} 2.0",
+        "kafka_server_replicafetchermanager_maxlag{clientid=\"Replica\"} 7",
+        "kafka_server_socketservermetrics_connection_close_rate{listener=\"SSL\",network_processor=\"1\"} 2.0",
+        "kafka_network_socketserver_networkprocessoravgidlepercent 0.75",
+        "kafka_network_acceptor_acceptorblockedpercent{listener=\"SSL\"} 2000000",
+    ]);
+}
+
+#[test]
+fn rates_and_quantiles_forget_the_distant_past() {
+    let mut history = History::default();
+    let (shards, process) = fixture();
+    drop(text(shards, Process { uptime: Duration::from_secs(100), ..process }, &mut history));
+    let (mut shards, process) = fixture();
+    shards[0].keys.entry(broker::ApiKey::Produce).or_default().total.buckets[7] += 2;
+    shards[1].busy_us += 150_000_000;
+    check_page(
+        &text(shards, Process { uptime: Duration::from_secs(400), ..process }, &mut history),
+        &[
+            "kafka_network_requestmetrics_totaltimems{request=\"Produce\",quantile=\"0.50\"} 1.536",
+            "kafka_network_socketserver_networkprocessoravgidlepercent 0.5",
+            "kafka_server_raftmetrics_fetch_records_rate 0.0",
+            "kafka_server_raftmetrics_commit_latency_avg NaN",
+        ],
+    );
+}
+
+#[test]
+fn a_dedicated_controller_is_not_counted_as_a_broker() {
+    let (mut shards, process) = fixture();
+    shards[0].cluster.broker_state = None;
+    let page = text(shards, process, &mut History::default());
+    assert!(!page.lines().any(|line| line.starts_with("kafka_server_replicamanager_leadercount")));
 }
 
 #[test]
@@ -156,11 +258,15 @@ Each node serves these metrics for Prometheus at `/metrics`, in the OpenMetrics 
 endpoint, alerts, the Grafana dashboard and the `kind` of each [health check](monitoring.md#health-checks).
 
 - Vltava has no JMX. The last column names the closest MBean of Apache Kafka, and common MBeans are also exported under their
-  [JMX exporter names](#jmx-exporter-names). Where Kafka has a rate such as `BytesInPerSec`, apply `rate()` to the counter.
-- Counters reset when the node restarts.
+  [JMX exporter names](#jmx-exporter-names-topics). Where Kafka has a rate such as `BytesInPerSec`, apply `rate()` to the counter.
+- Counters reset when the node restarts. A metric of type `unknown` is a counter whose name does not end in `_total`.
 - Only the {TOPICS_MAX} topics with the most traffic get their own throughput series. The rest are summed as `topic=\"{OTHERS}\"`.
-- Latency buckets double from 16 microseconds to 67 seconds. A `quantile` series is a bucket bound and covers all requests since
-  startup; for recent latency, use `vltava_request_duration_seconds`.
+  Each `kafka_server_brokertopicmetrics_*` metric also has a series without a topic, which is the total.
+- Latency buckets double from 16 microseconds to 67 seconds. A `quantile` series is interpolated from them and covers the last five
+  minutes, or the time since startup if there was no request in them.
+- A gauge of a rate, a mean or an idle share covers the last minute, or the time since the previous scrape if that is longer.
+- Every voter reports the `kafka_controller_*` counts of the cluster, as in Kafka. With ZooKeeper, only the active controller does.
+  Other nodes report 0.
 - An alias has the same samples. Earlier releases export only the alias.
 "
     );

@@ -58,10 +58,7 @@ pub const REQUESTS: &[Metric] = &[
     Metric::counter("vltava_throttled_requests", |scrape| scrape.per_api(|api| api.throttled))
         .labels(&["api"])
         .help("Requests throttled because the client exceeded a quota."),
-    Metric::counter("vltava_request_errors", request_errors)
-        .labels(&["api", "error"])
-        .help("Error codes other than NONE in responses. One response can contain several.")
-        .mbean("kafka.network:type=RequestMetrics,name=ErrorsPerSec"),
+    REQUEST_ERRORS,
     Metric::histogram("vltava_request_duration_seconds", request_durations)
         .labels(&["api"])
         .help("Request latency, from receiving a request until its response is queued for sending.")
@@ -242,6 +239,10 @@ pub const REQUEST_COUNT: Metric = Metric::counter("vltava_requests", |scrape| sc
     .labels(&["api"])
     .help("Requests received.")
     .mbean("kafka.network:type=RequestMetrics,name=RequestsPerSec");
+pub const REQUEST_ERRORS: Metric = Metric::counter("vltava_request_errors", request_errors)
+    .labels(&["api", "error"])
+    .help("Error codes other than NONE in responses. One response can contain several.")
+    .mbean("kafka.network:type=RequestMetrics,name=ErrorsPerSec");
 pub const LOG_SIZE_BYTES: Metric =
     Metric::gauge("vltava_log_size_bytes", |scrape| scrape.per_partition(|log| log.size_bytes))
         .labels(PARTITION_LABELS)

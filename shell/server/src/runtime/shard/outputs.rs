@@ -51,7 +51,9 @@ impl ShardDriver {
             Output::ZooKeeperSession { is_wanted: false } => drop(self.zookeeper.take()),
             Output::Log { level, text, about } => logging::log(level, &text, &about),
             Output::Audit(event) => self.resources.audit.note(&event),
-            Output::Observed { ticket, observation } => {
+            Output::Observed { ticket, mut observation } => {
+                let busy = tokio::runtime::Handle::current().metrics().worker_total_busy_duration(0);
+                observation.busy_us = u64::try_from(busy.as_micros()).unwrap_or(u64::MAX);
                 if let Some(observer) = self.observers.borrow_mut().remove(&ticket.0) {
                     // The caller may have timed out.
                     let _ = observer.send(observation);

@@ -5,6 +5,6 @@ mod driver;
 mod setup;
 mod writes;
 
-pub use driver::{Request, run};
+pub use driver::{Request, SessionMetrics, SharedMetrics, run};
 pub use setup::{begin, prepare};
 pub use writes::{change, rewrite};

@@ -1,0 +1,58 @@
+//! The counters behind the metrics that have Kafka's names.
+
+use crate::settings::fixture::{Fixture, fetch_request};
+use broker::{BrokerState, ClusterMetrics, TopicMetrics};
+use metadata::config::ResourceKind;
+use record::Template;
+
+fn traffic(cluster: &mut Fixture, value: fn(&TopicMetrics) -> u64) -> u64 {
+    cluster.observe(1).iter().filter_map(|shard| shard.traffic.get("t")).map(value).sum()
+}
+
+fn views(cluster: &mut Fixture, nodes: &[i32]) -> Vec<ClusterMetrics> {
+    nodes.iter().map(|node| cluster.observe(*node)[0].cluster).collect()
+}
+
+#[test]
+fn traffic_tells_consumers_from_followers_and_failures_from_expected_errors() {
+    let mut cluster = Fixture::start(3, &[]);
+    cluster.lead("t", &[1, 2, 3]);
+    cluster.alter(ResourceKind::Topic, "t", ("max.message.bytes", "1000"));
+    cluster.alter(ResourceKind::Topic, "t", ("message.timestamp.after.max.ms", "1000"));
+    let bytes = 2 * cluster.batch(Template::default(), 0, Some(&[b'x'; 100])).len() as u64;
+    cluster.fill(2, 100).exchange(1, 12, &fetch_request());
+    assert_ne!(cluster.produce(0, 2000), 0);
+    assert_ne!(cluster.produce(60_000, 1), 0);
+    assert_eq!(traffic(&mut cluster, |topic| topic.bytes_in), bytes);
+    assert_eq!(traffic(&mut cluster, |topic| topic.replication_bytes_out), 2 * bytes);
+    assert_eq!(traffic(&mut cluster, |topic| topic.bytes_out), 3 * bytes);
+    assert_eq!(traffic(&mut cluster, |topic| topic.produce_requests), 4);
+    assert_eq!(traffic(&mut cluster, |topic| topic.failed_produce_requests), 1);
+
+    // Two followers poll the idle partition twice a second.
+    let before = traffic(&mut cluster, |topic| topic.fetch_requests);
+    let fetches = traffic(cluster.wait(10_000), |topic| topic.fetch_requests) - before;
+    assert!((38..=42).contains(&fetches), "{fetches}");
+}
+
+#[test]
+fn every_voter_reports_the_quorum_and_unclean_elections() {
+    let mut cluster = Fixture::start(3, &[("unclean.leader.election.enable", "true")]);
+    let all = views(&mut cluster, &[1, 2, 3]);
+    let leader = all.iter().find(|view| view.is_controller).expect("an active controller");
+    let of_leader = leader.quorum.expect("a quorum");
+    assert!(of_leader.state == "leader" && of_leader.appended_records > 0 && leader.metadata_log.commits > 0);
+    for view in all.iter().filter(|view| !view.is_controller) {
+        let quorum = view.quorum.expect("a quorum");
+        assert_eq!((quorum.state, quorum.leader), ("follower", of_leader.leader));
+        assert!(quorum.fetched_records > 0 && view.raft_channel.incoming_bytes > 0);
+        assert_eq!((view.broker_state, view.metadata_log.unclean_elections), (Some(BrokerState::Running), 0));
+    }
+
+    cluster.lead("t", &[2]);
+    cluster.hold(2, 60_000);
+    cluster.reassign("t", &[2, 1]).wait(15_000);
+    for view in views(&mut cluster, &[1, 3]) {
+        assert_eq!((view.fenced, view.metadata_log.unclean_elections), (1, 1));
+    }
+}
