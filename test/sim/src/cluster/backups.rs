@@ -1,7 +1,6 @@
 //! The bucket as a backup: its objects are damaged and uploaded again, and a copy from any moment restores whole transactions.
 
 use super::bucket::bucket;
-use super::clocks::unreported_steps;
 use super::exactly_once::TOPICS;
 use super::{Cluster, RECOVERY_MS};
 use crate::ledger::SharedLedger;
@@ -118,9 +117,9 @@ impl Cluster {
             && rehearsal.restore.complete_at().is_some()
             && !rehearsal.reports.iter().any(PartitionReport::may_lack_compacted_values);
         if let Some(ledger) = ledger.filter(|_| is_exact) {
-            let steps = rehearsal.restore.complete_at().map(|point| unreported_steps(world, point)).unwrap_or_default();
+            let point = rehearsal.restore.complete_at().expect("it is exact");
             let clocks_agree = !self.has(Part::ClockDrift) && !self.has(Part::ClockSteps);
-            ledger.borrow().check_restored(&numbers, clocks_agree, &steps);
+            ledger.borrow().check_restored(&numbers, clocks_agree, (point, world.now().at));
         }
     }
 

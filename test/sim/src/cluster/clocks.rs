@@ -1,38 +1,42 @@
 //! Large steps of the wall clocks.
 
-use super::{Cluster, node};
+use super::{Cluster, TRANSACTIONS, node};
+use crate::ledger::{ClockStep, Ledger, SharedLedger};
 use crate::mix::Part;
 use crate::node::Crash;
 use crate::scenario::Sim;
-use std::ops::Range;
-use types::{Instant, Timestamp};
+use types::Timestamp;
 
 /// Below `message.timestamp.after.max.ms`, so that brokers accept the clients' timestamps.
 const STEP_MS: u64 = 1_800_000;
 /// Beyond the default retention.
 const AHEAD_MS: i64 = 8 * 86_400_000;
-/// Two of the longest intervals between a broker's reports of its clock.
-const REPORTED_MS: u64 = 1_200;
-
-/// When a clock was set to before the restore `point`, too briefly for a backup to take that into account (F21).
-pub(super) fn unreported_steps(world: &Sim, point: Timestamp) -> Vec<Range<Instant>> {
-    let steps = &world.clock_steps;
-    let early = steps.iter().enumerate().filter(|(_, (_, shown))| shown.wall <= point);
-    let spans = early.map(|(index, (process, shown))| {
-        let next = steps[index + 1..].iter().find(|(other, _)| other == process);
-        shown.at..next.map_or(world.now().at, |(_, next)| next.at)
-    });
-    spans.filter(|span| span.end.ms_since(span.start) < REPORTED_MS).collect()
-}
 
 impl Cluster {
-    pub(super) fn step_clock(&mut self, world: &mut Sim) {
+    pub(super) fn step_clock(&mut self, world: &mut Sim, ledger: Option<&SharedLedger>) {
         if self.has(Part::ClockSteps) && self.scenario.rng.one_in(10) {
             let rng = &mut self.scenario.rng;
             let victim = usize::try_from(rng.below(world.processes.len() as u64)).expect("few");
             let skew_ms = rng.below(2 * STEP_MS).cast_signed() - STEP_MS.cast_signed();
             world.trace.say(world.now().at, format_args!("the clock of process {victim} is {skew_ms} ms ahead"));
+            let before = world.now_of(victim).wall;
             world.set_wall_skew(victim, skew_ms);
+            ledger.iter().for_each(|ledger| self.note_step(world, &mut ledger.borrow_mut(), victim, before));
+        }
+    }
+
+    fn note_step(&self, world: &Sim, ledger: &mut Ledger, process: usize, before: Timestamp) {
+        let at = world.now().at;
+        for earlier in ledger.clock_steps.iter_mut().filter(|step| step.process == process) {
+            earlier.until.get_or_insert(at);
+        }
+        let oracle = self.scenario.oracle.borrow();
+        if oracle.led_by.iter().any(|((topic, _), (_, leader))| *topic == TRANSACTIONS && *leader == node(process)) {
+            let interval = |name| world.processes[process].program.settings.i64(name).unsigned_abs();
+            let report_interval_ms =
+                interval("remote.log.manager.task.interval.ms").min(interval("vltava.remote.upload.interval.ms"));
+            let skipped = world.now_of(process).wall..before;
+            ledger.clock_steps.push(ClockStep { process, at, skipped, until: None, report_interval_ms });
         }
     }
 

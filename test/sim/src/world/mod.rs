@@ -180,8 +180,6 @@ pub struct World<P: Program, A: Actor> {
     pub power_loss_is_silent: bool,
     /// A part of a log line, and how many lines had it.
     counted_logs: Option<(&'static str, u64)>,
-    /// Each step of a wall clock: its process, the world's time, and what the clock showed then.
-    pub clock_steps: Vec<(usize, Now)>,
     at: Instant,
     /// The number of events at the current instant.
     at_once: u64,
@@ -214,7 +212,6 @@ impl<P: Program, A: Actor> World<P, A> {
             may_fail: false,
             power_loss_is_silent: false,
             counted_logs: None,
-            clock_steps: Vec::new(),
             at: Instant(1_000_000),
             at_once: 0,
             actors: Vec::new(),

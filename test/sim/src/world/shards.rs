@@ -117,7 +117,6 @@ impl<P: Program, A: Actor> World<P, A> {
 
     pub fn set_wall_skew(&mut self, process: usize, skew_ms: i64) {
         self.processes[process].clock.wall_skew_ms = skew_ms;
-        self.clock_steps.push((process, Now { at: self.at, wall: self.now_of(process).wall }));
     }
 
     /// The time as a process's clocks show it.
