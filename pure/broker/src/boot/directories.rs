@@ -32,7 +32,6 @@ pub(super) struct Plan {
 
 struct Planned {
     directory: Directory,
-    is_new: bool,
     /// Or why the directory stays offline.
     steps: Result<Vec<Step>, String>,
 }
@@ -86,9 +85,9 @@ impl Plan {
     /// One line per directory, step and warning.
     pub fn describe(&self) -> Vec<String> {
         let mut lines = Vec::new();
-        for Planned { directory, steps, is_new } in &self.directories {
+        for Planned { directory, steps } in &self.directories {
             let recovery = match directory.last_run.trust {
-                _ if *is_new => "new",
+                _ if directory.is_new => "new",
                 Trust::Stopped => "shut down cleanly",
                 Trust::Killed => "not shut down cleanly; the end of each log is checked",
                 Trust::PowerLost => "may have lost unsynced data; each log is checked from its recovery point",
@@ -109,7 +108,7 @@ impl Plan {
     pub fn apply(self) -> Result<Opened, BootError> {
         let Plan { owner, directories: planned, mut notes } = self;
         let (mut directories, mut last_stop) = (Vec::<Directory>::new(), LastStop::Clean);
-        for (at, Planned { directory, is_new, steps }) in planned.into_iter().enumerate() {
+        for (at, Planned { directory, steps }) in planned.into_iter().enumerate() {
             let apply = |steps: Vec<Step>| {
                 let disk = directory.disk.as_ref().expect("a directory with steps is online");
                 log_dir::apply(disk, &steps).map_err(|error| error.message)
@@ -117,7 +116,7 @@ impl Plan {
             match steps.and_then(apply) {
                 Ok(()) => {
                     // The node's last shutdown is the least clean of its directories'.
-                    if at == METADATA_DIR || !is_new {
+                    if at == METADATA_DIR || !directory.is_new {
                         let first = directories.first().unwrap_or(&directory);
                         last_stop = last_stop.max(self::last_stop(&directory.last_run, &first.last_run));
                     }
@@ -150,10 +149,11 @@ impl Planned {
             header,
             last_run: startup.last_run,
             takes_replicas: true,
+            is_new,
             is_replacement: false,
             configured_path: None,
         };
-        Planned { directory, is_new, steps }
+        Planned { directory, steps }
     }
 
     /// A directory other than the metadata directory. Damage makes it offline; another node's or cluster's is an error.
@@ -171,8 +171,8 @@ impl Planned {
                 Ok(startup) => {
                     warnings.extend(startup.warnings());
                     let mut planned = Planned::online(disk, startup);
-                    let Directory { path, is_replacement, .. } = &mut planned.directory;
-                    *is_replacement = planned.is_new && known.contains_key(path);
+                    let Directory { path, is_new, is_replacement, .. } = &mut planned.directory;
+                    *is_replacement = *is_new && known.contains_key(path);
                     warnings.extend(is_replacement.then(|| {
                         format!(
                             "log directory {path} was in use, but is empty now. Unless its disk was replaced, stop this node \
@@ -184,7 +184,7 @@ impl Planned {
             },
         };
         let id = known.get(&path).copied().unwrap_or(Uuid::ZERO);
-        Ok(Planned { directory: offline(path, id), is_new: false, steps: Err(reason) })
+        Ok(Planned { directory: offline(path, id), steps: Err(reason) })
     }
 }
 
@@ -197,6 +197,7 @@ fn offline(path: Text, id: Uuid) -> Directory {
         header,
         last_run,
         takes_replicas: true,
+        is_new: false,
         is_replacement: false,
         configured_path: None,
     }

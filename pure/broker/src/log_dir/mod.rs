@@ -57,6 +57,8 @@ pub(crate) struct Directory {
     pub last_run: LastRun,
     /// False for a dedicated `metadata.log.dir`.
     pub takes_replicas: bool,
+    /// It was empty at this start.
+    pub is_new: bool,
     /// The last run had another directory at this path.
     pub is_replacement: bool,
 }

@@ -139,10 +139,8 @@ impl Replicas {
         // A mounted directory that had the replica shows that it is not on another disk. The copy of a move has no summary.
         // Nor have rows that were rebuilt from Kafka's checkpoints, which count unless a disk has just turned up empty.
         let had_it = |row: CheckpointRow| {
-            let is_rebuilt = || {
-                self.directories[row.directory].last_run.is_rebuilt
-                    && !self.directories.iter().any(|it| it.is_replacement)
-            };
+            let is_rebuilt =
+                || self.directories[row.directory].last_run.is_rebuilt && !self.directories.iter().any(|it| it.is_new);
             (row.summary.is_some() || is_rebuilt())
                 && row.freshness != Freshness::Replaced
                 && row.high_watermark > Offset::ZERO
