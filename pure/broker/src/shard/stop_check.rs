@@ -52,6 +52,9 @@ impl Shard {
     fn observed(&self, before: Outcome, after: Option<Outcome>) -> Observed {
         match (before, after) {
             _ if !self.membership.knows_image() || self.membership.controller().is_none() => Observed::Nothing,
+            (Outcome::QuorumView(Some(before)), _) if self.membership.applied() < before.high_watermark => {
+                Observed::Stale
+            }
             (Outcome::QuorumView(Some(before)), Some(Outcome::QuorumView(Some(after))))
                 if before.epoch == after.epoch =>
             {
@@ -72,6 +75,8 @@ impl Shard {
 /// What two descriptions of the quorum show.
 enum Observed {
     Nothing,
+    /// This node's image lacks changes from before the check.
+    Stale,
     ZooKeeper,
     /// A voter that has returned on a new disk runs only as an observer, until it has its vote again.
     Quorum {
@@ -98,12 +103,16 @@ fn cluster_reasons(context: &Context, node: NodeId, observed: &Observed) -> Vec<
         Observed::Quorum { running_voters, running_observers, .. } => {
             running_voters.contains(&other) || running_observers.contains(&other)
         }
-        Observed::Nothing | Observed::ZooKeeper => true,
+        Observed::Nothing | Observed::Stale | Observed::ZooKeeper => true,
     };
     let of_quorum = match observed {
         Observed::Nothing => {
             Some(HealthIssue::hinders("no_controller", "there is no active controller, or it does not respond"))
         }
+        Observed::Stale => Some(HealthIssue::hinders(
+            "catching_up",
+            format!("the metadata of node {} is out of date", context.node.id),
+        )),
         Observed::Quorum { is_changing: true, .. } => {
             Some(HealthIssue::hinders("quorum_degraded", "the voters are changing"))
         }
@@ -112,8 +121,16 @@ fn cluster_reasons(context: &Context, node: NodeId, observed: &Observed) -> Vec<
         }
         Observed::Quorum { .. } | Observed::ZooKeeper => None,
     };
+    // A fenced broker has no risks in the image, and only its own health shows what it is recovering.
+    let is_fenced = context.image.broker(node).is_some_and(|broker| broker.fenced);
+    let is_starting = is_fenced && matches!(observed, Observed::Quorum { .. }) && is_running(node);
+    let starting = is_starting.then(|| HealthIssue::hinders("starting", "it is running, but still fenced"));
     let risks = risks(&context.image, &context.settings.values, node, &is_running).into_iter();
-    of_quorum.into_iter().chain(risks.map(|(risk, partitions)| partition_risk(context, risk, &partitions))).collect()
+    of_quorum
+        .into_iter()
+        .chain(starting)
+        .chain(risks.map(|(risk, partitions)| partition_risk(context, risk, &partitions)))
+        .collect()
 }
 
 fn local_reasons(context: &Context, outcomes: Vec<Outcome>) -> Vec<HealthIssue> {
