@@ -3,6 +3,7 @@
 //!
 //! Nothing here outlives a controller epoch. A new controller times every absence from its own start, and plans again.
 
+mod progress;
 mod reporter;
 mod voters;
 
@@ -17,15 +18,18 @@ use crate::interface::metrics::HealthIssue;
 use metadata::balancer::{Absent, Load, Mode, Move, Orders, Plan, Policy, Reason, Situation, started};
 use metadata::cordon::is_cordoned;
 use metadata::{Image, upgrade};
+use progress::Progress;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use types::{Instant, LeaderEpoch, NodeId};
+use types::{Instant, LeaderEpoch, NodeId, Uuid};
 
 pub(crate) const TICK_MS: u64 = 1_000;
 /// Within this time, every running node finds a new controller and reports to it.
 const WARM_UP_MS: u64 = 8_000;
 /// The pause after a change of the voters, in which moves start even if that keeps failing.
 const VOTERS_PAUSE_MS: u64 = 2_000;
+/// A move that has copied nothing for this long, beyond the time between two reports, needs an operator.
+const STALLED_MS: u64 = 300_000;
 const SHOWN_MOVES_MAX: usize = 1_000;
 
 /// What the controller is to do next. `Balancer::acted` must follow.
@@ -47,6 +51,8 @@ pub(crate) struct Balancer {
     planning: Planning,
     /// Without the moves that have started.
     plan: Plan,
+    progress: Progress,
+    move_obstacle: Option<String>,
     voter_obstacle: Option<String>,
     voters_due_at: Instant,
     is_acting: bool,
@@ -66,6 +72,8 @@ struct Preconditions {
     policy: Policy,
     /// The running brokers, with their epochs and whether they are cordoned.
     brokers: Vec<(NodeId, i64, bool)>,
+    /// Their online log directories.
+    directories: Vec<Uuid>,
     gone: BTreeSet<Absent>,
 }
 
@@ -97,6 +105,11 @@ pub(crate) fn settle_ms(context: &Context, policy: &Policy) -> u64 {
     policy.interval_ms.saturating_add(context.settings.unsigned("log.segment.delete.delay.ms"))
 }
 
+/// How long rates take too, once a broker has started.
+pub(crate) fn restart_settle_ms(context: &Context, policy: &Policy) -> u64 {
+    settle_ms(context, policy).max(policy.interval_ms.saturating_mul(reporter::RATE_INTERVALS))
+}
+
 impl Balancer {
     pub fn new(epoch: LeaderEpoch, now: Instant) -> Balancer {
         Balancer {
@@ -109,6 +122,8 @@ impl Balancer {
             preconditions: None,
             planning: Planning::Needed,
             plan: Plan::default(),
+            progress: Progress::default(),
+            move_obstacle: None,
             voter_obstacle: None,
             voters_due_at: now,
             is_acting: false,
@@ -117,6 +132,10 @@ impl Balancer {
 
     pub fn receive(&mut self, context: &Context, LoadReport { broker, epoch, voter_endpoint, load }: LoadReport) {
         if context.image.broker(broker).is_some_and(|registered| registered.epoch == epoch) {
+            if let Some(Preconditions { policy, .. }) = &self.preconditions {
+                // Its disks may have filled since the plan.
+                self.plan.moves.retain(|it| it.step.to != broker || load.has_room_for(&it.step, policy));
+            }
             self.reports.insert(broker, Received { epoch, at: context.now.at, voter_endpoint, load: Arc::new(load) });
         }
     }
@@ -130,10 +149,12 @@ impl Balancer {
         if !running.is_empty() || started::has_ended(&image) {
             self.moved_at = now;
         }
+        self.check_progress(context, policy, &running);
         if self.is_acting || now < self.warm_at && !image.alive_brokers().all(|it| self.reports.contains_key(&it.id)) {
             return None;
         }
-        let has_queue = self.plan.moves.iter().any(|it| policy.mode(it.step.reason) == Mode::On);
+        // While moves run, a new plan has no balancing moves. It has all others again.
+        let has_queue = self.queue(policy).any(|step| step.reason.is_balancing());
         match self.planning {
             Planning::Running { .. } => return None,
             Planning::Done { next_at } if now < next_at || has_queue => {}
@@ -150,6 +171,24 @@ impl Balancer {
 
     pub fn acted(&mut self) {
         self.is_acting = false;
+    }
+
+    /// The planned moves that are to start.
+    fn queue(&self, policy: &Policy) -> impl Iterator<Item = &Move> {
+        self.plan.moves.iter().map(|it| &it.step).filter(|step| policy.mode(step.reason) == Mode::On)
+    }
+
+    fn check_progress(&mut self, context: &Context, policy: &Policy, running: &[Move]) {
+        let size = |step: &Move| Some(self.reports.get(&step.to)?.load.replicas.get(&step.partition)?.bytes);
+        self.progress.update(&context.image, context.now.at, running, size);
+        let stalled = self.progress.stalled(context.now.at, policy.interval_ms.saturating_add(STALLED_MS));
+        self.move_obstacle = (!stalled.is_empty()).then(|| {
+            format!(
+                "moves have copied nothing for {} minutes: {}. Check their brokers, disks and replication throttles",
+                STALLED_MS / 60_000,
+                context.titles(&stalled)
+            )
+        });
     }
 
     fn time_absences(&mut self, image: &Image, now: Instant, voters: Option<&Voters>) {
@@ -177,6 +216,7 @@ impl Balancer {
         let preconditions = Preconditions {
             policy: policy.clone(),
             brokers: image.alive_brokers().map(|it| (it.id, it.epoch, is_cordoned(image, it))).collect(),
+            directories: image.alive_brokers().flat_map(|it| it.directories.iter().copied()).collect(),
             gone: gone.map(|(absent, _)| *absent).collect(),
         };
         if self.preconditions.as_ref() == Some(&preconditions) {
@@ -199,8 +239,8 @@ impl Balancer {
 
     /// Whether every broker has sent a recent report, and sent it when its sizes and rates had settled.
     fn is_settled(&self, context: &Context, policy: &Policy) -> bool {
-        let sizes_at = self.moved_at.max(self.restarted_at).plus_ms(settle_ms(context, policy));
-        let rates_at = self.restarted_at.plus_ms(policy.interval_ms.saturating_mul(reporter::RATE_INTERVALS));
+        let sizes_at = self.moved_at.plus_ms(settle_ms(context, policy));
+        let rates_at = self.restarted_at.plus_ms(restart_settle_ms(context, policy));
         let (settled_at, now) = (sizes_at.max(rates_at), context.now.at);
         let is_usable = |at: Instant| at >= settled_at && now.ms_since(at) <= policy.interval_ms.saturating_mul(3);
         context.image.alive_brokers().all(|it| self.reports.get(&it.id).is_some_and(|report| is_usable(report.at)))
@@ -260,7 +300,11 @@ impl Balancer {
             let is_cancelled = step.reason == Reason::Decommission && !policy.decommissioned.contains(&step.from);
             let is_target_lost = policy.decommissioned.contains(&step.to) || self.is_gone(Absent::Broker(step.to));
             let directory = image.partition(step.partition).and_then(|state| state.directory(step.to));
-            is_cancelled || is_target_lost || directory.is_some_and(|id| self.is_gone(Absent::Directory(step.to, id)))
+            let is_target_full = self.reports.get(&step.to).is_some_and(|it| it.load.is_full_for(step.partition));
+            is_cancelled
+                || is_target_lost
+                || is_target_full
+                || directory.is_some_and(|id| self.is_gone(Absent::Directory(step.to, id)))
         };
         // Without a leader, a move copies nothing, and must not keep others from starting.
         running.retain(|step| image.partition(step.partition).is_some_and(|state| state.leader.is_some()));
@@ -278,7 +322,7 @@ impl Balancer {
         };
         let rates = running.iter().filter_map(|step| Some((step.partition, self.risen_rate(&image, step)?))).collect();
         let unregister = self.plan.drained.iter().copied().filter(has_stopped).collect();
-        let start = started::admit(&image, policy, running, &mut self.plan.moves);
+        let start = started::admit(&image, policy, &running, &mut self.plan.moves);
         let orders = Orders { start, cancel, rates, unregister };
         for Move { partition, from, to, reason, bytes, .. } in orders.start.iter().map(|planned| planned.step) {
             let (title, reason) = (context.title(partition), reason.name());
@@ -286,7 +330,11 @@ impl Balancer {
             context.log_about(context.about(partition), Level::Info, text);
         }
         let has_ended = started::has_ended(&image);
-        if has_ended && let Planning::Done { next_at } = &mut self.planning {
+        let is_idle = self.queue(policy).next().is_none();
+        if has_ended
+            && is_idle
+            && let Planning::Done { next_at } = &mut self.planning
+        {
             *next_at = context.now.at;
         }
         (has_ended || orders != Orders::default()).then_some(Action::Move(orders))
@@ -339,7 +387,7 @@ impl Balancer {
     }
 
     fn obstacles(&self) -> Vec<String> {
-        self.plan.obstacles.iter().chain(&self.voter_obstacle).cloned().collect()
+        self.plan.obstacles.iter().chain(&self.move_obstacle).chain(&self.voter_obstacle).cloned().collect()
     }
 
     pub fn health_issues(&self) -> Vec<HealthIssue> {

@@ -20,7 +20,7 @@ pub(crate) struct Reporter {
     /// Of the in-sync replicas: the end offset at the last sample, and the rate until then.
     history: BTreeMap<TopicPartition, (Offset, Average)>,
     /// No replica moves between log directories until then.
-    pub directories_settle_at: Instant,
+    pub directories_settle_at: Option<Instant>,
 }
 
 /// The mean of the first samples, and then their exponential moving average. Otherwise the first would count for too much.

@@ -19,7 +19,9 @@ const MOVES_RATE: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
 #[derive(Debug, Default)]
 pub(crate) struct Throttles {
     pub leader: Throttle,
-    pub follower: Throttle,
+    follower: Throttle,
+    /// Of the replicas that the controller moves here. It has its own window, which in-sync replicas do not use up.
+    balancer: Throttle,
     pub moves: MoveThrottle,
 }
 
@@ -142,7 +144,6 @@ impl Throttles {
         let takes = |of: &Partition| of.replicas.contains(&me).then(|| of.leader != Some(me) && !of.isr.contains(&me));
         let leader = throttled(context, "leader.replication.throttled", sends);
         let follower = throttled(context, "follower.replication.throttled", takes);
-        let follower = with_balancer_moves(context, follower);
         let is_balancing = Mode::of_balancing(&context.settings.values) == Mode::On;
         let rate = match context.settings.unsigned(MOVES_RATE) {
             UNLIMITED if is_balancing => context.settings.unsigned(balancer::RATE),
@@ -152,13 +153,25 @@ impl Throttles {
         self.moves.rate = (rate != UNLIMITED).then(|| rate.div_ceil(shards));
         (self.moves.window.sample_ms, self.moves.window.count) =
             samples(context, "alter.log.dirs.replication.quota.window");
-        for (throttle, found) in [(&mut self.leader, leader), (&mut self.follower, follower)] {
+        for (throttle, found) in
+            [(&mut self.leader, leader), (&mut self.follower, follower), (&mut self.balancer, balancer_moves(context))]
+        {
             (throttle.window.sample_ms, throttle.window.count) = samples(context, "replication.quota.window");
             match found {
                 Some((rate, candidates, lagging)) => throttle.set(rate, candidates, lagging),
                 None => *throttle = Throttle::default(),
             }
         }
+    }
+
+    /// How many bytes an out-of-sync follower may fetch now. `None` if it is not throttled.
+    pub fn left_to_fetch(&self, now: Instant, partition: TopicPartition) -> Option<u64> {
+        [&self.follower, &self.balancer].into_iter().filter_map(|throttle| throttle.left(now, partition)).min()
+    }
+
+    pub fn record_fetched(&mut self, now: Instant, partition: TopicPartition, bytes: u64) {
+        self.follower.record(now, partition, bytes);
+        self.balancer.record(now, partition, bytes);
     }
 
     /// Refunds bytes that the leader throttle counted but that were not sent.
@@ -207,25 +220,21 @@ fn throttled(
     (!found.is_empty() || lagging > 0).then_some((rate, found, lagging))
 }
 
-/// Adds the controller's moves to this broker to the result of `throttled`. Both share the lower rate.
-fn with_balancer_moves(
-    context: &Context,
-    listed: Option<(u64, Vec<Candidate>, u64)>,
-) -> Option<(u64, Vec<Candidate>, u64)> {
+/// As `throttled`, for the controller's moves to this broker.
+fn balancer_moves(context: &Context) -> Option<(u64, Vec<Candidate>, u64)> {
     let (me, mut moves) = (context.node.id, balancer::started::running(&context.image));
     moves.retain(|step| {
         step.to == me && context.image.partition(step.partition).is_some_and(|it| !it.isr.contains(&me))
     });
     if moves.is_empty() {
-        return listed;
+        return None;
     }
     // A replica must copy faster than its partition grows, or it never catches up.
     let appends = moves.iter().map(|step| step.bytes_per_second.saturating_mul(2));
-    let own_rate = appends.fold(context.settings.unsigned(balancer::RATE), u64::saturating_add);
-    let (rate, mut candidates, lagging) = listed.unwrap_or((UNLIMITED, Vec::new(), 0));
+    let rate = appends.fold(context.settings.unsigned(balancer::RATE), u64::saturating_add);
     let here = moves.iter().filter(|step| context.node.shard_of(step.partition) == context.me);
-    candidates.extend(here.map(|step| Candidate { partition: step.partition, lags: true }));
-    Some((rate.min(own_rate), candidates, lagging + moves.len() as u64))
+    let candidates = here.map(|step| Candidate { partition: step.partition, lags: true }).collect();
+    Some((rate, candidates, moves.len() as u64))
 }
 
 #[cfg(test)]

@@ -108,10 +108,13 @@ impl Shard {
     fn even_out_directories(&mut self, load: &Load, samples: &[ReplicaSample]) -> Option<ShardOp> {
         let (policy, now) = (self.policy(), self.context.now.at);
         let is_moving = samples.iter().any(|sample| sample.is_moving);
-        let may_start = policy.balancing == Mode::On && !is_moving && now >= self.load_reporter.directories_settle_at;
+        // After a start, it waits as long as the controller does.
+        let first = || now.plus_ms(balancer::restart_settle_ms(&self.context, &policy));
+        let settle_at = *self.load_reporter.directories_settle_at.get_or_insert_with(first);
+        let may_start = policy.balancing == Mode::On && !is_moving && now >= settle_at;
         let next = may_start.then(|| next_directory_move(&self.context.image, &policy, load)).flatten();
         if is_moving || next.is_some() {
-            self.load_reporter.directories_settle_at = now.plus_ms(balancer::settle_ms(&self.context, &policy));
+            self.load_reporter.directories_settle_at = Some(now.plus_ms(balancer::settle_ms(&self.context, &policy)));
         }
         next.map(|(partition, directory)| ShardOp::Partition { partition, op: PartitionOp::MoveTo { directory } })
     }

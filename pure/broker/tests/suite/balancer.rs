@@ -209,6 +209,7 @@ fn a_manual_assignment_is_not_balanced_unless_the_operator_allows_it() {
     assert_eq!(counts(&mut brokers)[..3], [1, 1, 1]);
 }
 
+/// Cruise Control 150, 233 and 2365.
 #[test]
 fn a_decommission_is_throttled_and_survives_a_failover() {
     let mut brokers = start(1, 1, &[("vltava.balancing.bytes.per.second", "10000")]);
@@ -275,6 +276,95 @@ fn a_move_to_a_broker_that_is_lost_goes_to_another() {
     brokers.sleep_ms(70_000);
     assert_eq!(counts(&mut brokers), [20, 20, 0, 20, 0]);
     assert_whole(&mut brokers);
+}
+
+/// Redpanda 5894.
+#[test]
+fn a_new_controller_takes_no_running_broker_for_lost() {
+    let mut brokers = start(1, 1, &[]);
+    for _ in 0..2 {
+        brokers.sleep_ms(30_000);
+        let (controller, _) = quorum(&mut brokers);
+        brokers.restart(controller, &[0]);
+    }
+    brokers.sleep_ms(30_000);
+    assert_eq!((started_moves(&brokers), quorum(&mut brokers).1), (0, BTreeSet::from([1, 2, 3])));
+}
+
+/// Redpanda 29241 and 29554.
+#[test]
+fn stale_load_reports_start_no_move() {
+    let mut brokers = start(1, 2, &[]);
+    brokers.sleep_ms(30_000);
+    brokers.dropped = Some(wire::ApiKey::ReportLoad);
+    brokers.sleep_ms(10_000);
+    configure(&mut brokers, BALANCES.0, BALANCES.1);
+    brokers.sleep_ms(20_000);
+    assert!(started_moves(&brokers) == 0 && plan(&mut brokers).notes[0].starts_with("balancing waits for load"));
+    brokers.dropped = None;
+    brokers.sleep_ms(40_000);
+    assert!(started_moves(&brokers) > 0);
+}
+
+#[test]
+fn a_disk_that_fails_during_a_long_decommission_is_noticed() {
+    let mut brokers = start(2, 1, &[("vltava.balancing.bytes.per.second", "1000")]);
+    configure(&mut brokers, DECOMMISSIONED, "2");
+    brokers.sleep_ms(5000);
+    crate::directories::fail(&brokers, 3, 1);
+    for partition in partitions(&mut brokers, 1, "t") {
+        produce(&mut brokers, partition.leader_id, "t", partition.partition_index, "more");
+    }
+    brokers.sleep_ms(15_000);
+    let DescribePlanResponse { notes, moves, .. } = plan(&mut brokers);
+    assert!(moves.iter().any(|it| it.state == "queued"));
+    assert!(notes.iter().any(|it| it.starts_with("a log directory of broker 3 has failed")), "{notes:?}");
+}
+
+#[test]
+fn a_move_to_a_disk_that_fills_goes_to_another() {
+    let mut brokers = start(1, 2, &[("vltava.balancing.bytes.per.second", "1000")]);
+    let values: Vec<String> = (0..10).map(value).collect();
+    create_topic(&mut brokers, "u", &[&[4]], &[("min.insync.replicas", "1")]);
+    values.iter().for_each(|value| assert!(produce(&mut brokers, 4, "u", 0, value).is_ok()));
+    brokers.sleep_ms(100_000);
+    configure(&mut brokers, DECOMMISSIONED, "4");
+    brokers.sleep_ms(5000);
+    assert_eq!(plan(&mut brokers).moves[0].target_id, 5);
+    let disk = &brokers.disks[4][0];
+    disk.set_capacity_bytes(disk.files().iter().map(|(_, bytes)| bytes.len() as u64).sum::<u64>() + 2000);
+    configure(&mut brokers, "vltava.balancing.bytes.per.second", "1000000");
+    brokers.sleep_ms(20_000);
+    let moved = partitions(&mut brokers, 1, "u").remove(0);
+    assert!(moved.replica_nodes == [moved.leader_id] && moved.leader_id < 4, "{moved:?}");
+    assert!(fetch(&mut brokers, moved.leader_id, "u", 0) == Ok(values));
+}
+
+#[test]
+fn a_move_that_copies_nothing_is_reported() {
+    let mut brokers = start(1, 1, &[]);
+    brokers.dropped = Some(wire::ApiKey::AlterPartition);
+    configure(&mut brokers, DECOMMISSIONED, "3");
+    brokers.sleep_ms(200_000);
+    assert!(plan(&mut brokers).obstacles.is_empty());
+    brokers.sleep_ms(130_000);
+    assert!(plan(&mut brokers).obstacles[0].starts_with("moves have copied nothing for 5 minutes: t-"));
+}
+
+#[test]
+fn a_broker_that_runs_but_is_fenced_may_not_stop() {
+    let mut brokers = start(1, 1, &[]);
+    let check = |brokers: &mut Brokers| {
+        let response = brokers.exchange(1, 0, &CheckStopRequest { node_ids: vec![4], ..Default::default() });
+        Vec::from_iter(response.reasons.iter().map(|reason| reason.kind.to_string()))
+    };
+    brokers.kill(4);
+    brokers.sleep_ms(12_000);
+    assert_eq!(check(&mut brokers), [""; 0]);
+    brokers.dropped = Some(wire::ApiKey::BrokerRegistration);
+    brokers.restart(4, &[0]);
+    brokers.sleep_ms(3000);
+    assert_eq!(check(&mut brokers), ["starting"]);
 }
 
 #[test]

@@ -122,7 +122,7 @@ pub fn partitions(brokers: &mut Brokers, node: i32, topic: &str) -> Vec<Metadata
     partitions
 }
 
-fn fail(brokers: &Brokers, node: usize, disk: usize) {
+pub fn fail(brokers: &Brokers, node: usize, disk: usize) {
     let operations = [
         Operation::Open,
         Operation::Read,

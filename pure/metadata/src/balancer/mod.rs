@@ -18,6 +18,7 @@ pub use policy::{DECOMMISSIONED, Mode, Policy, RATE, TOPIC_SETTING, is_decommiss
 pub(crate) use policy::{advise_record, decommissioned, is_pinned, pin_record};
 pub use requested::{Assigned, Assignment, Replacement};
 
+use layout::HEALING_PERCENT_MAX;
 use std::collections::BTreeMap;
 use types::{NodeId, TopicPartition, Uuid};
 
@@ -35,6 +36,23 @@ impl Load {
     pub fn room(&self, percent: u64) -> i128 {
         let open = self.directories.iter().filter(|directory| directory.takes_replicas);
         open.map(|directory| directory.room(percent)).min().unwrap_or(-1)
+    }
+
+    /// Whether its broker can be the target of a move.
+    #[must_use]
+    pub fn has_room_for(&self, step: &Move, policy: &Policy) -> bool {
+        let percent = if step.reason.is_balancing() { policy.fill_percent() } else { HEALING_PERCENT_MAX };
+        i128::from(step.bytes) <= self.room(percent)
+    }
+
+    /// Whether a new replica's disk is fuller than any move may make it. Without records, it may be on any.
+    #[must_use]
+    pub fn is_full_for(&self, partition: TopicPartition) -> bool {
+        let is_full = |it: &DirectoryLoad| it.room(HEALING_PERCENT_MAX) < 0;
+        match self.replicas.get(&partition) {
+            Some(replica) => self.directories.get(replica.directory).is_some_and(is_full),
+            None => self.directories.iter().filter(|it| it.takes_replicas).any(is_full),
+        }
     }
 }
 
@@ -87,6 +105,12 @@ pub enum Reason {
 impl Reason {
     const ALL: [Reason; 6] =
         [Reason::Healing, Reason::Decommission, Reason::FullDisk, Reason::Racks, Reason::Bytes, Reason::Traffic];
+
+    /// The others restore a replica or empty a broker.
+    #[must_use]
+    pub fn is_balancing(self) -> bool {
+        self > Reason::Decommission
+    }
 
     #[must_use]
     pub fn name(self) -> &'static str {

@@ -4,7 +4,7 @@
 //! the sum of the brokers' squared deviations from the mean.
 
 use super::layout::{BYTES, Layout, Origin, Step, TRAFFIC, Weight};
-use super::{Absent, Load, Mode, Move, Planned, Policy, Reason};
+use super::{Absent, Load, Mode, Move, Planned, Policy, Reason, next_directory_move};
 use crate::cordon::is_cordoned;
 use crate::{Image, Partition};
 use std::cmp::Reverse;
@@ -66,7 +66,7 @@ impl Situation {
         self.evacuate(&mut layout, &origins, &mut plan);
         let is_calm = plan.absent.is_empty() && layout.items.iter().all(|item| !item.is_moving);
         if is_calm && self.is_settled && self.policy.balancing != Mode::Off {
-            self.shed(&mut layout, &origins);
+            self.shed(&mut layout, &origins, &mut plan);
             spread_racks(&mut layout);
             even_out(&mut layout, self.policy.tolerance_bytes);
         }
@@ -154,18 +154,19 @@ impl Situation {
         format!("cannot move {names} off broker {node}: {why}")
     }
 
-    /// Relieves the disks above the limit, unless their broker has room on another.
-    fn shed(&self, layout: &mut Layout<'_>, origins: &[Origin<'_>]) {
+    /// Relieves the disks above the limit, unless their broker moves a replica to another of its own.
+    fn shed(&self, layout: &mut Layout<'_>, origins: &[Origin<'_>], plan: &mut Plan) {
         let policy = &self.policy;
         for (from, load) in &self.loads {
             let Some(own) = layout.members.get(from).map(|member| member.items.clone()) else { continue };
-            let open = load.directories.iter().filter(|it| it.takes_replicas);
-            let spare = open.map(|it| it.room(policy.fill_percent())).max().unwrap_or(0);
+            let local_move = next_directory_move(&self.image, policy, load);
+            let relieved = local_move.and_then(|(partition, _)| load.replicas.get(&partition)).map(|it| it.directory);
             for (index, directory) in load.directories.iter().enumerate() {
                 let mut excess = -directory.room(policy.shed_percent());
-                if directory.room(policy.disk_percent_max) >= 0 || spare >= excess {
+                if directory.room(policy.disk_percent_max) >= 0 || relieved == Some(index) {
                     continue;
                 }
+                let planned = layout.moves.len();
                 let is_there = |at: &usize| load.replicas.get(&origins[*at].0).is_some_and(|it| it.directory == index);
                 let mut left = by_weight(layout, own.iter().copied().filter(is_there), BYTES);
                 while excess > 0 {
@@ -174,6 +175,12 @@ impl Situation {
                     if move_to_lightest(layout, next.1, *from, Reason::FullDisk, |_| true) {
                         excess -= next.0;
                     }
+                }
+                if layout.moves.len() == planned && policy.balancing == Mode::On {
+                    plan.obstacles.push(format!(
+                        "a disk of broker {from} is over {} % full, and none of its replicas can move. Add a broker or free some space",
+                        policy.disk_percent_max
+                    ));
                 }
             }
         }

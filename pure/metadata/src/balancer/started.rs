@@ -3,10 +3,11 @@
 
 use super::{Mode, Move, Planned, Policy, Reason};
 use crate::{Image, Record, cluster_state};
+use std::collections::{BTreeMap, BTreeSet};
 use types::{NodeId, PartitionIndex, Text, TopicPartition, Uuid};
 
 const KEY: &str = "vltava.balancer.moves";
-/// The most at a time, in the cluster and with one broker as their source or target.
+/// The most at a time, in the cluster and with one broker as their source, target or leader.
 const MOVES_MAX: usize = 50;
 const MOVES_PER_BROKER_MAX: usize = 5;
 
@@ -17,15 +18,23 @@ pub fn running(image: &Image) -> Vec<Move> {
 }
 
 /// Takes the moves that may start beside the `running` ones out of the queue.
-pub fn admit(image: &Image, policy: &Policy, mut running: Vec<Move>, queue: &mut Vec<Planned>) -> Vec<Planned> {
+pub fn admit(image: &Image, policy: &Policy, running: &[Move], queue: &mut Vec<Planned>) -> Vec<Planned> {
+    // The leader sends the records.
+    let leader = |step: &Move| image.partition(step.partition)?.leader;
+    let brokers = |step: &Move| {
+        let source = image.broker(step.from).filter(|it| !it.fenced).map(|it| it.id);
+        BTreeSet::from_iter([Some(step.to), source, leader(step)].into_iter().flatten())
+    };
+    let (mut total, mut counts) = (running.len(), BTreeMap::<NodeId, usize>::new());
+    running.iter().flat_map(brokers).for_each(|node| *counts.entry(node).or_default() += 1);
     let admitted = queue.extract_if(.., |Planned { step, .. }| {
-        let has_room =
-            |node| running.iter().filter(|it| it.from == node || it.to == node).count() < MOVES_PER_BROKER_MAX;
-        let may_start = running.len() < MOVES_MAX
+        let may_start = total < MOVES_MAX
             && policy.mode(step.reason) == Mode::On
-            && has_room(step.to)
-            && (image.broker(step.from).is_none_or(|broker| broker.fenced) || has_room(step.from));
-        running.extend(may_start.then_some(*step));
+            && brokers(step).iter().all(|node| counts.get(node).is_none_or(|count| *count < MOVES_PER_BROKER_MAX));
+        if may_start {
+            total += 1;
+            brokers(step).into_iter().for_each(|node| *counts.entry(node).or_default() += 1);
+        }
         may_start
     });
     admitted.collect()
@@ -40,7 +49,7 @@ pub fn has_ended(image: &Image) -> bool {
 /// Whether a move may be cancelled: an original replica leads, and the new one does not count as a copy yet.
 #[must_use]
 pub fn may_cancel(image: &Image, step: &Move) -> bool {
-    image.partition(step.partition).is_some_and(|state| state.leader.is_some() && !state.isr.contains(&step.to))
+    image.partition(step.partition).is_some_and(|state| state.leader.is_some() && !state.counts_on(step.to))
 }
 
 fn stored(image: &Image) -> impl Iterator<Item = Move> {

@@ -208,6 +208,30 @@ fn a_full_disk_sheds_only_its_excess() {
 }
 
 #[test]
+fn a_full_disk_sheds_what_does_not_fit_on_the_next_or_says_that_it_cannot() {
+    let mut cluster = Cluster::new(&["", ""]);
+    (0..2).for_each(|_| cluster.add(&[1], 450 * MB, 0));
+    let mut situation = cluster.situation();
+    let disk =
+        |used: u64| DirectoryLoad { total_bytes: 1000 * MB, usable_bytes: (1000 - used) * MB, takes_replicas: true };
+    let mut set_disks = |node, directories| {
+        Arc::make_mut(situation.loads.get_mut(&NodeId(node)).expect("it reports")).directories = directories;
+        situation.plan()
+    };
+    assert_eq!(set_disks(1, vec![disk(900), disk(300)]).moves[0].step.reason, Reason::FullDisk);
+    assert!(set_disks(2, vec![disk(700)]).obstacles[0].starts_with("a disk of broker 1 is over 85 % full"));
+}
+
+#[test]
+fn a_leader_serves_few_moves_at_a_time() {
+    let mut cluster = Cluster::new(&["", "", "", "", "", ""]);
+    (0..20).for_each(|_| cluster.add(&[1, 2], MB, 0));
+    cluster.lose(2);
+    let mut queue = cluster.situation().plan().moves;
+    assert_eq!((started::admit(&cluster.image, &cluster.policy, &[], &mut queue).len(), queue.len()), (5, 15));
+}
+
+#[test]
 fn running_moves_count_against_their_target() {
     let mut cluster = Cluster::new(&["", "", "", "", ""]);
     (0..2).for_each(|_| cluster.add(&[1, 2], 100 * MB, 0));

@@ -1,4 +1,5 @@
 //! A constant load: creates a topic, writes the same bytes to each of its partitions at a fixed rate, and deletes it on request.
+//! It also polls what the balancer waits for.
 
 use super::{NewTopic, create};
 use crate::actor::{Actor, ActorInput, ActorOutput};
@@ -9,7 +10,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use types::{ErrorCode, Instant, Now, PartitionIndex, Text};
 use wire::delete_topics_request::DeleteTopicState;
-use wire::{DeleteTopicsRequest, MetadataRequest, Response};
+use wire::{DeleteTopicsRequest, DescribePlanRequest, MetadataRequest, Response};
 
 /// It begins with `FLEETING_PREFIX`, because it is deleted.
 const TOPIC: Text = Text::from_static("fixed-rate");
@@ -35,6 +36,8 @@ pub struct SteadyLoad {
     pub acknowledged: u64,
     /// The broker of each replica, by the latest Metadata response.
     pub replicas: Vec<i32>,
+    /// The notes and running moves of the latest plan.
+    pub waits: Option<Vec<String>>,
 }
 
 pub struct SteadyWriter {
@@ -54,6 +57,7 @@ impl SteadyWriter {
 
     fn act(&mut self, now: Now) {
         self.next_act = now.at.plus_ms(PACE_MS);
+        self.admin.engine.send_once(now.at, Target::Any, DescribePlanRequest::default(), TIMEOUT_MS);
         let phase = self.load.borrow().phase;
         match phase {
             Phase::Creating => {
@@ -108,6 +112,10 @@ impl SteadyWriter {
                     let topic = response.topics.into_iter().filter(|topic| topic.name == Some(TOPIC));
                     load.replicas = topic.flat_map(|it| it.partitions).flat_map(|it| it.replica_nodes).collect();
                 }
+                (Ok(Response::DescribePlan(plan)), _) if plan.error_code.is_ok() => {
+                    let moves = plan.moves.iter().map(|it| format!("{it:?}"));
+                    load.waits = Some(plan.notes.iter().map(ToString::to_string).chain(moves).collect());
+                }
                 _ => {}
             }
         }
@@ -116,9 +124,6 @@ impl SteadyWriter {
 
 impl Actor for SteadyWriter {
     fn handle(&mut self, now: Now, input: ActorInput, out: &mut Vec<ActorOutput>) {
-        if self.load.borrow().phase == Phase::Deleted {
-            return;
-        }
         self.admin.input(now, input.clone());
         self.producer.input(now, input);
         self.handle_responses();
@@ -131,11 +136,6 @@ impl Actor for SteadyWriter {
 
     fn next_wake(&self) -> Option<Instant> {
         let engines = [Engine::next_wake(&self.admin.engine), Engine::next_wake(&self.producer.engine)];
-        engines
-            .into_iter()
-            .flatten()
-            .chain([self.next_act])
-            .min()
-            .filter(|_| self.load.borrow().phase != Phase::Deleted)
+        engines.into_iter().flatten().chain([self.next_act]).min()
     }
 }

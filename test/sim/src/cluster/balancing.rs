@@ -15,8 +15,10 @@ use types::{Instant, NodeId, Rng};
 const MOVE_LOGGED: &str = "; reason: ";
 /// Longer than a calm restart, and shorter than many faults.
 const HEALING_DELAY_MS: u64 = 3_000;
-/// Longer than the balancer waits after a restart or a move.
-const QUIET_MS: u64 = 16_000;
+/// Several plans.
+const QUIET_MS: u64 = 5_000;
+/// Once writes have ended, the reported load is constant only when the averages have decayed.
+const RATES_DECAY_MS: u64 = 100_000;
 const MOVES_END_MS: u64 = 90_000;
 const SALT: u64 = 0x6261_6c14;
 
@@ -52,17 +54,18 @@ impl Cluster {
         // A quorum that is still adding a voter tolerates no failure.
         world.run(world.now().at.plus_ms(VOTE_RESTORED_MS));
         self.lose_broker(world);
+        let decayed_at = world.now().at.plus_ms(RATES_DECAY_MS);
         self.wait_until_even(world, &load);
-        self.wait_until_quiet(world);
-        let (moves, acknowledged) = (world.counted_logs(), load.borrow().acknowledged);
-        self.restart_all_in_turn(world);
-        world.run(world.now().at.plus_ms(QUIET_MS));
-        assert_eq!(world.counted_logs(), moves, "a rolling restart caused moves");
+        self.wait_until_quiet(world, &load);
+        let acknowledged = load.borrow().acknowledged;
+        self.check_rolling_restart(world, &load);
         assert!(load.borrow().acknowledged > acknowledged + 100, "the load has stopped");
         load.borrow_mut().phase = Phase::Deleting;
         await_phase(world, &load, Phase::Deleted);
-        // The remaining checks read the disks, where a move in progress would look like missing records.
-        self.wait_until_quiet(world);
+        // Again with the irregular sizes of the other topics.
+        world.run(decayed_at.max(world.now().at));
+        self.wait_until_quiet(world, &load);
+        self.check_rolling_restart(world, &load);
         world.pace = pace;
     }
 
@@ -80,7 +83,8 @@ impl Cluster {
         }
     }
 
-    fn restart_all_in_turn(&mut self, world: &mut Sim) {
+    fn check_rolling_restart(&mut self, world: &mut Sim, load: &RefCell<SteadyLoad>) {
+        let moves = world.counted_logs();
         for process in 0..self.count() {
             world.stop(process);
             let until = world.now().at.plus_ms(STOP_MS);
@@ -90,6 +94,8 @@ impl Cluster {
             self.scenario.oracle.borrow_mut().views.clear();
             self.wait_until_healthy(world);
         }
+        await_plans(world, load);
+        assert_eq!(world.counted_logs(), moves, "a rolling restart caused moves");
     }
 
     /// Under load. It returns once all partitions are fully replicated without it.
@@ -117,15 +123,28 @@ impl Cluster {
         self.wait_until_healthy(world);
     }
 
-    fn wait_until_quiet(&mut self, world: &mut Sim) {
+    fn wait_until_quiet(&mut self, world: &mut Sim, load: &RefCell<SteadyLoad>) {
         let until = world.now().at.plus_ms(MOVES_END_MS);
         loop {
             let before = world.counted_logs();
-            world.run(world.now().at.plus_ms(QUIET_MS));
+            await_plans(world, load);
             if world.counted_logs() == before {
                 return self.wait_until_healthy(world);
             }
             assert!(world.now().at < until, "replicas still move {MOVES_END_MS} ms after the last fault");
+        }
+    }
+}
+
+/// Returns once the balancer has been free to move replicas for `QUIET_MS`, or has moved one.
+fn await_plans(world: &mut Sim, load: &RefCell<SteadyLoad>) {
+    let (moves, until, mut free_since) = (world.counted_logs(), world.now().at.plus_ms(MOVES_END_MS), world.now().at);
+    while world.counted_logs() == moves && world.now().at < free_since.plus_ms(QUIET_MS) {
+        assert!(world.now().at < until, "the balancer still waits after {MOVES_END_MS} ms: {:?}", load.borrow().waits);
+        load.borrow_mut().waits = None;
+        world.run(world.now().at.plus_ms(1000));
+        if load.borrow().waits.as_ref().is_none_or(|notes| !notes.is_empty()) {
+            free_since = world.now().at;
         }
     }
 }

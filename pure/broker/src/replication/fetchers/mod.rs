@@ -226,7 +226,7 @@ impl Replication {
                 replica.fetch_position()
             });
             let in_sync = || context.image.partition(partition).is_some_and(|state| state.isr.contains(&me));
-            let left = replicas.throttles.follower.left(now, partition).filter(|_| !part.caught_up && !in_sync());
+            let left = replicas.throttles.left_to_fetch(now, partition).filter(|_| !part.caught_up && !in_sync());
             let is_delayed = replicas.is_follower_delayed(partition);
             let paused = part.pause_until.is_some_and(|until| until > now) || left == Some(0) || is_delayed;
             let max_bytes =

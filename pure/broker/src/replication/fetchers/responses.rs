@@ -162,7 +162,7 @@ impl Replication {
         }
         match appended {
             Ok(bytes) => {
-                replicas.throttles.follower.record(now.at, partition, bytes as u64);
+                replicas.throttles.record_fetched(now.at, partition, bytes as u64);
                 if bytes > 0 {
                     part.logged_error = None;
                     replicas.delay_follower(context, partition);

@@ -138,7 +138,7 @@ impl Simulation {
         let mut queue = situation.plan().moves;
         println!("plan {} moves in a job: {:.1?}", queue.len(), start.elapsed());
         let begin = Instant::now();
-        let start = started::admit(&self.committed, &situation.policy, Vec::new(), &mut queue);
+        let start = started::admit(&self.committed, &situation.policy, &[], &mut queue);
         println!("admit {} moves: {:.1?}", start.len(), begin.elapsed());
         let cancel: Vec<_> = start.iter().map(|planned| planned.step.partition).collect();
         self.decide(&Command::MoveReplicas(Orders { start, ..Orders::default() }));
