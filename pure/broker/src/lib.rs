@@ -40,10 +40,11 @@ pub use interface::audit::{AuditAction, AuditEvent, Details as AuditDetails, Fie
 pub use interface::job::{Job, JobClass, JobDone, JobTarget};
 pub use interface::loggers::{LogLevel, Loggers};
 pub use interface::metrics::{
-    ApiMetrics, BrokerState, ClusterMetrics, DirectoryMetrics, FetcherMetrics, GroupMetrics, HealthIssue,
-    LATENCY_BUCKETS, LatencyHistogram, LeaderMetrics, ListenerMetrics, MetadataLogMetrics, MetricsSnapshot, PHASES,
-    PartitionMetrics, RaftChannelMetrics, RemoteMetrics, RepairMetrics, ShareCounters, ShareMetrics,
-    SharePartitionMetrics, SharePosition, TopicMetrics, TransactionMetrics, bucket_bound_us,
+    ApiMetrics, BrokerState, CLIENT_METRIC_PREFIX, ClientMetrics, ClientSeries, ClusterMetrics, DirectoryMetrics,
+    FetcherMetrics, GroupMetrics, HealthIssue, LATENCY_BUCKETS, LatencyHistogram, LeaderMetrics, ListenerMetrics,
+    MetadataLogMetrics, MetricsSnapshot, PHASES, PartitionMetrics, RaftChannelMetrics, RemoteMetrics, RepairMetrics,
+    ShareCounters, ShareMetrics, SharePartitionMetrics, SharePosition, TopicMetrics, TransactionMetrics,
+    bucket_bound_us,
 };
 pub use interface::node::Listener;
 pub use interface::operation::{CallId, ControllerOp, Outcome, PartitionOp, ReplicaSize, ShardOp};
@@ -64,6 +65,7 @@ pub use probe::{
     refuse_outdated_controller,
 };
 pub use recovery::{PartitionFate, Recovery};
+pub use requests::client_metrics::{CLIENT_LABELS, decode as decode_client_metrics};
 pub use takeover::{
     Found, LastUser, begin_from, begin_in_zookeeper, catch_up, give_back, has_metadata, inspect, inspect_with,
     read_zookeeper,

@@ -4,6 +4,7 @@
 mod allocations;
 mod bucket_objects;
 mod cidr;
+mod client_metrics;
 mod console;
 mod consumer_groups;
 mod coordinator_records;
@@ -47,6 +48,7 @@ impl Tally {
             scram_users::run(&mut Rng::new(case));
             legacy_messages::run(&mut Rng::new(case));
             cidr::run(&mut Rng::new(case));
+            client_metrics::run(&mut Rng::new(case));
             console::run(&mut Rng::new(case));
             consumer_groups::run(&mut Rng::new(case));
             coordinator_records::run(&mut Rng::new(case));

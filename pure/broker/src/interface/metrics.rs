@@ -157,6 +157,26 @@ pub struct MetadataLogMetrics {
     pub commit_us_sum: u64,
 }
 
+/// Begins the name of every metric that a client pushes, and of no other.
+pub const CLIENT_METRIC_PREFIX: &str = "kafka_client_";
+
+/// The latest push of one client (KIP-714).
+#[derive(Clone, Debug, PartialEq)]
+pub struct ClientMetrics {
+    /// The values of `CLIENT_LABELS`.
+    pub labels: [String; 5],
+    pub pushed_at: Instant,
+    pub series: Vec<ClientSeries>,
+}
+
+/// The names are valid in Prometheus. The label values are not escaped.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ClientSeries {
+    pub name: String,
+    pub labels: Vec<(String, String)>,
+    pub value: f64,
+}
+
 /// With Kafka's numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BrokerState {
@@ -335,6 +355,8 @@ pub struct MetricsSnapshot {
     pub bytes_appended: u64,
     pub bytes_fetched: u64,
     pub telemetry_bytes: u64,
+    pub clients: Vec<Arc<ClientMetrics>>,
+    pub dropped_client_points: u64,
     pub partitions: Vec<PartitionMetrics>,
     pub groups: Vec<GroupMetrics>,
     pub transactions: TransactionMetrics,

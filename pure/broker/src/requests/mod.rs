@@ -7,6 +7,7 @@
 pub(crate) mod authorizer;
 mod cache;
 pub(crate) mod calls;
+pub(crate) mod client_metrics;
 pub(crate) mod connections;
 pub(crate) mod fetch_session;
 pub(crate) mod forwarding;

@@ -99,6 +99,8 @@ impl Shard {
             bytes_appended: metrics.bytes_appended,
             bytes_fetched: metrics.bytes_fetched,
             telemetry_bytes: metrics.telemetry_bytes,
+            clients: self.client_metrics.metrics(),
+            dropped_client_points: self.client_metrics.dropped(),
             partitions: self.replicas.partition_metrics(&self.context),
             remote_cache_bytes: self.replicas.remote_cache_bytes(),
             restore_point_age_ms: self.backups.restore_point_age_ms(self.context.now.wall),

@@ -36,6 +36,7 @@ use crate::replicas::Replicas;
 use crate::replication::Replication;
 use crate::requests::authorizer::AuthorizationCache;
 use crate::requests::calls::Calls;
+use crate::requests::client_metrics::PushedMetrics;
 use crate::requests::connections::Connections;
 use crate::requests::fetch_session::Sessions;
 use crate::requests::forwarding::Forwardings;
@@ -63,6 +64,7 @@ pub(crate) struct Shard {
     pub(crate) quotas: Quotas,
     pub(crate) calls: Calls<Shard>,
     pub(crate) fetch_sessions: Sessions,
+    pub(crate) client_metrics: PushedMetrics,
     /// Requests that wait for a controller.
     pub(crate) forwardings: Forwardings,
     pub(crate) peers: Peers<Shard>,
@@ -109,6 +111,7 @@ impl Shard {
         let slots = usize::try_from(slots).unwrap_or(usize::MAX) / usize::from(context.node.data_shard_count());
         Shard {
             quotas: Quotas::new(&context.settings),
+            client_metrics: PushedMetrics::new(&context),
             checkpoints: Checkpoints::new(me, &parts.directories),
             replicas: Replicas::new(&context, parts.directories, parts.storage.clone()),
             backups: Backups::new(parts.storage),
@@ -289,7 +292,10 @@ impl Shard {
                     self.drive_backups();
                 }
                 Deadline::FlushUploads => self.flush_uploads(),
-                Deadline::Health => self.check_health(),
+                Deadline::Health => {
+                    self.client_metrics.expire(self.context.now.at);
+                    self.check_health();
+                }
                 Deadline::Moves => self.replicas.retry_moves(&mut self.context),
                 Deadline::Names => self.replicas.retry_names(&mut self.context),
                 Deadline::Assignments => self.replicas.assignments.end_backoff(),

@@ -1,9 +1,15 @@
-//! The counters behind the metrics that have Kafka's names.
+//! The counters behind the metrics that have Kafka's names, and the metrics that clients push.
 
 use crate::settings::fixture::{Fixture, fetch_request};
 use broker::{BrokerState, ClusterMetrics, TopicMetrics};
 use metadata::config::ResourceKind;
-use record::Template;
+use record::{Codec, Template};
+use types::ErrorCode;
+use wire::{GetTelemetrySubscriptionsRequest, PushTelemetryRequest};
+
+/// An OTLP message with the gauge `a.b{k="v"} 1`.
+const MESSAGE: &[u8] =
+    b"\x0a\x20\x12\x1e\x12\x1c\x0a\x03a.b\x2a\x15\x0a\x13\x3a\x08\x0a\x01k\x12\x03\x0a\x01v\x31\x01\0\0\0\0\0\0\0";
 
 fn traffic(cluster: &mut Fixture, value: fn(&TopicMetrics) -> u64) -> u64 {
     cluster.observe(1).iter().filter_map(|shard| shard.traffic.get("t")).map(value).sum()
@@ -55,4 +61,43 @@ fn every_voter_reports_the_quorum_and_unclean_elections() {
     for view in views(&mut cluster, &[1, 3]) {
         assert_eq!((view.fenced, view.metadata_log.unclean_elections), (1, 1));
     }
+}
+
+/// Pushes as a new client.
+fn push(cluster: &mut Fixture, codec: Codec, data: &[u8], terminating: bool) -> ErrorCode {
+    let subscription = cluster.exchange(1, 0, &GetTelemetrySubscriptionsRequest::default());
+    let mut metrics = Vec::new();
+    record::compress(codec, codec.default_level(), data, &mut metrics);
+    let request = PushTelemetryRequest {
+        client_instance_id: subscription.client_instance_id,
+        subscription_id: subscription.subscription_id,
+        terminating,
+        compression_type: codec.id().try_into().expect("a small number"),
+        metrics: metrics.into(),
+        ..Default::default()
+    };
+    cluster.exchange(1, 0, &request).error_code
+}
+
+fn pushed_names(cluster: &mut Fixture) -> Vec<String> {
+    let clients = cluster.observe(1).into_iter().flat_map(|shard| shard.clients);
+    clients.flat_map(|client| client.series.clone()).map(|series| series.name).collect()
+}
+
+#[test]
+fn pushed_metrics_are_decompressed_within_the_limit_and_expire() {
+    let cluster = &mut Fixture::start(1, &[("telemetry.max.bytes", "1000")]);
+    assert_eq!(push(cluster, Codec::None, MESSAGE, false), ErrorCode::NONE);
+    assert!(pushed_names(cluster).is_empty(), "there is no subscription");
+
+    cluster.alter(ResourceKind::ClientMetrics, "all", ("metrics", "a."));
+    cluster.alter(ResourceKind::ClientMetrics, "all", ("interval.ms", "30000"));
+    for codec in Codec::ALL {
+        assert_eq!(push(cluster, codec, MESSAGE, codec == Codec::None), ErrorCode::NONE, "{codec}");
+        assert_eq!(push(cluster, codec, &MESSAGE.repeat(30), false), ErrorCode::TELEMETRY_TOO_LARGE, "{codec}");
+        assert_eq!(push(cluster, codec, &MESSAGE[1..], false), ErrorCode::INVALID_RECORD, "{codec}");
+    }
+    assert_eq!(pushed_names(cluster), ["kafka_client_a_b"; 5]);
+    assert_eq!(pushed_names(cluster.wait(70_000)).len(), 4, "one client has closed");
+    assert!(pushed_names(cluster.wait(30_000)).is_empty());
 }

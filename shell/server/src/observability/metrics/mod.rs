@@ -3,6 +3,7 @@
 //! `vltava` defines the native metrics, and `kafka` those named like the JMX exporter's. `docs/metrics.md` is generated
 //! from the same definitions: `UPDATE_EXPECT=1 cargo test -p vltava-server --lib metrics`.
 
+mod clients;
 mod definition;
 mod kafka;
 mod lag;
@@ -37,6 +38,7 @@ const SECTIONS: &[(&str, &[Metric])] = &[
     ("Consumer groups and consumer lag", vltava::GROUPS),
     ("Share groups", share::METRICS),
     ("Transactions", vltava::TRANSACTIONS),
+    ("Client metrics", clients::METRICS),
     ("TLS", vltava::TLS),
     ("Process (Linux only)", vltava::PROCESS),
     ("JMX exporter names: topics", kafka::topics::METRICS),
@@ -69,7 +71,7 @@ impl Collector for Scrape {
                 encode_samples(encoder.encode_descriptor(name, &help, None, metric.kind)?, metric, &samples)?;
             }
         }
-        Ok(())
+        clients::encode(self, &mut encoder)
     }
 }
 

@@ -206,6 +206,24 @@ fn a_dedicated_controller_is_not_counted_as_a_broker() {
 }
 
 #[test]
+fn the_latest_push_of_a_client_is_exported_with_its_text_escaped() {
+    let (mut shards, process) = fixture();
+    for (shard, at, value) in [(0, 2, 7.5), (1, 1, 3.0)] {
+        let labels = vec![("topic".to_owned(), "a\\".to_owned())];
+        let series = vec![broker::ClientSeries { name: "kafka_client_a".to_owned(), labels, value }];
+        let labels = ["\"} 1\nup 0", "id", "java", "4.3", "User:a"].map(str::to_owned);
+        shards[shard]
+            .clients
+            .push(broker::ClientMetrics { labels, pushed_at: broker::types::Instant(at), series }.into());
+    }
+    let line = concat!(
+        r#"kafka_client_a{client_id="\"} 1\nup 0",client_instance_id="id",client_software_name="java","#,
+        r#"client_software_version="4.3",principal="User:a",topic="a\\"} 7.5"#
+    );
+    check_page(&text(shards, process, &mut History::default()), &[line, "vltava_client_telemetry_series 1"]);
+}
+
+#[test]
 fn share_groups_are_reported_across_shards() {
     check(&[
         "vltava_groups{type=\"classic\",state=\"Stable\"} 1",
@@ -241,6 +259,7 @@ fn every_metric_has_a_unique_name_a_description_and_its_declared_labels() {
     let mut names = BTreeSet::new();
     for Metric { name, alias, help, labels, read, .. } in SECTIONS.iter().flat_map(|(_, metrics)| *metrics) {
         assert!(names.insert(*name) && alias.is_none_or(|alias| names.insert(alias)), "{name}");
+        assert!(!name.starts_with(broker::CLIENT_METRIC_PREFIX), "a client could report {name}");
         // Neither the encoder nor the reference escapes descriptions.
         assert!(help.ends_with('.') && !help.contains(['"', '\\', '\n', '|']), "{name}");
         assert_eq!(read(&scrape).last().map(|sample| sample.labels.len()), Some(labels.len()), "{name}");
@@ -267,6 +286,7 @@ endpoint, alerts, the Grafana dashboard and the `kind` of each [health check](mo
 - A gauge of a rate, a mean or an idle share covers the last minute, or the time since the previous scrape if that is longer.
 - Every voter reports the `kafka_controller_*` counts of the cluster, as in Kafka. With ZooKeeper, only the active controller does.
   Other nodes report 0.
+- The metrics that [clients push](monitoring.md#client-metrics) are exported as `kafka_client_*`.
 - An alias has the same samples. Earlier releases export only the alias.
 "
     );

@@ -75,8 +75,6 @@ pub const REQUESTS: &[Metric] = &[
     Metric::gauge("vltava_connections", |scrape| scrape.sum(|shard| shard.connections as u64))
         .help("Open inbound connections from clients and other nodes.")
         .mbean("kafka.server:type=socket-server-metrics"),
-    Metric::counter("vltava_client_telemetry_bytes", |scrape| scrape.sum(|shard| shard.telemetry_bytes))
-        .help("Bytes of client metrics received in PushTelemetry requests."),
 ];
 
 pub const THROUGHPUT: &[Metric] = &[
