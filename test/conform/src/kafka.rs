@@ -92,6 +92,11 @@ impl Kafka {
         stop_all(std::mem::take(&mut self.nodes)).expect("Kafka stops");
     }
 
+    /// `kill -9` of the last node.
+    pub fn kill_last(&mut self) {
+        self.nodes.pop().expect("a node runs").kill();
+    }
+
     /// Starts all nodes on their data.
     pub fn again(&mut self) {
         for node in 0..self.bootstrap.split(',').count() {

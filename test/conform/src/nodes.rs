@@ -108,9 +108,10 @@ impl Nodes {
     }
 
     fn create(settings: &[&str]) -> Result<Nodes, String> {
-        let directory = std::env::temp_dir().join(format!("vltava-nodes-{}", std::process::id()));
-        fs::create_dir_all(&directory).map_err(|error| error.to_string())?;
         let ports: Vec<String> = (0..2 * COUNT).map(|_| free_port().to_string()).collect();
+        // The port distinguishes the clusters of tests that share a process.
+        let directory = std::env::temp_dir().join(format!("vltava-nodes-{}-{}", std::process::id(), ports[0]));
+        fs::create_dir_all(&directory).map_err(|error| error.to_string())?;
         fs::write(directory.join("ports"), ports.join("\n")).map_err(|error| error.to_string())?;
         fs::write(directory.join("settings"), settings.join("\n")).map_err(|error| error.to_string())?;
         Ok(Nodes { directory, is_kept: false })

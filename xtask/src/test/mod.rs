@@ -45,7 +45,7 @@ const FOREIGN: Tier = Tier {
     foreground: &[
         r#""$BIN"/vltava-conform drills --quick"#,
         // The tests that start Kafka run apart, so that its JVMs do not make the others miss deadlines.
-        "cargo test --workspace --test foreign -- --ignored --skip kafka:: --skip takeover:: --skip sasl:: --test-threads 2",
+        "cargo test --workspace --test foreign -- --ignored --skip kafka:: --skip takeover:: --skip sasl:: --skip oracle:: --test-threads 2",
         "cargo test --workspace --test foreign -- --ignored kafka:: takeover:: --test-threads 2",
         r#""$BIN"/vltava-compare --seconds ${VLTAVA_COMPARE_SECONDS:-60}"#,
         r#""$BIN"/vltava-compare tiered --seeds 1"#,
@@ -62,7 +62,7 @@ const LONG: Tier = Tier {
         "cargo xtask drills --baseline",
         "cargo xtask tiered --bin target/release/vltava",
         "cargo test --workspace --test commands -- --ignored kafka::",
-        "cargo test --workspace --test foreign -- --ignored sasl::oracle::",
+        "cargo test --workspace --test foreign -- --ignored sasl::oracle:: monitoring::oracle:: --test-threads 1",
         "shell/server/tests/suite/tls/stores/oracle.sh target/foreign/java/jars",
         "cargo xtask compare --seconds 1800",
         "cargo xtask compare tiered --seconds 600",

@@ -4,6 +4,7 @@
 mod clients;
 mod kafka;
 mod mixed;
+mod monitoring;
 mod partitioners;
 mod restarts;
 mod sasl;
