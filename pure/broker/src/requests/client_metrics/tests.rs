@@ -1,5 +1,6 @@
 use super::otlp::Malformed;
 use super::*;
+use crate::interface::metrics::ClientSeries;
 use types::{Rng, Text};
 
 fn varint(mut value: u64) -> Vec<u8> {
@@ -45,7 +46,7 @@ fn decode_all(data: &[u8]) -> Result<Decoded, Malformed> {
 #[track_caller]
 fn check(data: &[u8], expected: &[&str], dropped: u64) {
     let decoded = decode_all(data).expect("a valid message");
-    let line = |one: &crate::ClientSeries| {
+    let line = |one: &ClientSeries| {
         let labels: Vec<String> = one.labels.iter().map(|(name, value)| format!("{name}={value}")).collect();
         format!("{}{{{}}} {}", one.name, labels.join(","), one.value)
     };
