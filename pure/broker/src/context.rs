@@ -91,6 +91,8 @@ pub(crate) enum Deadline {
     Fetchers,
     /// Throttled moves between log directories.
     Moves,
+    /// The next step of a throttled compaction.
+    Cleaner,
     /// Partitions that wait for their directory name to become free.
     Names,
     /// Retries AssignReplicasToDirs.

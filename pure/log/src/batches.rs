@@ -3,6 +3,7 @@
 use crate::DiskFile;
 use crate::scan::Stop;
 use record::{Header, Invalid};
+use std::ops::Range;
 
 const BUFFER_BYTES: usize = 1 << 20;
 /// For a reader that may stop after any batch.
@@ -26,6 +27,12 @@ impl<'a, F: DiskFile> BatchReader<'a, F> {
 
     pub(crate) fn of_part(file: &'a F, at: u32, end: u32) -> BatchReader<'a, F> {
         BatchReader { file, at, end, buffer: Vec::new(), buffer_bytes: PART_BUFFER_BYTES, from: at }
+    }
+
+    /// For a reader that stops after about `expected_bytes`.
+    pub(crate) fn resume(file: &'a F, positions: Range<u32>, expected_bytes: u64) -> BatchReader<'a, F> {
+        let buffer_bytes = usize::try_from(expected_bytes).unwrap_or(usize::MAX).clamp(PART_BUFFER_BYTES, BUFFER_BYTES);
+        BatchReader { buffer_bytes, ..BatchReader::of_part(file, positions.start, positions.end) }
     }
 
     pub(crate) fn position(&self) -> u32 {

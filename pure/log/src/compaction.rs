@@ -1,6 +1,6 @@
 //! Schedules compaction, selects its segments and swaps in the cleaned ones.
 
-use crate::cleaner::{CleanJob, Cleaned, Source};
+use crate::cleaner::{CleanJob, Cleaned, Compaction, Source};
 use crate::discard::Permit;
 use crate::index::Index;
 use crate::maintenance::older_than;
@@ -39,6 +39,23 @@ impl<D: Disk> Log<D> {
     /// The result that `postpone_purge` has kept, for `job_done`.
     pub fn resume_purge(&mut self) -> Option<JobDone> {
         self.cleaning.resume().map(|cleaned| JobDone::Cleaned(Ok(cleaned)))
+    }
+
+    /// Replaces a `Job::Clean` that the caller has dropped instead of running it. `None` if no compaction is due any more.
+    pub fn restart_cleaning(&mut self, now: Now) -> Option<CleanJob<D>> {
+        self.cleaning.running()?;
+        self.cleaning.finish(now.at);
+        self.start_cleaning(now)
+    }
+
+    /// Call it before each step. A compaction whose result would be discarded then only removes its output. `None` if this log
+    /// awaits no compaction, because it was opened again meanwhile.
+    pub fn resume_cleaning(&self, mut compaction: Box<Compaction<D>>) -> Option<Box<Compaction<D>>> {
+        let is_truncated = self.cleaning.running()? != self.durability.generation();
+        let has_sources = compaction.job.sources.first().is_none_or(|first| first.base == self.segments[0].base);
+        let is_enabled = self.config.cleanup.compact && !self.cleaning.is_paused();
+        compaction.is_cancelled |= is_truncated || !has_sources || !is_enabled;
+        Some(compaction)
     }
 
     /// Starts a compaction if one is due and none is running.

@@ -64,6 +64,8 @@ pub struct Config {
     pub delete_retention_ms: u64,
     /// `max.message.bytes`.
     pub max_message_bytes: u32,
+    /// `max.decompressed.message.bytes`; `None` for no limit.
+    pub max_decompressed_message_bytes: Option<u32>,
     /// `compression.type` with its level; `None` is `producer`.
     pub compression: Option<(Codec, i32)>,
     /// `message.timestamp.type`.
@@ -105,6 +107,7 @@ impl Default for Config {
             max_compaction_lag_ms: u64::MAX,
             delete_retention_ms: 86_400_000,
             max_message_bytes: 1_048_588,
+            max_decompressed_message_bytes: None,
             compression: None,
             timestamp_type: TimestampType::CreateTime,
             timestamp_before_max_ms: u64::MAX,

@@ -52,7 +52,7 @@ mod verify;
 
 pub use append::{Appended, Origin};
 pub use chunk::{Chunk, ChunkWriter};
-pub use cleaner::{CleanJob, Cleaned};
+pub use cleaner::{CleanJob, CleanProgress, Cleaned, Compaction};
 #[expect(deprecated, reason = "it stays exported for existing callers")]
 pub use compat::DELETED_FOLDER;
 pub use config::{Cleanup, Config, RemoteConfig};

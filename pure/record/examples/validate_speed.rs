@@ -9,6 +9,7 @@ const NOW: Timestamp = Timestamp(1_700_000_000_000);
 const RULES: Rules = Rules {
     client: true,
     max_message_bytes: 2 << 20,
+    max_decompressed_bytes: None,
     timestamp_type: record::TimestampType::CreateTime,
     before_max_ms: i64::MAX,
     after_max_ms: 3_600_000,

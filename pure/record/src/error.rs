@@ -25,6 +25,8 @@ pub enum Invalid {
     BadCompression { codec: Codec },
     /// The decompressed size exceeds the limit.
     TooLarge { limit_bytes: usize },
+    /// A decompressed record exceeds `max.decompressed.message.bytes`.
+    RecordTooLarge { bytes: usize, limit_bytes: usize },
     /// A malformed record, by its zero-based index.
     BadRecord { index: i32 },
     /// Bytes that are left over after the last record.
@@ -59,6 +61,11 @@ impl fmt::Display for Invalid {
             }
             Invalid::BadCompression { codec } => write!(f, "failed to decompress the batch with {codec}"),
             Invalid::TooLarge { limit_bytes } => write!(f, "the batch decompresses to more than {limit_bytes} bytes"),
+            Invalid::RecordTooLarge { bytes, limit_bytes } => write!(
+                f,
+                "a record has {bytes} bytes after decompression, but the topic's max.decompressed.message.bytes is \
+                 {limit_bytes}; raise that setting or send smaller records"
+            ),
             Invalid::BadRecord { index } => write!(f, "record {index} of the batch is malformed"),
             Invalid::Trailing => f.write_str("trailing bytes after the last record of the batch"),
         }
@@ -76,6 +83,7 @@ impl Invalid {
             | Invalid::Truncated { .. }
             | Invalid::BadOffsets { .. }
             | Invalid::BadRecord { .. }
+            | Invalid::RecordTooLarge { .. }
             // The checksum matched, so the producer compressed it this way and a retry would not help.
             | Invalid::BadCompression { .. }
             | Invalid::Trailing => ErrorCode::INVALID_RECORD,

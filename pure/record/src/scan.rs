@@ -22,6 +22,17 @@ pub(crate) struct RecordSummary {
 pub(crate) fn scan(
     header: &Header,
     body: &[u8],
+    visit: impl FnMut(RecordSummary) -> ControlFlow<()>,
+) -> Result<u64, Invalid> {
+    scan_checked(header, body, |_| Ok(()), visit)
+}
+
+/// As `scan`. `check_size` gets the length of each record before the rest of it is decompressed.
+#[inline]
+pub(crate) fn scan_checked(
+    header: &Header,
+    body: &[u8],
+    check_size: impl Fn(usize) -> Result<(), Invalid>,
     mut visit: impl FnMut(RecordSummary) -> ControlFlow<()>,
 ) -> Result<u64, Invalid> {
     let mut pieces = Decompressor::new(header.attributes.codec()?, body, usize::MAX)?;
@@ -36,6 +47,7 @@ pub(crate) fn scan(
         while order.index < header.record_count
             && let Frame::Whole { start, end } = frame(rest)
         {
+            check_size(end - start)?;
             let fields = fields(&rest[start..end]).ok_or(order.bad())?;
             let summary = order.next(fields.offset_delta, fields.timestamp_delta, fields.key.is_some())?;
             if visit(summary).is_break() {
@@ -47,6 +59,7 @@ pub(crate) fn scan(
         pieces.consume(consumed);
         if order.index < header.record_count && !pieces.held().is_empty() {
             let mut crossing = Crossing { pieces: &mut pieces, left: usize::MAX, bad: order.bad() };
+            check_size(crossing.length()?)?;
             let (offset_delta, timestamp_delta, has_key) = crossing.record()?;
             if visit(order.next(offset_delta, timestamp_delta, has_key)?).is_break() {
                 return Ok(pieces.read_bytes());
@@ -102,9 +115,14 @@ struct Crossing<'p, 'a> {
 }
 
 impl Crossing<'_, '_> {
-    fn record(&mut self) -> Result<(i32, i64, bool), Invalid> {
+    fn length(&mut self) -> Result<usize, Invalid> {
         let length = self.varint()?;
         self.left = usize::try_from(length).map_err(|_| self.bad)?;
+        Ok(self.left)
+    }
+
+    /// Reads what follows the length.
+    fn record(&mut self) -> Result<(i32, i64, bool), Invalid> {
         self.skip(1)?;
         let timestamp_delta = self.varlong()?;
         let offset_delta = self.varint()?;

@@ -5,7 +5,7 @@
 use crate::codec::Encoder;
 use crate::decompress::Decompressor;
 use crate::header::{at, check_crc, put};
-use crate::scan::scan;
+use crate::scan::{scan, scan_checked};
 use crate::{Codec, HEADER_BYTES, Header, Invalid, Rejected, TimestampType, lz4};
 use bytes::Bytes;
 use std::ops::ControlFlow;
@@ -51,6 +51,8 @@ with_defaults! {
         pub client: bool = false,
         /// `max.message.bytes`: the maximum size of a batch.
         pub max_message_bytes: usize = usize::MAX,
+        /// `max.decompressed.message.bytes`: the maximum size of a record in a compressed batch, without its length.
+        pub max_decompressed_bytes: Option<usize> = None,
         /// `message.timestamp.type`.
         pub timestamp_type: TimestampType = TimestampType::CreateTime,
         /// `message.timestamp.before.max.ms`.
@@ -208,9 +210,25 @@ impl BatchSummary {
     /// they increase and their count matches the batch's range.
     #[inline]
     fn of(header: &Header, body: &[u8], rules: &Rules) -> Result<BatchSummary, Rejected> {
+        // Two copies of the scan, so that topics without the limit do not pay for it.
+        match rules.max_decompressed_bytes.filter(|_| header.attributes.codec() != Ok(Codec::None)) {
+            None => BatchSummary::checked(header, body, rules, |_| Ok(())),
+            Some(limit_bytes) => BatchSummary::checked(header, body, rules, |bytes| {
+                if bytes <= limit_bytes { Ok(()) } else { Err(Invalid::RecordTooLarge { bytes, limit_bytes }) }
+            }),
+        }
+    }
+
+    #[inline]
+    fn checked(
+        header: &Header,
+        body: &[u8],
+        rules: &Rules,
+        check_size: impl Fn(usize) -> Result<(), Invalid>,
+    ) -> Result<BatchSummary, Rejected> {
         let (mut min_timestamp, mut max_timestamp) = (Timestamp(i64::MAX), Timestamp::NONE);
         let mut keyless = false;
-        let plain_bytes = scan(header, body, |record| {
+        let plain_bytes = scan_checked(header, body, check_size, |record| {
             if record.timestamp != Timestamp::NONE {
                 min_timestamp = min_timestamp.min(record.timestamp);
             }

@@ -46,6 +46,7 @@ fn rules(config: &Config, now: Now, origin: Origin) -> Rules {
         Origin::Client => Rules {
             client: true,
             max_message_bytes: config.max_message_bytes as usize,
+            max_decompressed_bytes: config.max_decompressed_message_bytes.map(|bytes| bytes as usize),
             timestamp_type: config.timestamp_type,
             before_max_ms: within_i64(config.timestamp_before_max_ms),
             after_max_ms: within_i64(config.timestamp_after_max_ms),

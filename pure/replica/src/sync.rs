@@ -98,6 +98,11 @@ impl<D: Disk> Replica<D> {
         }
     }
 
+    /// See [`log::Log::restart_cleaning`].
+    pub fn restart_cleaning(&mut self, now: Now) -> Option<log::CleanJob<D>> {
+        self.log.as_mut().ok()?.restart_cleaning(now)
+    }
+
     /// See [`log::Log::set_replicas_behind`].
     pub fn set_replicas_behind(&mut self, is_any_behind: bool) {
         if let Ok(log) = &mut self.log {

@@ -7,7 +7,9 @@ use crate::interface::operation::ReplyTo;
 use crate::interface::repair::{RepairDone, RepairJob};
 use crate::log_dir::Checkpoint;
 use bytes::Bytes;
-use log::{Disk, DiskError, DiskFile, DynDisk, Evidence, FileRange, Log, Recovery, Report, Synced};
+use log::{
+    CleanProgress, Compaction, Disk, DiskError, DiskFile, DynDisk, Evidence, FileRange, Log, Recovery, Report, Synced,
+};
 use metadata::Image;
 use metadata::balancer::{Plan, Situation};
 use quorum::{SnapshotWriter, WrittenSnapshot};
@@ -19,6 +21,8 @@ pub enum Job<D: Disk = DynDisk> {
     Recover(Box<Recover>),
     /// Syncs, removals and compactions of a partition's log.
     Log(log::Job),
+    /// Continues a throttled compaction.
+    Compact(CompactionStep),
     /// Loads ranges into the page cache.
     Warm(Vec<FileRange<D::File>>),
     /// Reads ranges into memory, for a loading coordinator.
@@ -39,6 +43,12 @@ pub enum Job<D: Disk = DynDisk> {
     Repair(Box<RepairJob>),
     /// Plans the moves of healing, balancing and decommissioning.
     Plan(Box<Situation>),
+}
+
+/// A compaction, and how much it may read and write now.
+pub struct CompactionStep {
+    pub(crate) compaction: Box<Compaction<DynDisk>>,
+    pub(crate) bytes_max: u64,
 }
 
 /// The recovery of a log, with what its log directory knows about it.
@@ -78,6 +88,8 @@ pub enum JobTarget<'a, D: Disk> {
 pub enum JobDone<D: Disk = DynDisk> {
     Recovered(Result<Opaque<D, Box<(Log, Report)>>, log::Error>),
     Log(log::JobDone),
+    /// With the bytes that the step has read and written.
+    Compacted((CleanProgress<DynDisk>, u64)),
     Warmed(Result<(), DiskError>),
     Read(Result<Bytes, DiskError>),
     Removed(Result<(), DiskError>),
@@ -148,6 +160,7 @@ impl<D: Disk> std::fmt::Debug for JobDone<D> {
         f.write_str(match self {
             JobDone::Recovered(_) => "recovered",
             JobDone::Log(_) => "log",
+            JobDone::Compacted(_) => "compacted",
             JobDone::Warmed(_) => "warmed",
             JobDone::Read(_) => "read",
             JobDone::Removed(_) => "removed",
@@ -168,6 +181,7 @@ impl<D: Disk> Job<D> {
         match self {
             Job::Recover(_) => "recover",
             Job::Log(job) => job.name(),
+            Job::Compact(_) => "compact",
             Job::Warm(_) => "warm",
             Job::Read(_) => "read",
             Job::RemoveFolder { .. } => "remove folder",
@@ -185,6 +199,7 @@ impl<D: Disk> Job<D> {
     pub fn class(&self) -> JobClass {
         match self {
             Job::Log(log::Job::Clean(_) | log::Job::Verify(_))
+            | Job::Compact(_)
             | Job::RemoveFolder { .. }
             | Job::Snapshot(_)
             | Job::Plan(_) => JobClass::Background,
@@ -206,6 +221,7 @@ impl Job {
         match self {
             Job::Recover(job) => JobDone::Recovered(job.recovery.run_with(job.evidence).map(Box::new)),
             Job::Log(job) => JobDone::Log(job.run()),
+            Job::Compact(step) => JobDone::Compacted(step.compaction.step(step.bytes_max)),
             Job::Warm(ranges) => {
                 let warm = |range: &FileRange| range.file.warm(range.position, u64::from(range.length));
                 JobDone::Warmed(ranges.iter().try_for_each(warm))

@@ -8,6 +8,7 @@ use sasl::{Credential, Digest};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use types::{NodeId, SecurityProtocol, ShardId, Text, TopicPartition, Uuid};
 
 /// Where the server listens for clients.
@@ -58,6 +59,8 @@ pub struct Node {
     /// The client id in requests to other nodes.
     pub peer_name: Text,
     pub loggers: Arc<Loggers>,
+    /// The time, in microseconds, up to which the shards have used up the rate of compaction.
+    pub(crate) cleaner_booked_until_us: Arc<AtomicU64>,
     pub security: Security,
     /// The SCRAM credentials accepted from other nodes, even before the metadata is loaded.
     pub node_credentials: Vec<(Digest, String, Credential)>,

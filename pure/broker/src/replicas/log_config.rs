@@ -8,6 +8,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use types::{Text, TopicId};
 
+/// The default and maximum of `max.decompressed.message.bytes`.
+const UNLIMITED_RECORD_BYTES: u32 = 2_147_483_639;
+
 /// The configurations of topics that have partitions here, each shared by its logs.
 pub(super) struct Configs {
     by_topic: BTreeMap<TopicId, Arc<log::Config>>,
@@ -65,6 +68,8 @@ fn log_config(topic: &TopicConfig, live: &crate::interface::node::EffectiveSetti
         max_compaction_lag_ms: never(topic.max_compaction_lag_ms),
         delete_retention_ms: ms(topic.delete_retention_ms),
         max_message_bytes: bytes(topic.max_message_bytes),
+        max_decompressed_message_bytes: Some(bytes(topic.max_decompressed_message_bytes))
+            .filter(|bytes| *bytes < UNLIMITED_RECORD_BYTES),
         compression: codec(topic.compression),
         timestamp_type: if topic.log_append_time { TimestampType::LogAppendTime } else { TimestampType::CreateTime },
         timestamp_before_max_ms: never(topic.message_timestamp_before_max_ms),

@@ -143,9 +143,12 @@ impl Replicas {
             if let Some((_, moving)) = self.table.moving(partition) {
                 moving.set_config(&config);
             }
+            let holds_retention = self.compaction_holds_retention(partition);
             if let Some(replica) = self.table.replica(partition) {
                 replica.set_config(config);
-                retention_pause::apply(context, replica);
+                if !holds_retention {
+                    retention_pause::apply(context, replica);
+                }
                 self.touch(partition);
             }
         }

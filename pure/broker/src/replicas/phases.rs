@@ -128,7 +128,8 @@ impl Replicas {
             return false;
         };
         let is_synced = replica.log().is_some_and(|log| log.synced_offset() >= log.end_offset());
-        row.freshness == Freshness::Running && is_synced && !context.has_running_job(row.partition)
+        let is_busy = context.has_running_job(row.partition) || self.has_suspended_compaction(row.partition);
+        row.freshness == Freshness::Running && is_synced && !is_busy
     }
 
     /// Persists the state that lets the next start skip recovery.

@@ -18,6 +18,10 @@ impl Shard {
             (JobFor::Partition(partition), JobDone::Log(done)) => {
                 self.replicas.partition_job_done(&mut self.context, partition, done)
             }
+            (JobFor::Partition(_), JobDone::Compacted(step)) => {
+                let (progress, bytes) = step;
+                self.replicas.compaction_step_done(&mut self.context, progress, bytes)
+            }
             (JobFor::MetadataLog, JobDone::Log(done)) => self.membership.quorum_job_done(&mut self.context, done),
             (JobFor::MetadataLog, JobDone::Snapshot(written)) => {
                 self.membership.snapshot_written(&mut self.context, written)

@@ -269,6 +269,7 @@ impl Shard {
                     }
                 }
                 Deadline::Flush => self.replicas.maintain_active(&mut self.context),
+                Deadline::Cleaner => self.replicas.compaction_step_due(&mut self.context),
                 Deadline::Quiescent => self.replicas.maintain_due(&mut self.context),
                 Deadline::Maintenance => self.replicas.check_shard(&mut self.context),
                 Deadline::Backpressure => self.replicas.release_delayed(&mut self.context),

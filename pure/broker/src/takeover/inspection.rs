@@ -5,7 +5,7 @@ use crate::takeover::log_scan::{note_groups, partitions, segments};
 use crate::takeover::rollback::oldest_kafka;
 use crate::takeover::{LastUser, dead_letters, last_user, read_image, read_properties, tiered};
 use log::{Disk, DynDisk};
-use metadata::config::ResourceKind;
+use metadata::config::{Difference, ResourceKind};
 use metadata::names::{CONSUMER_OFFSETS, SHARE_GROUP_STATE};
 use metadata::zookeeper::{self, Cluster, is_encrypted, is_password};
 use metadata::{Image, KafkaRelease};
@@ -48,6 +48,8 @@ pub struct Found {
     pub archiving: BTreeMap<Text, i64>,
     /// Dynamic configs that only Vltava has, as `NAME of RESOURCE`.
     pub own_configs: Vec<String>,
+    /// Dynamic configs that Vltava ignores and Kafka does not, with the brokers, topics and groups that have them.
+    pub differences: BTreeMap<Difference, Vec<String>>,
     /// Topics with a message format from before Kafka 0.11.
     pub old_formats: BTreeSet<String>,
     /// Topics that may have records in Kafka's remote tier.
@@ -142,6 +144,7 @@ fn inspect_image(disks: &[DynDisk], properties: &MetaProperties, image: &Image) 
         dead_letter_groups: if loses_dead_letters { dead_letters::groups(image) } else { BTreeSet::new() },
         archiving: BTreeMap::new(),
         own_configs: own_configs(image),
+        differences: differences(image),
         old_formats: BTreeSet::new(),
         tiered: tiered::topics(image),
         remote: tiered::remote_topics(image),
@@ -184,6 +187,20 @@ fn own_configs(image: &Image) -> Vec<String> {
             };
             format!("{name} of {}{releases}", resource.name)
         }));
+    }
+    found
+}
+
+fn differences(image: &Image) -> BTreeMap<Difference, Vec<String>> {
+    let mut found: BTreeMap<Difference, Vec<String>> = BTreeMap::new();
+    for (resource, set) in image.configured() {
+        let owner = || match (resource.kind, resource.name.as_str()) {
+            (ResourceKind::Broker, "") => "all brokers".to_owned(),
+            (kind, name) => format!("{} {name}", format!("{kind:?}").to_lowercase()),
+        };
+        for difference in set.iter().filter_map(|(name, value)| Difference::of(resource.kind, name, Some(value))) {
+            found.entry(difference).or_default().push(owner());
+        }
     }
     found
 }

@@ -125,6 +125,7 @@ impl<D: Disk> Job<D> {
             Job::Remote(_) | Job::Backup(_) | Job::Plan(_) => return None,
             Job::Recover(recovery) => &recovery.disk,
             Job::Log(job) => job.disk(),
+            Job::Compact(step) => step.compaction.disk(),
             Job::Repair(job) => job.disk()?,
             Job::Swap(swap) => &swap.to,
             Job::Checkpoint(checkpoint) => &checkpoint.disk,

@@ -82,6 +82,14 @@ impl Cleaning {
         }
     }
 
+    /// The generation in which the running compaction started.
+    pub(crate) fn running(&self) -> Option<Generation> {
+        match self.phase {
+            Phase::Running(generation) => Some(generation),
+            Phase::Idle { .. } | Phase::Postponed(..) => None,
+        }
+    }
+
     pub(crate) fn start(&mut self, generation: Generation) {
         self.phase = Phase::Running(generation);
     }

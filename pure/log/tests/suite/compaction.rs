@@ -3,8 +3,8 @@
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use log::{
-    Cleanup, Config, Disk, DiskFile, ErrorKind, Fault, Identity, Job, Log, MemoryDisk, Operation, Origin, Range,
-    Recovery, Trust,
+    CleanProgress, Cleanup, Compaction, Config, Disk, DiskFile, ErrorKind, Fault, Identity, Job, JobDone, Log,
+    MemoryDisk, Operation, Origin, Range, Recovery, Trust,
 };
 use proptest::prelude::*;
 use record::{Builder, EndTransaction, Rules, Template};
@@ -187,8 +187,22 @@ impl World {
         }
         for job in jobs {
             self.cleaned += u32::from(matches!(job, Job::Clean(_)));
-            if self.log.job_done(self.now(), job.run(), &mut Vec::new()).is_err() {
+            let done = match job {
+                Job::Clean(job) if self.cleaned.is_multiple_of(2) => self.clean_in_steps(Compaction::new(job)),
+                job => job.run(),
+            };
+            if self.log.job_done(self.now(), done, &mut Vec::new()).is_err() {
                 return;
+            }
+        }
+    }
+
+    /// Suspends the compaction after every batch.
+    fn clean_in_steps(&self, mut compaction: Box<Compaction<MemoryDisk>>) -> JobDone {
+        loop {
+            match self.log.resume_cleaning(compaction).unwrap().step(1).0 {
+                CleanProgress::Suspended(next) => compaction = next,
+                CleanProgress::Finished(result) => return JobDone::Cleaned(result),
             }
         }
     }

@@ -69,7 +69,24 @@ pub enum Status {
     /// Validated, stored and described, without effect.
     NotActive {
         why: &'static str,
+        impact: Impact,
     },
+}
+
+/// What it means for an operator that an inactive setting is not at its default.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Impact {
+    /// It only tunes the Java broker, or matters only together with something that Vltava rejects at startup.
+    None,
+    /// Kafka would behave differently. The reason says what Vltava does instead.
+    ChangesBehavior,
+}
+
+/// Why settings have no effect.
+#[derive(Clone, Copy)]
+pub(super) struct Reason {
+    pub why: &'static str,
+    pub impact: Impact,
 }
 
 /// The default of a configuration that has none.
@@ -128,8 +145,8 @@ impl Definition {
         self
     }
 
-    pub(super) const fn inactive(mut self, why: &'static str) -> Definition {
-        self.status = Status::NotActive { why };
+    pub(super) const fn inactive(mut self, Reason { why, impact }: Reason) -> Definition {
+        self.status = Status::NotActive { why, impact };
         self.doc = why;
         self
     }

@@ -16,6 +16,10 @@ pub struct GroupConfig {
     pub standby_replicas: u32,
     /// `streams.initial.rebalance.delay.ms`
     pub initial_rebalance_delay_ms: u32,
+    /// `streams.task.offset.interval.ms`
+    pub task_offset_interval_ms: u32,
+    /// `streams.acceptable.recovery.lag`
+    pub acceptable_recovery_lag: i64,
 }
 
 /// The timing of one group protocol.
@@ -76,6 +80,8 @@ impl GroupConfig {
             delivery: values.delivery(image),
             standby_replicas: values.number("group.streams.num.standby.replicas"),
             initial_rebalance_delay_ms: values.number("group.streams.initial.rebalance.delay.ms"),
+            task_offset_interval_ms: values.number("group.streams.task.offset.interval.ms"),
+            acceptable_recovery_lag: values.long("group.streams.acceptable.recovery.lag"),
         }
     }
 }
@@ -113,17 +119,20 @@ impl Values<'_> {
         find(ResourceKind::Group, name)?.parse(stored).ok()
     }
 
-    /// The group's value for a broker setting. As in Kafka it is clamped, because the bounds may have changed since.
     fn number(&self, setting: &str) -> u32 {
+        u32::try_from(self.long(setting)).expect("validated as a non-negative INT")
+    }
+
+    /// The group's value for a broker setting. As in Kafka it is clamped, because the bounds may have changed since.
+    fn long(&self, setting: &str) -> i64 {
         let name = setting.strip_prefix("group.").expect("a broker setting for groups");
-        let value = self.own(name).map_or_else(
+        self.own(name).map_or_else(
             || self.settings.i64(setting),
             |own| {
                 let bound = |which| bound(name, which).map(|setting| self.settings.i64(setting));
                 (*own.integer(name)).min(bound("max").unwrap_or(i64::MAX)).max(bound("min").unwrap_or(0))
             },
-        );
-        u32::try_from(value).expect("validated as a non-negative INT")
+        )
     }
 }
 

@@ -1,4 +1,4 @@
-//! The registry of every Kafka 4.3 configuration, by resource type. It backs server settings, DescribeConfigs, the
+//! The registry of every Kafka 4.4 configuration, by resource type. It backs server settings, DescribeConfigs, the
 //! validation of changes and topic configuration.
 //!
 //! Independent of where settings come from (files, command line, environment) and of the wire protocol.
@@ -6,6 +6,7 @@
 mod consistency;
 mod definition;
 mod describe;
+mod difference;
 mod group;
 mod kafka_reconfiguration;
 mod listener;
@@ -17,9 +18,10 @@ mod topic;
 mod validate;
 
 pub(crate) use definition::split;
-pub use definition::{Definition, Kind, Status, UpdateMode, Valid, Value};
+pub use definition::{Definition, Impact, Kind, Status, UpdateMode, Valid, Value};
 pub(crate) use describe::topic_entries;
 pub use describe::{ConfigEntry, Synonym, describe};
+pub use difference::{Difference, behavior_changing};
 pub use group::{GroupConfig, Membership, OffsetReset, ShareDelivery};
 pub use kafka_reconfiguration::{KafkaRejection, check_change_for_kafka, check_defaults_for_kafka};
 pub use listener::{LISTENER_PREFIX, split_listener};

@@ -1,6 +1,6 @@
 //! Generates `docs/configuration.md`: `UPDATE_EXPECT=1 cargo test -p vltava-metadata reference`.
 
-use super::{Definition, Kind, OUR_DEFAULTS, ResourceKind, Status, UpdateMode, definition::NULL, definitions};
+use super::{Definition, Impact, Kind, OUR_DEFAULTS, ResourceKind, Status, UpdateMode, definition::NULL, definitions};
 use expect_test::expect_file;
 use std::fmt::Write;
 
@@ -33,7 +33,8 @@ The `zookeeper.*` settings are described in [ZooKeeper](zookeeper.md).
 - An unknown name in `--set`, in a `VLTAVA_` variable or in a dynamic config change is an error. Service variables that
   Kubernetes or Docker inject are ignored.
 - The settings listed as [without effect](#broker-settings-without-effect) are validated and stored. Some values are rejected because
-  ignoring them would be unsafe, such as a custom `principal.builder.class`.
+  ignoring them would be unsafe, such as a custom `principal.builder.class`. `vltava migrate check` and `vltava takeover`
+  name those that differ from Kafka and are not at their default.
 
 ## Update modes (dynamic configuration)
 
@@ -123,7 +124,7 @@ fn the_reference_matches_the_definitions() {
         let head = if is_active {
             "| Name | Type | Default | Update mode | Description |\n|---|---|---|---|---|"
         } else {
-            "| Name | Reason |\n|---|---|"
+            "| Name | Differs from Kafka if set | Reason |\n|---|---|---|"
         };
         writeln!(page, "\n## {title}\n\n{head}").expect("writing to a string cannot fail");
         for known in found {
@@ -138,8 +139,13 @@ fn the_reference_matches_the_definitions() {
                         update_mode(known, of)
                     )
                 }
-                Status::NotActive { why } => {
-                    format!("| `{}` | {} |", known.name, why.trim_start_matches("Not active: ").replace('|', "\\|"))
+                Status::NotActive { why, impact } => {
+                    let differs = if impact == Impact::ChangesBehavior { "yes" } else { "no" };
+                    format!(
+                        "| `{}` | {differs} | {} |",
+                        known.name,
+                        why.trim_start_matches("Not active: ").replace('|', "\\|")
+                    )
                 }
             };
             writeln!(page, "{row}").expect("writing to a string cannot fail");

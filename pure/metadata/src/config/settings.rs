@@ -3,7 +3,8 @@
 
 use super::definition::{Definition, Status, UpdateMode, Value};
 use super::{
-    Overrides, RETENTION_PAUSED, Resource, ResourceKind, Source, consistency, definitions, find, listener, nearest,
+    Difference, Overrides, RETENTION_PAUSED, Resource, ResourceKind, Source, consistency, definitions, find, listener,
+    nearest,
 };
 use crate::image::Image;
 use std::collections::BTreeMap;
@@ -169,9 +170,16 @@ impl Settings {
     pub fn inactive(&self) -> impl Iterator<Item = (&'static str, &'static str)> {
         let inactive = self.layers[2].keys().filter_map(|name| match find(ResourceKind::Broker, name)?.status {
             Status::Active => None,
-            Status::NotActive { why } => Some((*name, why)),
+            Status::NotActive { why, .. } => Some((*name, why)),
         });
         inactive.chain(self.custom_assignors())
+    }
+
+    /// The static settings that have no effect although they would change Kafka's behavior.
+    pub fn differences(&self) -> impl Iterator<Item = Difference> {
+        let general = self.layers[2].iter().map(|(name, value)| (*name, value));
+        let all = general.chain(self.of_listeners[2].iter().map(|(name, value)| (name.as_str(), value)));
+        all.filter_map(|(name, value)| Difference::of(ResourceKind::Broker, name, Some(value)))
     }
 
     /// The static and the effective value of a setting, if a dynamic config overrides it with a different value.

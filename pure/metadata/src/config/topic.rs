@@ -183,6 +183,7 @@ topic_config! {
         pub local_retention_bytes: i64 = |values| values.i64("local.retention.bytes"),
         pub local_retention_ms: i64 = |values| values.i64("local.retention.ms"),
         pub max_compaction_lag_ms: i64 = |values| values.i64("max.compaction.lag.ms"),
+        pub max_decompressed_message_bytes: i32 = |values| values.i32("max.decompressed.message.bytes"),
         pub max_message_bytes: i32 = |values| values.i32("max.message.bytes"),
         pub message_timestamp_after_max_ms: i64 = |values| values.i64("message.timestamp.after.max.ms"),
         pub message_timestamp_before_max_ms: i64 = |values| values.i64("message.timestamp.before.max.ms"),

@@ -67,6 +67,25 @@ fn accepts_a_valid_batch_unchanged() {
 }
 
 #[test]
+fn limits_the_size_of_each_compressed_record() {
+    // The larger records span several chunks of decompressed data.
+    for (codec, value_bytes) in Codec::ALL.into_iter().flat_map(|codec| [(codec, 20), (codec, 500_000)]) {
+        let mut builder = Builder::new(Template { codec, level: codec.default_level(), ..Template::default() });
+        builder.append(NOW, None, Some(b"small"), &[]);
+        builder.append(NOW, None, Some(&vec![0; value_bytes]), &[]);
+        let batch = builder.finish();
+        // Five fields of one byte, and the value with its length.
+        let record_bytes = 5 + if value_bytes == 20 { 1 } else { 3 } + value_bytes;
+        let error = |limit| {
+            let rules = Rules { max_decompressed_bytes: Some(limit), ..rules() };
+            validate(batch.clone(), &rules).err().map(|rejected| rejected.code)
+        };
+        assert_eq!(error(record_bytes), None, "{codec}");
+        assert_eq!(error(record_bytes - 1), (codec != Codec::None).then_some(ErrorCode::INVALID_RECORD), "{codec}");
+    }
+}
+
+#[test]
 fn rejects_what_kafka_rejects() {
     let invalid = ErrorCode::INVALID_RECORD;
     assert_eq!(changed(16, &[1]), invalid, "the old format");

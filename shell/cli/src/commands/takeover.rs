@@ -269,6 +269,11 @@ impl Report {
                 found.rules
             ));
         }
+        let of_file = config.settings.differences().map(|it| (it, "this node".to_owned()));
+        let dynamic = found.differences.iter().map(|(it, owners)| (it.clone(), some(owners.iter().cloned())));
+        for (setting, owners) in of_file.chain(dynamic) {
+            self.notes.push(format!("{setting} of {owners} has NO EFFECT, unlike in Kafka: {}", setting.instead));
+        }
         self.notes.extend(config.notes.iter().cloned());
     }
 

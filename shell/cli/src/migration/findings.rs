@@ -5,6 +5,7 @@ use super::{Inventory, MIN_ISR, Quorum, Report, Settings, Software, VLTAVA_VERSI
 use crate::kafka::cluster::metadata_version;
 use server::config::review::review;
 use server::inspect::compatibility::{KafkaRelease, METADATA_VERSION, Unsupported, unsupported_feature};
+use server::inspect::{Difference, ResourceKind};
 use std::collections::{BTreeMap, BTreeSet};
 use vltava_client::NodeId;
 
@@ -59,6 +60,7 @@ pub fn findings(inventory: &Inventory) -> Vec<Finding> {
     found.extend(nodes(inventory));
     found.extend(min_isr(inventory));
     found.extend(topics(inventory));
+    found.extend(topic_differences(inventory));
     found.sort_by_key(|finding| finding.severity);
     found
 }
@@ -217,7 +219,35 @@ fn of_settings(settings: &Settings) -> Vec<Finding> {
     });
     let name = "log.message.format.version";
     let old_format = has_old_format(settings, name).then(|| old_format(format!("{name} selects")));
-    rejected.chain(hidden).chain(ignored).chain(old_format).collect()
+    rejected
+        .chain(hidden)
+        .chain(ignored)
+        .chain(review.differences.iter().map(ignored_setting))
+        .chain(old_format)
+        .collect()
+}
+
+fn ignored_setting(setting: &Difference) -> Finding {
+    Warning.finding(
+        "ignored_setting",
+        format!("{setting} will have no effect: {}", setting.instead),
+        "make sure that you can do without it; it may stay set for a rollback",
+    )
+}
+
+fn topic_differences(inventory: &Inventory) -> Vec<Finding> {
+    let mut all: BTreeMap<Difference, Vec<&str>> = BTreeMap::new();
+    for topic in &inventory.topics {
+        let settings = topic.settings.iter().flatten();
+        for found in settings.filter_map(|(name, value)| Difference::of(ResourceKind::Topic, name, value.as_deref())) {
+            all.entry(found).or_default().push(&topic.name);
+        }
+    }
+    let named = |(setting, topics): (Difference, Vec<&str>)| {
+        let (finding, noun) = (ignored_setting(&setting), if topics.len() == 1 { "topic" } else { "topics" });
+        Finding { message: format!("{noun} {}: {}", listed(topics).unwrap_or_default(), finding.message), ..finding }
+    };
+    all.into_iter().map(named).collect()
 }
 
 fn min_isr(inventory: &Inventory) -> Vec<Finding> {

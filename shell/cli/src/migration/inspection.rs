@@ -4,7 +4,7 @@ use super::{BrokerState, Inventory, MIN_ISR, Node, Quorum, Report, Settings, Top
 use crate::error::CliError;
 use crate::session::{Session, all};
 use server::inspect::compatibility::METADATA_VERSION;
-use server::inspect::{KafkaRejection, Source};
+use server::inspect::{KafkaRejection, ResourceKind, Source, behavior_changing};
 use std::collections::{BTreeMap, BTreeSet};
 use vltava_client::{
     AdminConfig, Client, Config, ConfigSource, Error, ErrorCode, NodeId, Overview, QuorumReplica, Resource, Text,
@@ -222,7 +222,8 @@ async fn hidden_topics(
 
 async fn topics(client: &Client, overview: Overview) -> Vec<Topic> {
     let names: Vec<Text> = overview.topics.iter().map(|topic| topic.name.clone()).collect();
-    let described = client.topic_configs(&names, &TOPIC_SETTINGS.map(Text::from_static)).await;
+    let wanted = TOPIC_SETTINGS.into_iter().chain(behavior_changing(ResourceKind::Topic));
+    let described = client.topic_configs(&names, &Vec::from_iter(wanted.map(Text::from_static))).await;
     let mut described = described.map(BTreeMap::from_iter);
     let topic = |topic: vltava_client::Topic| {
         let settings = match described.as_mut().map(|all| all.remove(&topic.name)) {

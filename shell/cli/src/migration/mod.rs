@@ -78,7 +78,7 @@ pub enum Quorum {
 pub struct Topic {
     pub name: String,
     pub partitions: Vec<Partition>,
-    /// Of those in `inspection::TOPIC_SETTINGS`, the ones that the topic overrides.
+    /// Of those that `inspection::topics` requests, the ones that the topic overrides.
     pub settings: Result<Settings, String>,
 }
 

@@ -217,6 +217,22 @@ fn settings_and_topics_are_checked() {
 }
 
 #[test]
+fn ignored_settings_are_named_if_they_would_change_behavior() {
+    check(
+        "12 settings num.io.threads=64 replica.socket.timeout.ms=30000 log.remote.copy.lag.ms=5 ssl.provider=BC
+        topic a 123 123 remote.copy.lag.ms=5; topic b 123 123 remote.copy.lag.ms=5; topic c 123 123 remote.copy.lag.ms=0",
+        found,
+        expect![[r#"
+            12 settings num.io.threads=64 replica.socket.timeout.ms=30000 log.remote.copy.lag.ms=5 ssl.provider=BC
+                warning ignored_setting: nodes 1, 2: log.remote.copy.lag.ms=5 will have no effect: a segment is uploaded as soon as it is closed and stable
+                warning ignored_setting: nodes 1, 2: ssl.provider=BC will have no effect: TLS always uses the built-in cryptography and certificate validation, not a Java provider's
+            topic a 123 123 remote.copy.lag.ms=5; topic b 123 123 remote.copy.lag.ms=5; topic c 123 123 remote.copy.lag.ms=0
+                warning ignored_setting: topics a, b: remote.copy.lag.ms=5 will have no effect: a segment is uploaded as soon as it is closed and stable
+        "#]],
+    );
+}
+
+#[test]
 fn uninspected_state_is_reported() {
     check(
         "2 down; 4 controller; 4 down

@@ -113,6 +113,25 @@ fn dedicated_controllers_are_inspected_and_serve_the_tools() {
 }
 
 #[test]
+fn ignored_settings_are_named_before_a_migration() {
+    let file = node(0, "broker,controller", &[0]) + "\nmetadata.max.retention.ms=1000\nnum.io.threads=64\n";
+    let mut world = World::of_files(&[&file]);
+    world.run("topic create rivers --config remote.copy.lag.ms=5000");
+    world.run("config alter --broker default log.remote.copy.lag.bytes=100");
+    assert_output(&world, "migrate check", &["topic rivers: remote.copy.lag.ms=5000 will have no effect: a segment"]);
+    world.stop_node(0);
+    let notes = report(&world, &format!("takeover {}", world.file("0.properties")), 0)["notes"].clone();
+    let notes = notes.as_array().expect("it is a list").iter().filter_map(Value::as_str);
+    let named: Vec<&str> = notes.filter_map(|note| Some(note.split_once(" has NO EFFECT, unlike")?.0)).collect();
+    let expected = [
+        "metadata.max.retention.ms=1000 of this node",
+        "log.remote.copy.lag.bytes=100 of all brokers",
+        "remote.copy.lag.ms=5000 of topic rivers",
+    ];
+    assert_eq!(named, expected);
+}
+
+#[test]
 fn a_rollback_warns_of_archiving_records_and_vltavas_own_configs() {
     let mut world = single_node();
     world.run("topic create jobs --partitions 1");

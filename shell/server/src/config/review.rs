@@ -5,7 +5,7 @@ use super::security::{self, ListenerOverrides, ListenerSettings};
 use super::sources::{self, RawSetting};
 use super::{Listener, Options, enforcement, listeners, quorum};
 use broker::PeerListener;
-use broker::config::{LISTENER_PREFIX, ResourceKind, Settings, find};
+use broker::config::{Difference, LISTENER_PREFIX, ResourceKind, Settings, find};
 use vltava_client::sources::Providers;
 
 /// The source of a described setting in error messages.
@@ -22,11 +22,21 @@ pub struct Review {
     pub ignored_plugins: Vec<String>,
     /// Plugin settings whose values the node does not reveal.
     pub hidden_plugins: Vec<String>,
+    /// Any other settings that have no effect, but have one in Kafka.
+    pub differences: Vec<Difference>,
 }
 
 /// Reviews the settings that are not at their defaults. Kafka gives no value for secrets and for names that it does not know.
 #[must_use]
 pub fn review(described: &[(String, Option<String>)]) -> Review {
+    let review = review_startup(described);
+    let reported = || review.rejected.iter().chain(&review.ignored_plugins).chain(&review.hidden_plugins);
+    let others = described.iter().filter(|(name, _)| !reported().any(|message| names(message, name)));
+    let differences = others.filter_map(|(name, value)| Difference::of(ResourceKind::Broker, name, value.as_deref()));
+    Review { differences: differences.collect(), ..review }
+}
+
+fn review_startup(described: &[(String, Option<String>)]) -> Review {
     let mut review = Review::default();
     let mut given = Vec::new();
     // Placeholders are already resolved, and the ZooKeeper settings name files.
@@ -181,5 +191,6 @@ mod tests {
         assert_eq!(found.rejected, [""; 0]);
         assert_eq!(found.ignored_plugins, plugins);
         assert_eq!(found.hidden_plugins, [hidden]);
+        assert_eq!(found.differences, []);
     }
 }

@@ -124,7 +124,12 @@ impl Replicas {
         self.drive_remote(context, partition);
         self.work.touched.push(partition);
         for job in jobs {
-            context.start_job(JobFor::Partition(partition), Job::Log(job));
+            match job {
+                log::Job::Clean(job) => self.start_compaction(context, partition, job),
+                log::Job::Sync(_) | log::Job::Remove(_) | log::Job::Verify(_) => {
+                    context.start_job(JobFor::Partition(partition), Job::Log(job));
+                }
+            }
         }
     }
 

@@ -1,5 +1,6 @@
 //! Dispatches operations to the replicas, and runs the work that follows from them.
 
+mod cleaner_throttle;
 mod fetch;
 mod maintenance;
 mod produce;
@@ -29,6 +30,7 @@ pub(super) struct Work {
     flush_at: Option<Instant>,
     /// When the quiescent partitions that are due are maintained next.
     quiescent_at: Option<Instant>,
+    cleaner: cleaner_throttle::CleanerThrottle,
 }
 
 impl Replicas {

@@ -13,7 +13,7 @@ use wire::{Call, FetchRequest, ProduceRequest, Records};
 /// Longer than the default interval of retention and compaction.
 pub const MAINTENANCE_MS: u64 = 20_000;
 
-pub struct Fixture(Brokers);
+pub struct Fixture(pub Brokers);
 
 impl Deref for Fixture {
     type Target = Brokers;

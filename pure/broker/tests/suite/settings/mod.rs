@@ -10,6 +10,7 @@ macro_rules! message {
     };
 }
 
+mod cleaner_throttle;
 mod consumer_groups;
 mod coordinators;
 mod coverage;

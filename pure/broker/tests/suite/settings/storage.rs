@@ -20,6 +20,10 @@ pub fn cases() -> Vec<Case> {
 fn validation() -> Vec<Case> {
     vec![
         case("max.message.bytes=500 message.max.bytes=500", error(ErrorCode::MESSAGE_TOO_LARGE), |f| f.produce(0, 600)),
+        case("max.decompressed.message.bytes=500", error(ErrorCode::INVALID_RECORD), |f| {
+            let template = Template { codec: record::Codec::Gzip, level: 1, ..Template::default() };
+            f.send(f.batch(template, 0, Some(&[0; 600])))
+        }),
         case(
             "message.timestamp.after.max.ms=1000 log.message.timestamp.after.max.ms=1000",
             error(ErrorCode::INVALID_TIMESTAMP),
@@ -150,6 +154,11 @@ fn compaction() -> Vec<Case> {
             f.wait(MAINTENANCE_MS).fill(5, 1).wait(2000).fill(1, 1).step_clock(HOUR_MS).ms_until(|f| records(f) == 2)
         })
         .given("cleanup.policy=compact segment.ms=1000 min.compaction.lag.ms=1800000"),
+        // It reads five records of 2 kB twice, and writes one.
+        case("log.cleaner.io.max.bytes.per.second=2000", 10_000..=13_000, |f| {
+            f.fill(5, 2000).wait(2000).fill(1, 1).ms_until(|f| records(f) == 2)
+        })
+        .given(COMPACTED),
         // The keys do not fit into one pass, so the first pass misses the duplicate.
         case("log.cleaner.dedupe.buffer.size=1100000", 60_003..=60_003, |f| {
             f.fill(1, 1);

@@ -1,7 +1,10 @@
 //! Broker settings for the quorum, replication and transactions.
 
 use super::super::definition::{Definition, NULL, Valid, boolean, int, list, long, short, string};
-use super::{COORDINATOR_BATCHES, QUORUM, REPLICATION, THREADS, TWO_PHASES};
+use super::{
+    COORDINATOR_BATCHES, METADATA_RETENTION, NODE_TIMEOUTS, QUORUM, REPLICATION, STARTUP, THREADS, TWO_PHASES,
+    UNCLEAN_INTERVAL,
+};
 use types::limits::RATE_SAMPLES_MAX;
 
 pub const TABLE: &[Definition] = &[
@@ -62,13 +65,13 @@ pub const TABLE: &[Definition] = &[
     int("controller.quota.window.size.seconds", "1")
         .at_least(1)
         .doc("Duration of each sample for controller mutation quotas."),
-    int("controller.socket.timeout.ms", "30000").inactive(QUORUM),
+    int("controller.socket.timeout.ms", "30000").inactive(NODE_TIMEOUTS),
     list("cordoned.log.dirs", "").per_broker().doc("Log directories that get no new replicas, or * for all of them."),
     long("follower.replication.throttled.rate", "9223372036854775807")
         .at_least(0)
         .cluster_wide()
         .doc("Maximum bytes per second that this broker fetches for follower.replication.throttled.replicas."),
-    int("initial.broker.registration.timeout.ms", "60000").inactive(QUORUM),
+    int("initial.broker.registration.timeout.ms", "60000").inactive(STARTUP),
     string("inter.broker.listener.name", NULL).doc(
         "Listener for traffic between brokers. If unset, the one named by security.inter.broker.protocol, or \
          else the first.",
@@ -88,12 +91,12 @@ pub const TABLE: &[Definition] = &[
     long("metadata.log.max.record.bytes.between.snapshots", "20971520")
         .at_least(1)
         .doc("Bytes appended to the metadata log before a new snapshot is written."),
-    long("metadata.log.max.snapshot.interval.ms", "3600000").at_least(0).inactive(QUORUM),
+    long("metadata.log.max.snapshot.interval.ms", "3600000").at_least(0).inactive(METADATA_RETENTION),
     int("metadata.log.segment.bytes", "1073741824").at_least(8_388_608).doc("Maximum size of a metadata log segment."),
-    long("metadata.log.segment.ms", "604800000").inactive(QUORUM),
+    long("metadata.log.segment.ms", "604800000").inactive(METADATA_RETENTION),
     int("metadata.max.idle.interval.ms", "500").at_least(0).inactive(QUORUM),
-    long("metadata.max.retention.bytes", "104857600").inactive(QUORUM),
-    long("metadata.max.retention.ms", "604800000").inactive(QUORUM),
+    long("metadata.max.retention.bytes", "104857600").inactive(METADATA_RETENTION),
+    long("metadata.max.retention.ms", "604800000").inactive(METADATA_RETENTION),
     int("num.replica.alter.log.dirs.threads", NULL).inactive(THREADS),
     int("num.replica.fetchers", "1").at_least(1).cluster_wide().inactive(REPLICATION),
     list("process.roles", NULL)
@@ -119,7 +122,7 @@ pub const TABLE: &[Definition] = &[
          follower in their client.rack.",
     ),
     int("replica.socket.receive.buffer.bytes", "65536").inactive(REPLICATION),
-    int("replica.socket.timeout.ms", "30000").inactive(REPLICATION),
+    int("replica.socket.timeout.ms", "30000").inactive(NODE_TIMEOUTS),
     int("replication.quota.window.num", "11")
         .between(1, RATE_SAMPLES_MAX)
         .doc("Number of samples used to throttle replication."),
@@ -158,7 +161,7 @@ pub const TABLE: &[Definition] = &[
     boolean("unclean.leader.election.enable", "false")
         .cluster_wide()
         .doc("Allows an out-of-sync replica to become leader as a last resort, which can lose committed records."),
-    long("unclean.leader.election.interval.ms", "300000").at_least(1).inactive(REPLICATION).internal(),
+    long("unclean.leader.election.interval.ms", "300000").at_least(1).inactive(UNCLEAN_INTERVAL).internal(),
     string("vltava.metadata.home", NULL)
         .valid(Valid::OneOf(&["zookeeper", "quorum", "quorum-only"]))
         .cluster_wide()

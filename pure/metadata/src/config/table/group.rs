@@ -44,7 +44,10 @@ pub const TABLE: &[Definition] = &[
     int("share.session.timeout.ms", "45000")
         .at_least(1)
         .doc("A member of a share group is removed after this time without a heartbeat."),
-    long("streams.acceptable.recovery.lag", "10000").at_least(0).inactive(WARMUP).internal(),
+    long("streams.acceptable.recovery.lag", "10000")
+        .at_least(0)
+        .doc("Lag up to which a streams client considers a task caught up.")
+        .internal(),
     int("streams.assignment.interval.ms", "1000")
         .at_least(0)
         .doc("Minimum time between two target assignments of a streams group."),
@@ -62,7 +65,10 @@ pub const TABLE: &[Definition] = &[
     int("streams.session.timeout.ms", "45000")
         .at_least(1)
         .doc("A member of a streams group is removed after this time without a heartbeat."),
-    int("streams.task.offset.interval.ms", "60000").at_least(1).inactive(WARMUP).internal(),
+    int("streams.task.offset.interval.ms", "60000")
+        .at_least(1)
+        .doc("Interval at which the members of a streams group report their task offsets.")
+        .internal(),
     int("vltava.share.retry.backoff.max.ms", "60000")
         .at_least(0)
         .doc("Maximum delay before a record is delivered again."),

@@ -1,7 +1,9 @@
 //! Broker settings for the group and share coordinators, committed offsets and dead-letter queues.
 
 use super::super::definition::{Definition, NULL, Valid, boolean, class, int, list, long, short, string};
-use super::{ASSIGNOR_THREADS, COORDINATOR_BATCHES, JVM, PURGATORY, STREAMS_ASSIGNOR, THREADS, WARMUP};
+use super::{
+    ASSIGNOR_THREADS, COORDINATOR_BATCHES, PLUGIN, PURGATORY, SHARE_ASSIGNOR, STREAMS_ASSIGNOR, THREADS, WARMUP,
+};
 
 pub const TABLE: &[Definition] = &[
     boolean("errors.deadletterqueue.auto.create.topics.enable", "false")
@@ -71,14 +73,12 @@ pub const TABLE: &[Definition] = &[
         .cluster_wide()
         .doc("Minimum time between two target assignments of a share group."),
     boolean("group.share.assignor.offload.enable", "true").cluster_wide().inactive(ASSIGNOR_THREADS).internal(),
-    list("group.share.assignors", "simple")
-        .needs_element()
-        .inactive("Not active: share groups always use the simple assignor."),
+    list("group.share.assignors", "simple").needs_element().inactive(SHARE_ASSIGNOR),
     int("group.share.delivery.count.limit", "5")
         .between(2, 10)
         .doc("Number of delivery attempts after which a record is archived."),
     string("group.share.dlq.manager.class.name", "org.apache.kafka.server.share.dlq.DefaultShareGroupDLQManager")
-        .inactive(JVM)
+        .inactive(PLUGIN)
         .internal(),
     int("group.share.heartbeat.interval.ms", "5000")
         .at_least(1)
@@ -129,7 +129,7 @@ pub const TABLE: &[Definition] = &[
         .between(100, 10_000)
         .doc("Maximum number of records in flight per partition of a share group."),
     string("group.share.persister.class.name", "org.apache.kafka.server.share.persister.DefaultStatePersister")
-        .inactive(JVM)
+        .inactive(PLUGIN)
         .internal(),
     int("group.share.record.lock.duration.ms", "30000")
         .between(1000, 3_600_000)
@@ -137,7 +137,10 @@ pub const TABLE: &[Definition] = &[
     int("group.share.session.timeout.ms", "45000")
         .at_least(1)
         .doc("A member of a share group is removed after this time without a heartbeat."),
-    long("group.streams.acceptable.recovery.lag", "10000").at_least(0).inactive(WARMUP).internal(),
+    long("group.streams.acceptable.recovery.lag", "10000")
+        .at_least(0)
+        .doc("Lag up to which a streams client considers a task caught up.")
+        .internal(),
     int("group.streams.assignment.interval.ms", "1000")
         .at_least(0)
         .cluster_wide()
@@ -173,15 +176,21 @@ pub const TABLE: &[Definition] = &[
     int("group.streams.min.session.timeout.ms", "45000")
         .at_least(1)
         .doc("Minimum of the group config streams.session.timeout.ms."),
-    int("group.streams.min.task.offset.interval.ms", "15000").at_least(1).inactive(WARMUP).internal(),
+    int("group.streams.min.task.offset.interval.ms", "15000")
+        .at_least(1)
+        .doc("Minimum of a group's streams.task.offset.interval.ms.")
+        .internal(),
     int("group.streams.num.standby.replicas", "0").at_least(0).doc("Number of standby replicas of each stateful task."),
     int("group.streams.num.warmup.replicas", "2").at_least(0).inactive(WARMUP).internal(),
     list("group.streams.rack.aware.assignment.tags", "").inactive(STREAMS_ASSIGNOR),
     int("group.streams.session.timeout.ms", "45000")
         .at_least(1)
         .doc("A member of a streams group is removed after this time without a heartbeat."),
-    int("group.streams.task.offset.interval.ms", "60000").at_least(1).inactive(WARMUP).internal(),
-    class("group.streams.topology.description.plugin.class", NULL).inactive(JVM),
+    int("group.streams.task.offset.interval.ms", "60000")
+        .at_least(1)
+        .doc("Interval at which the members of a streams group report their task offsets.")
+        .internal(),
+    class("group.streams.topology.description.plugin.class", NULL).inactive(PLUGIN),
     int("offset.metadata.max.bytes", "4096").doc("Maximum size of the metadata in an offset commit."),
     int("offsets.commit.timeout.ms", "5000")
         .at_least(1)

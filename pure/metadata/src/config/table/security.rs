@@ -3,7 +3,9 @@
 use super::super::definition::{
     Definition, NULL, Valid, boolean, class, double, int, list, long, password, short, string,
 };
-use super::{JVM, OAUTH_CLIENT, OAUTH_VALIDATOR, SECURITY_PLUGIN};
+use super::{
+    KINIT, OAUTH_CLIENT, OAUTH_UNVERIFIED, OAUTH_VALIDATOR, PLUGIN, SECURITY_PLUGIN, TLS_PROTOCOL, TLS_PROVIDER,
+};
 
 pub const TABLE: &[Definition] = &[
     boolean("allow.everyone.if.no.acl.found", "false")
@@ -38,7 +40,7 @@ pub const TABLE: &[Definition] = &[
     class("principal.builder.class", "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder")
         .per_broker()
         .inactive(SECURITY_PLUGIN),
-    class("sasl.client.callback.handler.class", NULL).inactive(JVM),
+    class("sasl.client.callback.handler.class", NULL).inactive(PLUGIN),
     list("sasl.enabled.mechanisms", "GSSAPI").per_broker().doc(
         "SASL mechanisms that clients may use: SCRAM-SHA-512, SCRAM-SHA-256, PLAIN, OAUTHBEARER and GSSAPI \
          (Kerberos).",
@@ -47,9 +49,7 @@ pub const TABLE: &[Definition] = &[
         "JAAS login module entry with this node's credentials and any PLAIN users. Usually set as \
          listener.name.NAME.MECHANISM.sasl.jaas.config.",
     ),
-    string("sasl.kerberos.kinit.cmd", "/usr/bin/kinit")
-        .per_broker()
-        .inactive("Not active: tickets are renewed through the Kerberos library, and no command is run."),
+    string("sasl.kerberos.kinit.cmd", "/usr/bin/kinit").per_broker().inactive(KINIT),
     long("sasl.kerberos.min.time.before.relogin", "60000")
         .per_broker()
         .doc("Minimum milliseconds between renewals of this node's Kerberos ticket, unless it would expire first."),
@@ -66,8 +66,8 @@ pub const TABLE: &[Definition] = &[
     double("sasl.kerberos.ticket.renew.window.factor", "0.8")
         .per_broker()
         .doc("The fraction of its lifetime after which this node's Kerberos ticket is renewed."),
-    class("sasl.login.callback.handler.class", NULL).inactive(JVM),
-    class("sasl.login.class", NULL).inactive(JVM),
+    class("sasl.login.callback.handler.class", NULL).inactive(PLUGIN),
+    class("sasl.login.class", NULL).inactive(PLUGIN),
     int("sasl.login.connect.timeout.ms", NULL).inactive(OAUTH_CLIENT),
     int("sasl.login.read.timeout.ms", NULL).inactive(OAUTH_CLIENT),
     short("sasl.login.refresh.buffer.seconds", "300").per_broker().inactive(OAUTH_CLIENT),
@@ -81,8 +81,8 @@ pub const TABLE: &[Definition] = &[
     string("sasl.mechanism.inter.broker.protocol", "GSSAPI")
         .per_broker()
         .doc("SASL mechanism for connections between brokers."),
-    boolean("sasl.oauthbearer.allow.unverified.audience", "false").inactive(OAUTH_VALIDATOR),
-    boolean("sasl.oauthbearer.allow.unverified.issuer", "false").inactive(OAUTH_VALIDATOR),
+    boolean("sasl.oauthbearer.allow.unverified.audience", "false").inactive(OAUTH_UNVERIFIED),
+    boolean("sasl.oauthbearer.allow.unverified.issuer", "false").inactive(OAUTH_UNVERIFIED),
     string("sasl.oauthbearer.assertion.algorithm", "RS256")
         .valid(Valid::OneOfIgnoringCase(&["ES256", "RS256"]))
         .inactive(OAUTH_CLIENT),
@@ -110,7 +110,7 @@ pub const TABLE: &[Definition] = &[
     string("sasl.oauthbearer.jwks.endpoint.url", NULL)
         .doc("URL of the token signing keys (JWKS), starting with `https://` or `file:///`."),
     class("sasl.oauthbearer.jwt.retriever.class", "org.apache.kafka.common.security.oauthbearer.DefaultJwtRetriever")
-        .inactive(JVM),
+        .inactive(OAUTH_CLIENT),
     class("sasl.oauthbearer.jwt.validator.class", "org.apache.kafka.common.security.oauthbearer.DefaultJwtValidator")
         .inactive(SECURITY_PLUGIN),
     string("sasl.oauthbearer.scope", NULL).inactive(OAUTH_CLIENT),
@@ -125,7 +125,7 @@ pub const TABLE: &[Definition] = &[
             "Selects the listener with this protocol's name for traffic between brokers, if \
              inter.broker.listener.name is unset.",
         ),
-    string("security.providers", NULL).inactive(JVM),
+    string("security.providers", NULL).inactive(TLS_PROVIDER),
     boolean("ssl.allow.dn.changes", "false")
         .doc("Allows a dynamic key store change to alter the certificate's distinguished name."),
     boolean("ssl.allow.san.changes", "false")
@@ -145,7 +145,7 @@ pub const TABLE: &[Definition] = &[
         .doc("`https` verifies the host names in other nodes' certificates. An empty value disables the check."),
     class("ssl.engine.factory.class", NULL).per_broker().inactive(SECURITY_PLUGIN),
     password("ssl.key.password", NULL).per_broker().doc("Password of the private key."),
-    string("ssl.keymanager.algorithm", "SunX509").per_broker().inactive(JVM),
+    string("ssl.keymanager.algorithm", "SunX509").per_broker().inactive(TLS_PROVIDER),
     password("ssl.keystore.certificate.chain", NULL).per_broker().doc("The broker's certificate chain, in PEM format."),
     password("ssl.keystore.key", NULL).per_broker().doc("The broker's private key, in PEM format."),
     string("ssl.keystore.location", NULL)
@@ -159,10 +159,10 @@ pub const TABLE: &[Definition] = &[
         "Rules that map a certificate's distinguished name to a user name: RULE:pattern/replacement/L, or \
          DEFAULT for the whole name.",
     ),
-    string("ssl.protocol", "TLSv1.3").per_broker().inactive(JVM),
-    string("ssl.provider", NULL).per_broker().inactive(JVM),
-    string("ssl.secure.random.implementation", NULL).per_broker().inactive(JVM),
-    string("ssl.trustmanager.algorithm", "PKIX").per_broker().inactive(JVM),
+    string("ssl.protocol", "TLSv1.3").per_broker().inactive(TLS_PROTOCOL),
+    string("ssl.provider", NULL).per_broker().inactive(TLS_PROVIDER),
+    string("ssl.secure.random.implementation", NULL).per_broker().inactive(TLS_PROVIDER),
+    string("ssl.trustmanager.algorithm", "PKIX").per_broker().inactive(TLS_PROVIDER),
     password("ssl.truststore.certificates", NULL).per_broker().doc("Trusted CA certificates, in PEM format."),
     string("ssl.truststore.location", NULL)
         .per_broker()

@@ -1,14 +1,17 @@
 //! Broker settings for connections, requests and topics.
 
 use super::super::definition::{Definition, NULL, Valid, boolean, class, int, list, long, password, string};
-use super::{CODECS, JVM, PURGATORY, QUEUE, QUORUM, RECORD_SIZE, REPLICATION, THREADS};
+use super::{
+    CODECS, EARLY_LISTENERS, JVM, NODE_TIMEOUTS, POLICY, PURGATORY, QUEUE, QUOTA_CALLBACK, REPORTERS, STARTUP, THREADS,
+    UNSTABLE,
+};
 
 pub const TABLE: &[Definition] = &[
     list("advertised.listeners", NULL).needs_element().doc(
         "Addresses that clients are told to connect to, as NAME://host:port. If unset, the address that the \
          client already connected to.",
     ),
-    class("alter.config.policy.class.name", NULL).inactive(JVM),
+    class("alter.config.policy.class.name", NULL).inactive(POLICY),
     boolean("auto.create.topics.enable", "true")
         .doc("Creates a topic with the default settings when a client requests one that does not exist."),
     int("background.threads", "10").at_least(1).cluster_wide().inactive(THREADS),
@@ -17,7 +20,7 @@ pub const TABLE: &[Definition] = &[
         "Rack or availability zone of this broker. Used for rack-aware replica placement and reported to \
          clients.",
     ),
-    class("client.quota.callback.class", NULL).inactive(JVM),
+    class("client.quota.callback.class", NULL).inactive(QUOTA_CALLBACK),
     int("compression.gzip.level", "-1")
         .valid(Valid::GzipLevel)
         .cluster_wide()
@@ -39,17 +42,17 @@ pub const TABLE: &[Definition] = &[
          startup are used.",
     ),
     long("connections.max.idle.ms", "600000").doc("Time without a request after which a connection is closed."),
-    class("create.topic.policy.class.name", NULL).inactive(JVM),
+    class("create.topic.policy.class.name", NULL).inactive(POLICY),
     int("default.replication.factor", "1").doc("Default replication factor of new topics."),
     int("delete.records.purgatory.purge.interval.requests", "1").inactive(PURGATORY),
     boolean("delete.topic.enable", "true").doc("Allows topics to be deleted."),
-    list("early.start.listeners", NULL).inactive(QUORUM),
+    list("early.start.listeners", NULL).inactive(EARLY_LISTENERS),
     int("fetch.max.bytes", "57671680")
         .at_least(1024)
         .doc("Maximum bytes in a fetch response, even if the client requests more."),
     int("fetch.purgatory.purge.interval.requests", "1000").inactive(PURGATORY),
     int("kafka.metrics.polling.interval.secs", "10").at_least(1).inactive(JVM),
-    list("kafka.metrics.reporters", "").inactive(JVM),
+    list("kafka.metrics.reporters", "").inactive(REPORTERS),
     list("listeners", "PLAINTEXT://:9092")
         .needs_element()
         .doc("Addresses to listen on, as NAME://host:port. An empty host means all interfaces."),
@@ -69,7 +72,10 @@ pub const TABLE: &[Definition] = &[
         .valid(Valid::Counts)
         .cluster_wide()
         .doc("Overrides of max.connections.per.ip, as comma-separated address:count pairs."),
-    int("max.decompressed.message.bytes", "2147483639").between(1, 2_147_483_639).cluster_wide().inactive(RECORD_SIZE),
+    int("max.decompressed.message.bytes", "2147483639").between(1, 2_147_483_639).cluster_wide().doc(
+        "Largest record that is accepted in a compressed batch, in bytes after decompression. Stored records are not \
+         affected.",
+    ),
     int("max.incremental.fetch.session.cache.slots", "1000")
         .at_least(0)
         .doc("Maximum number of cached incremental fetch sessions."),
@@ -80,7 +86,7 @@ pub const TABLE: &[Definition] = &[
         .at_least(0)
         .cluster_wide()
         .doc("Maximum size of a record batch after compression. The default for a topic's max.message.bytes."),
-    list("metric.reporters", "org.apache.kafka.common.metrics.JmxReporter").cluster_wide().inactive(JVM),
+    list("metric.reporters", "org.apache.kafka.common.metrics.JmxReporter").cluster_wide().inactive(REPORTERS),
     int("metrics.num.samples", "2").at_least(1).inactive(JVM),
     string("metrics.recording.level", "INFO").inactive(JVM),
     long("metrics.sample.window.ms", "30000").at_least(1).inactive(JVM),
@@ -108,10 +114,10 @@ pub const TABLE: &[Definition] = &[
     int("queued.max.requests", "500").at_least(1).inactive(QUEUE),
     int("quota.window.num", "11").at_least(1).doc("Number of samples for client quotas."),
     int("quota.window.size.seconds", "1").at_least(1).doc("Duration of each sample for client quotas."),
-    int("request.timeout.ms", "30000").inactive(REPLICATION),
-    long("server.max.startup.time.ms", "9223372036854775807").at_least(0).inactive(JVM).internal(),
-    long("socket.connection.setup.timeout.max.ms", "30000").inactive(REPLICATION),
-    long("socket.connection.setup.timeout.ms", "10000").inactive(REPLICATION),
+    int("request.timeout.ms", "30000").inactive(NODE_TIMEOUTS),
+    long("server.max.startup.time.ms", "9223372036854775807").at_least(0).inactive(STARTUP).internal(),
+    long("socket.connection.setup.timeout.max.ms", "30000").inactive(NODE_TIMEOUTS),
+    long("socket.connection.setup.timeout.ms", "10000").inactive(NODE_TIMEOUTS),
     int("socket.listen.backlog.size", "50").at_least(1).doc("Maximum number of connections waiting to be accepted."),
     int("socket.receive.buffer.bytes", "102400")
         .doc("Socket receive buffer size (SO_RCVBUF), or -1 for the operating system's default."),
@@ -123,8 +129,8 @@ pub const TABLE: &[Definition] = &[
     int("telemetry.max.bytes", "1048576")
         .at_least(1)
         .doc("Maximum size of the metrics that a client may push in one request."),
-    boolean("unstable.api.versions.enable", "false").inactive(JVM).internal(),
-    boolean("unstable.feature.versions.enable", "false").inactive(JVM).internal(),
+    boolean("unstable.api.versions.enable", "false").inactive(UNSTABLE).internal(),
+    boolean("unstable.feature.versions.enable", "false").inactive(UNSTABLE).internal(),
     string("vltava.cluster.id", NULL).doc(
         "Id of a new cluster, as with `kafka-storage format --cluster-id`. A node refuses to start in a \
          cluster with a different id.",

@@ -1,7 +1,7 @@
 //! Broker configurations of tiered storage.
 
 use super::super::definition::{Definition, NULL, Valid, boolean, double, int, long, password, string};
-use super::{TIERING_INTERNALS, TIERING_PLUGIN};
+use super::{TIERING_INTERNALS, TIERING_PLUGIN, TIERING_PLUGIN_OPTION};
 
 pub const TABLE: &[Definition] = &[
     boolean("follower.fetch.last.tiered.offset.enable", "false").cluster_wide().doc("An empty follower of a tiered partition skips all uploaded records, instead of copying the leader's local ones."),
@@ -28,21 +28,21 @@ pub const TABLE: &[Definition] = &[
     long("remote.log.manager.task.retry.backoff.ms", "500").at_least(1).inactive(TIERING_INTERNALS).internal(),
     double("remote.log.manager.task.retry.jitter", "0.2").valid(Valid::Fraction(0.0, 0.5)).inactive(TIERING_INTERNALS).internal(),
     int("remote.log.manager.thread.pool.size", "2").at_least(1).inactive(TIERING_INTERNALS),
-    int("remote.log.metadata.custom.metadata.max.bytes", "128").at_least(0).inactive(TIERING_PLUGIN),
+    int("remote.log.metadata.custom.metadata.max.bytes", "128").at_least(0).inactive(TIERING_PLUGIN_OPTION),
     string(
         "remote.log.metadata.manager.class.name",
         "org.apache.kafka.server.log.remote.metadata.storage.TopicBasedRemoteLogMetadataManager",
     )
     .valid(Valid::NotEmpty)
     .inactive(TIERING_PLUGIN),
-    string("remote.log.metadata.manager.class.path", NULL).inactive(TIERING_PLUGIN),
-    string("remote.log.metadata.manager.impl.prefix", "rlmm.config.").valid(Valid::NotEmpty).inactive(TIERING_PLUGIN),
-    string("remote.log.metadata.manager.listener.name", NULL).valid(Valid::NotEmpty).inactive(TIERING_PLUGIN),
+    string("remote.log.metadata.manager.class.path", NULL).inactive(TIERING_PLUGIN_OPTION),
+    string("remote.log.metadata.manager.impl.prefix", "rlmm.config.").valid(Valid::NotEmpty).inactive(TIERING_PLUGIN_OPTION),
+    string("remote.log.metadata.manager.listener.name", NULL).valid(Valid::NotEmpty).inactive(TIERING_PLUGIN_OPTION),
     int("remote.log.reader.max.pending.tasks", "100").at_least(1).inactive(TIERING_INTERNALS),
     int("remote.log.reader.threads", "10").at_least(1).cluster_wide().inactive(TIERING_INTERNALS),
     string("remote.log.storage.manager.class.name", NULL).valid(Valid::NotEmpty).inactive(TIERING_PLUGIN),
-    string("remote.log.storage.manager.class.path", NULL).inactive(TIERING_PLUGIN),
-    string("remote.log.storage.manager.impl.prefix", "rsm.config.").valid(Valid::NotEmpty).inactive(TIERING_PLUGIN),
+    string("remote.log.storage.manager.class.path", NULL).inactive(TIERING_PLUGIN_OPTION),
+    string("remote.log.storage.manager.impl.prefix", "rsm.config.").valid(Valid::NotEmpty).inactive(TIERING_PLUGIN_OPTION),
     boolean("remote.log.storage.system.enable", "false").inactive(TIERING_PLUGIN),
     boolean("vltava.log.remote.backup.enable", "true").cluster_wide().doc(
         "Uploads topics that are not tiered, so that `vltava restore` can rebuild them. A topic overrides it with \

@@ -1,7 +1,7 @@
 //! Topic settings. An unset one falls back to its broker synonym in `SYNONYMS`.
 
 use super::super::definition::{Definition, NULL, Valid, boolean, double, int, list, long, string};
-use super::{CODECS, COPY_LAG, POLICIES, RECORD_SIZE, TIMESTAMP_TYPES};
+use super::{CODECS, COPY_LAG, POLICIES, TIMESTAMP_TYPES};
 
 pub const TABLE: &[Definition] = &[
     list("cleanup.policy", "delete").valid(Valid::ListOf(POLICIES)).doc(
@@ -44,7 +44,8 @@ pub const TABLE: &[Definition] = &[
     long("max.compaction.lag.ms", "9223372036854775807")
         .at_least(1)
         .doc("Maximum time before a record becomes eligible for compaction, regardless of the dirty ratio."),
-    int("max.decompressed.message.bytes", "2147483639").between(1, 2_147_483_639).inactive(RECORD_SIZE),
+    int("max.decompressed.message.bytes", "2147483639").between(1, 2_147_483_639).doc("Largest record that is accepted in a compressed batch, in bytes after decompression. Stored records are not \
+         affected."),
     int("max.message.bytes", "1048588").at_least(0).doc("Largest batch that is accepted, in bytes after compression."),
     long("message.timestamp.after.max.ms", "3600000")
         .at_least(0)

@@ -3,7 +3,9 @@
 pub mod reimport;
 pub mod repair;
 
-pub use broker::config::{KafkaRejection, RETENTION_PAUSED, Settings, Source};
+pub use broker::config::{
+    Difference, KafkaRejection, RETENTION_PAUSED, ResourceKind, Settings, Source, behavior_changing,
+};
 pub use broker::takeover::compatibility;
 
 use crate::config::Config;

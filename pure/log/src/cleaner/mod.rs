@@ -2,6 +2,10 @@
 //! their latest offsets, within a memory limit. The second rewrites the segments up to that point without superseded
 //! records.
 
+mod passes;
+
+pub use passes::{CleanProgress, Compaction};
+
 use crate::batches::BatchReader;
 use crate::epochs::KnownEpochs;
 use crate::index::{Entry, OffsetEntry, TimeEntry};
@@ -61,7 +65,7 @@ pub struct CleanJob<D: Disk> {
 }
 
 /// Cleaned segments that are ready to replace their sources.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Cleaned {
     pub(crate) groups: Vec<Group>,
     pub(crate) cleaned_to: Offset,
@@ -152,10 +156,6 @@ impl Transactions {
 }
 
 impl<D: Disk> CleanJob<D> {
-    pub(crate) fn run(self) -> Result<Cleaned, Error> {
-        self.clean().inspect_err(|_| self.remove_output())
-    }
-
     /// Deletes the output of a failed compaction. Files that cannot be deleted are removed at the next startup.
     fn remove_output(&self) {
         for source in &self.sources {
@@ -163,22 +163,6 @@ impl<D: Disk> CleanJob<D> {
                 drop(self.disk.remove(&Output::path(self, source.base, suffix)));
             }
         }
-    }
-
-    fn clean(&self) -> Result<Cleaned, Error> {
-        let map = self.build_map()?;
-        let mut transactions = self.transactions(Offset::ZERO)?;
-        let mut groups = Vec::new();
-        let mut rest = &self.sources[..self.sources.partition_point(|source| source.base < map.end)];
-        while !rest.is_empty() {
-            let group = self.clean_group(rest, &map, &mut transactions)?;
-            rest = &rest[group.sources.len()..];
-            groups.push(group);
-        }
-        if !groups.is_empty() {
-            self.disk.sync_folder(&self.identity.folder)?;
-        }
-        Ok(Cleaned { groups, cleaned_to: map.end, purged_to: transactions.purged_to })
     }
 
     fn partition_dir(&self) -> PartitionDir<'_, D> {
@@ -202,29 +186,6 @@ impl<D: Disk> CleanJob<D> {
 
     fn open(&self, base: Offset) -> Result<D::File, Error> {
         Ok(self.disk.open(&names::path(&self.identity.folder, base, names::LOG), Open::Read)?)
-    }
-
-    /// Maps each key to its latest offset, until the dirty range or the memory budget is exhausted.
-    fn build_map(&self) -> Result<Map, Error> {
-        let mut map = Map { latest: Latest::default(), end: self.first_dirty };
-        let first = self.sources.partition_point(|source| source.base <= self.first_dirty).saturating_sub(1);
-        let mut transactions = self.transactions(self.sources.get(first).map_or(self.end, |source| source.base))?;
-        let mut budget = self.config.cleaner_dedupe_buffer_bytes;
-        for (at, source) in self.sources.iter().enumerate().skip(first) {
-            let next = self.sources.get(at + 1).map_or(self.end, |next| next.base);
-            let file = self.open(source.base)?;
-            let (mut reader, mut left) = (BatchReader::new(&file, source.bytes), source.base..next);
-            while let Some((header, batch)) = self.next(&mut reader, source.base, &mut left)? {
-                if header.attributes.is_control() {
-                    transactions.marker(&header, batch);
-                } else if !transactions.data(&header) && !self.map_keys(&mut map, &header, batch, &mut budget)? {
-                    return Ok(map);
-                }
-                map.end = map.end.max(header.next_offset());
-            }
-            map.end = map.end.max(next);
-        }
-        Ok(map)
     }
 
     /// Adds a batch's keys to the map. Returns false if they do not fit. The first batch always fits, so that every
@@ -289,44 +250,6 @@ impl<D: Disk> CleanJob<D> {
         Ok(Some((header, batch)))
     }
 
-    /// Cleans the first of `sources` into one segment: as many as fit `segment.bytes` and an index.
-    ///
-    /// Leading segments of which no record stays count only with their output. Each would otherwise become a segment of empty
-    /// batches, and librdkafka fails with `MSG_SIZE_TOO_LARGE` after about ten responses without a record.
-    fn clean_group(&self, sources: &[Source], map: &Map, transactions: &mut Transactions) -> Result<Group, Error> {
-        let base = sources[0].base;
-        let mut output = Output::create(self, base)?;
-        let (mut bytes, mut index_bytes, mut count) = (0_u64, 0, 0);
-        let mut last_batch = None;
-        for source in sources {
-            if !output.has_records {
-                let segment = &output.segment;
-                (bytes, index_bytes) = (segment.bytes.into(), segment.offsets.bytes().max(segment.times.bytes()));
-            }
-            bytes += u64::from(source.bytes);
-            index_bytes += source.index_bytes;
-            let end = sources.get(count + 1).map_or(self.end, |next| next.base);
-            let is_within_config = bytes <= u64::from(self.config.segment_bytes)
-                && index_bytes <= u64::from(self.config.segment_index_bytes);
-            let is_addressable = i32::try_from(bytes).is_ok() && end.minus(base) <= i64::from(i32::MAX);
-            let fits = is_addressable && (is_within_config || output.is_nearly_empty());
-            if count > 0 && !fits {
-                break;
-            }
-            count += 1;
-            let file = self.open(source.base)?;
-            let (mut reader, mut left) = (BatchReader::new(&file, source.bytes), source.base..end);
-            while let Some((header, batch)) = self.next(&mut reader, source.base, &mut left)? {
-                // The group's last batch is retained to preserve its last offset.
-                last_batch = self.clean_batch(&header, batch, map, transactions, &mut output)?;
-            }
-        }
-        if let Some(header) = last_batch {
-            output.append(&record::empty_batch(&header), &header)?;
-        }
-        output.finish(&sources[..count])
-    }
-
     /// Writes the retained part of a batch. Returns its header if it was dropped.
     fn clean_batch(
         &self,
@@ -334,7 +257,7 @@ impl<D: Disk> CleanJob<D> {
         batch: &[u8],
         map: &Map,
         transactions: &mut Transactions,
-        output: &mut Output<'_, D>,
+        output: &mut Output<D>,
     ) -> Result<Option<Header>, Error> {
         let control = header.attributes.is_control();
         let awaits_upload = self.tombstones_from.is_some_and(|from| header.last_offset() >= from);
@@ -348,7 +271,7 @@ impl<D: Disk> CleanJob<D> {
         };
         if header.base_offset >= map.end && !control && !discard {
             // Its keys are not in the map, and even an expired tombstone may still be needed for earlier records.
-            output.append(batch, header)?;
+            output.append(self, batch, header)?;
             return Ok(None);
         }
         let cleaning = Cleaning {
@@ -368,13 +291,15 @@ impl<D: Disk> CleanJob<D> {
             transactions.purged_to = header.next_offset();
         }
         match cleaned {
-            Ok(record::Cleaned::Kept) => output.append(batch, header)?,
-            Ok(record::Cleaned::Rewritten(bytes) | record::Cleaned::Emptied(bytes)) => output.append(&bytes, header)?,
+            Ok(record::Cleaned::Kept) => output.append(self, batch, header)?,
+            Ok(record::Cleaned::Rewritten(bytes) | record::Cleaned::Emptied(bytes)) => {
+                output.append(self, &bytes, header)?
+            }
             Ok(record::Cleaned::Dropped) => return Ok(Some(*header)),
             // Keep an unreadable batch unchanged: it is no reason to stop serving the rest.
             Err(_) => {
                 transactions.skipped_batch = true;
-                output.append(batch, header)?;
+                output.append(self, batch, header)?;
             }
         }
         Ok(None)
@@ -400,8 +325,12 @@ fn is_cleanable(batch: &[u8]) -> bool {
 }
 
 /// The `.cleaned` files of one new segment.
-struct Output<'a, D: Disk> {
-    job: &'a CleanJob<D>,
+struct Output<D: Disk> {
+    sources: Vec<Source>,
+    /// What the sources so far count towards `segment.bytes` and `segment.index.bytes`.
+    counted_bytes: (u64, u64),
+    /// The last batch, if it was dropped.
+    dropped: Option<Header>,
     segment: Segment<D::File>,
     file: D::File,
     buffer: Vec<u8>,
@@ -410,17 +339,50 @@ struct Output<'a, D: Disk> {
     aborted: Vec<Aborted>,
 }
 
-impl<'a, D: Disk> Output<'a, D> {
-    fn create(job: &'a CleanJob<D>, base: Offset) -> Result<Output<'a, D>, Error> {
+impl<D: Disk> Output<D> {
+    fn create(job: &CleanJob<D>, base: Offset) -> Result<Output<D>, Error> {
         let file = job.disk.open(&Self::path(job, base, names::LOG), Open::Create)?;
         file.truncate(0)?;
-        let segment = Segment::new(base, job.now);
-        Ok(Output { job, segment, file, buffer: Vec::new(), written: 0, has_records: false, aborted: Vec::new() })
+        Ok(Output {
+            sources: Vec::new(),
+            counted_bytes: (0, 0),
+            dropped: None,
+            segment: Segment::new(base, job.now),
+            file,
+            buffer: Vec::new(),
+            written: 0,
+            has_records: false,
+            aborted: Vec::new(),
+        })
+    }
+
+    /// Whether one more source, which ends at `end`, fits `segment.bytes` and an index.
+    fn fits(&self, job: &CleanJob<D>, source: &Source, end: Offset) -> bool {
+        let (bytes, index_bytes) = self.counted_bytes_with(source);
+        let is_within_config =
+            bytes <= u64::from(job.config.segment_bytes) && index_bytes <= u64::from(job.config.segment_index_bytes);
+        let is_addressable = i32::try_from(bytes).is_ok() && end.minus(self.segment.base) <= i64::from(i32::MAX);
+        is_addressable && (is_within_config || self.is_nearly_empty(job))
+    }
+
+    fn add_source(&mut self, source: &Source) {
+        self.counted_bytes = self.counted_bytes_with(source);
+        self.sources.push(*source);
+    }
+
+    /// Leading segments of which no record stays count only with their output. Each would otherwise become a segment of empty
+    /// batches, and librdkafka fails with `MSG_SIZE_TOO_LARGE` after about ten responses without a record.
+    fn counted_bytes_with(&self, source: &Source) -> (u64, u64) {
+        let (bytes, index_bytes) = match self.has_records {
+            true => self.counted_bytes,
+            false => (self.segment.bytes.into(), self.segment.offsets.bytes().max(self.segment.times.bytes())),
+        };
+        (bytes + u64::from(source.bytes), index_bytes + source.index_bytes)
     }
 
     /// The empty batches of idempotent producers must not keep a full segment out.
-    fn is_nearly_empty(&self) -> bool {
-        !self.has_records && self.segment.bytes <= self.job.config.segment_bytes / 2
+    fn is_nearly_empty(&self, job: &CleanJob<D>) -> bool {
+        !self.has_records && self.segment.bytes <= job.config.segment_bytes / 2
     }
 
     fn path(job: &CleanJob<D>, base: Offset, suffix: &str) -> String {
@@ -428,9 +390,9 @@ impl<'a, D: Disk> Output<'a, D> {
     }
 
     /// Appends a batch; `source` is its header before cleaning.
-    fn append(&mut self, batch: &[u8], source: &Header) -> Result<(), Error> {
-        let header = Header::parse(batch).map_err(|why| self.job.corrupt(source, why))?;
-        self.segment.note(&header, self.job.config.index_interval_bytes, self.job.now);
+    fn append(&mut self, job: &CleanJob<D>, batch: &[u8], source: &Header) -> Result<(), Error> {
+        let header = Header::parse(batch).map_err(|why| job.corrupt(source, why))?;
+        self.segment.note(&header, job.config.index_interval_bytes, job.now);
         self.has_records |= header.record_count > 0;
         self.buffer.extend_from_slice(batch);
         if self.buffer.len() >= WRITE_BYTES { self.flush() } else { Ok(()) }
@@ -447,36 +409,40 @@ impl<'a, D: Disk> Output<'a, D> {
     }
 
     /// Flushes and syncs all files, because the segments that they replace will be deleted.
-    fn finish(mut self, sources: &[Source]) -> Result<Group, Error> {
+    fn finish(mut self, job: &CleanJob<D>) -> Result<Group, Error> {
+        // The last batch is retained to preserve the segment's last offset.
+        if let Some(header) = self.dropped.take() {
+            self.append(job, &record::empty_batch(&header), &header)?;
+        }
         self.flush()?;
         self.file.sync()?;
         self.segment.note_time();
         let base = self.segment.base;
-        self.write_small(names::INDEX, &self.segment.offsets.unwritten().1)?;
-        self.write_small(names::TIMEINDEX, &self.segment.times.unwritten().1)?;
+        self.write_small(job, names::INDEX, &self.segment.offsets.unwritten().1)?;
+        self.write_small(job, names::TIMEINDEX, &self.segment.times.unwritten().1)?;
         let has_aborted = !self.aborted.is_empty();
         if has_aborted {
             let bytes: Vec<u8> = self.aborted.iter().flat_map(Aborted::encode).collect();
-            self.write_small(names::TXNINDEX, &bytes)?;
+            self.write_small(job, names::TXNINDEX, &bytes)?;
         }
         Ok(Group {
             base,
-            sources: sources.iter().map(|source| source.base).collect(),
+            sources: self.sources.iter().map(|source| source.base).collect(),
             bytes: self.segment.bytes,
             offsets: summary(&self.segment.offsets),
             times: summary(&self.segment.times),
             first_timestamp: self.segment.first_timestamp,
             max_timestamp: self.segment.max_timestamp,
             max_timestamp_offset: self.segment.max_timestamp_offset,
-            changed: sources.last().map_or(self.job.now, |source| source.changed),
+            changed: self.sources.last().map_or(job.now, |source| source.changed),
             has_aborted,
             aborted_digest: txn_index::digest(&self.aborted),
         })
     }
 
-    fn write_small(&self, suffix: &str, bytes: &[u8]) -> Result<(), Error> {
-        let path = Self::path(self.job, self.segment.base, suffix);
-        let file = self.job.disk.open(&path, Open::Create)?;
+    fn write_small(&self, job: &CleanJob<D>, suffix: &str, bytes: &[u8]) -> Result<(), Error> {
+        let path = Self::path(job, self.segment.base, suffix);
+        let file = job.disk.open(&path, Open::Create)?;
         file.truncate(0)?;
         if !bytes.is_empty() {
             file.write_at(0, &[bytes])?;

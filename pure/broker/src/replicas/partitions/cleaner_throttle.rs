@@ -1,0 +1,177 @@
+//! Limits compaction to `log.cleaner.io.max.bytes.per.second`.
+//!
+//! A limited compaction runs in steps, and no thread waits between them. Each shard has one in progress, which bounds the memory
+//! of key maps. The shards book their steps on one schedule, so a single busy shard gets the broker's whole rate.
+
+use crate::context::{Context, Deadline};
+use crate::interface::job::{CompactionStep, Job, JobFor};
+use crate::replicas::{Replicas, retention_pause};
+use log::{CleanJob, CleanProgress, Compaction, DynDisk};
+use std::collections::BTreeSet;
+use std::ops::Bound;
+use std::sync::atomic::Ordering;
+use types::{Instant, TopicPartition};
+
+const FURTHER_NOTICE: Instant = Instant(u64::MAX);
+const STEPS_PER_SECOND: u64 = 10;
+/// A waiting compaction notices within this time that the rate has changed.
+const RECHECK_MS: u64 = 1000;
+
+#[derive(Default)]
+pub(super) struct CleanerThrottle {
+    /// The partitions whose compaction is due. They take turns in this order, starting after `last`.
+    waiting: BTreeSet<TopicPartition>,
+    last: Option<TopicPartition>,
+    state: State,
+    /// The rate at which the last step was booked, and when the next one may start.
+    booked: Option<(u64, Instant)>,
+    wake_at: Option<Instant>,
+}
+
+#[derive(Default)]
+enum State {
+    #[default]
+    Idle,
+    Running {
+        partition: TopicPartition,
+        since: Instant,
+    },
+    Suspended(TopicPartition, Box<Compaction<DynDisk>>),
+}
+
+/// Bytes per second. `None` for no limit, which as in Kafka a negative value means too.
+#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the cast saturates")]
+fn rate(context: &Context) -> Option<u64> {
+    let rate = context.settings.values.f64("log.cleaner.io.max.bytes.per.second");
+    (rate >= 0.0).then_some((rate as u64).max(1)).filter(|rate| *rate < u64::MAX)
+}
+
+impl CleanerThrottle {
+    fn book(&mut self, context: &Context, started_at: Instant, bytes: u64) {
+        self.booked = rate(context).map(|rate| {
+            let cost_us = bytes.saturating_mul(1_000_000) / rate;
+            let schedule = &context.node.cleaner_booked_until_us;
+            schedule.fetch_max(started_at.0, Ordering::Relaxed);
+            (rate, Instant(schedule.fetch_add(cost_us, Ordering::Relaxed).saturating_add(cost_us)))
+        });
+    }
+
+    fn next_step_at(&mut self, context: &Context) -> Instant {
+        // What was booked at a very low rate must not outlast that rate.
+        if self.booked.take_if(|(booked, _)| Some(*booked) != rate(context)).is_some() {
+            context.node.cleaner_booked_until_us.store(0, Ordering::Relaxed);
+        }
+        self.booked.map_or(context.now.at, |(_, at)| at)
+    }
+
+    fn take_turn(&mut self) -> Option<TopicPartition> {
+        let after = self.last.map_or(Bound::Unbounded, Bound::Excluded);
+        self.last = self.waiting.range((after, Bound::Unbounded)).next().or(self.waiting.first()).copied();
+        self.waiting.take(&self.last?)
+    }
+}
+
+impl Replicas {
+    /// Runs a compaction at once if there is no limit. Otherwise the job is dropped, because it would be outdated by its turn.
+    pub(super) fn start_compaction(
+        &mut self,
+        context: &mut Context,
+        partition: TopicPartition,
+        job: CleanJob<DynDisk>,
+    ) {
+        let throttle = &mut self.work.cleaner;
+        // Any earlier compaction of the partition belongs to a log that has since been opened again.
+        throttle.waiting.remove(&partition);
+        if matches!(throttle.state, State::Suspended(suspended, _) if suspended == partition) {
+            throttle.state = State::Idle;
+        }
+        if rate(context).is_none() {
+            return context.start_job(JobFor::Partition(partition), Job::Log(log::Job::Clean(job)));
+        }
+        throttle.waiting.insert(partition);
+        self.continue_compactions(context);
+    }
+
+    /// Whether a compaction is between two steps, and may have left files in the partition's directory.
+    pub(in crate::replicas) fn has_suspended_compaction(&self, partition: TopicPartition) -> bool {
+        matches!(self.work.cleaner.state, State::Suspended(suspended, _) if suspended == partition)
+    }
+
+    /// If so, the end of the compaction applies the operator's pause again.
+    pub(in crate::replicas) fn compaction_holds_retention(&self, partition: TopicPartition) -> bool {
+        let log = self.table.peek(partition).and_then(replica::Replica::log);
+        let is_compacting = match self.work.cleaner.state {
+            State::Idle => false,
+            State::Running { partition: current, .. } | State::Suspended(current, _) => current == partition,
+        };
+        is_compacting && log.is_some_and(|log| log.retention_paused_until() == FURTHER_NOTICE)
+    }
+
+    fn release_retention(&mut self, context: &Context, partition: TopicPartition) {
+        self.table.replica(partition).into_iter().for_each(|replica| retention_pause::apply(context, replica));
+    }
+
+    pub(crate) fn compaction_step_done(&mut self, context: &mut Context, progress: CleanProgress<DynDisk>, bytes: u64) {
+        let throttle = &mut self.work.cleaner;
+        let State::Running { partition, since } = std::mem::take(&mut throttle.state) else {
+            unreachable!("a step was running")
+        };
+        throttle.book(context, since, bytes);
+        match progress {
+            CleanProgress::Suspended(compaction) => throttle.state = State::Suspended(partition, compaction),
+            CleanProgress::Finished(result) => {
+                self.release_retention(context, partition);
+                self.partition_job_done(context, partition, log::JobDone::Cleaned(result));
+            }
+        }
+        self.continue_compactions(context);
+    }
+
+    pub(crate) fn compaction_step_due(&mut self, context: &mut Context) {
+        self.work.cleaner.wake_at = None;
+        self.continue_compactions(context);
+    }
+
+    fn continue_compactions(&mut self, context: &mut Context) {
+        let is_held = matches!(self.work.cleaner.state, State::Suspended(partition, _) if self.is_held(partition));
+        let (throttle, now) = (&mut self.work.cleaner, context.now.at);
+        let next_at = if is_held { now.plus_ms(RECHECK_MS) } else { throttle.next_step_at(context) };
+        if context.stopping || matches!(throttle.state, State::Running { .. }) {
+            return;
+        }
+        if now < next_at {
+            return context.reset_timer(&mut throttle.wake_at, next_at.min(now.plus_ms(RECHECK_MS)), Deadline::Cleaner);
+        }
+        if let Some((partition, compaction)) = self.next_compaction(context) {
+            self.start_step(context, partition, compaction);
+        }
+    }
+
+    fn next_compaction(&mut self, context: &Context) -> Option<(TopicPartition, Box<Compaction<DynDisk>>)> {
+        if let State::Suspended(partition, compaction) = std::mem::take(&mut self.work.cleaner.state) {
+            let log = self.table.peek(partition).and_then(replica::Replica::log);
+            match log.and_then(|log| log.resume_cleaning(compaction)) {
+                Some(compaction) => return Some((partition, compaction)),
+                None => self.release_retention(context, partition),
+            }
+        }
+        loop {
+            let partition = self.work.cleaner.take_turn()?;
+            if let Some(job) = self.table.replica(partition).and_then(|it| it.restart_cleaning(context.now)) {
+                return Some((partition, Compaction::new(job)));
+            }
+        }
+    }
+
+    fn start_step(&mut self, context: &mut Context, partition: TopicPartition, compaction: Box<Compaction<DynDisk>>) {
+        // As in Kafka, retention waits. It would otherwise remove the sources of a slow compaction, again and again.
+        if let Some(replica) = self.table.replica(partition)
+            && replica.log().is_some_and(|log| log.config().cleanup.delete)
+        {
+            replica.pause_retention_until(FURTHER_NOTICE);
+        }
+        self.work.cleaner.state = State::Running { partition, since: context.now.at };
+        let bytes_max = rate(context).map_or(u64::MAX, |rate| rate / STEPS_PER_SECOND);
+        context.start_job(JobFor::Partition(partition), Job::Compact(CompactionStep { compaction, bytes_max }));
+    }
+}

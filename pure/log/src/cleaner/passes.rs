@@ -1,0 +1,228 @@
+//! Runs the two passes of a compaction in steps of limited I/O, so that the caller can throttle it without blocking a thread.
+
+use super::{CleanJob, Cleaned, Group, Latest, Map, Output, Source, Transactions};
+use crate::batches::BatchReader;
+use crate::{Disk, Error};
+use record::Header;
+use std::ops::{ControlFlow, Range};
+use types::Offset;
+
+/// A compaction between two steps.
+pub struct Compaction<D: Disk> {
+    pub(crate) job: CleanJob<D>,
+    /// `None` before the first step.
+    pass: Option<Pass<D>>,
+    pub(crate) is_cancelled: bool,
+}
+
+/// The state after a step.
+pub enum CleanProgress<D: Disk> {
+    Suspended(Box<Compaction<D>>),
+    /// For `JobDone::Cleaned`.
+    Finished(Result<Cleaned, Error>),
+}
+
+enum Pass<D: Disk> {
+    Mapping(Mapping),
+    Rewriting(Box<Rewriting<D>>),
+}
+
+struct Mapping {
+    cursor: Cursor,
+    map: Map,
+    transactions: Transactions,
+    memory_left_bytes: u64,
+}
+
+struct Rewriting<D: Disk> {
+    cursor: Cursor,
+    map: Map,
+    transactions: Transactions,
+    output: Option<Output<D>>,
+    groups: Vec<Group>,
+}
+
+/// The next batch to read.
+struct Cursor {
+    /// An index into the job's sources.
+    source: usize,
+    position: u32,
+    /// The rest of the source's offsets. `None` until it is begun.
+    left: Option<Range<Offset>>,
+}
+
+/// The bytes that a step has read and written.
+struct Io {
+    bytes: u64,
+    bytes_max: u64,
+}
+
+/// Why reading a source has ended.
+enum End {
+    OfSource,
+    OfPass,
+    OfStep,
+}
+
+impl Cursor {
+    fn at(source: usize) -> Cursor {
+        Cursor { source, position: 0, left: None }
+    }
+}
+
+impl<D: Disk> Compaction<D> {
+    #[must_use]
+    pub fn new(job: CleanJob<D>) -> Box<Compaction<D>> {
+        Box::new(Compaction { job, pass: None, is_cancelled: false })
+    }
+
+    /// The log directory that it accesses.
+    #[must_use]
+    pub fn disk(&self) -> &D {
+        &self.job.disk
+    }
+
+    /// Continues up to the batch with which it has read and written `bytes_max`. Also returns those bytes.
+    #[must_use]
+    pub fn step(mut self: Box<Self>, bytes_max: u64) -> (CleanProgress<D>, u64) {
+        let mut io = Io { bytes: 0, bytes_max: bytes_max.max(1) };
+        let result = if self.is_cancelled { Ok(Some(Cleaned::default())) } else { self.advance(&mut io) };
+        if self.is_cancelled || result.is_err() {
+            self.pass = None;
+            self.job.remove_output();
+        }
+        (result.transpose().map_or(CleanProgress::Suspended(self), CleanProgress::Finished), io.bytes)
+    }
+
+    fn advance(&mut self, io: &mut Io) -> Result<Option<Cleaned>, Error> {
+        let job = &self.job;
+        let mut pass = self.pass.take().map_or_else(|| job.start_mapping().map(Pass::Mapping), Ok)?;
+        loop {
+            pass = match pass {
+                Pass::Mapping(mut mapping) => match job.map(&mut mapping, io)? {
+                    End::OfStep => Pass::Mapping(mapping),
+                    End::OfSource | End::OfPass => Pass::Rewriting(job.start_rewriting(mapping.map)?),
+                },
+                Pass::Rewriting(mut rewriting) => match job.rewrite(&mut rewriting, io)? {
+                    End::OfStep => Pass::Rewriting(rewriting),
+                    End::OfSource | End::OfPass => return job.finish(*rewriting).map(Some),
+                },
+            };
+            if io.bytes >= io.bytes_max {
+                self.pass = Some(pass);
+                return Ok(None);
+            }
+        }
+    }
+}
+
+impl<D: Disk> CleanJob<D> {
+    pub(crate) fn run(self) -> Result<Cleaned, Error> {
+        match Compaction::new(self).step(u64::MAX).0 {
+            CleanProgress::Finished(result) => result,
+            CleanProgress::Suspended(_) => unreachable!("no log has that many bytes"),
+        }
+    }
+
+    fn start_mapping(&self) -> Result<Mapping, Error> {
+        let first = self.sources.partition_point(|source| source.base <= self.first_dirty).saturating_sub(1);
+        Ok(Mapping {
+            cursor: Cursor::at(first),
+            map: Map { latest: Latest::default(), end: self.first_dirty },
+            transactions: self.transactions(self.sources.get(first).map_or(self.end, |source| source.base))?,
+            memory_left_bytes: self.config.cleaner_dedupe_buffer_bytes,
+        })
+    }
+
+    /// Maps each key to its latest offset, until the dirty range or the memory is exhausted.
+    fn map(&self, mapping: &mut Mapping, io: &mut Io) -> Result<End, Error> {
+        let Mapping { cursor, map, transactions, memory_left_bytes } = mapping;
+        while let Some(source) = self.sources.get(cursor.source) {
+            let end = self.sources.get(cursor.source + 1).map_or(self.end, |next| next.base);
+            let ended = self.read((source, end), cursor, io, |header, batch| {
+                if header.attributes.is_control() {
+                    transactions.marker(header, batch);
+                } else if !transactions.data(header) && !self.map_keys(map, header, batch, memory_left_bytes)? {
+                    return Ok(ControlFlow::Break(()));
+                }
+                map.end = map.end.max(header.next_offset());
+                Ok(ControlFlow::Continue(0))
+            })?;
+            match ended {
+                End::OfSource => map.end = map.end.max(end),
+                End::OfPass | End::OfStep => return Ok(ended),
+            }
+        }
+        Ok(End::OfPass)
+    }
+
+    fn start_rewriting(&self, map: Map) -> Result<Box<Rewriting<D>>, Error> {
+        let transactions = self.transactions(Offset::ZERO)?;
+        Ok(Box::new(Rewriting { cursor: Cursor::at(0), map, transactions, output: None, groups: Vec::new() }))
+    }
+
+    /// Cleans the mapped sources, as many into one segment as fit.
+    fn rewrite(&self, rewriting: &mut Rewriting<D>, io: &mut Io) -> Result<End, Error> {
+        let Rewriting { cursor, map, transactions, output, groups } = rewriting;
+        let sources = &self.sources[..self.sources.partition_point(|source| source.base < map.end)];
+        while let Some(source) = sources.get(cursor.source) {
+            let end = sources.get(cursor.source + 1).map_or(self.end, |next| next.base);
+            let is_new = cursor.left.is_none();
+            if let Some(full) = output.take_if(|output| is_new && !output.fits(self, source, end)) {
+                groups.push(full.finish(self)?);
+            }
+            let output = match output {
+                Some(output) => output,
+                None => output.insert(Output::create(self, source.base)?),
+            };
+            if is_new {
+                output.add_source(source);
+            }
+            let ended = self.read((source, end), cursor, io, |header, batch| {
+                let before = output.segment.bytes;
+                output.dropped = self.clean_batch(header, batch, map, transactions, output)?;
+                Ok(ControlFlow::Continue(output.segment.bytes - before))
+            })?;
+            match ended {
+                End::OfSource => {}
+                End::OfPass | End::OfStep => return Ok(ended),
+            }
+        }
+        Ok(End::OfPass)
+    }
+
+    fn finish(&self, mut rewriting: Rewriting<D>) -> Result<Cleaned, Error> {
+        if let Some(output) = rewriting.output {
+            rewriting.groups.push(output.finish(self)?);
+            self.disk.sync_folder(&self.identity.folder)?;
+        }
+        let (cleaned_to, purged_to) = (rewriting.map.end, rewriting.transactions.purged_to);
+        Ok(Cleaned { groups: rewriting.groups, cleaned_to, purged_to })
+    }
+
+    /// Visits the batches of a source from the cursor on, and advances it. `visit` returns the bytes that it has written.
+    fn read(
+        &self,
+        (source, end): (&Source, Offset),
+        cursor: &mut Cursor,
+        io: &mut Io,
+        mut visit: impl FnMut(&Header, &[u8]) -> Result<ControlFlow<(), u32>, Error>,
+    ) -> Result<End, Error> {
+        let file = self.open(source.base)?;
+        let mut reader = BatchReader::resume(&file, cursor.position..source.bytes, io.bytes_max);
+        let left = cursor.left.get_or_insert(source.base..end);
+        while io.bytes < io.bytes_max {
+            let Some((header, batch)) = self.next(&mut reader, source.base, left)? else {
+                *cursor = Cursor::at(cursor.source + 1);
+                return Ok(End::OfSource);
+            };
+            io.bytes += batch.len() as u64;
+            match visit(&header, batch)? {
+                ControlFlow::Continue(written) => io.bytes += u64::from(written),
+                ControlFlow::Break(()) => return Ok(End::OfPass),
+            }
+        }
+        cursor.position = reader.position();
+        Ok(End::OfStep)
+    }
+}
