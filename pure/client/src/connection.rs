@@ -148,7 +148,7 @@ impl Connection {
     }
 
     pub fn connected(&mut self) {
-        self.negotiate(ApiVersionsRequest::MAX.min(self.cap(ApiKey::ApiVersions)));
+        self.negotiate(protocol::version_max(ApiKey::ApiVersions).min(self.cap(ApiKey::ApiVersions)));
     }
 
     fn cap(&self, key: ApiKey) -> i16 {

@@ -11,7 +11,14 @@ use wire::{ApiKey, ApiVersionsResponse, Body, Request, Response, ResponseHeader}
 /// The highest version of a request that this library supports.
 pub fn version_max(key: ApiKey) -> i16 {
     let last = *key.versions().end();
-    if key.last_is_unstable() { last - 1 } else { last }
+    match key {
+        // Version 5 only adds the ids of the expected cluster and node, which are not sent.
+        ApiKey::ApiVersions => 4,
+        // Version 6 needs topic ids, and offsets are given by topic name.
+        ApiKey::TxnOffsetCommit => 5,
+        _ if key.last_is_unstable() => last - 1,
+        _ => last,
+    }
 }
 
 /// The versions that can express this request. Older ones lack some of its fields, so a broker would do something else.

@@ -23,6 +23,8 @@ impl MetadataVersion {
     pub const ELIGIBLE_LEADER_REPLICAS: MetadataVersion = MetadataVersion(23);
     /// 4.3-IV0
     pub const CORDONED_DIRECTORIES: MetadataVersion = MetadataVersion(30);
+    /// 4.4-IV2
+    pub const CONTROLLER_UNREGISTRATION: MetadataVersion = MetadataVersion(33);
 
     // A Kafka node's release shows in the highest level that it supports. These are the first levels of each release.
     pub const KAFKA_4_0: MetadataVersion = MetadataVersion(22);

@@ -70,6 +70,8 @@ pub const REPLICA_REPAIR: Capability = Capability { name: "the comparison and re
 pub const RESTORE_POINTS: Capability = Capability { name: "restore points and undeleting", level: 4 };
 /// Older releases neither report their load nor throttle the controller's moves.
 pub const BALANCER: Capability = Capability { name: "healing, balancing and decommissioning", level: 4 };
+/// Kafka before 4.4 can neither serve the request nor read its record.
+pub const CONTROLLER_UNREGISTRATION: Capability = Capability { name: "controller unregistration", level: 3 };
 const KAFKA_4_4_METADATA: Capability = Capability { name: "a metadata.version above 30", level: 3 };
 const KAFKA_RECORDS: Capability = Capability { name: "this metadata record", level: SECOND_RELEASE };
 
@@ -84,7 +86,7 @@ const CONFIGS: &[Capability] = &[
     Capability { name: "errors.deadletterqueue.topic.name.prefix", level: 3 },
     Capability { name: "vltava.share.retry.backoff.max.ms", level: 3 },
     Capability { name: "vltava.share.retry.backoff.ms", level: 3 },
-    // Accepted without effect, for Kafka 4.4.
+    // Kafka 4.4's. Older releases at this level accept them, some without effect.
     Capability { name: "consumer.assignor.offload.enable", level: 3 },
     Capability { name: "group.consumer.assignor.offload.enable", level: 3 },
     Capability { name: "group.share.assignor.offload.enable", level: 3 },
@@ -117,8 +119,11 @@ const CONFIGS: &[Capability] = &[
 ];
 
 /// Capabilities whose records also need a `metadata.version`.
-const METADATA_VERSIONS: &[(Capability, MetadataVersion)] =
-    &[(SCRAM_USERS, MetadataVersion::SCRAM), (DELEGATION_TOKENS, MetadataVersion::DELEGATION_TOKENS)];
+const METADATA_VERSIONS: &[(Capability, MetadataVersion)] = &[
+    (SCRAM_USERS, MetadataVersion::SCRAM),
+    (DELEGATION_TOKENS, MetadataVersion::DELEGATION_TOKENS),
+    (CONTROLLER_UNREGISTRATION, MetadataVersion::CONTROLLER_UNREGISTRATION),
+];
 
 /// Whether a dynamic config was added together with those of Kafka 4.4, so that earlier Kafka releases lack it.
 #[must_use]
@@ -295,6 +300,7 @@ pub fn check_command(image: &Image, command: &Command) -> Result<(), Refused> {
         Command::AlterQuotas { .. } => image.require(QUOTAS),
         Command::ReportLogs { .. } | Command::PlanElections { .. } => image.require(REPLICA_REPAIR),
         Command::MoveReplicas(_) => image.require(BALANCER),
+        Command::UnregisterController { .. } => image.require(CONTROLLER_UNREGISTRATION),
         _ => Ok(()),
     }
 }
@@ -332,6 +338,7 @@ fn required_by(record: &Record) -> Option<Capability> {
         Record::UserScramCredential(_) | Record::RemoveUserScramCredential(_) => Some(SCRAM_USERS),
         Record::DelegationToken(_) | Record::RemoveDelegationToken(_) => Some(DELEGATION_TOKENS),
         Record::ClientQuota(_) => Some(QUOTAS),
+        Record::UnregisterController(_) => Some(CONTROLLER_UNREGISTRATION),
         Record::BeginTransaction(_) | Record::EndTransaction(_) | Record::AbortTransaction(_) | Record::ClearElr(_) => {
             Some(KAFKA_RECORDS)
         }
@@ -355,7 +362,6 @@ fn required_by(record: &Record) -> Option<Capability> {
         | Record::UnfenceBroker(_)
         | Record::UnregisterBroker(_)
         | Record::RegisterController(_)
-        | Record::UnregisterController(_)
         | Record::ProducerIds(_)
         | Record::ZkMigrationState(_)
         | Record::NoOp(_) => None,

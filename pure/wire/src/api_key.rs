@@ -112,7 +112,7 @@ mod tests {
 
     #[test]
     fn facts_of_some_keys() {
-        assert_eq!(ApiKey::ALL.iter().filter(|key| key.is_kafka()).count(), 89);
+        assert_eq!(ApiKey::ALL.iter().filter(|key| key.is_kafka()).count(), 91);
         assert_eq!(ApiKey::from_number(18), Some(ApiKey::ApiVersions));
         assert_eq!(ApiKey::from_number(7), None);
         assert_eq!(ApiKey::from_number(-1), None);

@@ -1,10 +1,12 @@
-//! ApiVersions 0 to 4: what this broker serves, and the finalised features.
+//! ApiVersions 0 to 5: what this broker serves, and the finalised features.
 //!
-//! Version 3 is flexible and names the client's software (KIP-511); 4 fixes features with a minimum of 0 (KIP-1022).
+//! Version 3 is flexible and names the client's software (KIP-511); 4 fixes features with a minimum of 0 (KIP-1022); 5 may
+//! name the cluster and the node that the client expects (KIP-1242).
+//!
 //! The response header is always version 0, and an unsupported version gets a version 0 response, so that a newer
 //! client can negotiate.
 
-use super::{BETWEEN_NODES, Request, SERVED, Shard, Step};
+use super::{BETWEEN_NODES, Request, SERVED, Shard, Step, sasl};
 use crate::interface::ConnId;
 use crate::requests::forwarding::version_max;
 use ::metadata::upgrade;
@@ -13,11 +15,12 @@ use types::{ErrorCode, Text};
 use wire::api_versions_response::{ApiVersion, FinalizedFeatureKey, SupportedFeatureKey};
 use wire::{ApiKey, ApiVersionsRequest, ApiVersionsResponse};
 
+const NO_NODE: i32 = -1;
+
 pub(crate) fn start(shard: &mut Shard, request: Request, body: ApiVersionsRequest) -> Step {
     if request.version >= 3 {
-        if !is_software_name(&body.client_software_name) || !is_software_name(&body.client_software_version) {
-            let response = ApiVersionsResponse { error_code: ErrorCode::INVALID_REQUEST, ..Default::default() };
-            return request.reply(&response);
+        if let Err(error_code) = validate(shard, request.slot.connection, &body) {
+            return request.reply(&ApiVersionsResponse { error_code, ..Default::default() });
         }
         let (name, version) = (body.client_software_name.detached(), body.client_software_version.detached());
         shard.connections.name_software(request.slot.connection, name, version);
@@ -54,6 +57,20 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: ApiVersionsReques
         ..Default::default()
     };
     request.reply(&response)
+}
+
+fn validate(shard: &mut Shard, connection: ConnId, body: &ApiVersionsRequest) -> Result<(), ErrorCode> {
+    let has_software = is_software_name(&body.client_software_name) && is_software_name(&body.client_software_version);
+    if !has_software || body.cluster_id.is_some() != (body.node_id != NO_NODE) {
+        return Err(ErrorCode::INVALID_REQUEST);
+    }
+    let Some(cluster_id) = &body.cluster_id else { return Ok(()) };
+    let is_expected = *cluster_id == shard.context.node.cluster_id && body.node_id == shard.context.node.id.0;
+    // As in Kafka, neither a controller nor a connection that has yet to authenticate compares the ids.
+    if is_expected || shard.is_controller_endpoint(connection) || sasl::awaits_handshake(shard, connection) {
+        return Ok(());
+    }
+    Err(ErrorCode::REBOOTSTRAP_REQUIRED)
 }
 
 /// The response to an unsupported version.

@@ -1,6 +1,6 @@
-//! DeleteGroups 0 to 2.
+//! DeleteGroups 0 to 3.
 //!
-//! 2 is flexible.
+//! 2 is flexible. 3 has an error message, which Kafka sets only if a topology description plugin fails to delete.
 
 use super::authorization::Caller;
 use super::{Outcome, Request, Shard, Step};

@@ -81,12 +81,14 @@ mod share_state;
 mod split_request;
 mod streams_group_describe;
 mod streams_group_heartbeat;
+mod streams_group_topology_description;
 mod sync_group;
 mod telemetry;
 mod topics;
 mod transactions;
 mod txn_offset_commit;
 mod unregister_broker;
+mod unregister_controller;
 mod update_features;
 mod write_txn_markers;
 
@@ -143,7 +145,7 @@ serve! {
         (DescribeGroups, 0, 6) => decoded(describe_groups::start),
         (ListGroups, 0, 5) => decoded(list_groups::start),
         (SaslHandshake, 0, 1) => decoded(sasl::start_handshake),
-        (ApiVersions, 0, 4) => decoded(api_versions::start),
+        (ApiVersions, 0, 5) => decoded(api_versions::start),
         (CreateTopics, 2, 7) => decoded(create_topics::start),
         (DeleteTopics, 1, 6) => decoded(delete_topics::start),
         (DeleteRecords, 0, 2) => decoded(delete_records::start),
@@ -152,7 +154,7 @@ serve! {
         (AddOffsetsToTxn, 0, 4) => decoded(add_offsets_to_txn::start),
         (EndTxn, 0, 5) => decoded(end_txn::start),
         (WriteTxnMarkers, 1, 2) => decoded(write_txn_markers::start),
-        (TxnOffsetCommit, 0, 5) => decoded(txn_offset_commit::start),
+        (TxnOffsetCommit, 0, 6) => decoded(txn_offset_commit::start),
         (OffsetForLeaderEpoch, 2, 4) => decoded(offset_for_leader_epoch::start),
         (DescribeAcls, 1, 3) => decoded(acls::start_describe),
         (CreateAcls, 1, 3) => decoded(acls::start_create),
@@ -167,7 +169,7 @@ serve! {
         (RenewDelegationToken, 1, 2) => decoded(delegation_tokens::start_renew),
         (ExpireDelegationToken, 1, 2) => decoded(delegation_tokens::start_expire),
         (DescribeDelegationToken, 1, 3) => decoded(delegation_tokens::start_describe),
-        (DeleteGroups, 0, 2) => decoded(delete_groups::start),
+        (DeleteGroups, 0, 3) => decoded(delete_groups::start),
         (IncrementalAlterConfigs, 0, 1) => decoded(alter_configs::start_incremental),
         (OffsetDelete, 0, 0) => decoded(offset_delete::start),
         (DescribeClientQuotas, 0, 1) => decoded(client_quotas::start_describe),
@@ -201,11 +203,13 @@ serve! {
         (WriteShareGroupState, 0, 1) => decoded(share_state::start_write),
         (DeleteShareGroupState, 0, 0) => decoded(share_state::start_delete),
         (ReadShareGroupStateSummary, 0, 1) => decoded(share_state::start_read_summary),
-        (StreamsGroupHeartbeat, 0, 0) => decoded(streams_group_heartbeat::start),
-        (StreamsGroupDescribe, 0, 0) => decoded(streams_group_describe::start),
+        (StreamsGroupHeartbeat, 0, 1) => decoded(streams_group_heartbeat::start),
+        (StreamsGroupDescribe, 0, 1) => decoded(streams_group_describe::start),
         (DescribeShareGroupOffsets, 0, 1) => decoded(share_offsets::start_describe),
         (AlterShareGroupOffsets, 0, 0) => decoded(share_offsets::start_alter),
         (DeleteShareGroupOffsets, 0, 0) => decoded(share_offsets::start_delete),
+        (StreamsGroupTopologyDescriptionUpdate, 0, 0) => decoded(streams_group_topology_description::start),
+        (UnregisterController, 0, 0) => decoded(unregister_controller::start),
     ];
 
     /// The APIs that only nodes use. They are not advertised to clients.

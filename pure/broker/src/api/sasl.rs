@@ -118,6 +118,10 @@ pub(crate) fn on_raw_sasl(shard: &mut Shard, connection: ConnId, message: Bytes)
     }
 }
 
+pub(super) fn awaits_handshake(shard: &mut Shard, connection: ConnId) -> bool {
+    shard.sasl_sessions.session(connection).is_some_and(|session| matches!(session.stage, Stage::AwaitingHandshake))
+}
+
 fn is_authenticating(shard: &mut Shard, connection: ConnId) -> bool {
     shard.sasl_sessions.session(connection).is_some_and(|session| matches!(session.stage, Stage::Authenticating { .. }))
 }

@@ -1,4 +1,6 @@
-//! StreamsGroupDescribe 0 (KIP-1071).
+//! StreamsGroupDescribe 0 to 1 (KIP-1071).
+//!
+//! Version 1 names the assignor (KIP-1357), and may ask for a topology description (KIP-1331).
 
 use super::authorization::Caller;
 use super::request_limits::refuse_repeats;
@@ -14,9 +16,13 @@ use coordinator::group::command::{Command, Failure, Reply};
 use coordinator::group::streams::{self, Described, DescribedMember, topics_of};
 use types::{ErrorCode, Text};
 use wire::streams_group_describe_response::{
-    Assignment, DescribedGroup, Endpoint, KeyValue, Member, Subtopology, TaskIds, TopicInfo, Topology,
+    Assignment, DescribedGroup, Endpoint, KeyValue, Member, Subtopology, TaskIds, TaskOffset, TopicInfo, Topology,
 };
 use wire::{StreamsGroupDescribeRequest, StreamsGroupDescribeResponse};
+
+const ASSIGNOR: &str = "sticky";
+/// The status of a topology description. Kafka too stores one only through a Java plugin.
+const NOT_STORED: i8 = 1;
 
 pub(crate) fn start(shard: &mut Shard, request: Request, body: StreamsGroupDescribeRequest) -> Step {
     if let Some(refused) = refuse_repeats(&request, body.group_ids.iter()) {
@@ -44,6 +50,9 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: StreamsGroupDescr
             let mut group = visible.map_or_else(failed_group, |it| described_group(*it));
             if body.include_authorized_operations && group.error_code.is_ok() {
                 group.authorized_operations = caller.operations(shard, ResourceType::Group, &group_id);
+            }
+            if body.include_topology_description && group.error_code.is_ok() {
+                group.topology_description_status = NOT_STORED;
             }
             shard.context.metrics.error(request.key, group.error_code);
             groups.push(DescribedGroup { group_id, ..group });
@@ -74,6 +83,7 @@ fn described_group(group: Described) -> DescribedGroup {
         assignment_epoch: group.assignment_epoch,
         topology: group.topology.map(topology),
         members: group.members.into_iter().map(member).collect(),
+        assignor_name: Some(Text::from_static(ASSIGNOR)),
         ..Default::default()
     }
 }
@@ -118,10 +128,22 @@ fn member(member: DescribedMember) -> Member {
         process_id: metadata.process_id,
         user_endpoint: metadata.user_endpoint.map(|it| Endpoint { host: it.host, port: it.port, ..Default::default() }),
         client_tags: metadata.client_tags.into_iter().map(|tag| key_value(tag.key, tag.value)).collect(),
+        task_offsets: task_offsets(&member.reported.offsets),
+        task_end_offsets: task_offsets(&member.reported.end_offsets),
         assignment: assignment(member.assignment),
         target_assignment: assignment(member.target),
         ..Default::default()
     }
+}
+
+fn task_offsets(offsets: &streams::TaskOffsets) -> Vec<TaskOffset> {
+    let task = |(id, partition, offset): (&Text, i32, i64)| TaskOffset {
+        subtopology_id: id.clone(),
+        partition,
+        offset,
+        ..Default::default()
+    };
+    offsets.iter().map(task).collect()
 }
 
 fn assignment(assignment: streams::Assignment) -> Assignment {

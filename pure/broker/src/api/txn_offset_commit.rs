@@ -1,7 +1,7 @@
-//! TxnOffsetCommit 0 to 5: offsets that take effect when the transaction commits.
+//! TxnOffsetCommit 0 to 6: offsets that take effect when the transaction commits.
 //!
 //! 2 has leader epochs, 3 is flexible and names the member (KIP-447), with 5 the commit itself adds the group to the
-//! transaction (KIP-890).
+//! transaction (KIP-890), and 6 names topics by id and has the errors of OffsetCommit 9 (KIP-1319).
 
 use super::authorization::Caller;
 use super::transactions::{Joining, join, producer};
@@ -19,7 +19,7 @@ use wire::txn_offset_commit_response::{TxnOffsetCommitResponsePartition, TxnOffs
 use wire::{TxnOffsetCommitRequest, TxnOffsetCommitResponse};
 
 /// The requested partitions by topic, each with its error so far.
-type Shape = Vec<(Text, Vec<(i32, ErrorCode)>)>;
+type Shape = Vec<(Text, TopicId, Vec<(i32, ErrorCode)>)>;
 
 pub(crate) fn start(shard: &mut Shard, request: Request, body: TxnOffsetCommitRequest) -> Step {
     let mut shape: Shape = Vec::with_capacity(body.topics.len());
@@ -29,10 +29,12 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: TxnOffsetCommitRe
         .may(shard, Operation::Write, ResourceType::TransactionalId, &body.transactional_id)
         .and_then(|()| caller.may(shard, Operation::Read, ResourceType::Group, &body.group_id))
         .and_then(|()| shard.context.image.require(TRANSACTIONS).map_err(|gated| gated.code));
-    for topic in body.topics {
-        let may = allowed.and_then(|()| caller.may(shard, Operation::Read, ResourceType::Topic, &topic.name));
+    for mut topic in body.topics {
+        let may = allowed
+            .and_then(|()| resolve_name(shard, &request, &mut topic))
+            .and_then(|()| caller.may(shard, Operation::Read, ResourceType::Topic, &topic.name));
         let (known, errors) = known(shard, may, &topic);
-        shape.push((topic.name, errors));
+        shape.push((topic.name, topic.topic_id, errors));
         topics.extend((!known.partitions.is_empty()).then_some(known));
     }
     if topics.is_empty() {
@@ -48,6 +50,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: TxnOffsetCommitRe
         generation: Generation(body.generation_id),
         member: body.member_id.detached(),
         instance: body.group_instance_id.as_ref().map(Text::detached),
+        knows_group_id_not_found: request.version >= 6,
         transaction: Some(producer),
         topics,
         ..OffsetCommit::default()
@@ -78,6 +81,13 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: TxnOffsetCommitRe
             }
         })
     })
+}
+
+fn resolve_name(shard: &Shard, request: &Request, topic: &mut TxnOffsetCommitRequestTopic) -> Result<(), ErrorCode> {
+    if request.version >= 6 {
+        topic.name = shard.topic_name(topic.topic_id).ok_or(ErrorCode::UNKNOWN_TOPIC_ID)?;
+    }
+    Ok(())
 }
 
 /// The client's error for a transaction coordinator error. Older clients do not retry all transient errors.
@@ -143,9 +153,10 @@ fn respond(shard: &mut Shard, request: &Request, shape: Shape, reply: Result<Off
         shard.context.metrics.error(request.key, error_code);
         TxnOffsetCommitResponsePartition { partition_index, error_code, ..Default::default() }
     };
-    let topics = shape.into_iter().map(|(name, parts)| TxnOffsetCommitResponseTopic {
+    let topics = shape.into_iter().map(|(name, topic_id, parts)| TxnOffsetCommitResponseTopic {
         partitions: parts.into_iter().map(|known| part(&name, known)).collect(),
         name,
+        topic_id,
         ..Default::default()
     });
     let topics = topics.collect();

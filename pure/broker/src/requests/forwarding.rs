@@ -79,6 +79,7 @@ pub(crate) fn is_for_controller(key: ApiKey) -> bool {
             | ApiKey::ListPartitionReassignments
             | ApiKey::UpdateFeatures
             | ApiKey::UnregisterBroker
+            | ApiKey::UnregisterController
             | ApiKey::DescribeQuorum
             | ApiKey::AddRaftVoter
             | ApiKey::RemoveRaftVoter
@@ -108,6 +109,7 @@ pub(crate) fn required_by(frame: &[u8]) -> Option<Capability> {
         ApiKey::AlterUserScramCredentials => Some(upgrade::SCRAM_USERS),
         ApiKey::PlanElections => Some(upgrade::REPLICA_REPAIR),
         ApiKey::DescribePlan => Some(upgrade::BALANCER),
+        ApiKey::UnregisterController => Some(upgrade::CONTROLLER_UNREGISTRATION),
         ApiKey::AlterClientQuotas => Some(upgrade::QUOTAS),
         ApiKey::CreateDelegationToken | ApiKey::RenewDelegationToken | ApiKey::ExpireDelegationToken => {
             Some(upgrade::DELEGATION_TOKENS)

@@ -111,6 +111,7 @@ mod tests {
         each!(UnregisterBrokerResponse AddRaftVoterResponse RemoveRaftVoterResponse ConsumerGroupHeartbeatResponse);
         each!(GetTelemetrySubscriptionsResponse PushTelemetryResponse ListConfigResourcesResponse);
         each!(DescribeTopicPartitionsResponse ShareGroupHeartbeatResponse StreamsGroupHeartbeatResponse);
+        each!(StreamsGroupTopologyDescriptionUpdateResponse UnregisterControllerResponse);
     }
 
     #[test]

@@ -20,6 +20,7 @@ mod full_disk;
 mod groups;
 mod health;
 mod idle_partitions;
+mod kafka_4_4;
 mod kafka_nodes;
 mod large_changes;
 mod listeners;

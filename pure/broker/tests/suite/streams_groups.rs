@@ -4,7 +4,9 @@ use crate::brokers::Brokers;
 use crate::directories::partitions;
 use types::{ErrorCode, Text};
 use wire::streams_group_describe_response::DescribedGroup;
-use wire::streams_group_heartbeat_request::{Endpoint, KeyValue, Subtopology, TaskIds, TopicInfo, Topology};
+use wire::streams_group_heartbeat_request::{
+    Endpoint, KeyValue, Subtopology, TaskIds, TaskOffset, TopicInfo, Topology,
+};
 use wire::*;
 
 pub const MISSING_INTERNAL_TOPICS: i8 = 3;
@@ -281,6 +283,44 @@ fn a_classic_member_can_join_only_an_empty_streams_group() {
     assert_eq!(rejected.error_message.as_deref(), Some("Group g is not a streams group."));
     brokers.sleep_ms(30_000);
     assert_eq!(active(&brokers.exchange(1, 0, &join("m", stateless()))), [0, 1]);
+}
+
+#[test]
+fn version_1_describes_the_task_offsets_that_members_report() {
+    let mut brokers = start(1, &[]);
+    let offsets = |list: &[(i32, i64)]| {
+        let task = |&(partition, offset): &(i32, i64)| TaskOffset {
+            subtopology_id: "0".into(),
+            partition,
+            offset,
+            ..Default::default()
+        };
+        Some(list.iter().map(task).collect())
+    };
+    let epoch = brokers.exchange(1, 1, &join("m", stateless())).member_epoch;
+    let first = StreamsGroupHeartbeatRequest {
+        task_offsets: offsets(&[(0, 5)]),
+        task_end_offsets: offsets(&[(0, 9)]),
+        ..heartbeat("m", epoch)
+    };
+    let epoch = brokers.exchange(1, 1, &first).member_epoch;
+    let report = |list| StreamsGroupHeartbeatRequest { task_offsets: offsets(list), ..heartbeat("m", epoch) };
+    assert_eq!(brokers.exchange(1, 1, &report(&[(1, 7), (0, 6)])).error_code, ErrorCode::NONE);
+    assert_eq!(brokers.exchange(1, 1, &report(&[(0, 1), (0, 2)])).error_code, ErrorCode::INVALID_REQUEST);
+
+    let group_ids = vec!["g".into(), "unknown".into()];
+    let request = StreamsGroupDescribeRequest { group_ids, include_topology_description: true, ..Default::default() };
+    let groups = brokers.exchange(1, 1, &request).groups;
+    let shown = groups.iter().map(|group| (group.assignor_name.as_deref(), group.topology_description_status));
+    assert_eq!(Vec::from_iter(shown), [(Some("sticky"), 1), (None, 0)]);
+    let member = &groups[0].members[0];
+    let reported = [&member.task_offsets, &member.task_end_offsets];
+    let reported = reported.map(|list| Vec::from_iter(list.iter().map(|task| (task.partition, task.offset))));
+    assert_eq!(reported, [vec![(0, 6), (1, 7)], vec![(0, 9)]]);
+
+    brokers.exchange(1, 1, &heartbeat("m", -1));
+    brokers.exchange(1, 1, &join("m", stateless()));
+    assert_eq!(describe(&mut brokers, 1, "g").members[0].task_offsets, []);
 }
 
 #[test]

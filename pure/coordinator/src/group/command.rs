@@ -201,7 +201,8 @@ pub struct OffsetCommit {
     /// Versions 2 to 4 may specify their own retention time.
     pub retention_ms: Option<i64>,
     /// From version 9, a commit with a generation to an unknown group fails with GROUP_ID_NOT_FOUND instead of
-    /// ILLEGAL_GENERATION. Members of consumer and streams groups must use at least this version.
+    /// ILLEGAL_GENERATION. Members of consumer and streams groups must use at least this version. In a transaction it is
+    /// TxnOffsetCommit 6, which is also the first with STALE_MEMBER_EPOCH.
     pub knows_group_id_not_found: bool,
     /// The producer of a transactional commit. The offsets take effect when its transaction commits.
     pub transaction: Option<Producer>,

@@ -62,7 +62,7 @@ pub(super) trait Protocol: Any + Debug + Send {
     /// Starts the timers of all members, after loading and after a failed append. Produces no records.
     fn start_timers(&self, step: &mut Step);
 
-    /// An error applies to all partitions. In a transaction, the caller turns STALE_MEMBER_EPOCH into
+    /// An error applies to all partitions. Before TxnOffsetCommit 6, the caller turns STALE_MEMBER_EPOCH into
     /// ILLEGAL_GENERATION.
     fn validate_commit(&self, step: &Step, commit: &OffsetCommit) -> Result<(), ErrorCode>;
 

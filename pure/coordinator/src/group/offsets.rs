@@ -15,7 +15,9 @@ use types::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, Text, Timestamp};
 pub(super) fn commit(step: &mut Step, group: Option<&mut Group>, commit: OffsetCommit) -> OffsetCommitReply {
     let allowed = match &group {
         Some(Group { modern: Some(modern), .. }) => match modern.validate_commit(step, &commit) {
-            Err(ErrorCode::STALE_MEMBER_EPOCH) if commit.transaction.is_some() => Err(ErrorCode::ILLEGAL_GENERATION),
+            Err(ErrorCode::STALE_MEMBER_EPOCH) if commit.transaction.is_some() && !commit.knows_group_id_not_found => {
+                Err(ErrorCode::ILLEGAL_GENERATION)
+            }
             result => result,
         },
         Some(group) => group.validate_commit(&commit),

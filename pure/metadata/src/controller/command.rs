@@ -65,6 +65,9 @@ pub enum Command {
     UnregisterBroker {
         broker: NodeId,
     },
+    UnregisterController {
+        controller: NodeId,
+    },
     AlterPartition {
         broker: NodeId,
         epoch: i64,
@@ -346,6 +349,7 @@ pub enum Reply {
     Heartbeat(Result<HeartbeatReply, Refused>),
     FenceBroker,
     UnregisterBroker(Result<(), Refused>),
+    UnregisterController(Result<(), Refused>),
     AlterPartition(Result<AlteredIsrs, Refused>),
     ElectLeaders(Vec<(Text, PartitionIndex, Result<(), Refused>)>),
     /// In request order.
@@ -382,9 +386,10 @@ impl Reply {
             Reply::AlterPartition(result) => result.err(),
             Reply::AssignReplicasToDirs(result) => result.err(),
             Reply::ReportLogs(result) => result.err(),
-            Reply::RegisterController(result) | Reply::UnregisterBroker(result) | Reply::UpdateFeatures(result) => {
-                result.err()
-            }
+            Reply::RegisterController(result)
+            | Reply::UnregisterBroker(result)
+            | Reply::UnregisterController(result)
+            | Reply::UpdateFeatures(result) => result.err(),
             Reply::CreateTopics(_)
             | Reply::DeleteTopics(_)
             | Reply::CreatePartitions(_)

@@ -194,6 +194,10 @@ impl Controller {
                 let records = brokers::unregister(image, settings, *broker);
                 split(records.map(|records| (records, ())), Reply::UnregisterBroker)
             }
+            Command::UnregisterController { controller } => {
+                let records = controllers::unregister(image, settings, *controller);
+                split(records.map(|records| (records, ())), Reply::UnregisterController)
+            }
             Command::AlterPartition { broker, epoch, partitions } => {
                 split(isr::alter(image, settings, *broker, *epoch, partitions), Reply::AlterPartition)
             }

@@ -2,17 +2,31 @@
 
 use super::prelude::*;
 
-#[derive(Clone, Debug, PartialEq, Default)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct ApiVersionsRequest {
     pub client_software_name: Text,
     pub client_software_version: Text,
+    pub cluster_id: Option<Text>,
+    pub node_id: i32,
     pub unknown_tagged_fields: TaggedFields,
+}
+
+impl Default for ApiVersionsRequest {
+    fn default() -> Self {
+        Self {
+            client_software_name: Text::default(),
+            client_software_version: Text::default(),
+            cluster_id: None,
+            node_id: -1,
+            unknown_tagged_fields: TaggedFields::default(),
+        }
+    }
 }
 
 impl ApiVersionsRequest {
     pub const KEY: i16 = 18;
     pub const MIN: i16 = 0;
-    pub const MAX: i16 = 4;
+    pub const MAX: i16 = 5;
 
     pub fn decode(r: &mut Reader, version: i16) -> Result<Self, DecodeError> {
         if !(Self::MIN..=Self::MAX).contains(&version) {
@@ -22,6 +36,8 @@ impl ApiVersionsRequest {
         Ok(Self {
             client_software_name: if version >= 3 { r.text(flexible)? } else { Text::default() },
             client_software_version: if version >= 3 { r.text(flexible)? } else { Text::default() },
+            cluster_id: if version >= 5 { r.nullable_text(flexible)? } else { None },
+            node_id: if version >= 5 { r.i32()? } else { -1 },
             unknown_tagged_fields: if flexible { TaggedFields::decode(r)? } else { TaggedFields::default() },
         })
     }
@@ -34,6 +50,12 @@ impl ApiVersionsRequest {
         }
         if version >= 3 {
             n += size::put_text(flexible, Some(&self.client_software_version));
+        }
+        if version >= 5 {
+            n += size::put_text(flexible, self.cluster_id.as_ref());
+        }
+        if version >= 5 {
+            n += 4;
         }
         if flexible {
             n += self.unknown_tagged_fields.size(0);
@@ -48,6 +70,12 @@ impl ApiVersionsRequest {
         }
         if version >= 3 {
             w.put_text(flexible, Some(&self.client_software_version));
+        }
+        if version >= 5 {
+            w.put_text(flexible, self.cluster_id.as_ref());
+        }
+        if version >= 5 {
+            w.i32(self.node_id);
         }
         if flexible {
             self.unknown_tagged_fields.encode(w);

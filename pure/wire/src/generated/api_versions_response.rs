@@ -32,7 +32,7 @@ impl Default for ApiVersionsResponse {
 impl ApiVersionsResponse {
     pub const KEY: i16 = 18;
     pub const MIN: i16 = 0;
-    pub const MAX: i16 = 4;
+    pub const MAX: i16 = 5;
 
     pub fn decode(r: &mut Reader, version: i16) -> Result<Self, DecodeError> {
         if !(Self::MIN..=Self::MAX).contains(&version) {

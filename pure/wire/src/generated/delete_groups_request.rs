@@ -11,7 +11,7 @@ pub struct DeleteGroupsRequest {
 impl DeleteGroupsRequest {
     pub const KEY: i16 = 42;
     pub const MIN: i16 = 0;
-    pub const MAX: i16 = 2;
+    pub const MAX: i16 = 3;
 
     pub fn decode(r: &mut Reader, version: i16) -> Result<Self, DecodeError> {
         if !(Self::MIN..=Self::MAX).contains(&version) {

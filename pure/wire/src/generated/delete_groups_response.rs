@@ -12,7 +12,7 @@ pub struct DeleteGroupsResponse {
 impl DeleteGroupsResponse {
     pub const KEY: i16 = 42;
     pub const MIN: i16 = 0;
-    pub const MAX: i16 = 2;
+    pub const MAX: i16 = 3;
 
     pub fn decode(r: &mut Reader, version: i16) -> Result<Self, DecodeError> {
         if !(Self::MIN..=Self::MAX).contains(&version) {
@@ -54,6 +54,7 @@ impl DeleteGroupsResponse {
 pub struct DeletableGroupResult {
     pub group_id: Text,
     pub error_code: ErrorCode,
+    pub error_message: Option<Text>,
     pub unknown_tagged_fields: TaggedFields,
 }
 
@@ -63,6 +64,7 @@ impl DeletableGroupResult {
         Ok(Self {
             group_id: r.text(flexible)?,
             error_code: ErrorCode(r.i16()?),
+            error_message: if version >= 3 { r.nullable_text(flexible)? } else { None },
             unknown_tagged_fields: if flexible { TaggedFields::decode(r)? } else { TaggedFields::default() },
         })
     }
@@ -71,6 +73,9 @@ impl DeletableGroupResult {
         let flexible = version >= 2;
         let mut n = 2;
         n += size::put_text(flexible, Some(&self.group_id));
+        if version >= 3 {
+            n += size::put_text(flexible, self.error_message.as_ref());
+        }
         if flexible {
             n += self.unknown_tagged_fields.size(0);
         }
@@ -81,6 +86,9 @@ impl DeletableGroupResult {
         let flexible = version >= 2;
         w.put_text(flexible, Some(&self.group_id));
         w.i16(self.error_code.0);
+        if version >= 3 {
+            w.put_text(flexible, self.error_message.as_ref());
+        }
         if flexible {
             self.unknown_tagged_fields.encode(w);
         }

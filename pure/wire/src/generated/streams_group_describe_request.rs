@@ -6,13 +6,14 @@ use super::prelude::*;
 pub struct StreamsGroupDescribeRequest {
     pub group_ids: Vec<Text>,
     pub include_authorized_operations: bool,
+    pub include_topology_description: bool,
     pub unknown_tagged_fields: TaggedFields,
 }
 
 impl StreamsGroupDescribeRequest {
     pub const KEY: i16 = 89;
     pub const MIN: i16 = 0;
-    pub const MAX: i16 = 0;
+    pub const MAX: i16 = 1;
 
     pub fn decode(r: &mut Reader, version: i16) -> Result<Self, DecodeError> {
         if !(Self::MIN..=Self::MAX).contains(&version) {
@@ -21,6 +22,7 @@ impl StreamsGroupDescribeRequest {
         Ok(Self {
             group_ids: r.list(true, |r| r.text(true))?,
             include_authorized_operations: r.bool()?,
+            include_topology_description: if version >= 1 { r.bool()? } else { false },
             unknown_tagged_fields: TaggedFields::decode(r)?,
         })
     }
@@ -29,6 +31,9 @@ impl StreamsGroupDescribeRequest {
         let mut n = 1;
         n += size::length(true, Some(self.group_ids.len()))
             + self.group_ids.iter().map(|item| size::put_text(true, Some(item))).sum::<usize>();
+        if version >= 1 {
+            n += 1;
+        }
         n += self.unknown_tagged_fields.size(0);
         n
     }
@@ -39,6 +44,9 @@ impl StreamsGroupDescribeRequest {
             w.put_text(true, Some(item));
         }
         w.bool(self.include_authorized_operations);
+        if version >= 1 {
+            w.bool(self.include_topology_description);
+        }
         self.unknown_tagged_fields.encode(w);
     }
 }

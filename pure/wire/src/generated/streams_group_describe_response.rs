@@ -12,7 +12,7 @@ pub struct StreamsGroupDescribeResponse {
 impl StreamsGroupDescribeResponse {
     pub const KEY: i16 = 89;
     pub const MIN: i16 = 0;
-    pub const MAX: i16 = 0;
+    pub const MAX: i16 = 1;
 
     pub fn decode(r: &mut Reader, version: i16) -> Result<Self, DecodeError> {
         if !(Self::MIN..=Self::MAX).contains(&version) {
@@ -251,6 +251,169 @@ impl TopicInfo {
     }
 }
 
+#[derive(Clone, Debug, PartialEq, Default)]
+pub struct TopologyDescription {
+    pub subtopologies: Vec<TopologyDescriptionSubtopology>,
+    pub global_stores: Vec<TopologyDescriptionGlobalStore>,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+impl TopologyDescription {
+    pub fn decode(r: &mut Reader, version: i16) -> Result<Self, DecodeError> {
+        Ok(Self {
+            subtopologies: r.list(true, |r| TopologyDescriptionSubtopology::decode(r, version))?,
+            global_stores: r.list(true, |r| TopologyDescriptionGlobalStore::decode(r, version))?,
+            unknown_tagged_fields: TaggedFields::decode(r)?,
+        })
+    }
+
+    pub fn size(&self, version: i16) -> usize {
+        let mut n = 0;
+        n += size::length(true, Some(self.subtopologies.len()))
+            + self.subtopologies.iter().map(|item| item.size(version)).sum::<usize>();
+        n += size::length(true, Some(self.global_stores.len()))
+            + self.global_stores.iter().map(|item| item.size(version)).sum::<usize>();
+        n += self.unknown_tagged_fields.size(0);
+        n
+    }
+
+    pub fn encode(&self, w: &mut Writer, version: i16) {
+        w.length(true, Some(self.subtopologies.len()));
+        for item in &self.subtopologies {
+            item.encode(w, version);
+        }
+        w.length(true, Some(self.global_stores.len()));
+        for item in &self.global_stores {
+            item.encode(w, version);
+        }
+        self.unknown_tagged_fields.encode(w);
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Default)]
+pub struct TopologyDescriptionSubtopology {
+    pub subtopology_id: Text,
+    pub nodes: Vec<TopologyDescriptionNode>,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+impl TopologyDescriptionSubtopology {
+    pub fn decode(r: &mut Reader, version: i16) -> Result<Self, DecodeError> {
+        Ok(Self {
+            subtopology_id: r.text(true)?,
+            nodes: r.list(true, |r| TopologyDescriptionNode::decode(r, version))?,
+            unknown_tagged_fields: TaggedFields::decode(r)?,
+        })
+    }
+
+    pub fn size(&self, version: i16) -> usize {
+        let mut n = 0;
+        n += size::put_text(true, Some(&self.subtopology_id));
+        n += size::length(true, Some(self.nodes.len()))
+            + self.nodes.iter().map(|item| item.size(version)).sum::<usize>();
+        n += self.unknown_tagged_fields.size(0);
+        n
+    }
+
+    pub fn encode(&self, w: &mut Writer, version: i16) {
+        w.put_text(true, Some(&self.subtopology_id));
+        w.length(true, Some(self.nodes.len()));
+        for item in &self.nodes {
+            item.encode(w, version);
+        }
+        self.unknown_tagged_fields.encode(w);
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Default)]
+pub struct TopologyDescriptionNode {
+    pub name: Text,
+    pub node_type: i8,
+    pub source_topics: Vec<Text>,
+    pub sink_topic: Option<Text>,
+    pub stores: Vec<Text>,
+    pub successors: Vec<Text>,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+impl TopologyDescriptionNode {
+    pub fn decode(r: &mut Reader, version: i16) -> Result<Self, DecodeError> {
+        Ok(Self {
+            name: r.text(true)?,
+            node_type: r.i8()?,
+            source_topics: r.list(true, |r| r.text(true))?,
+            sink_topic: r.nullable_text(true)?,
+            stores: r.list(true, |r| r.text(true))?,
+            successors: r.list(true, |r| r.text(true))?,
+            unknown_tagged_fields: TaggedFields::decode(r)?,
+        })
+    }
+
+    pub fn size(&self, version: i16) -> usize {
+        let mut n = 1;
+        n += size::put_text(true, Some(&self.name));
+        n += size::length(true, Some(self.source_topics.len()))
+            + self.source_topics.iter().map(|item| size::put_text(true, Some(item))).sum::<usize>();
+        n += size::put_text(true, self.sink_topic.as_ref());
+        n += size::length(true, Some(self.stores.len()))
+            + self.stores.iter().map(|item| size::put_text(true, Some(item))).sum::<usize>();
+        n += size::length(true, Some(self.successors.len()))
+            + self.successors.iter().map(|item| size::put_text(true, Some(item))).sum::<usize>();
+        n += self.unknown_tagged_fields.size(0);
+        n
+    }
+
+    pub fn encode(&self, w: &mut Writer, version: i16) {
+        w.put_text(true, Some(&self.name));
+        w.i8(self.node_type);
+        w.length(true, Some(self.source_topics.len()));
+        for item in &self.source_topics {
+            w.put_text(true, Some(item));
+        }
+        w.put_text(true, self.sink_topic.as_ref());
+        w.length(true, Some(self.stores.len()));
+        for item in &self.stores {
+            w.put_text(true, Some(item));
+        }
+        w.length(true, Some(self.successors.len()));
+        for item in &self.successors {
+            w.put_text(true, Some(item));
+        }
+        self.unknown_tagged_fields.encode(w);
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Default)]
+pub struct TopologyDescriptionGlobalStore {
+    pub source: TopologyDescriptionNode,
+    pub processor: TopologyDescriptionNode,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+impl TopologyDescriptionGlobalStore {
+    pub fn decode(r: &mut Reader, version: i16) -> Result<Self, DecodeError> {
+        Ok(Self {
+            source: TopologyDescriptionNode::decode(r, version)?,
+            processor: TopologyDescriptionNode::decode(r, version)?,
+            unknown_tagged_fields: TaggedFields::decode(r)?,
+        })
+    }
+
+    pub fn size(&self, version: i16) -> usize {
+        let mut n = 0;
+        n += self.source.size(version);
+        n += self.processor.size(version);
+        n += self.unknown_tagged_fields.size(0);
+        n
+    }
+
+    pub fn encode(&self, w: &mut Writer, version: i16) {
+        self.source.encode(w, version);
+        self.processor.encode(w, version);
+        self.unknown_tagged_fields.encode(w);
+    }
+}
+
 #[derive(Clone, Debug, PartialEq)]
 pub struct DescribedGroup {
     pub error_code: ErrorCode,
@@ -262,6 +425,9 @@ pub struct DescribedGroup {
     pub topology: Option<Topology>,
     pub members: Vec<Member>,
     pub authorized_operations: i32,
+    pub topology_description: Option<TopologyDescription>,
+    pub topology_description_status: i8,
+    pub assignor_name: Option<Text>,
     pub unknown_tagged_fields: TaggedFields,
 }
 
@@ -277,6 +443,9 @@ impl Default for DescribedGroup {
             topology: None,
             members: Vec::new(),
             authorized_operations: -2_147_483_648,
+            topology_description: None,
+            topology_description_status: 0,
+            assignor_name: None,
             unknown_tagged_fields: TaggedFields::default(),
         }
     }
@@ -294,6 +463,13 @@ impl DescribedGroup {
             topology: if r.i8()? < 0 { None } else { Some(Topology::decode(r, version)?) },
             members: r.list(true, |r| Member::decode(r, version))?,
             authorized_operations: r.i32()?,
+            topology_description: if version >= 1 {
+                if r.i8()? < 0 { None } else { Some(TopologyDescription::decode(r, version)?) }
+            } else {
+                None
+            },
+            topology_description_status: if version >= 1 { r.i8()? } else { 0 },
+            assignor_name: if version >= 1 { r.nullable_text(true)? } else { None },
             unknown_tagged_fields: TaggedFields::decode(r)?,
         })
     }
@@ -306,6 +482,15 @@ impl DescribedGroup {
         n += 1 + self.topology.as_ref().map_or(0, |value| value.size(version));
         n += size::length(true, Some(self.members.len()))
             + self.members.iter().map(|item| item.size(version)).sum::<usize>();
+        if version >= 1 {
+            n += 1 + self.topology_description.as_ref().map_or(0, |value| value.size(version));
+        }
+        if version >= 1 {
+            n += 1;
+        }
+        if version >= 1 {
+            n += size::put_text(true, self.assignor_name.as_ref());
+        }
         n += self.unknown_tagged_fields.size(0);
         n
     }
@@ -329,6 +514,21 @@ impl DescribedGroup {
             item.encode(w, version);
         }
         w.i32(self.authorized_operations);
+        if version >= 1 {
+            match &self.topology_description {
+                None => w.i8(-1),
+                Some(value) => {
+                    w.i8(1);
+                    value.encode(w, version);
+                }
+            }
+        }
+        if version >= 1 {
+            w.i8(self.topology_description_status);
+        }
+        if version >= 1 {
+            w.put_text(true, self.assignor_name.as_ref());
+        }
         self.unknown_tagged_fields.encode(w);
     }
 }

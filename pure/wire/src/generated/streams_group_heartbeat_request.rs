@@ -52,7 +52,7 @@ impl Default for StreamsGroupHeartbeatRequest {
 impl StreamsGroupHeartbeatRequest {
     pub const KEY: i16 = 88;
     pub const MIN: i16 = 0;
-    pub const MAX: i16 = 0;
+    pub const MAX: i16 = 1;
 
     pub fn decode(r: &mut Reader, version: i16) -> Result<Self, DecodeError> {
         if !(Self::MIN..=Self::MAX).contains(&version) {

@@ -10,12 +10,14 @@ pub struct StreamsGroupHeartbeatResponse {
     pub member_id: Text,
     pub member_epoch: i32,
     pub heartbeat_interval_ms: i32,
-    pub acceptable_recovery_lag: i32,
+    pub acceptable_recovery_lag_legacy: i32,
     pub task_offset_interval_ms: i32,
+    pub acceptable_recovery_lag: i64,
     pub status: Option<Vec<Status>>,
     pub active_tasks: Option<Vec<TaskIds>>,
     pub standby_tasks: Option<Vec<TaskIds>>,
     pub warmup_tasks: Option<Vec<TaskIds>>,
+    pub topology_description_required: bool,
     pub endpoint_information_epoch: i32,
     pub partitions_by_user_endpoint: Option<Vec<EndpointToPartitions>>,
     pub unknown_tagged_fields: TaggedFields,
@@ -30,12 +32,14 @@ impl Default for StreamsGroupHeartbeatResponse {
             member_id: Text::default(),
             member_epoch: 0,
             heartbeat_interval_ms: 0,
-            acceptable_recovery_lag: 0,
+            acceptable_recovery_lag_legacy: 0,
             task_offset_interval_ms: 0,
+            acceptable_recovery_lag: -1,
             status: Some(Vec::new()),
             active_tasks: None,
             standby_tasks: None,
             warmup_tasks: None,
+            topology_description_required: false,
             endpoint_information_epoch: 0,
             partitions_by_user_endpoint: None,
             unknown_tagged_fields: TaggedFields::default(),
@@ -46,7 +50,7 @@ impl Default for StreamsGroupHeartbeatResponse {
 impl StreamsGroupHeartbeatResponse {
     pub const KEY: i16 = 88;
     pub const MIN: i16 = 0;
-    pub const MAX: i16 = 0;
+    pub const MAX: i16 = 1;
 
     pub fn decode(r: &mut Reader, version: i16) -> Result<Self, DecodeError> {
         if !(Self::MIN..=Self::MAX).contains(&version) {
@@ -59,12 +63,14 @@ impl StreamsGroupHeartbeatResponse {
             member_id: r.text(true)?,
             member_epoch: r.i32()?,
             heartbeat_interval_ms: r.i32()?,
-            acceptable_recovery_lag: r.i32()?,
+            acceptable_recovery_lag_legacy: if version <= 0 { r.i32()? } else { 0 },
             task_offset_interval_ms: r.i32()?,
+            acceptable_recovery_lag: if version >= 1 { r.i64()? } else { -1 },
             status: r.nullable_list(true, |r| Status::decode(r, version))?,
             active_tasks: r.nullable_list(true, |r| TaskIds::decode(r, version))?,
             standby_tasks: r.nullable_list(true, |r| TaskIds::decode(r, version))?,
             warmup_tasks: r.nullable_list(true, |r| TaskIds::decode(r, version))?,
+            topology_description_required: if version >= 1 { r.bool()? } else { false },
             endpoint_information_epoch: r.i32()?,
             partitions_by_user_endpoint: r.nullable_list(true, |r| EndpointToPartitions::decode(r, version))?,
             unknown_tagged_fields: TaggedFields::decode(r)?,
@@ -72,9 +78,15 @@ impl StreamsGroupHeartbeatResponse {
     }
 
     pub fn size(&self, version: i16) -> usize {
-        let mut n = 26;
+        let mut n = 22;
         n += size::put_text(true, self.error_message.as_ref());
         n += size::put_text(true, Some(&self.member_id));
+        if version <= 0 {
+            n += 4;
+        }
+        if version >= 1 {
+            n += 8;
+        }
         n += size::length(true, self.status.as_ref().map(Vec::len))
             + self.status.as_ref().map_or(0, |items| items.iter().map(|item| item.size(version)).sum::<usize>());
         n += size::length(true, self.active_tasks.as_ref().map(Vec::len))
@@ -83,6 +95,9 @@ impl StreamsGroupHeartbeatResponse {
             + self.standby_tasks.as_ref().map_or(0, |items| items.iter().map(|item| item.size(version)).sum::<usize>());
         n += size::length(true, self.warmup_tasks.as_ref().map(Vec::len))
             + self.warmup_tasks.as_ref().map_or(0, |items| items.iter().map(|item| item.size(version)).sum::<usize>());
+        if version >= 1 {
+            n += 1;
+        }
         n += size::length(true, self.partitions_by_user_endpoint.as_ref().map(Vec::len))
             + self
                 .partitions_by_user_endpoint
@@ -99,8 +114,13 @@ impl StreamsGroupHeartbeatResponse {
         w.put_text(true, Some(&self.member_id));
         w.i32(self.member_epoch);
         w.i32(self.heartbeat_interval_ms);
-        w.i32(self.acceptable_recovery_lag);
+        if version <= 0 {
+            w.i32(self.acceptable_recovery_lag_legacy);
+        }
         w.i32(self.task_offset_interval_ms);
+        if version >= 1 {
+            w.i64(self.acceptable_recovery_lag);
+        }
         w.length(true, self.status.as_ref().map(Vec::len));
         for item in self.status.iter().flatten() {
             item.encode(w, version);
@@ -116,6 +136,9 @@ impl StreamsGroupHeartbeatResponse {
         w.length(true, self.warmup_tasks.as_ref().map(Vec::len));
         for item in self.warmup_tasks.iter().flatten() {
             item.encode(w, version);
+        }
+        if version >= 1 {
+            w.bool(self.topology_description_required);
         }
         w.i32(self.endpoint_information_epoch);
         w.length(true, self.partitions_by_user_endpoint.as_ref().map(Vec::len));

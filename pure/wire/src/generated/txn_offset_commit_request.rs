@@ -34,7 +34,7 @@ impl Default for TxnOffsetCommitRequest {
 impl TxnOffsetCommitRequest {
     pub const KEY: i16 = 28;
     pub const MIN: i16 = 0;
-    pub const MAX: i16 = 5;
+    pub const MAX: i16 = 6;
 
     pub fn decode(r: &mut Reader, version: i16) -> Result<Self, DecodeError> {
         if !(Self::MIN..=Self::MAX).contains(&version) {
@@ -104,6 +104,7 @@ impl TxnOffsetCommitRequest {
 #[derive(Clone, Debug, PartialEq, Default)]
 pub struct TxnOffsetCommitRequestTopic {
     pub name: Text,
+    pub topic_id: Uuid,
     pub partitions: Vec<TxnOffsetCommitRequestPartition>,
     pub unknown_tagged_fields: TaggedFields,
 }
@@ -112,7 +113,8 @@ impl TxnOffsetCommitRequestTopic {
     pub fn decode(r: &mut Reader, version: i16) -> Result<Self, DecodeError> {
         let flexible = version >= 3;
         Ok(Self {
-            name: r.text(flexible)?,
+            name: if version <= 5 { r.text(flexible)? } else { Text::default() },
+            topic_id: if version >= 6 { r.uuid()? } else { Uuid::ZERO },
             partitions: r.list(flexible, |r| TxnOffsetCommitRequestPartition::decode(r, version))?,
             unknown_tagged_fields: if flexible { TaggedFields::decode(r)? } else { TaggedFields::default() },
         })
@@ -121,7 +123,12 @@ impl TxnOffsetCommitRequestTopic {
     pub fn size(&self, version: i16) -> usize {
         let flexible = version >= 3;
         let mut n = 0;
-        n += size::put_text(flexible, Some(&self.name));
+        if version <= 5 {
+            n += size::put_text(flexible, Some(&self.name));
+        }
+        if version >= 6 {
+            n += 16;
+        }
         n += size::length(flexible, Some(self.partitions.len()))
             + self.partitions.iter().map(|item| item.size(version)).sum::<usize>();
         if flexible {
@@ -132,7 +139,12 @@ impl TxnOffsetCommitRequestTopic {
 
     pub fn encode(&self, w: &mut Writer, version: i16) {
         let flexible = version >= 3;
-        w.put_text(flexible, Some(&self.name));
+        if version <= 5 {
+            w.put_text(flexible, Some(&self.name));
+        }
+        if version >= 6 {
+            w.uuid(self.topic_id);
+        }
         w.length(flexible, Some(self.partitions.len()));
         for item in &self.partitions {
             item.encode(w, version);

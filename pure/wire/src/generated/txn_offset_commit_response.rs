@@ -12,7 +12,7 @@ pub struct TxnOffsetCommitResponse {
 impl TxnOffsetCommitResponse {
     pub const KEY: i16 = 28;
     pub const MIN: i16 = 0;
-    pub const MAX: i16 = 5;
+    pub const MAX: i16 = 6;
 
     pub fn decode(r: &mut Reader, version: i16) -> Result<Self, DecodeError> {
         if !(Self::MIN..=Self::MAX).contains(&version) {
@@ -53,6 +53,7 @@ impl TxnOffsetCommitResponse {
 #[derive(Clone, Debug, PartialEq, Default)]
 pub struct TxnOffsetCommitResponseTopic {
     pub name: Text,
+    pub topic_id: Uuid,
     pub partitions: Vec<TxnOffsetCommitResponsePartition>,
     pub unknown_tagged_fields: TaggedFields,
 }
@@ -61,7 +62,8 @@ impl TxnOffsetCommitResponseTopic {
     pub fn decode(r: &mut Reader, version: i16) -> Result<Self, DecodeError> {
         let flexible = version >= 3;
         Ok(Self {
-            name: r.text(flexible)?,
+            name: if version <= 5 { r.text(flexible)? } else { Text::default() },
+            topic_id: if version >= 6 { r.uuid()? } else { Uuid::ZERO },
             partitions: r.list(flexible, |r| TxnOffsetCommitResponsePartition::decode(r, version))?,
             unknown_tagged_fields: if flexible { TaggedFields::decode(r)? } else { TaggedFields::default() },
         })
@@ -70,7 +72,12 @@ impl TxnOffsetCommitResponseTopic {
     pub fn size(&self, version: i16) -> usize {
         let flexible = version >= 3;
         let mut n = 0;
-        n += size::put_text(flexible, Some(&self.name));
+        if version <= 5 {
+            n += size::put_text(flexible, Some(&self.name));
+        }
+        if version >= 6 {
+            n += 16;
+        }
         n += size::length(flexible, Some(self.partitions.len()))
             + self.partitions.iter().map(|item| item.size(version)).sum::<usize>();
         if flexible {
@@ -81,7 +88,12 @@ impl TxnOffsetCommitResponseTopic {
 
     pub fn encode(&self, w: &mut Writer, version: i16) {
         let flexible = version >= 3;
-        w.put_text(flexible, Some(&self.name));
+        if version <= 5 {
+            w.put_text(flexible, Some(&self.name));
+        }
+        if version >= 6 {
+            w.uuid(self.topic_id);
+        }
         w.length(flexible, Some(self.partitions.len()));
         for item in &self.partitions {
             item.encode(w, version);

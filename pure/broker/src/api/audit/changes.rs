@@ -221,6 +221,7 @@ fn cluster(request: &Request, changes: &mut Changes) {
             }
         }
         Request::UnregisterBroker(request) => changes.cluster(fields![node: request.broker_id]),
+        Request::UnregisterController(request) => changes.cluster(fields![node: request.controller_id]),
         Request::AddRaftVoter(request) => changes.cluster(fields![node: request.voter_id]),
         Request::RemoveRaftVoter(request) => changes.cluster(fields![node: request.voter_id]),
         _ => {}

@@ -41,6 +41,7 @@ pub(super) fn is_change(key: ApiKey) -> bool {
                 | ApiKey::AlterReplicaLogDirs
                 | ApiKey::UpdateFeatures
                 | ApiKey::UnregisterBroker
+                | ApiKey::UnregisterController
                 | ApiKey::AddRaftVoter
                 | ApiKey::RemoveRaftVoter
         )

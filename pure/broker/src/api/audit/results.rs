@@ -51,6 +51,7 @@ pub(super) fn describe(request: &Request, frame: &Bytes) -> Vec<Fields> {
         Response::AlterPartitionReassignments(response) => each!(response.responses, name, partitions, partition_index),
         Response::UpdateFeatures(response) if response.results.is_empty() => whole(response.error_code),
         Response::UpdateFeatures(response) => each!(response.results, feature),
+        Response::UnregisterController(response) => whole(response.error_code),
         Response::UnregisterBroker(response) => whole(response.error_code),
         Response::AddRaftVoter(response) => whole(response.error_code),
         Response::RemoveRaftVoter(response) => whole(response.error_code),

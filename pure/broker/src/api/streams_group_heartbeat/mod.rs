@@ -1,6 +1,6 @@
-//! StreamsGroupHeartbeat 0 (KIP-1071).
+//! StreamsGroupHeartbeat 0 to 1 (KIP-1071).
 //!
-//! Kafka 4.4's client falls back to this version, and then omits task offsets and warm-up tasks.
+//! Version 1 has task offsets, and its response says how often to report them.
 
 mod internal_topics;
 mod request;
@@ -62,7 +62,7 @@ fn validate(
         topology,
         client_id: request.client_id.clone().unwrap_or_default(),
         client_host: shard.connections.client_host(request.slot.connection),
-        ..request::heartbeat(body)?
+        ..request::heartbeat(body, request.version)?
     };
     heartbeat.validate()?;
     Ok(heartbeat)
@@ -86,7 +86,8 @@ fn validate_topics(shard: &Shard, caller: &Caller, topology: &StreamsGroupTopolo
 }
 
 fn respond(shard: &mut Shard, request: &Request, result: Result<(Text, HeartbeatReply), Failure>) -> Step {
-    let response = result.map_or_else(response::failure, |(member, reply)| response::success(member, reply));
+    let success = |(member, reply)| response::success(member, reply, request.version);
+    let response = result.map_or_else(response::failure, success);
     shard.context.metrics.error(request.key, response.error_code);
     request.reply(&response)
 }

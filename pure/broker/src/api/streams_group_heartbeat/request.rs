@@ -5,20 +5,21 @@ use coordinator::generated::streams_group_member_metadata_value::Endpoint;
 use coordinator::generated::streams_group_target_assignment_member_value::TaskIds;
 use coordinator::generated::streams_group_topology_value::{CopartitionGroup, Subtopology, TopicConfig, TopicInfo};
 use coordinator::group::command::Failure;
-use coordinator::group::streams::{Assignment, Heartbeat};
+use coordinator::group::streams::{Assignment, Heartbeat, TaskOffsets};
 use types::ErrorCode;
 use wire::{StreamsGroupHeartbeatRequest, streams_group_heartbeat_request as request};
 
 const UNCHANGED_TIMEOUT: i32 = -1;
 
-/// Leaves out the topology and the client's identity. Only the ids are detached: the coordinator keeps nothing else
+/// Leaves out the topology and the client's identity. Only the ids and task offsets are detached: the coordinator keeps nothing else
 /// except through its records.
-pub(super) fn heartbeat(body: StreamsGroupHeartbeatRequest) -> Result<Heartbeat, Failure> {
+pub(super) fn heartbeat(body: StreamsGroupHeartbeatRequest, version: i16) -> Result<Heartbeat, Failure> {
     let invalid = |message| Err(Failure::new(ErrorCode::INVALID_REQUEST, message));
     let unsupported = [
         (body.instance_id.is_some(), "Static membership is not yet supported."),
-        (body.task_offsets.is_some(), "TaskOffsets are not supported yet."),
-        (body.task_end_offsets.is_some(), "TaskEndOffsets are not supported yet."),
+        (version == 0 && body.task_offsets.is_some(), "TaskOffsets need version 1."),
+        (version == 0 && body.task_end_offsets.is_some(), "TaskEndOffsets need version 1."),
+        (version == 0 && body.warmup_tasks.as_ref().is_some_and(|it| !it.is_empty()), "WarmupTasks need version 1."),
     ];
     if let Some((_, message)) = unsupported.into_iter().find(|(is_used, _)| *is_used) {
         return invalid(message);
@@ -38,12 +39,18 @@ pub(super) fn heartbeat(body: StreamsGroupHeartbeatRequest) -> Result<Heartbeat,
         rack: body.rack_id,
         rebalance_timeout_ms: Some(body.rebalance_timeout_ms).filter(|ms| *ms != UNCHANGED_TIMEOUT),
         owned,
+        task_offsets: body.task_offsets.map(task_offsets).transpose()?,
+        task_end_offsets: body.task_end_offsets.map(task_offsets).transpose()?,
         process: body.process_id,
         endpoint: body.user_endpoint.map(|it| Endpoint { host: it.host, port: it.port, ..Default::default() }),
         client_tags: body.client_tags.map(|tags| tags.into_iter().map(|tag| (tag.key, tag.value)).collect()),
         shutdown_application: body.shutdown_application,
         ..Heartbeat::default()
     })
+}
+
+fn task_offsets(list: Vec<request::TaskOffset>) -> Result<TaskOffsets, Failure> {
+    TaskOffsets::new(list.into_iter().map(|task| (task.subtopology_id, task.partition, task.offset)))
 }
 
 fn task_ids(list: Vec<request::TaskIds>) -> Vec<TaskIds> {

@@ -15,7 +15,7 @@ pub(super) fn failure(failure: Failure) -> StreamsGroupHeartbeatResponse {
     StreamsGroupHeartbeatResponse { error_code: failure.code, error_message, ..Default::default() }
 }
 
-pub(super) fn success(member_id: Text, reply: HeartbeatReply) -> StreamsGroupHeartbeatResponse {
+pub(super) fn success(member_id: Text, reply: HeartbeatReply, version: i16) -> StreamsGroupHeartbeatResponse {
     let mut response = StreamsGroupHeartbeatResponse {
         member_id,
         member_epoch: reply.member_epoch,
@@ -25,6 +25,10 @@ pub(super) fn success(member_id: Text, reply: HeartbeatReply) -> StreamsGroupHea
         partitions_by_user_endpoint: reply.endpoints.map(|endpoints| endpoints.into_iter().map(endpoint).collect()),
         ..Default::default()
     };
+    if version >= 1 {
+        response.task_offset_interval_ms = reply.task_offset_interval_ms;
+        response.acceptable_recovery_lag = reply.acceptable_recovery_lag.unwrap_or(response.acceptable_recovery_lag);
+    }
     if let Some(assignment) = reply.assignment {
         response.active_tasks = Some(task_ids(assignment.active));
         response.standby_tasks = Some(task_ids(assignment.standby));

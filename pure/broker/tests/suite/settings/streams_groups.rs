@@ -36,6 +36,21 @@ pub fn cases() -> Vec<Case> {
             let members = describe(f.wait(3000), 1, "g").members;
             count(members.iter().flat_map(|member| &member.target_assignment.standby_tasks).count())
         }),
+        case(
+            "group.streams.task.offset.interval.ms=20000 streams.task.offset.interval.ms=20000",
+            20_000..=20_000,
+            |f| {
+                coordinator(f, 1, "g");
+                f.exchange(1, 1, &join("a", stateless())).task_offset_interval_ms.into()
+            },
+        ),
+        case("group.streams.acceptable.recovery.lag=7 streams.acceptable.recovery.lag=7", 7..=7, |f| {
+            coordinator(f, 1, "g");
+            f.exchange(1, 1, &join("a", stateless())).acceptable_recovery_lag
+        }),
+        case("group.streams.min.task.offset.interval.ms=100", accepted.clone(), |f| {
+            set(f, "task.offset.interval.ms", "100")
+        }),
         case("group.streams.max.size=1", error(ErrorCode::GROUP_MAX_SIZE_REACHED), |f| {
             first(f, &join("a", stateless()));
             f.exchange(1, 0, &join("b", stateless())).error_code.0.into()

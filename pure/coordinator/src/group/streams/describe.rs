@@ -18,6 +18,7 @@ impl Group {
                 metadata: metadata.clone(),
                 assignment: Assignment::of(current.into_iter().flat_map(|current| current.assigned.keys())),
                 target: Assignment::of(stored.targets.get(id).into_iter().flatten()),
+                reported: self.task_offsets.get(id).cloned().unwrap_or_default(),
             }
         };
         let configured = self.resolved.as_ref().map(|resolved| &*resolved.configured);

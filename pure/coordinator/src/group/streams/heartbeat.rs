@@ -49,6 +49,7 @@ impl Group {
         if request.shutdown_application {
             self.request_shutdown(step, id);
         }
+        self.update_task_offsets(request);
         let has_changed = self.store_member(step, id, &metadata);
         step.out.records.extend(new_topology.iter().map(|topology| records::topology(&self.id, &topology.value)));
         let topology = new_topology.as_ref().or(self.stored.topology.as_ref()).expect("it was resolved");
@@ -81,6 +82,8 @@ impl Group {
                 self.stored.members.len(),
                 progress,
             ),
+            task_offset_interval_ms: config.task_offset_interval_ms,
+            acceptable_recovery_lag: Some(config.acceptable_recovery_lag),
             statuses: self.statuses(&member, topology, &resolved.configured, delay),
             assignment: self
                 .needs_assignment(request, &member, owned.as_ref())

@@ -14,3 +14,5 @@ pub const TOPOLOGY_TOPICS_MAX: usize = 10_000;
 pub const TASKS_MAX: usize = 20_000;
 /// Standby replicas of one task, whatever `group.streams.max.standby.replicas` says.
 pub const STANDBY_REPLICAS_MAX: usize = 8;
+/// Task offsets and end offsets that are kept for all members together.
+pub const GROUP_TASK_OFFSETS_MAX: usize = 10 * TASKS_MAX;

@@ -1,5 +1,6 @@
 //! The commands and replies of streams groups, and their settings.
 
+use super::task_offsets::{ReportedOffsets, TaskOffsets};
 use super::tasks::Assignment;
 use crate::generated::streams_group_member_metadata_value::Endpoint;
 use crate::generated::{StreamsGroupMemberMetadataValue, StreamsGroupTopologyValue};
@@ -21,6 +22,8 @@ with_defaults! {
         pub assignment_interval_ms: i32 = 1_000,
         pub initial_rebalance_delay_ms: i32 = 3_000,
         pub standby_replicas: usize = 0,
+        pub task_offset_interval_ms: i32 = 60_000,
+        pub acceptable_recovery_lag: i64 = 10_000,
         /// `group.streams.max.size`
         pub max_size: usize = usize::MAX,
     }
@@ -46,6 +49,8 @@ pub struct Heartbeat {
     pub topology: Option<StreamsGroupTopologyValue>,
     /// The tasks that the member is running.
     pub owned: Option<Assignment>,
+    pub task_offsets: Option<TaskOffsets>,
+    pub task_end_offsets: Option<TaskOffsets>,
     pub process: Option<Text>,
     pub endpoint: Option<Endpoint>,
     pub client_tags: Option<BTreeMap<Text, Text>>,
@@ -75,6 +80,9 @@ impl Reply {
 pub struct HeartbeatReply {
     pub member_epoch: i32,
     pub heartbeat_interval_ms: i32,
+    pub task_offset_interval_ms: i32,
+    /// `None` for a member that leaves.
+    pub acceptable_recovery_lag: Option<i64>,
     pub statuses: Vec<Status>,
     /// `None` if the member already has it.
     pub assignment: Option<Assignment>,
@@ -141,4 +149,5 @@ pub struct DescribedMember {
     pub metadata: StreamsGroupMemberMetadataValue,
     pub assignment: Assignment,
     pub target: Assignment,
+    pub reported: ReportedOffsets,
 }

@@ -12,6 +12,7 @@ mod reconciliation;
 mod records;
 mod state;
 mod target;
+mod task_offsets;
 mod tasks;
 #[cfg(test)]
 mod tests;
@@ -21,6 +22,7 @@ mod validation;
 pub(super) use membership::Timer;
 pub use messages::*;
 pub(super) use state::Group;
+pub use task_offsets::{ReportedOffsets, TaskOffsets};
 pub use tasks::Assignment;
 pub use topology::topics_of;
 

@@ -4,6 +4,7 @@
 //! last record of each key alone, whatever compaction has removed.
 
 use super::reconciliation::CurrentAssignment;
+use super::task_offsets::ReportedOffsets;
 use super::tasks::{Role, Task, TaskId, Tasks};
 use super::topology::{Configured, Topology};
 use crate::generated::StreamsGroupMemberMetadataValue as MemberMetadata;
@@ -104,6 +105,7 @@ pub(in crate::group) struct Group {
     pub(super) endpoints_epoch: i32,
     /// Members that this coordinator has sent the endpoints to. The others may have another coordinator's epoch.
     pub(super) knowing_endpoints: BTreeSet<Text>,
+    pub(super) task_offsets: BTreeMap<Text, ReportedOffsets>,
 }
 
 impl Group {
@@ -115,6 +117,7 @@ impl Group {
             shutdown_requester: None,
             endpoints_epoch: 0,
             knowing_endpoints: BTreeSet::new(),
+            task_offsets: BTreeMap::new(),
         }
     }
 
@@ -127,6 +130,7 @@ impl Group {
         }
         if let Change::Member(id, None) = &change {
             self.knowing_endpoints.remove(id);
+            self.task_offsets.remove(id);
         }
         self.stored.apply(change);
         if self.stored.members.is_empty() {

@@ -28,7 +28,6 @@ impl Heartbeat {
     /// The checks that need no coordinator, in Kafka's order.
     pub fn validate(&self) -> Result<(), Failure> {
         let mut subtopologies = self.topology.iter().flat_map(|topology| &topology.subtopologies);
-        require(self.owned.as_ref().is_none_or(|owned| owned.warmup.is_empty()), "WarmupTasks are not supported yet.")?;
         require(
             subtopologies.all(|subtopology| subtopology.source_topic_regex.is_empty()),
             "Source topics must be named: patterns are not supported.",
@@ -50,6 +49,7 @@ impl Heartbeat {
         let owned = self.owned.as_ref();
         require(owned.is_some_and(|it| it.active.is_empty()), "ActiveTasks must be empty when (re-)joining.")?;
         require(owned.is_some_and(|it| it.standby.is_empty()), "StandbyTasks must be empty when (re-)joining.")?;
+        require(owned.is_some_and(|it| it.warmup.is_empty()), "WarmupTasks must be empty when (re-)joining.")?;
         let topology = self.topology.as_ref().ok_or_else(|| invalid("A join must include a topology."))?;
         topology::validate(topology).map_err(invalid_topology)
     }

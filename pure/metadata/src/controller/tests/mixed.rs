@@ -134,6 +134,20 @@ fn controllers_register_from_metadata_version_3_7() {
 }
 
 #[test]
+fn controllers_are_unregistered_from_metadata_version_4_4() {
+    let unregister = |id| Command::UnregisterController { controller: NodeId(id) };
+    let mut old = Cluster::continuing(image(32, &[KAFKA_4_4], &[VLTAVA, KAFKA_4_4]));
+    assert_eq!(old.error(unregister(102)), Some(ErrorCode::UNSUPPORTED_VERSION));
+
+    let mut cluster = Cluster::continuing(image(33, &[KAFKA_4_4], &[VLTAVA, KAFKA_4_4]));
+    assert_eq!(cluster.error(unregister(Settings::default().node_id().0)), Some(ErrorCode::INVALID_REQUEST));
+    assert_eq!(cluster.error(unregister(102)), None);
+    assert_eq!(Vec::from_iter(cluster.committed.controllers().map(|it| it.controller_id)), [101]);
+    // Kafka could not replay a second record.
+    assert_eq!(cluster.error(unregister(102)), Some(ErrorCode::CONTROLLER_ID_NOT_REGISTERED));
+}
+
+#[test]
 fn kafkas_features_are_usable_while_no_level_is_stored() {
     let level = |brokers: &[Features], controllers: &[Features]| image(30, brokers, controllers).finalized_level();
     assert_eq!(level(&[KAFKA_4_3], &[VLTAVA]), 3);

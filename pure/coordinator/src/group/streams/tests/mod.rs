@@ -453,7 +453,7 @@ fn invalid_heartbeats_are_rejected() {
         INVALID_REQUEST RebalanceTimeoutMs must be provided in first request.
         INVALID_REQUEST ActiveTasks must be empty when (re-)joining.
         INVALID_REQUEST StandbyTasks must be empty when (re-)joining.
-        INVALID_REQUEST WarmupTasks are not supported yet.
+        INVALID_REQUEST WarmupTasks must be empty when (re-)joining.
         INVALID_REQUEST A join must include a topology.
         INVALID_REQUEST Source topics must be named: patterns are not supported.
         INVALID_REQUEST InstanceId can't be null.
