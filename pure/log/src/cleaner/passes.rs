@@ -57,11 +57,11 @@ struct Io {
     bytes_max: u64,
 }
 
-/// Why reading a source has ended.
+/// What has ended when reading stops.
 enum End {
-    OfSource,
-    OfPass,
-    OfStep,
+    Source,
+    Pass,
+    Step,
 }
 
 impl Cursor {
@@ -100,12 +100,12 @@ impl<D: Disk> Compaction<D> {
         loop {
             pass = match pass {
                 Pass::Mapping(mut mapping) => match job.map(&mut mapping, io)? {
-                    End::OfStep => Pass::Mapping(mapping),
-                    End::OfSource | End::OfPass => Pass::Rewriting(job.start_rewriting(mapping.map)?),
+                    End::Step => Pass::Mapping(mapping),
+                    End::Source | End::Pass => Pass::Rewriting(job.start_rewriting(mapping.map)?),
                 },
                 Pass::Rewriting(mut rewriting) => match job.rewrite(&mut rewriting, io)? {
-                    End::OfStep => Pass::Rewriting(rewriting),
-                    End::OfSource | End::OfPass => return job.finish(*rewriting).map(Some),
+                    End::Step => Pass::Rewriting(rewriting),
+                    End::Source | End::Pass => return job.finish(*rewriting).map(Some),
                 },
             };
             if io.bytes >= io.bytes_max {
@@ -149,11 +149,11 @@ impl<D: Disk> CleanJob<D> {
                 Ok(ControlFlow::Continue(0))
             })?;
             match ended {
-                End::OfSource => map.end = map.end.max(end),
-                End::OfPass | End::OfStep => return Ok(ended),
+                End::Source => map.end = map.end.max(end),
+                End::Pass | End::Step => return Ok(ended),
             }
         }
-        Ok(End::OfPass)
+        Ok(End::Pass)
     }
 
     fn start_rewriting(&self, map: Map) -> Result<Box<Rewriting<D>>, Error> {
@@ -184,11 +184,11 @@ impl<D: Disk> CleanJob<D> {
                 Ok(ControlFlow::Continue(output.segment.bytes - before))
             })?;
             match ended {
-                End::OfSource => {}
-                End::OfPass | End::OfStep => return Ok(ended),
+                End::Source => {}
+                End::Pass | End::Step => return Ok(ended),
             }
         }
-        Ok(End::OfPass)
+        Ok(End::Pass)
     }
 
     fn finish(&self, mut rewriting: Rewriting<D>) -> Result<Cleaned, Error> {
@@ -214,15 +214,15 @@ impl<D: Disk> CleanJob<D> {
         while io.bytes < io.bytes_max {
             let Some((header, batch)) = self.next(&mut reader, source.base, left)? else {
                 *cursor = Cursor::at(cursor.source + 1);
-                return Ok(End::OfSource);
+                return Ok(End::Source);
             };
             io.bytes += batch.len() as u64;
             match visit(&header, batch)? {
                 ControlFlow::Continue(written) => io.bytes += u64::from(written),
-                ControlFlow::Break(()) => return Ok(End::OfPass),
+                ControlFlow::Break(()) => return Ok(End::Pass),
             }
         }
         cursor.position = reader.position();
-        Ok(End::OfStep)
+        Ok(End::Step)
     }
 }
