@@ -161,7 +161,7 @@ impl Script {
             group: GROUP,
             generation: Generation(epoch),
             member: client.id.clone(),
-            knows_group_id_not_found: options.get("version") != Some(&"8"),
+            knows_group_id_not_found: options.get("version") != Some(&"8") && !options.contains_key("producer"),
             transaction: options
                 .get("producer")
                 .map(|id| Producer { id: ProducerId(id.parse().unwrap()), epoch: ProducerEpoch(0) }),

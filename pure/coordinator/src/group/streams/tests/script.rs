@@ -166,7 +166,7 @@ impl App {
             group: "g".into(),
             member: id.trim_matches('-').into(),
             generation: Generation(epoch.parse().unwrap()),
-            knows_group_id_not_found: !options.contains(&"v8"),
+            knows_group_id_not_found: !options.contains(&"v8") && !options.contains(&"txn"),
             transaction: options.contains(&"txn").then_some(Producer { id: ProducerId(1), epoch: ProducerEpoch(0) }),
             topics: vec![CommitTopic { name: name.into(), partitions: vec![partition], ..Default::default() }],
             ..Default::default()
