@@ -45,6 +45,7 @@ export function failures(world) {
       "these voters are down or behind: 3",
       "Another replica is out of sync",
     );
+    await admin.fill({ "Search settings": "log.roll" });
     await admin.review("broker-cannot-stop");
   });
 
