@@ -162,9 +162,7 @@ fn damaged(cluster: &mut Cluster) -> Outcome {
             cluster.kill(3)?;
             cluster.start(3)?;
         }
-        cluster.wait_output(&cluster.documented("/health")?, "healthy")?;
-        cluster.wait_healthy()?;
-        cluster.step("topic describe")?;
+        cluster.step("can-stop")?;
         // The copy begins with the batch that holds the log start offset. Older replicas still have deleted batches.
         cluster.run(
             "start=$(awk '$1 == \"lakes\" && $2 == 0 { print $3 }' data/1/log-start-offset-checkpoint) && \
@@ -278,7 +276,7 @@ fn recover_from_empty_leader(cluster: &mut Cluster) -> Outcome {
     cluster.wait_output(&ponds(cluster, "--unclean")?, "ponds-0")?;
     cluster.wait_output(&ponds(cluster, "verify-replica backup")?, "99 matching")?;
     cluster.start(3)?;
-    cluster.wait_output(&ponds(cluster, "topic describe")?, "1,3")?;
+    cluster.wait_output("vltava topic describe ponds", "1,3")?;
     cluster.stop(&[2])?;
     cluster.run(&ponds(cluster, "verify-replica data/2")?)?;
 
@@ -286,7 +284,7 @@ fn recover_from_empty_leader(cluster: &mut Cluster) -> Outcome {
     let pools = |cluster: &Cluster, fragment| for_topic(cluster, fragment, "pools");
     cluster.run(&swap_nodes(&pools(cluster, "mkdir damaged")?, [3, 2]))?;
     cluster.start_all()?;
-    cluster.wait_output(&cluster.documented("/health")?, "healthy")?;
+    cluster.step("can-stop")?;
     cluster.refuse(&pools(cluster, "verify-replica damaged")?, "99 records from offset 0 to 98 are missing")?;
     cluster.run("test -s damaged-pools-0/pools-0/00000000000000000000.log")?;
 

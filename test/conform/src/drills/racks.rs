@@ -26,8 +26,9 @@ fn run(cluster: &mut Cluster) -> Outcome {
     reassign(cluster)?;
 
     // Mistake: only some brokers have a rack.
-    cluster.step("> topics.json")?;
-    cluster.refuse(&cluster.documented("--generate")?, "broker.rack")?;
+    cluster.run(r#"echo '{"version":1,"topics":[{"topic":"rivers"}]}' > topics.json"#)?;
+    let generate = "--generate --topics-to-move-json-file topics.json --broker-list 1,2,3,4";
+    cluster.refuse(&format!("vltava kafka-reassign-partitions {generate}"), "broker.rack")?;
 
     for (id, rack) in [(1, "zone-a"), (2, "zone-b"), (3, "zone-c")] {
         cluster.define(id, &format!("{} --set broker.rack={rack}", voter_command(id)));
@@ -39,10 +40,10 @@ fn run(cluster: &mut Cluster) -> Outcome {
     cluster.step("topic describe")?;
 
     ensure(!spans_racks(cluster, "rivers")?, "assigning racks moved replicas")?;
-    cluster.step("--generate")?;
-    cluster.step("tail")?;
-    reassign(cluster)?;
-    cluster.wait("rivers to span the racks", |cluster| ensure(spans_racks(cluster, "rivers")?, "it does not"))?;
+    ensure(cluster.step("cluster balance")?.contains("racks"), "no move names its reason")?;
+    for topic in ["rivers", "orders", "__consumer_offsets"] {
+        cluster.wait("the topics to span the racks", |cluster| ensure(spans_racks(cluster, topic)?, topic))?;
+    }
 
     fetch_from_followers(cluster)?;
     cluster.accept_changes(&["orders"])?;
@@ -56,9 +57,10 @@ fn run(cluster: &mut Cluster) -> Outcome {
 }
 
 fn reassign(cluster: &mut Cluster) -> Outcome {
-    cluster.step("--execute")?;
+    let reassign = "vltava kafka-reassign-partitions --reassignment-json-file plan.json";
+    cluster.run(&format!("{reassign} --execute"))?;
     cluster.wait("the reassignment", |cluster| {
-        let output = cluster.step("--verify")?;
+        let output = cluster.run(&format!("{reassign} --verify"))?;
         let mut partitions = output.lines().filter(|line| line.contains("of partition ") && line.contains('-'));
         ensure(output.contains("is completed") && partitions.all(|line| line.contains("is completed")), &output)
     })?;

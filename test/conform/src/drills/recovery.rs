@@ -68,9 +68,10 @@ fn quorum(cluster: &mut Cluster) -> Outcome {
             cluster.start(survivor)?;
         }
         lost.into_iter().zip(&replacements).try_for_each(|(id, command)| cluster.serve(id, command))?;
+        cluster.wait_log(survivor, "vltava is ready")?;
+        cluster.step("can-stop")?;
         cluster.wait_voters(&[1, 2, 3])?;
         cluster.wait_healthy()?;
-        cluster.step("cluster describe")?;
         cluster.progress()?;
         cluster.change_metadata()?;
         cluster.verify()?;

@@ -14,7 +14,12 @@ pub const DRILLS: &[Drill] = &[
         is_quick: false,
         run: replication_factor,
     },
-    Drill { name: "move-brokers", covers: &[(PAGE, "Move replicas between brokers")], is_quick: false, run: reassign },
+    Drill {
+        name: "move-brokers",
+        covers: &[(PAGE, "Move replicas between brokers"), (PAGE, "Balance the cluster")],
+        is_quick: false,
+        run: reassign,
+    },
     Drill { name: "shrink", covers: &[(PAGE, "Remove a node")], is_quick: false, run: shrink },
 ];
 
@@ -69,7 +74,6 @@ fn replication_factor(cluster: &mut Cluster) -> Outcome {
         cluster.run(&set(topic, 3))?;
         cluster.run(&set(topic, 3))?;
         wait_replicas(cluster, topic, 3)?;
-        cluster.step("topic describe")?;
     }
     Ok(())
 }

@@ -5,7 +5,8 @@ use super::{Drill, Outcome, ensure, releases};
 use std::path::Path;
 
 const PAGE: &str = "upgrade.md";
-const UPGRADE: &[(&str, &str)] = &[(PAGE, "Rolling upgrade"), (PAGE, "Finalize"), (PAGE, "Rollback")];
+const UPGRADE: &[(&str, &str)] =
+    &[(PAGE, "Rolling upgrade"), (PAGE, "Finalize"), (PAGE, "Rollback"), ("restarts.md", "Rolling restart")];
 
 pub const DRILLS: &[Drill] = &[
     Drill { name: "upgrade-6bb0077", covers: UPGRADE, is_quick: false, run: from_level_1 },
@@ -63,6 +64,7 @@ fn upgrade(cluster: &mut Cluster, commit: &str) -> Outcome {
     cluster.wait_output(&status, "\nready")?;
     use_features(cluster)?;
     (1..=3).try_for_each(|id| switch(cluster, id, &old))?;
+    cluster.wait("a clean report", |cluster| cluster.step("doctor"))?;
     // f2c0cdb stores its level, so after the rollback there is nothing to finalize.
     if commit == "f2c0cdb" {
         cluster.wait_output(&finalize, "(vltava.version): 3")?;
@@ -96,10 +98,13 @@ fn upgrade(cluster: &mut Cluster, commit: &str) -> Outcome {
 
 /// Restarts a node with another binary, and waits only for the documented check.
 fn switch(cluster: &mut Cluster, id: u16, binary: &Path) -> Outcome {
+    cluster.step("can-stop")?;
     cluster.stop(&[id])?;
+    // Mistake: the next node would be stopped too early.
+    cluster.refuse(&format!("vltava broker can-stop {}", id % 3 + 1), "do not stop")?;
     cluster.node(id)?.binary = binary.to_owned();
     cluster.start(id)?;
-    cluster.wait("a clean report", |cluster| cluster.step("doctor"))?;
+    cluster.step("can-stop")?;
     cluster.progress()
 }
 
