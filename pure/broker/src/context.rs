@@ -193,10 +193,7 @@ impl Context {
 
     /// Some of these partitions by name, and how many more there are.
     pub fn titles(&self, partitions: &[TopicPartition]) -> String {
-        let names: Vec<String> = partitions.iter().take(NAMED_MAX).map(|one| self.title(*one)).collect();
-        let more = partitions.len().saturating_sub(NAMED_MAX);
-        let more = if more > 0 { format!(" and {more} more") } else { String::new() };
-        format!("{}{more}", names.join(", "))
+        metadata::balancer::titles(&self.image, partitions, NAMED_MAX)
     }
 
     /// A broker's inter-broker address.

@@ -86,7 +86,9 @@ pub fn poll_interval_ms(rng: &mut Rng, bound_ms: u64) -> u64 {
 pub fn options(rng: &mut Rng, hosts: &[String]) -> client::Options {
     let mut caps = BTreeMap::new();
     if rng.one_in(3) {
-        for key in ApiKey::ALL.iter().filter(|key| key.is_kafka()) {
+        // No actor sends these, and a draw for them would change the runs of `seeds.txt`.
+        let unused = [ApiKey::UnregisterController, ApiKey::StreamsGroupTopologyDescriptionUpdate];
+        for key in ApiKey::ALL.iter().filter(|key| key.is_kafka() && !unused.contains(key)) {
             let versions = key.versions();
             let span = u64::try_from(versions.end() - versions.start() + 1).expect("a range is not negative");
             if rng.one_in(2) {
