@@ -4,9 +4,8 @@
 use client::TopicPartition;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 use std::rc::Rc;
-use types::{Instant, Offset, Text, Timestamp};
+use types::{Instant, Offset, Text};
 
 /// Shared by all actors of a single-threaded world.
 pub type SharedLedger = Rc<RefCell<Ledger>>;
@@ -28,21 +27,6 @@ struct Transaction {
     producer: Text,
     /// The start time.
     at: Instant,
-    /// When the producer first and last waited for its commit.
-    committing: Option<Range<Instant>>,
-}
-
-/// A step of a transaction coordinator's wall clock.
-#[derive(Debug)]
-pub struct ClockStep {
-    pub process: usize,
-    pub at: Instant,
-    /// What the clock showed after and before.
-    pub skipped: Range<Timestamp>,
-    /// When it was next set.
-    pub until: Option<Instant>,
-    /// The broker reports its clock to the controller this often.
-    pub report_interval_ms: u64,
 }
 
 #[derive(Debug)]
@@ -62,7 +46,6 @@ pub struct Ledger {
     owners: BTreeMap<Text, BTreeMap<usize, (Instant, Instant)>>,
     /// The workload has ended; only the copiers begin transactions.
     pub is_over: bool,
-    pub clock_steps: Vec<ClockStep>,
     /// As in the oracle.
     pub has_damage: bool,
     /// By partition: the request time, the last stable offset and the high watermark.
@@ -96,7 +79,6 @@ impl Ledger {
             records: Vec::new(),
             producer: producer.clone(),
             at: now,
-            committing: None,
         });
         self.transactions.len() - 1
     }
@@ -110,10 +92,9 @@ impl Ledger {
     }
 
     /// Records a commit request. A fenced producer's commit must not succeed.
-    pub fn request_commit(&mut self, transaction: usize, actor: usize, now: Instant) {
+    pub fn request_commit(&mut self, transaction: usize, actor: usize) {
         let is_fenced = self.is_fenced(&self.transactions[transaction].producer, actor);
         let it = &mut self.transactions[transaction];
-        it.committing.get_or_insert(now..now).end = now;
         if it.fate == Fate::Open && !is_fenced {
             it.fate = Fate::CommitRequested;
         }
@@ -211,26 +192,15 @@ impl Ledger {
     }
 
     /// Checks the records of a consistent restore. The order between transactions rests on the brokers' clocks.
-    pub fn check_restored(&self, numbers: &BTreeSet<u64>, clocks_agree: bool, (point, now): (Timestamp, Instant)) {
+    pub fn check_restored(&self, numbers: &BTreeSet<u64>, clocks_agree: bool) {
         for number in numbers {
             let Written { transaction, source, .. } = self.records[number];
             let it = &self.transactions[transaction];
             assert!(matches!(it.fate, Fate::CommitRequested | Fate::Committed), "a restore shows {it:?}");
-            let is_whole = it.records.iter().all(|other| numbers.contains(other));
-            assert!(is_whole || self.may_be_misdated(it, point, now), "a restore has a part of {it:?}");
+            assert!(it.records.iter().all(|other| numbers.contains(other)), "a restore has a part of {it:?}");
             let has_source = source.is_none_or(|source| numbers.contains(&source));
             assert!(has_source || !clocks_agree, "a restore has record {number} without its source {source:?}");
         }
-    }
-
-    /// Whether it was committing while a coordinator's clock was set back across the restore point, so briefly that no report
-    /// need have shown it (F21).
-    fn may_be_misdated(&self, transaction: &Transaction, point: Timestamp, now: Instant) -> bool {
-        let Some(committing) = &transaction.committing else { return false };
-        self.clock_steps.iter().filter(|step| step.skipped.contains(&point)).any(|step| {
-            let until = step.until.unwrap_or(now);
-            until.ms_since(step.at) < step.report_interval_ms && committing.start <= until && step.at <= committing.end
-        })
     }
 
     /// Whether the final reader has reached all end offsets, as requested after `since`.

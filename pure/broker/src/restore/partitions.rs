@@ -2,7 +2,7 @@
 
 use super::{Damage, Depth, Restore, group_offsets};
 use crate::recovery::SKIPPED_EPOCHS;
-use remote::offline::{Objects, Plan, Target};
+use remote::offline::{Objects, Plan, Point, Target};
 use remote::{Inventory, PartitionKeys, Term};
 use types::{LeaderEpoch, Offset, Text, Timestamp, TopicPartition};
 
@@ -43,6 +43,12 @@ impl PartitionReport {
     #[must_use]
     pub fn rolled_back(&self) -> Option<(usize, Offset)> {
         self.plan.rolled_back()
+    }
+
+    /// Whether a clock that was set back has dated a commit before the restore point. Other partitions may lack their part.
+    #[must_use]
+    pub fn has_backdated_commit(&self) -> bool {
+        self.plan.has_backdated_commit()
     }
 
     /// Notes on what earlier restores have left out.
@@ -91,8 +97,10 @@ impl Restore {
         let topic = self.image.topic(partition.topic).expect("the partition is from the backup");
         let (plan, coordinator_records) = self.with_objects(partition, |objects| {
             let (mut plan, mut depth) = (Plan::read(objects, self.target(partition))?, self.options.depth);
-            if let Some(after) = self.rolls_back_after() {
-                plan.roll_back(objects, after)?;
+            if let Some(time) = self.rolls_back_after() {
+                // The point did not wait for a topic whose uploads were disabled.
+                let expected = self.target(partition).expected.filter(|_| !self.inventory.excluded.contains(&topic.id));
+                plan.roll_back(objects, Point { time, markers_end: expected.map(|it| it.end) })?;
             }
             let records =
                 if depth == Depth::Listing { None } else { group_offsets::read(&topic.name, objects, &mut plan)? };

@@ -11,6 +11,7 @@ mod undelete;
 
 pub use crate::audit::{Depth, Objects};
 pub use plan::{Plan, Target};
+pub use rollback::Point;
 pub use undelete::{Piece, Purge, STAGED, WithRemoved, copy, plan_purge};
 
 use crate::view::Listing;

@@ -3,7 +3,7 @@
 use super::builder::aborted_at;
 use super::recovery::gap;
 use super::rewrite::Rewriter;
-use super::rollback::Rollback;
+use super::rollback::{Point, Rollback};
 use super::segments::Item;
 use super::{Damage, Depth, Objects, append_segment, commit, damaged};
 use crate::audit::{Finding, or_damage};
@@ -250,11 +250,17 @@ impl Plan {
     }
 
     /// Aborts the transactions that were committed after a time that the inventory calls complete.
-    pub fn roll_back(&mut self, objects: Objects<'_>, after: Timestamp) -> Result<()> {
+    pub fn roll_back(&mut self, objects: Objects<'_>, point: Point) -> Result<()> {
         let findings;
-        (self.rollback, findings) = Rollback::find(objects, &self.manifest.extents, self.manifest.end, after)?;
+        (self.rollback, findings) = Rollback::find(objects, &self.manifest.extents, self.manifest.end, point)?;
         self.note(findings);
         Ok(())
+    }
+
+    /// Whether `roll_back` has kept a transaction whose time cannot be right.
+    #[must_use]
+    pub fn has_backdated_commit(&self) -> bool {
+        self.rollback.has_backdated_commit
     }
 
     /// The number of those transactions, and the first offset of any.

@@ -191,6 +191,11 @@ impl Report {
         } else if self.plan.lacks_restore_point() {
             let cause = "the backup has no restore point, so the last transactions may be restored in part";
             Some(format!("{cause}; nothing was changed. Choose an earlier --point, or accept that with --newest"))
+        } else if let Some(titles) = titles(&self.partitions, PartitionReport::has_backdated_commit) {
+            Some(format!(
+                "a clock was set back after the restore point, so transactions in {titles} may be restored in part; nothing was \
+                 changed. Choose an earlier --point, use --newest, or add --force"
+            ))
         } else {
             let it = self.partitions.iter().find(|it| it.may_lack_compacted_values())?;
             Some(format!(

@@ -141,7 +141,7 @@ impl Transactor {
 
     fn continue_ending(&mut self, now: Now, ending: Ending, rng: &mut Rng, out: &mut Vec<ActorOutput>) -> Progress {
         if ending == Ending::Commit {
-            self.ledger.borrow_mut().request_commit(self.transaction, self.actor, now.at);
+            self.ledger.borrow_mut().request_commit(self.transaction, self.actor);
         }
         match self.host.engine.end_transaction(now, ending) {
             Poll::Pending => Progress::Busy,

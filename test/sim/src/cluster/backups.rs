@@ -112,14 +112,16 @@ impl Cluster {
             let is_real = bucket(world).is_some_and(|it| it.has_damaged(*partition) || it.has_damaged(None));
             assert!(is_real, "an intact bucket is reported as damaged: {reason}");
         }
+        let clocks_agree = !self.has(Part::ClockDrift) && !self.has(Part::ClockSteps);
+        let is_backdated = rehearsal.reports.iter().any(PartitionReport::has_backdated_commit);
+        assert!(!is_backdated || !clocks_agree || !damage.is_empty(), "a restore blames a clock that was right");
         // The command refuses these without `--force` or `--newest`.
         let is_exact = damage.is_empty()
+            && !is_backdated
             && rehearsal.restore.complete_at().is_some()
             && !rehearsal.reports.iter().any(PartitionReport::may_lack_compacted_values);
         if let Some(ledger) = ledger.filter(|_| is_exact) {
-            let point = rehearsal.restore.complete_at().expect("it is exact");
-            let clocks_agree = !self.has(Part::ClockDrift) && !self.has(Part::ClockSteps);
-            ledger.borrow().check_restored(&numbers, clocks_agree, (point, world.now().at));
+            ledger.borrow().check_restored(&numbers, clocks_agree);
         }
     }
 

@@ -1,11 +1,9 @@
 //! Large steps of the wall clocks.
 
-use super::{Cluster, TRANSACTIONS, node};
-use crate::ledger::{ClockStep, Ledger, SharedLedger};
+use super::{Cluster, node};
 use crate::mix::Part;
 use crate::node::Crash;
 use crate::scenario::Sim;
-use types::Timestamp;
 
 /// Below `message.timestamp.after.max.ms`, so that brokers accept the clients' timestamps.
 const STEP_MS: u64 = 1_800_000;
@@ -13,30 +11,13 @@ const STEP_MS: u64 = 1_800_000;
 const AHEAD_MS: i64 = 8 * 86_400_000;
 
 impl Cluster {
-    pub(super) fn step_clock(&mut self, world: &mut Sim, ledger: Option<&SharedLedger>) {
+    pub(super) fn step_clock(&mut self, world: &mut Sim) {
         if self.has(Part::ClockSteps) && self.scenario.rng.one_in(10) {
             let rng = &mut self.scenario.rng;
             let victim = usize::try_from(rng.below(world.processes.len() as u64)).expect("few");
             let skew_ms = rng.below(2 * STEP_MS).cast_signed() - STEP_MS.cast_signed();
             world.trace.say(world.now().at, format_args!("the clock of process {victim} is {skew_ms} ms ahead"));
-            let before = world.now_of(victim).wall;
             world.set_wall_skew(victim, skew_ms);
-            ledger.iter().for_each(|ledger| self.note_step(world, &mut ledger.borrow_mut(), victim, before));
-        }
-    }
-
-    fn note_step(&self, world: &Sim, ledger: &mut Ledger, process: usize, before: Timestamp) {
-        let at = world.now().at;
-        for earlier in ledger.clock_steps.iter_mut().filter(|step| step.process == process) {
-            earlier.until.get_or_insert(at);
-        }
-        let oracle = self.scenario.oracle.borrow();
-        if oracle.led_by.iter().any(|((topic, _), (_, leader))| *topic == TRANSACTIONS && *leader == node(process)) {
-            let interval = |name| world.processes[process].program.settings.i64(name).unsigned_abs();
-            let report_interval_ms =
-                interval("remote.log.manager.task.interval.ms").min(interval("vltava.remote.upload.interval.ms"));
-            let skipped = world.now_of(process).wall..before;
-            ledger.clock_steps.push(ClockStep { process, at, skipped, until: None, report_interval_ms });
         }
     }
 

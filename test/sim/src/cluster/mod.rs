@@ -440,7 +440,7 @@ impl Cluster {
             self.directory_fault(world);
             self.congest_directory(world);
             self.damage_fault(world);
-            self.step_clock(world, ledger);
+            self.step_clock(world);
             self.bucket_fault(world);
             self.backup_fault(world, ledger);
             self.upgrade_one(world);

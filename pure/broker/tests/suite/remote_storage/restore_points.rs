@@ -361,6 +361,26 @@ fn after_the_restore_point(brokers: &mut Brokers, change: impl FnOnce(&mut Broke
 }
 
 #[test]
+fn a_commit_that_a_clock_has_dated_before_the_restore_point_is_reported() {
+    for step_ms in [0, -600_000] {
+        let mut brokers = start(SETTINGS, &[]);
+        with_uploaded_transaction(&mut brokers);
+        after_the_restore_point(&mut brokers, |brokers| {
+            brokers.clock_step_ms = step_ms;
+            let mut queue = Queue::open(brokers, 0);
+            queue.produce_in_transaction(7, 0);
+            queue.end_transaction(7, true);
+        });
+        let reports = plan_at(&brokers, None).1;
+        let counts = (
+            reports.iter().filter(|it| it.rolled_back().is_some()).count(),
+            reports.iter().filter(|it| it.has_backdated_commit()).count(),
+        );
+        assert_eq!(counts, if step_ms == 0 { (1, 0) } else { (0, 1) });
+    }
+}
+
+#[test]
 fn a_new_replica_keeps_the_objects_that_a_consumer_has_purged() {
     let mut brokers = start(&[NO_GRACE], &[("retention.ms", "-1")]);
     let data = with_uploaded_transaction(&mut brokers).objects(".log");
