@@ -153,11 +153,6 @@ impl Membership {
         self.image_known
     }
 
-    /// The offset after the last applied metadata record.
-    pub fn applied(&self) -> types::Offset {
-        self.controller_host.as_ref().map_or(types::Offset::ZERO, |controller_host| controller_host.applied())
-    }
-
     /// Whether this node has current metadata and, if it is a broker, is unfenced.
     fn is_serving(&self) -> bool {
         self.image_known && self.lifecycle.as_ref().is_none_or(|lifecycle| !lifecycle.fenced)

@@ -52,9 +52,6 @@ impl Shard {
     fn observed(&self, before: Outcome, after: Option<Outcome>) -> Observed {
         match (before, after) {
             _ if !self.membership.knows_image() || self.membership.controller().is_none() => Observed::Nothing,
-            (Outcome::QuorumView(Some(before)), _) if self.membership.applied() < before.high_watermark => {
-                Observed::Stale
-            }
             (Outcome::QuorumView(Some(before)), Some(Outcome::QuorumView(Some(after))))
                 if before.epoch == after.epoch =>
             {
@@ -75,8 +72,6 @@ impl Shard {
 /// What two descriptions of the quorum show.
 enum Observed {
     Nothing,
-    /// This node's image lacks changes from before the check.
-    Stale,
     ZooKeeper,
     /// A voter that has returned on a new disk runs only as an observer, until it has its vote again.
     Quorum {
@@ -103,18 +98,23 @@ fn cluster_reasons(context: &Context, node: NodeId, observed: &Observed) -> Vec<
         Observed::Quorum { running_voters, running_observers, .. } => {
             running_voters.contains(&other) || running_observers.contains(&other)
         }
-        Observed::Nothing | Observed::Stale | Observed::ZooKeeper => true,
+        Observed::Nothing | Observed::ZooKeeper => true,
     };
     let of_quorum = match observed {
         Observed::Nothing => {
             Some(HealthIssue::hinders("no_controller", "there is no active controller, or it does not respond"))
         }
-        Observed::Stale => Some(HealthIssue::hinders(
-            "catching_up",
-            format!("the metadata of node {} is out of date", context.node.id),
-        )),
         Observed::Quorum { is_changing: true, .. } => {
             Some(HealthIssue::hinders("quorum_degraded", "the voters are changing"))
+        }
+        // The other reasons come from this node's image, which may lack changes from before the check.
+        Observed::Quorum { running_voters, running_observers, .. }
+            if !running_voters.contains(&context.node.id) && !running_observers.contains(&context.node.id) =>
+        {
+            Some(HealthIssue::hinders(
+                "catching_up",
+                format!("the metadata of node {} is out of date", context.node.id),
+            ))
         }
         Observed::Quorum { voters, running_voters, .. } if voters.contains(&node) => {
             quorum_risk(node, voters, |other| running_voters.contains(&other) && is_running(other))
