@@ -112,7 +112,7 @@ pub(crate) fn boot(start: Start, storage: Option<Arc<remote::Storage>>) -> Resul
     let trust = directories[METADATA_DIR].last_run.trust;
     let disk = directories[METADATA_DIR].disk.clone().expect("the metadata directory is online");
     let node = Node {
-        cleaner_booked_until_us: Default::default(),
+        cleaner_schedule: Default::default(),
         id: owner.node_id,
         cluster_id: owner.cluster_id.clone(),
         directory_id: directories[METADATA_DIR].id,

@@ -59,11 +59,17 @@ pub struct Node {
     /// The client id in requests to other nodes.
     pub peer_name: Text,
     pub loggers: Arc<Loggers>,
-    /// The time, in microseconds, up to which the shards have used up the rate of compaction.
-    pub(crate) cleaner_booked_until_us: Arc<AtomicU64>,
+    pub(crate) cleaner_schedule: Arc<CleanerSchedule>,
     pub security: Security,
     /// The SCRAM credentials accepted from other nodes, even before the metadata is loaded.
     pub node_credentials: Vec<(Digest, String, Credential)>,
+}
+
+/// Up to which time the shards have used up a rate of compaction.
+#[derive(Debug, Default)]
+pub(crate) struct CleanerSchedule {
+    pub bytes_per_second: AtomicU64,
+    pub booked_until_us: AtomicU64,
 }
 
 impl Node {

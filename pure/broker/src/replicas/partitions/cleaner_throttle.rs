@@ -50,7 +50,11 @@ impl CleanerThrottle {
     fn book(&mut self, context: &Context, started_at: Instant, bytes: u64) {
         self.booked = rate(context).map(|rate| {
             let cost_us = bytes.saturating_mul(1_000_000) / rate;
-            let schedule = &context.node.cleaner_booked_until_us;
+            let schedule = &context.node.cleaner_schedule.booked_until_us;
+            // Another shard may not have noticed yet that its booking at an earlier rate is void.
+            if context.node.cleaner_schedule.bytes_per_second.swap(rate, Ordering::Relaxed) != rate {
+                schedule.store(0, Ordering::Relaxed);
+            }
             schedule.fetch_max(started_at.0, Ordering::Relaxed);
             (rate, Instant(schedule.fetch_add(cost_us, Ordering::Relaxed).saturating_add(cost_us)))
         });
@@ -59,7 +63,7 @@ impl CleanerThrottle {
     fn next_step_at(&mut self, context: &Context) -> Instant {
         // What was booked at a very low rate must not outlast that rate.
         if self.booked.take_if(|(booked, _)| Some(*booked) != rate(context)).is_some() {
-            context.node.cleaner_booked_until_us.store(0, Ordering::Relaxed);
+            context.node.cleaner_schedule.booked_until_us.store(0, Ordering::Relaxed);
         }
         self.booked.map_or(context.now.at, |(_, at)| at)
     }
@@ -134,8 +138,18 @@ impl Replicas {
 
     fn continue_compactions(&mut self, context: &mut Context) {
         let is_held = matches!(self.work.cleaner.state, State::Suspended(partition, _) if self.is_held(partition));
+        // Its last step only removes its output, and retention waits for that.
+        let is_compacted = |partition| {
+            self.table.peek(partition).and_then(replica::Replica::log).is_some_and(|it| it.config().cleanup.compact)
+        };
+        let is_cancelled =
+            matches!(self.work.cleaner.state, State::Suspended(partition, _) if !is_compacted(partition));
         let (throttle, now) = (&mut self.work.cleaner, context.now.at);
-        let next_at = if is_held { now.plus_ms(RECHECK_MS) } else { throttle.next_step_at(context) };
+        let next_at = match (is_held, is_cancelled) {
+            (true, _) => now.plus_ms(RECHECK_MS),
+            (false, true) => now,
+            (false, false) => throttle.next_step_at(context),
+        };
         if context.stopping || matches!(throttle.state, State::Running { .. }) {
             return;
         }

@@ -64,6 +64,15 @@ fn retention_waits_for_the_compaction() {
 }
 
 #[test]
+fn retention_does_not_wait_for_the_next_step_of_a_cancelled_compaction() {
+    let mut fixture = rewriting(&[("log.cleanup.policy", "compact,delete")]);
+    fixture.alter(ResourceKind::Broker, "", (RATE, "1"));
+    fixture.wait(3000).alter(ResourceKind::Topic, "t", ("cleanup.policy", "delete"));
+    fixture.alter(ResourceKind::Topic, "t", ("retention.ms", "1"));
+    assert_eq!(batches(fixture.wait(10_000), "t-0/"), 0);
+}
+
+#[test]
 fn a_compaction_whose_segments_are_deleted_removes_its_output() {
     let mut fixture = rewriting(&COMPACTED[..1]);
     fixture.alter(ResourceKind::Topic, "t", ("cleanup.policy", "compact,delete"));
