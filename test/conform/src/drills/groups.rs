@@ -7,7 +7,12 @@ const PAGE: &str = "consumer-groups.md";
 
 pub const DRILLS: &[Drill] = &[Drill {
     name: "consumer-groups",
-    covers: &[(PAGE, "Consumer lag"), (PAGE, "Reset offsets"), (PAGE, "Delete a group")],
+    covers: &[
+        (PAGE, "Consumer lag"),
+        (PAGE, "Reset offsets"),
+        (PAGE, "Delete a group"),
+        ("monitoring.md", "Client metrics"),
+    ],
     is_quick: false,
     run,
 }];
@@ -17,6 +22,8 @@ const RECORDS: u64 = 1500;
 
 fn run(cluster: &mut Cluster) -> Outcome {
     cluster.start_three()?;
+    cluster.step("--client-metrics")?;
+    cluster.wait_output("vltava config describe --client-metrics producers", "org.apache.kafka.producer.")?;
     let consume = "vltava consume lakes --group billing --from-beginning --format %o";
     let mut member = cluster.spawn(&format!("exec {consume}"))?;
     cluster.wait("the records", |_| ensure(u64::try_from(member.output().lines().count())? >= RECORDS, "too few"))?;

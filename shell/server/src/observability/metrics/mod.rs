@@ -57,7 +57,8 @@ pub fn text(shards: Vec<MetricsSnapshot>, process: Process, history: &mut Histor
     registry.register_collector(Box::new(Scrape::new(shards, process, history)));
     let mut page = String::new();
     text::encode(&mut page, &registry).expect("writing to a string does not fail");
-    page
+    // Prometheus's classic text format has no such type. Both formats take a metric without one for untyped.
+    page.split_inclusive('\n').filter(|line| !(line.starts_with("# TYPE ") && line.ends_with(" unknown\n"))).collect()
 }
 
 impl Collector for Scrape {

@@ -123,6 +123,7 @@ fn check(lines: &[&str]) {
 
 #[track_caller]
 fn check_page(page: &str, lines: &[&str]) {
+    assert!(!page.contains(" unknown\n"), "Prometheus's classic text format has no such type");
     for line in lines {
         assert!(page.lines().any(|known| known == *line), "{line} is missing in\n{page}");
     }
