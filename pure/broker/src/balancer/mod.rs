@@ -54,6 +54,8 @@ pub(crate) struct Balancer {
     progress: Progress,
     move_obstacle: Option<String>,
     voter_obstacle: Option<String>,
+    /// The voter of the last change.
+    succeeded: Option<NodeId>,
     voters_due_at: Instant,
     is_acting: bool,
 }
@@ -125,6 +127,7 @@ impl Balancer {
             progress: Progress::default(),
             move_obstacle: None,
             voter_obstacle: None,
+            succeeded: None,
             voters_due_at: now,
             is_acting: false,
         }
@@ -261,24 +264,32 @@ impl Balancer {
     pub fn planned(&mut self, now: Instant, plan: Plan) {
         match (self.planning, &self.preconditions) {
             (Planning::Running { is_stale: false }, Some(Preconditions { policy, .. })) => {
-                (self.plan, self.planning) = (plan, Planning::Done { next_at: now.plus_ms(policy.interval_ms) });
+                // Two ticks come in between: one may change the voters, and the other starts moves.
+                let next_at = now.plus_ms(policy.interval_ms.max(3 * TICK_MS));
+                (self.plan, self.planning) = (plan, Planning::Done { next_at });
             }
             _ => self.planning = Planning::Needed,
         }
     }
 
     fn change_voters(&mut self, context: &mut Context, policy: &Policy, voters: Option<&Voters>) -> Option<Action> {
-        let image = &context.image;
+        let (image, voters, now) = (&context.image, voters?, context.now.at);
         let heals = policy.healing == Mode::On && !self.plan.is_mass_failure;
         let is_maintained = |node| image.broker(node).is_some_and(|broker| is_cordoned(image, broker));
-        let is_leaving = |node: NodeId| {
+        let endpoint = |node| self.reports.get(&node)?.voter_endpoint.clone();
+        let must_leave = |node: NodeId| {
             policy.decommissioned.contains(&node) || heals && self.is_gone(Absent::Voter(node)) && !is_maintained(node)
         };
-        let endpoint = |node| self.reports.get(&node)?.voter_endpoint.clone();
-        let change = voters?.next_change(image, is_leaving, endpoint);
-        self.voter_obstacle = change.clone().err();
-        let change = change.ok()?.filter(|_| context.now.at >= self.voters_due_at)?;
-        self.voters_due_at = context.now.at.plus_ms(VOTERS_PAUSE_MS);
+        let ids = || voters.description.voters.iter().map(|voter| voter.id);
+        // Once its successor votes, a voter leaves even if it has returned.
+        let succeeded = self.succeeded.filter(|_| ids().count().is_multiple_of(2));
+        let is_calm = now >= self.restarted_at.plus_ms(restart_settle_ms(context, policy)) && !ids().any(must_leave);
+        let crowded = (heals && is_calm).then(|| voters.crowded(image, endpoint)).flatten();
+        let change =
+            voters.next_change(image, |node| must_leave(node) || succeeded.or(crowded) == Some(node), endpoint);
+        (self.voter_obstacle, self.succeeded) = (change.clone().err(), succeeded);
+        let (change, leaving) = change.ok()?.filter(|_| now >= self.voters_due_at)?;
+        (self.voters_due_at, self.succeeded) = (now.plus_ms(VOTERS_PAUSE_MS), Some(leaving));
         let text = match &change {
             quorum::Call::AddVoter(add) => format!("adding node {} as a voter, to replace another", add.voter.id),
             quorum::Call::RemoveVoter(remove) => format!("removing node {} from the voters", remove.voter.id),

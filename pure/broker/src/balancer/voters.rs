@@ -1,4 +1,4 @@
-//! Hands the vote of a node that is gone or decommissioned to an observer.
+//! Hands the vote of a node that is gone, decommissioned, or in a rack with a majority of the voters to an observer.
 //!
 //! The successor is added first. The number of voters is then even, which tells any controller to remove the old one.
 
@@ -39,13 +39,26 @@ impl Voters {
         leader.is_none_or(|leader| leader.last_fetch.0.saturating_sub(at.0) <= LAG_MS_MAX)
     }
 
-    /// The next change, or why there is none although a voter is leaving. `reported` has the brokers that may vote.
+    /// A follower in a rack that has a majority of the voters, if an observer in a rack without any can succeed it.
+    pub(super) fn crowded(&self, image: &Image, reported: impl Fn(NodeId) -> Option<Endpoint>) -> Option<NodeId> {
+        let Description { voters, leader, .. } = &self.description;
+        let rack = |node: NodeId| image.broker(node)?.rack.as_ref();
+        let count = |wanted| voters.iter().filter(|it| rack(it.id) == Some(wanted)).count();
+        let is_crowded =
+            |it: &&ReplicaView| it.id != *leader && rack(it.id).is_some_and(|it| 2 * count(it) > voters.len());
+        let crowded = voters.iter().filter(|it| !it.directory.is_zero()).filter(is_crowded).map(|it| it.id).max()?;
+        let successor = self.successor(image, |node| node == crowded, reported)?;
+        let is_stable = self.silent.is_empty() && !voters.len().is_multiple_of(2);
+        (is_stable && count(rack(successor.voter.id)?) == 0).then_some(crowded)
+    }
+
+    /// The next change and the voter that leaves, or why there is none although one should. `reported` has the brokers that may vote.
     pub(super) fn next_change(
         &self,
         image: &Image,
         is_leaving: impl Fn(NodeId) -> bool,
         reported: impl Fn(NodeId) -> Option<Endpoint>,
-    ) -> Result<Option<Call>, String> {
+    ) -> Result<Option<(Call, NodeId)>, String> {
         let voters = &self.description.voters;
         let Some(leaving) = voters.iter().filter(|it| is_leaving(it.id)).max_by_key(|it| self.silent.contains(&it.id))
         else {
@@ -60,11 +73,13 @@ impl Voters {
         }
         let remove = Call::RemoveVoter(RemoveVoter { voter: key(leaving) });
         if voters.len().is_multiple_of(2) {
-            return Ok(Some(remove));
+            return Ok(Some((remove, leaving.id)));
         }
         match self.successor(image, &is_leaving, reported) {
-            Some(add) => Ok(Some(Call::AddVoter(add))),
-            None if voters.len() > 3 && metadata::balancer::is_decommissioned(image, leaving.id) => Ok(Some(remove)),
+            Some(add) => Ok(Some((Call::AddVoter(add), leaving.id))),
+            None if voters.len() > 3 && metadata::balancer::is_decommissioned(image, leaving.id) => {
+                Ok(Some((remove, leaving.id)))
+            }
             None => {
                 stuck("no other running node has the controller role. Add one, or see `vltava cluster remove-voter`")
             }

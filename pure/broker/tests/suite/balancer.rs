@@ -270,12 +270,57 @@ fn a_move_to_a_broker_that_is_lost_goes_to_another() {
     let mut brokers = start(1, 2, &[("vltava.balancing.bytes.per.second", "1000")]);
     configure(&mut brokers, DECOMMISSIONED, "3");
     brokers.sleep_ms(5000);
-    assert!(plan(&mut brokers).moves.iter().any(|it| it.target_id == 5 && it.state == "running"));
+    let moves = plan(&mut brokers).moves;
+    assert!(moves.iter().any(|it| it.target_id == 5 && it.state == "running"), "{moves:?}");
     brokers.kill(5);
     configure(&mut brokers, "vltava.balancing.bytes.per.second", "1000000");
     brokers.sleep_ms(70_000);
     assert_eq!(counts(&mut brokers), [20, 20, 0, 20, 0]);
     assert_whole(&mut brokers);
+}
+
+#[test]
+fn a_rack_that_returns_gets_its_vote_back() {
+    let racks = [(1, "broker.rack", "a"), (2, "broker.rack", "b"), (3, "broker.rack", "c"), (4, "broker.rack", "a")];
+    let mut brokers = Brokers::start_with(3, 1, 2, &FAST, &racks);
+    brokers.sleep_ms(5000);
+    brokers.add(1);
+    brokers.kill(3);
+    brokers.sleep_ms(45_000);
+    assert_eq!(quorum(&mut brokers).1, BTreeSet::from([1, 2, 4]));
+    brokers.restart(3, &[0]);
+    for _ in 0..2 {
+        brokers.sleep_ms(45_000);
+        let voters = quorum(&mut brokers).1;
+        assert!(voters.len() == 3 && voters.is_superset(&BTreeSet::from([2, 3])), "{voters:?}");
+    }
+}
+
+#[test]
+fn a_voter_that_returns_after_its_successor_was_added_still_leaves() {
+    let mut brokers = start(1, 1, &[]);
+    brokers.kill(3);
+    assert!((0..400).any(|_| {
+        brokers.sleep_ms(100);
+        quorum(&mut brokers).1.len() == 4
+    }));
+    brokers.restart(3, &[0]);
+    brokers.sleep_ms(15_000);
+    assert_eq!(quorum(&mut brokers).1, BTreeSet::from([1, 2, 4]));
+}
+
+#[test]
+fn a_reassignment_that_waits_for_a_lost_broker_is_reported() {
+    let mut brokers = start(1, 1, &[]);
+    brokers.kill(4);
+    let partitions =
+        vec![message!(alter_partition_reassignments_request::ReassignablePartition { replicas: Some(vec![1, 2, 4]) })];
+    let topics =
+        vec![message!(alter_partition_reassignments_request::ReassignableTopic { name: "t".into(), partitions })];
+    brokers.exchange(1, 0, &message!(AlterPartitionReassignmentsRequest { topics }));
+    brokers.sleep_ms(40_000);
+    let obstacles = plan(&mut brokers).obstacles;
+    assert!(obstacles[0].starts_with("cannot move t-0 off broker 4: your reassignment"), "{obstacles:?}");
 }
 
 /// Redpanda 5894.

@@ -4,7 +4,7 @@
 //! the sum of the brokers' squared deviations from the mean.
 
 use super::layout::{BYTES, Layout, Origin, Step, TRAFFIC, Weight};
-use super::{Absent, Load, Mode, Move, Planned, Policy, Reason, next_directory_move};
+use super::{Absent, Load, Mode, Move, Planned, Policy, Reason, next_directory_move, started};
 use crate::cordon::is_cordoned;
 use crate::{Image, Partition};
 use std::cmp::Reverse;
@@ -53,6 +53,7 @@ pub struct Plan {
 pub(super) enum Obstacle {
     Maintenance,
     Leaderless,
+    Reassigned,
     NoBroker,
     NoSpace,
 }
@@ -107,16 +108,30 @@ impl Situation {
             _ if self.policy.decommissioned.contains(&node) => Some(Reason::Decommission),
             absent => absent.filter(|it| heals && self.gone.contains(it)).map(|_| Reason::Healing),
         };
+        let own_moves: BTreeSet<_> = started::running(&self.image).iter().map(|step| step.partition).collect();
+        let mut stuck: BTreeMap<(NodeId, Obstacle), Vec<TopicPartition>> = BTreeMap::new();
         let mut leaving = Vec::new();
-        for (at, item) in layout.items.iter().enumerate().filter(|(_, item)| !item.is_moving) {
+        for (at, (item, &(partition, state))) in layout.items.iter().zip(origins).enumerate() {
             for node in item.replicas.iter() {
-                let Some(reason) = reason(origins[at].1, *node) else { continue };
-                // An advised move must not take the place of one that would start.
-                leaving.push((self.policy.mode(reason) != Mode::On, reason, Reverse(item.weight[BYTES]), at, *node));
+                let Some(reason) = reason(state, *node) else { continue };
+                if !item.is_moving {
+                    // An advised move must not take the place of one that would start.
+                    leaving.push((
+                        self.policy.mode(reason) != Mode::On,
+                        reason,
+                        Reverse(item.weight[BYTES]),
+                        at,
+                        *node,
+                    ));
+                } else if !own_moves.contains(&partition)
+                    && !state.removing_replicas.contains(node)
+                    && absence(&self.image, state, *node).is_some()
+                {
+                    stuck.entry((*node, Obstacle::Reassigned)).or_default().push(partition);
+                }
             }
         }
         leaving.sort_unstable();
-        let mut stuck: BTreeMap<(NodeId, Obstacle), Vec<TopicPartition>> = BTreeMap::new();
         for (_, reason, _, at, from) in leaving {
             if layout.items[at].is_moving || layout.moves.len() >= PLANNED_MAX {
                 continue;
@@ -147,6 +162,9 @@ impl Situation {
             }
             Obstacle::Leaderless => {
                 "there is no leader to copy from. Start a broker that has a replica, or see `vltava broker decommission --accept-loss`"
+            }
+            Obstacle::Reassigned => {
+                "your reassignment is in progress. If it waits for that broker, replace it, or run `vltava cluster moves --cancel`"
             }
             Obstacle::NoBroker => "every other running broker has a replica or is cordoned. Add a broker",
             Obstacle::NoSpace => "no other broker has enough disk space. Add a broker or free some",

@@ -82,6 +82,9 @@ async fn confirm(session: &Session, node: NodeId, wanted: bool) -> Result<(), Cl
     }
     Err(CliError::failed(match wanted {
         true => format!("broker {node} does not apply cordoned.log.dirs: upgrade it"),
-        false => format!("broker {node} is still cordoned: remove cordoned.log.dirs from its configuration file"),
+        false => format!(
+            "broker {node} is still cordoned: remove cordoned.log.dirs from its configuration file, or if it is being \
+             decommissioned, run `vltava broker decommission {node} --cancel`"
+        ),
     }))
 }
