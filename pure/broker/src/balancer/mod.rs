@@ -26,8 +26,8 @@ use types::{Instant, LeaderEpoch, NodeId, Uuid};
 pub(crate) const TICK_MS: u64 = 1_000;
 /// Within this time, every running node finds a new controller and reports to it.
 const WARM_UP_MS: u64 = 8_000;
-/// The pause after a change of the voters, in which moves start even if that keeps failing.
-const VOTERS_PAUSE_MS: u64 = 2_000;
+/// The pause after a change of the voters, in which one tick may plan and the next starts moves, even if that change keeps failing.
+const VOTERS_PAUSE_MS: u64 = 2_500;
 /// A move that has copied nothing for this long, beyond the time between two reports, needs an operator.
 const STALLED_MS: u64 = 300_000;
 const SHOWN_MOVES_MAX: usize = 1_000;
@@ -56,7 +56,8 @@ pub(crate) struct Balancer {
     voter_obstacle: Option<String>,
     /// The voter of the last change.
     succeeded: Option<NodeId>,
-    voters_due_at: Instant,
+    /// `None` during a change.
+    voters_due_at: Option<Instant>,
     is_acting: bool,
 }
 
@@ -128,7 +129,7 @@ impl Balancer {
             move_obstacle: None,
             voter_obstacle: None,
             succeeded: None,
-            voters_due_at: now,
+            voters_due_at: Some(now),
             is_acting: false,
         }
     }
@@ -172,8 +173,11 @@ impl Balancer {
         action
     }
 
-    pub fn acted(&mut self) {
+    pub fn acted(&mut self, now: Instant) {
         self.is_acting = false;
+        if self.voters_due_at.is_none() {
+            self.voters_due_at = Some(now.plus_ms(VOTERS_PAUSE_MS));
+        }
     }
 
     /// The planned moves that are to start.
@@ -288,8 +292,8 @@ impl Balancer {
         let change =
             voters.next_change(image, |node| must_leave(node) || succeeded.or(crowded) == Some(node), endpoint);
         (self.voter_obstacle, self.succeeded) = (change.clone().err(), succeeded);
-        let (change, leaving) = change.ok()?.filter(|_| now >= self.voters_due_at)?;
-        (self.voters_due_at, self.succeeded) = (now.plus_ms(VOTERS_PAUSE_MS), Some(leaving));
+        let (change, leaving) = change.ok()?.filter(|_| self.voters_due_at.is_some_and(|at| now >= at))?;
+        (self.voters_due_at, self.succeeded) = (None, Some(leaving));
         let text = match &change {
             quorum::Call::AddVoter(add) => format!("adding node {} as a voter, to replace another", add.voter.id),
             quorum::Call::RemoveVoter(remove) => format!("removing node {} from the voters", remove.voter.id),

@@ -33,7 +33,7 @@ impl Shard {
         };
         // What fails is planned again.
         let step = Step::one(shard_op, move |shard: &mut Shard, _| {
-            shard.balancer.iter_mut().filter(|it| it.epoch == epoch).for_each(|it| it.acted());
+            shard.balancer.iter_mut().filter(|it| it.epoch == epoch).for_each(|it| it.acted(shard.context.now.at));
             Step::Silent
         });
         self.run(INTERNAL, step);

@@ -269,9 +269,11 @@ fn a_decommission_can_be_cancelled_and_waits_for_a_target() {
 fn a_move_to_a_broker_that_is_lost_goes_to_another() {
     let mut brokers = start(1, 2, &[("vltava.balancing.bytes.per.second", "1000")]);
     configure(&mut brokers, DECOMMISSIONED, "3");
-    brokers.sleep_ms(5000);
-    let moves = plan(&mut brokers).moves;
-    assert!(moves.iter().any(|it| it.target_id == 5 && it.state == "running"), "{moves:?}");
+    let is_copying = (0..10).any(|_| {
+        brokers.sleep_ms(1000);
+        plan(&mut brokers).moves.iter().any(|it| it.target_id == 5 && it.state == "running")
+    });
+    assert!(is_copying, "{:?}", brokers.lines);
     brokers.kill(5);
     configure(&mut brokers, "vltava.balancing.bytes.per.second", "1000000");
     brokers.sleep_ms(70_000);
