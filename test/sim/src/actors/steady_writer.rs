@@ -17,7 +17,8 @@ const TOPIC: Text = Text::from_static("fixed-rate");
 /// With three replicas each, five brokers can be exactly even.
 const PARTITIONS: i32 = 10;
 const PACE_MS: u64 = 250;
-const VALUE: [u8; 4000] = [b'.'; 4000];
+/// Enough to outweigh the offset commits of the groups, which continue.
+static VALUE: [u8; 16_000] = [b'.'; 16_000];
 const TIMEOUT_MS: u64 = 3_000;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
