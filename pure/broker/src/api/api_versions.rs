@@ -16,6 +16,8 @@ use wire::api_versions_response::{ApiVersion, FinalizedFeatureKey, SupportedFeat
 use wire::{ApiKey, ApiVersionsRequest, ApiVersionsResponse};
 
 const NO_NODE: i32 = -1;
+/// Kafka added these together with version 5. The tools of earlier releases would print them as `UNKNOWN`.
+const SINCE_VERSION_5: [ApiKey; 2] = [ApiKey::StreamsGroupTopologyDescriptionUpdate, ApiKey::UnregisterController];
 
 pub(crate) fn start(shard: &mut Shard, request: Request, body: ApiVersionsRequest) -> Step {
     if request.version >= 3 {
@@ -33,7 +35,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: ApiVersionsReques
     let is_implied = level.is_some() && shard.membership.has_dynamic_quorum && image.feature(&kraft).is_none();
     let features = image.features().chain(is_implied.then_some((&kraft, 1))).chain(level);
     let response = ApiVersionsResponse {
-        api_keys: advertised(shard, request.slot.connection),
+        api_keys: advertised(shard, request.slot.connection, request.version),
         supported_features: upgrade::local_features(&shard.context.given)
             // A minimum of 0 confuses clients below version 4.
             .filter(|(_, min, _)| request.version >= 4 || *min > 0)
@@ -83,13 +85,14 @@ pub(crate) fn unsupported(correlation_id: i32) -> Bytes {
     wire::encode_response(correlation_id, 0, &response).buffer.freeze()
 }
 
-fn advertised(shard: &Shard, connection: ConnId) -> Vec<ApiVersion> {
+fn advertised(shard: &Shard, connection: ConnId, version: i16) -> Vec<ApiVersion> {
     // Kafka's nodes send only the requests that a listener advertises.
     if shard.is_controller_endpoint(connection) {
         return SERVED.iter().chain(BETWEEN_NODES).filter(|(key, ..)| key.is_kafka()).copied().map(entry).collect();
     }
     let (image, controller) = (&shard.context.image, shard.membership.controller());
-    SERVED.iter().map(|&(key, min, max)| entry((key, min, version_max(image, controller, key, max)))).collect()
+    let listed = SERVED.iter().filter(|(key, ..)| version >= 5 || !SINCE_VERSION_5.contains(key));
+    listed.map(|&(key, min, max)| entry((key, min, version_max(image, controller, key, max)))).collect()
 }
 
 fn entry((key, min_version, max_version): (ApiKey, i16, i16)) -> ApiVersion {

@@ -8,6 +8,16 @@ use wire::txn_offset_commit_request::{TxnOffsetCommitRequestPartition, TxnOffset
 use wire::*;
 
 #[test]
+fn the_new_keys_are_listed_from_version_5() {
+    let mut brokers = Brokers::single(log::MemoryDisk::new(1), 2, &[]);
+    let (client_software_name, client_software_version) = ("a".into(), "1".into());
+    let request = ApiVersionsRequest { client_software_name, client_software_version, ..Default::default() };
+    let last_keys =
+        [4, 5].map(|version| brokers.exchange(1, version, &request).api_keys.iter().map(|it| it.api_key).max());
+    assert_eq!(last_keys, [Some(92), Some(94)]);
+}
+
+#[test]
 fn api_versions_compares_the_expected_cluster_and_node() {
     let mut brokers = Brokers::single(log::MemoryDisk::new(1), 2, &[]);
     let connection = brokers.connect(1);

@@ -81,6 +81,9 @@ fn print_endpoints(last_titles: &str, nodes: Vec<(Broker, &str)>) -> Result<(), 
     Ok(())
 }
 
+/// Vltava lists later keys only in ApiVersions 5, which the client does not send. They may be supported although they are missing.
+const ALWAYS_LISTED_MAX: i16 = 92;
+
 async fn api_versions(session: &Session) -> Result<(), CliError> {
     let brokers = session.request("listing brokers", session.client.overview()).await?.brokers;
     if brokers.is_empty() {
@@ -92,7 +95,8 @@ async fn api_versions(session: &Session) -> Result<(), CliError> {
     for (Broker { node, host, port, rack }, response) in brokers.iter().zip(responses) {
         let versions = match response {
             Ok(apis) => {
-                let lines = apis.into_iter().map(|(key, api)| api_line(key, api.client, api.broker));
+                let known = apis.into_iter().filter(|(key, api)| api.broker.is_some() || *key <= ALWAYS_LISTED_MAX);
+                let lines = known.map(|(key, api)| api_line(key, api.client, api.broker));
                 format!("(\n\t{}\n)", joined(lines, ",\n\t"))
             }
             Err(error) => format!("ERROR: {error}"),
