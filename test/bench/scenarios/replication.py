@@ -60,10 +60,14 @@ def failover(trial: Trial) -> None:
 def healing(trial: Trial) -> None:
     """One of four brokers is lost with its 1.5 GB of replicas. Both samples are taken on the other three."""
     history, live = Topic("history", 16), Topic("live", 1)
+    # This waits until all brokers can get replicas.
+    trial.delete(trial.topic(1))
     for topic in (history, live):
         trial.run(Load("create", topic, replicas=3))
     trial.run(throughput.bulk(history, trial.seconds(60), trial.count(2_000_000_000 // 1024)))
     trial.cluster.kill(trial.cluster.nodes[-1])
+    # The consumer fails if the metadata still lists that broker.
+    time.sleep(3)
     load = latency.fixed_rate(trial, live, rate=1000, seconds=9)
     trial.run(load)
     trial.record("p99 before, ms", trial.measure(load)["p99"])
