@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import os
 import signal
 import sys
@@ -9,11 +10,11 @@ import sys
 import chart
 import scenarios
 import zookeeper
-from harness import BENCH, BenchError, build, log, machine
+from harness import BENCH, BenchError, build, fleet, log, machine
 from harness.options import Options, parse
 from harness.results import Results
-from harness.systems import Kafka, System, Vltava
-from harness.trial import Trial
+from harness.systems import Floor, Kafka, System, Vltava
+from harness.trial import Group, Trial
 
 
 def main(arguments: list[str]) -> int:
@@ -29,17 +30,17 @@ def main(arguments: list[str]) -> int:
     options.broker = options.broker or build.broker()
     options.load = options.load or build.package("load", "vltava-bench-load")
     systems = zookeeper.systems(options) if options.zookeeper else selected_systems(options)
+    if any(group.has_floor for group in groups):
+        options.fleet = options.fleet or build.package("fleet", "vltava-bench-fleet")
+        systems.append(Floor(options.fleet, fleet.PARTITIONS))
     machine.prepare(options)
     results = Results([system.name for system in systems])
     try:
         for group in groups:
             if options.zookeeper:
                 zookeeper.run_group(group, systems, options, results)
-                continue
-            for number in range(options.rounds):
-                for system in systems[:: -1 if number % 2 else 1]:
-                    log(f"{group.name}, round {number + 1}: {system.name}")
-                    run_group(Trial(options, system, group, results, number))
+            else:
+                run_group(group, systems, options, results)
     finally:
         print(f"{machine.description()}; rounds: {options.rounds}, size: {options.size:g}\n\n{results.markdown()}")
         if options.json:
@@ -56,13 +57,22 @@ def selected_systems(options: Options) -> list[System]:
     return systems
 
 
-def run_group(trial: Trial) -> None:
+def run_group(group: Group, systems: list[System], options: Options, results: Results) -> None:
+    rounds = list(range(options.rounds))
+    for numbers in [rounds] if group.reuses_cluster else [[number] for number in rounds]:
+        for system in systems[:: -1 if numbers[0] % 2 else 1]:
+            if group.scenarios_on(system):
+                run_trial(Trial(options, system, group, results, numbers[0]), numbers)
+
+
+def run_trial(trial: Trial, rounds: list[int]) -> None:
     name = trial.system.name
+    log(f"{trial.group.name}: starting {name}")
     with trial.results.catching(f"{trial.group.name} on {name}"), trial.running():
-        for scenario, measure in trial.group.scenarios.items():
-            trial.scenario = scenario
-            with trial.results.catching(f"{scenario} on {name}"):
-                measure(trial)
+        for trial.scenario, trial.round in itertools.product(trial.group.scenarios_on(trial.system), rounds):
+            log(f"{trial.scenario}, round {trial.round + 1}: {name}")
+            with trial.results.catching(f"{trial.scenario} on {name}"):
+                trial.group.scenarios[trial.scenario](trial)
             trial.cluster.check_running()
 
 

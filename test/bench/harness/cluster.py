@@ -30,7 +30,7 @@ class Cluster:
 
     def configure(self, system: System, size: int, settings: Mapping[str, object], tls: bool) -> None:
         for node_id in range(1, size + 1):
-            ports = machine.free_port(self.options.port), machine.free_port(self.options.port)
+            ports = [machine.free_port(self.options.port) for _ in range(3)]
             self.nodes.append(Node(node_id, self.directory / f"node{node_id}", "SSL" if tls else "PLAINTEXT", *ports))
         self.client_properties["bootstrap.servers"] = ",".join(f"127.0.0.1:{node.port}" for node in self.nodes)
         if tls:

@@ -30,6 +30,7 @@ class Options(argparse.Namespace):
     keep: bool
     port: int
     load: str
+    fleet: str
     json: Path | None
 
 
@@ -61,6 +62,7 @@ def parse(arguments: list[str]) -> Options:
     add("--keep", action="store_true", help="keep the brokers' data and logs")
     add("--port", type=int, default=19000, metavar="N", help="the first of 100 loopback ports (default: 19000)")
     add("--load", type=executable, metavar="BIN", help="the load generator (default: build it)")
+    add("--fleet", type=executable, metavar="BIN", help="the fleet's load generator and floor (default: build it)")
     options = parser.parse_args(arguments, Options())
     if options.rounds < 1 or not 0 < options.size < math.inf:
         parser.error("--rounds and --size must be positive")

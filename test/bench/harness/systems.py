@@ -26,6 +26,7 @@ class Node:
     protocol: str
     port: int
     controller_port: int
+    http_port: int
 
     @property
     def listener(self) -> str:
@@ -60,7 +61,7 @@ class Vltava:
 
     def configure(self, node: Node, nodes: list[Node], settings: Mapping[str, object]) -> list[str]:
         store = self.store or quorum_settings(node, nodes)
-        config = node.write_config({"vltava.http.listen": "127.0.0.1:0", **store, **settings})
+        config = node.write_config({"vltava.http.listen": f"127.0.0.1:{node.http_port}", **store, **settings})
         return [self.binary, "serve", "--config", config]
 
 
@@ -81,6 +82,23 @@ class Kafka:
         output_of(*storage_tool, "format", "--cluster-id", CLUSTER_ID, "--config", config)
         gc_log = f"-Xlog:gc*:file={node.directory}/gc.log:time,tags"
         return [*self.java, *JVM_OPTIONS.split(), gc_log, "kafka.Kafka", config]
+
+
+class Floor:
+    """Does only the socket and file operations that the `fleet` workload requires."""
+
+    name = "floor"
+
+    def __init__(self, binary: str, partitions: int) -> None:
+        self.command = [binary, "floor", "--partitions", str(partitions)]
+
+    def configure(self, node: Node, nodes: list[Node], settings: Mapping[str, object]) -> list[str]:
+        node.directory.mkdir()
+        brokers = ",".join(f"127.0.0.1:{broker.port}" for broker in nodes)
+        command = [*self.command, "--id", node.id, "--brokers", brokers, "--dir", node.directory / "data"]
+        if node.protocol == "SSL":
+            command += ["--certificate", settings["ssl.keystore.location"], "--ca", settings["ssl.truststore.location"]]
+        return [str(word) for word in command]
 
 
 def java_binary() -> str:

@@ -5,17 +5,18 @@ from __future__ import annotations
 import math
 import os
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import AbstractContextManager, ExitStack, closing, contextmanager
 from dataclasses import dataclass, field
 
 from harness import BenchError, bucket, machine, output_of
 from harness.bucket import Bucket
 from harness.cluster import Cluster
+from harness.fleet import Fleet
 from harness.load import Client, Load, Result, Topic
 from harness.options import Options
 from harness.results import Results
-from harness.systems import System, Vltava
+from harness.systems import Floor, Kafka, System, Vltava
 
 
 @dataclass(frozen=True)
@@ -33,11 +34,24 @@ class Group:
     has_slow_disk: bool = False
     # Gives the brokers a bucket on MinIO.
     has_bucket: bool = False
+    # Also runs on the floor.
+    has_floor: bool = False
+    not_on_kafka: Collection[str] = ()
+    # Runs all rounds on one cluster. Fair only if a round leaves nothing behind that changes the cost of the next.
+    reuses_cluster: bool = False
+
+    def scenarios_on(self, system: System) -> list[str]:
+        if isinstance(system, Floor) and not self.has_floor:
+            return []
+        return [name for name in self.scenarios if not (isinstance(system, Kafka) and name in self.not_on_kafka)]
 
 
 class Trial:
     cluster: Cluster
     bucket: Bucket
+    fleet: Fleet
+    # Closed before the cluster.
+    services: ExitStack
 
     def __init__(self, options: Options, system: System, group: Group, results: Results, number: int) -> None:
         self.options, self.system, self.group, self.results, self.round = options, system, group, results, number
@@ -48,12 +62,12 @@ class Trial:
 
     @contextmanager
     def running(self) -> Iterator[Trial]:
-        with closing(Cluster(self.options)) as self.cluster, ExitStack() as services:
+        with closing(Cluster(self.options)) as self.cluster, ExitStack() as self.services:
             settings = dict(self.group.settings)
             if self.group.has_bucket:
                 if not isinstance(self.system, Vltava):
                     raise BenchError("this group runs only on Vltava")
-                self.bucket = services.enter_context(bucket.running(self.cluster.directory, self.options.port))
+                self.bucket = self.services.enter_context(bucket.running(self.cluster.directory, self.options.port))
                 settings |= self.bucket.settings()
             if self.group.has_slow_disk:
                 self.cluster.add_slow_disk()
@@ -111,7 +125,7 @@ class Trial:
         self.cluster.reset_peak_memory()
         start, before = time.monotonic(), machine.cpu_seconds_of_others()
         result = self.run(work)
-        others = machine.cpu_seconds_of_others() - before - result["cpu"]
+        others = machine.cpu_seconds_of_others() - before - result["cpu"] - result.get("running_client_cpu", 0)
         self.results.add_noise(f"{self.scenario} on {self.system.name}", others / (time.monotonic() - start))
         return result
 

@@ -11,6 +11,7 @@ from harness.options import Options
 from harness.trial import Group
 from scenarios import (
     coordinators,
+    fleet,
     java,
     latency,
     lifecycle,
@@ -23,7 +24,20 @@ from scenarios import (
     tiered,
 )
 
-MODULES = (throughput, latency, coordinators, lifecycle, security, replication, scale, java, queues, tiered, restore)
+MODULES = (
+    fleet,
+    throughput,
+    latency,
+    coordinators,
+    lifecycle,
+    security,
+    replication,
+    scale,
+    java,
+    queues,
+    tiered,
+    restore,
+)
 GROUPS: list[Group] = [group for module in MODULES for group in module.GROUPS]
 SETS = {
     "readme": "produce-1k-acks1 produce-1k-idem rf3-produce-1k rf3-failover light-load",
@@ -45,6 +59,8 @@ ALIASES = {
 }
 # Not run by default, because they need a JVM or take minutes.
 OPTIONAL = [
+    "fleet",
+    "fleet-tls",
     "java",
     "share",
     "idle-partitions",
