@@ -85,8 +85,23 @@ impl Sequence {
 }
 
 /// A 128-bit id of a topic, directory or member, displayed in Kafka's format: URL-safe base64 without padding.
-#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub struct Uuid(pub [u8; 16]);
+
+/// The order of the bytes. Most lookups compare topic ids, and one integer comparison is faster than the derived one.
+impl Ord for Uuid {
+    #[inline]
+    fn cmp(&self, other: &Uuid) -> std::cmp::Ordering {
+        u128::from_be_bytes(self.0).cmp(&u128::from_be_bytes(other.0))
+    }
+}
+
+impl PartialOrd for Uuid {
+    #[inline]
+    fn partial_cmp(&self, other: &Uuid) -> Option<std::cmp::Ordering> {
+        Some(self.cmp(other))
+    }
+}
 
 /// A topic id. A topic that is recreated with the same name gets a new one (KIP-516).
 pub type TopicId = Uuid;
@@ -144,20 +159,33 @@ pub struct TopicPartition {
 impl TopicPartition {
     /// The shard that owns this partition: the same on every start with the same number of shards.
     #[must_use]
+    #[inline]
     pub fn shard(self, shards: u16) -> ShardId {
+        if shards <= 1 {
+            return ShardId(0);
+        }
         // Neighbouring partitions of one topic go to different shards in turn, so that one topic uses every core.
         let mut base = 0xcbf2_9ce4_8422_2325_u64;
         for byte in self.topic.0 {
             base = (base ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
         }
         let spread = (base >> 33).wrapping_add(u64::from(self.partition.0.unsigned_abs()));
-        ShardId(u16::try_from(spread % u64::from(shards.max(1))).expect("a remainder below a u16 fits one"))
+        ShardId(u16::try_from(spread % u64::from(shards)).expect("a remainder below a u16 fits one"))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn uuids_are_ordered_by_their_bytes() {
+        let with = |at: usize, byte| Uuid(std::array::from_fn(|index| if index == at { byte } else { 1 }));
+        let ids = Vec::from_iter((0..16).flat_map(|at| [0, 1, 2, 255].map(|byte| with(at, byte))));
+        for (one, other) in ids.iter().flat_map(|one| ids.iter().map(move |other| (one, other))) {
+            assert_eq!(one.cmp(other), one.0.cmp(&other.0));
+        }
+    }
 
     #[test]
     fn uuid_text_round_trips() {

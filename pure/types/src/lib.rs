@@ -4,6 +4,7 @@
 
 pub mod codec;
 mod error;
+mod hashers;
 mod ids;
 pub mod limits;
 mod protocol;
@@ -12,6 +13,7 @@ mod text;
 mod time;
 
 pub use error::ErrorCode;
+pub use hashers::{FixedHasher, LookupHasher};
 pub use ids::{
     BrokerEpoch, LeaderEpoch, NodeId, Offset, PartitionEpoch, PartitionIndex, ProducerEpoch, ProducerId, Sequence,
     ShardId, TopicId, TopicPartition, Uuid,
@@ -23,7 +25,7 @@ pub use time::{Instant, Now, Timestamp};
 
 /// A hash map whose hasher is fixed, so that a run repeats under a seed. For look-ups only: never iterate it.
 #[allow(clippy::disallowed_types)]
-pub type HashMap<K, V> = std::collections::HashMap<K, V, std::hash::BuildHasherDefault<FixedHasher>>;
+pub type HashMap<K, V> = std::collections::HashMap<K, V, std::hash::BuildHasherDefault<LookupHasher>>;
 
 /// Defines a struct with a default value beside each field.
 #[macro_export]
@@ -40,34 +42,4 @@ macro_rules! with_defaults {
             }
         }
     };
-}
-
-/// FNV-1a, 64 bit: short keys, no secret. Not for keys that an attacker chooses in bulk.
-#[derive(Clone, Copy)]
-pub struct FixedHasher(u64);
-
-impl Default for FixedHasher {
-    fn default() -> Self {
-        FixedHasher(0xcbf2_9ce4_8422_2325)
-    }
-}
-
-impl std::hash::Hasher for FixedHasher {
-    fn write(&mut self, bytes: &[u8]) {
-        for byte in bytes {
-            self.0 = (self.0 ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3);
-        }
-    }
-
-    fn write_u64(&mut self, value: u64) {
-        self.0 = (self.0 ^ value).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(29);
-    }
-
-    fn write_u32(&mut self, value: u32) {
-        self.write_u64(u64::from(value));
-    }
-
-    fn finish(&self) -> u64 {
-        self.0 ^ (self.0 >> 32)
-    }
 }

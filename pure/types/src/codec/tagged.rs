@@ -19,6 +19,7 @@ impl TaggedFields {
     }
 
     #[must_use]
+    #[inline]
     pub fn len(&self) -> usize {
         self.0.as_ref().map_or(0, |fields| fields.0.len())
     }
@@ -47,32 +48,48 @@ impl TaggedFields {
 
     /// The encoded size of these fields and of the field count, which includes `known` others.
     #[must_use]
+    #[inline]
     pub fn size(&self, known: u32) -> usize {
-        let fields: usize = self.iter().map(|(tag, value)| size::tagged(*tag, value.len())).sum();
-        size::uvarint(self.count(known)) + fields
+        size::uvarint(self.count(known)) + self.0.as_deref().map_or(0, Unknown::size)
     }
 
     /// Writes the count of all fields: these and `known` others, which the caller writes between `encode_range`s.
+    #[inline]
     pub fn encode_count(&self, writer: &mut Writer, known: u32) {
         writer.uvarint(self.count(known));
     }
 
     /// Writes the fields in a range of tags, so that the caller can write its known fields in order between them.
+    #[inline]
     pub fn encode_range(&self, writer: &mut Writer, tags: RangeInclusive<u32>) {
-        for (tag, value) in self.iter().filter(|(tag, _)| tags.contains(tag)) {
-            writer.tag(*tag, value.len());
-            writer.slice(value);
+        if let Some(fields) = &self.0 {
+            fields.encode(writer, tags);
         }
     }
 
     /// Writes the tagged fields of a struct that has no known tags.
+    #[inline]
     pub fn encode(&self, writer: &mut Writer) {
         self.encode_count(writer, 0);
         self.encode_range(writer, 0..=u32::MAX);
     }
 
+    #[inline]
     fn count(&self, known: u32) -> u32 {
         known + u32::try_from(self.len()).expect("a message holds fewer than 2^32 fields")
+    }
+}
+
+impl Unknown {
+    fn size(&self) -> usize {
+        self.0.iter().map(|(tag, value)| size::tagged(*tag, value.len())).sum()
+    }
+
+    fn encode(&self, writer: &mut Writer, tags: RangeInclusive<u32>) {
+        for (tag, value) in self.0.iter().filter(|(tag, _)| tags.contains(tag)) {
+            writer.tag(*tag, value.len());
+            writer.slice(value);
+        }
     }
 }
 
