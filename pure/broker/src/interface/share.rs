@@ -34,6 +34,8 @@ pub enum Action {
     Continue(SessionUpdate),
     /// The session has ended: its records are released.
     Closed(SessionId),
+    /// The member has removed a partition from its session. It keeps its locks there.
+    Forgotten(TopicPartition),
     /// Completes when the new state is stored.
     Acknowledge { partition: TopicPartition, acknowledgements: Vec<Acknowledgement> },
     /// Locks records of the partitions, in their order. It never waits, so its caller always learns what was locked.

@@ -56,6 +56,17 @@ impl Shard {
         }
     }
 
+    /// Notifies the partitions that a member has removed from its session.
+    pub(crate) fn leave_share_session(&mut self, member: &Member, partitions: &[TopicPartition]) {
+        let op = |partition: &TopicPartition| {
+            let shard = self.context.node.shard_of(*partition);
+            ShardOp::Share(Box::new(Op { shard, member: member.clone(), action: Action::Forgotten(*partition) }))
+        };
+        if !partitions.is_empty() {
+            self.run(INTERNAL, Step::all(partitions.iter().map(op).collect(), |_, _| Step::Silent));
+        }
+    }
+
     pub(crate) fn on_every_shard(&self, member: &Member, action: impl Fn() -> Action) -> Vec<ShardOp> {
         let op = |shard| ShardOp::Share(Box::new(Op { shard, member: member.clone(), action: action() }));
         self.context.node.data_shards().map(op).collect()

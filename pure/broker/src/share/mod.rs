@@ -100,6 +100,10 @@ impl Shares {
                 self.session_closed(context, replicas, &member, session);
                 return Some(Outcome::Changed);
             }
+            Action::Forgotten(partition) => {
+                self.forgotten(context, replicas, &member, partition);
+                return Some(Outcome::Changed);
+            }
             Action::Acknowledge { partition, acknowledgements } => {
                 match self.acknowledge(context, replicas, (&member, partition), &acknowledgements, to) {
                     Ok(is_confirmed) => return is_confirmed.then_some(Outcome::Changed),
@@ -138,6 +142,20 @@ impl Shares {
                 self.end_waits_of(context, id, session);
                 self.advance(context, replicas, id);
             }
+        }
+    }
+
+    fn forgotten(
+        &mut self,
+        context: &mut Context,
+        replicas: &mut Replicas,
+        member: &Member,
+        partition: TopicPartition,
+    ) {
+        let Some(id) = self.id_of(member, partition) else { return };
+        if let Some(state) = self.hosted.get_mut(&id).and_then(|hosted| hosted.state.as_mut()) {
+            state.note_unassigned(&member.id);
+            self.advance(context, replicas, id);
         }
     }
 

@@ -32,12 +32,13 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: ShareFetchRequest
     let (update, acknowledgements) = (session_update(&body), parse_acknowledgements(&body));
     let wanted = wanted(shard, &request, &body);
     let response = Response::new(request.clone(), &member.group, &update.added);
-    let (epoch, reader) = (update.epoch, member.clone());
+    let (epoch, reader, forgotten) = (update.epoch, member.clone(), update.forgotten.clone());
     let then: session::Then = Box::new(move |shard, session| {
         let session = match session {
             Ok(session) => session,
             Err(refused) => return fail_session(shard, response.request, refused, wanted.deadline),
         };
+        shard.leave_share_session(&reader, &forgotten);
         let closing = (epoch == SessionUpdate::FINAL_EPOCH).then_some(session.id);
         acknowledgements::apply(shard, (&caller, &reader), acknowledgements, closing).then(move |shard, results| {
             let mut fetch = PendingFetch::new(response, (caller, reader), session, wanted);

@@ -115,11 +115,11 @@ impl SharePartition {
         acquisition.chosen
     }
 
-    /// Kafka counts every offset from the start offset on as in flight. With a back-off, one delayed record would then
-    /// stall the partition, so completed offsets do not count, and the number of ranges bounds the state instead.
+    /// Kafka counts every offset from the start offset on as in flight. A record that waits for its back-off, or for the lock of an
+    /// unassigned member, would stall the partition. Completed offsets then do not count, and the number of ranges bounds the state.
     fn room(&self) -> i64 {
         let limit = i64::from(self.config.record_locks_max);
-        if self.config.retry_backoff_ms == 0 {
+        if self.config.retry_backoff_ms == 0 && self.unassigned_end <= self.ranges.start() {
             return limit - self.ranges.end().minus(self.ranges.start());
         }
         let weights = self.ranges.iter().map(|(first, range)| match range.storage {

@@ -22,6 +22,8 @@ pub(super) struct SharePartition {
     ranges: Ranges,
     /// The end of the last batch that records were acquired from. It is beyond the ranges after a strict fetch.
     batch_end: Offset,
+    /// The end of the last lock that a member held when it stopped fetching from the partition.
+    unassigned_end: Offset,
     /// The log start offset, as far as it has been seen.
     deleted_before: Offset,
     /// False until the start offset that `share.auto.offset.reset` chose has been stored.
@@ -62,6 +64,7 @@ impl SharePartition {
             config,
             ranges: Ranges::new(start_offset),
             batch_end: start_offset,
+            unassigned_end: start_offset,
             deleted_before: Offset::ZERO,
             is_start_stored: false,
             writing: None,
@@ -138,6 +141,14 @@ impl SharePartition {
     /// Releases all records that a member holds.
     pub fn release_member(&mut self, now: Instant, member: &Text) {
         self.release_where(now, |owner, _| owner == member);
+    }
+
+    /// The member has stopped fetching from the partition. It may still acknowledge its records, but the Java client can also drop
+    /// those acknowledgements, so later records must not wait for its locks.
+    pub fn note_unassigned(&mut self, member: &Text) {
+        let is_held = |range: &Range| matches!(&range.state, State::Acquired { member: owner, .. } if owner == member);
+        let ends = self.ranges.iter().filter(|(_, range)| is_held(range)).map(|(_, range)| range.end);
+        self.unassigned_end = ends.fold(self.unassigned_end, Offset::max);
     }
 
     fn release_where(&mut self, now: Instant, matches: impl Fn(&Text, Instant) -> bool) -> u64 {

@@ -71,6 +71,28 @@ fn waiting_fetches_take_turns() {
     }
 }
 
+/// The Java client may drop the acknowledgements of a partition that it is no longer assigned.
+#[test]
+fn the_locks_of_a_member_that_lost_the_partition_do_not_stall_it() {
+    let mut brokers = cluster(1, &[("group.share.partition.max.record.locks", "100")]);
+    let mut queue = Queue::create(&mut brokers, &[&[1]]);
+    queue.produce(&[10, 90, 50]);
+    let (mut a, mut b) = (queue.consumer("a", 0), queue.consumer("b", 1));
+    assert_eq!(queue.fetch(&mut a, 10), "0-9x1");
+    assert_eq!(queue.fetch(&mut b, 500), "10-99x1");
+    queue.acknowledge(&mut b, &[(10, 99, ACCEPT)]);
+    queue.poll(&mut b, 500);
+    assert_eq!(queue.polled(&b, 1000), None);
+    let forgotten = message!(share_fetch_request::ForgottenTopic { topic_id: queue.topic_id, partitions: vec![0] });
+    let request = queue.fetch_request(&mut a, 500, 0);
+    queue.call(&a, &wire::ShareFetchRequest { topics: Vec::new(), forgotten_topics_data: vec![forgotten], ..request });
+    assert_eq!(queue.polled(&b, 10).unwrap(), "100-149x1");
+    queue.acknowledge(&mut b, &[(100, 149, ACCEPT)]);
+    queue.poll(&mut b, 500);
+    assert_eq!(queue.polled(&b, 28_000), None, "the locks last as long as before");
+    assert_eq!(queue.polled(&b, 1_500).unwrap(), "0-9x2");
+}
+
 #[test]
 fn a_waiting_fetch_wakes_on_release_expiry_and_room() {
     let mut brokers = cluster(1, &[("group.share.partition.max.record.locks", "100")]);

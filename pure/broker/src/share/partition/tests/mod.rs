@@ -85,6 +85,7 @@ fn check(config: ShareDelivery, script: &str) {
                 result.extend(acquired.iter().map(|one| format!("{}x{}", show(&one.offsets), one.delivery_count)));
             }
             [member, "leaves"] => partition.release_member(now, &member.into()),
+            [member, "unassigned"] => partition.note_unassigned(&member.into()),
             ["wait", ms] => {
                 now = now.plus_ms(ms.parse().unwrap());
                 partition.expire_locks(now);
@@ -112,6 +113,26 @@ fn check(config: ShareDelivery, script: &str) {
         }
         assert_eq!(result.join(" "), expected, "{line}");
     }
+}
+
+#[test]
+fn locks_of_an_unassigned_member_stay_valid_and_hold_up_no_other_records() {
+    check(
+        config(),
+        "a fetch 10 -> 0-9x1
+         b fetch 500 -> 10-99x1
+         b accept=10-99
+         write -> start=0 complete=90 acknowledged=10-99x1
+         b unassigned
+         b fetch 10
+         a unassigned
+         b fetch 500 -> 100-189x1
+         b fetch 10
+         a accept=0-9
+         b accept=110-189
+         write -> start=100 complete=80 acknowledged=110-189x1
+         b fetch 500 -> 190-199x1",
+    );
 }
 
 #[test]
