@@ -208,6 +208,16 @@ impl<D: Disk> Replica<D> {
         }
     }
 
+    /// Whether all replicas are in the ISR and no change is under way, so that a follower that has caught up cannot change it.
+    #[must_use]
+    pub fn is_isr_complete(&self) -> bool {
+        let Role::Leader(leading) = &self.role else { return false };
+        leading.proposal.is_none()
+            && leading.leadership_check != LeadershipCheck::Open
+            && self.full_at.is_none()
+            && leading.followers.iter().all(|follower| leading.isr.contains(&follower.id))
+    }
+
     /// Whether the ISR stays as it is until a record is appended, a follower fetches or the metadata changes.
     pub(crate) fn is_isr_settled(&self) -> bool {
         let (Ok(log), Role::Leader(leading)) = (&self.log, &self.role) else { return true };

@@ -304,6 +304,12 @@ impl<D: Disk> Replica<D> {
         self.waiters.take(into);
     }
 
+    /// Whether `take_fired` would return any.
+    #[must_use]
+    pub fn has_fired(&self) -> bool {
+        self.waiters.has_fired()
+    }
+
     /// Fails all waiters with `code`, because the partition is deleted or reassigned.
     pub fn resign(&mut self, code: ErrorCode) {
         self.waiters.fail(code);

@@ -77,6 +77,10 @@ impl Waiters {
         self.fired.push(fired);
     }
 
+    pub(crate) fn has_fired(&self) -> bool {
+        !self.fired.is_empty()
+    }
+
     /// The high watermark moved.
     pub(crate) fn commit(&mut self, high_watermark: Offset) {
         complete(&mut self.committed, high_watermark, &mut self.fired);

@@ -14,28 +14,22 @@ use super::authorization::Caller;
 use super::leader_hints::Leaders;
 use super::{Outcome, PartitionOp, Request, Shard, ShardOp, Step, quorum, reached};
 use crate::api::endpoints::Reachable;
-use crate::interface::operation::{ChangeWatch, Seen};
+use crate::interface::operation::Seen;
 use crate::interface::rpc::{FULL_TAG, PURGED_TAG};
 use crate::raft::is_of_metadata;
 use crate::requests::calls::Until;
-use crate::requests::fetch_session::{
-    PartKey, PartitionRequest, PartitionResponse, SessionChanges, SessionRequest, TopicKey,
-};
+use crate::requests::fetch_session::{PartKey, PartitionRequest, PartitionResponse, SessionRequest, TopicKey};
 use crate::shard::requests::Call;
 use ::metadata::acl::{Operation, ResourceType};
 use ::metadata::quotas::Limit;
 use log::FileRange;
 use replica::{Fetcher, Isolation, Read, ReplicaView, Slice};
 use types::{
-    BrokerEpoch, ErrorCode, Instant, LeaderEpoch, NodeId, Offset, PartitionIndex, ShardId, Text, TopicId,
-    TopicPartition, Uuid,
+    BrokerEpoch, ErrorCode, Instant, LeaderEpoch, NodeId, Offset, PartitionIndex, Text, TopicId, TopicPartition, Uuid,
 };
 use wire::fetch_request::{FetchPartition, FetchTopic};
 use wire::fetch_response::{AbortedTransaction, FetchableTopicResponse, NodeEndpoint, PartitionData};
 use wire::{FetchRequest, FetchResponse, Records};
-
-/// From this many partitions on, a consumer's session reads only those that changed.
-const MANY_PARTITIONS: usize = 64;
 
 /// A fetch, which may read its partitions several times.
 struct PendingFetch {
@@ -98,6 +92,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: FetchRequest) -> 
     let now = shard.context.now.at;
     let opened = shard.fetch_sessions.open(now, &mut shard.context.rng, session_request);
     shard.count_fetch_requests();
+    shard.release_partitions();
     let opened = match opened {
         Ok(opened) => opened,
         Err(error_code) => {
@@ -120,10 +115,8 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: FetchRequest) -> 
         Some(_) => max_bytes,
         None => max_bytes.min(shard.throttler().burst_max(&request, Limit::Fetch)),
     };
-    // Changes are tracked by topic id. For a few partitions, reading them all is faster than finding out which changed;
-    // a follower wants nearly every change.
-    let many = follower.is_some() || opened.count >= MANY_PARTITIONS;
-    let by_changes = opened.incremental && uses_ids && many;
+    // A name may refer to another topic in each request.
+    let by_changes = opened.incremental && uses_ids;
     let fetching = PendingFetch {
         session: opened.id,
         incremental: opened.incremental,
@@ -149,7 +142,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: FetchRequest) -> 
     if by_changes && !unfollowed.is_empty() && is_node(shard, &fetching) {
         shard.leave_session(opened.id, unfollowed);
     }
-    attempt(shard, fetching)
+    if by_changes { poll(shard, fetching) } else { read(shard, fetching) }
 }
 
 fn follower(request: &Request, body: &FetchRequest) -> Option<(NodeId, BrokerEpoch)> {
@@ -202,59 +195,18 @@ fn parts_of(topic: &FetchTopic, uses_ids: bool) -> impl Iterator<Item = (PartKey
     })
 }
 
-/// Reads every partition once, or only those that may have changed.
-fn attempt(shard: &mut Shard, fetching: PendingFetch) -> Step {
-    if !fetching.by_changes {
+/// Contacts the session's shards before the first read, if they must learn that a follower is alive. So does a fetch that will
+/// not wait, because it must not overtake a change that another shard has just sent.
+fn poll(shard: &mut Shard, fetching: PendingFetch) -> Step {
+    let (session, now) = (fetching.session, shard.context.now.at);
+    let may_wait = fetching.deadline > now && fetching.min_bytes > 0;
+    if may_wait && !(fetching.follower.is_some() && shard.fetch_sessions.is_poll_due(session, now)) {
         return read(shard, fetching);
     }
-    let follower_session = is_node(shard, &fetching).then_some(fetching.session);
-    let query = |(owner, since)| ShardOp::Changes { shard: owner, since, follower_session };
-    let shard_ops: Vec<ShardOp> = shard.fetch_sessions.shards(fetching.session).map(query).collect();
-    let owners = shard_ops.iter().map(|shard_op| shard.owner(shard_op)).collect();
-    Step::all(shard_ops, move |shard, outcomes| {
-        note_changes(shard, fetching.session, owners, outcomes);
-        read_stale(shard, fetching)
-    })
-}
-
-/// Returns whether the changes concern the session, or `None` if there are none among the outcomes.
-fn note_changes(shard: &mut Shard, session: i32, owners: Vec<ShardId>, outcomes: Vec<Outcome>) -> Option<bool> {
-    let note = |(owner, outcome)| match outcome {
-        Outcome::Changes { next, partitions } => {
-            Some(shard.fetch_sessions.note_changes(session, SessionChanges { shard: owner, next, partitions }))
-        }
-        _ => None,
-    };
-    owners.into_iter().zip(outcomes).filter_map(note).reduce(|one, other| one | other)
-}
-
-fn read_stale(shard: &mut Shard, mut fetching: PendingFetch) -> Step {
-    fetching.parts = shard.fetch_sessions.stale(fetching.session, fetching.follower);
-    read(shard, fetching)
-}
-
-/// One watch for each shard with partitions of the session.
-fn change_watches(shard: &Shard, fetching: &PendingFetch) -> Vec<ShardOp> {
-    let is_follower = fetching.follower.is_some();
-    let watch = |(owner, since): (_, Option<u64>)| {
-        Some(ShardOp::WatchChanges { shard: owner, watch: ChangeWatch { since: since?, is_follower } })
-    };
-    shard.fetch_sessions.shards(fetching.session).filter_map(watch).collect()
-}
-
-/// Waits for the first of the watches. One of a shard returns its changes, which may all be for other sessions.
-fn wait(shard: &Shard, fetching: PendingFetch, shard_ops: Vec<ShardOp>) -> Step {
-    let until = Until::First(fetching.deadline);
-    let owners = shard_ops.iter().filter(|_| fetching.by_changes).map(|shard_op| shard.owner(shard_op)).collect();
-    let then = move |shard: &mut Shard, outcomes| match note_changes(shard, fetching.session, owners, outcomes) {
-        Some(false) if shard.context.now.at < fetching.deadline && !shard.context.stopping => {
-            let shard_ops = change_watches(shard, &fetching);
-            wait(shard, fetching, shard_ops)
-        }
-        Some(true) => read_stale(shard, fetching),
-        Some(false) | None => attempt(shard, fetching),
-    };
-    Step::Call(Call { shard_ops, until, then: Box::new(then) })
+    let follower_session = is_node(shard, &fetching).then_some(session);
+    let owners = shard.fetch_sessions.poll(session, now).into_iter();
+    let shard_ops = owners.map(|owner| ShardOp::PollSession { shard: owner, follower_session }).collect();
+    Step::all(shard_ops, move |shard, _| read(shard, fetching))
 }
 
 /// Whether an authorized follower fetches. ACLs may change while a session lasts, and while a fetch waits.
@@ -262,7 +214,11 @@ fn is_node(shard: &Shard, fetching: &PendingFetch) -> bool {
     fetching.follower.is_some() && fetching.caller.may_on_cluster(shard, Operation::ClusterAction).is_ok()
 }
 
-fn read(shard: &mut Shard, fetching: PendingFetch) -> Step {
+/// Reads every partition once, or only the stale ones of the session.
+fn read(shard: &mut Shard, mut fetching: PendingFetch) -> Step {
+    if fetching.by_changes {
+        fetching.parts = shard.fetch_sessions.stale(fetching.session, fetching.follower);
+    }
     let is_node = is_node(shard, &fetching);
     let is_kafka = fetching.follower.is_some_and(|(id, _)| shard.context.image.is_kafka_broker(id));
     let may = |topic: &TopicKey| match (fetching.follower, topic) {
@@ -298,7 +254,12 @@ fn read(shard: &mut Shard, fetching: PendingFetch) -> Step {
                 wants_replicas: fetching.rack.is_some(),
             };
             let resolved = may(&key.0).and_then(|()| resolve(shard, key));
-            ShardOp::of_partition(resolved, PartitionOp::Fetch(read))
+            match fetching.by_changes {
+                true => {
+                    ShardOp::of_partition(resolved, PartitionOp::FetchInSession { read, session: fetching.session })
+                }
+                false => ShardOp::of_partition(resolved, PartitionOp::Fetch(read)),
+            }
         })
         .collect();
     Step::all(shard_ops, move |shard, outcomes| consider(shard, fetching, outcomes))
@@ -340,6 +301,32 @@ fn consider(shard: &mut Shard, fetching: PendingFetch, outcomes: Vec<Outcome>) -
         let unsent = unsent.collect();
         shard.count_as_unsent(unsent);
     }
+    let shard_ops = match fetching.by_changes {
+        true => await_change(shard, &fetching, &outcomes),
+        false => watches(shard, &fetching, &outcomes),
+    };
+    if shard_ops.is_empty() {
+        // There are no partitions, or the session was evicted, so nothing would end the wait.
+        return respond(shard, &fetching, outcomes);
+    }
+    let until = Until::First(fetching.deadline);
+    Step::Call(Call { shard_ops, until, then: Box::new(move |shard, _| read(shard, fetching)) })
+}
+
+fn await_change(shard: &mut Shard, fetching: &PendingFetch, outcomes: &[Outcome]) -> Vec<ShardOp> {
+    let (sessions, session) = (&mut shard.fetch_sessions, fetching.session);
+    for ((key, wanted), outcome) in fetching.parts.iter().zip(outcomes) {
+        if let Outcome::Fetched(slice) = outcome
+            && is_at_end(fetching, wanted, slice)
+        {
+            sessions.note_idle(session, key, slice.high_watermark, slice.log_start_offset);
+        }
+    }
+    if sessions.has_partitions(session) { vec![ShardOp::AwaitChange { session }] } else { Vec::new() }
+}
+
+/// One watch for each partition.
+fn watches(shard: &Shard, fetching: &PendingFetch, outcomes: &[Outcome]) -> Vec<ShardOp> {
     let watch = |((key, _), outcome): (&(PartKey, PartitionRequest), &Outcome)| match (resolve(shard, key), outcome) {
         (Ok(partition), Outcome::Fetched(slice)) => {
             let end = match fetching.isolation {
@@ -353,15 +340,14 @@ fn consider(shard: &mut Shard, fetching: PendingFetch, outcomes: Vec<Outcome>) -
         }
         (Ok(_) | Err(_), _) => ShardOp::refused(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, String::new()),
     };
-    let shard_ops: Vec<ShardOp> = match fetching.by_changes {
-        true => change_watches(shard, &fetching),
-        false => fetching.parts.iter().zip(&outcomes).map(watch).collect(),
-    };
-    if shard_ops.is_empty() {
-        // There are no partitions, or the session was evicted, so nothing would end the wait.
-        return respond(shard, &fetching, outcomes);
-    }
-    wait(shard, fetching, shard_ops)
+    fetching.parts.iter().zip(outcomes).map(watch).collect()
+}
+
+/// Whether the partition has nothing more for this reader until it changes.
+fn is_at_end(fetching: &PendingFetch, wanted: &PartitionRequest, slice: &Slice) -> bool {
+    // A throttle may hold back a follower's records.
+    let is_held_back = fetching.follower.is_some() && slice.log_end_offset > wanted.fetch_offset;
+    slice.length() == 0 && slice.diverging.is_none() && !slice.is_pending && !is_held_back
 }
 
 /// Whether the available records would exceed the consumer's quota.
@@ -407,9 +393,7 @@ fn respond(shard: &mut Shard, fetching: &PendingFetch, outcomes: Vec<Outcome>) -
         let mut all = false;
         let mut data = match outcome {
             Outcome::Fetched(slice) => {
-                // A throttle may hold back available records.
-                let at_end = fetching.follower.is_none() || slice.log_end_offset <= wanted.fetch_offset;
-                all = slice.length() == 0 && slice.diverging.is_none() && !slice.is_pending && at_end;
+                all = is_at_end(fetching, wanted, &slice);
                 let rack = fetching.rack.as_ref();
                 let near = rack.and_then(|rack| preferred_replica(shard, rack, wanted.fetch_offset, &slice));
                 let mut data = slice_data(slice, fetching, &mut pieces);

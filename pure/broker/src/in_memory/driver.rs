@@ -25,7 +25,7 @@ pub struct Driver {
     /// A shard that handles no input, and the inputs that wait for it.
     blocked: Option<(usize, Vec<Input<MemoryDisk>>)>,
     held_reads: VecDeque<(usize, Input<MemoryDisk>)>,
-    held_checkpoints: Vec<(usize, Ticket, Job<MemoryDisk>)>,
+    held_jobs: Vec<(usize, Ticket, Job<MemoryDisk>)>,
     /// `None` unless jobs are deferred.
     deferred_jobs: Option<VecDeque<(usize, Ticket, Job<MemoryDisk>)>>,
 }
@@ -35,8 +35,10 @@ pub struct Driver {
 pub struct Hold {
     /// Read jobs run, but their results wait for [`Driver::release_read`].
     pub reads: bool,
-    /// Checkpoint jobs do not run until [`Driver::release_checkpoints`].
+    /// Checkpoint jobs do not run until [`Driver::release_jobs`].
     pub checkpoints: bool,
+    /// Nor do the jobs that load metadata snapshots.
+    pub snapshot_loads: bool,
 }
 
 /// An effect outside the broker. Frames include their length prefix.
@@ -75,7 +77,7 @@ impl Driver {
             queue: VecDeque::new(),
             blocked: None,
             held_reads: VecDeque::new(),
-            held_checkpoints: Vec::new(),
+            held_jobs: Vec::new(),
             deferred_jobs: None,
         })
     }
@@ -154,8 +156,10 @@ impl Driver {
     }
 
     fn run_job(&mut self, shard: usize, ticket: Ticket, job: Job<MemoryDisk>) {
-        if self.hold.checkpoints && matches!(job, Job::Checkpoint(_)) {
-            self.held_checkpoints.push((shard, ticket, job));
+        if self.hold.checkpoints && matches!(job, Job::Checkpoint(_))
+            || self.hold.snapshot_loads && matches!(job, Job::LoadSnapshot(_))
+        {
+            self.held_jobs.push((shard, ticket, job));
             return;
         }
         let is_held = self.hold.reads && matches!(job, Job::Read(_));
@@ -179,10 +183,10 @@ impl Driver {
         self.held_reads.pop_front().map(|done| self.queue.push_back(done)).is_some()
     }
 
-    /// Runs the held checkpoint jobs, queues their results and returns their number.
-    pub fn release_checkpoints(&mut self) -> usize {
-        let count = self.held_checkpoints.len();
-        let jobs = self.held_checkpoints.drain(..);
+    /// Runs the held jobs, queues their results and returns their number.
+    pub fn release_jobs(&mut self) -> usize {
+        let count = self.held_jobs.len();
+        let jobs = self.held_jobs.drain(..);
         self.queue.extend(jobs.map(|(shard, ticket, job)| (shard, Input::JobDone { ticket, done: job.run() })));
         count
     }

@@ -3,9 +3,9 @@
 //! A replica or coordinator holds only a waiter id, which this registry maps to the operation and its caller. A waiter
 //! ends when it fires, times out or is cancelled.
 
-use crate::interface::operation::{CallId, ChangeWatch, PartitionOp, ReplyTo};
+use crate::interface::operation::{CallId, PartitionOp, ReplyTo};
 use replica::Slice;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use types::{HashMap, Instant, Offset, ShardId, TopicPartition};
 
 /// A delayed operation.
@@ -14,8 +14,6 @@ pub(crate) enum Wait {
     Produce { partition: TopicPartition, appended: replica::Appended, deadline: Instant },
     /// A fetch that waits for a change of the partition.
     Watch { partition: TopicPartition },
-    /// A fetch of many partitions that waits for a change of any on this shard.
-    Changes(ChangeWatch),
     /// A fetch that waits until its data is in the page cache.
     Warm { partition: TopicPartition, slice: Slice },
     /// A fetch beyond the leader's log end offset, which waits for the controller to confirm the leadership.
@@ -41,24 +39,18 @@ pub(crate) struct Waiting {
 pub(crate) struct Waits {
     waiting: HashMap<u64, Waiting>,
     /// By caller, so that all of a call's waiters can be dropped.
-    by_call: BTreeMap<(ShardId, CallId), BTreeSet<u64>>,
+    by_call: BTreeSet<(ShardId, CallId, u64)>,
 }
 
 impl Waits {
     pub fn insert(&mut self, waiter: u64, waiting: Waiting) {
-        self.by_call.entry((waiting.to.shard, waiting.to.call)).or_default().insert(waiter);
+        self.by_call.insert((waiting.to.shard, waiting.to.call, waiter));
         self.waiting.insert(waiter, waiting);
     }
 
     pub fn take(&mut self, waiter: u64) -> Option<Waiting> {
         let waiting = self.waiting.remove(&waiter)?;
-        let key = (waiting.to.shard, waiting.to.call);
-        if let Some(waiters) = self.by_call.get_mut(&key) {
-            waiters.remove(&waiter);
-            if waiters.is_empty() {
-                self.by_call.remove(&key);
-            }
-        }
+        self.by_call.remove(&(waiting.to.shard, waiting.to.call, waiter));
         Some(waiting)
     }
 
@@ -66,17 +58,9 @@ impl Waits {
         self.waiting.contains_key(&waiter)
     }
 
-    /// The changes that a waiter waits for, if it still does.
-    pub fn change_watch(&self, waiter: u64) -> Option<ChangeWatch> {
-        match self.waiting.get(&waiter)?.wait {
-            Wait::Changes(watch) => Some(watch),
-            _ => None,
-        }
-    }
-
     /// Removes all of a call's waiters.
     pub fn take_call(&mut self, shard: ShardId, call: CallId) -> Vec<(u64, Waiting)> {
-        let waiters = self.by_call.remove(&(shard, call)).unwrap_or_default();
-        waiters.into_iter().filter_map(|waiter| Some((waiter, self.waiting.remove(&waiter)?))).collect()
+        let waiters = self.by_call.extract_if((shard, call, 0)..=(shard, call, u64::MAX), |_| true);
+        waiters.filter_map(|(_, _, waiter)| Some((waiter, self.waiting.remove(&waiter)?))).collect()
     }
 }

@@ -5,6 +5,7 @@ use crate::interface::backup::{BackedUp, BackupJob};
 use crate::interface::log_swap::{Swap, Swapping};
 use crate::interface::operation::ReplyTo;
 use crate::interface::repair::{RepairDone, RepairJob};
+use crate::interface::snapshot_load::{LoadedSnapshot, SnapshotLoad};
 use crate::log_dir::Checkpoint;
 use bytes::Bytes;
 use log::{
@@ -35,6 +36,8 @@ pub enum Job<D: Disk = DynDisk> {
     Checkpoint(Checkpoint),
     /// Writes a snapshot of the metadata.
     Snapshot(Box<(SnapshotWriter, Image)>),
+    /// Builds the metadata image from a snapshot.
+    LoadSnapshot(Box<SnapshotLoad>),
     /// A request to the bucket for a partition.
     Remote(remote::Job),
     /// Uploads the metadata, and deletes the objects of deleted topics.
@@ -96,6 +99,7 @@ pub enum JobDone<D: Disk = DynDisk> {
     Swapped(Result<Synced, DiskError>),
     Checkpointed(Vec<DiskError>),
     Snapshot(WrittenSnapshot),
+    SnapshotLoaded(Result<Box<LoadedSnapshot>, String>),
     Remote(Box<remote::Done>),
     BackedUp(remote::Result<BackedUp>),
     Repair(Box<RepairDone>),
@@ -167,6 +171,7 @@ impl<D: Disk> std::fmt::Debug for JobDone<D> {
             JobDone::Swapped(_) => "swapped",
             JobDone::Checkpointed(_) => "checkpointed",
             JobDone::Snapshot(_) => "snapshot",
+            JobDone::SnapshotLoaded(_) => "snapshot loaded",
             JobDone::Remote(_) => "remote",
             JobDone::BackedUp(_) => "backed up",
             JobDone::Repair(_) => "repair",
@@ -188,6 +193,7 @@ impl<D: Disk> Job<D> {
             Job::Swap(_) => "swap",
             Job::Checkpoint(_) => "checkpoint",
             Job::Snapshot(_) => "snapshot",
+            Job::LoadSnapshot(_) => "load snapshot",
             Job::Remote(_) => "remote",
             Job::Backup(_) => "backup",
             Job::Repair(_) => "repair",
@@ -209,6 +215,7 @@ impl<D: Disk> Job<D> {
             Job::Backup(_) => JobClass::Remote(remote::JobClass::Backup),
             Job::Log(log::Job::Sync(_) | log::Job::Remove(_))
             | Job::Recover(_)
+            | Job::LoadSnapshot(_)
             | Job::Warm(_)
             | Job::Read(_)
             | Job::Swap(_) => JobClass::Foreground,
@@ -234,6 +241,7 @@ impl Job {
             Job::Backup(backup) => JobDone::BackedUp(backup.run()),
             Job::Repair(job) => JobDone::Repair(Box::new(job.run())),
             Job::Plan(situation) => JobDone::Planned(Box::new(situation.plan())),
+            Job::LoadSnapshot(load) => JobDone::SnapshotLoaded(load.run().map(Box::new)),
             Job::Snapshot(snapshot) => {
                 let (writer, image) = *snapshot;
                 JobDone::Snapshot(writer.write(image.encoded_snapshot()))

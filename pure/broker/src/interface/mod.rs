@@ -18,11 +18,12 @@ pub(crate) mod rpc;
 pub(crate) mod security;
 pub(crate) mod share;
 pub(crate) mod share_state;
+pub(crate) mod snapshot_load;
 
 use crate::interface::audit::AuditEvent;
 pub use crate::interface::job::{Job, JobDone};
 use crate::interface::metrics::MetricsSnapshot;
-use crate::interface::operation::{CallId, Outcome, ShardOp};
+use crate::interface::operation::{CallId, Outcome, PartitionChange, ShardOp};
 use crate::interface::rpc::Address;
 use crate::interface::security::{ConnectionSecurity, PeerListener};
 use crate::log_dir::CheckpointRow;
@@ -329,6 +330,8 @@ pub enum Message<D: Disk = DynDisk> {
     Cancel {
         call: CallId,
     },
+    /// For the receiver's fetch sessions.
+    PartitionsChanged(Vec<PartitionChange>),
     /// The control shard checks that the receiver is not stuck.
     Ping,
     Pong,

@@ -91,17 +91,14 @@ pub enum ShardOp {
     },
     /// Describes the balancer's plan.
     DescribePlan,
-    /// Lists a shard's partitions that changed since a number that an earlier outcome returned.
-    Changes {
+    /// Completes after the changes that a shard has already sent. A follower's session also shows that the follower is alive.
+    PollSession {
         shard: ShardId,
-        since: Option<u64>,
-        /// The requesting fetch session, if it is a follower's.
         follower_session: Option<i32>,
     },
-    /// Waits until something changes on a shard, and lists the changes.
-    WatchChanges {
-        shard: ShardId,
-        watch: ChangeWatch,
+    /// Waits until a partition of this shard's fetch session changes.
+    AwaitChange {
+        session: i32,
     },
     /// Fails at once. Keeps the outcomes of a request in the order of its parts.
     Refused {
@@ -145,12 +142,20 @@ pub struct Acknowledge {
     pub request_bytes: Option<usize>,
 }
 
-/// The changes that a fetch session waits for.
+/// A fetch session, and the shard that has it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ChangeWatch {
-    /// The number of the first change that the session has not seen.
-    pub since: u64,
-    pub is_follower: bool,
+pub(crate) struct SessionId {
+    pub shard: ShardId,
+    pub id: i32,
+}
+
+/// A partition has changed since a fetch session read it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PartitionChange {
+    pub session: i32,
+    pub partition: TopicPartition,
+    /// Otherwise the next response includes it.
+    pub wakes: bool,
 }
 
 /// The state of a partition in a reader's last fetch. A watch completes at once if it has changed since.
@@ -207,6 +212,15 @@ pub enum PartitionOp {
         by: Instant,
     },
     Fetch(Read),
+    /// Also subscribes the caller's fetch session to the next change.
+    FetchInSession {
+        read: Read,
+        session: i32,
+    },
+    /// The caller's fetch session has ended, or no longer has the partition.
+    Unsubscribe {
+        session: i32,
+    },
     /// Wait until a reader could see more than it has seen.
     Watch {
         seen: Seen,
@@ -253,11 +267,12 @@ impl PartitionOp {
     /// Consumers may read from a follower (KIP-392), and admin requests may address any replica.
     pub(crate) fn is_allowed_on_follower(&self) -> bool {
         match self {
-            PartitionOp::Fetch(read) => !read.leader_only,
+            PartitionOp::Fetch(read) | PartitionOp::FetchInSession { read, .. } => !read.leader_only,
             PartitionOp::Watch { isolation, .. } => *isolation != Isolation::LogEnd,
             PartitionOp::Producers
             | PartitionOp::Unsent { .. }
             | PartitionOp::Forgotten { .. }
+            | PartitionOp::Unsubscribe { .. }
             | PartitionOp::Scrub(_)
             | PartitionOp::Salvage(_)
             | PartitionOp::MoveTo { .. } => true,
@@ -294,11 +309,6 @@ pub enum Outcome<D: Disk = DynDisk> {
     },
     Fetched(Slice<D::File>),
     Changed,
-    /// `partitions` is `None` if any may have changed.
-    Changes {
-        next: u64,
-        partitions: Option<Vec<TopicPartition>>,
-    },
     Listed(ListedOffset),
     EpochEnd {
         epoch: LeaderEpoch,
@@ -367,7 +377,6 @@ impl Outcome {
             Outcome::Produced(_)
             | Outcome::Fetched(_)
             | Outcome::Changed
-            | Outcome::Changes { .. }
             | Outcome::Listed(_)
             | Outcome::EpochEnd { .. }
             | Outcome::Deleted { .. }

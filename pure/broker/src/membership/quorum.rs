@@ -153,12 +153,11 @@ impl Membership {
     }
 
     fn take_outputs(&mut self) -> Vec<StoreOutput> {
-        let pending =
-            |controller_host: &mut Box<ControllerHost>| controller_host.store.take_outputs(controller_host.applied());
-        self.controller_host.as_mut().map_or_else(Vec::new, pending)
+        self.controller_host.as_deref_mut().map_or_else(Vec::new, ControllerHost::take_outputs)
     }
 
     fn handle_output(&mut self, context: &mut Context, output: QuorumOutput) {
+        let Some(output) = self.controller_host.as_mut().and_then(|host| host.admit(output)) else { return };
         match output {
             QuorumOutput::Send { to, request, token } => self.send_to_peer(context, &to, request, token),
             QuorumOutput::Reply { token, response } => {
@@ -170,10 +169,8 @@ impl Membership {
             }
             QuorumOutput::Job(job) => context.start_job(JobFor::MetadataLog, Job::Log(job)),
             QuorumOutput::LoadSnapshot { id, records } => {
-                // After a migration, this state is already applied.
-                let behind =
-                    self.controller_host.as_mut().filter(|controller_host| controller_host.applied() != id.end_offset);
-                let loaded = behind.map_or(Ok(()), |controller_host| controller_host.load(id, &records));
+                let host = self.controller_host.as_mut();
+                let loaded = host.map_or(Ok(()), |host| host.start_loading(context, id, records));
                 self.must_apply(context, loaded);
             }
             QuorumOutput::Committed { entries, end_offset } => {
@@ -209,7 +206,7 @@ impl Membership {
     }
 
     /// Metadata that cannot be applied must not be skipped, because later records build on it.
-    fn must_apply(&mut self, context: &mut Context, applied: Result<(), String>) {
+    pub(super) fn must_apply(&mut self, context: &mut Context, applied: Result<(), String>) {
         if let Err(reason) = applied {
             context.out.push(Output::Fatal { reason: format!("failed to apply the metadata log: {reason}") });
         }

@@ -6,7 +6,6 @@
 
 mod activity;
 mod backpressure;
-mod change_tracking;
 mod deletion;
 mod directories;
 mod directory_assignments;
@@ -29,6 +28,7 @@ mod retention_pause;
 mod scrubber;
 mod state;
 mod strays;
+mod subscriptions;
 mod table;
 mod throttle;
 mod txn_verification;
@@ -39,7 +39,6 @@ use crate::interface::metrics::HealthIssue;
 use crate::interface::operation::Outcome;
 use crate::log_dir::{CheckpointRow, Directory};
 use backpressure::Backpressure;
-use change_tracking::Changes;
 use directories::Directories;
 use directory_assignments::Assignments;
 use disk_space::DiskSpace;
@@ -59,6 +58,7 @@ use scrubber::Scrubber;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use strays::Strays;
+use subscriptions::Subscriptions;
 use table::Table;
 use throttle::Throttles;
 use txn_verification::TxnVerifications;
@@ -81,7 +81,7 @@ pub(crate) struct Replicas {
     unapplied: Unapplied,
     work: Work,
     verifications: TxnVerifications,
-    pub changes: Changes,
+    pub subscriptions: Subscriptions,
     pub follower_sessions: FollowerSessions,
     degraded: Degraded,
     pub throttles: Throttles,
@@ -132,7 +132,7 @@ impl Replicas {
             unapplied: Unapplied::default(),
             work: Work::default(),
             verifications: TxnVerifications::default(),
-            changes: Changes::default(),
+            subscriptions: Subscriptions::default(),
             follower_sessions: FollowerSessions::default(),
             degraded: Degraded::default(),
             throttles: Throttles::default(),

@@ -41,8 +41,13 @@ impl Replication {
         let Some(replica) = replicas.for_isr_check(partition) else {
             return;
         };
+        let committed_before = replica.high_watermark();
         if let Some(proposal) = replica.isr_proposal(now, lag_max_ms, epoch_of) {
             self.proposals.pending.insert(partition, proposal);
+        }
+        // The high watermark no longer waits for a follower that has failed to join.
+        if replica.high_watermark() > committed_before {
+            replicas.touch(partition);
         }
     }
 

@@ -1,9 +1,11 @@
 //! Incremental fetch sessions (KIP-227): a client lists its partitions once, and later requests and responses carry
-//! only changes. Large sessions read only stale partitions: those requested again, changed, or not returned in full.
+//! only changes. A session with topic ids reads only stale partitions: those requested again, changed, or not returned in full.
 //!
 //! A session lives on the shard that created it, which its id encodes. On another shard it is not found, and the client
 //! starts a new one.
 
+use crate::interface::operation::{PartitionChange, ReplyTo};
+use std::collections::btree_map::Entry as MapEntry;
 use std::collections::{BTreeMap, BTreeSet};
 use types::{
     BrokerEpoch, ErrorCode, Instant, LeaderEpoch, NodeId, Offset, PartitionIndex, Rng, ShardId, Text, TopicId,
@@ -12,6 +14,8 @@ use types::{
 
 /// A session that was idle for this long may be evicted.
 const EVICT_AFTER_MS: u64 = 120_000;
+/// How often a busy follower's session tells its shards that it is alive.
+const POLL_INTERVAL_MS: u64 = 50;
 /// The capacity that `Sessions::uncounted` keeps.
 const UNCOUNTED_KEPT: usize = 64;
 
@@ -49,6 +53,24 @@ struct Entry {
     counted: u64,
 }
 
+/// Why a partition must be read again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Stale {
+    /// It was requested or has changed since its last read began.
+    Unread,
+    /// The result of its last read is not sent in full yet.
+    Unsent,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Wakeup {
+    None,
+    /// A fetch waits for the next change.
+    Awaited(ReplyTo),
+    /// A change arrived after the last read began.
+    Due,
+}
+
 #[derive(Debug)]
 struct Session {
     epoch: i32,
@@ -57,10 +79,12 @@ struct Session {
     parts: BTreeMap<PartKey, Entry>,
     /// An estimate of the memory that `parts` and `stale` take.
     bytes: usize,
-    /// The partitions that must be read again.
-    stale: BTreeSet<PartKey>,
-    /// For each shard that has had a partition of the session, the number of the first change that it has not seen.
-    seen: BTreeMap<ShardId, Option<u64>>,
+    /// The partitions that must be read again. All others are subscribed to.
+    stale: BTreeMap<PartKey, Stale>,
+    wakeup: Wakeup,
+    /// The shards that have had a partition of the session.
+    shards: BTreeSet<ShardId>,
+    polled_at: Option<Instant>,
     /// The follower of the last read. Each partition must learn of a new broker epoch.
     follower: Option<(NodeId, BrokerEpoch)>,
     /// The next read covers every partition.
@@ -81,6 +105,8 @@ pub(crate) struct Sessions {
     evictions: u64,
     /// Requests for a topic's partitions, until `take_request_counts`.
     uncounted: Vec<(TopicKey, u64)>,
+    /// Partitions that have left a session, until `take_released`.
+    released: Vec<(i32, TopicPartition)>,
 }
 
 /// A Fetch request, resolved against its session.
@@ -90,8 +116,6 @@ pub(crate) struct Opened {
     pub id: i32,
     /// The response omits unchanged partitions.
     pub incremental: bool,
-    /// The number of partitions.
-    pub count: usize,
     /// All partitions, unless the response is incremental.
     pub parts: Vec<(PartKey, PartitionRequest)>,
 }
@@ -119,7 +143,14 @@ fn entry_bytes((topic, _): &PartKey) -> usize {
 
 impl Sessions {
     pub fn new(shard: ShardId, slots_max: usize) -> Sessions {
-        Sessions { shard, slots_max, sessions: BTreeMap::new(), evictions: 0, uncounted: Vec::new() }
+        Sessions {
+            shard,
+            slots_max,
+            sessions: BTreeMap::new(),
+            evictions: 0,
+            uncounted: Vec::new(),
+            released: Vec::new(),
+        }
     }
 
     pub fn count(&self) -> usize {
@@ -144,7 +175,15 @@ impl Sessions {
     fn close(&mut self, id: i32) {
         if let Some(mut session) = self.sessions.remove(&id) {
             session.collect_request_counts(&mut self.uncounted);
+            // Only incremental fetches subscribe.
+            self.released
+                .extend(session.parts.keys().filter(|_| session.requests > 0).filter_map(|key| released(id, key)));
         }
+    }
+
+    /// The sessions and partitions whose subscriptions must end. Call it after `open`.
+    pub fn take_released(&mut self) -> Vec<(i32, TopicPartition)> {
+        std::mem::take(&mut self.released)
     }
 
     /// Creates, continues or closes a session, according to the request.
@@ -153,7 +192,7 @@ impl Sessions {
             self.close(request.id);
             let id = if request.epoch == 0 { self.create(now, rng, &request) } else { 0 };
             request.parts.iter().for_each(|((topic, _), _)| add_requests(&mut self.uncounted, topic, 1));
-            return Ok(Opened { id, incremental: false, count: request.parts.len(), parts: request.parts });
+            return Ok(Opened { id, incremental: false, parts: request.parts });
         }
         let session = self.sessions.get_mut(&request.id).ok_or(ErrorCode::FETCH_SESSION_ID_NOT_FOUND)?;
         if session.epoch != request.epoch {
@@ -166,7 +205,7 @@ impl Sessions {
         session.used = now;
         let bytes_before = session.bytes;
         for (key, wanted) in request.parts {
-            session.stale.insert(detached(key.clone()));
+            session.stale.insert(detached(key.clone()), Stale::Unread);
             match session.parts.get_mut(&key) {
                 Some(entry) => entry.wanted = wanted,
                 None => {
@@ -180,16 +219,17 @@ impl Sessions {
             if let Some(entry) = session.parts.remove(key) {
                 session.bytes -= entry_bytes(key);
                 add_requests(&mut self.uncounted, &key.0, session.requests - entry.counted);
+                self.released.extend(released(request.id, key));
             }
             session.stale.remove(key);
         }
         session.requests += 1;
-        let (count, is_of_follower) = (session.parts.len(), session.is_of_follower);
+        let is_of_follower = session.is_of_follower;
         if session.bytes > bytes_before && !self.make_room(now, is_of_follower, 0) {
             self.close(request.id);
             return Err(ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
         }
-        Ok(Opened { id: request.id, incremental: true, count, parts: Vec::new() })
+        Ok(Opened { id: request.id, incremental: true, parts: Vec::new() })
     }
 
     /// Whether `bytes` more fit, after evicting idle sessions if necessary. Consumers cannot take the followers' share.
@@ -201,9 +241,9 @@ impl Sessions {
         if fits(&self.sessions) {
             return true;
         }
-        let is_idle = |_: &i32, session: &mut Session| now.ms_since(session.used) >= EVICT_AFTER_MS;
-        for (_, mut session) in self.sessions.extract_if(.., is_idle) {
-            session.collect_request_counts(&mut self.uncounted);
+        let idle = self.sessions.iter().filter(|(_, session)| now.ms_since(session.used) >= EVICT_AFTER_MS);
+        for id in Vec::from_iter(idle.map(|(id, _)| *id)) {
+            self.close(id);
             self.evictions += 1;
         }
         fits(&self.sessions)
@@ -214,18 +254,28 @@ impl Sessions {
         self.sessions.get(&id).map_or_else(Vec::new, |session| session.in_turn(session.parts.keys()))
     }
 
-    /// Adds the shards of newly requested partitions. The others are neither queried nor watched.
+    /// Adds the shards of newly requested partitions. The others are not polled.
     pub fn add_shards(&mut self, id: i32, shards: impl Iterator<Item = ShardId>) {
-        let Some(session) = self.sessions.get_mut(&id) else { return };
-        for shard in shards {
-            session.seen.entry(shard).or_default();
+        if let Some(session) = self.sessions.get_mut(&id) {
+            session.shards.extend(shards);
         }
     }
 
-    /// The shards of a session, each with the number of the first change that the session has not seen.
-    pub fn shards(&self, id: i32) -> impl Iterator<Item = (ShardId, Option<u64>)> {
-        let seen = self.sessions.get(&id).into_iter().flat_map(|session| &session.seen);
-        seen.map(|(shard, since)| (*shard, *since))
+    pub fn is_poll_due(&self, id: i32, now: Instant) -> bool {
+        let polled_at = self.sessions.get(&id).and_then(|session| session.polled_at);
+        polled_at.is_none_or(|at| now.ms_since(at) >= POLL_INTERVAL_MS)
+    }
+
+    /// Returns the shards to poll.
+    pub fn poll(&mut self, id: i32, now: Instant) -> Vec<ShardId> {
+        let Some(session) = self.sessions.get_mut(&id) else { return Vec::new() };
+        session.polled_at = Some(now);
+        session.shards.iter().copied().collect()
+    }
+
+    /// False if the session was evicted or has no partitions, so that nothing would end a wait.
+    pub fn has_partitions(&self, id: i32) -> bool {
+        self.sessions.get(&id).is_some_and(|session| !session.parts.is_empty())
     }
 
     /// Makes every session read all its partitions again, because the ACLs have changed.
@@ -233,32 +283,37 @@ impl Sessions {
         self.sessions.values_mut().for_each(|session| session.is_invalid = true);
     }
 
-    /// Marks the changed partitions of a session as stale. Returns whether it may have any.
-    pub fn note_changes(&mut self, id: i32, SessionChanges { shard, next, partitions }: SessionChanges) -> bool {
-        let Some(session) = self.sessions.get_mut(&id) else { return true };
-        session.seen.insert(shard, Some(next));
-        session.is_invalid |= partitions.is_none();
-        let mut has_any = session.is_invalid;
-        for TopicPartition { topic, partition } in partitions.unwrap_or_default() {
-            let key = (TopicKey::Id(topic), partition);
-            if session.parts.contains_key(&key) {
-                session.stale.insert(key);
-                has_any = true;
-            }
+    /// Marks a partition as stale. Returns the fetch that this wakes.
+    pub fn note_change(&mut self, PartitionChange { session, partition, wakes }: PartitionChange) -> Option<ReplyTo> {
+        let key = (TopicKey::Id(partition.topic), partition.partition);
+        let session = self.sessions.get_mut(&session).filter(|session| session.parts.contains_key(&key))?;
+        session.stale.insert(key, Stale::Unread);
+        match wakes.then(|| std::mem::replace(&mut session.wakeup, Wakeup::Due))? {
+            Wakeup::Awaited(fetch) => Some(fetch),
+            Wakeup::None | Wakeup::Due => None,
         }
-        has_any
     }
 
-    /// The partitions of a session that must be read again, in rotation order.
+    /// Makes a fetch wait for the next change. Returns false if it must read again at once.
+    pub fn wait(&mut self, id: i32, fetch: ReplyTo) -> bool {
+        let session = self.sessions.get_mut(&id).filter(|session| session.wakeup != Wakeup::Due);
+        session.map(|session| session.wakeup = Wakeup::Awaited(fetch)).is_some()
+    }
+
+    /// Begins a read: returns the partitions of a session that must be read again, in rotation order.
     pub fn stale(&mut self, id: i32, follower: Option<(NodeId, BrokerEpoch)>) -> Vec<(PartKey, PartitionRequest)> {
         let Some(session) = self.sessions.get_mut(&id) else {
             return Vec::new();
         };
         if session.is_invalid || session.follower != follower {
-            session.stale.extend(session.parts.keys().cloned());
+            session.stale = session.parts.keys().map(|key| (key.clone(), Stale::Unread)).collect();
             (session.is_invalid, session.follower) = (false, follower);
         }
-        session.in_turn(session.stale.iter())
+        session.stale.values_mut().for_each(|stale| *stale = Stale::Unsent);
+        if session.wakeup == Wakeup::Due {
+            session.wakeup = Wakeup::None;
+        }
+        session.in_turn(session.stale.keys())
     }
 
     fn create(&mut self, now: Instant, rng: &mut Rng, request: &SessionRequest) -> i32 {
@@ -285,8 +340,10 @@ impl Sessions {
             uses_ids: request.uses_ids,
             parts,
             bytes,
-            stale: BTreeSet::new(),
-            seen: BTreeMap::new(),
+            stale: BTreeMap::new(),
+            wakeup: Wakeup::None,
+            shards: BTreeSet::new(),
+            polled_at: None,
             follower: None,
             is_invalid: true,
             cursor: None,
@@ -316,15 +373,24 @@ impl Sessions {
         let Some(entry) = session.parts.get_mut(key) else {
             return true;
         };
-        if response.all {
-            session.stale.remove(key);
-        }
-        let changed = response.must
-            || entry.sent_high_watermark != response.high_watermark
-            || entry.sent_log_start_offset != response.log_start_offset;
+        let changed = response.must || !entry.has_sent(response.high_watermark, response.log_start_offset);
         entry.sent_high_watermark = if response.error { Offset::NONE } else { response.high_watermark };
         entry.sent_log_start_offset = response.log_start_offset;
+        if response.all {
+            session.settle(key);
+        } else if session.uses_ids {
+            // Another fetch of the session may have found nothing in an earlier read.
+            session.stale.entry(key.clone()).or_insert(Stale::Unsent);
+        }
         changed
+    }
+
+    /// A read has found no records, and its fetch waits. Unless the offsets are new, the partition is not read again until it changes.
+    pub fn note_idle(&mut self, id: i32, key: &PartKey, high_watermark: Offset, log_start_offset: Offset) {
+        let Some(session) = self.sessions.get_mut(&id) else { return };
+        if session.parts.get(key).is_some_and(|entry| entry.has_sent(high_watermark, log_start_offset)) {
+            session.settle(key);
+        }
     }
 
     /// Makes the session's next response begin after this partition.
@@ -348,17 +414,16 @@ pub(crate) struct PartitionResponse {
     pub log_start_offset: Offset,
 }
 
-/// The changes on a shard since a session's last query.
-#[derive(Debug)]
-pub(crate) struct SessionChanges {
-    pub shard: ShardId,
-    /// Where the next query starts.
-    pub next: u64,
-    /// `None` if any may have changed.
-    pub partitions: Option<Vec<TopicPartition>>,
-}
-
 impl Session {
+    /// The client knows the result of the partition's last read.
+    fn settle(&mut self, key: &PartKey) {
+        if let MapEntry::Occupied(stale) = self.stale.entry(key.clone())
+            && *stale.get() == Stale::Unsent
+        {
+            stale.remove();
+        }
+    }
+
     fn collect_request_counts(&mut self, counts: &mut Vec<(TopicKey, u64)>) {
         for ((topic, _), entry) in &mut self.parts {
             add_requests(counts, topic, self.requests - std::mem::replace(&mut entry.counted, self.requests));
@@ -381,6 +446,17 @@ impl Entry {
     fn new(wanted: PartitionRequest, counted: u64) -> Entry {
         Entry { wanted, sent_high_watermark: Offset::NONE, sent_log_start_offset: Offset::NONE, counted }
     }
+
+    fn has_sent(&self, high_watermark: Offset, log_start_offset: Offset) -> bool {
+        (self.sent_high_watermark, self.sent_log_start_offset) == (high_watermark, log_start_offset)
+    }
+}
+
+fn released(session: i32, (topic, partition): &PartKey) -> Option<(i32, TopicPartition)> {
+    match topic {
+        TopicKey::Id(topic) => Some((session, TopicPartition { topic: *topic, partition: *partition })),
+        TopicKey::Name(_) => None,
+    }
 }
 
 fn add_requests(counts: &mut Vec<(TopicKey, u64)>, topic: &TopicKey, requests: u64) {
@@ -401,7 +477,17 @@ fn detached((topic, partition): PartKey) -> PartKey {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::interface::operation::CallId;
     use types::Uuid;
+
+    const FETCH: ReplyTo = ReplyTo { shard: ShardId(0), call: CallId(7), index: 0 };
+    const NOTHING_LEFT: PartitionResponse = PartitionResponse {
+        must: false,
+        error: false,
+        all: true,
+        high_watermark: Offset(5),
+        log_start_offset: Offset(0),
+    };
 
     fn wanted(offset: i64) -> PartitionRequest {
         PartitionRequest {
@@ -417,6 +503,34 @@ mod tests {
 
     fn key(partition: i32) -> PartKey {
         (TopicKey::Name(Text::from_static("t")), PartitionIndex(partition))
+    }
+
+    fn id_key(partition: i32) -> PartKey {
+        (TopicKey::Id(Uuid::ZERO), PartitionIndex(partition))
+    }
+
+    fn change(session: i32, index: i32, wakes: bool) -> PartitionChange {
+        PartitionChange {
+            session,
+            partition: TopicPartition { topic: Uuid::ZERO, partition: PartitionIndex(index) },
+            wakes,
+        }
+    }
+
+    /// A session with partitions 1 and 2, whose first incremental fetch has begun to read both.
+    fn reading() -> (Sessions, i32) {
+        let (mut sessions, mut rng) = (Sessions::new(ShardId(0), 1), Rng::new(1));
+        let parts = vec![(id_key(1), wanted(0)), (id_key(2), wanted(0))];
+        let first = SessionRequest { uses_ids: true, parts, ..request(0, 0, &[], &[]) };
+        let id = sessions.open(Instant(0), &mut rng, first).expect("a new session").id;
+        let second = SessionRequest { uses_ids: true, ..request(id, 1, &[], &[]) };
+        sessions.open(Instant(0), &mut rng, second).expect("the next epoch");
+        assert_eq!(stale(&mut sessions, id), [1, 2]);
+        (sessions, id)
+    }
+
+    fn stale(sessions: &mut Sessions, id: i32) -> Vec<i32> {
+        sessions.stale(id, None).iter().map(|((_, partition), _)| partition.0).collect()
     }
 
     fn request(id: i32, epoch: i32, parts: &[(i32, i64)], forgotten: &[i32]) -> SessionRequest {
@@ -469,9 +583,8 @@ mod tests {
         let wrong = sessions.open(now, &mut rng, request(opened.id, 1, &[], &[]));
         assert_eq!(wrong, Err(ErrorCode::INVALID_FETCH_SESSION_EPOCH));
         sessions.turn(opened.id, key(0));
-        let turned = sessions.open(now, &mut rng, request(opened.id, 2, &[], &[])).expect("the next epoch");
+        sessions.open(now, &mut rng, request(opened.id, 2, &[], &[])).expect("the next epoch");
         assert_eq!(offsets(&sessions, opened.id), [(1, 7), (0, 0)]);
-        assert_eq!(turned.count, 2);
         let ended = sessions.open(now, &mut rng, request(opened.id, -1, &[(0, 1)], &[])).expect("the last one");
         assert_eq!(ended.id, 0);
         let gone = sessions.open(now, &mut rng, request(opened.id, 3, &[], &[]));
@@ -498,8 +611,7 @@ mod tests {
 
     #[test]
     fn only_stale_partitions_are_read() {
-        let (mut sessions, mut rng, shard) = (Sessions::new(ShardId(0), 2), Rng::new(1), ShardId(0));
-        let id_key = |partition| (TopicKey::Id(Uuid::ZERO), PartitionIndex(partition));
+        let (mut sessions, mut rng) = (Sessions::new(ShardId(0), 2), Rng::new(1));
         let parts = (0..3).map(|partition| (id_key(partition), wanted(0))).collect();
         let request =
             SessionRequest { id: 0, epoch: 0, is_of_follower: false, uses_ids: true, parts, forgotten: Vec::new() };
@@ -511,56 +623,79 @@ mod tests {
             high_watermark: Offset(5),
             log_start_offset: Offset(0),
         };
-        let read_stale = |sessions: &mut Sessions, broker_epoch: i64, changed: Option<&[i32]>| -> Vec<i32> {
-            let partitions = changed.map(|changed| {
-                let named = |index: &i32| TopicPartition { topic: Uuid::ZERO, partition: PartitionIndex(*index) };
-                changed.iter().map(named).collect()
-            });
+        let read_stale = |sessions: &mut Sessions, broker_epoch: i64, changed: &[i32]| -> Vec<i32> {
             let follower = Some((NodeId(2), BrokerEpoch(broker_epoch)));
-            sessions.note_changes(id, SessionChanges { shard, next: 7, partitions });
+            changed.iter().for_each(|index| assert_eq!(sessions.note_change(change(id, *index, true)), None));
             let parts = sessions.stale(id, follower);
             parts.iter().map(|((_, partition), _)| partition.0).collect()
         };
-        assert_eq!(read_stale(&mut sessions, 0, None), [0, 1, 2]);
-        assert_eq!(Vec::from_iter(sessions.shards(id)), [(shard, Some(7))]);
+        assert_eq!(read_stale(&mut sessions, 0, &[]), [0, 1, 2]);
         sessions.record_sent(id, &id_key(0), response);
         sessions.record_sent(id, &id_key(1), PartitionResponse { all: false, ..response });
         sessions.record_sent(id, &id_key(2), response);
-        assert_eq!(read_stale(&mut sessions, 0, Some(&[])), [1], "more data was available than was sent");
-        assert_eq!(read_stale(&mut sessions, 0, Some(&[2, 9])), [1, 2], "changed partitions are returned if requested");
+        assert_eq!(read_stale(&mut sessions, 0, &[]), [1], "more data was available than was sent");
+        assert_eq!(read_stale(&mut sessions, 0, &[2, 9]), [1, 2], "changed partitions are returned if requested");
         let parts = vec![(id_key(0), wanted(3))];
         let again =
             SessionRequest { id, epoch: 1, is_of_follower: false, uses_ids: true, parts, forgotten: vec![id_key(1)] };
         sessions.open(Instant(0), &mut rng, again).expect("the next epoch");
-        assert_eq!(read_stale(&mut sessions, 0, Some(&[])), [0, 2], "newly requested partitions are returned");
+        assert_eq!(read_stale(&mut sessions, 0, &[]), [0, 2], "newly requested partitions are returned");
         let settle = |sessions: &mut Sessions, broker_epoch| {
             sessions.record_sent(id, &id_key(0), response);
             sessions.record_sent(id, &id_key(2), response);
-            assert_eq!(read_stale(sessions, broker_epoch, Some(&[])), [0; 0], "idle partitions are not read");
+            assert_eq!(read_stale(sessions, broker_epoch, &[]), [0; 0], "idle partitions are not read");
         };
         settle(&mut sessions, 0);
-        assert_eq!(read_stale(&mut sessions, 1, Some(&[])), [0, 2], "all after the follower has registered again");
+        assert_eq!(read_stale(&mut sessions, 1, &[]), [0, 2], "all after the follower has registered again");
         settle(&mut sessions, 1);
         sessions.invalidate();
-        assert_eq!(read_stale(&mut sessions, 1, Some(&[])), [0, 2], "and after an ACL change");
+        assert_eq!(read_stale(&mut sessions, 1, &[]), [0, 2], "and after an ACL change");
     }
 
     #[test]
     fn a_session_follows_only_its_own_shards_and_partitions() {
-        let (mut sessions, mut rng) = (Sessions::new(ShardId(0), 2), Rng::new(1));
-        let parts = vec![((TopicKey::Id(Uuid::ZERO), PartitionIndex(1)), wanted(0))];
-        let request = SessionRequest { uses_ids: true, parts, ..request(0, 0, &[], &[]) };
-        let id = sessions.open(Instant(0), &mut rng, request).expect("a new session").id;
-        sessions.add_shards(id, [ShardId(2)].into_iter());
-        assert_eq!(sessions.stale(id, None).len(), 1);
-        let changes = |index| {
-            let partition = TopicPartition { topic: Uuid::ZERO, partition: PartitionIndex(index) };
-            SessionChanges { shard: ShardId(2), next: 7, partitions: Some(vec![partition]) }
-        };
-        assert!(!sessions.note_changes(id, changes(5)));
-        assert!(sessions.note_changes(id, changes(1)));
-        sessions.add_shards(id, [ShardId(2), ShardId(4)].into_iter());
-        assert_eq!(Vec::from_iter(sessions.shards(id)), [(ShardId(2), Some(7)), (ShardId(4), None)]);
+        let (mut sessions, id) = reading();
+        assert!(sessions.wait(id, FETCH));
+        assert_eq!(sessions.note_change(change(id, 5, true)), None);
+        assert_eq!(sessions.note_change(change(id, 1, false)), None);
+        assert_eq!(sessions.note_change(change(id, 1, true)), Some(FETCH));
+        sessions.add_shards(id, [ShardId(2), ShardId(4), ShardId(2)].into_iter());
+        assert_eq!(sessions.poll(id, Instant(0)), [ShardId(2), ShardId(4)]);
+        assert_eq!([49, 50].map(|ms| sessions.is_poll_due(id, Instant(0).plus_ms(ms))), [false, true]);
+    }
+
+    #[test]
+    fn a_change_during_a_read_is_not_lost() {
+        let (mut sessions, id) = reading();
+        assert_eq!(sessions.note_change(change(id, 1, true)), None);
+        [1, 2].into_iter().for_each(|index| assert!(sessions.record_sent(id, &id_key(index), NOTHING_LEFT)));
+        assert!(!sessions.wait(id, FETCH));
+        assert_eq!(stale(&mut sessions, id), [1]);
+        assert!(sessions.wait(id, FETCH));
+    }
+
+    #[test]
+    fn a_waiting_fetch_reads_again_only_the_partitions_with_new_offsets() {
+        let (mut sessions, id) = reading();
+        let more = PartitionResponse { all: false, ..NOTHING_LEFT };
+        [1, 2].into_iter().for_each(|index| assert!(sessions.record_sent(id, &id_key(index), more)));
+        sessions.note_idle(id, &id_key(1), Offset(5), Offset(0));
+        sessions.note_idle(id, &id_key(2), Offset(6), Offset(0));
+        assert_eq!(stale(&mut sessions, id), [2]);
+    }
+
+    #[test]
+    fn forgotten_partitions_and_those_of_an_evicted_session_are_released() {
+        let ((mut sessions, id), mut rng) = (reading(), Rng::new(2));
+        let forget =
+            SessionRequest { uses_ids: true, forgotten: vec![id_key(2), id_key(9)], ..request(id, 2, &[], &[]) };
+        sessions.open(Instant(0), &mut rng, forget).expect("the next epoch");
+        assert_eq!(sessions.take_released(), [(id, change(id, 2, true).partition)]);
+        sessions
+            .open(Instant(0).plus_ms(EVICT_AFTER_MS), &mut rng, request(0, 0, &[(0, 0)], &[]))
+            .expect("a new session");
+        assert_eq!(sessions.take_released(), [(id, change(id, 1, true).partition)]);
+        assert!(!sessions.has_partitions(id));
     }
 
     #[test]

@@ -84,12 +84,6 @@ impl Shard {
         self.run(INTERNAL, Step::all(unsent.into_iter().map(shard_op).collect(), |_, _| Step::Silent));
     }
 
-    /// A follower's fetch session no longer shows that it follows these partitions.
-    pub(crate) fn leave_session(&mut self, session: i32, partitions: Vec<TopicPartition>) {
-        let shard_op = |partition| ShardOp::Partition { partition, op: PartitionOp::Forgotten { session } };
-        self.run(INTERNAL, Step::all(partitions.into_iter().map(shard_op).collect(), |_, _| Step::Silent));
-    }
-
     /// Sends pending directory assignments to the controller.
     pub(crate) fn send_assignments(&mut self) {
         if let Some(command) = self.replicas.next_assignments(&self.context) {

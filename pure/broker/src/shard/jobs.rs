@@ -26,6 +26,9 @@ impl Shard {
             (JobFor::MetadataLog, JobDone::Snapshot(written)) => {
                 self.membership.snapshot_written(&mut self.context, written)
             }
+            (JobFor::MetadataLog, JobDone::SnapshotLoaded(loaded)) => {
+                self.membership.snapshot_loaded(&mut self.context, loaded)
+            }
             (JobFor::Checkpoint { directory }, JobDone::Checkpointed(errors)) => {
                 self.checkpoints.job_done(&mut self.context, directory, &errors);
                 self.membership.note_stored_joining(self.checkpoints.stored_joining());

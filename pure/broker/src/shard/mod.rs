@@ -5,6 +5,7 @@
 
 mod balancing;
 mod events;
+mod fetch_sessions;
 mod forwarding;
 mod groups;
 mod health;
@@ -238,13 +239,16 @@ impl Shard {
             self.route_membership_events();
             self.route_transaction_events();
             let fired = self.replicas.fire_waiters(&mut self.context);
+            self.route_partition_changes();
             self.route_replica_events();
             let routed = self.route_group_effects() | self.route_share_events() | self.route_share_state_events();
             self.drive_replication();
             self.prefetch_producer_ids();
             self.drive_checkpoints();
-            let has_events =
-                self.replicas.has_events() || self.membership.has_events() || self.transactions.has_events();
+            let has_events = self.replicas.has_events()
+                || self.replicas.has_touched()
+                || self.membership.has_events()
+                || self.transactions.has_events();
             if !fired && !routed && !has_events && self.context.done.is_empty() && !self.connections.has_ready() {
                 break;
             }
@@ -352,6 +356,7 @@ impl Shard {
             Message::Call { call, works: shard_ops } => self.serve(from, call, shard_ops),
             Message::Return { call, outcomes } => self.returned(call, outcomes),
             Message::Cancel { call } => self.replicas.forget_waits_of(&mut self.context, from, call),
+            Message::PartitionsChanged(changes) => self.note_partition_changes(changes),
             Message::Image { image, delta, number } => {
                 self.apply_image(image, &delta);
                 self.unacknowledged_images.push(number);
@@ -390,9 +395,8 @@ impl Shard {
             | ShardOp::Health { shard }
             | ShardOp::Checkpoint { shard }
             | ShardOp::Uploads { shard, .. }
-            | ShardOp::Changes { shard, .. }
-            | ShardOp::WatchChanges { shard, .. } => *shard,
-            ShardOp::Refused { .. } => self.context.me,
+            | ShardOp::PollSession { shard, .. } => *shard,
+            ShardOp::AwaitChange { .. } | ShardOp::Refused { .. } => self.context.me,
         }
     }
 
@@ -445,13 +449,13 @@ impl Shard {
                 self.checkpoints.await_round(&mut self.context, to);
                 None
             }
-            ShardOp::Changes { since, follower_session, .. } => {
+            ShardOp::PollSession { follower_session, .. } => {
                 if let Some(session) = follower_session {
                     self.replicas.follower_sessions.note_poll(session, self.context.now.at);
                 }
-                Some(self.replicas.changes.since(&mut self.context, since))
+                Some(Outcome::Changed)
             }
-            ShardOp::WatchChanges { watch, .. } => self.replicas.changes.watch(&mut self.context, watch, to),
+            ShardOp::AwaitChange { session } => (!self.fetch_sessions.wait(session, to)).then_some(Outcome::Changed),
             ShardOp::Refused { code, message } => Some(Outcome::Refused { code, message }),
         }
     }

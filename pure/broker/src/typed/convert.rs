@@ -119,7 +119,7 @@ fn job<A: Disk, B: Disk>(job: Job<A>, to_disk: fn(&A) -> B, to_file: fn(A::File)
     };
     convert!(job, Job [
         Recover(job), Log(job), Compact(job), Swap(job), Checkpoint(job), Snapshot(job), Remote(job), Backup(job),
-        Repair(job), Plan(job),
+        Repair(job), Plan(job), LoadSnapshot(job),
     ]
         Job::Warm(ranges) => Job::Warm(ranges.into_iter().map(range).collect()),
         Job::Read(ranges) => Job::Read(ranges.into_iter().map(range).collect()),
@@ -131,12 +131,13 @@ fn job_done<A: Disk, B: Disk>(done: JobDone<A>) -> JobDone<B> {
     convert!(done, JobDone [
         Recovered(done), Log(done), Warmed(done), Read(done), Removed(done), Swapped(done), Checkpointed(done),
         Compacted(done), Snapshot(done), Remote(done), BackedUp(done), Repair(done), Planned(done),
+        SnapshotLoaded(done),
     ])
 }
 
 fn message<A: Disk, B: Disk>(message: Message<A>) -> Message<B> {
     convert!(message, Message [
-        Call { call, works }, Return { call, outcomes }, Cancel { call }, Ping, Pong, CheckpointSoon, CheckpointOutdated,
+        Call { call, works }, Return { call, outcomes }, Cancel { call }, PartitionsChanged(changes), Ping, Pong, CheckpointSoon, CheckpointOutdated,
         ApplySlice, Recovered, Closed { rows, recovered }, Image { image, delta, number }, ImageSeen { number },
         ActiveController(controller), DynamicQuorum, Suspect { broker, epoch }, Doubt { broker },
         DirectoryFailed { directory, reason }, Stop,

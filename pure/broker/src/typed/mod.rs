@@ -122,7 +122,7 @@ impl<D: Disk> Job<D> {
         let disk: &DynDisk = match self {
             Job::Warm(ranges) | Job::Read(ranges) => return ranges.first().map(|range| JobTarget::File(&range.file)),
             Job::RemoveFolder { disk, .. } => return Some(JobTarget::Disk(disk)),
-            Job::Remote(_) | Job::Backup(_) | Job::Plan(_) => return None,
+            Job::Remote(_) | Job::Backup(_) | Job::Plan(_) | Job::LoadSnapshot(_) => return None,
             Job::Recover(recovery) => &recovery.disk,
             Job::Log(job) => job.disk(),
             Job::Compact(step) => step.compaction.disk(),

@@ -40,7 +40,7 @@ fn a_slow_job_is_followed_by_one_with_the_newest_offsets() {
         produce(&mut brokers, 1, "t", 0, value);
         brokers.sleep_ms(INTERVAL_MS);
     }
-    assert_eq!(brokers.release_checkpoints(), 1);
+    assert_eq!(brokers.release_jobs(), 1);
     assert_eq!(high_watermarks(&brokers), "0\n1\nt 0 4\n");
 }
 
@@ -53,7 +53,7 @@ fn a_slow_job_does_not_overwrite_the_final_checkpoints() {
     brokers.begin_stop(1);
     brokers.sleep_ms(3000);
     assert!(!brokers.disks[0][0].exists(".kafka_cleanshutdown"));
-    assert_eq!(brokers.release_checkpoints(), 1);
+    assert_eq!(brokers.release_jobs(), 1);
     assert!(brokers.disks[0][0].exists(".kafka_cleanshutdown"));
     assert_eq!(high_watermarks(&brokers), "0\n1\nt 0 2\n");
 }

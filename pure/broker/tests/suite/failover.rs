@@ -178,6 +178,39 @@ fn delete_records_waits_for_the_followers() {
     assert_eq!(fetch(&mut brokers, 3, "t", 0), Err(ErrorCode::OFFSET_OUT_OF_RANGE));
 }
 
+fn create_topics(brokers: &mut Brokers, numbers: std::ops::Range<u32>) {
+    for number in numbers {
+        let name = Text::from(format!("more-{number}"));
+        let wanted = create_topics_request::CreatableTopic {
+            name,
+            num_partitions: 10,
+            replication_factor: 1,
+            ..Default::default()
+        };
+        let request = CreateTopicsRequest { topics: vec![wanted], timeout_ms: 1000, ..Default::default() };
+        assert_eq!(brokers.exchange(1, 7, &request).topics[0].error_code, ErrorCode::NONE);
+    }
+}
+
+#[test]
+fn a_voter_keeps_the_quorum_available_while_it_loads_a_snapshot() {
+    let mut brokers = led_by_the_second(&[]);
+    let topics = |brokers: &mut Brokers| {
+        brokers.exchange(2, 12, &MetadataRequest { topics: None, ..Default::default() }).topics.len()
+    };
+    brokers.holds_snapshot_loads = true;
+    brokers.hold(2, 8000);
+    create_topics(&mut brokers, 0..40);
+    brokers.sleep_ms(12_000);
+    brokers.kill(3);
+    brokers.sleep_ms(5000);
+    create_topics(&mut brokers, 40..42);
+    assert!(topics(&mut brokers) < 40, "it still has its old image");
+    assert_eq!(brokers.release_jobs(), 1);
+    brokers.sleep_ms(1000);
+    assert_eq!(topics(&mut brokers), 43, "the records that were committed meanwhile follow the snapshot");
+}
+
 /// It then receives the metadata as a snapshot, which must not reopen its partitions.
 #[test]
 fn a_paused_broker_keeps_its_open_logs() {
@@ -198,17 +231,7 @@ fn a_paused_broker_keeps_its_open_logs() {
         brokers.exchange(2, 2, &DeleteRecordsRequest { topics: vec![topic], timeout_ms: 1000, ..Default::default() });
     assert_eq!(deleted.topics[0].partitions[0].low_watermark, 8);
     brokers.hold(2, 8000);
-    for number in 0..40 {
-        let name = Text::from(format!("more-{number}"));
-        let wanted = create_topics_request::CreatableTopic {
-            name,
-            num_partitions: 10,
-            replication_factor: 1,
-            ..Default::default()
-        };
-        let request = CreateTopicsRequest { topics: vec![wanted], timeout_ms: 1000, ..Default::default() };
-        assert_eq!(brokers.exchange(1, 7, &request).topics[0].error_code, ErrorCode::NONE);
-    }
+    create_topics(&mut brokers, 0..40);
     brokers.sleep_ms(12_000);
     brokers.kill(3);
     brokers.sleep_ms(1000);

@@ -9,12 +9,15 @@ mod periodic_tasks;
 mod publisher;
 mod scrubs;
 mod single_node;
+mod snapshot_loading;
 mod snapshots;
 mod voter_features;
 
 use crate::interface::metrics::MetadataLogMetrics;
 use crate::interface::operation::ReplyTo;
+use crate::interface::snapshot_load::decode;
 use crate::membership::controller::publisher::Unseen;
+use crate::membership::controller::snapshot_loading::Loading;
 use crate::membership::metadata_store::MetadataStore;
 use crate::membership::store_migration::{self, target_store};
 use crate::membership::zookeeper_mirror;
@@ -25,9 +28,6 @@ use metadata::{Delta, Image, Record, upgrade, wire_version};
 use quorum::{AppendError, Entry, SnapshotId};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use types::{ErrorCode, Instant, LeaderEpoch, NodeId, Now, Offset, Rng, Uuid};
-
-/// How many records of a snapshot are decoded at once. Decoded, they take several times the memory.
-const DECODED_RECORDS_MAX: usize = 16_384;
 
 pub(crate) struct ControllerHost {
     pub store: MetadataStore,
@@ -48,6 +48,7 @@ pub(crate) struct ControllerHost {
     unsnapshotted_bytes: u64,
     /// A job is writing a snapshot.
     pub is_snapshotting: bool,
+    loading: Loading,
     /// When the last scrub ended; `None` while one runs.
     scrubbed_at: Option<Instant>,
     /// The number of published images.
@@ -103,6 +104,7 @@ impl ControllerHost {
             ended: None,
             unsnapshotted_bytes: 0,
             is_snapshotting: false,
+            loading: Loading::default(),
             scrubbed_at: Some(Instant(0)),
             published: 0,
             unseen: VecDeque::new(),
@@ -131,19 +133,6 @@ impl ControllerHost {
     /// The offset of the last applied record, as heartbeats report it.
     pub fn applied_offset(&self) -> Offset {
         Offset(self.applied.0 - 1)
-    }
-
-    /// Replaces the image with a snapshot's.
-    pub fn load(&mut self, id: SnapshotId, records: &[Bytes]) -> Result<(), Unusable> {
-        let mut image = Image::default();
-        for chunk in records.chunks(DECODED_RECORDS_MAX) {
-            image.apply_all(&decode(chunk.iter())?).map_err(|error| error.to_string())?;
-        }
-        // A running broker has most of this state, so publish only the difference.
-        self.delta.merge(Delta::between(&self.image, &image));
-        self.image = image;
-        self.applied = id.end_offset;
-        Ok(())
     }
 
     pub fn commit(&mut self, entries: &[Entry], end_offset: Offset) -> Result<(), Unusable> {
@@ -281,24 +270,6 @@ impl ControllerHost {
         }
         active.machine = Controller::new(image, given.clone());
     }
-}
-
-fn decode<'a>(records: impl Iterator<Item = &'a Bytes>) -> Result<Vec<Record>, Unusable> {
-    let read = |value: &Bytes| {
-        Record::decode(value.clone()).map_err(|error| format!("failed to decode a metadata record: {error}"))
-    };
-    let (mut decoded, mut first_failure) = (Vec::with_capacity(records.size_hint().0), None);
-    for record in records.map(read) {
-        match record {
-            Ok(record) => decoded.push(record),
-            Err(failure) => first_failure = first_failure.or(Some(failure)),
-        }
-    }
-    // A level that is too high explains unreadable records next to it, so it is reported first.
-    for level in decoded.iter().filter_map(upgrade::finalized_by) {
-        upgrade::check_node("this node", upgrade::LATEST, level).map_err(|refused| refused.message)?;
-    }
-    first_failure.map_or(Ok(decoded), Err)
 }
 
 fn session_timeout_ms(given: &Settings, image: &Image) -> u64 {

@@ -32,7 +32,7 @@ impl ControllerHost {
                             quorum.handle(now, done);
                         }
                     }
-                    quorum::Output::LoadSnapshot { id, records } => self.load(id, &records)?,
+                    quorum::Output::LoadSnapshot { id, records } => self.load(id, records)?,
                     quorum::Output::Committed { entries, end_offset } => {
                         self.commit(&entries, end_offset)?;
                         if self.ended.is_some() {

@@ -18,7 +18,7 @@ impl ControllerHost {
             self.unsnapshotted_bytes = 0;
             return;
         }
-        if !is_due || self.is_snapshotting || self.image.has_open_transaction() {
+        if !is_due || self.is_snapshotting || self.is_loading() || self.image.has_open_transaction() {
             return;
         }
         self.unsnapshotted_bytes = 0;

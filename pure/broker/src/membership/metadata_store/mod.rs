@@ -123,6 +123,11 @@ impl MetadataStore {
         matches!(self.backend, Backend::ZooKeeper(_))
     }
 
+    /// Whether the metadata is in ZooKeeper, or could return there.
+    pub fn may_use_zookeeper(&self) -> bool {
+        self.is_zookeeper() || self.resources.zookeeper_log.is_some()
+    }
+
     /// Whether this node is the only voter.
     pub fn is_alone(&self) -> bool {
         matches!(&self.backend, Backend::Quorum(quorum) if quorum.is_voter() && quorum.voters().len() == 1 && !quorum.is_repairing())

@@ -3,10 +3,11 @@
 use crate::context::{Context, Deadline};
 use crate::interface::delayed::{Wait, Waiting};
 use crate::interface::job::{Job, JobFor};
-use crate::interface::operation::{Outcome, PartitionOp, ReplyTo, Seen};
+use crate::interface::operation::{Outcome, PartitionOp, ReplyTo, Seen, SessionId};
 use crate::interface::repair::ScrubRequest;
 use crate::replicas::Replicas;
 use crate::replicas::partitions::failed;
+use crate::replicas::subscriptions::Visible;
 use log::DiskError;
 use replica::{Isolation, Read};
 use types::{ErrorCode, Instant, TopicPartition};
@@ -34,6 +35,7 @@ impl Replicas {
             read.max_bytes = read.max_bytes.min(u32::try_from(left).unwrap_or(u32::MAX));
             read.min_one_batch = left > 0;
         }
+        let committed_before = replica.high_watermark();
         let slice = match replica.read(now, &read) {
             Ok(slice) => slice,
             Err(failure) if failure.code == ErrorCode::OFFSET_MOVED_TO_TIERED_STORAGE && read.fetcher.is_none() => {
@@ -49,13 +51,18 @@ impl Replicas {
                 return Some(failed(failure));
             }
         };
-        if replica.log().is_some_and(|log| log.is_remote(read.offset)) && slice.diverging.is_none() {
-            self.prefetch(context, partition, read.offset);
-        }
-        if read.fetcher.is_some() {
-            self.touch(partition);
-            self.work.followed.insert(partition);
+        let is_remote = replica.log().is_some_and(|log| log.is_remote(read.offset));
+        if let Some(fetcher) = read.fetcher {
+            if fetcher.is_full || read.offset < slice.high_watermark || !replica.is_isr_complete() {
+                self.work.followed.insert(partition);
+            }
+            if slice.high_watermark > committed_before || replica.has_fired() {
+                self.touch(partition);
+            }
             self.throttles.leader.record(now.at, partition, slice.length());
+        }
+        if is_remote && slice.diverging.is_none() {
+            self.prefetch(context, partition, read.offset);
         }
         if slice.is_cached() {
             return Some(Outcome::Fetched(slice));
@@ -65,6 +72,21 @@ impl Replicas {
         context.waits.insert(waiter, Waiting { to, wait: Wait::Warm { partition, slice } });
         context.start_job(JobFor::Warm { waiter }, Job::Warm(cold));
         None
+    }
+
+    /// Subscribes after the read, because a follower's read may itself raise the high watermark.
+    pub(super) fn fetch_in_session(
+        &mut self,
+        context: &mut Context,
+        partition: TopicPartition,
+        (read, id): (&Read, i32),
+        to: ReplyTo,
+    ) -> Option<Outcome> {
+        let outcome = self.fetch(context, partition, read, to);
+        if let Some(seen) = self.table.peek(partition).and_then(Visible::of) {
+            self.subscriptions.subscribe(partition, SessionId { shard: to.shard, id }, read.fetcher.is_some(), seen);
+        }
+        outcome
     }
 
     /// Delays a fetch until it is known whether this replica is the leader.

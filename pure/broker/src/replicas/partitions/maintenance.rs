@@ -89,7 +89,6 @@ impl Replicas {
     pub(crate) fn check_shard(&mut self, context: &mut Context) {
         self.reopen_partitions(context);
         self.space.check_recovery(context, &self.directories, &self.table);
-        self.changes.tick(context.now.at);
         self.verifications.expire(context);
         self.table.schedule.check_clock(context.now);
         // The interval may be set below the usual one of active partitions.

@@ -7,7 +7,7 @@ mod produce;
 mod waiters;
 
 use crate::context::Context;
-use crate::interface::operation::{Claim, Outcome, PartitionOp, ReplyTo};
+use crate::interface::operation::{Claim, Outcome, PartitionOp, ReplyTo, SessionId};
 use crate::replicas::Replicas;
 use log::Log;
 use record::Header;
@@ -114,6 +114,13 @@ impl Replicas {
                 PartitionOp::Deny { code, message, .. } => Some(Outcome::refused(code, message)),
                 PartitionOp::Mark { marker, by } => self.mark(context, partition, marker, by, to),
                 PartitionOp::Fetch(read) => self.fetch(context, partition, &read, to),
+                PartitionOp::FetchInSession { read, session } => {
+                    self.fetch_in_session(context, partition, (&read, session), to)
+                }
+                PartitionOp::Unsubscribe { session } => {
+                    self.subscriptions.unsubscribe(partition, SessionId { shard: to.shard, id: session });
+                    Some(Outcome::Changed)
+                }
                 PartitionOp::Watch { seen, isolation } => self.watch(context, partition, seen, isolation, to),
                 PartitionOp::DeleteRecords { before, upload_until } => {
                     self.delete_records(context, partition, (before, upload_until), to)
@@ -153,6 +160,8 @@ impl Replicas {
             | PartitionOp::Mark { .. }
             | PartitionOp::Deny { .. }
             | PartitionOp::Fetch(_)
+            | PartitionOp::FetchInSession { .. }
+            | PartitionOp::Unsubscribe { .. }
             | PartitionOp::Watch { .. }
             | PartitionOp::DeleteRecords { .. }
             | PartitionOp::AwaitLogStart { .. }

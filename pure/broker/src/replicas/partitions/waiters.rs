@@ -4,6 +4,7 @@ use crate::context::{Context, Deadline};
 use crate::interface::Level;
 use crate::interface::delayed::{Wait, Waiting};
 use crate::interface::operation::{Outcome, PartitionOp, ReplyTo};
+use crate::replicas::subscriptions::Visible;
 use crate::replicas::{Event, Replicas};
 use replica::Fired;
 use types::{ErrorCode, Instant, Offset, TopicPartition};
@@ -19,13 +20,20 @@ impl Replicas {
         }
     }
 
+    pub(crate) fn has_touched(&self) -> bool {
+        !self.work.touched.is_empty()
+    }
+
     /// Completes the fired waiters of touched partitions. Returns whether there were any.
     pub(crate) fn fire_waiters(&mut self, context: &mut Context) -> bool {
+        if self.work.touched.is_empty() && self.work.fired.is_empty() {
+            return false;
+        }
         let mut fired = std::mem::take(&mut self.work.fired);
-        let touched = std::mem::take(&mut self.work.touched);
+        let mut touched = std::mem::take(&mut self.work.touched);
         for partition in &touched {
             let replica = self.table.replica(*partition);
-            self.changes.note_replica(*partition, replica.as_deref());
+            self.subscriptions.compare(*partition, || Visible::of(replica.as_deref()?));
             let Some(replica) = replica else { continue };
             replica.take_fired(&mut fired);
             if replica.has_discards() || replica.log().is_none() {
@@ -35,8 +43,11 @@ impl Replicas {
             self.schedule_flush(context, *partition);
             self.step_move(context, *partition);
         }
-        let completed = !touched.is_empty() && self.changes.complete_watches(context);
-        let any = completed || !fired.is_empty();
+        // Keeps the capacity, and the partitions that were touched meanwhile.
+        touched.clear();
+        touched.append(&mut self.work.touched);
+        self.work.touched = touched;
+        let any = !fired.is_empty();
         for event in fired.drain(..) {
             self.fire(context, event);
         }
@@ -74,7 +85,6 @@ impl Replicas {
             | Wait::Coordinator
             | Wait::Share
             | Wait::Checkpoint
-            | Wait::Changes(_)
             | Wait::Leadership { .. }
             | Wait::LogStart { .. }
             | Wait::Remote { .. } => {
@@ -137,7 +147,6 @@ impl Replicas {
                     context.cancel_timer(until, Deadline::Waiter(waiter));
                     self.work.remote_waiters.remove(&(partition, waiter));
                 }
-                Wait::Changes(_) => self.changes.forget_waiter(waiter),
                 Wait::Share => self.events.push(Event::Fired { waiter, code: ErrorCode::REQUEST_TIMED_OUT }),
                 Wait::Warm { .. } | Wait::LogStart { .. } | Wait::Coordinator | Wait::Checkpoint => {}
             }

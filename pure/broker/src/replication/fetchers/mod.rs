@@ -202,7 +202,7 @@ impl Replication {
         leader: NodeId,
     ) -> Option<FetchRequest> {
         let (now, me) = (context.now.at, context.node.id);
-        let mut fetcher = self.fetchers.remove(&leader)?;
+        let fetcher = self.fetchers.get_mut(&leader)?;
         let mut topics = Topics::default();
         let max_bytes = i32::try_from(context.settings.unsigned("replica.fetch.max.bytes")).unwrap_or(i32::MAX);
         let mut wait_ms = context.settings.unsigned("replica.fetch.wait.max.ms");
@@ -273,7 +273,6 @@ impl Replication {
         if !fetcher.changed.is_empty() {
             context.set_timer(now.plus_ms(RETRY_MS), Deadline::Fetchers);
         }
-        self.fetchers.insert(leader, fetcher);
         if !has_partitions {
             return None;
         }

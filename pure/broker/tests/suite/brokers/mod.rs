@@ -53,6 +53,7 @@ pub struct Brokers {
     /// A broker that is paused, and until when.
     held: Option<(usize, Instant)>,
     holds_checkpoints: bool,
+    pub holds_snapshot_loads: bool,
     /// A broker whose read jobs complete only through `finish_read`.
     pub slow_reader: Option<usize>,
     network: Network,
@@ -262,10 +263,10 @@ impl Brokers {
         self.holds_checkpoints = true;
     }
 
-    /// Runs the held checkpoint jobs, and returns their number.
-    pub fn release_checkpoints(&mut self) -> usize {
-        self.holds_checkpoints = false;
-        let count = self.drivers.iter_mut().flatten().map(Driver::release_checkpoints).sum();
+    /// Runs the held checkpoints and snapshot loads, and returns their number.
+    pub fn release_jobs(&mut self) -> usize {
+        (self.holds_checkpoints, self.holds_snapshot_loads) = (false, false);
+        let count = self.drivers.iter_mut().flatten().map(Driver::release_jobs).sum();
         self.settle();
         count
     }
@@ -336,7 +337,11 @@ impl Brokers {
         let Some(driver) = &mut self.drivers[at] else { return false };
         let skew_ms = self.skew_ms.filter(|(node, _)| *node == at + 1).map_or(0, |(_, ms)| ms);
         let now = Now { wall: Timestamp(self.now.wall.0 + skew_ms), ..self.now };
-        driver.hold = Hold { reads: self.slow_reader == Some(at + 1), checkpoints: self.holds_checkpoints };
+        driver.hold = Hold {
+            reads: self.slow_reader == Some(at + 1),
+            checkpoints: self.holds_checkpoints,
+            snapshot_loads: self.holds_snapshot_loads,
+        };
         let Some((shard, events)) = driver.step(now) else { return false };
         events.into_iter().for_each(|event| self.on_event((at, shard), event));
         true

@@ -146,7 +146,7 @@ fn a_tombstone_is_removed_only_after_a_checkpoint_records_that() {
     cluster.hold_checkpoints();
     compact_twice(&mut cluster);
     assert_eq!(NODES.map(|node| values_of_key(&cluster.log(node))), [[false]; 3]);
-    cluster.release_checkpoints();
+    cluster.release_jobs();
     cluster.sleep_ms(1000);
     assert_eq!(NODES.map(|node| values_of_key(&cluster.log(node))), [[false; 0]; 3]);
 }

@@ -1,0 +1,190 @@
+//! Notifies fetch sessions when a partition that they have read changes.
+//!
+//! A session reads only those partitions again, so a fetch costs the same with any number of idle partitions, shards and other
+//! sessions. Each read subscribes, and the change that wakes the session ends the subscription.
+
+use crate::interface::operation::{PartitionChange, SessionId};
+use replica::Replica;
+use types::{HashMap, LeaderEpoch, Offset, PartitionEpoch, ShardId, TopicPartition};
+
+#[derive(Default)]
+pub(crate) struct Subscriptions {
+    by_partition: HashMap<TopicPartition, Vec<Subscription>>,
+    /// With the shard of each session.
+    changes: Vec<(ShardId, PartitionChange)>,
+}
+
+struct Subscription {
+    session: SessionId,
+    is_follower: bool,
+    seen: Visible,
+}
+
+/// The state of a partition that readers can see.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct Visible {
+    is_leader: bool,
+    epochs: (LeaderEpoch, PartitionEpoch),
+    log_start_offset: Offset,
+    log_end_offset: Offset,
+    /// The high watermark and the last stable offset.
+    committed: [Offset; 2],
+}
+
+impl Visible {
+    /// `None` if the replica is offline.
+    pub fn of(replica: &Replica) -> Option<Visible> {
+        replica.log().map(|log| Visible {
+            is_leader: replica.is_leader(),
+            epochs: (replica.leader_epoch(), replica.partition_epoch()),
+            log_start_offset: log.start_offset(),
+            log_end_offset: log.end_offset(),
+            committed: [replica.high_watermark(), replica.last_stable_offset()],
+        })
+    }
+}
+
+impl Subscription {
+    /// Consumers wait for commits and followers for appends. A follower gets the high watermark with its next response.
+    fn is_woken_by(&self, now: Visible) -> bool {
+        match self.is_follower {
+            true => Visible { committed: now.committed, ..self.seen } != now,
+            false => Visible { log_end_offset: now.log_end_offset, ..self.seen } != now,
+        }
+    }
+}
+
+impl Subscriptions {
+    pub(super) fn subscribe(
+        &mut self,
+        partition: TopicPartition,
+        session: SessionId,
+        is_follower: bool,
+        seen: Visible,
+    ) {
+        let (all, new) = (self.by_partition.entry(partition).or_default(), Subscription { session, is_follower, seen });
+        match all.iter_mut().find(|known| known.session == session) {
+            Some(known) => *known = new,
+            None => {
+                // Most partitions have two followers and no consumer.
+                all.reserve_exact(usize::from(all.len() < 2));
+                all.push(new);
+            }
+        }
+    }
+
+    pub(super) fn unsubscribe(&mut self, partition: TopicPartition, session: SessionId) {
+        let Some(all) = self.by_partition.get_mut(&partition) else { return };
+        all.retain(|known| known.session != session);
+        if all.is_empty() {
+            self.by_partition.remove(&partition);
+        }
+    }
+
+    /// Compares a touched partition with what each session has seen. It has no state if it is offline or no longer open here.
+    pub(super) fn compare(&mut self, partition: TopicPartition, state: impl FnOnce() -> Option<Visible>) {
+        let Some(all) = self.by_partition.get_mut(&partition) else { return };
+        let mut notify = |session: SessionId, wakes| {
+            self.changes.push((session.shard, PartitionChange { session: session.id, partition, wakes }));
+        };
+        let Some(now) = state() else {
+            return self.by_partition.remove(&partition).into_iter().flatten().for_each(|it| notify(it.session, true));
+        };
+        all.retain_mut(|subscription| {
+            let wakes = subscription.is_woken_by(now);
+            if wakes || subscription.seen.committed != now.committed {
+                notify(subscription.session, wakes);
+            }
+            subscription.seen = now;
+            !wakes
+        });
+    }
+
+    /// The changes since the last call, grouped by the shard of their session.
+    pub fn take_changes(&mut self) -> std::vec::Drain<'_, (ShardId, PartitionChange)> {
+        self.changes.sort_by_key(|(shard, _)| *shard);
+        self.changes.drain(..)
+    }
+
+    pub fn has_changes(&self) -> bool {
+        !self.changes.is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use types::{PartitionIndex, Uuid};
+
+    const CONSUMER: SessionId = SessionId { shard: ShardId(1), id: 1 };
+    const FOLLOWER: SessionId = SessionId { shard: ShardId(2), id: 2 };
+
+    fn partition(index: i32) -> TopicPartition {
+        TopicPartition { topic: Uuid::ZERO, partition: PartitionIndex(index) }
+    }
+
+    fn at(end: i64, committed: i64) -> Visible {
+        Visible {
+            is_leader: true,
+            epochs: (LeaderEpoch(1), PartitionEpoch(1)),
+            log_start_offset: Offset(0),
+            log_end_offset: Offset(end),
+            committed: [Offset(committed); 2],
+        }
+    }
+
+    /// Both sessions have read partition 1 with five uncommitted records.
+    fn subscribed() -> Subscriptions {
+        let mut subscriptions = Subscriptions::default();
+        subscriptions.subscribe(partition(1), FOLLOWER, true, at(5, 0));
+        subscriptions.subscribe(partition(1), CONSUMER, false, at(5, 0));
+        subscriptions
+    }
+
+    /// The sessions that are notified, and whether they are woken.
+    fn notified(subscriptions: &mut Subscriptions, index: i32, state: Option<Visible>) -> Vec<(i32, bool)> {
+        subscriptions.compare(partition(index), || state);
+        subscriptions.take_changes().map(|(_, change)| (change.session, change.wakes)).collect()
+    }
+
+    #[test]
+    fn a_commit_wakes_consumers_and_an_append_wakes_followers() {
+        let subscriptions = &mut subscribed();
+        assert_eq!(notified(subscriptions, 1, Some(at(5, 0))), [], "nothing about it is new");
+        assert_eq!(notified(subscriptions, 2, Some(at(9, 9))), [], "no session has read it");
+        assert_eq!(notified(subscriptions, 1, Some(at(5, 5))), [(1, true), (2, false)]);
+        assert_eq!(notified(subscriptions, 1, Some(at(5, 5))), []);
+        subscriptions.subscribe(partition(1), CONSUMER, false, at(5, 5));
+        assert_eq!(notified(subscriptions, 1, Some(at(6, 5))), [(2, true)]);
+        assert_eq!(notified(subscriptions, 1, Some(at(7, 7))), [(1, true)], "the follower has not read it again");
+    }
+
+    #[test]
+    fn any_other_change_wakes_both() {
+        let before = at(5, 0);
+        for state in [
+            Some(Visible { is_leader: false, ..before }),
+            Some(Visible { epochs: (LeaderEpoch(2), PartitionEpoch(1)), ..before }),
+            Some(Visible { epochs: (LeaderEpoch(1), PartitionEpoch(2)), ..before }),
+            Some(Visible { log_start_offset: Offset(1), ..before }),
+            None,
+        ] {
+            assert_eq!(notified(&mut subscribed(), 1, state), [(1, true), (2, true)]);
+        }
+    }
+
+    #[test]
+    fn a_read_after_an_unnoticed_change_hides_it_from_no_other_session() {
+        let subscriptions = &mut subscribed();
+        subscriptions.subscribe(partition(1), FOLLOWER, true, at(5, 5));
+        assert_eq!(notified(subscriptions, 1, Some(at(5, 5))), [(1, true)]);
+    }
+
+    #[test]
+    fn closed_partitions_and_ended_sessions_take_no_memory() {
+        let (closed, ended) = (&mut subscribed(), &mut subscribed());
+        notified(closed, 1, None);
+        [CONSUMER, FOLLOWER].into_iter().for_each(|session| ended.unsubscribe(partition(1), session));
+        assert!(closed.by_partition.is_empty() && ended.by_partition.is_empty());
+    }
+}

@@ -1,0 +1,48 @@
+//! Connects fetch sessions with their partitions, which may be on other shards.
+
+use crate::interface::Message;
+use crate::interface::operation::{Outcome, PartitionChange, PartitionOp, ShardOp};
+use crate::shard::Shard;
+use crate::shard::internal_requests::INTERNAL;
+use crate::shard::requests::Step;
+use types::TopicPartition;
+
+impl Shard {
+    /// Passes the changes of this shard's partitions to their sessions, in one message for each other shard.
+    pub(super) fn route_partition_changes(&mut self) {
+        if !self.replicas.subscriptions.has_changes() {
+            return;
+        }
+        let mut changes = self.replicas.subscriptions.take_changes().peekable();
+        while let Some(&(to, _)) = changes.peek() {
+            let own = std::iter::from_fn(|| changes.next_if(|(shard, _)| *shard == to).map(|(_, change)| change));
+            if to == self.context.me {
+                let woken = own.filter_map(|change| self.fetch_sessions.note_change(change));
+                self.context.done.extend(woken.map(|fetch| (fetch, Outcome::Changed)));
+            } else {
+                self.context.send_to_shard(to, Message::PartitionsChanged(own.collect()));
+            }
+        }
+    }
+
+    pub(super) fn note_partition_changes(&mut self, changes: Vec<PartitionChange>) {
+        let woken = changes.into_iter().filter_map(|change| self.fetch_sessions.note_change(change));
+        self.context.done.extend(woken.map(|fetch| (fetch, Outcome::Changed)));
+    }
+
+    /// Ends the subscriptions to the partitions that sessions no longer have.
+    pub(crate) fn release_partitions(&mut self) {
+        let released = self.fetch_sessions.take_released();
+        if !released.is_empty() {
+            let shard_op =
+                |(session, partition)| ShardOp::Partition { partition, op: PartitionOp::Unsubscribe { session } };
+            self.run(INTERNAL, Step::all(released.into_iter().map(shard_op).collect(), |_, _| Step::Silent));
+        }
+    }
+
+    /// A follower's fetch session no longer shows that it follows these partitions.
+    pub(crate) fn leave_session(&mut self, session: i32, partitions: Vec<TopicPartition>) {
+        let shard_op = |partition| ShardOp::Partition { partition, op: PartitionOp::Forgotten { session } };
+        self.run(INTERNAL, Step::all(partitions.into_iter().map(shard_op).collect(), |_, _| Step::Silent));
+    }
+}
