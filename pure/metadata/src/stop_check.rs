@@ -1,7 +1,8 @@
-//! Finds the partitions that would suffer if a broker stopped now.
+//! The rules for whether a node may stop now without harming a partition or the quorum. Brokers apply them to their image, and
+//! the command line to what Kafka's APIs describe.
 
+use crate::Image;
 use crate::config::{Overrides, Resource, Settings, TopicConfig};
-use crate::{Image, Partition};
 use std::collections::BTreeMap;
 use types::{NodeId, PartitionIndex, TopicPartition};
 
@@ -19,6 +20,89 @@ pub enum Risk {
     TooFewReplicas,
 }
 
+/// A reason against stopping a node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Objection {
+    /// A stable identifier, which `docs/restarts.md` lists.
+    pub kind: &'static str,
+    pub text: String,
+    /// Waiting can help.
+    pub is_temporary: bool,
+}
+
+/// What the rules need to know of a partition.
+#[derive(Clone, Copy, Debug)]
+pub struct Replication<'a> {
+    pub replicas: &'a [NodeId],
+    pub isr: &'a [NodeId],
+    pub has_leader: bool,
+    pub is_reassigning: bool,
+    pub min_isr: usize,
+}
+
+impl Risk {
+    /// `partitions` names those that have this risk.
+    #[must_use]
+    pub fn objection(self, partitions: &str) -> Objection {
+        let (kind, what) = match self {
+            Risk::Leaderless => ("leaderless", "partitions have no leader, and may need its replica"),
+            Risk::Moving => ("moving", "partitions are being reassigned"),
+            Risk::UnderReplicated => ("under_replicated", "another replica is out of sync or does not respond"),
+            Risk::CatchingUp => ("catching_up", "its replicas are not in sync yet"),
+            Risk::TooFewReplicas => (
+                "too_few_replicas",
+                "partitions would be unavailable, having no more replicas than min.insync.replicas",
+            ),
+        };
+        Objection { kind, text: format!("{what}: {partitions}"), is_temporary: self != Risk::TooFewReplicas }
+    }
+}
+
+impl Objection {
+    #[must_use]
+    pub fn no_controller() -> Objection {
+        let text = "there is no active controller, or it does not respond".to_owned();
+        Objection { kind: "no_controller", text, is_temporary: true }
+    }
+
+    /// `None` if the node has no vote, or the other running voters are a majority.
+    #[must_use]
+    pub fn of_quorum(node: NodeId, voters: &[NodeId], is_running: &dyn Fn(NodeId) -> bool) -> Option<Objection> {
+        let down: Vec<String> =
+            voters.iter().filter(|it| **it != node && !is_running(**it)).map(ToString::to_string).collect();
+        if !voters.contains(&node) || 2 * (voters.len() - 1 - down.len()) > voters.len() {
+            return None;
+        }
+        if down.is_empty() {
+            let text = "the quorum would be unavailable, having fewer than three voters".to_owned();
+            return Some(Objection { kind: "too_few_voters", text, is_temporary: false });
+        }
+        let text =
+            format!("the quorum would lose its majority, because these voters are down or behind: {}", down.join(", "));
+        Some(Objection { kind: "quorum_degraded", text, is_temporary: true })
+    }
+}
+
+impl Replication<'_> {
+    #[must_use]
+    pub fn risk(&self, node: NodeId, is_running: &dyn Fn(NodeId) -> bool) -> Option<Risk> {
+        let is_in_sync = |id: &NodeId| self.isr.contains(id) && is_running(*id);
+        if !self.replicas.contains(&node) {
+            None
+        } else if !self.has_leader {
+            Some(Risk::Leaderless)
+        } else if self.is_reassigning {
+            Some(Risk::Moving)
+        } else if !self.isr.contains(&node) {
+            Some(Risk::CatchingUp)
+        } else if !self.replicas.iter().filter(|id| **id != node).all(is_in_sync) {
+            Some(Risk::UnderReplicated)
+        } else {
+            (self.replicas.len() <= self.min_isr).then_some(Risk::TooFewReplicas)
+        }
+    }
+}
+
 /// Empty for a broker that is down. `is_running` may know of a failure before the image does.
 #[must_use]
 pub fn risks(
@@ -31,37 +115,20 @@ pub fn risks(
     if image.broker(node).is_none_or(|broker| broker.fenced) {
         return found;
     }
+    let is_alive = |id| is_running(id) && image.broker(id).is_some_and(|it| it.is_alive());
     for topic in image.topics_of(node) {
         let set = image.overrides(&Resource::topic(topic.name.clone())).unwrap_or(&empty);
         let min_isr = usize::try_from(TopicConfig::min_insync_replicas(settings, set)).unwrap_or(1);
         for (partition, state) in (0..).map(PartitionIndex).zip(&topic.partitions) {
-            if let Some(risk) = risk(image, state, (node, is_running), min_isr) {
+            let (has_leader, is_reassigning) = (state.leader.is_some(), state.is_reassigning());
+            let replication =
+                Replication { replicas: &state.replicas, isr: &state.isr, has_leader, is_reassigning, min_isr };
+            if let Some(risk) = replication.risk(node, &is_alive)
+                && !image.offline_replicas(state).contains(&node)
+            {
                 found.entry(risk).or_default().push(TopicPartition { topic: topic.id, partition });
             }
         }
     }
     found
-}
-
-fn risk(
-    image: &Image,
-    state: &Partition,
-    (node, is_running): (NodeId, &dyn Fn(NodeId) -> bool),
-    min_isr: usize,
-) -> Option<Risk> {
-    let is_in_sync =
-        |id: &NodeId| state.isr.contains(id) && is_running(*id) && image.broker(*id).is_some_and(|it| it.is_alive());
-    if !state.replicas.contains(&node) || image.offline_replicas(state).contains(&node) {
-        None
-    } else if state.leader.is_none() {
-        Some(Risk::Leaderless)
-    } else if state.is_reassigning() {
-        Some(Risk::Moving)
-    } else if !state.isr.contains(&node) {
-        Some(Risk::CatchingUp)
-    } else if !state.replicas.iter().filter(|id| **id != node).all(is_in_sync) {
-        Some(Risk::UnderReplicated)
-    } else {
-        (state.replicas.len() <= min_isr).then_some(Risk::TooFewReplicas)
-    }
 }

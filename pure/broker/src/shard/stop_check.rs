@@ -8,10 +8,10 @@ use crate::interface::operation::{ControllerOp, Outcome, ShardOp};
 use crate::requests::calls::Until;
 use crate::shard::Shard;
 use crate::shard::requests::{Call, Step};
-use metadata::stop_check::{Risk, risks};
+use metadata::stop_check::{Objection, risks};
 use quorum::{Description, ReplicaView};
 use std::collections::BTreeSet;
-use types::{ErrorCode, NodeId, TopicPartition};
+use types::{ErrorCode, NodeId};
 
 /// Every running node fetches the metadata log within this time.
 const OBSERVATION_MS: u64 = 1_500;
@@ -101,9 +101,7 @@ fn cluster_reasons(context: &Context, node: NodeId, observed: &Observed) -> Vec<
         Observed::Nothing | Observed::ZooKeeper => true,
     };
     let of_quorum = match observed {
-        Observed::Nothing => {
-            Some(HealthIssue::hinders("no_controller", "there is no active controller, or it does not respond"))
-        }
+        Observed::Nothing => Some(issue(Objection::no_controller())),
         Observed::Quorum { is_changing: true, .. } => {
             Some(HealthIssue::hinders("quorum_degraded", "the voters are changing"))
         }
@@ -116,10 +114,10 @@ fn cluster_reasons(context: &Context, node: NodeId, observed: &Observed) -> Vec<
                 format!("the metadata of node {} is out of date", context.node.id),
             ))
         }
-        Observed::Quorum { voters, running_voters, .. } if voters.contains(&node) => {
-            quorum_risk(node, voters, |other| running_voters.contains(&other) && is_running(other))
+        Observed::Quorum { voters, running_voters, .. } => {
+            Objection::of_quorum(node, voters, &|other| running_voters.contains(&other) && is_running(other)).map(issue)
         }
-        Observed::Quorum { .. } | Observed::ZooKeeper => None,
+        Observed::ZooKeeper => None,
     };
     // A fenced broker has no risks in the image, and only its own health shows what it is recovering.
     let is_fenced = context.image.broker(node).is_some_and(|broker| broker.fenced);
@@ -129,7 +127,7 @@ fn cluster_reasons(context: &Context, node: NodeId, observed: &Observed) -> Vec<
     of_quorum
         .into_iter()
         .chain(starting)
-        .chain(risks.map(|(risk, partitions)| partition_risk(context, risk, &partitions)))
+        .chain(risks.map(|(risk, partitions)| issue(risk.objection(&context.titles(&partitions)))))
         .collect()
 }
 
@@ -154,30 +152,6 @@ fn local_reasons(context: &Context, outcomes: Vec<Outcome>) -> Vec<HealthIssue> 
     unfinished.into_iter().map(|(kind, text)| HealthIssue::hinders(kind, text)).collect()
 }
 
-fn partition_risk(context: &Context, risk: Risk, partitions: &[TopicPartition]) -> HealthIssue {
-    let (kind, what) = match risk {
-        Risk::Leaderless => ("leaderless", "partitions have no leader, and may need its replica"),
-        Risk::Moving => ("moving", "partitions are being reassigned"),
-        Risk::UnderReplicated => ("under_replicated", "another replica is out of sync or does not respond"),
-        Risk::CatchingUp => ("catching_up", "its replicas are not in sync yet"),
-        Risk::TooFewReplicas => {
-            ("too_few_replicas", "partitions would be unavailable, having no more replicas than min.insync.replicas")
-        }
-    };
-    HealthIssue { kind, text: format!("{what}: {}", context.titles(partitions)), hinders: risk != Risk::TooFewReplicas }
-}
-
-fn quorum_risk(node: NodeId, voters: &[NodeId], is_running: impl Fn(NodeId) -> bool) -> Option<HealthIssue> {
-    let down: Vec<String> =
-        voters.iter().filter(|it| **it != node && !is_running(**it)).map(ToString::to_string).collect();
-    if 2 * (voters.len() - 1 - down.len()) > voters.len() {
-        return None;
-    }
-    Some(match down.is_empty() {
-        true => HealthIssue::note("too_few_voters", "the quorum would be unavailable, having fewer than three voters"),
-        false => HealthIssue::hinders(
-            "quorum_degraded",
-            format!("the quorum would lose its majority, because these voters are down or behind: {}", down.join(", ")),
-        ),
-    })
+fn issue(Objection { kind, text, is_temporary }: Objection) -> HealthIssue {
+    HealthIssue { kind, text, hinders: is_temporary }
 }

@@ -7,7 +7,7 @@ use crate::error::{Kind, OperationError};
 use crate::health::min_isr;
 use crate::session::AdminSession;
 use crate::text::{name, some};
-use metadata::stop_check::Risk;
+use metadata::stop_check::{Objection, Replication, Risk};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 use vltava_client::{Error, ErrorCode, NodeId, Partition, Quorum, QuorumReplica, Text, TopicPartition};
@@ -31,9 +31,7 @@ pub(super) struct Observed {
 }
 
 pub(super) async fn reasons(session: &dyn AdminSession, nodes: &[NodeId]) -> Result<Vec<Reason>, OperationError> {
-    let no_controller = |node: &NodeId| {
-        Reason::temporary(*node, "no_controller", "there is no active controller, or it does not respond")
-    };
+    let no_controller = |node: &NodeId| reason(*node, Objection::no_controller());
     match observe(session).await {
         Ok(Some(observed)) => Ok(nodes.iter().flat_map(|node| observed.reasons(*node)).collect()),
         Err(error) if error.kind != Kind::Unreachable => Err(error),
@@ -120,56 +118,24 @@ impl Observed {
                 risks.entry(risk).or_default().push(partition);
             }
         }
-        let of_partitions = risks.into_iter().map(|(risk, partitions)| {
-            let (kind, what) = describe(risk);
-            let message = format!("{what}: {}", some(partitions.into_iter().map(name)));
-            Reason { is_temporary: risk != Risk::TooFewReplicas, ..Reason::temporary(node, kind, message) }
-        });
-        self.quorum_reason(node).into_iter().chain(of_partitions).collect()
-    }
-
-    fn quorum_reason(&self, node: NodeId) -> Option<Reason> {
-        let is_down = |it: &&NodeId| **it != node && (!self.caught_up.contains(it) || self.silent.contains(it));
-        let down: Vec<String> = self.voters.iter().filter(is_down).map(ToString::to_string).collect();
-        if !self.voters.contains(&node) || 2 * (self.voters.len() - 1 - down.len()) > self.voters.len() {
-            return None;
-        }
-        if down.is_empty() {
-            let message = "the quorum would be unavailable, having fewer than three voters";
-            return Some(Reason { is_temporary: false, ..Reason::temporary(node, "too_few_voters", message) });
-        }
-        let message = "the quorum would lose its majority, because these voters are down or behind";
-        Some(Reason::temporary(node, "quorum_degraded", format!("{message}: {}", down.join(", "))))
+        let of_partitions = risks.into_iter().map(|(risk, all)| risk.objection(&some(all.into_iter().map(name))));
+        let is_current = |id| self.caught_up.contains(&id) && !self.silent.contains(&id);
+        let of_quorum = Objection::of_quorum(node, &Vec::from_iter(self.voters.iter().copied()), &is_current);
+        of_quorum.into_iter().chain(of_partitions).map(|objection| reason(node, objection)).collect()
     }
 
     fn risk(&self, node: NodeId, partition: &TopicPartition, state: &Partition) -> Option<Risk> {
-        let is_in_sync =
-            |id: &NodeId| state.isr.contains(id) && self.unfenced.contains(id) && !self.silent.contains(id);
-        if !state.replicas.contains(&node) {
-            None
-        } else if state.leader.is_none() {
-            Some(Risk::Leaderless)
-        } else if self.moving.contains(partition) {
-            Some(Risk::Moving)
-        } else if !state.isr.contains(&node) {
-            Some(Risk::CatchingUp)
-        } else if !state.replicas.iter().filter(|id| **id != node).all(is_in_sync) {
-            Some(Risk::UnderReplicated)
-        } else {
-            let min_isr = self.min_isr.get(&partition.0).copied().unwrap_or(1);
-            (state.replicas.len() <= min_isr).then_some(Risk::TooFewReplicas)
-        }
+        let replication = Replication {
+            replicas: &state.replicas,
+            isr: &state.isr,
+            has_leader: state.leader.is_some(),
+            is_reassigning: self.moving.contains(partition),
+            min_isr: self.min_isr.get(&partition.0).copied().unwrap_or(1),
+        };
+        replication.risk(node, &|id| self.unfenced.contains(&id) && !self.silent.contains(&id))
     }
 }
 
-fn describe(risk: Risk) -> (&'static str, &'static str) {
-    match risk {
-        Risk::Leaderless => ("leaderless", "partitions have no leader, and may need its replica"),
-        Risk::Moving => ("moving", "partitions are being reassigned"),
-        Risk::UnderReplicated => ("under_replicated", "another replica is out of sync or does not respond"),
-        Risk::CatchingUp => ("catching_up", "its replicas are not in sync yet"),
-        Risk::TooFewReplicas => {
-            ("too_few_replicas", "partitions would be unavailable, having no more replicas than min.insync.replicas")
-        }
-    }
+fn reason(node: NodeId, Objection { kind, text, is_temporary }: Objection) -> Reason {
+    Reason { node, kind: kind.to_owned(), message: text, is_temporary }
 }
