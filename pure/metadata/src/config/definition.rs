@@ -255,7 +255,9 @@ impl Definition {
 
     fn check(&self, given: &str, value: &Value) -> Result<(), String> {
         let range = |low: f64, high: f64, at: f64| {
-            let reason = if at < low || at.is_nan() {
+            let reason = if at.is_nan() {
+                "Value must be a number".to_owned()
+            } else if at < low {
                 format!("Value must be at least {low}")
             } else if at > high {
                 format!("Value must be no more than {high}")

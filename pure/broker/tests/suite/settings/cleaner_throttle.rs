@@ -2,6 +2,7 @@
 
 use super::fixture::{Fixture, produce_request};
 use crate::consumer_groups::create;
+use crate::share_partitions::queue::alter_configs;
 use metadata::config::ResourceKind;
 use record::Template;
 use types::ErrorCode;
@@ -97,4 +98,10 @@ fn neither_a_restart_nor_a_deletion_waits_for_the_compaction() {
     assert!(fixture.wait(1000).files("t-0/", "").is_empty());
     fixture.exchange(1, 7, &create("t", 1));
     assert_eq!(batches(fixture.wait(1000).fill(5, 1).wait(2000).fill(1, 1).wait(5000), "t-0/"), 2);
+}
+
+#[test]
+fn the_rate_must_be_a_number() {
+    let refusal = alter_configs(&mut Fixture::start(1, &[]), 1, (ResourceKind::Broker, ""), &[(RATE, "NaN")]);
+    assert!(refusal.as_ref().is_err_and(|why| why.contains("Value must be a number")), "{refusal:?}");
 }

@@ -123,7 +123,7 @@ fn invalid_values_are_rejected_with_kafkas_messages() {
         expect![[r#"
             ok
             INVALID_CONFIG: Invalid value 0 for configuration max.compaction.lag.ms: Value must be at least 1
-            INVALID_CONFIG: Invalid value NaN for configuration min.cleanable.dirty.ratio: Value must be at least 0"#]],
+            INVALID_CONFIG: Invalid value NaN for configuration min.cleanable.dirty.ratio: Value must be a number"#]],
     );
 }
 
