@@ -8,7 +8,7 @@ mod tests;
 pub use series::{CLIENT_LABELS, decode};
 
 use crate::context::Context;
-use crate::interface::metrics::ClientMetrics;
+use crate::interface::metrics::{ClientMetrics, ClientSeries};
 use metadata::telemetry::Client;
 use series::{Decoded, label_value};
 use std::collections::BTreeMap;
@@ -28,6 +28,9 @@ const KEPT_MS_MIN: u64 = 60_000;
 pub(crate) struct PushedMetrics {
     /// By principal and instance id. Clients choose the id, but cannot replace the metrics of another principal.
     clients: BTreeMap<(String, Uuid), Entry>,
+    /// The sum of each principal's clients.
+    used: BTreeMap<String, Size>,
+    room: Size,
     free: Size,
     /// Points since the broker started.
     dropped: u64,
@@ -62,30 +65,31 @@ impl PushedMetrics {
         PushedMetrics::with_room(Size { series: SERIES_MAX / shards, bytes: BYTES_MAX / shards })
     }
 
-    fn with_room(free: Size) -> PushedMetrics {
-        PushedMetrics { clients: BTreeMap::new(), free, dropped: 0 }
+    fn with_room(room: Size) -> PushedMetrics {
+        PushedMetrics { clients: BTreeMap::new(), used: BTreeMap::new(), room, free: room, dropped: 0 }
     }
 
-    /// Replaces a client's metrics. Those that do not fit are dropped, so that no client displaces another.
+    /// Replaces a client's metrics. Those that do not fit are dropped, unless another principal has more than its share.
     pub fn store(&mut self, now: Instant, Push { client, principal, interval_ms }: Push<'_>, decoded: Decoded) {
         let key = (label_value(principal), client.instance_id);
-        if let Some(replaced) = self.clients.remove(&key) {
-            self.free.add(replaced.size);
-        }
+        self.remove(&key);
         let id = client.instance_id.to_string();
         let labels = [&client.client_id, id.as_str(), &client.software_name, &client.software_version, principal]
             .map(label_value);
         // The client's labels are stored once, but the page repeats them for each series.
         let client_bytes: usize = labels.iter().map(|value| value.len() + OVERHEAD_BYTES).sum();
+        let size_of = |one: &ClientSeries| {
+            let label_bytes = one.labels.iter().map(|(name, value)| name.len() + value.len() + OVERHEAD_BYTES);
+            Size { series: 1, bytes: client_bytes + one.name.len() + OVERHEAD_BYTES + label_bytes.sum::<usize>() }
+        };
         let (mut series, mut size) = (decoded.series, Size::default());
+        self.make_room(&key.0, series.iter().map(size_of).fold(Size::default(), Size::plus));
         self.dropped += decoded.dropped;
         series.retain(|one| {
-            let label_bytes = one.labels.iter().map(|(name, value)| name.len() + value.len() + OVERHEAD_BYTES);
-            let bytes = client_bytes + one.name.len() + OVERHEAD_BYTES + label_bytes.sum::<usize>();
-            let fits = self.free.series > 0 && bytes <= self.free.bytes;
+            let grown = size.plus(size_of(one));
+            let fits = grown.fits_in(self.free);
             if fits {
-                self.free = Size { series: self.free.series - 1, bytes: self.free.bytes - bytes };
-                size.add(Size { series: 1, bytes });
+                size = grown;
             }
             self.dropped += u64::from(!fits);
             fits
@@ -94,13 +98,38 @@ impl PushedMetrics {
             series.shrink_to_fit();
             let metrics = Arc::new(ClientMetrics { labels, pushed_at: now, series });
             let until = now.plus_ms((INTERVALS_KEPT * interval_ms).max(KEPT_MS_MIN));
+            let used = self.used.entry(key.0.clone()).or_default();
+            (*used, self.free) = (used.plus(size), self.free.minus(size));
             self.clients.insert(key, Entry { metrics, size, until });
         }
     }
 
+    /// Evicts clients of the largest principal for as long as it has more than this one would have. Its next pushes
+    /// therefore cannot evict this one in turn, and a principal that is alone can use all the room.
+    fn make_room(&mut self, principal: &str, wanted: Size) {
+        let own = self.used.get(principal).copied().unwrap_or_default().plus(wanted).share_of(self.room);
+        while !wanted.fits_in(self.free) {
+            let largest = self.used.iter().max_by_key(|(_, used)| used.share_of(self.room));
+            let Some((other, _)) = largest.filter(|(_, used)| used.share_of(self.room) > own) else { return };
+            let first = self.clients.range((other.clone(), Uuid::ZERO)..).next();
+            let key = first.expect("a principal that uses room has a client").0.clone();
+            self.dropped += self.remove(&key).series as u64;
+        }
+    }
+
+    /// Returns the room that it freed.
+    fn remove(&mut self, key: &(String, Uuid)) -> Size {
+        let Some(Entry { size, .. }) = self.clients.remove(key) else { return Size::default() };
+        self.free = self.free.plus(size);
+        let rest = self.used.remove(&key.0).expect("the client was counted").minus(size);
+        self.used.extend((rest.series > 0).then(|| (key.0.clone(), rest)));
+        size
+    }
+
     pub fn expire(&mut self, now: Instant) {
-        for (_, gone) in self.clients.extract_if(.., |_, entry| entry.until <= now) {
-            self.free.add(gone.size);
+        let gone = self.clients.iter().filter(|(_, entry)| entry.until <= now).map(|(key, _)| key.clone());
+        for key in Vec::from_iter(gone) {
+            self.remove(&key);
         }
     }
 
@@ -114,8 +143,20 @@ impl PushedMetrics {
 }
 
 impl Size {
-    fn add(&mut self, other: Size) {
-        self.series += other.series;
-        self.bytes += other.bytes;
+    fn plus(self, other: Size) -> Size {
+        Size { series: self.series + other.series, bytes: self.bytes + other.bytes }
+    }
+
+    fn minus(self, other: Size) -> Size {
+        Size { series: self.series - other.series, bytes: self.bytes - other.bytes }
+    }
+
+    fn fits_in(self, room: Size) -> bool {
+        self.series <= room.series && self.bytes <= room.bytes
+    }
+
+    /// The larger of its shares of the series and of the bytes, times both limits.
+    fn share_of(self, room: Size) -> u64 {
+        (self.series as u64 * room.bytes as u64).max(self.bytes as u64 * room.series as u64)
     }
 }
