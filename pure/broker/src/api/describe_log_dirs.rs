@@ -70,11 +70,18 @@ fn result(shard: &mut Shard, directory: usize, topics: Topics) -> DescribeLogDir
     };
     let topic = |(name, partitions)| DescribeLogDirsTopic { name, partitions, ..Default::default() };
     DescribeLogDirsResult {
-        is_cordoned: shard.replicas.directories[directory].is_cordoned(&shard.context.settings.values),
+        is_cordoned: is_cordoned(shard, directory),
         log_dir,
         topics: topics.into_iter().map(topic).collect(),
         total_bytes: space.map_or(-1, |space| bytes(space.total_bytes)),
         usable_bytes: space.map_or(-1, |space| bytes(space.usable_bytes)),
         ..Default::default()
     }
+}
+
+/// A cordon ends only when the controller has recorded that, so that a client can wait for it.
+fn is_cordoned(shard: &Shard, directory: usize) -> bool {
+    let (directory, context) = (&shard.replicas.directories[directory], &shard.context);
+    directory.is_cordoned(&context.settings.values)
+        || context.image.broker(context.node.id).is_some_and(|it| it.cordoned_directories.contains(&directory.id))
 }

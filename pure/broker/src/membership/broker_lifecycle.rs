@@ -155,6 +155,13 @@ impl Membership {
         (is_supported && cordoned != registered.map_or(&[][..], |it| &it.cordoned_directories)).then_some(cordoned)
     }
 
+    /// Sends a heartbeat at once if the cordons have changed. Until the controller knows that one has ended, it would not heal this broker.
+    pub(crate) fn report_cordons(&mut self, context: &mut Context) {
+        if self.lifecycle.as_ref().is_some_and(|it| it.epoch.is_some()) && self.changed_cordons(context).is_some() {
+            self.tick_lifecycle_in(context, 0);
+        }
+    }
+
     /// Handles the controller's response to a registration or heartbeat.
     pub fn on_lifecycle_response(&mut self, context: &mut Context, outcome: Outcome) {
         let Some(lifecycle) = &mut self.lifecycle else {

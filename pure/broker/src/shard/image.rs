@@ -42,6 +42,9 @@ impl Shard {
         } else if delta.features {
             self.transactions.configure(&self.context);
         }
+        if !delta.configs.is_empty() || delta.brokers.contains(&self.context.node.id) {
+            self.membership.report_cordons(&mut self.context);
+        }
         if delta.topics.values().any(|change| matches!(change, TopicChange::Deleted(_))) {
             self.backups.topics_deleted();
         }

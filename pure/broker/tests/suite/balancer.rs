@@ -524,3 +524,47 @@ fn a_voter_may_not_stop_until_one_on_a_new_disk_has_its_vote_again() {
     assert_whole(&mut brokers);
     assert_eq!(stop_reasons(&mut brokers, 2), ["quorum_degraded"]);
 }
+
+#[test]
+fn a_broker_with_stale_metadata_allows_no_stop() {
+    // After this timeout, it would know no controller.
+    let mut brokers = start(1, 1, &[("controller.quorum.fetch.timeout.ms", "4000")]);
+    assert_eq!(stop_reasons(&mut brokers, 4), [""; 0]);
+    brokers.dropped_from = Some((4, wire::ApiKey::Fetch));
+    brokers.sleep_ms(600);
+    let response = brokers.exchange(4, 0, &CheckStopRequest { node_ids: vec![1, 4], ..Default::default() });
+    let reasons = Vec::from_iter(response.reasons.iter().map(|it| (it.node_id, it.message.as_str(), it.is_temporary)));
+    assert_eq!(reasons, [1, 4].map(|node| (node, "the metadata of node 4 is out of date", true)));
+}
+
+#[test]
+fn in_sync_replicas_do_not_use_up_the_throttle_of_a_move() {
+    let mut brokers = start(1, 2, &[("vltava.balancing.bytes.per.second", "20000")]);
+    configure(&mut brokers, "follower.replication.throttled.rate", "1");
+    create_topic(&mut brokers, "busy", &[&[1, 5]], &[("follower.replication.throttled.replicas", "*")]);
+    create_topic(&mut brokers, "u", &[&[4]], &[("min.insync.replicas", "1")]);
+    (0..20).for_each(|at| assert!(produce(&mut brokers, 4, "u", 0, &value(at)).is_ok()));
+    brokers.sleep_ms(100_000);
+    configure(&mut brokers, DECOMMISSIONED, "4");
+    let seconds = (0..60).find(|_| {
+        assert!(produce(&mut brokers, 1, "busy", 0, &value(0).repeat(5)).is_ok());
+        brokers.sleep_ms(1000);
+        partitions(&mut brokers, 1, "u")[0].replica_nodes == [5]
+    });
+    // 400 kB take 20 s at the rate of the moves.
+    assert!(seconds.is_some_and(|seconds| (15..40).contains(&seconds)), "{seconds:?}");
+}
+
+#[test]
+fn a_cordon_is_described_until_the_controller_knows_that_it_has_ended() {
+    let mut brokers = start(1, 1, &[]);
+    let mut set = |cordoned, dropped| {
+        brokers.dropped = dropped;
+        alter_configs(&mut brokers, 3, (Broker, "3"), &[("cordoned.log.dirs", cordoned)]).expect("it is valid");
+        brokers.exchange(3, 5, &wire::DescribeLogDirsRequest::default()).results[0].is_cordoned
+    };
+    assert!(set("*", None));
+    assert!(!set("", None), "the change waits for no heartbeat interval");
+    assert!(set("*", None));
+    assert!(set("", Some(wire::ApiKey::BrokerHeartbeat)));
+}

@@ -61,6 +61,8 @@ pub struct Brokers {
     pub requests: Option<Vec<Bytes>>,
     /// Requests of this API between brokers are never delivered.
     pub dropped: Option<wire::ApiKey>,
+    /// As `dropped`, for the requests that one broker sends.
+    pub dropped_from: Option<(usize, wire::ApiKey)>,
     /// Connection attempts to brokers that are down.
     pub refused_dials: i64,
     correlation_id: i32,

@@ -73,7 +73,8 @@ impl Brokers {
             Event::Dial { link, port, .. } => self.open_link(place, link, port),
             Event::Request { link, frame } => {
                 self.requests.iter_mut().for_each(|requests| requests.push(frame.slice(4..)));
-                let is_dropped = self.dropped.is_some_and(|key| frame[4..6] == key.number().to_be_bytes());
+                let own = self.dropped_from.filter(|(node, _)| *node == place.0 + 1).map(|(_, key)| key);
+                let is_dropped = own.or(self.dropped).is_some_and(|key| frame[4..6] == key.number().to_be_bytes());
                 if let Some(connection) = self.network.links.get(&(place, link)).filter(|_| !is_dropped) {
                     self.transmit(2, Delivery::Request(*connection, frame.slice(4..)));
                 }
