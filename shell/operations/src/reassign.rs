@@ -5,7 +5,7 @@ use crate::error::OperationError;
 use crate::plan::Move;
 use crate::session::{self, AdminSession, Frontend, Unit};
 use crate::text::{name, some};
-use crate::throttle::{self, Rate};
+use crate::throttle::{self, Rate, Temporary};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::pin::{Pin, pin};
 use std::time::Duration;
@@ -50,32 +50,22 @@ impl Executor<'_> {
         // From here on, a stop must be handled, so that the user learns what was left in place.
         let mut stop = pin!(self.session.stopped());
         let all: Vec<Move> = self.ongoing.iter().map(as_move).chain(self.moves.iter().cloned()).collect();
-        let copies = throttle::copies(&all);
-        let throttle = self.throttle.filter(|_| !copies.is_empty());
-        if let Some(rate) = throttle
-            && let Err(error) = throttle::set(self.session, rate, &self.live_brokers, &copies).await
-        {
-            // Moves in progress keep whatever throttle they have.
-            if self.ongoing.is_empty() {
-                let topics = all.into_iter().map(|known| known.topic).collect();
-                throttle::clear(self.session, &self.live_brokers, &topics).await;
-            }
-            return Err(error);
-        }
+        let throttle = self.set_throttle(&all).await?;
         let failed = match self.moves(&mut stop, &mut outcome).await {
-            // The throttle stays, because the moves in progress continue.
-            Err(Stopped { is_stopped: true, problem }) => return Err(problem),
+            Err(Stopped { is_stopped: true, problem }) => {
+                if let Some(throttle) = throttle {
+                    let refused = throttle.interrupt().await;
+                    refused.iter().for_each(|why| self.session.warn(&format!("failed to restore a throttle: {why}")));
+                }
+                return Err(problem);
+            }
             Err(stopped) => Some(stopped.problem),
             Ok(()) => None,
         };
-        if self.throttle.is_some() || !self.ongoing.is_empty() {
-            // An interrupted command may have throttled the earlier reassignments.
-            let mut topics = throttle::leftovers(self.session).await;
-            topics.extend(all.into_iter().map(|known| known.topic));
-            let refused = throttle::clear(self.session, &self.live_brokers, &topics).await;
-            if throttle.is_some() {
-                let warning = |reason| format!("failed to remove a throttle: {reason}");
-                outcome.warnings.extend(refused.into_iter().map(warning));
+        if let Some(throttle) = throttle {
+            let refused = throttle.end().await;
+            if self.throttle.is_some() {
+                outcome.warnings.extend(refused.iter().map(|why| format!("failed to remove a throttle: {why}")));
             }
         }
         if let Some(problem) = failed {
@@ -83,6 +73,25 @@ impl Executor<'_> {
         }
         self.elect(&mut outcome).await?;
         Ok(outcome)
+    }
+
+    /// Returns the throttles to remove afterwards.
+    async fn set_throttle(&self, moves: &[Move]) -> Result<Option<Temporary<'_>>, OperationError> {
+        let (begin, copies) = (Temporary::begin(self.session, &self.live_brokers), throttle::copies(moves));
+        let Some(rate) = self.throttle.filter(|_| !copies.is_empty()) else {
+            // An interrupted command may have left its throttle.
+            let may_resume = self.throttle.is_some() || !self.ongoing.is_empty();
+            return Ok(if may_resume { begin.await.ok() } else { None });
+        };
+        let mut throttle = begin.await.map_err(throttle::not_set)?;
+        let Err(error) = throttle.set(rate, &copies).await else { return Ok(Some(throttle)) };
+        // Moves in progress keep whatever throttle they have.
+        if self.ongoing.is_empty() {
+            throttle.end().await;
+        } else {
+            throttle.interrupt().await;
+        }
+        Err(error)
     }
 
     async fn moves(&self, stop: &mut Pin<&mut impl Future<Output = ()>>, outcome: &mut Outcome) -> Result<(), Stopped> {

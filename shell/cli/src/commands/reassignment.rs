@@ -1,5 +1,5 @@
-//! Prints a reassignment plan with its estimated cost, executes it and reports the result. Shared by `drain`, `balance`
-//! and `set-replication-factor`.
+//! Prints a reassignment plan with its estimated cost, executes it and reports the result. Shared by `drain`, `balance`,
+//! `set-replicas` and `set-replication-factor`.
 
 use crate::cluster_snapshot::ClusterSnapshot;
 use crate::error::CliError;
@@ -7,7 +7,7 @@ use crate::output::write_out;
 use crate::reassign::Outcome;
 use crate::session::Session;
 use crate::table::{Table, size};
-use crate::throttle::{self, Rate, rate};
+use crate::throttle::{Rate, Temporary, rate};
 use clap::Args;
 use operations::reassignment_plan::{DEFAULT_RATE, Plan};
 use serde_json::{Value, json};
@@ -42,9 +42,9 @@ pub async fn run(
     let has_nothing = plan.moves.is_empty() && plan.elect.is_empty() && snapshot.moving.is_empty();
     if has_nothing && !how.dry_run && how.throttle.is_some() {
         // The moves of an interrupted run have finished by themselves, and its throttle is still set.
-        let topics = throttle::leftovers(session).await;
-        if !topics.is_empty() {
-            for reason in throttle::clear(session, &snapshot.live_brokers(), &topics).await {
+        let live = snapshot.live_brokers();
+        if let Ok(throttle) = Temporary::begin(session, &live).await {
+            for reason in throttle.end().await {
                 eprintln!("warning: failed to remove a throttle: {reason}");
             }
         }

@@ -97,7 +97,9 @@ fn doctor_flags_damaged_internal_topics_and_the_repair_clears_them() {
 #[test]
 fn a_resumed_command_removes_the_throttle_of_the_interrupted_one() {
     let world = World::start();
-    world.run("topic create rivers --config leader.replication.throttled.replicas=0:1");
+    let lists =
+        "--config leader.replication.throttled.replicas=0:2 --config follower.replication.throttled.replicas=0:1";
+    world.run(&format!("topic create rivers {lists}"));
     world.run("topic create lakes --config leader.replication.throttled.replicas=*");
     assert_output(&world, "topic set-replication-factor rivers 1 --throttle 1MB/s", "nothing to move");
     assert!(!world.run("topic describe rivers").contains("throttled"));

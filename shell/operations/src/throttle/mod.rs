@@ -1,6 +1,10 @@
 //! Sets Kafka's replication throttles before a reassignment, and removes them afterwards. The native commands, the
 //! console and `kafka-reassign-partitions` all use it.
 
+mod temporary;
+
+pub use temporary::Temporary;
+
 use crate::error::OperationError;
 use crate::plan::Move;
 use crate::session::AdminSession;
@@ -64,7 +68,8 @@ pub fn copies(moves: &[Move]) -> Copies {
     moves.iter().filter(|it| it.adding().next().is_some()).map(copy).collect()
 }
 
-/// Throttles these copies. If it fails, the caller must not start them, because they would run at full speed.
+/// Throttles these copies as Kafka's tool does, replacing any earlier throttles. If it fails,
+/// the caller must not start them, because they would run at full speed.
 ///
 /// Only `live` brokers get the rate. A source may be down: that is often the reason for the reassignment.
 pub async fn set(
@@ -76,8 +81,11 @@ pub async fn set(
     for ((topic, setting), replicas) in lists(copies) {
         alter(session, Resource::Topic(topic.clone()), &[setting], Some(&replicas)).await.map_err(not_set)?;
     }
-    let involved: BTreeSet<NodeId> = copies.values().flatten().flatten().copied().collect();
-    set_rates(session, &(&involved & live), &RATES, rate).await
+    set_rates(session, &(&involved(copies) & live), &RATES, rate).await
+}
+
+fn involved(copies: &Copies) -> BTreeSet<NodeId> {
+    copies.values().flatten().flatten().copied().collect()
 }
 
 /// Sets some of `RATES` and `LOG_DIR_RATE`.
@@ -93,7 +101,7 @@ pub async fn set_rates(
     Ok(())
 }
 
-fn not_set(error: OperationError) -> OperationError {
+pub(crate) fn not_set(error: OperationError) -> OperationError {
     OperationError {
         message: format!("failed to set the throttle, so no move was started: {}", error.message),
         ..error
@@ -126,23 +134,6 @@ pub async fn clear_rates(
         errors.extend(alter(session, broker(*node), names, None).await.err());
     }
     errors
-}
-
-/// The topics that list throttled replicas although none of their partitions is moving, as an interrupted command
-/// leaves them. A list of `*` was set by the operator and does not count.
-pub async fn leftovers(session: &dyn AdminSession) -> BTreeSet<String> {
-    let mut found = BTreeSet::new();
-    let (Ok(overview), Ok(moving)) = (session.client().overview().await, session.client().reassignments().await) else {
-        return found;
-    };
-    for topic in overview.topics.iter().filter(|topic| !moving.keys().any(|partition| partition.0 == topic.name)) {
-        let configs = session.client().configs(Resource::Topic(topic.name.clone())).await.unwrap_or_default();
-        let mut lists = configs.iter().filter(|config| config.name == LEADERS || config.name == FOLLOWERS);
-        if lists.any(|list| list.value.as_deref().is_some_and(|replicas| replicas.contains(':'))) {
-            found.insert(topic.name.to_string());
-        }
-    }
-    found
 }
 
 /// Each topic's throttled leader and follower replicas, in the format of its configs: `0:1,0:2,1:3`.
