@@ -8,7 +8,7 @@ use crate::output::{name, some};
 use crate::session::{DryRun, Session};
 use crate::table::{count, size};
 use clap::Args;
-use operations::decommission::{begin, cancel};
+use operations::decommission::{begin, cancel, vote_obstacle};
 use operations::reassignment_plan::{Plan, check_known};
 use operations::session::Unit;
 use operations::stranded;
@@ -64,7 +64,12 @@ impl Decommission {
         }
         let (replicas, ..) = snapshot.share(node);
         let bytes = if replicas > 0 { self.prepare(session, &snapshot, node).await? } else { 0 };
-        let json = json!({ "broker": node.0, "replicas": replicas, "bytes": bytes, "voter": votes });
+        let obstacle = match &quorum {
+            Some(quorum) => vote_obstacle(session, &snapshot, quorum, (node, &pending)).await,
+            None => None,
+        };
+        obstacle.iter().for_each(|obstacle| session.warn(obstacle));
+        let json = json!({ "broker": node.0, "replicas": replicas, "bytes": bytes, "voter": votes, "vote_obstacle": obstacle });
         let vote = if votes { ", and its vote" } else { "" };
         let what = format!("node {node}, moving {} ({}){vote}", count(replicas, "replica"), size(bytes));
         if !self.mode.dry_run {
