@@ -3,6 +3,7 @@
 use crate::error::CliError;
 use crate::session::Session;
 use jiff::{SignedDuration, Span, Timestamp as Moment, civil::DateTime, tz::TimeZone};
+use std::fmt;
 use std::str::FromStr;
 use vltava_client::{PartitionIndex, Timestamp, Topic, TopicPartition};
 
@@ -33,6 +34,19 @@ impl FromStr for PartitionSelector {
         } else {
             Ok(PartitionSelector { topic: topic.to_owned(), partitions })
         }
+    }
+}
+
+impl fmt::Display for PartitionSelector {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.topic)?;
+        for (at, (first, last)) in self.partitions.iter().enumerate() {
+            write!(f, "{}{first}", if at == 0 { ':' } else { ',' })?;
+            if first != last {
+                write!(f, "-{last}")?;
+            }
+        }
+        Ok(())
     }
 }
 

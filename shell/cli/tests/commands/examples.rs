@@ -6,7 +6,7 @@ use std::io::{BufRead, BufReader};
 use std::process::{Command, Output, Stdio};
 
 /// These need other hosts, other disks or more brokers, so only their arguments are checked.
-const ELSEWHERE: [&str; 14] = [
+const ELSEWHERE: [&str; 15] = [
     "broker can-stop 3",
     "broker decommission 3",
     "/mnt/first",
@@ -18,6 +18,7 @@ const ELSEWHERE: [&str; 14] = [
     "cluster move-metadata",
     "elect-leaders rivers:3",
     "migrate status",
+    "set-replicas rivers:0",
     "set-replication-factor rivers 3",
     "example.com",
     "10.0.0.",

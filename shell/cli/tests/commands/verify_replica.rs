@@ -121,6 +121,37 @@ fn damage_in_the_replica_is_skipped() {
 }
 
 #[test]
+fn a_replica_is_set_aside_only_if_its_node_is_stopped_and_the_leader_is_complete() {
+    let mut world = start("");
+    let set_aside = |world: &World, from: &str, to: &str, flag: &str| {
+        world.run(format!("broker set-aside {} --to {} {flag}", world.file(from), world.file(to)).trim_end())
+    };
+    produce(&world, "a b c d e f", "x");
+    for (from, to, refusal) in [
+        ("0/lakes-0", "aside", "stop it first"),
+        ("0/__cluster_metadata-0", "aside", "is not a topic's replica"),
+        ("0/lakes-0", "0/aside", "is in a log directory"),
+        ("0/lakes-0", "0", "exists"),
+    ] {
+        let output = set_aside(&world, from, to, "--force");
+        assert!(output.contains(refusal) && output.contains("\nexit "), "{output}");
+    }
+    let other_node = "mkdir $node; cp -a 0/lakes-0 0/*-checkpoint $node; echo node.id=2 > $node/meta.properties";
+    offline(&mut world, &format!("for node in first second; do {other_node}; done"));
+    assert!(set_aside(&world, "first/lakes-0", "backup", "--copy").contains("copied"));
+    assert!(set_aside(&world, "first/lakes-0", "moved", "").contains("verdict    complete\nmoved"));
+    shell(&world, "test ! -e first/lakes-0; diff -r backup moved; diff -r second/lakes-0 moved/lakes-0");
+    shell(&world, "cmp first/replication-offset-checkpoint moved/replication-offset-checkpoint");
+
+    lose_segment(&mut world, 2);
+    let output = set_aside(&world, "second/lakes-0", "aside", "");
+    assert!(output.contains("verdict    incomplete") && output.ends_with("exit 1\n"), "{output}");
+    shell(&world, "test ! -e aside");
+    assert!(set_aside(&world, "second/lakes-0", "aside", "--force").contains("moved"));
+    shell(&world, "test ! -e second/lakes-0; diff -r aside/lakes-0 moved/lakes-0");
+}
+
+#[test]
 fn an_empty_leader_fails_even_after_new_writes() {
     let mut world = start("");
     produce(&world, "a b c", "x");

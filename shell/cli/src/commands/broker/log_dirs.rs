@@ -8,9 +8,15 @@ use crate::session::{DryRun, Session};
 use crate::table::{Table, count};
 use clap::Args;
 use operations::reassignment_plan::check_known;
+use operations::session::Unit;
 use serde_json::json;
 use std::collections::BTreeSet;
+use std::time::Duration;
 use vltava_client::{NodeId, ReplicaSize, TopicPartition};
+
+const POLL: Duration = Duration::from_millis(250);
+/// A move has failed once this many polls in a row have found nothing in its destination.
+const ABSENT_POLLS_MAX: u32 = 40;
 
 /// Show log directories and their disk usage.
 #[derive(Debug, Args)]
@@ -26,8 +32,8 @@ pub struct LogDirs {
 /// Move replicas to another log directory of the same broker.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Replicas stay online while they are copied. Follow the progress with `vltava broker log-dirs ID \
---replicas`.
+    after_help = "Replicas stay online while they are copied. Without --wait, follow the progress with `vltava broker \
+log-dirs ID --replicas`.
 
 Examples:
   vltava broker move-replicas 1 rivers:0,2 --to /disk2/vltava"
@@ -43,6 +49,9 @@ pub struct MoveReplicas {
     /// The destination, as shown by `vltava broker log-dirs`
     #[arg(long, value_name = "DIR")]
     to: String,
+    /// Wait until the replicas have moved, and fail if one cannot
+    #[arg(long, conflicts_with = "dry_run")]
+    wait: bool,
     #[command(flatten)]
     mode: DryRun,
 }
@@ -102,12 +111,40 @@ impl MoveReplicas {
         }
         let names: Vec<String> = partitions.iter().map(name).collect();
         if !self.mode.dry_run {
-            let to = partitions.into_iter().map(|partition| (partition, self.to.clone())).collect();
+            let to = partitions.iter().map(|partition| (partition.clone(), self.to.clone())).collect();
             let results = session.client.alter_log_dirs(node, to).await.map_err(doing())?;
             all_done("failed to move replicas", results)?;
         }
+        if self.wait {
+            self.follow(session, partitions.into_iter().collect()).await?;
+        }
         let what = format!("{} of broker {node} to {}", count(names.len(), "replica"), self.to);
         let json = json!({ "broker": node.0, "to": self.to, "replicas": names });
-        session.report_change(self.mode, ["move", "moving"], &what, json)
+        session.report_change(self.mode, ["move", if self.wait { "moved" } else { "moving" }], &what, json)
+    }
+
+    async fn follow(&self, session: &Session, mut waiting: BTreeSet<TopicPartition>) -> Result<(), CliError> {
+        let (node, total, mut absent_polls) = (NodeId(self.broker), waiting.len(), 0);
+        let bar = session.bar(Some(total as u64), Unit::Items);
+        while !waiting.is_empty() {
+            tokio::time::sleep(POLL).await;
+            let request = session.client.log_dirs(node, Some(waiting.iter().cloned().collect()));
+            let dirs = session.request(format!("following the moves of broker {node}"), request).await?;
+            let arrived = dirs.iter().filter(|dir| dir.path == self.to).flat_map(|dir| &dir.replicas);
+            let (copying, moved): (Vec<_>, Vec<_>) = arrived.partition(|replica| replica.is_future);
+            for replica in moved {
+                waiting.remove(&replica.spot);
+            }
+            bar.set_position((total - waiting.len()) as u64);
+            absent_polls = if copying.is_empty() && !waiting.is_empty() { absent_polls + 1 } else { 0 };
+            if absent_polls >= ABSENT_POLLS_MAX {
+                return Err(CliError::failed(format!(
+                    "broker {node} has stopped moving {}: see its log, and run the command again",
+                    some(waiting.iter().map(name))
+                )));
+            }
+        }
+        bar.finish_and_clear();
+        Ok(())
     }
 }

@@ -5,6 +5,7 @@ mod cordon;
 mod decommission;
 mod log_dirs;
 mod scrub;
+mod set_aside;
 mod verify_replica;
 
 use super::reassignment::{self, ReassignOptions};
@@ -28,6 +29,7 @@ actions! {
         MoveReplicas(log_dirs::MoveReplicas),
         Scrub(scrub::Scrub),
         VerifyReplica(verify_replica::VerifyReplica),
+        SetAside(set_aside::SetAside),
         CanStop(can_stop::CanStop),
         Decommission(decommission::Decommission),
         Cordon(cordon::Cordon),

@@ -9,7 +9,12 @@ use crate::table::count;
 use clap::Args;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
 use vltava_client::{ElectionPlan, Error, ErrorCode, NodeId, Resource, TopicPartition};
+
+/// How long an unclean election's winner may take to lead.
+const LEADER_WAIT: Duration = Duration::from_secs(10);
+const POLL: Duration = Duration::from_millis(100);
 
 /// Run a preferred or unclean leader election.
 #[derive(Debug, Args)]
@@ -43,10 +48,14 @@ impl ElectLeaders {
         let names: Vec<String> = due.iter().map(name).collect();
         let plans = if self.unclean && !due.is_empty() { self.plans(session, due.clone()).await? } else { Vec::new() };
         if !self.mode.dry_run && !due.is_empty() {
-            let mut results =
-                session.request("electing leaders", session.client.elect_leaders(self.unclean, Some(due))).await?;
+            let mut results = session
+                .request("electing leaders", session.client.elect_leaders(self.unclean, Some(due.clone())))
+                .await?;
             results.retain(|(_, result)| !result.as_ref().is_err_and(|why| why.code == ErrorCode::ELECTION_NOT_NEEDED));
             all_done("leader election failed", results)?;
+            if self.unclean {
+                await_leaders(session, due.into_iter().collect()).await;
+            }
         }
         let what = format!("leaders of {}: {}", count(names.len(), "partition"), some(names.iter().cloned()));
         session.report_change(
@@ -83,6 +92,23 @@ impl ElectLeaders {
         all_done("leader election would fail", refusals)?;
         Ok(plans)
     }
+}
+
+/// The election has succeeded, so a partition that still has no leader is only a warning.
+async fn await_leaders(session: &Session, mut waiting: BTreeSet<TopicPartition>) {
+    let deadline = Instant::now() + LEADER_WAIT;
+    while Instant::now() < deadline {
+        for topic in session.with_short_timeout(session.client.overview()).await.into_iter().flat_map(|it| it.topics) {
+            for partition in topic.partitions.iter().filter(|it| it.leader.is_some()) {
+                waiting.remove(&(topic.name.clone(), partition.index));
+            }
+        }
+        if waiting.is_empty() {
+            return;
+        }
+        tokio::time::sleep(POLL).await;
+    }
+    session.warn(&format!("no leader is serving {} yet; see `vltava doctor`", some(waiting.iter().map(name))));
 }
 
 /// True also if the broker does not describe its settings, for example without the ACL.

@@ -4,8 +4,10 @@
 use super::certificates::{self, Authority};
 use super::credentials::{self, ADMIN, Credential, JAAS, NodeCredentials};
 use super::directory::{CA, CA_KEY, CERTIFICATE, Directory, JAVA_CLIENT, LIBRDKAFKA_CLIENT, SERVER, read};
+use crate::commands::user::MECHANISMS;
 use crate::error::CliError;
 use crate::output::write_out;
+use crate::session::{Connection, Session};
 use clap::{Args, Subcommand, ValueEnum};
 use std::path::{Path, PathBuf};
 
@@ -16,11 +18,18 @@ const NEXT_CA_KEY: &str = "next-authority.key";
 /// Replace a secret in the directories that `vltava secure` generated.
 #[derive(Debug, Subcommand)]
 pub enum Rotate {
-    /// Write the administrator's new password, set with `vltava user add admin`, to the client files.
+    /// Write the administrator's new password to the client files, and with --in-cluster also change it.
+    #[command(override_usage = "vltava secure rotate admin-password [OPTIONS] --password-file <FILE>\n       <DIR>...")]
     AdminPassword {
         /// A file with the password in its first line
         #[arg(long, value_name = "FILE")]
         password_file: PathBuf,
+        /// First change it in the cluster, connecting with the first directory's client.properties
+        #[arg(long)]
+        in_cluster: bool,
+        /// Bootstrap servers for --in-cluster [default: those of client.properties]
+        #[arg(long, short, value_name = "HOST:PORT", env = "VLTAVA_BOOTSTRAP")]
+        bootstrap: Option<String>,
         /// The generated directories to update
         #[arg(value_name = "DIR", required = true)]
         directories: Vec<Directory>,
@@ -63,7 +72,14 @@ enum Step {
 impl Rotate {
     pub fn run(self) -> Result<(), CliError> {
         let next = match self {
-            Rotate::AdminPassword { password_file, directories } => admin_password(&password_file, &directories)?,
+            Rotate::AdminPassword { password_file, in_cluster, bootstrap, directories } => {
+                let cluster = in_cluster.then(|| Connection {
+                    bootstrap: bootstrap.unwrap_or_default(),
+                    command_config: Some(directories[0].0.join(JAVA_CLIENT)),
+                    ..Connection::default()
+                });
+                admin_password(&password_file, &directories, cluster)?
+            }
             Rotate::NodeCredential(Staged { step, directories }) => node_credential(step, &directories)?,
             Rotate::Certificate { like, directories } => {
                 let holder = like.iter().chain(&directories).find(|directory| directory.has(CA_KEY));
@@ -78,7 +94,11 @@ impl Rotate {
     }
 }
 
-fn admin_password(file: &Path, directories: &[Directory]) -> Result<&'static str, CliError> {
+fn admin_password(
+    file: &Path,
+    directories: &[Directory],
+    cluster: Option<Connection>,
+) -> Result<&'static str, CliError> {
     let text = read(file)?;
     let password = text.lines().next().unwrap_or_default();
     if password.is_empty() || password != password.trim() || password.contains('\\') {
@@ -98,8 +118,30 @@ fn admin_password(file: &Path, directories: &[Directory]) -> Result<&'static str
         librdkafka.set("sasl.password", password);
         files.extend([(directory, JAVA_CLIENT, java), (directory, LIBRDKAFKA_CLIENT, librdkafka)]);
     }
+    let done = match cluster {
+        Some(connection) => {
+            change_password(connection, password)?;
+            "Changed the password in the cluster, and updated client.properties and client.conf."
+        }
+        None => "Updated client.properties and client.conf.",
+    };
     files.iter().try_for_each(|(directory, name, text)| directory.write(name, &text.0))?;
-    Ok("Updated client.properties and client.conf.")
+    Ok(done)
+}
+
+fn change_password(mut connection: Connection, password: &str) -> Result<(), CliError> {
+    let change = async |session: &Session| {
+        for mechanism in MECHANISMS {
+            let request = session.client.set_password(ADMIN, mechanism, password, None);
+            session.request(format!("changing the password of {ADMIN}"), request).await?;
+        }
+        Ok(())
+    };
+    connection.clone().run(&change).or_else(|error| {
+        // An interrupted run may have changed the password, but not the files.
+        connection.options.push((JAAS.to_owned(), credentials::jaas(ADMIN, password)));
+        connection.run(&change).map_err(|_| error)
+    })
 }
 
 fn node_credential(step: Step, directories: &[Directory]) -> Result<&'static str, CliError> {

@@ -3,6 +3,7 @@
 mod describe;
 mod partitions;
 mod recall;
+mod replicas;
 mod replication_factor;
 
 use super::config::alter_settings;
@@ -26,6 +27,7 @@ actions! {
         Describe(describe::Describe),
         Alter(Alter),
         SetReplicationFactor(replication_factor::SetReplicationFactor),
+        SetReplicas(replicas::SetReplicas),
         Offsets(partitions::Offsets),
         DeleteRecords(partitions::DeleteRecords),
         Producers(partitions::Producers),

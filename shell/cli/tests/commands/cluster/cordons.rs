@@ -156,6 +156,85 @@ fn nothing_moves_if_the_throttle_cannot_be_set() {
     assert!(!world.run("config describe --broker 1").contains("throttled"));
 }
 
+/// The throttle settings of the topics `a`, `b` and `c`, and of the brokers.
+fn throttles(world: &World) -> Vec<String> {
+    let resources = ["--topic a", "--topic b", "--topic c", "--broker 0", "--broker 1", "--broker 2"];
+    let described = resources.map(|resource| world.run(&format!("config describe {resource}"))).concat();
+    let lines = described.lines().filter(|line| line.starts_with('$') || line.contains("throttled"));
+    lines.map(|line| Vec::from_iter(line.split_whitespace()).join(" ")).collect()
+}
+
+fn await_throttles(world: &World, is_expected: impl Fn(&[String]) -> bool) -> Vec<String> {
+    loop {
+        let found = throttles(world);
+        if is_expected(&found) {
+            return found;
+        }
+        assert!(world.is_within_timeout(), "{found:#?}");
+    }
+}
+
+#[test]
+fn a_throttled_command_leaves_standing_throttles_as_they_were() {
+    let world = three_brokers("");
+    for (topic, list) in [("a", "*"), ("b", "0:1")] {
+        let lists = ["leader", "follower"].map(|it| format!("--config {it}.replication.throttled.replicas={list}"));
+        assert_output(&world, &format!("topic create {topic} --partitions 3 {}", lists.join(" ")), "created");
+    }
+    assert_output(&world, "topic create c --partitions 3", "created");
+    for broker in [1, 2] {
+        let alter = format!("config alter --broker {broker} leader.replication.throttled.rate=7000000");
+        assert!(world.feed(&alter, b"").status.success());
+    }
+    assert_eq!(replicas(&world, 9), [3, 3, 3]);
+    let standing = await_throttles(&world, |found| found.len() == 6 + 4 + 2);
+    assert_output(&world, "broker drain 2 --throttle 1MB/s", "broker 2 leader.replication.throttled.rate=7000000");
+    await_throttles(&world, |found| found == standing);
+    assert_output(&world, "broker uncordon 2", "uncordoned");
+    assert_output(&world, "cluster balance --throttle 1MB/s", "partitions moved");
+    await_throttles(&world, |found| found == standing);
+}
+
+#[test]
+fn a_throttle_is_removed_when_its_killed_command_is_resumed() {
+    let world = three_brokers("");
+    assert_output(&world, "topic create a --replica-assignment 0", "created");
+    assert!(world.feed("produce a", ("x".repeat(999) + "\n").repeat(3000).as_bytes()).status.success());
+    let mut command = world.spawn("topic set-replicas a 1 --throttle 1kB/s");
+    await_output(&world, "cluster moves --json", "\"a\"");
+    command.kill().and_then(|()| command.wait()).expect("it is running");
+    await_throttles(&world, |found| found.len() == 6 + 2 + 4);
+    assert_output(&world, "topic set-replicas a 1 --throttle 1GB/s", "1 earlier reassignments completed");
+    await_throttles(&world, |found| found.len() == 6);
+}
+
+#[test]
+fn replicas_move_to_the_brokers_that_are_named() {
+    let mut world = three_brokers("");
+    assert_output(&world, "topic create a --replica-assignment 0,0,0", "created");
+    assert_output(&world, "topic set-replicas a:0 1,1", "listed twice");
+    assert_output(&world, "topic set-replicas a:0 7", "broker 7 does not exist");
+    assert_output(&world, "topic set-replicas a:0-1 2,1 --dry-run", "move a-0, a-1 to brokers 2,1: 2 partitions");
+    assert_eq!(replicas(&world, 3), [3, 0, 0]);
+    assert_output(&world, "topic set-replicas a:0-1 2,1", "done: 2 partitions moved");
+    assert_eq!(replicas(&world, 5), [1, 2, 2]);
+    await_output(&world, "topic set-replicas a:0-1 2,1", "nothing to move");
+    world.stop_node(2);
+    await_output(&world, "broker list", "fenced");
+    assert_output(&world, "topic set-replicas a:2 2", "broker 2 is down");
+}
+
+#[test]
+fn a_dry_run_says_that_a_voter_has_no_successor() {
+    let first = node(0, "broker,controller", "0@127.0.0.1:PORT0", "").replace("controller.quorum.voters=", "#");
+    let joining = |id, roles| node(id, roles, "0@127.0.0.1:PORT0", "").replace("voters=0@", "bootstrap.servers=");
+    let mut world = World::of_files(&[&first, &joining(1, "broker"), &joining(2, "controller")]);
+    await_output(&world, "broker decommission 0 --dry-run --json", r#""vote_obstacle":null"#);
+    world.stop_node(2);
+    await_output(&world, "broker decommission 0 --dry-run", "node 0 has no successor as a voter");
+    assert_output(&world, "broker decommission 1 --dry-run --json", r#""vote_obstacle":null"#);
+}
+
 #[test]
 fn a_running_and_a_dead_broker_are_decommissioned() {
     let mut world = three_brokers("");

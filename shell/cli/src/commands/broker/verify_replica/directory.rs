@@ -81,7 +81,7 @@ fn parse_epochs(bytes: &[u8]) -> Vec<(LeaderEpoch, Offset)> {
 }
 
 /// Parses `TOPIC-PARTITION`, optionally with a suffix such as `.ID-stray`.
-fn parse_partition(name: &str) -> Option<TopicPartition> {
+pub fn parse_partition(name: &str) -> Option<TopicPartition> {
     let parse = |name: &str| {
         let (topic, index) = name.rsplit_once('-')?;
         Some((topic.into(), PartitionIndex(index.parse().ok()?)))

@@ -9,14 +9,17 @@ mod report;
 mod retention;
 mod segment;
 
+pub use directory::parse_partition;
+
 use crate::error::CliError;
 use crate::session::Session;
 use clap::Args;
 use comparison::Comparison;
 use directory::ReplicaDirectory;
 use leader::Leader;
+use report::Report;
 use retention::Retention;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use vltava_client::Offset;
 
 /// Check that the leader has every record of a stopped node's replica.
@@ -40,26 +43,30 @@ pub struct VerifyReplica {
 
 impl VerifyReplica {
     pub async fn run(&self, session: &Session) -> Result<(), CliError> {
-        let replica = ReplicaDirectory::open(&self.directory)?;
-        let leader = Leader::find(session, &replica).await?;
-        // A start above the leader's was not set by a deletion in this log.
-        let own_start = Some(replica.log_start_offset).filter(|start| *start <= leader.log_start_offset);
-        let start = own_start.unwrap_or(Offset::ZERO).max(self.deleted_offset(&leader)?);
-        let retention = Retention::describe(session, &leader, start).await?;
-        let report = Comparison::new(&replica, leader, retention).run().await?;
+        let report = compare(session, &self.directory, self.deleted_before).await?;
         session.print(|| report.json(), || report.text())?;
         report.result()
     }
+}
 
-    fn deleted_offset(&self, leader: &Leader<'_>) -> Result<Offset, CliError> {
-        let (offset, start) = (self.deleted_before.map_or(Offset::ZERO, Offset), leader.log_start_offset);
-        if offset > start {
-            return Err(CliError::usage(format!(
-                "--deleted-before {offset} is above the leader's log start offset, {start}: those records were not deleted"
-            )));
-        }
-        Ok(offset)
+pub async fn compare(session: &Session, directory: &Path, deleted_before: Option<i64>) -> Result<Report, CliError> {
+    let replica = ReplicaDirectory::open(directory)?;
+    let leader = Leader::find(session, &replica).await?;
+    // A start above the leader's was not set by a deletion in this log.
+    let own_start = Some(replica.log_start_offset).filter(|start| *start <= leader.log_start_offset);
+    let start = own_start.unwrap_or(Offset::ZERO).max(deleted_offset(&leader, deleted_before)?);
+    let retention = Retention::describe(session, &leader, start).await?;
+    Comparison::new(&replica, leader, retention).run().await
+}
+
+fn deleted_offset(leader: &Leader<'_>, deleted_before: Option<i64>) -> Result<Offset, CliError> {
+    let (offset, start) = (deleted_before.map_or(Offset::ZERO, Offset), leader.log_start_offset);
+    if offset > start {
+        return Err(CliError::usage(format!(
+            "--deleted-before {offset} is above the leader's log start offset, {start}: those records were not deleted"
+        )));
     }
+    Ok(offset)
 }
 
 /// The error of a comparison that could not be completed.
