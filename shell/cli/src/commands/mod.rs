@@ -1,6 +1,6 @@
 //! The subcommands of `vltava`, one module each.
 
-/// Defines a command with subcommands, and dispatches to them. Offline subcommands do not connect to a broker.
+/// Defines a command with subcommands, and dispatches to them. Offline subcommands run without a connection to a broker.
 macro_rules! actions {
     ($(#[$about:meta])* $command:ident { $($action:ident($arguments:ty),)* } $(offline { $($offline:ident($local:ty),)* })?) => {
         $(#[$about])*
@@ -21,7 +21,7 @@ macro_rules! actions {
         impl $command {
             pub fn run(self) -> Result<(), CliError> {
                 $($(if let Action::$offline(arguments) = &self.action {
-                    return arguments.run(self.connection.json);
+                    return arguments.run(&self.connection);
                 })*)?
                 self.connection.run(async |session| match &self.action {
                     $(Action::$action(arguments) => arguments.run(session).await,)*

@@ -147,6 +147,8 @@ fn a_replica_is_set_aside_only_if_its_node_is_stopped_and_the_leader_is_complete
     let output = set_aside(&world, "second/lakes-0", "aside", "");
     assert!(output.contains("verdict    incomplete") && output.ends_with("exit 1\n"), "{output}");
     shell(&world, "test ! -e aside");
+    world.stop_node(0);
+    assert!(set_aside(&world, "0/lakes-0", "leader", "--copy").contains("copied"));
     assert!(set_aside(&world, "second/lakes-0", "aside", "--force").contains("moved"));
     shell(&world, "test ! -e second/lakes-0; diff -r aside/lakes-0 moved/lakes-0");
 }

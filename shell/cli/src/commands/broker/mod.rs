@@ -29,13 +29,15 @@ actions! {
         MoveReplicas(log_dirs::MoveReplicas),
         Scrub(scrub::Scrub),
         VerifyReplica(verify_replica::VerifyReplica),
-        SetAside(set_aside::SetAside),
         CanStop(can_stop::CanStop),
         Decommission(decommission::Decommission),
         Cordon(cordon::Cordon),
         Uncordon(cordon::Uncordon),
         Drain(Drain),
         Unregister(Unregister),
+    }
+    offline {
+        SetAside(set_aside::SetAside),
     }
 }
 

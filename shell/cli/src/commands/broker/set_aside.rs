@@ -2,7 +2,8 @@
 
 use super::verify_replica::{compare, parse_partition};
 use crate::error::CliError;
-use crate::session::Session;
+use crate::output::write_out;
+use crate::session::Connection;
 use clap::Args;
 use serde_json::json;
 use server::disk::{LocalDisk, Unclaimed};
@@ -41,7 +42,8 @@ pub struct SetAside {
 }
 
 impl SetAside {
-    pub async fn run(&self, session: &Session) -> Result<(), CliError> {
+    /// Only the comparison connects to the cluster, which may be down for a backup.
+    pub fn run(&self, connection: &Connection) -> Result<(), CliError> {
         let source = self.source()?;
         let target = self.to.join(source.file_name().expect("the name was parsed"));
         self.check_destination()?;
@@ -49,10 +51,13 @@ impl SetAside {
             Unclaimed::Taken(reason) => CliError::failed(format!("{reason}; stop it first")),
             Unclaimed::Unusable(reason) => CliError::failed(reason),
         })?;
-        let report = match self.copy || self.force {
-            true => None,
-            false => Some(compare(session, &source, self.deleted_before).await?),
-        };
+        let mut report = None;
+        if !self.copy && !self.force {
+            connection.clone().run(async |session| {
+                report = Some(compare(session, &source, self.deleted_before).await?);
+                Ok(())
+            })?;
+        }
         let verdict = report.as_ref().map_or(Ok(()), |report| report.result());
         let (from, to, verb) = (self.directory.display(), target.display(), if self.copy { "copied" } else { "moved" });
         let mut text = report.as_ref().map(|report| report.text()).unwrap_or_default();
@@ -62,7 +67,8 @@ impl SetAside {
             text += &format!("{verb} {from} to {to}\n");
         }
         let comparison = report.map(|report| report.json());
-        session.print(|| json!({ verb: verdict.is_ok(), "to": to.to_string(), "comparison": comparison }), || text)?;
+        let json = json!({ verb: verdict.is_ok(), "to": to.to_string(), "comparison": comparison });
+        write_out(if connection.json { format!("{json}\n") } else { text })?;
         verdict
     }
 

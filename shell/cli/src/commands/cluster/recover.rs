@@ -3,6 +3,7 @@
 use crate::commands::serve::read_config;
 use crate::error::CliError;
 use crate::output::write_out;
+use crate::session::Connection;
 use clap::Args;
 use serde_json::json;
 use server::config::Options;
@@ -44,7 +45,7 @@ pub struct Recover {
 }
 
 impl Recover {
-    pub fn run(&self, as_json: bool) -> Result<(), CliError> {
+    pub fn run(&self, connection: &Connection) -> Result<(), CliError> {
         let (data_dir, config, voters) = (self.data_dir.clone(), self.config.clone(), self.voters.clone());
         let config = read_config(&Options { data_dir, config, voters, node_id: self.node_id, ..Options::default() })?;
         let (plan, running) = server::plan_recovery(&config, self.lost.as_deref()).map_err(CliError::failed)?;
@@ -68,7 +69,7 @@ impl Recover {
             )));
         }
         let backup = (self.apply && plan.is_needed).then(|| plan.apply()).transpose().map_err(CliError::failed)?;
-        write_out(if as_json { json(&plan, backup) } else { text(&plan, backup) })
+        write_out(if connection.json { json(&plan, backup) } else { text(&plan, backup) })
     }
 }
 

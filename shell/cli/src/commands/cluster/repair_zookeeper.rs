@@ -3,6 +3,7 @@
 use crate::commands::serve::read_config;
 use crate::error::CliError;
 use crate::output::write_out;
+use crate::session::Connection;
 use clap::Args;
 use serde_json::json;
 use server::config::Options;
@@ -37,12 +38,12 @@ pub struct RepairZookeeper {
 }
 
 impl RepairZookeeper {
-    pub fn run(&self, as_json: bool) -> Result<(), CliError> {
+    pub fn run(&self, connection: &Connection) -> Result<(), CliError> {
         let (data_dir, config, set) = (self.data_dir.clone(), self.config.clone(), self.set.clone());
         let config = read_config(&Options { data_dir, config, set, ..Options::default() })?;
         let plan = if self.apply { repair::plan_with_reports(&config) } else { repair::plan(&config) };
         let Some(plan) = plan.map_err(CliError::failed)? else {
-            return write_out(match as_json {
+            return write_out(match connection.json {
                 true => format!("{}\n", json!({ "needed": false, "applied": false })),
                 false => "nothing to repair: ZooKeeper has all metadata that this broker has applied\n".to_owned(),
             });
@@ -51,7 +52,7 @@ impl RepairZookeeper {
         if applies {
             repair::apply(&config, &plan).map_err(CliError::failed)?;
         }
-        write_out(if as_json { to_json(&plan, applies) } else { to_text(&plan, applies) })?;
+        write_out(if connection.json { to_json(&plan, applies) } else { to_text(&plan, applies) })?;
         if self.apply && !applies {
             return Err(CliError::failed(
                 "the repair may lose metadata: resolve the risks above, or accept them with --force",
