@@ -22,6 +22,7 @@ pub const HEARTBEAT: Api = Api { key: 12, version: 4 };
 pub const SYNC_GROUP: Api = Api { key: 14, version: 4 };
 pub const CREATE_TOPICS: Api = Api { key: 19, version: 5 };
 pub const INIT_PRODUCER_ID: Api = Api { key: 22, version: 4 };
+pub const ELECT_LEADERS: Api = Api { key: 43, version: 2 };
 
 /// Appends to a buffer. Strings, bytes and arrays use the compact encoding.
 pub struct Writer<'a>(pub &'a mut Vec<u8>);
