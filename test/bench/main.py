@@ -2,45 +2,44 @@
 
 from __future__ import annotations
 
-import itertools
-import os
 import signal
 import sys
+import time
+from collections.abc import Callable
 
-import chart
 import scenarios
 import zookeeper
-from harness import BENCH, BenchError, build, fleet, log, machine
+from harness import BenchError, build, fleet, log, machine, saved
 from harness.options import Options, parse
 from harness.results import Results
-from harness.systems import Floor, Kafka, System, Vltava
+from harness.systems import BASELINE, Floor, Kafka, System, Vltava
 from harness.trial import Group, Trial
+from page import generator
+from scenarios import plan
 
 
 def main(arguments: list[str]) -> int:
-    if arguments[:1] == ["chart"]:
-        return chart.main(arguments[1:])
-    if arguments[:1] == ["clients"]:
-        compare_clients(arguments[1:])
+    if arguments[:1] == ["generate"]:
+        return generator.main(arguments[1:])
     options = parse(arguments)
     if options.list:
         print(scenarios.listing())
         return 0
     groups = scenarios.select(options)
-    options.broker = options.broker or build.broker()
-    options.load = options.load or build.package("load", "vltava-bench-load")
-    systems = zookeeper.systems(options) if options.zookeeper else selected_systems(options)
-    if any(group.has_floor for group in groups):
-        options.fleet = options.fleet or build.package("fleet", "vltava-bench-fleet")
-        systems.append(Floor(options.fleet, fleet.PARTITIONS))
+    build_missing(options, groups)
+    systems = zookeeper.systems(options) if options.zookeeper else selected_systems(options, groups)
     machine.prepare(options)
     results = Results([system.name for system in systems])
+    save = saved.saver(options, results)
     try:
         for group in groups:
+            start = time.monotonic()
             if options.zookeeper:
                 zookeeper.run_group(group, systems, options, results)
             else:
-                run_group(group, systems, options, results)
+                for system, steps in plan.trials(group, systems, options):
+                    run_trial(Trial(options, system, group, results, steps[0].round), steps, save)
+            log(f"{group.name} took {time.monotonic() - start:.0f} s")
     finally:
         print(f"{machine.description()}; rounds: {options.rounds}, size: {options.size:g}\n\n{results.markdown()}")
         if options.json:
@@ -48,41 +47,38 @@ def main(arguments: list[str]) -> int:
     return 1 if results.failures else 0
 
 
-def selected_systems(options: Options) -> list[System]:
+def build_missing(options: Options, groups: list[Group]) -> None:
+    options.broker = options.broker or build.broker()
+    options.load = options.load or build.package("load", "vltava-bench-load")
+    if any(group.has_floor for group in groups):
+        options.fleet = options.fleet or build.package("fleet", "vltava-bench-fleet")
+    if any(group.name == "clients" for group in groups):
+        options.clients = options.clients or build.package("clients", "vltava-client-bench")
+        options.franz = options.franz or build.franz()
+
+
+def selected_systems(options: Options, groups: list[Group]) -> list[System]:
     systems: list[System] = [Vltava("Vltava", options.broker)]
     if options.baseline:
-        systems.append(Vltava("baseline", options.baseline))
+        systems.append(Vltava(BASELINE, options.baseline))
+    if any(group.has_floor for group in groups):
+        systems.append(Floor(options.fleet, fleet.PARTITIONS))
     if options.kafka is not None:
         systems.append(Kafka(options.kafka))
     return systems
 
 
-def run_group(group: Group, systems: list[System], options: Options, results: Results) -> None:
-    rounds = list(range(options.rounds))
-    for numbers in [rounds] if group.reuses_cluster else [[number] for number in rounds]:
-        for system in systems[:: -1 if numbers[0] % 2 else 1]:
-            if group.scenarios_on(system):
-                run_trial(Trial(options, system, group, results, numbers[0]), numbers)
-
-
-def run_trial(trial: Trial, rounds: list[int]) -> None:
+def run_trial(trial: Trial, steps: list[plan.Step], save: Callable[[], None]) -> None:
     name = trial.system.name
     log(f"{trial.group.name}: starting {name}")
     with trial.results.catching(f"{trial.group.name} on {name}"), trial.running():
-        for trial.scenario, trial.round in itertools.product(trial.group.scenarios_on(trial.system), rounds):
-            log(f"{trial.scenario}, round {trial.round + 1}: {name}")
-            with trial.results.catching(f"{trial.scenario} on {name}"):
-                trial.group.scenarios[trial.scenario](trial)
+        for step in steps:
+            trial.scenario, trial.round = step
+            log(f"{step.scenario}, round {step.round + 1}: {name}")
+            with trial.results.catching(f"{step.scenario} on {name}"):
+                trial.group.scenarios[step.scenario](trial)
+                save()
             trial.cluster.check_running()
-
-
-def compare_clients(arguments: list[str]) -> None:
-    given = {argument.partition("=")[0] for argument in arguments}
-    if not given & {"--broker", "--help", "-h"}:
-        arguments += ["--broker", build.broker()]
-    if not given & {"--bench", "--help", "-h"}:
-        arguments += ["--bench", build.package("clients", "vltava-client-bench")]
-    os.execv(sys.executable, [sys.executable, str(BENCH / "clients/compare.py"), *arguments])
 
 
 if __name__ == "__main__":

@@ -3,13 +3,18 @@
 import re
 import shlex
 import sys
+import tempfile
 import unittest
+from pathlib import Path
 
-import chart
 import scenarios
-from harness import BENCH, BenchError
+from harness import BENCH, BenchError, saved
 from harness.options import parse
-from harness.results import ratio
+from harness.results import SUSTAINED, Results, ratio
+from harness.systems import BASELINE, Floor, Kafka, Vltava
+from page import generator, tables
+from page.figures import HEADLINES, Row
+from scenarios import plan
 
 
 def selected(arguments):
@@ -40,23 +45,90 @@ class Statistics(unittest.TestCase):
         self.assertEqual(ratio(ones | {0: 50}, ones), "1.000 (95%: 1.000 to 1.000)")
 
 
-class Documentation(unittest.TestCase):
-    page = chart.PAGE.read_text()
+class Plan(unittest.TestCase):
+    def check(self, arguments, expected):
+        """Each cluster of the first group, as its system and the rounds that it runs."""
+        options = parse(shlex.split(arguments))
+        systems = [Vltava("Vltava", ""), Vltava(BASELINE, ""), Floor("", 1), object.__new__(Kafka)]
+        trials = plan.trials(scenarios.select(options)[0], systems, options)
+        actual = [f"{system.name}:{''.join(str(step.round) for step in steps)}" for system, steps in trials]
+        self.assertEqual(" ".join(actual), expected)
 
-    def test_the_chart_is_current(self):
-        self.assertEqual(chart.CHART.read_text(), chart.draw(self.page), "run `cargo xtask bench chart`")
+    def test_only_kafka_keeps_its_cluster_and_it_skips_the_busy_rate(self):
+        self.check(
+            "--only fleet-tls --rounds 2", "Vltava:00 baseline:00 floor:00 Kafka:01 floor:11 baseline:11 Vltava:11"
+        )
+
+    def test_kafka_is_restarted_for_a_scenario_that_is_not_repeatable(self):
+        self.check("--only start --rounds 2", "Vltava:0 baseline:0 Kafka:0 Kafka:1 baseline:1 Vltava:1")
+
+    def test_the_page_limits_rounds_and_systems(self):
+        self.check(
+            "--only page --skip fleet,*busy*", "Vltava:0 baseline:0 floor:0 Kafka:012 floor:1 Vltava:1 Vltava:2 floor:2"
+        )
+
+    def test_headline_figures_have_three_rounds_on_both_systems(self):
+        for row in HEADLINES.values():
+            self.assertEqual(plan.PAGE[row.scenario][:2], (3, 3))
+
+
+def results(text):
+    """Each line is `scenario; measurement; system; sample..`."""
+    parsed = Results(["Vltava", BASELINE, "Kafka"])
+    for line in text.strip().splitlines():
+        scenario, measurement, system, samples = (field.strip() for field in line.split(";"))
+        for number, sample in enumerate(samples.split()):
+            parsed.add((scenario, measurement), system, number, float(sample))
+    return parsed
+
+
+class Saving(unittest.TestCase):
+    def test_a_run_replaces_its_scenarios_and_keeps_the_others(self):
+        with tempfile.TemporaryDirectory() as directory:
+            path = Path(directory, "results.json")
+            options = parse(["--save", str(path), "--build", "test"])
+            saved.saver(options, results("a; x; Vltava; 1\n a; x; Kafka; 2\n b; x; Vltava; 3"))()
+            saved.saver(options, results("a; x; Vltava; 4 5\n a; x; baseline; 6\n b; x; baseline; 7"))()
+            actual = {name: (scenario["rounds"], scenario["samples"]) for name, scenario in saved.read(path).items()}
+        self.assertEqual(actual, {"a": (2, {"x": {"Vltava": [4, 5]}}), "b": (1, {"x": {"Vltava": [3]}})})
+
+
+class Tables(unittest.TestCase):
+    def test_a_system_that_was_saturated_in_one_round_is_not_compared(self):
+        run = results(f"a; x; Vltava; 1 1\n a; x; Kafka; 4 4\n a; {SUSTAINED}; Kafka; 1 0")
+        table = tables.comparison(saved.scenarios(run, {}), [Row("a", "x")], ["Vltava", "Kafka"])
+        self.assertEqual(table.splitlines()[-1], "| `a` | x | 1 [1..1] | saturated |  |")
+        self.assertNotIn("0.25", run.markdown())
+
+    def test_a_lower_rate_and_a_higher_cost_are_listed_as_slower(self):
+        run = results("""
+            share-64; records/s; Vltava; 1
+            share-64; records/s; Kafka; 2
+            share-64; first record, ms; Vltava; 1
+            share-64; first record, ms; Kafka; 2
+            clients-1k; consume, vltava-client: CPU, s/GB; Vltava; 3
+            clients-1k; consume, rdkafka: CPU, s/GB; Vltava; 2
+            clients-1k; consume, franz-go: CPU, s/GB; Vltava; 1
+        """)
+        expected = [
+            "- `share-64` (records/s): 1 against 2 for Kafka.",
+            "- The Rust client, consume 1 KiB (CPU, s/GB): 3 against 1 for franz-go.",
+        ]
+        self.assertEqual(list(tables.slower(saved.scenarios(run, {}))), expected)
+
+
+class Documentation(unittest.TestCase):
+    def test_the_figures_match_the_saved_results(self):
+        for path, text in generator.files().items():
+            self.assertEqual(path.read_text(), text, "run `cargo xtask bench generate`")
 
     def test_commands_are_valid(self):
-        commands = re.findall(r"cargo xtask bench (--[^`#\n]+)", self.page + (BENCH / "README.md").read_text())
+        pages = [BENCH / "README.md", *generator.PAGE.parent.glob("*.md")]
+        commands = re.findall(r"cargo xtask bench (--[^`#\n]+)", "".join(page.read_text() for page in pages))
         self.assertTrue(commands)
         for command in commands:
             self.assertTrue(selected(command.replace("./vltava-before", sys.executable)), command)
 
-    def test_each_figure_is_measured_by_the_command_of_its_section(self):
-        checked = 0
-        for section in self.page.split("\n## "):
-            for name in re.findall(r"^\| `([\w-]+)` \|", section, re.MULTILINE):
-                command = re.search(r"cargo xtask bench (.+)", section)[1]
-                self.assertIn(name, selected(command.replace("./vltava-before", sys.executable)))
-                checked += 1
-        self.assertTrue(checked)
+    def test_the_page_shows_every_scenario_of_its_set(self):
+        shown = {row.scenario for row in (*tables.LIGHT, *tables.BUSY, *tables.OTHERS, *tables.IDLE)}
+        self.assertLessEqual(set(selected("--only page")), shown | set(tables.CLIENT_LOADS))

@@ -1,8 +1,10 @@
 """Builds the binaries and installs Apache Kafka."""
 
 import functools
+import glob
 import json
 import os
+import re
 from pathlib import Path
 
 from harness import BENCH, CACHE, ROOT, BenchError, log, output_of
@@ -27,6 +29,11 @@ def cargo(workspace: Path, *arguments: object) -> str:
     return output_of("env", *unset, "cargo", *arguments, "--manifest-path", workspace / "Cargo.toml")
 
 
+def franz() -> str:
+    output_of("go", "build", "-C", BENCH / "clients/franz", "-o", CACHE / "franz")
+    return str(CACHE / "franz")
+
+
 def minio() -> str:
     prefix = CACHE / "minio"
     if not (prefix / "bin/minio").exists():
@@ -34,6 +41,13 @@ def minio() -> str:
         source = ["--override-channels", "--channel", "conda-forge", "--file", ROOT / "test/conform/clients/minio.txt"]
         output_of("micromamba", "create", "--yes", "--quiet", "--prefix", prefix, *source)
     return str(prefix / "bin/minio")
+
+
+def kafka_version(source: str) -> str:
+    classpath = kafka_classpath(source)
+    jars = " ".join(glob.glob(classpath)) or classpath
+    version = re.search(r"kafka_[\d.]+-([\d.]+)\.jar", jars)
+    return version[1] if version else "of unknown version"
 
 
 @functools.cache

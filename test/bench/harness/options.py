@@ -10,6 +10,10 @@ import tempfile
 from collections.abc import Sequence
 from pathlib import Path
 
+from harness import ROOT
+
+RESULTS = ROOT / "docs/benchmarks.json"
+
 
 class Options(argparse.Namespace):
     broker: str
@@ -22,6 +26,8 @@ class Options(argparse.Namespace):
     rounds: int
     size: float
     warm_up: float
+    light_rate: int
+    busy_rate: int
     fill_cache: bool
     broker_core: set[int]
     client_core: set[int]
@@ -31,14 +37,18 @@ class Options(argparse.Namespace):
     port: int
     load: str
     fleet: str
+    clients: str
+    franz: str
     json: Path | None
+    save: Path | None
+    build: str | None
 
 
 def parse(arguments: list[str]) -> Options:
     parser = argparse.ArgumentParser(
         prog="cargo xtask bench",
         description="Measures Vltava, alone or against Apache Kafka or another build. See test/bench/README.md.",
-        epilog="`cargo xtask bench clients` compares Rust clients. `cargo xtask bench chart` redraws the chart.",
+        epilog="`cargo xtask bench generate` writes the saved results into the documentation.",
     )
     add = parser.add_argument_group("systems").add_argument
     add("--broker", type=executable, metavar="BIN", help="the Vltava binary (default: build the release profile)")
@@ -49,9 +59,22 @@ def parse(arguments: list[str]) -> Options:
     add("--only", type=names, default=[], metavar="NAMES", help="comma-separated scenarios, groups, sets or globs")
     add("--skip", type=names, default=[], metavar="NAMES", help="scenarios to leave out, in the same form")
     add("--list", action="store_true", help="list the scenarios, groups and sets")
-    add("--rounds", type=int, default=3, metavar="N", help="samples of each measurement (default: 3)")
+    add("--rounds", type=int, default=3, metavar="N", help="samples of each measurement, at most (default: 3)")
     add("--size", type=float, default=1.0, metavar="FACTOR", help="scales data volumes and durations (default: 1)")
-    add("--warm-up", type=float, metavar="SECONDS", help="minimum warm-up (default: 12 with --kafka, otherwise 1)")
+    add(
+        "--warm-up",
+        type=float,
+        metavar="SECONDS",
+        default=12,
+        help="Kafka's minimum warm-up; others need at most 1 (default: 12)",
+    )
+    add("--light-rate", type=int, default=20, metavar="N", help="requests/s of fleet-light (default: 20)")
+    add("--busy-rate", type=int, default=1500, metavar="N", help="requests/s of fleet-busy (default: 1500)")
+    add = parser.add_argument_group("results").add_argument
+    add(
+        "--save", type=Path, nargs="?", const=RESULTS, metavar="FILE", help="update these results (default: the page's)"
+    )
+    add("--build", metavar="NAME", help="the broker's build in the saved results (default: the checkout's commit)")
     add("--json", type=Path, metavar="FILE", help="also write every sample to this file")
     add = parser.add_argument_group("machine").add_argument
     add("--fill-cache", action="store_true", help="fill free memory with page cache first; use on virtual machines")
@@ -63,15 +86,15 @@ def parse(arguments: list[str]) -> Options:
     add("--port", type=int, default=19000, metavar="N", help="the first of 100 loopback ports (default: 19000)")
     add("--load", type=executable, metavar="BIN", help="the load generator (default: build it)")
     add("--fleet", type=executable, metavar="BIN", help="the fleet's load generator and floor (default: build it)")
+    add("--clients", type=executable, metavar="BIN", help="the Rust clients of the comparison (default: build it)")
+    add("--franz", type=executable, metavar="BIN", help="its franz-go client (default: build it)")
     options = parser.parse_args(arguments, Options())
-    if options.rounds < 1 or not 0 < options.size < math.inf:
-        parser.error("--rounds and --size must be positive")
+    if min(options.rounds, options.light_rate, options.busy_rate) < 1 or not 0 < options.size < math.inf:
+        parser.error("--rounds, --size and the rates must be positive")
     if not 0 < options.port <= 65436:
         parser.error("--port must be between 1 and 65436")
-    if options.zookeeper and (options.baseline or options.kafka is not None):
-        parser.error("--zookeeper cannot be combined with --baseline or --kafka")
-    if options.warm_up is None:
-        options.warm_up = 1 if options.kafka is None else 12
+    if options.zookeeper and (options.baseline or options.kafka is not None or options.save):
+        parser.error("--zookeeper cannot be combined with --baseline, --kafka or --save")
     return options
 
 

@@ -13,6 +13,8 @@ from harness import BenchError, log
 
 NOISE_CORES_MAX = 0.25
 INTERVAL_PAIRS_MIN = 10
+# A measurement of scenarios with a fixed rate: 1 if the system kept up, otherwise 0.
+SUSTAINED = "sustained"
 
 # Keyed by round, so that a failed round does not shift the pairs.
 Samples = dict[int, float]
@@ -23,14 +25,15 @@ class Results:
         self.systems = systems
         self.rows: dict[tuple[str, str], dict[str, Samples]] = {}
         self.failures: list[str] = []
-        self.noisy: set[str] = set()
+        # Pairs of a scenario and a system.
+        self.noisy: set[tuple[str, str]] = set()
 
     def add(self, row: tuple[str, str], system: str, number: int, value: float) -> None:
         self.rows.setdefault(row, {name: {} for name in self.systems})[system][number] = value
 
-    def add_noise(self, title: str, cores: float) -> None:
+    def add_noise(self, scenario: str, system: str, cores: float) -> None:
         if cores > NOISE_CORES_MAX:
-            self.noisy.add(title)
+            self.noisy.add((scenario, system))
 
     @contextmanager
     def catching(self, title: str) -> Iterator[None]:
@@ -47,11 +50,15 @@ class Results:
         table = [header, ["---"] * len(header)]
         for row, samples in self.rows.items():
             values = [summary(samples[system].values()) for system in self.systems]
-            table.append([*row, *values, *(ratio(samples[first], samples[other]) for other in others)])
+            # A saturated system's cost and latency are not those of the stated load.
+            sustained = self.rows.get((row[0], SUSTAINED), {})
+            saturated = {system for system, rounds in sustained.items() if not all(rounds.values())}
+            ratios = ["-" if {first, other} & saturated else ratio(samples[first], samples[other]) for other in others]
+            table.append([*row, *values, *ratios])
         widths = [max(map(len, column)) for column in zip(*table)]
         parts = ["\n".join(f"| {' | '.join(map(str.ljust, cells, widths))} |" for cells in table)]
         if self.noisy:
-            titles = "; ".join(sorted(self.noisy))
+            titles = "; ".join(map(" on ".join, sorted(self.noisy)))
             parts.append(f"Other processes or kernel writeback used over {NOISE_CORES_MAX} cores during: {titles}")
         return "\n\n".join(parts + self.failures)
 

@@ -11,6 +11,7 @@ from typing import Protocol
 
 from harness import BENCH, build, output_of
 
+BASELINE = "baseline"
 CLUSTER_ID = "QmVuY2hCZW5jaEJlbmNoMQ"
 # The defaults of kafka-server-start.sh.
 JVM_OPTIONS = (

@@ -1,11 +1,11 @@
-"""The interface that scenarios use. A trial is one round of one group on a fresh cluster of one system."""
+"""The interface that scenarios use. A trial is one group on a fresh cluster of one system."""
 
 from __future__ import annotations
 
 import math
 import os
 import time
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, ExitStack, closing, contextmanager
 from dataclasses import dataclass, field
 
@@ -16,7 +16,7 @@ from harness.fleet import Fleet
 from harness.load import Client, Load, Result, Topic
 from harness.options import Options
 from harness.results import Results
-from harness.systems import Floor, Kafka, System, Vltava
+from harness.systems import Kafka, System, Vltava
 
 
 @dataclass(frozen=True)
@@ -36,14 +36,6 @@ class Group:
     has_bucket: bool = False
     # Also runs on the floor.
     has_floor: bool = False
-    not_on_kafka: Collection[str] = ()
-    # Runs all rounds on one cluster. Fair only if a round leaves nothing behind that changes the cost of the next.
-    reuses_cluster: bool = False
-
-    def scenarios_on(self, system: System) -> list[str]:
-        if isinstance(system, Floor) and not self.has_floor:
-            return []
-        return [name for name in self.scenarios if not (isinstance(system, Kafka) and name in self.not_on_kafka)]
 
 
 class Trial:
@@ -56,6 +48,8 @@ class Trial:
     def __init__(self, options: Options, system: System, group: Group, results: Results, number: int) -> None:
         self.options, self.system, self.group, self.results, self.round = options, system, group, results, number
         self.scenario = ""
+        # Native code has no JIT compiler to wait for.
+        self.warm_up_seconds = options.warm_up if isinstance(system, Kafka) else min(1, options.warm_up)
         self.topics: set[Topic] = set()
         # The record counts of topics that were filled for consumers.
         self.filled: dict[Topic, int] = {}
@@ -126,16 +120,16 @@ class Trial:
         start, before = time.monotonic(), machine.cpu_seconds_of_others()
         result = self.run(work)
         others = machine.cpu_seconds_of_others() - before - result["cpu"] - result.get("running_client_cpu", 0)
-        self.results.add_noise(f"{self.scenario} on {self.system.name}", others / (time.monotonic() - start))
+        self.results.add_noise(self.scenario, self.system.name, others / (time.monotonic() - start))
         return result
 
     def warm_up(self, work: Load | Callable[[], Result], unit: str) -> None:
-        """Repeats `work` until the CPU time per unit stops falling, for one to two times `--warm-up`.
+        """Repeats `work` until the CPU time per unit stops falling, for one to two times `warm_up_seconds`.
 
         Without the minimum, noise would end it early and a half-compiled JVM would be measured.
         """
         start, best, flat_rounds = time.monotonic(), math.inf, 0
-        while time.monotonic() - start < self.options.warm_up * (1 if flat_rounds >= 2 else 2):
+        while time.monotonic() - start < self.warm_up_seconds * (1 if flat_rounds >= 2 else 2):
             result = self.run(work)
             cost = result["cpu"] / result[unit]
             flat_rounds = flat_rounds + 1 if cost > 0.9 * best else 0

@@ -10,11 +10,13 @@ from harness import BenchError
 from harness.options import Options
 from harness.trial import Group
 from scenarios import (
+    clients,
     coordinators,
     fleet,
     java,
     latency,
     lifecycle,
+    plan,
     queues,
     replication,
     restore,
@@ -37,10 +39,11 @@ MODULES = (
     queues,
     tiered,
     restore,
+    clients,
 )
 GROUPS: list[Group] = [group for module in MODULES for group in module.GROUPS]
 SETS = {
-    "readme": "produce-1k-acks1 produce-1k-idem rf3-produce-1k rf3-failover light-load",
+    "page": " ".join(plan.PAGE),
     "hot-path": "produce-1k-idem produce-100b-idem consume-1k-hot small-requests",
 }
 ALIASES = {
@@ -73,6 +76,7 @@ OPTIONAL = [
     "healing",
     "tiered",
     "restore",
+    "clients",
 ]
 WITH_ZOOKEEPER = {"rf3-produce-1k", "rf3-e2e-1k-1000rps"}
 

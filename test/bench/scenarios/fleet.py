@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 import os
+import time
+from collections.abc import Callable
 from functools import partial
 
-from harness import counters, fleet
+from harness import counters, fleet, log
 from harness.load import Result
+from harness.results import SUSTAINED
 from harness.systems import Floor, Kafka
 from harness.trial import Group, Trial
 
 # Produce requests per second, of 5.5 records on average.
-LIGHT, BUSY = 50, 3000
-KAFKA_WARM_UP_RATE = 300
+WARM_UP_RATE, KAFKA_WARM_UP_RATE = 3000, 100
+KAFKA_WARM_CPU_SHARE = 0.6
 # A system is saturated if it needs more of its cores than this, or if its queues grow.
 CPU_SHARE_MAX = 0.9
 P99_MS_MAX = 1000
@@ -23,17 +26,31 @@ def warm_up(trial: Trial) -> None:
     running = fleet.running(trial.options.fleet, trial.cluster.client_properties, coordinate)
     trial.fleet = trial.services.enter_context(running)
     if isinstance(trial.system, Kafka):
-        # Short phases, each of which waits for its backlog, so that a cold JVM is not flooded.
-        trial.warm_up(partial(trial.fleet.phase, KAFKA_WARM_UP_RATE, 1), "records")
+        warm_up_kafka(trial)
     else:
         # Reaches nearly all 3,000 pairs of a producer and a partition.
-        trial.fleet.phase(BUSY, trial.seconds(4))
+        trial.fleet.phase(WARM_UP_RATE, trial.seconds(3))
 
 
-def measure(trial: Trial, rate: int) -> None:
+def warm_up_kafka(trial: Trial) -> None:
+    """Three JVMs on one core need minutes to compile their paths."""
+    deadline = time.monotonic() + 6 * trial.warm_up_seconds
+    while time.monotonic() < deadline:
+        # Short phases, each of which waits for its backlog, so that a cold JVM is not flooded.
+        trial.fleet.phase(KAFKA_WARM_UP_RATE, 1)
+    # The compiler threads work off their queues only when the load leaves them CPU time.
+    for number in range(10 if trial.warm_up_seconds else 0):
+        result = trial.run(partial(trial.fleet.phase, trial.options.light_rate, trial.warm_up_seconds))
+        share = result["cpu"] / result["seconds"]
+        log(f"Kafka uses {share:.0%} of a core")
+        if number >= 3 and share < KAFKA_WARM_CPU_SHARE:
+            return
+
+
+def measure(trial: Trial, rate: int, seconds: float) -> None:
     def counted_phase() -> Result:
         before = counters.wake_ups(trial.cluster)
-        result = trial.fleet.phase(rate, trial.seconds(10))
+        result = trial.fleet.phase(rate, trial.seconds(seconds))
         after = counters.wake_ups(trial.cluster)
         return {**result, "wake_ups": sum(count - before.get(thread, 0) for thread, count in after.items())}
 
@@ -43,7 +60,8 @@ def measure(trial: Trial, rate: int) -> None:
     result = trial.measure(counted_phase)
     after = counters.fetches(trial.system, trial.cluster)
     records, cores = result["records"], result["cpu"] / result["seconds"]
-    trial.record("sustained", cores < CPU_SHARE_MAX * len(trial.options.broker_core) and result["p99"] < P99_MS_MAX)
+    trial.record(SUSTAINED, cores < CPU_SHARE_MAX * len(trial.options.broker_core) and result["p99"] < P99_MS_MAX)
+    trial.record("offered requests/s", rate)
     trial.record("CPU per record, µs", result["cpu"] / records * 1e6)
     trial.record("CPU, % of a core", cores * 100)
     trial.record("p50, ms", result["p50"])
@@ -54,7 +72,7 @@ def measure(trial: Trial, rate: int) -> None:
     trial.record("consumer fetches per record", result["consumer_fetches"] / records)
     if before is not None and after is not None:
         trial.record("follower fetches per record", (after - before - result["consumer_fetches"]) / records)
-    if trial.round == trial.options.rounds - 1:
+    if trial.round == 0:
         count_system_calls(trial, rate)
 
 
@@ -68,18 +86,13 @@ def count_system_calls(trial: Trial, rate: int) -> None:
 
 
 def group(suffix: str) -> Group:
-    light, busy = f"fleet-light{suffix}", f"fleet-busy{suffix}"
-    return Group(
-        f"fleet{suffix}",
-        {light: partial(measure, rate=LIGHT), busy: partial(measure, rate=BUSY)},
-        warm_up,
-        nodes=3,
-        settings={"group.initial.rebalance.delay.ms": 0},
-        tls=bool(suffix),
-        has_floor=True,
-        not_on_kafka=[busy],
-        reuses_cluster=True,
-    )
+    # The durations are multiples of the groups' commit interval, so that each sample has the same share of commits.
+    scenarios: dict[str, Callable[[Trial], None]] = {
+        f"fleet-light{suffix}": lambda trial: measure(trial, trial.options.light_rate, seconds=10),
+        f"fleet-busy{suffix}": lambda trial: measure(trial, trial.options.busy_rate, seconds=5),
+    }
+    settings = {"group.initial.rebalance.delay.ms": 0}
+    return Group(f"fleet{suffix}", scenarios, warm_up, nodes=3, settings=settings, tls=bool(suffix), has_floor=True)
 
 
 GROUPS = [group(""), group("-tls")]

@@ -38,7 +38,7 @@ def record(trial: Trial, result: Result) -> None:
 def warm_up(trial: Trial) -> None:
     topic = trial.topic(1)
     trial.warm_up(single_records(trial, seconds=2, producers=8, in_flight=16, acks="1"), "records")
-    trial.run(fixed_rate(trial, topic, rate=2000, seconds=trial.options.warm_up / 3))
+    trial.run(fixed_rate(trial, topic, rate=2000, seconds=trial.warm_up_seconds / 3))
 
 
 def end_to_end(trial: Trial, rate: int = 1000, partitions: int = 1, linger_ms: int = 0) -> None:

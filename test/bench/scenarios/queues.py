@@ -28,7 +28,8 @@ def warm_up(trial: Trial) -> None:
     properties = {**throughput.ACKS_1, "batch.size": 16384}
     produced = trial.run(throughput.bulk(topic, 60, trial.count(RECORDS), RECORD_BYTES, properties))
     trial.filled[topic] = int(produced["records"])
-    trial.warm_up(partial(run_consumers, trial, 8), "records")
+    if isinstance(trial.system, Kafka):
+        trial.warm_up(partial(run_consumers, trial, 8), "records")
 
 
 def consume(trial: Trial, consumers: int) -> None:

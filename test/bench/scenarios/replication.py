@@ -3,6 +3,7 @@
 import time
 
 from harness.load import IDEMPOTENT, Load, Topic
+from harness.systems import Kafka
 from harness.trial import Group, Trial
 from scenarios import latency, throughput
 
@@ -31,7 +32,7 @@ def produce(trial: Trial) -> None:
 
 def warm_up_small_writes(trial: Trial) -> None:
     """Three JVMs on one core need about a minute of such load to compile its paths."""
-    trial.run(latency.fixed_rate(trial, trial.topic(1), rate=1000, seconds=10 * trial.options.warm_up))
+    trial.run(latency.fixed_rate(trial, trial.topic(1), rate=1000, seconds=10 * trial.warm_up_seconds))
 
 
 def light_load(trial: Trial) -> None:
@@ -39,12 +40,18 @@ def light_load(trial: Trial) -> None:
 
 
 def failover(trial: Trial) -> None:
-    """Leaves the cluster without one node, so it must be the last scenario of its group."""
-    topic = trial.topic(6)
+    """Leaves the cluster without one node until its next round, so it must be the last scenario of its group."""
+    if isinstance(trial.system, Kafka) and Topic("bench-16", 16) in trial.topics:
+        # The killed node would spend its restart on recovering these gigabytes.
+        trial.delete(trial.topic(16))
+    trial.cluster.start()
+    trial.cluster.wait_until_listening()
+    # A restarted node leads no partition of an older topic.
+    topic = trial.topic(6, f"failover-{trial.round}")
     leaders = trial.run(Load("leaders", topic))
     victim = trial.cluster.nodes[int(leaders["0"]) - 1]
-    with trial.start(Load("failover", topic, FAILOVER_CLIENT, rate=50, seconds=5 + trial.seconds(13))) as client:
-        time.sleep(4)
+    with trial.start(Load("failover", topic, FAILOVER_CLIENT, rate=50, seconds=4 + trial.seconds(4))) as client:
+        time.sleep(3)
         killed = time.monotonic()
         trial.cluster.processes[victim].kill()
         # Only records sent after the signal count: the old leader may have acknowledged earlier ones.

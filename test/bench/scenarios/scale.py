@@ -58,8 +58,8 @@ def record_idle(trial: Trial) -> None:
 
 
 def idle(trial: Trial) -> None:
-    active = latency.fixed_rate(trial, trial.topic(1), rate=1000, seconds=20)
-    trial.topic(6)
+    active = latency.fixed_rate(trial, trial.topic(1), rate=1000, seconds=14)
+    trial.topic(6, f"failover-{trial.round}")
     trial.record("p99 alone, ms", trial.measure(active)["p99"])
     create(trial, "idle", trial.count(50_000))
     record_idle(trial)

@@ -43,7 +43,7 @@ def handshakes(trial: Trial) -> None:
 
 def produce_with_acls(trial: Trial, others: int) -> None:
     """One ACL allows the write. Half of the others are for other topics, and half match it but name other users."""
-    topic = trial.topic(16, f"bench-{trial.scenario}")
+    topic = trial.topic(16, f"bench-{trial.scenario}-{trial.round}")
     acls = [acl("bench", PREFIXED, "*")]
     for index in range(others // 2):
         acls.append(acl(f"topic-{index}", LITERAL, f"user-{index % 100}"))

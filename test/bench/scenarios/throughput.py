@@ -33,8 +33,8 @@ def record(trial: Trial, result: Result) -> None:
 def warm_up(trial: Trial) -> None:
     topic = trial.topic(16, "warm-up")
     trial.warm_up(bulk(topic, trial.seconds(2)), "bytes")
-    if trial.options.warm_up:
-        trial.run(bulk(topic, trial.options.warm_up / 4, size=100))
+    if trial.warm_up_seconds:
+        trial.run(bulk(topic, trial.warm_up_seconds / 4, size=100))
     trial.delete(topic)
 
 
@@ -46,7 +46,7 @@ def measure_produce(trial: Trial, topic: Topic, load: Load) -> None:
 
 
 def produce(trial: Trial, size: int = 1024, properties: Properties = IDEMPOTENT, codec: str = "none") -> None:
-    topic = trial.topic(16, f"bench-{trial.scenario}")
+    topic = trial.topic(16, f"bench-{trial.scenario}-{trial.round}")
     records = trial.count((700_000_000 if size == 1024 else 250_000_000) // size)
     load = bulk(topic, trial.seconds(8), records, size, {**properties, "compression.type": codec})
     measure_produce(trial, topic, load)
@@ -82,6 +82,7 @@ def prepare_consumer(trial: Trial, size: int) -> Load:
         "enable.auto.offset.store": "false",
         "queued.max.messages.kbytes": 131072,
         "fetch.error.backoff.ms": 10,
+        "fetch.queue.backoff.ms": 10,
     }
     load = Load("consume", topic, properties, records=trial.filled[topic], seconds=15)
     trial.run(load)

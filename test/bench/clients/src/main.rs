@@ -1,6 +1,6 @@
 //! Runs one workload with one client, and reports throughput, CPU time and memory.
 //!
-//! `compare.py` runs it for each client in turn against the same broker.
+//! `scenarios/clients.py` runs it for each client in turn against the same broker.
 
 mod confluent;
 mod ours;
@@ -8,6 +8,7 @@ mod rdkafka;
 
 use confluent_kafka::consumer::KafkaConsumer;
 use std::process::ExitCode;
+use std::str::FromStr;
 use std::time::Instant;
 
 /// The workload, which is the same for each client.
@@ -20,6 +21,8 @@ pub struct Load {
     pub codec: String,
     /// The number of consumers in the memory measurement.
     pub consumers: usize,
+    /// The client's tuning, under its own setting names.
+    pub settings: Vec<(String, String)>,
 }
 
 impl Load {
@@ -29,11 +32,9 @@ impl Load {
             ("bootstrap.servers", self.bootstrap.as_str()),
             ("acks", "all"),
             ("enable.idempotence", "true"),
-            ("linger.ms", "5"),
-            ("batch.size", "65536"),
             ("compression.type", self.codec.as_str()),
         ];
-        named.map(|(name, value)| (name.to_owned(), value.to_owned())).to_vec()
+        self.with_settings(&named)
     }
 
     pub fn consumer_options(&self) -> Vec<(String, String)> {
@@ -43,7 +44,16 @@ impl Load {
             ("enable.auto.commit", "false"),
             ("auto.offset.reset", "earliest"),
         ];
-        named.map(|(name, value)| (name.to_owned(), value.to_owned())).to_vec()
+        self.with_settings(&named)
+    }
+
+    fn with_settings(&self, named: &[(&str, &str)]) -> Vec<(String, String)> {
+        named.iter().map(|&(name, value)| (name.to_owned(), value.to_owned())).chain(self.settings.clone()).collect()
+    }
+
+    pub fn setting<T: FromStr>(&self, name: &str) -> T {
+        let setting = self.settings.iter().find(|(given, _)| given == name);
+        setting.and_then(|(_, value)| value.parse().ok()).unwrap_or_else(|| panic!("--settings needs a valid {name}"))
     }
 
     /// Varied text with numbers, which compresses to about half its size.
@@ -156,19 +166,23 @@ fn main() -> ExitCode {
         record_bytes: usize::try_from(number("--record-bytes", "100")).expect("small"),
         codec: get("--codec", "none"),
         consumers: usize::try_from(number("--consumers", "50")).expect("few"),
+        settings: (get("--settings", "").split_terminator(','))
+            .map(|setting| setting.split_once('=').expect("--settings NAME=VALUE,.."))
+            .map(|(name, value)| (name.to_owned(), value.to_owned()))
+            .collect(),
     };
-    match (get("--client", "ours").as_str(), get("--mode", "produce").as_str()) {
-        ("ours", "produce") => ours::produce(&load),
-        ("ours", "consume") => consume::<vltava_client::Consumer>(&load),
-        ("ours", "memory") => hold::<vltava_client::Consumer>(&load),
+    match (get("--client", "vltava-client").as_str(), get("--mode", "produce").as_str()) {
+        ("vltava-client", "produce") => ours::produce(&load),
+        ("vltava-client", "consume") => consume::<vltava_client::Consumer>(&load),
+        ("vltava-client", "memory") => hold::<vltava_client::Consumer>(&load),
         ("rdkafka", "produce") => rdkafka::produce(&load),
         ("rdkafka", "consume") => consume::<::rdkafka::consumer::BaseConsumer>(&load),
         ("rdkafka", "memory") => hold::<::rdkafka::consumer::BaseConsumer>(&load),
-        ("confluent", "produce") => confluent::produce(&load),
-        ("confluent", "consume") => consume::<KafkaConsumer<Vec<u8>, Vec<u8>>>(&load),
-        ("confluent", "memory") => hold::<KafkaConsumer<Vec<u8>, Vec<u8>>>(&load),
+        ("confluent-kafka", "produce") => confluent::produce(&load),
+        ("confluent-kafka", "consume") => consume::<KafkaConsumer<Vec<u8>, Vec<u8>>>(&load),
+        ("confluent-kafka", "memory") => hold::<KafkaConsumer<Vec<u8>, Vec<u8>>>(&load),
         (client, mode) => {
-            eprintln!("--client {client} --mode {mode}: ours, rdkafka or confluent; produce, consume or memory");
+            eprintln!("--client {client} --mode {mode}: unknown client or mode");
             return ExitCode::from(2);
         }
     }

@@ -19,7 +19,8 @@ pub fn produce(load: &Load) {
             "zstd" => Codec::Zstd,
             other => panic!("codec {other}"),
         };
-        let options = ProducerOptions { linger_ms: 5, batch_bytes: 65536, codec: (codec, 3), ..Default::default() };
+        let (linger_ms, batch_bytes) = (load.setting("linger.ms"), load.setting("batch.size"));
+        let options = ProducerOptions { linger_ms, batch_bytes, codec: (codec, 3), ..Default::default() };
         let producer = client.producer(options);
         crate::measured(load, async {
             let mut open = VecDeque::new();

@@ -52,9 +52,9 @@ pub fn produce(load: &Load) {
                 producer.poll(Duration::ZERO);
             }
         }
-        producer.flush(Duration::from_secs(60)).expect("flushed");
+        // The crate's `flush` would round the time up to its polling interval of 100 ms.
         while producer.context().0.load(Ordering::Relaxed) < load.records {
-            producer.poll(Duration::from_millis(10));
+            producer.poll(Duration::from_millis(1));
         }
     }));
 }
@@ -64,7 +64,7 @@ impl Reader for BaseConsumer {
         let consumer: BaseConsumer = config(load.consumer_options()).create().expect("a consumer");
         let mut spots = TopicPartitionList::new();
         for partition in 0..load.partitions {
-            spots.add_partition_offset(&load.topic, partition, Offset::Beginning).expect("an offset");
+            spots.add_partition_offset(&load.topic, partition, Offset::Offset(0)).expect("an offset");
         }
         consumer.assign(&spots).expect("assigned");
         consumer
