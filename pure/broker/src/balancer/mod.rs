@@ -54,8 +54,8 @@ pub(crate) struct Balancer {
     progress: Progress,
     move_obstacle: Option<String>,
     voter_obstacle: Option<String>,
-    /// The voter of the last change.
-    succeeded: Option<NodeId>,
+    /// What `started::leaving_voter` is to become.
+    leaving_voter: Option<NodeId>,
     /// `None` during a change.
     voters_due_at: Option<Instant>,
     is_acting: bool,
@@ -128,7 +128,7 @@ impl Balancer {
             progress: Progress::default(),
             move_obstacle: None,
             voter_obstacle: None,
-            succeeded: None,
+            leaving_voter: None,
             voters_due_at: Some(now),
             is_acting: false,
         }
@@ -286,14 +286,22 @@ impl Balancer {
         };
         let ids = || voters.description.voters.iter().map(|voter| voter.id);
         // Once its successor votes, a voter leaves even if it has returned.
-        let succeeded = self.succeeded.filter(|_| ids().count().is_multiple_of(2));
+        let stored = started::leaving_voter(image);
+        let succeeded = stored.filter(|node| voters.contains(*node) && ids().count().is_multiple_of(2));
         let is_calm = now >= self.restarted_at.plus_ms(restart_settle_ms(context, policy)) && !ids().any(must_leave);
         let crowded = (heals && is_calm).then(|| voters.crowded(image, endpoint)).flatten();
         let change =
             voters.next_change(image, |node| must_leave(node) || succeeded.or(crowded) == Some(node), endpoint);
-        (self.voter_obstacle, self.succeeded) = (change.clone().err(), succeeded);
-        let (change, leaving) = change.ok()?.filter(|_| self.voters_due_at.is_some_and(|at| now >= at))?;
-        (self.voters_due_at, self.succeeded) = (None, Some(leaving));
+        (self.voter_obstacle, self.leaving_voter) = (change.clone().err(), succeeded);
+        let (change, leaving) = change.ok()??;
+        let is_addition = matches!(change, quorum::Call::AddVoter(_));
+        if is_addition {
+            self.leaving_voter = Some(leaving);
+        }
+        if is_addition && stored != Some(leaving) || self.voters_due_at.is_none_or(|at| now < at) {
+            return None;
+        }
+        self.voters_due_at = None;
         let text = match &change {
             quorum::Call::AddVoter(add) => format!("adding node {} as a voter, to replace another", add.voter.id),
             quorum::Call::RemoveVoter(remove) => format!("removing node {} from the voters", remove.voter.id),
@@ -338,7 +346,7 @@ impl Balancer {
         let rates = running.iter().filter_map(|step| Some((step.partition, self.risen_rate(&image, step)?))).collect();
         let unregister = self.plan.drained.iter().copied().filter(has_stopped).collect();
         let start = started::admit(&image, policy, &running, &mut self.plan.moves);
-        let orders = Orders { start, cancel, rates, unregister };
+        let orders = Orders { start, cancel, rates, unregister, leaving_voter: self.leaving_voter };
         for Move { partition, from, to, reason, bytes, .. } in orders.start.iter().map(|planned| planned.step) {
             let (title, reason) = (context.title(partition), reason.name());
             let text = format!("moving {title} ({bytes} bytes) from broker {from} to {to}; reason: {reason}");
@@ -352,7 +360,8 @@ impl Balancer {
         {
             *next_at = context.now.at;
         }
-        (has_ended || orders != Orders::default()).then_some(Action::Move(orders))
+        (has_ended || orders != Orders { leaving_voter: started::leaving_voter(&image), ..Orders::default() })
+            .then_some(Action::Move(orders))
     }
 
     /// The partition's rate of appends, if it has outgrown the one that the move's throttle allows for.

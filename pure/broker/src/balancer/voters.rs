@@ -1,6 +1,7 @@
 //! Hands the vote of a node that is gone, decommissioned, or in a rack with a majority of the voters to an observer.
 //!
-//! The successor is added first. The number of voters is then even, which tells any controller to remove the old one.
+//! The leaving voter is stored, and then its successor is added. The number of voters is then even, which tells any controller to
+//! remove the stored one.
 
 use metadata::Image;
 use quorum::{AddVoter, Call, Description, Endpoint, RemoveVoter, ReplicaKey, ReplicaView};

@@ -312,6 +312,23 @@ fn a_voter_that_returns_after_its_successor_was_added_still_leaves() {
 }
 
 #[test]
+fn the_next_controller_completes_the_handover_of_a_vote() {
+    let mut brokers = start(1, 1, &[]);
+    brokers.kill(3);
+    assert!((0..400).any(|_| {
+        brokers.sleep_ms(100);
+        quorum(&mut brokers).1.len() == 4
+    }));
+    brokers.sleep_ms(500);
+    let (controller, voters) = quorum(&mut brokers);
+    assert_eq!(voters.len(), 4);
+    brokers.restart(3, &[0]);
+    brokers.restart(controller, &[0]);
+    brokers.sleep_ms(30_000);
+    assert_eq!(quorum(&mut brokers).1, BTreeSet::from([1, 2, 4]));
+}
+
+#[test]
 fn a_reassignment_that_waits_for_a_lost_broker_is_reported() {
     let mut brokers = start(1, 1, &[]);
     brokers.kill(4);

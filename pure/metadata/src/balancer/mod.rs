@@ -154,4 +154,6 @@ pub struct Orders {
     pub rates: BTreeMap<TopicPartition, u64>,
     /// Decommissioned nodes that have stopped.
     pub unregister: Vec<NodeId>,
+    /// See [`started::leaving_voter`].
+    pub leaving_voter: Option<NodeId>,
 }

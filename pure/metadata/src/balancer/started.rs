@@ -1,5 +1,5 @@
-//! The moves that the controller has started. They are stored in the metadata, so that their targets throttle them, and so
-//! that the next controller can tell them from an operator's reassignments.
+//! The moves and the handover of a vote that the controller has started. They are stored in the metadata, so that targets throttle
+//! their moves, and so that the next controller can tell them from an operator's changes.
 
 use super::{Mode, Move, Planned, Policy, Reason};
 use crate::{Image, Record, cluster_state};
@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use types::{NodeId, PartitionIndex, Text, TopicPartition, Uuid};
 
 const KEY: &str = "vltava.balancer.moves";
+const VOTER_KEY: &str = "vltava.balancer.leaving.voter";
 /// The most at a time, in the cluster and with one broker as their source, target or leader.
 const MOVES_MAX: usize = 50;
 const MOVES_PER_BROKER_MAX: usize = 5;
@@ -15,6 +16,17 @@ const MOVES_PER_BROKER_MAX: usize = 5;
 #[must_use]
 pub fn running(image: &Image) -> Vec<Move> {
     stored(image).filter(|step| is_running(image, step)).collect()
+}
+
+/// The voter that leaves once its successor votes. It is stored before the successor is added.
+#[must_use]
+pub fn leaving_voter(image: &Image) -> Option<NodeId> {
+    cluster_state::get_long(image, VOTER_KEY)?.try_into().ok().map(NodeId)
+}
+
+/// `None` if it is stored already.
+pub(crate) fn voter_record(image: &Image, leaving: Option<NodeId>) -> Option<Record> {
+    (leaving_voter(image) != leaving).then(|| cluster_state::long_record(VOTER_KEY, leaving.map(|node| node.0.into())))
 }
 
 /// Takes the moves that may start beside the `running` ones out of the queue.

@@ -26,6 +26,7 @@ pub(super) fn carry_out(image: &Image, settings: &Settings, voters: &[NodeId], o
     let mut next = after(image, &records);
     moves.retain(|step| next.partition(step.partition).is_some_and(|state| state.adding_replicas.contains(&step.to)));
     records.extend(started::record(image, &moves));
+    records.extend(started::voter_record(image, orders.leaving_voter));
     for node in orders.unregister.iter().filter(|node| !voters.contains(node)) {
         let finished = finish_decommission(&next, settings, *node);
         next = after(&next, &finished);
