@@ -35,6 +35,8 @@ enum State {
     Running {
         partition: TopicPartition,
         since: Instant,
+        /// The rate by which the size of the step was chosen.
+        step_rate: Option<u64>,
     },
     Suspended(TopicPartition, Box<Compaction<DynDisk>>),
 }
@@ -117,10 +119,11 @@ impl Replicas {
 
     pub(crate) fn compaction_step_done(&mut self, context: &mut Context, progress: CleanProgress<DynDisk>, bytes: u64) {
         let throttle = &mut self.work.cleaner;
-        let State::Running { partition, since } = std::mem::take(&mut throttle.state) else {
+        let State::Running { partition, since, step_rate } = std::mem::take(&mut throttle.state) else {
             unreachable!("a step was running")
         };
-        throttle.book(context, since, bytes);
+        // A step without a limit could take hours at a rate that was set meanwhile.
+        throttle.book(context, since, if step_rate == rate(context) { bytes } else { 0 });
         match progress {
             CleanProgress::Suspended(compaction) => throttle.state = State::Suspended(partition, compaction),
             CleanProgress::Finished(result) => {
@@ -184,8 +187,9 @@ impl Replicas {
         {
             replica.pause_retention_until(FURTHER_NOTICE);
         }
-        self.work.cleaner.state = State::Running { partition, since: context.now.at };
-        let bytes_max = rate(context).map_or(u64::MAX, |rate| rate / STEPS_PER_SECOND);
+        let step_rate = rate(context);
+        self.work.cleaner.state = State::Running { partition, since: context.now.at, step_rate };
+        let bytes_max = step_rate.map_or(u64::MAX, |rate| rate / STEPS_PER_SECOND);
         context.start_job(JobFor::Partition(partition), Job::Compact(CompactionStep { compaction, bytes_max }));
     }
 }
