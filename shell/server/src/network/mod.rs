@@ -9,5 +9,6 @@ pub(crate) mod former_cluster;
 pub(crate) mod frame_reader;
 pub(crate) mod listener;
 pub(crate) mod peers;
+mod recent_reads;
 mod send_queue;
 mod waker;

@@ -1,6 +1,7 @@
 //! The send queue of one connection. Batches frames into vectored writes and sends file ranges with zero-copy I/O.
 
 use crate::network::frame_reader::is_peer_gone;
+use crate::network::recent_reads;
 use crate::platform;
 use crate::security::tls::{Failure, Session};
 use crate::storage::file::LocalFile;
@@ -11,6 +12,7 @@ use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
 use std::ops::ControlFlow;
+use std::time::Instant;
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 
@@ -58,12 +60,11 @@ impl SendQueue {
     }
 
     fn push_file(&mut self, file: LocalFile, position: u64, length: u32) {
-        if length <= COPIED_FILE_BYTES_MAX {
-            let mut copy = vec![0; length as usize];
-            // A range that cannot be read completely is queued as a file range, and fails when it is sent.
-            if file.read_at(position, &mut copy) == Ok(copy.len()) {
-                return self.push_bytes(copy.into());
-            }
+        // A range that cannot be read completely is queued as a file range, and fails when it is sent.
+        if length <= COPIED_FILE_BYTES_MAX
+            && let Some(copy) = recent_reads::read(&file, position, length as usize, Instant::now())
+        {
+            return self.push_bytes(copy);
         }
         self.unsent += u64::from(length);
         self.queue.push_back(Part::File { file, position, length });

@@ -12,7 +12,7 @@ use std::fs::File;
 use std::io::{self, IoSlice};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
 
 /// The most buffers in one vectored write (`IOV_MAX` on Linux and macOS).
 const PIECES_PER_CALL_MAX: usize = 1024;
@@ -27,8 +27,18 @@ pub struct LocalFile {
     inner: Arc<Inner>,
 }
 
+/// Identifies the content of an open file within this process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Version {
+    pub file: usize,
+    changes: u64,
+}
+
 #[derive(Debug)]
 struct Inner {
+    number: usize,
+    /// Completed writes and truncations, including those that failed.
+    changes: AtomicU64,
     paced: Arc<PacedFile>,
     path: PathBuf,
     in_doubt: AtomicBool,
@@ -40,10 +50,22 @@ struct Inner {
 
 impl LocalFile {
     pub(crate) fn new(paced: Arc<PacedFile>, path: PathBuf, latency: Arc<DiskLatency>) -> LocalFile {
-        let (in_doubt, unsynced) = (AtomicBool::new(false), AtomicU64::new(0));
-        LocalFile {
-            inner: Arc::new(Inner { paced, path, in_doubt, latency, unsynced, _descriptor: Descriptor::by_file() }),
-        }
+        static OPENED: AtomicUsize = AtomicUsize::new(0);
+        let inner = Inner {
+            number: OPENED.fetch_add(1, Relaxed),
+            changes: AtomicU64::new(0),
+            paced,
+            path,
+            in_doubt: AtomicBool::new(false),
+            latency,
+            unsynced: AtomicU64::new(0),
+            _descriptor: Descriptor::by_file(),
+        };
+        LocalFile { inner: Arc::new(inner) }
+    }
+
+    pub(crate) fn version(&self) -> Version {
+        Version { file: self.inner.number, changes: self.inner.changes.load(Relaxed) }
     }
 
     /// The open file itself, for sending ranges of it to a socket.
@@ -107,6 +129,7 @@ impl DiskFile for LocalFile {
             self.inner.latency.time(Call::Write, bytes, || self.write_slices(position, &mut many))
         };
         self.inner.paced.note_written(position..position + bytes);
+        self.inner.changes.fetch_add(1, Relaxed);
         self.on("write", result)
     }
 
@@ -171,7 +194,9 @@ impl DiskFile for LocalFile {
     }
 
     fn truncate(&self, length: u64) -> DiskResult<()> {
-        self.on("truncate", self.inner.paced.truncate(length))
+        let result = self.inner.paced.truncate(length);
+        self.inner.changes.fetch_add(1, Relaxed);
+        self.on("truncate", result)
     }
 
     fn preallocate(&self, length: u64) -> DiskResult<()> {
