@@ -7,6 +7,7 @@ use std::fs::File;
 use std::os::unix::fs::FileExt;
 
 const PAGE: &str = "disks.md";
+pub const VERIFY: (&str, &str) = (PAGE, "Disks");
 const REPLACE: (&str, &str) = (PAGE, "Replace a replica by hand");
 const RECOVER: (&str, &str) = (PAGE, "Recover from an incomplete leader");
 /// From level 4, replicas repair each other and elections compare logs, so neither procedure is needed.
@@ -15,12 +16,22 @@ const OLDER_LEVEL: &str = "vltava.version.max=3\n";
 pub const DRILLS: &[Drill] = &[
     Drill {
         name: "replace-disks",
-        covers: &[(PAGE, "Replace a node or its first disk")],
+        covers: &[VERIFY, (PAGE, "Replace a node or its first disk")],
         is_quick: true,
         run: replace,
     },
-    Drill { name: "second-disk", covers: &[(PAGE, "Replace an additional disk")], is_quick: false, run: second_disk },
-    Drill { name: "unmounted-disk", covers: &[(PAGE, "Recover a missing replica")], is_quick: true, run: unmounted },
+    Drill {
+        name: "second-disk",
+        covers: &[VERIFY, (PAGE, "Replace an additional disk")],
+        is_quick: false,
+        run: second_disk,
+    },
+    Drill {
+        name: "unmounted-disk",
+        covers: &[VERIFY, (PAGE, "Recover a missing replica")],
+        is_quick: true,
+        run: unmounted,
+    },
     Drill {
         name: "damaged-replica",
         covers: &[REPLACE, ("durability.md", "Accept a loss")],
@@ -29,7 +40,7 @@ pub const DRILLS: &[Drill] = &[
     },
     Drill { name: "empty-leader-disk", covers: &[REPLACE, RECOVER], is_quick: true, run: empty_disk },
     Drill { name: "empty-leader-directory", covers: &[REPLACE, RECOVER], is_quick: false, run: missing_directory },
-    Drill { name: "full-disk", covers: &[(PAGE, "Free a full disk")], is_quick: false, run: full },
+    Drill { name: "full-disk", covers: &[VERIFY, (PAGE, "Free a full disk")], is_quick: false, run: full },
     Drill { name: "move-disks", covers: &[(PAGE, "Move replicas between disks")], is_quick: false, run: move_replicas },
 ];
 
@@ -56,7 +67,14 @@ fn replace(cluster: &mut Cluster) -> Outcome {
         // The next disk fails as soon as the documented check passes.
         cluster.step("can-stop")?;
     }
+    verify(cluster)?;
     cluster.wait_voters(&[1, 2, 3])
+}
+
+/// The verification that all procedures of the page share.
+pub fn verify(cluster: &mut Cluster) -> Outcome {
+    cluster.step("can-stop")?;
+    cluster.wait_output(&cluster.documented("/health$")?, "healthy")
 }
 
 fn start_with_two_disks(cluster: &mut Cluster) -> Outcome {
@@ -92,7 +110,7 @@ fn second_disk(cluster: &mut Cluster) -> Outcome {
             cluster.kill(3)?;
             cluster.start(3)?;
         }
-        cluster.step("can-stop")?;
+        verify(cluster)?;
         cluster.wait_healthy()?;
         cluster.verify()?;
     }
@@ -134,6 +152,7 @@ fn unmounted(cluster: &mut Cluster) -> Outcome {
     }
     // The final checks stop a node, and expect every topic to stay available.
     cluster.admin("vltava topic delete ponds")?;
+    verify(cluster)?;
     cluster.accept_changes(&["ponds"])
 }
 
@@ -154,8 +173,7 @@ fn damaged(cluster: &mut Cluster) -> Outcome {
             cluster.progress()?;
             cluster.stop(&[3])?;
         }
-        cluster.step("verify-replica data/3")?;
-        cluster.step("mkdir damaged")?;
+        cluster.step("--to damaged")?;
         cluster.start(3)?;
         if is_interrupted {
             cluster.wait_path("data/3/lakes-0")?;
@@ -198,13 +216,14 @@ fn leader_with_gap(cluster: &mut Cluster) -> Outcome {
     cluster.start_all()?;
     cluster.admin("vltava cluster elect-leaders ponds")?;
 
-    let verify = for_topic(cluster, "verify-replica data/3", "ponds")?;
+    let set_aside = for_topic(cluster, "--to damaged", "ponds")?;
+    // Mistakes: the node is still running, and a follower is replaced instead of the leader.
+    cluster.refuse(&set_aside, "stop it first")?;
     cluster.stop(&[1])?;
-    cluster.refuse(&swap_nodes(&verify, [3, 1]), "missing on the leader")?;
+    cluster.refuse(&swap_nodes(&set_aside, [3, 1]), "missing on the leader")?;
     cluster.start_all()?;
     cluster.stop(&[3])?;
-    cluster.run(&verify)?;
-    cluster.run(&for_topic(cluster, "mkdir damaged", "ponds")?)?;
+    cluster.run(&set_aside)?;
     cluster.start_all()?;
     cluster.run(&for_topic(cluster, "verify-replica damaged", "ponds")?)?;
     cluster.run("cmp <(cat data/3/ponds-0/*.log) <(cat data/1/ponds-0/*.log)").map(drop)
@@ -264,25 +283,26 @@ fn recover_from_empty_leader(cluster: &mut Cluster) -> Outcome {
     let ponds = |cluster: &Cluster, fragment| for_topic(cluster, fragment, "ponds");
     // The repair stops at its first step, also once the leader's log is the longer one.
     cluster.stop(&[1])?;
-    let verify = swap_nodes(&ponds(cluster, "verify-replica data/3")?, [3, 1]);
-    cluster.refuse(&verify, "99 records from offset 0 to 98 are missing")?;
+    let set_aside = swap_nodes(&ponds(cluster, "--to damaged")?, [3, 1]);
+    cluster.refuse(&set_aside, "99 records from offset 0 to 98 are missing")?;
     cluster.admin("seq 1001 1120 | vltava produce ponds")?;
-    cluster.refuse(&verify, "99 records from offset 0 to 98 are different")?;
+    cluster.refuse(&set_aside, "99 records from offset 0 to 98 are different")?;
 
-    cluster.run(&ponds(cluster, "mkdir backup")?)?;
+    cluster.run(&ponds(cluster, "--to backup-1")?)?;
     cluster.stop(&[3])?;
-    cluster.run(&ponds(cluster, "mkdir incomplete")?)?;
+    cluster.run(&ponds(cluster, "--to incomplete")?)?;
     cluster.start(1)?;
     cluster.wait_output(&ponds(cluster, "--unclean")?, "ponds-0")?;
-    cluster.wait_output(&ponds(cluster, "verify-replica backup")?, "99 matching")?;
+    cluster.wait_output(&ponds(cluster, "verify-replica backup-1")?, "99 matching")?;
     cluster.start(3)?;
     cluster.wait_output("vltava topic describe ponds", "1,3")?;
     cluster.stop(&[2])?;
-    cluster.run(&ponds(cluster, "verify-replica data/2")?)?;
+    cluster.run(&ponds(cluster, "--to backup-2")?)?;
+    cluster.run(&ponds(cluster, "verify-replica backup-2")?)?;
 
-    // The loss of `pools` is accepted. The last step of the replacement must then report that the copy is needed.
+    // The loss of `pools` is accepted. The second comparison must then report that the copy is needed.
     let pools = |cluster: &Cluster, fragment| for_topic(cluster, fragment, "pools");
-    cluster.run(&swap_nodes(&pools(cluster, "mkdir damaged")?, [3, 2]))?;
+    cluster.run(&(swap_nodes(&pools(cluster, "--to damaged")?, [3, 2]) + " --force"))?;
     cluster.start_all()?;
     cluster.step("can-stop")?;
     cluster.refuse(&pools(cluster, "verify-replica damaged")?, "99 records from offset 0 to 98 are missing")?;
@@ -325,7 +345,7 @@ fn full(cluster: &mut Cluster) -> Outcome {
         cluster.wait_output(&cluster.documented("log-dirs")?, "events")?;
         cluster.step("delete-records")?;
         cluster.step("retention.ms")?;
-        cluster.wait_output(&cluster.documented("/health")?, "healthy")?;
+        verify(cluster)?;
         cluster.wait_healthy()?;
         let left = cluster.admin("vltava consume events --from-beginning --exit-at-end --format %o")?;
         ensure(left.lines().count() == 10, "the records from offset 1000 on should be left")?;
@@ -347,17 +367,17 @@ fn move_replicas(cluster: &mut Cluster) -> Outcome {
             // The throttle keeps the copy in progress until the node is killed.
             let throttle = "replica.alter.log.dirs.io.max.bytes.per.second";
             cluster.admin(&format!("vltava config alter --broker 3 {throttle}=1"))?;
-            cluster.run(&command)?;
+            let mut waiting = cluster.spawn(&format!("exec {command}"))?;
             cluster.wait_output(&format!("ls {to}/3"), "-future")?;
+            ensure(waiting.status()?.is_none(), waiting.output())?;
             cluster.kill(3)?;
+            ensure(!waiting.wait()?.success(), "the command reports a move that was interrupted")?;
             cluster.start_all()?;
             cluster.admin(&format!("vltava config delete --broker 3 {throttle}"))?;
         }
         cluster.run(&command)?;
+        cluster.run(&format!("ls -d {to}/3/rivers-{{0,1,2}} && ! ls -d {from}/3/rivers-? && ! ls -d */3/*-future"))?;
         cluster.run(&command)?;
-        let moved = format!("ls -d {to}/3/rivers-{{0,1,2}} && ! ls -d {from}/3/rivers-? && ! ls -d */3/*-future");
-        cluster.wait("the move", |cluster| cluster.run(&moved))?;
-        cluster.step("log-dirs")?;
         cluster.progress()?;
     }
     Ok(())

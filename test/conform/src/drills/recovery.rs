@@ -15,12 +15,7 @@ pub const DRILLS: &[Drill] = &[
         is_quick: true,
         run: quorum,
     },
-    Drill {
-        name: "restore-in-place",
-        covers: &[BACKUP, (PAGE, "At the same addresses")],
-        is_quick: true,
-        run: in_place,
-    },
+    Drill { name: "restore-in-place", covers: &[BACKUP, (PAGE, "Restore a backup")], is_quick: true, run: in_place },
     Drill { name: "restore-elsewhere", covers: &[BACKUP, (PAGE, "At new addresses")], is_quick: true, run: elsewhere },
 ];
 

@@ -66,7 +66,7 @@ fn replication_factor(cluster: &mut Cluster) -> Outcome {
         cluster.run(&set(topic, 2))?;
         wait_replicas(cluster, topic, 2)?;
         cluster.progress()?;
-        cluster.step("--dry-run")?;
+        cluster.run(&format!("{} {}", set(topic, 3), cluster.documented("--dry-run")?))?;
         wait_replicas(cluster, topic, 2)?;
         if topic == "lakes" {
             interrupt_reassignment(cluster, &set(topic, 3))?;
@@ -80,25 +80,27 @@ fn replication_factor(cluster: &mut Cluster) -> Outcome {
 
 fn reassign(cluster: &mut Cluster) -> Outcome {
     cluster.start_three()?;
-    let (plan, execute) = (cluster.documented("> plan.json")?, cluster.documented("--execute")?);
-    // Mistake: the plan names a broker that has not joined yet.
-    cluster.run(&plan)?;
-    cluster.refuse(&execute, "4")?;
+    let documented = cluster.documented("set-replicas")?;
+    // Mistake: a broker has not joined yet.
+    cluster.refuse(&documented, "broker 4 does not exist")?;
     join(cluster, 4)?;
-    for (replicas, from, to) in [("[1,2,4]", 3, 4), ("[1,2,3]", 4, 3)] {
-        cluster.run(&plan.replace("[1,2,4]", replicas))?;
+    for (replicas, from, to) in [("1,2,4", 3, 4), ("1,2,3", 4, 3)] {
+        let command = documented.replace("1,2,4", replicas);
         if from == 4 {
-            // Interruption: the source is down, and the target crashes as the move starts.
+            // Interruption: the source is down, and the command and the target crash as the move starts.
             cluster.kill(from)?;
             cluster.progress()?;
-            cluster.run(&execute)?;
+            let mut process = cluster.spawn(&format!("exec {command}"))?;
+            cluster.wait("a reassignment", |cluster| {
+                let has_started = !cluster.query(async |client| Ok(client.reassignments().await?))?.is_empty();
+                ensure(has_started || process.status()?.is_some(), process.output())
+            })?;
+            drop(process);
             cluster.kill(to)?;
             cluster.start(to)?;
-        } else {
-            cluster.run(&execute)?;
         }
-        cluster.wait_output(&cluster.documented("--verify")?, "is completed")?;
-        cluster.run(&execute)?;
+        cluster.wait_output(&command, "")?;
+        cluster.wait_output(&command, "nothing to move")?;
         if from == 4 {
             cluster.start(from)?;
             cluster.wait_unhealthy(from, "stray_replicas")?;

@@ -7,8 +7,7 @@ use super::manual::port;
 use super::{Drill, Outcome, ensure, releases};
 
 const ADMIN_PASSWORD: (&str, &str) = ("rotation.md", "Admin password");
-const NODE_CREDENTIAL: (&str, &str) = ("rotation.md", "Node credential");
-const CA: (&str, &str) = ("rotation.md", "CA");
+const STAGED: (&str, &str) = ("rotation.md", "Node credential or CA");
 const SERVE: &str = "vltava serve --config secure/server.properties";
 
 pub const DRILLS: &[Drill] = &[
@@ -19,7 +18,7 @@ pub const DRILLS: &[Drill] = &[
         is_quick: false,
         run: |cluster| start_secured(cluster).and_then(|()| admin_password(cluster)),
     },
-    Drill { name: "rotate-node-credential", covers: &[NODE_CREDENTIAL], is_quick: false, run: node_credential },
+    Drill { name: "rotate-node-credential", covers: &[STAGED], is_quick: false, run: node_credential },
     Drill {
         name: "rotate-certificate",
         covers: &[("rotation.md", "Node certificate")],
@@ -28,13 +27,13 @@ pub const DRILLS: &[Drill] = &[
     },
     Drill {
         name: "rotate-ca",
-        covers: &[CA],
+        covers: &[STAGED],
         is_quick: false,
         run: |cluster| start_secured(cluster).and_then(|()| ca(cluster)),
     },
     Drill {
         name: "rotate-from-9a06232",
-        covers: &[("rotation.md", "Clusters secured by release 9a06232"), NODE_CREDENTIAL, ADMIN_PASSWORD, CA],
+        covers: &[("rotation.md", "Clusters secured by release 9a06232"), STAGED, ADMIN_PASSWORD],
         is_quick: false,
         run: from_release,
     },
@@ -145,11 +144,13 @@ fn wait_refused(cluster: &mut Cluster, options: &str, reason: &str) -> Outcome {
 
 fn admin_password(cluster: &mut Cluster) -> Outcome {
     cluster.run("cp secure-1/client.properties old.properties")?;
-    cluster.step("new-password --command-config secure-1")?;
+    cluster.step("rotate admin-password")?;
+    wait_refused(cluster, "--command-config old.properties", "credentials")?;
+    // Interruption: the password has changed, but the files have not.
+    cluster.run("cp old.properties secure-1/client.properties")?;
     cluster.step("rotate admin-password")?;
     cluster.step("rotate admin-password")?;
     cluster.wait_output(&cluster.documented("user list")?, "admin")?;
-    wait_refused(cluster, "--command-config old.properties", "credentials")?;
     cluster.accept_changes(&["admin"])?;
     cluster.verify()?;
     roll(cluster, &[1, 2, 3])?;
@@ -173,11 +174,15 @@ fn node_credential(cluster: &mut Cluster) -> Outcome {
     wait_refused(cluster, "--command-config old.properties", "credentials")
 }
 
+fn staged(cluster: &Cluster, secret: &str, step: &str) -> Outcome<String> {
+    Ok(cluster.documented(&format!("--step {step}"))?.replace("node-credential", secret))
+}
+
 /// Runs a step as if it had been interrupted after the first directory, and checks that the next must wait for the rest.
 fn interrupted_step(cluster: &Cluster, secret: &str, [step, next]: [&str; 2]) -> Outcome {
-    let command = cluster.documented(&format!("{secret} --step {step}"))?;
+    let command = staged(cluster, secret, step)?;
     cluster.run(&command.replace('*', "1"))?;
-    cluster.refuse(&cluster.documented(&format!("{secret} --step {next}"))?, &format!("complete --step {step}"))?;
+    cluster.refuse(&staged(cluster, secret, next)?, &format!("complete --step {step}"))?;
     cluster.run(&command).map(drop)
 }
 
@@ -236,7 +241,7 @@ fn ca(cluster: &mut Cluster) -> Outcome {
     cluster.kill(1)?;
     cluster.start_all()?;
     (2..=3).try_for_each(|id| reload(cluster, id))?;
-    cluster.step("ca --step remove")?;
+    cluster.run(&staged(cluster, "ca", "remove")?)?;
     (1..=3).try_for_each(|id| install(cluster, id))?;
     cluster.verify()?;
     ensure(cluster.run("ls secure-*/*.key")? == "secure-1/authority.key\n", "an old CA key remains")?;
@@ -261,7 +266,8 @@ fn from_release(cluster: &mut Cluster) -> Outcome {
     )?;
     roll(cluster, &[3])?;
     // Mistake: this would lock the nodes out.
-    cluster.refuse(&cluster.documented("new-password --command-config secure-1")?, "node-credential")?;
+    let add = "vltava user add admin --password-file new-password --command-config secure-1/client.properties";
+    cluster.refuse(add, "node-credential")?;
     cluster.refuse(&cluster.documented("rotate admin-password")?, "node-credential")?;
     rotate_node_credential(cluster)?;
     admin_password(cluster)?;

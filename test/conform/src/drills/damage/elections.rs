@@ -53,7 +53,6 @@ pub fn waiting(cluster: &mut Cluster) -> Outcome {
             cluster.run(&elect)?;
         }
         cluster.start_all()?;
-        cluster.run(&ponds(cluster, "topic describe")?)?;
         check_healed(cluster, "ponds")?;
     }
     Ok(())

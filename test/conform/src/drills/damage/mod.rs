@@ -8,6 +8,7 @@ mod expiry;
 mod repairs;
 
 use super::cluster::Cluster;
+use super::disks::VERIFY;
 use super::{Drill, Outcome, ensure, zookeeper};
 
 const REPAIR: (&str, &str) = ("disks.md", "Repair a damaged replica");
@@ -19,7 +20,12 @@ pub const DRILLS: &[Drill] = &[
     Drill { name: "damage-no-leader", covers: &[RECOVER], is_quick: false, run: |it| on_three(it, elections::waiting) },
     Drill { name: "damage-power-loss", covers: &[], is_quick: false, run: |it| on_three(it, elections::power_loss) },
     Drill { name: "damage-lost-segment", covers: &[], is_quick: false, run: |it| on_three(it, repairs::lost_segments) },
-    Drill { name: "damage-bit-rot", covers: &[REPAIR], is_quick: true, run: |it| on_three(it, repairs::bit_rot) },
+    Drill {
+        name: "damage-bit-rot",
+        covers: &[VERIFY, REPAIR],
+        is_quick: true,
+        run: |it| on_three(it, repairs::bit_rot),
+    },
     Drill {
         name: "damage-all-copies",
         covers: &[RECOVER],
@@ -34,7 +40,12 @@ pub const DRILLS: &[Drill] = &[
     },
     Drill { name: "damage-wrong-clock", covers: &[], is_quick: false, run: expiry::wrong_clock },
     Drill { name: "damage-stale-follower", covers: &[], is_quick: false, run: expiry::stale_follower },
-    Drill { name: "damage-zookeeper", covers: &[zookeeper::START, REPAIR], is_quick: false, run: with_zookeeper },
+    Drill {
+        name: "damage-zookeeper",
+        covers: &[zookeeper::START, VERIFY, REPAIR],
+        is_quick: false,
+        run: with_zookeeper,
+    },
 ];
 
 fn on_three(cluster: &mut Cluster, scenario: fn(&mut Cluster) -> Outcome) -> Outcome {

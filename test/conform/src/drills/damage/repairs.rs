@@ -3,7 +3,7 @@
 use super::batches::{Batch, Field};
 use super::{check_healed, check_numbers, create, leader, ponds, wait_reported};
 use crate::drills::cluster::Cluster;
-use crate::drills::{Outcome, ensure};
+use crate::drills::{Outcome, disks, ensure};
 
 const RECORDS: u32 = 3000;
 const FETCHED: &str = "vltava_repair_fetched_bytes";
@@ -34,7 +34,7 @@ pub fn bit_rot(cluster: &mut Cluster) -> Outcome {
     let fetched_before = cluster.metric(FETCHED)?;
     let output = cluster.run(&scrub)?;
     ensure(output.matches("repaired").count() == 3, output)?;
-    cluster.wait_output(&cluster.documented("/health")?, "healthy")?;
+    disks::verify(cluster)?;
     check_healed(cluster, "ponds")?;
     cluster.run("for id in 1 2 3; do ls data/$id/ponds-0/*.quarantined || exit; done")?;
     let fetched = cluster.metric(FETCHED)? - fetched_before;
@@ -67,9 +67,9 @@ pub fn all_copies(cluster: &mut Cluster) -> Outcome {
     let plan = format!("log end offset {RECORDS}, loses offsets {first} to {last}\n");
     cluster.wait_output(&ponds(cluster, "--dry-run")?, &plan)?;
     ensure(leader(cluster, "ponds")?.is_none(), "the partition should still have no leader")?;
-    cluster.run(&ponds(cluster, "--unclean$")?)?;
+    let output = cluster.run(&ponds(cluster, "--unclean$")?)?;
+    ensure(!output.contains("no leader"), output)?;
     cluster.wait_healthy()?;
-    cluster.run(&ponds(cluster, "topic describe")?)?;
     check_numbers(cluster, "ponds", &format!("seq -f %01000g {RECORDS} | sed {},{}d", first + 1, last + 1))?;
     check_healed(cluster, "ponds")?;
     cluster.wait_output("vltava broker scrub ponds", "found no damage")

@@ -23,12 +23,8 @@ use roles::Roles;
 use std::ops::Range;
 
 const PAGE: &str = "live-migration.md";
-const ROLL: [(&str, &str); 4] = [
-    (PAGE, "Check the cluster"),
-    (PAGE, "Migrate a node"),
-    (PAGE, "Roll back a node"),
-    ("../README.md", "Migrating from Kafka"),
-];
+const ROLL: [(&str, &str); 3] =
+    [(PAGE, "Check the cluster"), (PAGE, "Migrate or roll back a node"), ("../README.md", "Migrating from Kafka")];
 const ALL_GROUP_TYPES: &[&str] = &["classic", "consumer", "share", "streams"];
 const NEW_BROKER: u16 = 4;
 
@@ -59,7 +55,7 @@ pub const DRILLS: &[Drill] = &[
     },
     Drill {
         name: "live-4.4",
-        covers: &[ROLL[0], ROLL[1], ROLL[2], ROLL[3], (PAGE, "Add an empty Vltava broker")],
+        covers: &[ROLL[0], ROLL[1], ROLL[2], (PAGE, "Add an empty Vltava broker")],
         is_quick: false,
         run: |cluster| {
             let variants = &[Variant::DynamicQuorum, Variant::SnapshotTransfer, Variant::NewBroker];
@@ -210,8 +206,8 @@ impl Migration<'_> {
     fn add_and_remove_broker(&mut self) -> Outcome {
         self.layout.configure(self.cluster, NEW_BROKER)?;
         self.cluster.serve(NEW_BROKER, &self.cluster.documented("broker4")?)?;
+        self.cluster.wait_log(NEW_BROKER, "vltava is ready")?;
         self.cluster.wait_healthy()?;
-        self.cluster.step("--node 4")?;
         self.cluster.step("cluster balance")?;
         procedure::wait_caught_up(self.cluster, self.layout.version)?;
         procedure::elect_preferred_leaders(self.cluster)?;

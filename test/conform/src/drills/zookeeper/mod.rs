@@ -61,7 +61,8 @@ fn restore(cluster: &mut Cluster) -> Outcome {
     define_brokers(cluster)?;
     cluster.start_all()?;
     cluster.populate()?;
-    let (dry_run, apply) = (cluster.documented("repair-zookeeper")?, cluster.documented("--apply")?);
+    let apply = cluster.documented("repair-zookeeper")?;
+    let dry_run = apply.replace(" --apply", "");
     // Mistake: nothing was restored.
     cluster.wait_output(&apply, "nothing to repair")?;
     cluster.run("cp -r zookeeper backup")?;
@@ -157,9 +158,9 @@ fn duplicate_id(cluster: &mut Cluster) -> Outcome {
         cluster.stop(&[id])?;
         cluster.serve(id, &original)?;
         cluster.wait_log(id, "is ready")?;
-        cluster.step("elect-leaders")?;
+        let output = cluster.step("elect-leaders")?;
+        ensure(!output.contains("no leader"), output)?;
         cluster.wait_healthy()?;
-        cluster.step("topic describe")?;
         cluster.verify()?;
     }
     // The final check loses a broker, which a topic with one replica does not survive.
