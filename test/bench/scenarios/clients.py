@@ -20,7 +20,11 @@ TUNING: dict[str, tuple[Properties, Properties]] = {
         {**BATCHING, "send.buffer.bytes": -1},
         {"max.poll.records": 10_000, "receive.buffer.bytes": -1},
     ),
-    "franz-go": (BATCHING, {}),
+    # By default, its partitioner moves on after 64 KiB. A higher GOGC trades memory for CPU.
+    "franz-go": (
+        {**BATCHING, "UniformBytesPartitioner": 1_000_000, "GOGC": 400},
+        {"FetchMaxBytes": 4 << 20, "GOGC": 400},
+    ),
 }
 
 
