@@ -191,13 +191,15 @@ impl Ledger {
         panic!("record {uncopied} has no copy, of {copies:?}");
     }
 
-    /// Checks the records of a consistent restore. The order between transactions rests on the brokers' clocks.
-    pub fn check_restored(&self, numbers: &BTreeSet<u64>, clocks_agree: bool) {
+    /// Checks the records of a consistent restore. The order between transactions rests on the brokers' clocks. A restore
+    /// that has found a backdated commit must be forced, and may then split a transaction.
+    pub fn check_restored(&self, numbers: &BTreeSet<u64>, clocks_agree: bool, is_backdated: bool) {
         for number in numbers {
             let Written { transaction, source, .. } = self.records[number];
             let it = &self.transactions[transaction];
             assert!(matches!(it.fate, Fate::CommitRequested | Fate::Committed), "a restore shows {it:?}");
-            assert!(it.records.iter().all(|other| numbers.contains(other)), "a restore has a part of {it:?}");
+            let is_whole = it.records.iter().all(|other| numbers.contains(other));
+            assert!(is_whole || is_backdated, "a restore has a part of {it:?}");
             let has_source = source.is_none_or(|source| numbers.contains(&source));
             assert!(has_source || !clocks_agree, "a restore has record {number} without its source {source:?}");
         }

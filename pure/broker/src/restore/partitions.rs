@@ -99,8 +99,10 @@ impl Restore {
             let (mut plan, mut depth) = (Plan::read(objects, self.target(partition))?, self.options.depth);
             if let Some(time) = self.rolls_back_after() {
                 // The point did not wait for a topic whose uploads were disabled.
-                let expected = self.target(partition).expected.filter(|_| !self.inventory.excluded.contains(&topic.id));
-                plan.roll_back(objects, Point { time, markers_end: expected.map(|it| it.end) })?;
+                let is_covered = !self.inventory.excluded.contains(&topic.id);
+                // A partition that was empty at the backup has no entry.
+                let end = self.target(partition).expected.map_or(Offset::ZERO, |it| it.end);
+                plan.roll_back(objects, Point { time, markers_end: is_covered.then_some(end) })?;
             }
             let records =
                 if depth == Depth::Listing { None } else { group_offsets::read(&topic.name, objects, &mut plan)? };

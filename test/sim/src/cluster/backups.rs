@@ -117,11 +117,10 @@ impl Cluster {
         assert!(!is_backdated || !clocks_agree || !damage.is_empty(), "a restore blames a clock that was right");
         // The command refuses these without `--force` or `--newest`.
         let is_exact = damage.is_empty()
-            && !is_backdated
             && rehearsal.restore.complete_at().is_some()
             && !rehearsal.reports.iter().any(PartitionReport::may_lack_compacted_values);
         if let Some(ledger) = ledger.filter(|_| is_exact) {
-            ledger.borrow().check_restored(&numbers, clocks_agree);
+            ledger.borrow().check_restored(&numbers, clocks_agree, is_backdated);
         }
     }
 

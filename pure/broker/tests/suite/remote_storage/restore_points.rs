@@ -362,9 +362,13 @@ fn after_the_restore_point(brokers: &mut Brokers, change: impl FnOnce(&mut Broke
 
 #[test]
 fn a_commit_that_a_clock_has_dated_before_the_restore_point_is_reported() {
-    for step_ms in [0, -600_000] {
+    for (step_ms, was_empty) in [(0, false), (-600_000, false), (0, true), (-600_000, true)] {
         let mut brokers = start(SETTINGS, &[]);
-        with_uploaded_transaction(&mut brokers);
+        if was_empty {
+            brokers.sleep_ms(400_000);
+        } else {
+            with_uploaded_transaction(&mut brokers);
+        }
         after_the_restore_point(&mut brokers, |brokers| {
             brokers.clock_step_ms = step_ms;
             let mut queue = Queue::open(brokers, 0);
