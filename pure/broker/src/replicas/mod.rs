@@ -19,6 +19,7 @@ pub(crate) mod log_config;
 mod log_reports;
 mod metadata_updates;
 mod metrics;
+mod partition_map;
 mod partitions;
 mod phases;
 mod placement;

@@ -4,14 +4,15 @@ use crate::interface::operation::{PartitionOp, ReplyTo};
 use crate::log_dir::CheckpointRow;
 use crate::replicas::activity::{Activity, Schedule};
 use crate::replicas::directory_moves::Move;
+use crate::replicas::partition_map::PartitionMap;
 use crate::replicas::state::{Cause, State};
 use replica::Replica;
 use std::collections::{BTreeMap, BTreeSet};
-use types::{Now, PartitionIndex, Text, TopicId, TopicPartition};
+use types::{Now, Text, TopicId, TopicPartition};
 
 #[derive(Default)]
 pub(super) struct Table {
-    entries: BTreeMap<TopicPartition, Entry>,
+    entries: PartitionMap<Entry>,
     index: Index,
     pub schedule: Schedule,
 }
@@ -89,7 +90,7 @@ impl Table {
     }
 
     pub fn remove(&mut self, partition: TopicPartition) -> Option<(Text, usize, State)> {
-        let entry = self.entries.remove(&partition)?;
+        let entry = self.entries.remove(partition)?;
         self.schedule.remove(partition, &entry.activity);
         self.index.update(partition, &entry, false);
         Some((entry.topic, entry.directory, entry.state))
@@ -97,7 +98,7 @@ impl Table {
 
     /// Replaces a state with the one that `next` returns beside its result. `None` if there is no entry.
     pub fn transition<T>(&mut self, partition: TopicPartition, next: impl FnOnce(State) -> (State, T)) -> Option<T> {
-        let entry = self.entries.get_mut(&partition)?;
+        let entry = self.entries.get_mut(partition)?;
         self.index.update(partition, entry, false);
         let (state, result) = next(std::mem::replace(&mut entry.state, State::Deleting));
         entry.state = state;
@@ -107,7 +108,7 @@ impl Table {
     }
 
     pub fn set_directory(&mut self, partition: TopicPartition, directory: usize) {
-        if let Some(entry) = self.entries.get_mut(&partition) {
+        if let Some(entry) = self.entries.get_mut(partition) {
             self.index.update(partition, entry, false);
             entry.directory = directory;
             self.index.update(partition, entry, true);
@@ -116,7 +117,7 @@ impl Table {
 
     /// In any state.
     pub fn get(&self, partition: TopicPartition) -> Option<&Entry> {
-        self.entries.get(&partition)
+        self.entries.get(partition)
     }
 
     pub fn hosted(&self, partition: TopicPartition) -> Option<&Entry> {
@@ -124,7 +125,7 @@ impl Table {
     }
 
     pub fn entries(&self) -> impl Iterator<Item = (TopicPartition, &Entry)> {
-        self.entries.iter().map(|(partition, entry)| (*partition, entry))
+        self.entries.iter()
     }
 
     pub fn cause(&self, partition: TopicPartition) -> Option<Cause> {
@@ -133,7 +134,7 @@ impl Table {
 
     /// The replica in any role, once it is loaded. The partition becomes active.
     pub fn replica(&mut self, partition: TopicPartition) -> Option<&mut Replica> {
-        let entry = self.entries.get_mut(&partition)?;
+        let entry = self.entries.get_mut(partition)?;
         let replica = entry.state.replica_mut()?;
         self.schedule.activate(partition, &mut entry.activity);
         Some(replica)
@@ -154,7 +155,7 @@ impl Table {
         &mut self,
         partition: TopicPartition,
     ) -> Option<Result<&mut Replica, &mut Vec<(PartitionOp, ReplyTo)>>> {
-        match &mut self.entries.get_mut(&partition)?.state {
+        match &mut self.entries.get_mut(partition)?.state {
             State::Online(replica) => Some(Ok(replica)),
             State::Offline(offline) => Some(Ok(&mut offline.replica)),
             State::Moving(replica, moving) => Some(moving.parked().map_or(Ok(replica), Err)),
@@ -182,7 +183,7 @@ impl Table {
 
     /// A moving replica and its move. The partition becomes active.
     pub fn moving(&mut self, partition: TopicPartition) -> Option<(&mut Replica, &mut Move)> {
-        let entry = self.index.moving.get(&partition).and_then(|_| self.entries.get_mut(&partition))?;
+        let entry = self.index.moving.get(&partition).and_then(|_| self.entries.get_mut(partition))?;
         self.schedule.activate(partition, &mut entry.activity);
         if let State::Moving(replica, moving) = &mut entry.state { Some((replica, moving)) } else { None }
     }
@@ -213,19 +214,18 @@ impl Table {
     }
 
     pub fn has_topic(&self, topic: TopicId) -> bool {
-        let first = TopicPartition { topic, partition: PartitionIndex(0) };
-        self.entries.range(first..).next().is_some_and(|(partition, _)| partition.topic == topic)
+        self.entries.has_topic(topic)
     }
 
     /// Takes the quiescent partitions whose deadline has passed. Each must be passed to `plan`.
     pub fn take_due(&mut self, now: Now, count_max: usize) -> Vec<TopicPartition> {
         let due = std::iter::from_fn(|| self.schedule.pop_due(now.at)).take(count_max);
-        due.filter(|partition| self.entries.get_mut(partition).is_some_and(|entry| entry.activity.claim())).collect()
+        due.filter(|partition| self.entries.get_mut(*partition).is_some_and(|entry| entry.activity.claim())).collect()
     }
 
     /// Schedules the next maintenance of a partition. Returns whether it stays active.
     pub fn plan(&mut self, now: Now, partition: TopicPartition) -> bool {
-        let Some(entry) = self.entries.get_mut(&partition) else { return false };
+        let Some(entry) = self.entries.get_mut(partition) else { return false };
         let next = match &entry.state {
             State::Online(replica) => replica.next_tick(now),
             State::Moving(..) => Some(now.at),
