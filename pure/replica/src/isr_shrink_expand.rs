@@ -208,14 +208,19 @@ impl<D: Disk> Replica<D> {
         }
     }
 
-    /// Whether all replicas are in the ISR and no change is under way, so that a follower that has caught up cannot change it.
+    /// Whether all replicas are in the ISR and in sync, and no change is under way. `isr_proposal` would then have nothing to do.
     #[must_use]
-    pub fn is_isr_complete(&self) -> bool {
-        let Role::Leader(leading) = &self.role else { return false };
+    pub fn is_isr_complete(&self, now: Instant) -> bool {
+        let (Ok(log), Role::Leader(leading)) = (&self.log, &self.role) else { return false };
+        let stays = |follower: &Progress| {
+            leading.isr.contains(&follower.id)
+                && follower.log_end >= self.high_watermark
+                && follower.is_caught_up(now, log.end_offset(), leading.lag_max_ms)
+        };
         leading.proposal.is_none()
             && leading.leadership_check != LeadershipCheck::Open
             && self.full_at.is_none()
-            && leading.followers.iter().all(|follower| leading.isr.contains(&follower.id))
+            && leading.followers.iter().all(stays)
     }
 
     /// Whether the ISR stays as it is until a record is appended, a follower fetches or the metadata changes.

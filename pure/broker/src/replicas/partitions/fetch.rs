@@ -47,13 +47,15 @@ impl Replicas {
                     self.work.followed.insert(partition);
                     return self.await_leadership(context, partition, read, now.at.plus_ms(LEADERSHIP_WAIT_MS), to);
                 }
+                // It may have gone offline, which other readers must learn.
+                self.touch(partition);
                 self.note_offline(context, partition);
                 return Some(failed(failure));
             }
         };
         let is_remote = replica.log().is_some_and(|log| log.is_remote(read.offset));
-        if let Some(fetcher) = read.fetcher {
-            if fetcher.is_full || read.offset < slice.high_watermark || !replica.is_isr_complete() {
+        if read.fetcher.is_some() {
+            if !replica.is_isr_complete(now.at) {
                 self.work.followed.insert(partition);
             }
             if slice.high_watermark > committed_before || replica.has_fired() {
@@ -125,6 +127,7 @@ impl Replicas {
                 let message = error.message.clone();
                 if let Some(replica) = self.table.replica(partition) {
                     replica.fail(&error.into());
+                    self.touch(partition);
                     self.note_offline(context, partition);
                 }
                 Outcome::refused(ErrorCode::KAFKA_STORAGE_ERROR, message)
