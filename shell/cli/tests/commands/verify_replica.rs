@@ -131,6 +131,7 @@ fn a_replica_is_set_aside_only_if_its_node_is_stopped_and_the_leader_is_complete
         ("0/lakes-0", "aside", "stop it first"),
         ("0/__cluster_metadata-0", "aside", "is not a topic's replica"),
         ("0/lakes-0", "0/aside", "is in a log directory"),
+        ("0/lakes-0", "0/lakes-0/aside", "is in a log directory"),
         ("0/lakes-0", "0", "exists"),
     ] {
         let output = set_aside(&world, from, to, "--force");
@@ -142,6 +143,10 @@ fn a_replica_is_set_aside_only_if_its_node_is_stopped_and_the_leader_is_complete
     assert!(set_aside(&world, "first/lakes-0", "moved", "").contains("verdict    complete\nmoved"));
     shell(&world, "test ! -e first/lakes-0; diff -r backup moved; diff -r second/lakes-0 moved/lakes-0");
     shell(&world, "cmp first/replication-offset-checkpoint moved/replication-offset-checkpoint");
+
+    shell(&world, "ln -s missing second/lakes-0/unreadable");
+    assert!(set_aside(&world, "second/lakes-0", "failed", "--copy").ends_with("exit 1\n"));
+    shell(&world, "test ! -e failed/lakes-0; rm second/lakes-0/unreadable");
 
     lose_segment(&mut world, 2);
     let output = set_aside(&world, "second/lakes-0", "aside", "");

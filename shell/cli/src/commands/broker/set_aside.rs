@@ -89,8 +89,11 @@ impl SetAside {
         if self.to.exists() {
             return Err(CliError::usage(format!("{shown} exists: give --to a new directory")));
         }
-        // Kafka does not start with an unknown directory there.
-        if std::path::absolute(&self.to)?.parent().is_some_and(is_log_directory) {
+        let absolute = std::path::absolute(&self.to)?;
+        let parent = absolute.parent().unwrap_or(&absolute).canonicalize();
+        let parent = parent.map_err(|error| CliError::missing(format!("cannot create {shown}: {error}")))?;
+        // Kafka does not start with an unknown directory there, and one within a replica would be deleted with it.
+        if parent.ancestors().any(is_log_directory) {
             return Err(CliError::usage(format!("{shown} is in a log directory: give --to a place outside")));
         }
         Ok(())
@@ -107,9 +110,9 @@ impl SetAside {
         sync(&self.to.join(".."))?;
         let renamed = if self.copy { None } else { Some(fs::rename(source, target)) };
         match renamed {
-            None => copy(source, target)?,
+            None => copy_whole(source, target)?,
             Some(Err(error)) if error.kind() == ErrorKind::CrossesDevices => {
-                copy(source, target)?;
+                copy_whole(source, target)?;
                 sync(&self.to)?;
                 remove(source)?;
             }
@@ -131,6 +134,13 @@ fn is_log_directory(path: &Path) -> bool {
 /// The files of a log directory that `verify-replica` reads.
 fn is_checkpoint(name: &str) -> bool {
     name.ends_with("-checkpoint") || [".vltava_state", ".vltava_topics"].contains(&name)
+}
+
+/// The copy gets its name last, because `verify-replica` could take a part of a replica for a complete one.
+fn copy_whole(replica: &Path, to: &Path) -> io::Result<()> {
+    let partial = to.with_file_name("incomplete.tmp");
+    copy(replica, &partial)?;
+    fs::rename(partial, to)
 }
 
 /// Copies a file or a directory durably. Retention may depend on the modification times.

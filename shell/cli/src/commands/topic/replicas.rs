@@ -65,10 +65,16 @@ impl SetReplicas {
     }
 }
 
-/// What would keep the moves from completing.
+/// What would keep the moves from completing, or cost copies that the operator may not have meant to give up.
 fn obstacle(snapshot: &ClusterSnapshot, selected: &BTreeSet<TopicPartition>, moves: &[Move]) -> Option<String> {
     if let Some(partition) = snapshot.leaderless().iter().find(|it| selected.contains(*it)) {
         return Some(format!("{} has no leader. Start its brokers first", name(partition)));
+    }
+    if let Some(Move { topic, index, from, .. }) = moves.iter().find(|it| it.to.len() < it.from.len()) {
+        let count = from.len();
+        return Some(format!(
+            "{topic}-{index} has {count} replicas. List as many brokers, or use `vltava topic set-replication-factor`"
+        ));
     }
     let live = snapshot.live_brokers();
     let down = moves.iter().flat_map(Move::adding).find(|id| !live.contains(&NodeId(*id)))?;

@@ -219,6 +219,7 @@ fn replicas_move_to_the_brokers_that_are_named() {
     assert_output(&world, "topic set-replicas a:0-1 2,1", "done: 2 partitions moved");
     assert_eq!(replicas(&world, 5), [1, 2, 2]);
     await_output(&world, "topic set-replicas a:0-1 2,1", "nothing to move");
+    assert_output(&world, "topic set-replicas a:0 1", "a-0 has 2 replicas");
     world.stop_node(2);
     await_output(&world, "broker list", "fenced");
     assert_output(&world, "topic set-replicas a:2 2", "broker 2 is down");
