@@ -137,10 +137,10 @@ fn change_password(mut connection: Connection, password: &str) -> Result<(), Cli
         }
         Ok(())
     };
-    connection.clone().run(&change).or_else(|error| {
+    connection.clone().run(change).or_else(|error| {
         // An interrupted run may have changed the password, but not the files.
         connection.options.push((JAAS.to_owned(), credentials::jaas(ADMIN, password)));
-        connection.run(&change).map_err(|_| error)
+        connection.run(change).map_err(|_| error)
     })
 }
 
