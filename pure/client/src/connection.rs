@@ -281,12 +281,17 @@ impl Connection {
         self.transaction_version =
             (response.finalized_features_epoch, level.map_or(0, |level| level.max_version_level));
         self.versions = response.api_keys.iter().filter_map(range).collect();
-        if response.finalized_features.iter().any(|it| it.name == *"vltava.version" && it.max_version_level >= 4) {
+        let is_supported =
+            response.supported_features.iter().any(|it| it.name == *"vltava.version" && it.max_version >= 4);
+        let is_finalized =
+            response.finalized_features.iter().any(|it| it.name == *"vltava.version" && it.max_version_level >= 4);
+        // A node that is starting knows no finalized level yet. It checks the level itself before it forwards a request.
+        if is_finalized || is_supported && response.finalized_features_epoch < 0 {
             self.versions
                 .extend([ApiKey::ScrubReplicas, ApiKey::PlanElections, ApiKey::DescribePlan].map(|key| (key, (0, 0))));
         }
         // These concern only the receiving node, so they work during an upgrade.
-        if response.supported_features.iter().any(|it| it.name == *"vltava.version" && it.max_version >= 4) {
+        if is_supported {
             self.versions.extend([ApiKey::DescribeHealth, ApiKey::CheckStop].map(|key| (key, (0, 0))));
         }
         match self.sasl {
