@@ -65,27 +65,27 @@ mod tests {
     #[test]
     fn readers_of_the_same_range_share_one_read_for_a_short_time() {
         let (file, now) = (file("shared", b"abcdef"), Instant::now());
-        (0..5).for_each(|_| assert_eq!(read(&file, 1, 2, now).unwrap(), "bc"));
+        (0..5).for_each(|_| assert_eq!(read(&file, 1, 2, now).expect("a whole range"), "bc"));
         assert_eq!(read_calls(&file), 1);
-        assert_eq!(read(&file, 1, 2, now + KEPT).unwrap(), "bc");
+        assert_eq!(read(&file, 1, 2, now + KEPT).expect("a whole range"), "bc");
         assert_eq!(read_calls(&file), 2);
-        assert_eq!(read(&file, 1, 3, now).unwrap(), "bcd");
-        assert_eq!(read(&file, 2, 3, now).unwrap(), "cde");
+        assert_eq!(read(&file, 1, 3, now).expect("a whole range"), "bcd");
+        assert_eq!(read(&file, 2, 3, now).expect("a whole range"), "cde");
     }
 
     #[test]
     fn a_range_is_never_served_from_an_earlier_content_or_another_file() {
         let (first, now) = (file("first", b"abcdef"), Instant::now());
-        assert_eq!(read(&first, 3, 3, now).unwrap(), "def");
+        assert_eq!(read(&first, 3, 3, now).expect("a whole range"), "def");
         first.truncate(3).expect("a truncation");
         assert_eq!(read(&first, 3, 3, now), None);
         first.write_at(3, &[b"xyz"]).expect("a write");
-        assert_eq!(read(&first, 3, 3, now).unwrap(), "xyz");
+        assert_eq!(read(&first, 3, 3, now).expect("a whole range"), "xyz");
         first.write_at(3, &[b"X"]).expect("a write");
-        assert_eq!(read(&first, 3, 3, now).unwrap(), "Xyz");
+        assert_eq!(read(&first, 3, 3, now).expect("a whole range"), "Xyz");
         for number in 0..=SLOTS {
             let content = format!("{number:06}");
-            assert_eq!(read(&file("other", content.as_bytes()), 3, 3, now).unwrap(), content[3..]);
+            assert_eq!(read(&file("other", content.as_bytes()), 3, 3, now).expect("a whole range"), content[3..]);
         }
     }
 }
