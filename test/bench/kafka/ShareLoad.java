@@ -15,6 +15,7 @@ import org.apache.kafka.clients.admin.ConfigEntry;
 import org.apache.kafka.clients.consumer.KafkaShareConsumer;
 import org.apache.kafka.common.KafkaException;
 import org.apache.kafka.common.config.ConfigResource;
+import org.apache.kafka.common.errors.NotLeaderOrFollowerException;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 
 /**
@@ -51,7 +52,8 @@ public final class ShareLoad {
                         }
                     }
                     for (Optional<KafkaException> failure : consumer.commitSync().values()) {
-                        if (failure.isPresent()) {
+                        // The client itself drops the acknowledgements of a partition that it has just lost.
+                        if (failure.isPresent() && !(failure.get() instanceof NotLeaderOrFollowerException)) {
                             throw failure.get();
                         }
                     }
