@@ -73,7 +73,9 @@ def healing(trial: Trial) -> None:
         trial.run(Load("create", topic, replicas=3))
     trial.run(throughput.bulk(history, trial.seconds(60), trial.count(2_000_000_000 // 1024)))
     trial.cluster.kill(trial.cluster.nodes[-1])
-    # The consumer fails if the metadata still lists that broker.
+    # The consumer fails if its bootstrap servers or the metadata still list that broker.
+    running = (f"127.0.0.1:{node.port}" for node in trial.cluster.nodes[:-1])
+    trial.cluster.client_properties["bootstrap.servers"] = ",".join(running)
     time.sleep(3)
     load = latency.fixed_rate(trial, live, rate=1000, seconds=9)
     trial.run(load)
