@@ -11,6 +11,7 @@ mod cluster_state;
 pub mod config;
 pub mod controller;
 pub mod cordon;
+mod decoding;
 mod delta;
 pub mod feature_support;
 mod generated;
@@ -33,6 +34,7 @@ pub mod zookeeper;
 
 pub use api_error::Refused;
 pub use config::check_defaults_for_kafka;
+pub use decoding::decode_records;
 pub use delta::{Delta, TopicChange};
 pub use generated::{
     BrokerRegistrationChangeRecord, ConfigRecord, DelegationTokenRecord, FeatureLevelRecord, PartitionChangeRecord,

@@ -15,7 +15,6 @@ mod voter_features;
 
 use crate::interface::metrics::MetadataLogMetrics;
 use crate::interface::operation::ReplyTo;
-use crate::interface::snapshot_load::decode;
 use crate::membership::controller::publisher::Unseen;
 use crate::membership::controller::snapshot_loading::Loading;
 use crate::membership::metadata_store::MetadataStore;
@@ -136,7 +135,7 @@ impl ControllerHost {
     }
 
     pub fn commit(&mut self, entries: &[Entry], end_offset: Offset) -> Result<(), Unusable> {
-        let mut decoded = decode(entries.iter().map(|entry| &entry.value))?;
+        let mut decoded = metadata::decode_records(entries.iter().map(|entry| &entry.value))?;
         let ends_here =
             |record: &Record| !self.store.is_zookeeper() && target_store(record) == Some(store_migration::ZOOKEEPER);
         let last = decoded.iter().position(ends_here).map(|at| (at, &entries[at]));
@@ -265,7 +264,7 @@ impl ControllerHost {
         };
         let mut image = self.image.clone();
         for decided in active.waiting.iter().filter(|decided| decided.end_offset > self.applied) {
-            let records = decode(decided.records.iter()).expect("this node encoded them");
+            let records = metadata::decode_records(decided.records.iter()).expect("this node encoded them");
             image.apply_all(&records).expect("they were decided on this image");
         }
         active.machine = Controller::new(image, given.clone());

@@ -12,11 +12,56 @@ use crate::membership::metadata_store::StoreOutput;
 use bytes::Bytes;
 use quorum::{Output, SnapshotId};
 
+/// When more waits for the job, the control thread loads the snapshot itself, and so fetches nothing further.
+const POSTPONED_BYTES_MAX: usize = 32 << 20;
+
 #[derive(Default)]
-pub(super) struct Loading {
-    is_running: bool,
-    /// In their order. They are at most the log since the snapshot, which the leader keeps short.
-    postponed: Vec<Output>,
+pub(super) enum Loading {
+    #[default]
+    Idle,
+    Running {
+        id: SnapshotId,
+        records: Vec<Bytes>,
+        postponed: Postponed,
+    },
+    /// The image is the snapshot's, and these outputs come before the store's.
+    Loaded(Postponed),
+    /// The node is stopping. Later records must not be applied to the old image.
+    Failed,
+}
+
+#[derive(Default)]
+pub(super) struct Postponed {
+    outputs: Vec<Output>,
+    /// Of the committed records.
+    bytes: usize,
+}
+
+impl Postponed {
+    /// Returns the output, unless it needs the new image.
+    fn admit(&mut self, output: Output) -> Option<Output> {
+        match &output {
+            // Only a follower gets a snapshot, and it contains all that was committed before.
+            Output::LoadSnapshot { .. } => *self = Postponed::default(),
+            Output::Committed { entries, .. } => {
+                let sizes = entries.iter().map(|entry| size_of_val(entry) + entry.value.len());
+                self.bytes += size_of::<Output>() + sizes.sum::<usize>();
+            }
+            Output::BecameLeader { .. } => {}
+            Output::Resigned { .. } => {
+                self.outputs.retain(|earlier| !matches!(earlier, Output::BecameLeader { .. }));
+                return Some(output);
+            }
+            Output::Send { .. }
+            | Output::Reply { .. }
+            | Output::Job(_)
+            | Output::Leader(_)
+            | Output::Note(_)
+            | Output::Fatal { .. } => return Some(output),
+        }
+        self.outputs.push(output);
+        None
+    }
 }
 
 impl ControllerHost {
@@ -34,7 +79,7 @@ impl ControllerHost {
         if self.store.may_use_zookeeper() {
             return self.load(id, records);
         }
-        self.loading.is_running = true;
+        self.loading = Loading::Running { id, records: records.clone(), postponed: Postponed::default() };
         context.start_job(JobFor::MetadataLog, Job::LoadSnapshot(Box::new(self.snapshot_load(id, records))));
         Ok(())
     }
@@ -54,48 +99,55 @@ impl ControllerHost {
     }
 
     pub(super) fn is_loading(&self) -> bool {
-        self.loading.is_running
+        !matches!(self.loading, Loading::Idle)
     }
 
     /// Returns the output, unless it has to wait for a snapshot that is being loaded.
     pub fn admit(&mut self, output: Output) -> Option<Output> {
-        let Loading { is_running: true, postponed } = &mut self.loading else { return Some(output) };
-        match output {
-            Output::LoadSnapshot { .. } => {
-                // Only a follower gets a snapshot, and it contains all that was committed before.
-                *postponed = vec![output];
-            }
-            Output::Committed { .. } | Output::BecameLeader { .. } => postponed.push(output),
-            Output::Resigned { .. } => {
-                postponed.retain(|earlier| !matches!(earlier, Output::BecameLeader { .. }));
-                return Some(output);
-            }
-            Output::Send { .. }
-            | Output::Reply { .. }
-            | Output::Job(_)
-            | Output::Leader(_)
-            | Output::Note(_)
-            | Output::Fatal { .. } => return Some(output),
+        match &mut self.loading {
+            Loading::Idle => Some(output),
+            Loading::Running { postponed, .. } | Loading::Loaded(postponed) => postponed.admit(output),
+            Loading::Failed => Postponed::default().admit(output),
         }
-        None
     }
 
     /// The postponed outputs if their turn has come, and otherwise the store's.
     pub fn take_outputs(&mut self) -> Vec<StoreOutput> {
-        if self.loading.is_running || self.loading.postponed.is_empty() {
-            return self.store.take_outputs(self.applied);
+        if let Loading::Running { id, records, postponed } = &self.loading
+            && postponed.bytes > POSTPONED_BYTES_MAX
+            && let Err(reason) = self.finish_loading(self.snapshot_load(*id, records.clone()).run())
+        {
+            let reason = format!("failed to load the metadata snapshot: {reason}");
+            return vec![StoreOutput::Quorum(Output::Fatal { reason })];
         }
-        self.loading.postponed.drain(..).map(StoreOutput::Quorum).collect()
+        if let Loading::Loaded(postponed) = &mut self.loading {
+            let outputs = std::mem::take(&mut postponed.outputs);
+            self.loading = Loading::Idle;
+            if !outputs.is_empty() {
+                return outputs.into_iter().map(StoreOutput::Quorum).collect();
+            }
+        }
+        self.store.take_outputs(self.applied)
+    }
+
+    fn finish_loading(&mut self, result: Result<LoadedSnapshot, Unusable>) -> Result<(), Unusable> {
+        let loaded = result.inspect_err(|_| self.loading = Loading::Failed)?;
+        // Otherwise it is from a job that the control thread has overtaken.
+        if let Loading::Running { id, postponed, .. } = &mut self.loading
+            && id.end_offset == loaded.end_offset
+        {
+            self.loading = Loading::Loaded(std::mem::take(postponed));
+            self.adopt(loaded);
+        }
+        Ok(())
     }
 }
 
 impl Membership {
     pub(crate) fn snapshot_loaded(&mut self, context: &mut Context, result: Result<Box<LoadedSnapshot>, String>) {
         let Some(controller_host) = &mut self.controller_host else { return };
-        let adopted = result.map(|loaded| controller_host.adopt(*loaded));
-        // After a failure, the later records must not be applied to the old image.
-        controller_host.loading.is_running = adopted.is_err();
-        self.must_apply(context, adopted);
+        let finished = controller_host.finish_loading(result.map(|loaded| *loaded));
+        self.must_apply(context, finished);
         self.drive_quorum(context);
     }
 }
