@@ -1,0 +1,31 @@
+//! The limits of schemas and payloads. docs/schema-registry.md lists them.
+
+use crate::{Error, Import};
+
+/// The text of one schema. With its escapes, it must also fit a record of `_schemas`.
+pub const SCHEMA_BYTES_MAX: usize = 1 << 20;
+/// The direct and indirect references of a schema.
+pub const REFERENCES_MAX: usize = 256;
+/// The text of a schema together with those references.
+pub const RESOLVED_BYTES_MAX: usize = 4 << 20;
+/// The levels of types or JSON values within a schema's text.
+pub const SCHEMA_DEPTH_MAX: usize = 100;
+/// The levels of values within a payload.
+pub const PAYLOAD_DEPTH_MAX: usize = 100;
+/// A decoded payload, as JSON.
+pub const DECODED_BYTES_MAX: usize = 16 << 20;
+/// The reasons that one comparison of two schemas returns.
+pub const INCOMPATIBILITIES_MAX: usize = 100;
+
+pub(crate) fn check_sizes(text: &str, imports: &[Import<'_>]) -> Result<(), Error> {
+    let resolved = text.len() + imports.iter().map(|import| import.text.len()).sum::<usize>();
+    let sizes = [
+        ("the schema", text.len(), "bytes", SCHEMA_BYTES_MAX),
+        ("the schema", imports.len(), "direct and indirect references", REFERENCES_MAX),
+        ("the schema with its references", resolved, "bytes", RESOLVED_BYTES_MAX),
+    ];
+    match sizes.into_iter().find(|(_, size, _, max)| size > max) {
+        Some((what, size, unit, max)) => Err(Error(format!("{what} has {size} {unit}, and the limit is {max}"))),
+        None => Ok(()),
+    }
+}
