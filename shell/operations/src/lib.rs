@@ -9,6 +9,7 @@ pub mod decommission;
 pub mod error;
 pub mod group_offsets;
 pub mod health;
+pub mod json_field;
 pub mod names;
 pub mod offset_reset;
 pub mod plan;

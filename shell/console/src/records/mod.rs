@@ -3,7 +3,7 @@
 pub mod cursor;
 pub mod export;
 pub mod filter;
-pub mod json_field;
+pub use operations::json_field;
 pub mod json_text;
 pub mod merge;
 pub mod reader;
