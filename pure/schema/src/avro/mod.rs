@@ -1,36 +1,77 @@
-//! The interface of this format. It refuses every schema.
+//! Avro: schemas as Confluent's Java client parses, prints and compares them, and their binary encoding as JSON.
+//!
+//! The `apache-avro` crate is only an oracle in the tests. Its parser copies a named type for each of its aliases and
+//! enclosing records, so that a schema within the limits takes gigabytes. It also refuses schemas that registries hold
+//! (invalid defaults, names beyond ASCII, `-` in a namespace), and drops properties that the stored text must keep. Its
+//! decoder needs that parser's schemas, builds every value in memory, and has its limits in process-wide settings.
+
+mod binary;
+mod compatibility;
+mod decimal;
+mod decoder;
+mod document;
+mod encoder;
+mod fault;
+mod model;
+mod parser;
+mod printer;
+mod temporal;
+#[cfg(test)]
+mod tests;
+mod validator;
 
 use crate::frame::Payload;
 use crate::{Error, Import, Incompatibility};
-
-pub enum Schema {}
+use model::Kind;
+pub use model::Schema;
+use printer::Form;
 
 impl Schema {
-    pub fn parse(_text: &str, _imports: &[Import<'_>]) -> Result<Schema, Error> {
-        Err(Error("this format is not supported".to_owned()))
+    pub fn parse(text: &str, imports: &[Import<'_>]) -> Result<Schema, Error> {
+        parser::parse(text, imports)
     }
+
     pub fn canonical(&self) -> String {
-        match *self {}
+        printer::print(self, Form::Canonical).expect("it is no deeper than the text that was parsed")
     }
+
     pub fn normalized(&self) -> String {
-        match *self {}
+        printer::print(self, Form::Normalized).expect("it is no deeper than the text that was parsed")
     }
-    pub fn formatted(&self, _form: &str) -> Option<String> {
-        match *self {}
+
+    /// `resolved` has the definitions of imported types in place, unless that nests them too deeply.
+    pub fn formatted(&self, form: &str) -> Option<String> {
+        form.eq_ignore_ascii_case("resolved").then(|| printer::print(self, Form::Resolved)).flatten()
     }
-    pub fn incompatibilities(&self, _writer: &Schema) -> Vec<Incompatibility> {
-        match *self {}
+
+    pub fn incompatibilities(&self, writer: &Schema) -> Vec<Incompatibility> {
+        compatibility::compare(self, writer)
     }
-    pub fn decode(&self, _payload: Payload<'_>) -> Result<String, Error> {
-        match *self {}
+
+    pub fn decode(&self, payload: Payload<'_>) -> Result<String, Error> {
+        self.validate(payload)?;
+        Ok(decoder::decode(self, payload.body)?)
     }
-    pub fn validate(&self, _payload: Payload<'_>) -> Result<(), Error> {
-        match *self {}
+
+    pub fn validate(&self, payload: Payload<'_>) -> Result<(), Error> {
+        Ok(validator::validate(self, payload.body)?)
     }
-    pub fn encode(&self, _json: &str, _message: Option<&str>) -> Result<Vec<u8>, Error> {
-        match *self {}
+
+    pub fn encode(&self, json: &str, message: Option<&str>) -> Result<Vec<u8>, Error> {
+        match message {
+            Some(message) => {
+                Err(Error(format!("the schema is Avro, and only Protobuf has a message type '{message}'")))
+            }
+            None => Ok(encoder::encode(self, json)?),
+        }
     }
-    pub fn record_name(&self, _payload: Payload<'_>) -> Option<String> {
-        match *self {}
+
+    /// If the schema is a union, the name is that of the payload's branch.
+    pub fn record_name(&self, payload: Payload<'_>) -> Option<String> {
+        let mut id = self.root;
+        if let Kind::Union(branches) = &self[id].kind {
+            id = binary::Reader::new(payload.body).branch(branches).ok()?;
+        }
+        matches!(self[id].kind, Kind::Record(_)).then(|| self[id].label().to_owned())
     }
 }
