@@ -50,7 +50,8 @@ pub use interface::node::Listener;
 pub use interface::operation::{CallId, ControllerOp, Outcome, PartitionOp, ReplicaSize, ShardOp};
 pub use interface::rpc::Address;
 pub use interface::security::{
-    ConnectionSecurity, ListenerPolicy, ListenerSecurity, ListenerValidator, NodeCredentials, PeerListener, Security,
+    AccessState, ConnectionSecurity, ListenerPolicy, ListenerSecurity, ListenerValidator, NodeCredentials,
+    PeerListener, Security,
 };
 pub use interface::{
     ActiveController, ConnId, Frame, Input, Level, LinkId, LogFields, Message, Outbox, Output, Part, Ticket,
@@ -59,7 +60,7 @@ pub use log_dir::{CheckpointRow, MetaProperties, Missing, stored_topic_ids};
 pub use metadata::acl;
 pub use metadata::config;
 pub use metadata::config::Settings;
-pub use metadata::{remote_storage, zookeeper};
+pub use metadata::{names, remote_storage, zookeeper};
 pub use probe::{
     MemberRequest, api_versions_request, cluster_id_request, read_cluster_id, read_member_request,
     refuse_outdated_controller,

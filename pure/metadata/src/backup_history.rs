@@ -7,7 +7,7 @@
 use crate::config::Settings;
 use crate::{Image, Record, cluster_state, remote_storage};
 use bytes::Bytes;
-use types::NodeId;
+use types::{NodeId, Timestamp};
 
 /// The recent writers, oldest first, as `ID:LAST_OFFSET,...`. The current one has `i64::MAX`.
 const WRITERS: &str = "vltava.remote.writers";
@@ -19,6 +19,8 @@ const FAILING: &str = "vltava.remote.backup.failing";
 const BACKED_UP: &str = "vltava.remote.backed.up";
 /// The metadata offset at which the last restore gave every partition a manifest.
 const RESTORED_AT: &str = "vltava.remote.restored.at";
+/// The time of the last restore, also a read-only one.
+const RESTORED_MS: &str = "vltava.remote.restored.ms";
 /// Followed by a number from 0: the last metadata offset that each recovery or restore knew of its predecessor.
 const FORKED_AT: &str = "vltava.remote.forked.at";
 /// How far the metadata offsets skip ahead at such a fork.
@@ -77,6 +79,12 @@ impl Image {
     #[must_use]
     pub fn restored_offset(&self) -> u64 {
         cluster_state::get_long(self, RESTORED_AT).map_or(0, i64::unsigned_abs)
+    }
+
+    /// When the cluster was last restored from a bucket.
+    #[must_use]
+    pub fn restored_at(&self) -> Option<Timestamp> {
+        cluster_state::get_long(self, RESTORED_MS).map(Timestamp)
     }
 
     /// Whether the current writer has completed a backup.
@@ -208,6 +216,14 @@ pub fn restored_records(image: &Image, backup: BackupId) -> [Record; 3] {
         cluster_state::long_record(BACKED_UP, Some(backup.offset)),
         cluster_state::long_record(RESTORED_AT, Some(backup.offset)),
     ]
+}
+
+/// Tells the schema registry that it may have issued ids that the restored cluster lacks. The time always exceeds that of an
+/// earlier restore of `image`, even if the clock is behind.
+#[must_use]
+pub fn restore_time_record(image: &Image, now: Timestamp) -> Record {
+    let earliest = image.restored_at().map_or(0, |Timestamp(previous)| previous.saturating_add(1));
+    cluster_state::long_record(RESTORED_MS, Some(now.0.max(earliest)))
 }
 
 /// Records that the metadata after `offset` is lost, so that the objects of topics created then are never deleted.

@@ -1,5 +1,6 @@
 //! Security configuration of listeners and connections, and this node's credentials for other nodes.
 
+use metadata::Image;
 use metadata::config::{Overrides, Settings};
 use sasl::gssapi::Acceptor;
 use sasl::{Credential, Credentials, Digest, SaslMechanism, TokenValidator};
@@ -36,6 +37,16 @@ impl fmt::Debug for ListenerPolicy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ListenerPolicy").field("name", &self.name).field("nodes", &self.nodes).finish_non_exhaustive()
     }
+}
+
+/// What a service beside the broker needs to authenticate and authorize as a listener does.
+#[derive(Clone)]
+pub struct AccessState {
+    pub image: Arc<Image>,
+    /// The SCRAM users of the nodes, which apply unless the image has the same user.
+    pub node_credentials: Vec<(Digest, String, Credential)>,
+    /// The dynamic security settings that the listener must have applied.
+    pub overrides: Overrides,
 }
 
 /// Checks that the listeners could be built from changed settings, for example that a new key store can be read.

@@ -15,7 +15,7 @@ use crate::recovery::{SKIPPED_EPOCHS, unknown_endpoint};
 use crate::replicas::log_config::remote_config;
 use crate::takeover::{compatibility, image_of};
 use log::{Disk, DynDisk};
-use metadata::backup_history::{BackupId, FORK_OFFSETS};
+use metadata::backup_history::{BackupId, FORK_OFFSETS, restore_time_record};
 use metadata::config::{Overrides, Resource, Settings, TopicConfig};
 use metadata::names::TRANSACTION_STATE;
 use metadata::{Image, Topic, wire_version};
@@ -351,7 +351,9 @@ impl Restore {
         }
         check_empty(disk)?;
         let (offset, writer) = (self.newest_offset.saturating_add(FORK_OFFSETS), now.wall.0.max(0));
-        let records = snapshot::records(self, reports, (mode == Mode::Replace).then_some(BackupId { offset, writer }));
+        let backup = (mode == Mode::Replace).then_some(BackupId { offset, writer });
+        let mut records = snapshot::records(self, reports, backup);
+        records.push(restore_time_record(&self.image, now.wall));
         Image::default().apply_all(&records).map_err(|error| error.to_string())?;
         let encoded = Vec::from_iter(records.iter().map(|record| record.encode(wire_version(record))));
         if mode == Mode::Replace {

@@ -5,6 +5,7 @@ mod convert;
 use crate::boot::{BootError, Start};
 use crate::interface::audit::AuditEvent;
 use crate::interface::job::{Job, JobDone, JobTarget};
+use crate::interface::security::AccessState;
 use crate::interface::{ConnId, Input, Level, Opaque, Outbox};
 use convert::{Erase, Restore};
 use log::{Disk, DynDisk};
@@ -81,6 +82,17 @@ impl<D: Disk> Shard<D> {
     #[must_use]
     pub fn current_acls(&self) -> Option<&AclIndex> {
         self.inner.membership.follows_controller().then(|| self.inner.context.image.rules())
+    }
+
+    /// Available under the same conditions as `current_acls`.
+    #[must_use]
+    pub fn current_access(&self, listener: &str) -> Option<AccessState> {
+        let context = &self.inner.context;
+        self.inner.membership.follows_controller().then(|| AccessState {
+            image: context.image.clone(),
+            node_credentials: context.node.node_credentials.clone(),
+            overrides: context.settings.values.dynamic_security(Some(listener)),
+        })
     }
 
     /// Whether a request quota applies to the last input, so that `spent` must be called.

@@ -8,6 +8,7 @@ mod group;
 mod groups;
 mod log;
 mod non_broker;
+mod schema_registry;
 mod security;
 mod server;
 mod tiering;
@@ -18,8 +19,16 @@ use super::definition::{Definition, Impact, Reason, long};
 pub use non_broker::NON_BROKER;
 
 /// Configurations of the broker, by subject.
-pub const BROKER: &[&[Definition]] =
-    &[server::TABLE, log::TABLE, groups::TABLE, cluster::TABLE, balancer::TABLE, security::TABLE, tiering::TABLE];
+pub const BROKER: &[&[Definition]] = &[
+    server::TABLE,
+    log::TABLE,
+    groups::TABLE,
+    cluster::TABLE,
+    balancer::TABLE,
+    security::TABLE,
+    tiering::TABLE,
+    schema_registry::TABLE,
+];
 pub const TOPIC: &[&[Definition]] = &[topic::TABLE];
 pub const GROUP: &[&[Definition]] = &[group::TABLE];
 pub const CLIENT_METRICS: &[&[Definition]] = &[client_metrics::TABLE];
