@@ -114,7 +114,7 @@ pub(super) fn read(
 }
 
 /// If any listener authenticates, only those that do, so that an open internal listener does not bypass sign-in.
-fn candidates(settings: &Settings, own: &ListenerOverrides, listeners: &[Listener]) -> Vec<usize> {
+pub(super) fn candidates(settings: &Settings, own: &ListenerOverrides, listeners: &[Listener]) -> Vec<usize> {
     let authenticates = |listener: &Listener| {
         listener.protocol.is_sasl()
             || client_auth(&ListenerSettings::new(settings, own, &listener.name), listener) != "none"
@@ -170,7 +170,7 @@ fn client_auth(values: &ListenerSettings<'_>, listener: &Listener) -> String {
     value.filter(|_| listener.protocol.is_tls()).map_or("none".to_owned(), |value| value.to_ascii_lowercase())
 }
 
-fn advertised(settings: &Settings) -> impl Iterator<Item = (String, super::Address)> {
+pub(super) fn advertised(settings: &Settings) -> impl Iterator<Item = (String, super::Address)> {
     let entries = settings.list("advertised.listeners").iter().filter_map(|entry| parse_listener(entry).ok());
     entries.map(|(name, address)| (normal(&name), address))
 }

@@ -13,6 +13,7 @@ mod image;
 mod listeners;
 mod quorum;
 pub mod review;
+mod schema_registry;
 mod security;
 mod sources;
 mod zookeeper;
@@ -22,6 +23,7 @@ pub use bootstrap::{BOOTSTRAP_FILE, hash_scram_users};
 pub use console::{Console, ConsoleListener};
 pub use dynamic::{DynamicSecurity, DynamicSecurity as Doors, limits};
 pub use image::stands_for_variables;
+pub use schema_registry::{RegistryApi, SchemaRegistry};
 pub use security::{ListenerAccess, ListenerAccess as Door};
 pub use zookeeper::ZooKeeper;
 pub(crate) use zookeeper::{JAAS, KEYSTORE, Login, TRUSTSTORE, Tls};
@@ -91,6 +93,8 @@ pub struct Config {
     pub http: Option<Http>,
     /// None if the web console is off.
     pub console: Option<Console>,
+    /// None on a dedicated controller.
+    pub schema_registry: Option<SchemaRegistry>,
     pub limits: ConnectionLimits,
     pub sockets: SocketOptions,
     pub request_bytes_max: usize,
@@ -193,6 +197,9 @@ impl Config {
         let http = http(&settings, &of_listeners, &listeners).map_err(|problem| vec![problem])?;
         let console = console::read(&settings, &of_listeners, &listeners, is_controller_alone);
         let console = console.map_err(|problem| vec![problem])?;
+        let schema_registry =
+            (!is_controller_alone).then(|| schema_registry::read(&settings, &of_listeners, &listeners));
+        let schema_registry = schema_registry.transpose().map_err(|problem| vec![problem])?;
         let secured = dynamic::SecuritySnapshot {
             overrides: BTreeMap::new(),
             listeners: listeners.clone(),
@@ -220,6 +227,7 @@ impl Config {
             join_security,
             http,
             console,
+            schema_registry,
             limits: limits(&settings).map_err(|problem| vec![problem])?,
             sockets: sockets(&settings),
             request_bytes_max: bytes(&settings, "socket.request.max.bytes").unwrap_or(usize::MAX),

@@ -11,4 +11,5 @@ pub(crate) mod listener;
 pub(crate) mod peers;
 mod recent_reads;
 mod send_queue;
+pub mod service;
 mod waker;

@@ -9,10 +9,10 @@ use crate::security::tls;
 use axum::Router;
 use axum::serve::ListenerExt;
 use broker::acl::AclIndex;
-use broker::{HealthIssue, bucket_bound_us};
-use std::io;
+use broker::{AccessState, HealthIssue, bucket_bound_us};
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
+use std::{fmt, io};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
@@ -22,9 +22,15 @@ pub type Extension = Box<dyn FnOnce(&[SocketAddr], NodeView) -> Router + Send>;
 /// The state of this node that the Kafka protocol does not expose.
 #[derive(Clone)]
 pub struct NodeView {
-    pub(super) shards: Vec<Mailbox>,
-    pub(super) watchdog: Arc<Watchdog>,
-    pub(super) audit: Audit,
+    pub(crate) shards: Vec<Mailbox>,
+    pub(crate) watchdog: Arc<Watchdog>,
+    pub(crate) audit: Audit,
+}
+
+impl fmt::Debug for NodeView {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("NodeView").finish_non_exhaustive()
+    }
 }
 
 /// Totals since the node started.
@@ -57,6 +63,13 @@ impl NodeView {
         let (reply, acls) = oneshot::channel();
         self.shards.first()?.send(Mail::Acls { reply }).ok()?;
         timeout(RESPONSE_MAX, acls).await.ok()?.ok()?
+    }
+
+    /// The metadata that authentication on a listener needs, under the same conditions as `acls`.
+    pub async fn access(&self, listener: &str) -> Option<AccessState> {
+        let (reply, access) = oneshot::channel();
+        self.shards.first()?.send(Mail::Access { listener: listener.to_owned(), reply }).ok()?;
+        timeout(RESPONSE_MAX, access).await.ok()?.ok()?
     }
 
     /// `None` if a shard does not respond.

@@ -11,6 +11,7 @@ use crate::runtime::shard::ZooKeeperHandle;
 use crate::security::tls;
 use crate::storage::disk::Root;
 use crate::zookeeper::metadata_store;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::{Notify, mpsc};
@@ -21,7 +22,7 @@ const METADATA_DIR_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The tasks of the background thread.
 pub(super) struct BackgroundThread {
-    pub watchdog: Watchdog,
+    pub watchdog: Arc<Watchdog>,
     pub metadata_dir: Option<Arc<Root>>,
     pub http: Option<http::Endpoint>,
     pub zookeeper_task: Option<ZooKeeperTask>,
@@ -30,7 +31,10 @@ pub(super) struct BackgroundThread {
     pub connections: Arc<ConnectionLimiter>,
     pub tls_listeners: tls::Listeners,
     pub doors: Arc<DynamicSecurity>,
+    pub tasks: mpsc::UnboundedReceiver<Task>,
 }
+
+pub(super) type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 impl BackgroundThread {
     /// Runs until the first shard exits.
@@ -38,7 +42,8 @@ impl BackgroundThread {
         match executor::new() {
             Ok(runtime) => runtime.block_on(async {
                 let first = self.shards[0].clone();
-                let watchdog = Arc::new(self.watchdog);
+                let watchdog = self.watchdog;
+                tokio::task::spawn_local(spawn_all(self.tasks));
                 let zookeeper = metadata_store::SharedMetrics::default();
                 let zookeeper_task = self
                     .zookeeper_task
@@ -75,6 +80,12 @@ impl BackgroundThread {
                  {error}"
             ),
         }
+    }
+}
+
+async fn spawn_all(mut tasks: mpsc::UnboundedReceiver<Task>) {
+    while let Some(task) = tasks.recv().await {
+        tokio::task::spawn_local(task);
     }
 }
 

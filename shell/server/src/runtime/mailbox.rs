@@ -4,7 +4,7 @@ use crate::network::listener::AcceptedConnection;
 use crate::storage::disk::LocalDisk;
 use broker::acl::AclIndex;
 use broker::types::ShardId;
-use broker::{JobDone, Message, MetricsSnapshot, Ticket};
+use broker::{AccessState, JobDone, Message, MetricsSnapshot, Ticket};
 use std::net::TcpStream;
 use tokio::sync::{mpsc, oneshot};
 
@@ -36,6 +36,10 @@ pub enum Mail {
     },
     Acls {
         reply: oneshot::Sender<Option<AclIndex>>,
+    },
+    Access {
+        listener: String,
+        reply: oneshot::Sender<Option<AccessState>>,
     },
     Stop,
 }

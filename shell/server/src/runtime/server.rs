@@ -4,9 +4,9 @@ use crate::config::Config;
 use crate::network::buffers::RequestMemory;
 use crate::network::connection_limits::ConnectionLimiter;
 use crate::network::listener::Placement;
-use crate::observability::extension::Extension;
+use crate::observability::extension::{Extension, NodeView};
 use crate::observability::http;
-use crate::runtime::background::{self, BackgroundThread, ZooKeeperTask};
+use crate::runtime::background::{self, BackgroundThread, Task, ZooKeeperTask};
 use crate::runtime::mailbox::{Mail, Mailbox};
 use crate::runtime::shard::Resources;
 use crate::runtime::shard_thread::{Event, Frontend, ShardThread};
@@ -16,7 +16,7 @@ use crate::storage::disk::DirectoryLock;
 use broker::types::ShardId;
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::mpsc as threads;
+use std::sync::{Arc, mpsc as threads};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
@@ -40,6 +40,8 @@ pub struct Server {
     /// Exits after the first shard.
     background: JoinHandle<()>,
     events: threads::Receiver<Event>,
+    view: NodeView,
+    tasks: mpsc::UnboundedSender<Task>,
 }
 
 impl Server {
@@ -64,6 +66,9 @@ impl Server {
         let http_address = http.as_ref().and_then(|endpoint| endpoint.listener.local_addr().ok());
         let (mailboxes, mails): (Vec<_>, Vec<_>) = shards.iter().map(|_| mpsc::unbounded_channel()).unzip();
         let (zookeeper_task, mut zookeeper) = config.zookeeper.map(ZooKeeperTask::new).unzip();
+        let watchdog = Arc::new(watchdog);
+        let view = NodeView { shards: mailboxes.clone(), watchdog: watchdog.clone(), audit: audit.clone() };
+        let (tasks, spawned_tasks) = mpsc::unbounded_channel();
         let resources = Resources {
             zookeeper: None,
             clock,
@@ -88,6 +93,7 @@ impl Server {
             connections: resources.connections.clone(),
             tls_listeners,
             doors: config.doors,
+            tasks: spawned_tasks,
         };
         let background = spawn("background".to_owned(), move || background.run())?;
         for (index, (shard, mail)) in shards.into_iter().zip(mails).enumerate() {
@@ -97,7 +103,18 @@ impl Server {
             let name = if has_control_shard && index == 0 { "control".to_owned() } else { format!("shard-{index}") };
             spawn(name, move || thread.run())?;
         }
-        Ok(Server { data_dirs, locks, addresses, peer, http: http_address, shards: mailboxes, background, events })
+        Ok(Server {
+            data_dirs,
+            locks,
+            addresses,
+            peer,
+            http: http_address,
+            shards: mailboxes,
+            background,
+            events,
+            view,
+            tasks,
+        })
     }
 
     #[must_use]
@@ -121,6 +138,17 @@ impl Server {
     #[must_use]
     pub fn http(&self) -> Option<SocketAddr> {
         self.http
+    }
+
+    #[must_use]
+    pub fn view(&self) -> NodeView {
+        self.view.clone()
+    }
+
+    /// Runs a task on the background thread. It must do little work, because that thread also answers `/health`.
+    pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        // The node may have stopped.
+        let _ = self.tasks.send(Box::pin(task));
     }
 
     /// Waits for a shutdown signal, then stops the node.

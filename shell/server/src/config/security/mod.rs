@@ -47,6 +47,8 @@ pub struct OutboundSecurity {
     pub link_kerberos: BTreeMap<PeerListener, Arc<Initiator>>,
     /// The same configuration as client options, for a node that joins a cluster.
     pub join_security: Vec<(String, Secret)>,
+    /// The client options for the inter-broker listener.
+    pub inter_broker_client: Vec<(String, Secret)>,
 }
 
 /// The inter-broker listener.
@@ -130,6 +132,12 @@ pub fn secure(
             match tls::Client::new(&|name| listener_settings.text(name), settings.boolean(OPTIONAL)) {
                 Ok(client) => drop(outward.link_tls.insert(side, client)),
                 Err(why) => problems.push(format!("TLS for connections to other nodes on listener {name}: {why}")),
+            }
+        }
+        if side == PeerListener::Brokers && !is_dedicated {
+            match listener_settings.as_client(protocol, outward.security.badges.get(&side)) {
+                Ok(options) => outward.inter_broker_client = options,
+                Err(why) => problems.push(why),
             }
         }
         if side == voters && protocol != SecurityProtocol::Plaintext {

@@ -221,6 +221,7 @@ impl ShardDriver {
             Mail::CheckStop { reply } => self.input(Input::CheckStop { ticket: self.add_observer(reply) }),
             // The requester may have timed out.
             Mail::Acls { reply } => drop(reply.send(self.shard.borrow().current_acls().cloned())),
+            Mail::Access { listener, reply } => drop(reply.send(self.shard.borrow().current_access(&listener))),
             Mail::ZooKeeper(event) => self.input(Input::ZooKeeper(event)),
             Mail::Stop => self.input(Input::Stop),
         }

@@ -16,6 +16,8 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::sync::Notify;
 use tokio::time::timeout;
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::server::TlsStream;
 use vltava_client::stores::Certificate;
 
 /// How long a client's handshake may take.
@@ -112,14 +114,27 @@ async fn accept_tls(
     let mut session = Session::of_server(connection);
     session.may_use_ktls = server.uses_ktls;
     let early = complete_handshake(&mut session, stream).await.map_err(|failure| errors::refused(&failure))?;
-    let certificate = session.peer().and_then(Certificate::read);
-    // The certificate of a resumed session was not verified again.
-    let time_error = certificate.as_ref().and_then(|certificate| certificate.check_time(UnixTime::now()).err());
-    if let Some(time_error) = time_error {
-        return Err(Some(errors::of_client(&time_error.into())));
-    }
-    let certified = certificate.map(|certificate| server.user(&certificate)).transpose()?.map(Text::from);
+    let certified = server.certified(session.peer().and_then(Certificate::read))?.map(Text::from);
     Ok(Some(Established { session, early, certified }))
+}
+
+impl Server {
+    /// Runs a handshake for a protocol other than Kafka's. Returns the stream, and the principal name from the client
+    /// certificate. An error has a message if it is worth logging.
+    pub async fn accept(&self, stream: TcpStream) -> Result<(TlsStream<TcpStream>, Option<String>), Option<String>> {
+        let accepted = TlsAcceptor::from(self.config()).accept(stream).await;
+        let stream = accepted.map_err(|error| error.get_ref()?.downcast_ref().map(errors::of_client))?;
+        let leaf = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
+        let certified = self.certified(leaf.and_then(|leaf| Certificate::read(leaf)))?;
+        Ok((stream, certified))
+    }
+
+    fn certified(&self, certificate: Option<Certificate<'_>>) -> Result<Option<String>, String> {
+        let Some(certificate) = certificate else { return Ok(None) };
+        // The certificate of a resumed session was not verified again.
+        certificate.check_time(UnixTime::now()).map_err(|error| errors::of_client(&error.into()))?;
+        self.user(&certificate).map(Some)
+    }
 }
 
 /// Runs the client side of a handshake with another node, whose certificate must match `host`. An error includes

@@ -160,6 +160,11 @@ impl Server {
         self.loaded.now().config.clone()
     }
 
+    /// `ssl.client.auth=required`
+    pub fn requires_certificate(&self) -> bool {
+        self.client_auth == ClientAuth::Required
+    }
+
     /// Maps a client certificate to a principal name.
     fn user(&self, certificate: &Certificate<'_>) -> Result<String, String> {
         let name = certificate.subject().ok_or("the subject of the client certificate is malformed")?;
