@@ -4,6 +4,7 @@ use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess,
 use std::fmt;
 
 /// `customer.id=42`, `items.0.sku=a-1`, or a path alone to test that the field exists.
+#[derive(Clone, Debug)]
 pub struct JsonField {
     path: Vec<String>,
     expected: Option<String>,

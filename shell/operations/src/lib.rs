@@ -16,6 +16,7 @@ pub mod plan;
 pub mod reassign;
 pub mod reassignment_plan;
 pub mod record_json;
+pub mod schemas;
 pub mod session;
 pub mod stop_check;
 pub mod stranded;

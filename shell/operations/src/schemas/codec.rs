@@ -1,0 +1,247 @@
+//! Converts keys and values to and from JSON, with the schemas of a registry.
+
+use super::cache::Cache;
+use super::client::RegistryClient;
+use super::error::Error;
+use super::model::{Definition, Version};
+use super::references::in_context_of;
+use schema::frame::{self, KEY_HEADER, SchemaId, VALUE_HEADER};
+use schema::{Format, Schema};
+use serde_json::Value;
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::time::Duration;
+use tokio::time::Instant;
+use vltava_client::{Bytes, ConsumedRecord, ProducerRecord, Text};
+
+/// The estimated memory of the cached schemas and misses. It holds the largest schema that the limits allow.
+const CACHE_BYTES_MAX: usize = 48 << 20;
+/// The estimated memory of a parsed schema for each byte of its text, and of any entry.
+const PARSED_BYTES_PER_BYTE: usize = 10;
+const ENTRY_BYTES: usize = 4096;
+/// How long a failed lookup is remembered. The schema may still be imported, or an ACL added.
+const MISS_LIFETIME: Duration = Duration::from_secs(30);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Part {
+    Key,
+    Value,
+}
+
+/// A key or value as JSON.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Decoded {
+    /// One line.
+    pub json: String,
+    pub id: SchemaId,
+    pub format: Format,
+    /// The type of a Protobuf message.
+    pub message: Option<String>,
+}
+
+/// The schema to encode with.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SchemaChoice<'a> {
+    /// The latest version of a subject.
+    Latest(&'a str),
+    /// A schema by its id, for this part of a topic's records.
+    Id { id: SchemaId, topic: &'a str, part: Part },
+}
+
+/// Its cache holds what the client's user may read, so a codec must not be shared between users.
+pub struct Codec {
+    client: RegistryClient,
+    /// A subject prefix, such as `:.staging:`.
+    context: String,
+    cache: RefCell<Cache<(SchemaId, String), Entry>>,
+}
+
+enum Entry {
+    Found(Encoder),
+    Miss { error: Error, until: Instant },
+}
+
+/// A parsed schema with its id. Clones share it.
+#[derive(Clone)]
+pub struct Encoder {
+    id: SchemaId,
+    schema: Rc<Schema>,
+    has_rules: bool,
+}
+
+impl Part {
+    pub const ALL: [Part; 2] = [Part::Key, Part::Value];
+
+    /// `key` or `value`.
+    pub fn name(self) -> &'static str {
+        self.select("key", "value")
+    }
+
+    /// The header that may have the schema id.
+    pub fn header(self) -> &'static str {
+        self.select(KEY_HEADER, VALUE_HEADER)
+    }
+
+    /// The subject under Confluent's default naming strategy.
+    pub fn subject(self, topic: &str) -> String {
+        format!("{topic}-{}", self.name())
+    }
+
+    pub fn select<T>(self, key: T, value: T) -> T {
+        match self {
+            Part::Key => key,
+            Part::Value => value,
+        }
+    }
+
+    /// The schema id that this part of a record appears to have. It makes no request.
+    pub fn schema_id(self, record: &ConsumedRecord) -> Option<SchemaId> {
+        let data = self.select(&record.key, &record.value).as_deref()?;
+        frame::split(data, self.header_in(&record.headers)).ok().map(|(id, _)| id)
+    }
+
+    fn header_in(self, headers: &[(Text, Option<Bytes>)]) -> Option<&[u8]> {
+        headers.iter().rfind(|(name, _)| name.as_str() == self.header())?.1.as_deref()
+    }
+}
+
+impl Decoded {
+    /// A number, or a GUID as a string.
+    pub fn id_json(&self) -> Value {
+        match self.id {
+            SchemaId::Id(id) => id.into(),
+            SchemaId::Guid(guid) => guid.to_string().into(),
+        }
+    }
+}
+
+impl Codec {
+    pub fn new(client: RegistryClient) -> Codec {
+        Codec { client, context: String::new(), cache: RefCell::new(Cache::new(CACHE_BYTES_MAX)) }
+    }
+
+    /// Looks for ids and unqualified subjects in this context, such as `.staging`. Otherwise the registry chooses the
+    /// context of an id by the topic's subject.
+    #[must_use]
+    pub fn in_context(self, context: &str) -> Codec {
+        Codec { context: format!(":.{}:", context.trim_matches(':').trim_start_matches('.')), ..self }
+    }
+
+    pub fn client(&self) -> &RegistryClient {
+        &self.client
+    }
+
+    /// `None` if the part is null or has no schema id. After an error, see [`Error::concerns_record`].
+    pub async fn decode(&self, topic: &str, part: Part, record: &ConsumedRecord) -> Result<Option<Decoded>, Error> {
+        let Some(data) = part.select(&record.key, &record.value) else { return Ok(None) };
+        let header = part.header_in(&record.headers);
+        let (id, payload) = match frame::split(data, header) {
+            Ok(split) => split,
+            Err(error) => return header.map_or(Ok(None), |_| Err(error.into())),
+        };
+        let schema = match self.by_id(id, topic, part).await {
+            Ok(found) => found.schema,
+            // A small 64-bit integer, which is a common key, starts like schema 0.
+            Err(error) if error.is_missing() && header.is_none() && id == SchemaId::Id(0) => return Ok(None),
+            Err(error) => return Err(error),
+        };
+        let json = schema.decode(payload).map_err(|error| Error::from(error).about(&format!("schema {id}")))?;
+        let format = schema.format();
+        let message = if format == Format::Protobuf { schema.record_name(payload) } else { None };
+        Ok(Some(Decoded { json, id, format, message }))
+    }
+
+    /// The latest version is fetched by each call, so keep the result for a run of records.
+    pub async fn encoder(&self, choice: SchemaChoice<'_>) -> Result<Encoder, Error> {
+        let encoder = match choice {
+            SchemaChoice::Id { id, topic, part } => self.by_id(id, topic, part).await?,
+            SchemaChoice::Latest(subject) => {
+                let subject = in_context_of(&self.context, subject);
+                let latest = self.client.version(&subject, Version::Latest, false).await?;
+                let subject = in_context_of(&subject, &latest.subject);
+                self.parse(SchemaId::Id(latest.id), &latest.definition, &subject, latest.has_rules).await?.0
+            }
+        };
+        if encoder.has_rules {
+            // Skipping a rule could store a field in the clear that should be encrypted.
+            let why = "has rules, which only Confluent's serializers execute: use one of those to write its records";
+            return Err(Error::Invalid(format!("schema {} {why}", encoder.id)));
+        }
+        Ok(encoder)
+    }
+
+    async fn by_id(&self, id: SchemaId, topic: &str, part: Part) -> Result<Encoder, Error> {
+        let key = (id, in_context_of(&self.context, &part.subject(topic)));
+        match self.cache.borrow().get(&key) {
+            Some(Entry::Found(found)) => return Ok(found.clone()),
+            Some(Entry::Miss { error, until }) if Instant::now() < *until => return Err(error.clone()),
+            Some(Entry::Miss { .. }) | None => {}
+        }
+        let fetched = self.fetch(id, &key.1).await.map_err(|error| error.about(&format!("schema {id}")));
+        let (entry, bytes) = match &fetched {
+            Ok((found, text_bytes)) => (Entry::Found(found.clone()), text_bytes * PARSED_BYTES_PER_BYTE),
+            Err(error) if error.concerns_record() => {
+                (Entry::Miss { error: error.clone(), until: Instant::now() + MISS_LIFETIME }, error.to_string().len())
+            }
+            Err(error) => return Err(error.clone()),
+        };
+        self.cache.borrow_mut().insert(key, entry, ENTRY_BYTES + bytes);
+        fetched.map(|(found, _)| found)
+    }
+
+    async fn fetch(&self, id: SchemaId, subject: &str) -> Result<(Encoder, usize), Error> {
+        let found = self.client.schema(id, Some(subject)).await.map_err(|error| match (id, error.code()) {
+            (SchemaId::Guid(_), Some(404)) => Error::Invalid("this registry does not support GUIDs".to_owned()),
+            _ => error,
+        })?;
+        let subject = in_context_of(subject, found.subject.as_deref().unwrap_or(subject));
+        self.parse(id, &found.definition, &subject, found.has_rules).await
+    }
+
+    async fn parse(
+        &self,
+        id: SchemaId,
+        definition: &Definition,
+        subject: &str,
+        has_rules: bool,
+    ) -> Result<(Encoder, usize), Error> {
+        let resolved = self.client.resolve(definition, subject).await?;
+        Ok((Encoder { id, schema: Rc::new(resolved.schema), has_rules }, resolved.text_bytes))
+    }
+}
+
+impl Encoder {
+    pub fn id(&self) -> SchemaId {
+        self.id
+    }
+
+    pub fn format(&self) -> Format {
+        self.schema.format()
+    }
+
+    /// The key or value with its prefix. `message` is a Protobuf message type, by default the schema's first.
+    pub fn encode(&self, json: &str, message: Option<&str>) -> Result<Vec<u8>, Error> {
+        if message.is_some() && self.format() != Format::Protobuf {
+            let format = self.format().name();
+            return Err(Error::Invalid(format!("schema {} is {format}, and only Protobuf has message types", self.id)));
+        }
+        let body = self.schema.encode(json, message)?;
+        Ok(match self.id {
+            SchemaId::Id(id) => frame::join(id, &body),
+            SchemaId::Guid(guid) => [&[1][..], &guid.0, &body].concat(),
+        })
+    }
+
+    /// Sets a part of a record, and removes its schema id header, which readers would prefer to the prefix.
+    pub fn encode_into(
+        &self,
+        record: &mut ProducerRecord,
+        part: Part,
+        json: &str,
+        message: Option<&str>,
+    ) -> Result<(), Error> {
+        *part.select(&mut record.key, &mut record.value) = Some(self.encode(json, message)?.into());
+        record.headers.retain(|(name, _)| name.as_str() != part.header());
+        Ok(())
+    }
+}
