@@ -36,6 +36,8 @@ pub use record;
 pub use record::{Codec, TimestampType};
 pub use sasl::{Credentials, SaslMechanism, gssapi};
 pub use stats::BrokerStats;
+#[doc(hidden)]
+pub use types::{ProducerEpoch, ProducerId, Sequence};
 
 pub use types::{ErrorCode, Instant, LeaderEpoch, NodeId, Now, Offset, PartitionIndex, Text, Timestamp, TopicId, Uuid};
 

@@ -103,11 +103,13 @@ pub mod stores {
     pub use crate::security::trust::{Stamp, Trust, suites};
 }
 
-/// Unparsed record batches, for Vltava's CLI. Not part of this crate's stable API.
+/// Unparsed record batches, for Vltava's CLI and schema registry. Not part of this crate's stable API.
 #[doc(hidden)]
 pub mod batches {
-    pub use client::admin::{FetchBatches, Visibility};
+    pub use client::admin::{DescribeProducers, DescribeTopics, FetchBatches, ListOffsets, ProduceBatch, Visibility};
     pub use client::record::{Batches, EndTransaction, HEADER_BYTES, Header, Invalid, crc_matches, records};
+    pub use client::record::{Builder, Template};
+    pub use client::{ProducerEpoch, ProducerId, Sequence};
 }
 
 /// Kerberos, shared with Vltava's broker. Not part of this crate's stable API.

@@ -8,6 +8,7 @@ mod descriptions;
 mod fetch;
 mod groups;
 mod offsets;
+mod produce;
 mod quorum;
 mod reassignments;
 mod records;
@@ -44,6 +45,8 @@ pub use groups::{
     RemoveMembers,
 };
 pub use offsets::{AlterOffsets, CommittedOffsets, CommittedOffsetsOfGroups, DeleteOffsets, ListOffsets, OffsetAt};
+#[doc(hidden)]
+pub use produce::ProduceBatch;
 pub use quorum::{AddVoter, DescribeQuorum, Quorum, QuorumReplica, RemoveVoter, VoterListener};
 pub use reassignments::{AlterReassignments, AlterReplicaLogDirs, ElectLeaders, ListReassignments, Reassignment};
 pub use records::{ActiveProducer, DeleteRecords, DescribeProducers};

@@ -1,4 +1,4 @@
-//! Requests to one broker about many topics or groups, for Vltava's console. They are not part of this crate's stable API.
+//! Requests to one broker, for Vltava's console and schema registry. They are not part of this crate's stable API.
 
 use super::Client;
 use crate::error::Error;
@@ -14,6 +14,15 @@ impl Client {
     /// As `overview`, for these topics only.
     pub async fn overview_of(&self, topics: Vec<Text>) -> Result<Overview, Error> {
         self.call(Target::Any, DescribeTopics { names: Some(topics) }).await
+    }
+
+    /// Sends a request to one broker, without retries. A failure refreshes the addresses of the brokers.
+    pub async fn request_once<Q: AdminRequest>(&self, node: NodeId, request: &Q) -> Result<Q::Answer, Error> {
+        let result = self.call_once(self.deadline(), Target::Node(node), request).await;
+        if result.is_err() {
+            self.shared.with(|state, now| state.engine.cluster.learn(now.at))?;
+        }
+        result
     }
 
     /// The groups that a broker coordinates.

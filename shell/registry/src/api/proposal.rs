@@ -1,0 +1,200 @@
+//! The schema in a request's body: its stored form, and the version of a subject that already has it.
+
+use super::Call;
+use super::error::*;
+use crate::Action;
+use crate::catalog::{Config, Metadata, Place, Reference, RuleSet, Stored, VERSION_PROPERTY, Version, merge};
+use crate::subject::Subject;
+use schema::limits::{REFERENCES_MAX, SCHEMA_BYTES_MAX};
+use schema::{Format, Schema};
+use serde::Deserialize;
+use serde_json::Value;
+
+/// The text that one request may parse. A subject's versions are parsed to find or check a schema.
+const PARSED_BYTES_MAX: usize = 256 << 20;
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Body {
+    schema: Option<String>,
+    schema_type: Option<String>,
+    references: Option<Vec<Reference>>,
+    metadata: Option<Metadata>,
+    rule_set: Option<RuleSet>,
+    id: Option<i32>,
+    version: Option<i32>,
+    schema_tags_to_add: Option<Vec<Value>>,
+    schema_tags_to_remove: Option<Vec<Value>>,
+    propagate_schema_tags: Option<bool>,
+}
+
+pub struct Proposal {
+    pub stored: Stored,
+    /// The text as it was given, unless that was in base64 or is to be normalized.
+    pub imported_text: String,
+    pub schema: Schema,
+    pub config: Config,
+    pub is_normalized: bool,
+    pub id: Option<i32>,
+    /// -1 registers the schema again unless it is the latest version.
+    pub version: Option<i32>,
+}
+
+impl<'a> Call<'a> {
+    pub(super) fn proposal(&self, subject: &Subject) -> Result<Proposal, ApiError> {
+        let body: Body = self.request.body()?;
+        let has_tags =
+            [&body.schema_tags_to_add, &body.schema_tags_to_remove].into_iter().flatten().any(|it| !it.is_empty());
+        if has_tags || body.propagate_schema_tags == Some(true) {
+            return Err(ApiError::unsupported("changing a schema's tags"));
+        }
+        let (id, version) = (body.id.filter(|id| *id >= 0), body.version.filter(|version| *version != 0));
+        let config = self.catalog.effective_config(subject);
+        let is_normalized = self.request.flag("normalize") || config.is_on("normalize");
+        let mut stored = self.given(subject, body)?;
+        self.pin_references(&mut stored)?;
+        let schema = self.parse(&stored)?.map_err(ApiError::invalid_schema)?;
+        let given = std::mem::replace(&mut stored.text, form(&schema, is_normalized));
+        let is_base64 = stored.format == Format::Protobuf && !given.contains([';', '{']);
+        let imported_text = if is_normalized || is_base64 { stored.text.clone() } else { given };
+        if stored.size() > SCHEMA_BYTES_MAX {
+            return Err(too_large(&stored));
+        }
+        if is_normalized {
+            stored.references.sort();
+            stored.references.dedup();
+        }
+        Ok(Proposal { stored, imported_text, schema, config, is_normalized, id, version })
+    }
+
+    /// Metadata or rules without a schema are for the latest version's.
+    fn given(&self, subject: &Subject, body: Body) -> Result<Stored, ApiError> {
+        let (metadata, rule_set) = (body.metadata, body.rule_set);
+        let Some(text) = body.schema.filter(|text| !text.trim().is_empty()) else {
+            let latest =
+                self.catalog.live_versions(subject).next_back().filter(|_| metadata.is_some() || rule_set.is_some());
+            let latest = latest.ok_or_else(|| ApiError::invalid_schema("the schema is empty"))?.1;
+            return Ok(Stored { metadata, rule_set, ..(*latest.stored).clone() });
+        };
+        let name = body.schema_type.as_deref().filter(|name| !name.is_empty()).unwrap_or(Format::Avro.name());
+        let format = Format::from_name(name).ok_or_else(|| {
+            ApiError::invalid_schema(format!("`schemaType` is {name}, but must be AVRO, PROTOBUF or JSON"))
+        })?;
+        let references = body.references.unwrap_or_default();
+        let stored = Stored { context: subject.context().into(), format, text, references, metadata, rule_set };
+        if stored.size() > SCHEMA_BYTES_MAX { Err(too_large(&stored)) } else { Ok(stored) }
+    }
+
+    /// Replaces version -1 with the latest, so that the schema keeps its meaning.
+    fn pin_references(&self, stored: &mut Stored) -> Result<(), ApiError> {
+        if stored.references.len() > REFERENCES_MAX {
+            return Err(ApiError::invalid_schema(format!("it has more than {REFERENCES_MAX} references")));
+        }
+        for reference in &mut stored.references {
+            let subject = Subject::within(&stored.context, &reference.subject);
+            self.require(Action::Read, &subject)?;
+            if let Some((latest, _)) =
+                self.catalog.live_versions(&subject).next_back().filter(|_| reference.version == -1)
+            {
+                reference.version = latest;
+            }
+        }
+        // `imports` does not visit a reference whose name it has seen.
+        match stored.targets().find(|target| self.catalog.version(target).is_none()) {
+            Some((subject, number)) => {
+                Err(ApiError::invalid_schema(format!("the referenced version {number} of '{subject}' does not exist")))
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// The outer error is the request's, the inner one the schema's.
+    fn parse(&self, stored: &Stored) -> Result<Result<Schema, schema::Error>, ApiError> {
+        let imports = match self.catalog.imports(stored) {
+            Ok(imports) => imports,
+            Err(error) => return Ok(Err(error)),
+        };
+        self.parsed_bytes.update(|bytes| bytes + stored.size() + imports.iter().map(|it| it.text.len()).sum::<usize>());
+        if self.parsed_bytes.get() > PARSED_BYTES_MAX {
+            let message =
+                format!("the subject's versions have more than {PARSED_BYTES_MAX} bytes to compare: delete old ones");
+            return Err(ApiError::new(TOO_LARGE, message));
+        }
+        Ok(Schema::parse(stored.format, &stored.text, &imports))
+    }
+
+    pub(super) fn parse_stored(&self, (subject, number): &Place, version: &Version) -> Result<Schema, ApiError> {
+        let unreadable =
+            |error| ApiError::invalid_schema(format!("version {number} of '{subject}' cannot be parsed: {error}"));
+        self.parse(&version.stored)?.map_err(unreadable)
+    }
+
+    /// The latest of these versions with the proposed text and references, and with the metadata and rules of one of `forms`.
+    pub(super) fn find(
+        &self,
+        proposal: &Proposal,
+        forms: &[&Stored],
+        versions: impl DoubleEndedIterator<Item = (i32, &'a Version)>,
+    ) -> Result<Option<(i32, &'a Version)>, ApiError> {
+        let wanted = &proposal.stored;
+        let has_contract = |stored: &Stored| forms.iter().any(|form| is_same_contract(form, stored));
+        let candidates = Vec::from_iter(versions.rev().filter(|(_, Version { stored, .. })| {
+            stored.format == wanted.format && references(stored) == references(wanted) && has_contract(stored)
+        }));
+        if let Some(found) = candidates.iter().find(|(_, version)| version.stored.text == wanted.text) {
+            return Ok(Some(*found));
+        }
+        // Another registry, or a request without `normalize`, may have stored the schema in another layout.
+        for (number, version) in candidates {
+            if self.parse(&version.stored)?.is_ok_and(|schema| form(&schema, proposal.is_normalized) == wanted.text) {
+                return Ok(Some((number, version)));
+            }
+        }
+        Ok(None)
+    }
+
+    /// The proposal with the metadata and rules that it inherits from the latest version and from the configuration.
+    pub(super) fn completed(&self, subject: &Subject, proposal: &Proposal) -> Result<Stored, ApiError> {
+        let (given, config) = (&proposal.stored, &proposal.config);
+        let latest = self.catalog.live_versions(subject).next_back().map(|(_, version)| &version.stored);
+        let invalid = |why| ApiError::new(NOT_PERMITTED, format!("in the configuration of '{subject}', {why}"));
+        let metadata = given.metadata.clone().or_else(|| latest?.metadata.clone());
+        let metadata = [
+            config.get("defaultMetadata").map_err(invalid)?,
+            metadata,
+            config.get("overrideMetadata").map_err(invalid)?,
+        ];
+        let rule_set = given.rule_set.clone().or_else(|| latest?.rule_set.clone());
+        let rule_set =
+            [config.get("defaultRuleSet").map_err(invalid)?, rule_set, config.get("overrideRuleSet").map_err(invalid)?];
+        Ok(Stored {
+            metadata: merge(metadata, Metadata::add),
+            rule_set: merge(rule_set, RuleSet::add),
+            ..given.clone()
+        })
+    }
+}
+
+fn form(schema: &Schema, is_normalized: bool) -> String {
+    if is_normalized { schema.normalized() } else { schema.canonical() }
+}
+
+fn too_large(stored: &Stored) -> ApiError {
+    ApiError::new(TOO_LARGE, format!("The schema has {} bytes, and the limit is {SCHEMA_BYTES_MAX}", stored.size()))
+}
+
+/// Their order has no meaning.
+fn references(stored: &Stored) -> std::collections::BTreeSet<(&str, Place)> {
+    stored.references.iter().map(|reference| reference.name.as_str()).zip(stored.targets()).collect()
+}
+
+/// The registry adds the version property, so it counts only if the request has it too.
+fn is_same_contract(wanted: &Stored, stored: &Stored) -> bool {
+    let (wanted_metadata, mut metadata) =
+        (wanted.metadata.clone().unwrap_or_default(), stored.metadata.clone().unwrap_or_default());
+    if !wanted_metadata.properties.contains_key(VERSION_PROPERTY) {
+        metadata.properties.remove(VERSION_PROPERTY);
+    }
+    wanted_metadata == metadata
+        && wanted.rule_set.clone().unwrap_or_default() == stored.rule_set.clone().unwrap_or_default()
+}

@@ -1,0 +1,45 @@
+//! Resolves a schema's references within the catalog.
+
+use super::{Catalog, Stored};
+use schema::limits::REFERENCES_MAX;
+use schema::{Error, Import, Schema};
+
+impl Catalog {
+    /// Parses the schema with its references. The result is not cached.
+    pub fn parse(&self, stored: &Stored) -> Result<Schema, Error> {
+        Schema::parse(stored.format, &stored.text, &self.imports(stored)?)
+    }
+
+    /// The direct and indirect references, each after those that it needs.
+    pub(crate) fn imports<'a>(&'a self, stored: &'a Stored) -> Result<Vec<Import<'a>>, Error> {
+        let mut imports = Vec::new();
+        self.collect_imports(stored, &mut Vec::new(), &mut imports)?;
+        Ok(imports)
+    }
+
+    /// The first reference with a name stands for all, as in Confluent's registry. That also ends a cycle.
+    fn collect_imports<'a>(
+        &'a self,
+        stored: &'a Stored,
+        names: &mut Vec<&'a str>,
+        imports: &mut Vec<Import<'a>>,
+    ) -> Result<(), Error> {
+        for (reference, target) in stored.references.iter().zip(stored.targets()) {
+            if names.contains(&reference.name.as_str()) {
+                continue;
+            }
+            if names.len() == REFERENCES_MAX {
+                return Err(Error(format!("the schema has more than {REFERENCES_MAX} direct and indirect references")));
+            }
+            names.push(&reference.name);
+            let described = || format!("the reference '{}' to version {} of '{}'", reference.name, target.1, target.0);
+            let found = &self.version(&target).ok_or_else(|| Error(format!("{} does not exist", described())))?.stored;
+            if found.format != stored.format {
+                return Err(Error(format!("{} is {}, not {}", described(), found.format.name(), stored.format.name())));
+            }
+            self.collect_imports(found, names, imports)?;
+            imports.push(Import { name: &reference.name, text: &found.text });
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,110 @@
+//! The entry point of requests. It serves known ids itself, and hands everything else to the registry's thread.
+
+use crate::api::{self, ApiError, Request};
+use crate::store::Snapshot;
+use crate::worker::{self, Work};
+use crate::{Caller, Catalog, Options};
+use axum::http;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+use vltava_client::Bytes;
+
+/// The requests on the registry's thread. Further ones wait.
+const CALLS_MAX: usize = 256;
+/// A lookup in an older snapshot has it read again, which is how a permanent deletion reaches this node.
+const SNAPSHOT_AGE_MAX: Duration = Duration::from_secs(1);
+/// How long a lookup waits for that, unless the snapshot is only just out of date.
+const READ_WAIT: Duration = Duration::from_millis(200);
+/// A larger schema is not copied on the caller's thread.
+const INLINE_BYTES_MAX: usize = 64 << 10;
+
+#[derive(Clone)]
+pub struct Registry(Arc<Shared>);
+
+struct Shared {
+    options: Arc<Options>,
+    published: watch::Sender<Option<Snapshot>>,
+    calls: Arc<Semaphore>,
+    /// One read at a time runs for lookups.
+    reads: Arc<Semaphore>,
+    worker: Mutex<Option<mpsc::UnboundedSender<Work>>>,
+}
+
+impl Registry {
+    /// Starts nothing.
+    #[must_use]
+    pub fn new(options: Options) -> Registry {
+        Registry(Arc::new(Shared {
+            options: Arc::new(options),
+            published: watch::Sender::new(None),
+            calls: Arc::new(Semaphore::new(CALLS_MAX)),
+            reads: Arc::new(Semaphore::new(1)),
+            worker: Mutex::default(),
+        }))
+    }
+
+    pub async fn call(&self, request: http::Request<Bytes>, caller: Arc<dyn Caller>) -> http::Response<Bytes> {
+        self.try_call(request, caller).await.unwrap_or_else(|error| error.response())
+    }
+
+    /// Calls `done` on the registry's thread, with a catalog that has every registration that was confirmed before this call.
+    /// An error is temporary. The caller bounds the number of calls that wait.
+    pub fn refresh(&self, done: Box<dyn FnOnce(Result<Catalog, String>) + Send>) {
+        if let Err(Work::Refresh(done)) = self.send(Work::Refresh(done)) {
+            done(Err(failed().message));
+        }
+    }
+
+    async fn try_call(
+        &self,
+        request: http::Request<Bytes>,
+        caller: Arc<dyn Caller>,
+    ) -> Result<http::Response<Bytes>, ApiError> {
+        let request = Request::parse(request)?;
+        if let Some(id) = request.route.schema_id()
+            && let Some(catalog) = self.recent_catalog().await
+            && request.text("format").is_none()
+            && catalog.uses(id).next().is_some_and(|(_, version)| version.stored.size() <= INLINE_BYTES_MAX)
+        {
+            let decision = api::decide(&catalog, &request, &*caller, &worker::conditions(&self.0.options));
+            if decision.result.is_ok() {
+                return Ok(decision.respond(&request, &*caller));
+            }
+        }
+        let permit = self.0.calls.clone().acquire_owned().await.expect("the semaphore is never closed");
+        let (reply, response) = oneshot::channel();
+        self.send(Work::Call { request: Arc::new(request), caller, reply, permit }).map_err(|_| failed())?;
+        response.await.map_err(|_| failed())
+    }
+
+    async fn recent_catalog(&self) -> Option<Catalog> {
+        let mut published = self.0.published.subscribe();
+        let age = published.borrow().as_ref()?.read_at.elapsed();
+        if age > SNAPSHOT_AGE_MAX
+            && let Ok(permit) = self.0.reads.clone().try_acquire_owned()
+            && self.send(Work::Read(permit)).is_ok()
+            && age > 2 * SNAPSHOT_AGE_MAX
+        {
+            let _ = tokio::time::timeout(READ_WAIT, published.changed()).await;
+        }
+        published.borrow().as_ref().map(|snapshot| snapshot.catalog.clone())
+    }
+
+    fn send(&self, work: Work) -> Result<(), Work> {
+        let mut worker = self.0.worker.lock().unwrap_or_else(PoisonError::into_inner);
+        if worker.as_ref().is_none_or(mpsc::UnboundedSender::is_closed) {
+            let started = worker::start(self.0.options.clone(), self.0.published.clone());
+            *worker =
+                started.inspect_err(|error| tracing::error!("cannot start the schema registry's thread: {error}")).ok();
+        }
+        match &*worker {
+            Some(worker) => worker.send(work).map_err(|unsent| unsent.0),
+            None => Err(work),
+        }
+    }
+}
+
+fn failed() -> ApiError {
+    ApiError::new(500, "the registry failed to handle the request: see the log")
+}

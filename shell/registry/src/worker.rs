@@ -1,0 +1,139 @@
+//! The registry's thread: brings the catalog up to date for each request, and stores its changes.
+
+use crate::api::error::STORE_ERROR;
+use crate::api::{self, ApiError, Conditions, Decision, Request, Route};
+use crate::store::{Snapshot, Store, now_ms};
+use crate::{Caller, Catalog, Options};
+use axum::http::Response;
+use std::rc::Rc;
+use std::sync::Arc;
+use tokio::runtime::{Builder, LocalOptions};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
+use vltava_client::Bytes;
+
+/// They parse and compare schemas, so that a large one does not delay the reads of the topic.
+const DECIDING_THREADS: usize = 2;
+
+pub enum Work {
+    Call {
+        request: Arc<Request>,
+        caller: Arc<dyn Caller>,
+        reply: oneshot::Sender<Response<Bytes>>,
+        permit: OwnedSemaphorePermit,
+    },
+    /// Updates the published snapshot.
+    Read(OwnedSemaphorePermit),
+    Refresh(Box<dyn FnOnce(Result<Catalog, String>) + Send>),
+}
+
+struct Worker {
+    options: Arc<Options>,
+    store: Store,
+    published: watch::Receiver<Option<Snapshot>>,
+    deciding: Semaphore,
+}
+
+/// The thread ends when the sender is dropped.
+pub fn start(
+    options: Arc<Options>,
+    published: watch::Sender<Option<Snapshot>>,
+) -> std::io::Result<mpsc::UnboundedSender<Work>> {
+    let (sender, mut queue) = mpsc::unbounded_channel();
+    let run = move || {
+        let mut builder = Builder::new_current_thread();
+        builder.enable_io().enable_time().thread_name("registry-work");
+        let runtime = match builder.build_local(LocalOptions::default()) {
+            Ok(runtime) => runtime,
+            Err(error) => return tracing::error!("cannot start the runtime of the schema registry: {error}"),
+        };
+        let worker = Rc::new(Worker {
+            published: published.subscribe(),
+            store: Store::new(options.clone(), published),
+            options,
+            deciding: Semaphore::new(DECIDING_THREADS),
+        });
+        runtime.block_on(async {
+            while let Some(work) = queue.recv().await {
+                tokio::task::spawn_local(worker.clone().run(work));
+            }
+        });
+    };
+    std::thread::Builder::new().name("registry".to_owned()).spawn(run)?;
+    Ok(sender)
+}
+
+pub fn conditions(options: &Options) -> Conditions {
+    let default_compatibility = options.default_compatibility;
+    Conditions { default_compatibility, now_ms: now_ms(), restored_at_ms: None, cluster_id: None, is_read_only: false }
+}
+
+/// One request on the registry's thread.
+struct Task<'a> {
+    worker: &'a Worker,
+    request: &'a Arc<Request>,
+    caller: &'a Arc<dyn Caller>,
+}
+
+impl Worker {
+    async fn run(self: Rc<Worker>, work: Work) {
+        match work {
+            Work::Call { request, caller, reply, permit } => {
+                let task = Task { worker: &self, request: &request, caller: &caller };
+                let decision = task.run().await.unwrap_or_else(Decision::failed);
+                // The client may have gone.
+                let _ = reply.send(decision.respond(&request, &*caller));
+                drop(permit);
+            }
+            Work::Read(_permit) => drop(self.store.read().await),
+            Work::Refresh(done) => done(self.store.read().await.map(|it| it.catalog).map_err(|it| it.message)),
+        }
+    }
+}
+
+impl Task<'_> {
+    async fn run(&self) -> Result<Decision, ApiError> {
+        let (store, route) = (&self.worker.store, &self.request.route);
+        let mut conditions = conditions(&self.worker.options);
+        if *route == Route::ClusterId {
+            conditions.cluster_id = store.cluster_id().await?;
+            return self.decide(Catalog::default(), conditions).await;
+        }
+        if route.schema_id().is_some() {
+            return self.look_up_id(conditions).await;
+        }
+        let snapshot = store.read().await?;
+        if matches!(route, Route::Mode(_)) {
+            conditions.is_read_only = store.is_read_only(&snapshot).await?;
+        }
+        // A request that is refused, or that changes nothing, creates no topic and waits for no writer.
+        let first = self.decide(snapshot.catalog, conditions.clone()).await?;
+        if first.changes.is_empty() {
+            return Ok(first);
+        }
+        let decide = async |snapshot: &Snapshot| {
+            let restored_at_ms =
+                self.worker.options.node.restored_at_ms().await.map_err(|why| ApiError::new(STORE_ERROR, why))?;
+            self.decide(snapshot.catalog.clone(), Conditions { restored_at_ms, ..conditions.clone() }).await
+        };
+        Ok(store.write(decide).await.unwrap_or_else(|error| first.not_stored(error)))
+    }
+
+    /// A known id is served even while the topic is unavailable.
+    async fn look_up_id(&self, conditions: Conditions) -> Result<Decision, ApiError> {
+        let published = self.worker.published.borrow().clone();
+        if let Some(snapshot) = published {
+            let decision = self.decide(snapshot.catalog, conditions.clone()).await?;
+            if decision.result.is_ok() {
+                return Ok(decision);
+            }
+        }
+        self.decide(self.worker.store.read().await?.catalog, conditions).await
+    }
+
+    async fn decide(&self, catalog: Catalog, conditions: Conditions) -> Result<Decision, ApiError> {
+        let _turn = self.worker.deciding.acquire().await.expect("the semaphore is never closed");
+        let (request, caller) = (self.request.clone(), self.caller.clone());
+        let decided = tokio::task::spawn_blocking(move || api::decide(&catalog, &request, &*caller, &conditions));
+        decided.await.map_err(|_| ApiError::new(500, "the registry failed to handle the request: see the log"))
+    }
+}
