@@ -89,7 +89,9 @@ impl Decision {
     /// The keys and values of the batch that stores the changes.
     pub fn records(&self, catalog: &Catalog) -> Vec<(Vec<u8>, Option<String>)> {
         let mut records = Vec::new();
-        for Change { key, value } in &self.changes {
+        // Compaction could otherwise leave a rejected record as the first, or the only one, with its id.
+        let rivals = self.changes.iter().flat_map(|change| catalog.rivals(&change.key)).cloned().map(Change::tombstone);
+        for Change { key, value } in Vec::from_iter(rivals).iter().chain(&self.changes) {
             // An older value under other key bytes would reappear once compaction has removed the tombstone.
             records
                 .extend(catalog.spellings(key).filter(|_| value.is_none()).map(|spelling| (spelling.to_vec(), None)));

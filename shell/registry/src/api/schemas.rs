@@ -29,23 +29,26 @@ impl<'a> Call<'a> {
     /// A version with this id that the caller may read, preferably in the subject that the request names.
     fn first_use(&self, id: SchemaId) -> Result<Use<'a>, ApiError> {
         let hint = Subject::within(&self.request.context, self.request.text("subject").unwrap_or_default());
-        let is_in_context = |it: &Use<'_>| matches!(id, SchemaId::Guid(_)) || it.0.0.context() == hint.context();
-        let may_search = hint.context() == DEFAULT_CONTEXT && !hint.name().is_empty();
-        let mut named = self.catalog.uses_in(id, &hint);
-        let elsewhere = || self.catalog.uses(id).find(|it| may_search && it.0.0.name() == hint.name());
-        let preferred = named.next().or_else(elsewhere);
-        let context = preferred.map(|it| it.0.0.context());
-        let others = self
-            .catalog
-            .uses(id)
-            .filter(|it| context.map_or_else(|| is_in_context(it), |name| it.0.0.context() == name));
-        let mut candidates = preferred.into_iter().chain(others).peekable();
+        let context = self.context_of(id, &hint);
+        let others = self.catalog.uses(id).filter(|it| matches!(id, SchemaId::Guid(_)) || it.0.0.context() == context);
+        let mut candidates = self.catalog.uses_in(id, &Subject::within(context, hint.name())).chain(others).peekable();
         let first =
             *candidates.peek().ok_or_else(|| ApiError::new(SCHEMA_NOT_FOUND, format!("Schema {id} not found")))?;
         candidates.find(|it| self.may_read(&it.0.0)).ok_or_else(|| {
             self.permission.replace(Some((Action::Read, first.0.0.clone())));
             ApiError::new(FORBIDDEN, format!("User is denied operation Read on every subject with the schema {id}"))
         })
+    }
+
+    /// A request that names no context also finds an id in another: in the one with its subject, or the only one.
+    fn context_of<'b>(&'b self, id: SchemaId, hint: &'b Subject) -> &'b str {
+        if hint.context() != DEFAULT_CONTEXT || self.catalog.uses_in(id, hint).next().is_some() {
+            return hint.context();
+        }
+        let subjects = || self.catalog.uses(id).map(|(place, _)| &place.0);
+        let named = subjects().find(|subject| subject.name() == hint.name());
+        let only = || subjects().next().filter(|first| subjects().all(|other| other.context() == first.context()));
+        named.or_else(only).map_or(DEFAULT_CONTEXT, Subject::context)
     }
 
     fn visible_uses(&self, id: i32) -> Result<impl Iterator<Item = Use<'a>> + use<'a, '_>, ApiError> {

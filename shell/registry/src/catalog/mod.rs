@@ -47,6 +47,8 @@ pub struct Catalog {
     spellings: OrdSet<(Key, Vec<u8>)>,
     /// The keys whose latest value could not be read, with the reason.
     unreadable: OrdMap<Key, String>,
+    /// The versions that were skipped because their id had another schema, with that id.
+    rejected: OrdMap<Key, i32>,
     last_id: i32,
     restored_at: Option<i64>,
 }
@@ -138,6 +140,16 @@ impl Catalog {
     /// The other bytes under which this key is in the topic. A tombstone must repeat each.
     pub(crate) fn spellings<'a>(&'a self, key: &'a Key) -> impl Iterator<Item = &'a [u8]> {
         self.spellings.range((key.clone(), Vec::new())..).map_while(move |it| (it.0 == *key).then_some(&it.1[..]))
+    }
+
+    /// The keys of the rejected records that claim the id of the version with this key.
+    pub(crate) fn rivals(&self, key: &Key) -> impl Iterator<Item = &Key> + use<'_> {
+        let id_of = |key: &Key| {
+            let Key::Schema(subject, number) = key else { return None };
+            self.version(&(subject.clone(), *number)).map(|version| version.id)
+        };
+        let id = id_of(key);
+        self.rejected.iter().filter(move |(key, claimed)| id == Some(**claimed) && id_of(key).is_none()).map(|it| it.0)
     }
 
     /// Why the state may be incomplete, so that nothing may be decided on it.

@@ -37,6 +37,7 @@ impl Catalog {
             };
         }
         self.unreadable.remove(&key);
+        self.rejected.remove(&key);
         let Some(value) = value else {
             self.remove(&key);
             return Ok(());
@@ -94,7 +95,9 @@ impl Catalog {
         let earlier = self.uses(SchemaId::Id(version.id)).find(|(other, _)| other.0.context() == place.0.context());
         if let Some((other, earlier)) = earlier {
             if earlier.stored.text != version.stored.text {
-                return Some(format!("id {} already has another schema, in the subject '{}'", version.id, other.0));
+                let conflict = format!("id {} already has another schema, in the subject '{}'", version.id, other.0);
+                self.rejected.insert(Key::Schema(place.0, place.1), version.id);
+                return Some(conflict);
             }
             if earlier.stored == version.stored {
                 version.stored = earlier.stored.clone();
