@@ -9,6 +9,7 @@ mod migration;
 mod offsets_csv;
 mod output;
 mod progress;
+mod schema_registry;
 mod selectors;
 mod session;
 mod signal;
@@ -41,6 +42,7 @@ enum Command {
     Topic(commands::topic::Topic),
     Produce(Box<commands::produce::Produce>),
     Consume(Box<commands::consume::Consume>),
+    Schema(commands::schema::Schema),
     Perf(commands::perf::Perf),
     Group(commands::group::Group),
     Transaction(commands::transaction::Transaction),
@@ -64,8 +66,8 @@ Exit codes:
   0  Success
   1  The operation failed, or succeeded only in part
   2  Invalid arguments or input
-  3  No broker is reachable, or a request timed out
-  4  The topic, partition, group, broker or setting does not exist
+  3  No broker or schema registry is reachable, or a request timed out
+  4  The topic, partition, group, broker, subject or setting does not exist
   5  `migrate` or `broker verify-replica` could not check everything",
         kafka::tool_list()
     )
@@ -94,6 +96,7 @@ fn run(command: Command) -> Result<(), error::CliError> {
         Command::Topic(topic) => topic.run(),
         Command::Produce(produce) => produce.run(),
         Command::Consume(consume) => consume.run(),
+        Command::Schema(schema) => schema.run(),
         Command::Perf(perf) => perf.run(),
         Command::Group(group) => group.run(),
         Command::Transaction(transaction) => transaction.run(),

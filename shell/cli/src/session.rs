@@ -6,6 +6,7 @@ use crate::progress::{self, Unit};
 use crate::table::{Table, printable};
 use clap::Args;
 use indicatif::ProgressBar;
+use operations::schemas::is_registry_property;
 pub use operations::session::all;
 use operations::session::{AdminSession, Frontend, Progress, SHORT_TIMEOUT, STALL_LIMIT};
 use serde_json::Value;
@@ -135,7 +136,13 @@ impl Connection {
         self.cli_config(self.options.clone()).map_err(|error| CliError::of("connecting", &self.bootstrap, &error))
     }
 
-    fn cli_config(&self, options: Vec<(String, String)>) -> Result<AdminConfig, Error> {
+    pub fn request_timeout(&self) -> Duration {
+        Duration::from_secs(self.timeout.unwrap_or(REQUEST_TIMEOUT_SECONDS))
+    }
+
+    /// Leaves out a schema registry's properties, so that one file serves all commands.
+    fn cli_config(&self, mut options: Vec<(String, String)>) -> Result<AdminConfig, Error> {
+        options.retain(|(name, _)| !is_registry_property(name));
         self.config("vltava-cli", self.timeout.unwrap_or(REQUEST_TIMEOUT_SECONDS) * 1000, options)
     }
 

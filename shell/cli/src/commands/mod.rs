@@ -48,6 +48,7 @@ pub mod produce;
 pub mod quota;
 mod reassignment;
 pub mod restore;
+pub mod schema;
 pub mod secure;
 pub mod serve;
 pub mod takeover;

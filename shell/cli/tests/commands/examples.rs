@@ -47,6 +47,8 @@ fn shell(world: &World, line: &str) -> Command {
     let mut shell = Command::new("bash");
     vltava_process::without_settings(&mut shell);
     shell.args(["-c", line]).current_dir(world.file("")).env("PATH", path).env("VLTAVA_BOOTSTRAP", world.bootstrap());
+    // The broker has port 0, so its registry is not at the default distance.
+    shell.env("VLTAVA_SCHEMA_REGISTRY", world.registry());
     shell.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     shell
 }
@@ -64,6 +66,9 @@ fn every_example_works() {
         ("moldau.png", "\0"),
         ("secret.txt", "of alice\n"),
         ("server.properties", ""),
+        ("gauge.avsc", r#"{"type":"record","name":"Gauge","fields":[]}"#),
+        ("place.proto", r#"syntax = "proto3"; message Place {}"#),
+        ("dam.proto", r#"syntax = "proto3"; import "common/place.proto"; message Dam { Place place = 1; }"#),
     ] {
         std::fs::write(world.file(name), text).expect("the directory exists");
     }

@@ -133,6 +133,13 @@ impl World {
         &self.bootstrap
     }
 
+    /// The URL of the broker's schema registry.
+    pub fn registry(&self) -> String {
+        let broker = self.broker.as_ref().expect("there is a broker");
+        let url = || Some(broker.stdout().split_once("\nschema registry: ")?.1.split_once('\n')?.0.to_owned());
+        poll(TIMEOUT_MAX, url).expect("the broker prints the URL")
+    }
+
     /// Runs `COMMAND < INPUT`, where `|` in the input ends a line. Returns the command, its output and its exit code.
     pub fn run(&self, line: &str) -> String {
         let (command, input) = line.split_once(" < ").unwrap_or((line, ""));

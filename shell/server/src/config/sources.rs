@@ -170,12 +170,12 @@ fn from_environment(environment: &[(String, String)]) -> Vec<RawSetting> {
     given.collect()
 }
 
-/// Whether a variable has our prefix but is not a setting: the log level, the clients' bootstrap servers, or one that
-/// Kubernetes injects for a service named `vltava` or `vltava-SOMETHING`.
+/// Whether a variable has our prefix but is not a setting: the log level, the clients' bootstrap servers or registry, or
+/// one that Kubernetes injects for a service named `vltava` or `vltava-SOMETHING`.
 fn is_foreign(variable: &str, value: &str) -> bool {
     let name = &variable[PREFIX.len()..];
     is_service_link(variable, value)
-        || ["LOG", "BOOTSTRAP", "PORT", "KAFKA_ENV"].contains(&name)
+        || ["LOG", "BOOTSTRAP", "SCHEMA_REGISTRY", "PORT", "KAFKA_ENV"].contains(&name)
         || name.starts_with("SERVICE_")
 }
 

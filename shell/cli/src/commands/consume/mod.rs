@@ -1,5 +1,6 @@
 //! `vltava consume`: prints records from assigned partitions or as a member of a consumer or share group.
 
+mod decode;
 mod export;
 mod share;
 
@@ -13,14 +14,15 @@ use crate::session::{Connection, Session};
 use crate::signal::stopped;
 use crate::template::Template;
 use clap::Args;
+use decode::{DecodeOptions, Decoder};
 use indicatif::ProgressBar;
 use regex_lite::Regex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{ErrorKind, IsTerminal};
 use std::time::{Duration, Instant};
 use vltava_client::{
-    CONSUMER, Consumed, Consumer, ConsumerConfig, ConsumerOptions, ConsumerRecords, Error, GroupOptions, Offset,
-    OffsetAt, Reset, Text, Topic, TopicPartition,
+    CONSUMER, Consumed, ConsumedRecord, Consumer, ConsumerConfig, ConsumerOptions, ConsumerRecords, Error,
+    GroupOptions, Offset, OffsetAt, Reset, Text, Topic, TopicPartition,
 };
 
 /// How long a poll waits before the end offsets and signals are checked again.
@@ -48,7 +50,7 @@ const OUT_BYTES: usize = 256 << 10;
 Escapes: %% \\n \\r \\t \\0 \\xHH \\\\
 
 With --json, each line is an object. Keys and values that are not UTF-8 are printed as \
-key_base64 and value_base64.
+key_base64 and value_base64. With --decode, a decoded value is JSON, and value_schema_id names its schema.
 
 Examples:
   vltava consume rivers --from-beginning --exit-at-end
@@ -58,6 +60,7 @@ Examples:
   vltava consume rivers --group readers --from-beginning --json
   vltava consume rivers --share-group workers --format '%d %v' \\
     --idle-ms 500 --tally
+  vltava consume rivers --from-beginning --exit-at-end --decode --field km=430
   vltava consume --matching 'orders\\..*' --format '%t %v' --offset -10")]
 pub struct Consume {
     /// Topic names
@@ -118,6 +121,8 @@ pub struct Consume {
     #[arg(long)]
     tally: bool,
     #[command(flatten)]
+    decoding: DecodeOptions,
+    #[command(flatten)]
     connection: Connection,
 }
 
@@ -175,6 +180,7 @@ impl Consume {
         let mut consume_loop = ConsumeLoop {
             command: self,
             session,
+            decoder: self.decoding.decoder(session).await?,
             consumer: session.client.consumer(self.options(session)?),
             format: self.template(),
             out: Vec::new(),
@@ -185,6 +191,7 @@ impl Consume {
         };
         let done = consume_loop.run(&topics).await;
         consume_loop.bar.finish_and_clear();
+        consume_loop.decoder.iter().for_each(Decoder::print_summary);
         self.print_tally(consume_loop.records);
         // Closing commits what was printed, whatever ended the loop.
         consume_loop.consumer.close().await;
@@ -288,6 +295,7 @@ async fn offsets(session: &Session, partitions: Vec<TopicPartition>, at: OffsetA
 struct ConsumeLoop<'a> {
     command: &'a Consume,
     session: &'a Session,
+    decoder: Option<Decoder<'a>>,
     consumer: Consumer,
     format: Template,
     out: Vec<u8>,
@@ -297,6 +305,12 @@ struct ConsumeLoop<'a> {
     assigned: BTreeSet<TopicPartition>,
     records: u64,
     bar: ProgressBar,
+}
+
+/// Why a record was not printed.
+enum Stop {
+    Output(std::io::Error),
+    Undecodable(CliError),
 }
 
 impl ConsumeLoop<'_> {
@@ -399,7 +413,7 @@ impl ConsumeLoop<'_> {
         for consumed in polled.partitions() {
             let next = match done {
                 Ok(false) => {
-                    let (next, printed) = self.print_of(consumed);
+                    let (next, printed) = self.print_of(consumed).await;
                     done = printed;
                     next
                 }
@@ -410,7 +424,8 @@ impl ConsumeLoop<'_> {
                 left.entry(consumed.spot.clone()).or_insert(next);
             }
         }
-        if done.as_ref().is_err_and(|error| error.kind() == ErrorKind::BrokenPipe) {
+        if done.as_ref().is_err_and(|stop| matches!(stop, Stop::Output(error) if error.kind() == ErrorKind::BrokenPipe))
+        {
             // A reader that exits early, such as `head`, may leave an unknown amount unread in the pipe, so none of
             // this poll counts.
             let firsts = polled.partitions().iter().rev();
@@ -421,27 +436,29 @@ impl ConsumeLoop<'_> {
             // A partition that has been revoked resumes at its committed offset.
             let _ = self.consumer.seek(partition, next).await;
         }
-        Ok(done?)
+        done.map_err(|stop| match stop {
+            Stop::Output(error) => error.into(),
+            Stop::Undecodable(problem) => problem,
+        })
     }
 
     /// Prints the records of one partition. Returns the offset to resume at if some were not printed, and whether
     /// --max-messages is reached.
-    fn print_of(&mut self, consumed: &Consumed) -> (Option<Offset>, std::io::Result<bool>) {
+    async fn print_of(&mut self, consumed: &Consumed) -> (Option<Offset>, Result<bool, Stop>) {
         let mut printed = consumed.records.first().map(|record| record.offset);
         for (at, record) in (1..).zip(&consumed.records) {
-            if self.session.connection.json {
-                record_json::json_line(&consumed.spot, record, &mut self.out);
-            } else {
-                self.format.print(&consumed.spot, record, &mut self.out);
+            if self.decoder.is_none() {
+                self.append(&consumed.spot, record);
+            } else if let Err(problem) = self.append_decoded(&consumed.spot, record).await {
+                return match self.flush() {
+                    Ok(()) => (Some(record.offset), Err(Stop::Undecodable(problem))),
+                    Err(stop) => (printed, Err(stop)),
+                };
             }
-            self.records += 1;
-            self.bar.inc(1);
             let is_enough = self.command.max_messages == Some(self.records);
             if self.out.len() >= OUT_BYTES || is_enough || at == consumed.records.len() {
-                let written = write_through(&self.out);
-                self.out.clear();
-                if let Err(error) = written {
-                    return (printed, Err(error));
+                if let Err(stop) = self.flush() {
+                    return (printed, Err(stop));
                 }
                 printed = (at < consumed.records.len()).then(|| record.offset.next());
             }
@@ -450,5 +467,36 @@ impl ConsumeLoop<'_> {
             }
         }
         (None, Ok(false))
+    }
+
+    fn append(&mut self, partition: &TopicPartition, record: &ConsumedRecord) {
+        if self.session.connection.json {
+            record_json::json_line(partition, record, &mut self.out);
+        } else {
+            self.format.print(partition, record, &mut self.out);
+        }
+        self.records += 1;
+        self.bar.inc(1);
+    }
+
+    async fn append_decoded(&mut self, partition: &TopicPartition, record: &ConsumedRecord) -> Result<(), CliError> {
+        let Some(decoder) = &mut self.decoder else { return Ok(()) };
+        match decoder.decode(partition, record).await? {
+            Some(readable) if self.session.connection.json => {
+                readable.json_line(partition, None, &mut self.out);
+                self.records += 1;
+                self.bar.inc(1);
+            }
+            Some(readable) => self.append(partition, &readable.record),
+            // Without --max-messages, the bar's total counts all records.
+            None => self.bar.inc(self.command.max_messages.is_none().into()),
+        }
+        Ok(())
+    }
+
+    fn flush(&mut self) -> Result<(), Stop> {
+        let written = write_through(&self.out);
+        self.out.clear();
+        written.map_err(Stop::Output)
     }
 }

@@ -1,6 +1,7 @@
 //! `vltava consume --share-group`: prints the records of a share group, and acknowledges each one after it is written.
 
-use super::{Consume, POLL_WAIT};
+use super::decode::Decoder;
+use super::{Consume, OUT_BYTES, POLL_WAIT};
 use crate::error::CliError;
 use crate::output::write_through;
 use crate::progress::Unit;
@@ -37,6 +38,7 @@ pub fn run(command: &Consume, group: &str) -> Result<(), CliError> {
 async fn consume(command: &Consume, session: &Session, group: &str) -> Result<(), CliError> {
     let options = options(command, session, group)?;
     let topics = command.topics(session).await?;
+    let decoder = command.decoding.decoder(session).await?;
     let joining = session.context("joining the share group");
     let consumer = session.client.share_consumer(options).map_err(&joining)?;
     let failed = Arc::new(AtomicUsize::new(0));
@@ -45,11 +47,12 @@ async fn consume(command: &Consume, session: &Session, group: &str) -> Result<()
     consumer.subscribe(topics.into_iter().map(|topic| topic.name)).map_err(&joining)?;
     let is_terminal = std::io::stdout().is_terminal();
     let bar = if is_terminal { ProgressBar::hidden() } else { session.bar(command.max_messages, Unit::Items) };
-    let mut printer = Printer { command, session, consumer, template: command.template(), records: 0, bar };
+    let mut printer = Printer { command, session, decoder, consumer, template: command.template(), records: 0, bar };
     let result = printer.run().await;
     printer.bar.finish_and_clear();
     // Closing commits the printed records and releases all others.
     let closed = printer.consumer.close().await;
+    printer.decoder.iter().for_each(Decoder::print_summary);
     command.print_tally(printer.records);
     result?;
     match failed.load(Ordering::Relaxed) {
@@ -88,6 +91,7 @@ fn warn_of_failure(outcome: AcknowledgementResult, failed: &AtomicUsize) {
 struct Printer<'a> {
     command: &'a Consume,
     session: &'a Session,
+    decoder: Option<Decoder<'a>>,
     consumer: ShareConsumer,
     template: Template,
     records: u64,
@@ -111,15 +115,40 @@ impl Printer<'_> {
                     None => continue,
                 }
             }
-            match write_through(&self.format(&records)) {
+            let (printed, decoded) = match self.print(&records).await {
                 // It is unknown how much the reader received, so the records are released.
                 Err(error) if error.kind() == ErrorKind::BrokenPipe => return Ok(()),
                 written => written?,
-            }
-            self.acknowledge(&records).map_err(self.session.context("acknowledging records"))?;
+            };
+            self.acknowledge(&records[..printed]).map_err(self.session.context("acknowledging records"))?;
+            decoded?;
             last_record_at = Instant::now();
         }
         Ok(())
+    }
+
+    /// Returns how many records were printed, and why the next one could not be decoded.
+    async fn print(&mut self, records: &[ShareRecord]) -> std::io::Result<(usize, Result<(), CliError>)> {
+        let Some(decoder) = &mut self.decoder else {
+            return write_through(&self.format(records)).map(|()| (records.len(), Ok(())));
+        };
+        let mut out = Vec::new();
+        for (printed, record) in records.iter().enumerate() {
+            let (partition, count) = (&record.partition, record.delivery_count);
+            match decoder.decode(partition, record).await {
+                Ok(Some(readable)) if self.session.connection.json => {
+                    readable.json_line(partition, Some(count), &mut out)
+                }
+                Ok(Some(readable)) => self.template.print_delivery(partition, &readable.record, count, &mut out),
+                Ok(None) => unreachable!("--field conflicts with --share-group"),
+                Err(problem) => return write_through(&out).map(|()| (printed, Err(problem))),
+            }
+            if out.len() >= OUT_BYTES {
+                write_through(&out)?;
+                out.clear();
+            }
+        }
+        write_through(&out).map(|()| (records.len(), Ok(())))
     }
 
     fn format(&self, records: &[ShareRecord]) -> Vec<u8> {

@@ -5,6 +5,7 @@ use crate::record_json::{from_json, syntax_error};
 use clap::ValueEnum;
 use memchr::memmem::Finder;
 use operations::session::Frontend;
+use serde_json::Value;
 use vltava_client::{Bytes, ProducerRecord, Text};
 
 /// What a line of JSON is.
@@ -51,7 +52,9 @@ impl LineParser {
     pub fn record(&self, mut line: Bytes) -> Result<ProducerRecord, String> {
         let mut record = self.template.clone();
         match self.json {
-            Some(Json::Record) => return from_json(&line, record, Frontend::CommandLine),
+            Some(Json::Record) => {
+                return from_json(&line, record, Frontend::CommandLine).map_err(|why| if_decoded(&line, why));
+            }
             Some(Json::Value) => {
                 serde_json::from_slice::<serde::de::IgnoredAny>(&line).map_err(|error| syntax_error(&error))?;
                 record.value = Some(line);
@@ -78,6 +81,15 @@ impl LineParser {
         }
         record.value = Some(line).filter(|value| !is_null(value));
         Ok(record)
+    }
+}
+
+/// Replaces the error for a line that `consume --decode --json` printed.
+fn if_decoded(line: &[u8], why: String) -> String {
+    let line: Value = serde_json::from_slice(line).unwrap_or_default();
+    match ["key_schema_id", "value_schema_id", "key_error", "value_error"].iter().any(|name| line.get(name).is_some()) {
+        true => "the record was printed with --decode: add --encode, or --value-subject".to_owned(),
+        false => why,
     }
 }
 

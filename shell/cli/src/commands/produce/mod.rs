@@ -1,5 +1,6 @@
 //! `vltava produce`: sends the lines of a file or of standard input to a topic.
 
+mod encode;
 mod import;
 mod input;
 mod line;
@@ -13,6 +14,7 @@ use crate::session::{Connection, Session, pair};
 use crate::table::{count, size};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, ValueEnum};
+use encode::EncodeOptions;
 use input::{Input, Normalization, Source};
 use line::{Json, LineParser};
 use memchr::memmem::Finder;
@@ -35,7 +37,8 @@ const BATCH_BYTES: usize = 256 << 10;
 #[derive(Debug, Args)]
 #[command(
     after_help = "With --from-json, each line is an object with the optional fields key, value, headers, partition \
-and timestamp. Use key_base64 and value_base64 for binary data.
+and timestamp. Use key_base64 and value_base64 for binary data. With --value-subject or --key-subject, values or keys are \
+JSON, and are sent in the schema's format with its id.
 
 Files are normalized: UTF-16 is converted to UTF-8, and a byte-order mark, CRLF line endings and \
 trailing empty lines are stripped. Piped input is sent unchanged.
@@ -107,6 +110,8 @@ pub struct Produce {
     #[arg(long, short, conflicts_with = "json")]
     quiet: bool,
     #[command(flatten)]
+    encoding: EncodeOptions,
+    #[command(flatten)]
     connection: Connection,
 }
 
@@ -151,6 +156,11 @@ impl Produce {
                 PartitionSelector { topic: self.topic.clone(), partitions }.within(&found?)?;
             }
         }
+        let has_keys = self.key.is_some() || self.key_separator.is_some() || self.from_json == Some(Json::Record);
+        if self.encoding.encodes_keys() && !has_keys {
+            return Err(CliError::usage("there are no keys to encode: add --key, --key-separator or --from-json"));
+        }
+        let encoder = self.encoding.encoder(session, &self.topic, self.from_json).await?;
         let normalization = match (self.exact || self.whole, self.as_kafka) {
             (true, _) => Some(Normalization::Exact),
             (false, true) => Some(Normalization::Kafka),
@@ -172,6 +182,7 @@ impl Produce {
         let bar = if is_typed { indicatif::ProgressBar::hidden() } else { session.bar(input.total, unit) };
         let mut sender =
             LineSender::new(producer, self.parser(input.normalization), bar, input.total.is_some(), self.from_line);
+        sender.encoder = encoder;
         let started = Instant::now();
         let sent = sender.run(&mut input).await;
         sender.bar.finish_and_clear();

@@ -1,5 +1,6 @@
 //! Sends parsed lines and tracks their acknowledgements, so that a failed run can report the line to resume from.
 
+use super::encode::RecordEncoder;
 use super::input::{Input, Normalization, Source};
 use super::line::LineParser;
 use crate::error::CliError;
@@ -15,6 +16,8 @@ const IN_FLIGHT_MAX: usize = 100_000;
 pub enum Failure {
     /// A line could not be parsed.
     Line { number: u64, problem: String },
+    /// A line could not be encoded with its schema.
+    Encode { number: u64, problem: CliError },
     /// Reading the input failed.
     Read(std::io::Error),
     /// A record was not delivered.
@@ -35,6 +38,7 @@ struct InFlight {
 pub struct LineSender {
     pub producer: Producer,
     pub parser: LineParser,
+    pub encoder: Option<RecordEncoder>,
     pub bar: ProgressBar,
     /// Whether the progress bar counts the bytes of a file instead of records.
     pub is_sized: bool,
@@ -81,6 +85,7 @@ impl LineSender {
         LineSender {
             producer,
             parser,
+            encoder: None,
             bar,
             is_sized,
             from_line,
@@ -169,7 +174,7 @@ impl LineSender {
             let number = self.report.next_line;
             if number < self.from_line {
                 self.bar.inc(if self.is_sized { step } else { 0 });
-            } else if line.trim_ascii().is_empty() && self.parser.json.is_some() {
+            } else if line.trim_ascii().is_empty() && self.is_json() {
                 // JSON has no empty values.
             } else if line.is_empty() && self.parser.normalization == Normalization::TextFile {
                 self.empty.push_back((number, step));
@@ -186,8 +191,18 @@ impl LineSender {
         Ok(())
     }
 
+    fn is_json(&self) -> bool {
+        self.parser.json.is_some() || self.encoder.as_ref().is_some_and(RecordEncoder::encodes_values)
+    }
+
     async fn send(&mut self, line: Bytes, number: u64, step: u64) -> Result<(), Failure> {
-        let record = self.parser.record(line).map_err(|problem| Failure::Line { number, problem })?;
+        let record = match &self.encoder {
+            None => self.parser.record(line).map_err(|problem| Failure::Line { number, problem })?,
+            // Boxed, to keep the future of each plain record small.
+            Some(encoder) => Box::pin(encoder.record(&self.parser, line))
+                .await
+                .map_err(|problem| Failure::Encode { number, problem })?,
+        };
         self.oldest = self.oldest.into_iter().chain(record.timestamp).min();
         let size = |part: &Option<Bytes>| part.as_ref().map_or(0, |bytes| bytes.len() as u64);
         let bytes = size(&record.key) + size(&record.value);
@@ -238,6 +253,9 @@ impl Failure {
     pub fn problem(self, doing: impl FnOnce(Error) -> CliError, next_line: u64) -> CliError {
         match self {
             Failure::Line { number, problem } => CliError::usage(format!("line {number}: {problem}")),
+            Failure::Encode { number, problem } => {
+                CliError { message: format!("line {number}: {}", problem.message), ..problem }
+            }
             Failure::Read(error) => CliError::failed(format!("line {next_line}: {error}")),
             Failure::Send { number, error } => {
                 let problem = doing(error);

@@ -1,0 +1,40 @@
+//! Chooses the schema registry of a command: the one that the user names, or else the cluster's own.
+
+use crate::error::CliError;
+use crate::session::{Connection, Session};
+use operations::schemas::{Codec, Guid, HttpTransport, RegistryClient, SchemaId, Settings, discover};
+
+const VARIABLE: &str = "VLTAVA_SCHEMA_REGISTRY";
+pub const URL_HELP: &str =
+    "The schema registry [default: VLTAVA_SCHEMA_REGISTRY, schema.registry.url, or the cluster's own]";
+
+/// The registry of the flag `url`, the environment or the properties. Call `Connection::gather` first.
+pub fn named(url: Option<&str>, connection: &Connection) -> Result<Option<RegistryClient>, CliError> {
+    // Not left to clap, for which the variable would be a flag that requires others.
+    let variable = std::env::var(VARIABLE).ok().filter(|url| !url.is_empty());
+    let settings = Settings::new(url.or(variable.as_deref()), &connection.options, connection.request_timeout());
+    Ok(settings.map_err(CliError::usage)?.map(|settings| RegistryClient::new(HttpTransport::new(settings))))
+}
+
+pub async fn of_cluster(session: &Session) -> Result<RegistryClient, CliError> {
+    let connection = &session.connection;
+    let bootstrap = vltava_client::addresses(&connection.bootstrap).map_err(session.context("connecting"))?;
+    let cluster = session.request("describing the cluster", session.client.describe_cluster()).await?;
+    discover(&bootstrap, &cluster.cluster_id, &connection.options, connection.request_timeout()).await
+}
+
+pub async fn codec(session: &Session, url: Option<&str>, context: Option<&str>) -> Result<Codec, CliError> {
+    let codec = Codec::new(match named(url, &session.connection)? {
+        Some(registry) => registry,
+        None => of_cluster(session).await?,
+    });
+    Ok(match context {
+        Some(context) => codec.in_context(context),
+        None => codec,
+    })
+}
+
+pub fn schema_id(text: &str) -> Result<SchemaId, String> {
+    let id = text.parse().ok().filter(|id| *id >= 0).map(SchemaId::Id);
+    id.or_else(|| Guid::parse(text).map(SchemaId::Guid)).ok_or_else(|| "expected a schema id or a GUID".to_owned())
+}
