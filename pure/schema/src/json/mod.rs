@@ -1,36 +1,96 @@
-//! The interface of this format. It refuses every schema.
+//! JSON Schema, drafts 4 to 2020-12.
+//!
+//! A schema becomes a graph of subschemas, which validation and comparison both walk under a budget. The `jsonschema` crate
+//! checks keywords against their meta-schema and matches patterns. It does not apply subschemas, because its work and its
+//! stack cannot be limited.
+
+mod comparison;
+mod compiler;
+mod graph;
+mod number;
+mod pattern;
+mod resources;
+#[cfg(test)]
+mod tests;
+mod text;
+mod validation;
+mod value;
 
 use crate::frame::Payload;
+use crate::limits::{DECODED_BYTES_MAX, PAYLOAD_DEPTH_MAX, SCHEMA_DEPTH_MAX};
 use crate::{Error, Import, Incompatibility};
+use graph::Graph;
+use value::Value;
 
-pub enum Schema {}
+pub struct Schema {
+    canonical: String,
+    title: Option<String>,
+    graph: Graph,
+}
 
 impl Schema {
-    pub fn parse(_text: &str, _imports: &[Import<'_>]) -> Result<Schema, Error> {
-        Err(Error("this format is not supported".to_owned()))
+    pub fn parse(text: &str, imports: &[Import<'_>]) -> Result<Schema, Error> {
+        let root = Value::parse(text, SCHEMA_DEPTH_MAX).map_err(|error| Error(format!("the schema {error}")))?;
+        let mut documents = Vec::new();
+        for import in imports {
+            let document = Value::parse(import.text, SCHEMA_DEPTH_MAX)
+                .map_err(|error| Error(format!("the reference {} {error}", text::quoted(import.name))))?;
+            documents.push((import.name, document));
+        }
+        Ok(Schema {
+            graph: compiler::compile(&root, &documents)?,
+            title: root.get("title").and_then(Value::as_str).map(str::to_owned),
+            canonical: text::canonical(text),
+        })
     }
+
     pub fn canonical(&self) -> String {
-        match *self {}
+        self.canonical.clone()
     }
+
     pub fn normalized(&self) -> String {
-        match *self {}
+        text::sorted(&self.canonical)
     }
+
     pub fn formatted(&self, _form: &str) -> Option<String> {
-        match *self {}
+        None
     }
-    pub fn incompatibilities(&self, _writer: &Schema) -> Vec<Incompatibility> {
-        match *self {}
+
+    pub fn incompatibilities(&self, writer: &Schema) -> Vec<Incompatibility> {
+        comparison::incompatibilities(&self.graph, &writer.graph)
     }
-    pub fn decode(&self, _payload: Payload<'_>) -> Result<String, Error> {
-        match *self {}
+
+    /// Does not validate, so that people can read invalid records.
+    pub fn decode(&self, payload: Payload<'_>) -> Result<String, Error> {
+        let json = payload_text(payload.body)?;
+        text::check(json, PAYLOAD_DEPTH_MAX).map_err(|error| Error(format!("the payload {error}")))?;
+        Ok(text::compact(json))
     }
-    pub fn validate(&self, _payload: Payload<'_>) -> Result<(), Error> {
-        match *self {}
+
+    pub fn validate(&self, payload: Payload<'_>) -> Result<(), Error> {
+        let json = payload_text(payload.body)?;
+        let value = Value::parse(json, PAYLOAD_DEPTH_MAX).map_err(|error| Error(format!("the payload {error}")))?;
+        validation::validate(&self.graph, &value, json.len())
     }
-    pub fn encode(&self, _json: &str, _message: Option<&str>) -> Result<Vec<u8>, Error> {
-        match *self {}
+
+    pub fn encode(&self, json: &str, message: Option<&str>) -> Result<Vec<u8>, Error> {
+        if let Some(message) = message {
+            return Err(Error(format!("a JSON Schema has no message types, such as {}", text::quoted(message))));
+        }
+        // The budget depends on the size, so this validates the same bytes as a broker will.
+        let compact = self.decode(Payload::new(json.as_bytes()))?.into_bytes();
+        self.validate(Payload::new(&compact))?;
+        Ok(compact)
     }
+
     pub fn record_name(&self, _payload: Payload<'_>) -> Option<String> {
-        match *self {}
+        self.title.clone()
     }
+}
+
+fn payload_text(body: &[u8]) -> Result<&str, Error> {
+    if body.len() > DECODED_BYTES_MAX {
+        return Err(Error(format!("the payload has {} bytes, and the limit is {DECODED_BYTES_MAX}", body.len())));
+    }
+    str::from_utf8(body).map_err(|error| Error(format!("the payload is not UTF-8 at byte {}", error.valid_up_to())))
 }

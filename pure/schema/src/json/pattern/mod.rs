@@ -1,0 +1,174 @@
+//! Regular expressions. A match cannot be interrupted, so its worst case is estimated from the pattern and paid beforehand.
+
+mod scanner;
+
+use super::text::quoted;
+use jsonschema::error::ValidationErrorKind;
+use jsonschema::{Draft, PatternOptions, PatternSyntax, Validator};
+use scanner::{STATES_OF_UNICODE_CLASS, Scanner, Shape};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+pub const PATTERN_BYTES_MAX: usize = 4096;
+/// The states of the automata of one schema's patterns, as [`Shape`] estimates them.
+pub const STATES_MAX: usize = 500_000;
+/// What every automaton counts for, which limits a schema to fewer than 1,000.
+const STATES_BASE: usize = 500;
+const CACHE_BYTES_MAX: usize = 64 << 10;
+/// A match is tried with each limit in turn, so that an easy one pays little.
+const BACKTRACKS: [usize; 2] = [64, 4096];
+const INVALID: &str = "is not a valid regular expression";
+
+pub struct Pattern {
+    pub source: String,
+    /// A match satisfies all of them.
+    parts: Vec<Part>,
+}
+
+struct Part {
+    must_match: bool,
+    shape: Shape,
+    /// Each with its limit of backtracks. A linear one has none.
+    matchers: Vec<(Validator, Option<usize>)>,
+}
+
+impl Pattern {
+    /// Takes the work from `steps`. `None` if they do not suffice.
+    pub fn is_match(&self, text: &str, steps: &mut usize) -> Option<bool> {
+        let value = serde_json::Value::from(text);
+        for part in &self.parts {
+            if part.is_match(&value, text.len() + 1, steps)? != part.must_match {
+                return Some(false);
+            }
+        }
+        Some(true)
+    }
+}
+
+impl PartialEq for Pattern {
+    fn eq(&self, other: &Pattern) -> bool {
+        self.source == other.source
+    }
+}
+
+impl Part {
+    fn is_match(&self, text: &serde_json::Value, positions: usize, steps: &mut usize) -> Option<bool> {
+        let scan = self.shape.width.min(self.shape.atoms.saturating_mul(positions)).max(1).saturating_mul(positions);
+        for (matcher, backtracks) in &self.matchers {
+            // Each position and each backtrack may scan again, on average half of the text.
+            let scans = backtracks.map_or(1, |backtracks| (positions + backtracks) / 2);
+            *steps = steps.checked_sub(4 + scan.saturating_mul(scans) / 4)?;
+            if backtracks.is_none() {
+                return Some(matcher.is_valid(text));
+            }
+            match matcher.validate(text) {
+                Ok(()) => return Some(true),
+                Err(error) if matches!(error.kind(), ValidationErrorKind::Pattern { .. }) => return Some(false),
+                Err(_) => {}
+            }
+        }
+        None
+    }
+}
+
+/// The patterns of one schema.
+#[derive(Default)]
+pub struct Patterns {
+    compiled: BTreeMap<String, Arc<Pattern>>,
+    states: usize,
+}
+
+impl Patterns {
+    pub fn compile(&mut self, source: &str) -> Result<Arc<Pattern>, String> {
+        if let Some(pattern) = self.compiled.get(source) {
+            return Ok(pattern.clone());
+        }
+        let parts = self.parts(source).map_err(|problem| format!("the pattern {} {problem}", quoted(source)))?;
+        let pattern = Arc::new(Pattern { source: source.to_owned(), parts });
+        self.compiled.insert(source.to_owned(), pattern.clone());
+        Ok(pattern)
+    }
+
+    /// Lookaheads at the start, as in `^(?!tmp)\w+`, become patterns of their own, which need no backtracking.
+    fn parts(&mut self, source: &str) -> Result<Vec<Part>, String> {
+        if source.len() > PATTERN_BYTES_MAX {
+            return Err(format!("is longer than the limit of {PATTERN_BYTES_MAX} bytes"));
+        }
+        let (mut whole, mut parts) = (Scanner::new(source), Vec::new());
+        whole.alternatives(0, false)?;
+        let Some(mut rest) = source.strip_prefix('^').filter(|_| !whole.has_alternatives && !whole.has_backreference)
+        else {
+            return Ok(vec![self.part(source, true)?]);
+        };
+        while let Some(body) = rest.strip_prefix("(?=").or(rest.strip_prefix("(?!")) {
+            let mut scanner = Scanner::new(body);
+            scanner.alternatives(0, false)?;
+            let after = scanner.rest.strip_prefix(')').filter(|after| !after.starts_with(['*', '+', '?', '{']));
+            let Some(after) = after else { break };
+            parts.push(self.part(&format!("^(?:{}", &body[..body.len() - after.len()]), rest.starts_with("(?="))?);
+            rest = after;
+        }
+        parts.push(self.part(&format!("^{rest}"), true)?);
+        Ok(parts)
+    }
+
+    fn part(&mut self, source: &str, must_match: bool) -> Result<Part, String> {
+        let mut scanner = Scanner::new(source);
+        let shape = scanner.alternatives(0, false)?;
+        if !scanner.rest.is_empty() || scanner.has_subroutine {
+            return Err(INVALID.to_owned());
+        }
+        let limits = match scanner.lookarounds > 0 || scanner.has_backreference {
+            true => BACKTRACKS.map(Some).to_vec(),
+            false => vec![None],
+        };
+        let schema = serde_json::json!({ "pattern": source });
+        // Confluent's registry takes Java's syntax, and the engine's own has most of it, such as `(?i)`.
+        for syntax in [PatternSyntax::Ecma262, PatternSyntax::Engine] {
+            let unicode_classes = if syntax == PatternSyntax::Engine { shape.shorthands } else { 0 };
+            // The backtracking engine has an automaton for each stretch between lookarounds.
+            let extra = unicode_classes.saturating_mul(STATES_OF_UNICODE_CLASS);
+            let states = shape.states.saturating_add(extra).saturating_add(scanner.lookarounds * STATES_BASE);
+            let mut matchers = Vec::new();
+            for &backtracks in &limits {
+                let matcher = matcher(&schema, syntax, self.reserve(states)?, backtracks);
+                matchers.extend(matcher.map(|matcher| (matcher, backtracks)));
+            }
+            if matchers.len() == limits.len() {
+                return Ok(Part { must_match, shape, matchers });
+            }
+        }
+        Err(INVALID.to_owned())
+    }
+
+    /// Returns the bytes that the engine may use, which holds it to the estimate.
+    fn reserve(&mut self, states: usize) -> Result<usize, String> {
+        let states = states.saturating_add(STATES_BASE);
+        self.states = self.states.saturating_add(states);
+        if self.states > STATES_MAX {
+            return Err(format!("takes the schema's patterns over the limit of {STATES_MAX} states"));
+        }
+        Ok(states * 200)
+    }
+}
+
+fn matcher(
+    schema: &serde_json::Value,
+    syntax: PatternSyntax,
+    bytes: usize,
+    backtracks: Option<usize>,
+) -> Option<Validator> {
+    // The meta-schemas of earlier drafts insist on ECMA 262.
+    let options = jsonschema::options().with_draft(Draft::Draft202012).offline();
+    let options = match backtracks {
+        Some(backtracks) => {
+            let engine = PatternOptions::fancy_regex().backtrack_limit(backtracks).syntax(syntax);
+            options.with_pattern_options(engine.size_limit(bytes).dfa_size_limit(CACHE_BYTES_MAX))
+        }
+        None => {
+            let engine = PatternOptions::regex().syntax(syntax);
+            options.with_pattern_options(engine.size_limit(bytes).dfa_size_limit(CACHE_BYTES_MAX))
+        }
+    };
+    options.build(schema).ok()
+}
