@@ -187,6 +187,8 @@ impl Encoder<'_> {
                 |branch: &Type| branch.named.as_ref().is_some_and(|named| named.name.simple() == name);
             let named = types.clone().find(|(_, branch)| branch.label() == name);
             let named = named.or_else(|| types.clone().find(|(_, branch)| has_simple_name(branch)));
+            // For a decimal, `{"bytes": ..}` is its bytes, as in Avro's JSON, and not its text.
+            let named = named.filter(|(_, branch)| name != "bytes" || branch.logical.is_none());
             candidates.extend(named.map(|(index, _)| Candidate { index, value, is_named: true }));
         }
         candidates

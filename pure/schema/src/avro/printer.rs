@@ -106,8 +106,10 @@ impl<'a> Printer<'a> {
         self.any(field.type_id, namespace, depth)?;
         self.text("doc", field.doc.as_deref());
         if let Some(default) = &field.default {
-            let is_float =
-                matches!(self.schema[field.type_id].kind, Kind::Primitive(Primitive::Float | Primitive::Double));
+            let first =
+                if let Kind::Union(branches) = &self.schema[field.type_id].kind { branches.first() } else { None };
+            let kind = &self.schema[*first.unwrap_or(&field.type_id)].kind;
+            let is_float = matches!(kind, Kind::Primitive(Primitive::Float | Primitive::Double));
             match default.parse::<f64>() {
                 Ok(number) if self.is_sorted && is_float && is_integer(default) => {
                     self.json("default", &java_double(number));
@@ -170,12 +172,15 @@ impl<'a> Printer<'a> {
 /// The normalized form starts with the properties of a logical type that Java knows.
 fn leading_keys(printed: &Type) -> &'static [&'static str] {
     let is_uuid = |(key, value): &(String, String)| key == "logicalType" && value == "\"uuid\"";
+    // Java ignores a logical type beside a property that chooses a class.
+    let chooses_class = |(key, _): &(String, String)| matches!(&**key, "avro.java.string" | "java-class");
     match printed.logical {
+        _ if printed.properties.iter().any(chooses_class) => &[],
+        None if printed.keyword() == "string" && printed.properties.iter().any(is_uuid) => &["logicalType"],
         Some(Logical::Decimal(decimal)) if decimal.scale > 0 => &["logicalType", "precision", "scale"],
         Some(Logical::Decimal(_)) => &["logicalType", "precision"],
-        Some(Logical::Temporal(_) | Logical::Uuid) => &["logicalType"],
-        None if printed.keyword() == "string" && printed.properties.iter().any(is_uuid) => &["logicalType"],
-        None => &[],
+        Some(Logical::Temporal(_)) => &["logicalType"],
+        Some(Logical::Uuid) | None => &[],
     }
 }
 

@@ -108,6 +108,14 @@ fn decimals_are_text_and_never_rounded() {
         error: expected a decimal number, found 'x'
     "#]],
     );
+    let optional = r#"["null",{"type":"bytes","logicalType":"decimal","precision":4,"scale":2}]"#;
+    check(
+        optional,
+        &[r#"{"bytes":"1"}"#],
+        expect![[r#"
+        020231 "0.49"
+    "#]],
+    );
     let fixed = r#"{"type":"fixed","name":"F","size":16,"logicalType":"decimal","precision":38}"#;
     let beyond = format!(r#"{{"bytes":"{}"}}"#, "z".repeat(16));
     check(
