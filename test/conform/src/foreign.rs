@@ -10,6 +10,7 @@ const KAFKA3_VERSION: &str = "3.9.1";
 const KAFKA40_VERSION: &str = "4.0.1";
 /// The second oracle, beside the version in `clients/pom.xml`.
 const KAFKA44_VERSION: &str = "4.4.0";
+const FLINK_VERSION: &str = "2.0.0";
 const MINIO_PACKAGE: &str = "clients/minio.txt";
 const SLF4J_VERSION: &str = "1.7.36";
 
@@ -64,12 +65,23 @@ pub fn install_kafka40() -> Result<String, String> {
 
 /// Installs a logging binding that writes to standard error, and returns its jar. Kafka's own jars are installed without one.
 pub fn install_logger() -> Result<PathBuf, String> {
+    install_jar("org.slf4j", "slf4j-simple", SLF4J_VERSION)
+}
+
+/// Installs Confluent's registry client as Flink bundles it, and returns its classpath.
+pub fn install_confluent_client() -> Result<String, String> {
+    let client = install_jar("org.apache.flink", "flink-sql-avro-confluent-registry", FLINK_VERSION)?;
+    let logging = install_jar("org.slf4j", "slf4j-api", SLF4J_VERSION)?;
+    Ok(format!("{}:{}", client.display(), logging.display()))
+}
+
+fn install_jar(group: &str, artifact: &str, version: &str) -> Result<PathBuf, String> {
     let _lock = lock()?;
-    let jar = cache().join(format!("slf4j-simple-{SLF4J_VERSION}.jar"));
+    let jar = cache().join(format!("{artifact}-{version}.jar"));
     if !jar.exists() {
         run(Command::new("mvn")
             .args(["--quiet", "--batch-mode", "dependency:copy"])
-            .arg(format!("-Dartifact=org.slf4j:slf4j-simple:{SLF4J_VERSION}"))
+            .arg(format!("-Dartifact={group}:{artifact}:{version}"))
             .arg(format!("-DoutputDirectory={}", cache().display()))
             .current_dir(cache()))?;
     }

@@ -76,7 +76,7 @@ fn run(arguments: &[String]) -> Result<(), String> {
         }
     }
     match command.as_str() {
-        "install" => foreign::install(),
+        "install" => foreign::install().and_then(|()| foreign::install_confluent_client().map(drop)),
         "roundtrip" => {
             foreign::install()?;
             roundtrip::run(usize::try_from(option(options, "--lines", 1_000_000)?).map_err(|_| USAGE)?, seed(options)?)

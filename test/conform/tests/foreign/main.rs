@@ -1,6 +1,7 @@
 //! Tests with third-party clients, Apache Kafka and ZooKeeper. A plain `cargo test` ignores those that
 //! need such software.
 
+mod avro;
 mod clients;
 mod kafka;
 mod mixed;
