@@ -67,6 +67,8 @@ pub(crate) enum Deadline {
     Maintenance,
     /// Appends that wait for a congested disk.
     Backpressure,
+    /// Appends that wait for the schema registry.
+    SchemaValidation,
     /// Checkpoint files of the log directory.
     Checkpoint,
     /// An early checkpoint.

@@ -49,6 +49,7 @@ pub use interface::metrics::{
 pub use interface::node::Listener;
 pub use interface::operation::{CallId, ControllerOp, Outcome, PartitionOp, ReplicaSize, ShardOp};
 pub use interface::rpc::Address;
+pub use interface::schemas;
 pub use interface::security::{
     AccessState, ConnectionSecurity, ListenerPolicy, ListenerSecurity, ListenerValidator, NodeCredentials,
     PeerListener, Security,

@@ -25,6 +25,7 @@ mod preserved;
 pub mod quotas;
 mod record_version;
 pub mod remote_storage;
+pub mod schema_validation;
 mod snapshot;
 pub mod stop_check;
 pub mod telemetry;

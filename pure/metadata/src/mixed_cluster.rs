@@ -1,7 +1,7 @@
 //! Identifies the nodes that run Apache Kafka from their registrations, and the configs that are unsafe beside them.
 
 use crate::api_error::refuse;
-use crate::config::{METADATA_HOME, Overrides, Resource, ResourceKind};
+use crate::config::{METADATA_HOME, Overrides, Resource, ResourceKind, is_extension};
 use crate::generated::RegisterControllerRecord;
 use crate::snapshot::METADATA_VERSION;
 use crate::{Broker, Image, MetadataVersion, Partition, Refused, upgrade};
@@ -33,7 +33,7 @@ impl KafkaRelease {
             ResourceKind::Group if self.is_before(MetadataVersion::KAFKA_4_0) => true,
             ResourceKind::Topic | ResourceKind::Group => {
                 let is_newer = self.is_before(MetadataVersion::KAFKA_4_4) && upgrade::is_config_since_kafka_4_4(name);
-                is_newer || name.starts_with("vltava.")
+                is_newer || is_extension(name)
             }
             ResourceKind::BrokerLogger | ResourceKind::ClientMetrics => false,
         }

@@ -11,7 +11,9 @@ use crate::config::{LISTENER_PREFIX, METADATA_HOME, Resource, Settings};
 use crate::controller::{Command, SUPPORTED_FEATURES};
 use crate::names::{SHARE_GROUP_STATE, TRANSACTION_STATE};
 use crate::snapshot::METADATA_VERSION;
-use crate::{Broker, GroupProtocol, Image, MetadataVersion, Record, Refused, cluster_state, remote_storage};
+use crate::{
+    Broker, GroupProtocol, Image, MetadataVersion, Record, Refused, cluster_state, remote_storage, schema_validation,
+};
 use types::Text;
 
 /// The feature under which levels are registered, described and finalized.
@@ -116,6 +118,13 @@ const CONFIGS: &[Capability] = &[
     Capability { name: "vltava.balancing.tolerance.bytes", level: 4 },
     Capability { name: "vltava.healing.delay.ms", level: 4 },
     Capability { name: "vltava.healing.mode", level: 4 },
+    // An older leader would not validate.
+    Capability { name: schema_validation::KEY, level: 4 },
+    Capability { name: schema_validation::KEY_PAYLOAD, level: 4 },
+    Capability { name: schema_validation::KEY_STRATEGY, level: 4 },
+    Capability { name: schema_validation::VALUE, level: 4 },
+    Capability { name: schema_validation::VALUE_PAYLOAD, level: 4 },
+    Capability { name: schema_validation::VALUE_STRATEGY, level: 4 },
 ];
 
 /// Capabilities whose records also need a `metadata.version`.

@@ -14,6 +14,7 @@ mod storage;
 mod zookeeper;
 
 pub use broker::log::checkpoint;
+pub use broker::schemas;
 pub use broker::types::limits;
 pub use broker::{Found, LastUser, MetaProperties, PartitionFate, Recovery, acl, between_brokers, stored_topic_ids};
 pub use network::service;

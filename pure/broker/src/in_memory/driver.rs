@@ -39,6 +39,8 @@ pub struct Hold {
     pub checkpoints: bool,
     /// Nor do the jobs that load metadata snapshots.
     pub snapshot_loads: bool,
+    /// Refreshes of the schemas run, but their results wait like those of read jobs.
+    pub schema_refreshes: bool,
 }
 
 /// An effect outside the broker. Frames include their length prefix.
@@ -80,6 +82,11 @@ impl Driver {
             held_jobs: Vec::new(),
             deferred_jobs: None,
         })
+    }
+
+    /// Gives each shard a validator. Call it before the first step.
+    pub fn set_schema_validators(&mut self, validator: impl Fn() -> Box<dyn crate::schemas::Validator>) {
+        self.shards.iter_mut().for_each(|shard| shard.set_schema_validator(validator()));
     }
 
     #[must_use]
@@ -162,7 +169,8 @@ impl Driver {
             self.held_jobs.push((shard, ticket, job));
             return;
         }
-        let is_held = self.hold.reads && matches!(job, Job::Read(_));
+        let is_held = self.hold.reads && matches!(job, Job::Read(_))
+            || self.hold.schema_refreshes && matches!(job, Job::RefreshSchemas(_));
         let queue = if is_held { &mut self.held_reads } else { &mut self.queue };
         queue.push_back((shard, Input::JobDone { ticket, done: job.run() }));
     }

@@ -5,6 +5,7 @@ use crate::interface::backup::{BackedUp, BackupJob};
 use crate::interface::log_swap::{Swap, Swapping};
 use crate::interface::operation::ReplyTo;
 use crate::interface::repair::{RepairDone, RepairJob};
+use crate::interface::schemas;
 use crate::interface::snapshot_load::{LoadedSnapshot, SnapshotLoad};
 use crate::log_dir::Checkpoint;
 use bytes::Bytes;
@@ -46,6 +47,8 @@ pub enum Job<D: Disk = DynDisk> {
     Repair(Box<RepairJob>),
     /// Plans the moves of healing, balancing and decommissioning.
     Plan(Box<Situation>),
+    /// Takes a snapshot of the schema registry.
+    RefreshSchemas(schemas::Refresh),
 }
 
 /// A compaction, and how much it may read and write now.
@@ -79,6 +82,8 @@ pub enum JobClass {
     Checkpoint,
     /// It waits for the bucket. Its threads are shared by all shards, which bounds the memory of transfers.
     Remote(remote::JobClass),
+    /// It waits for the schema registry, which may itself wait for other jobs.
+    Schemas,
 }
 
 /// What a job accesses first, which identifies its log directory.
@@ -104,6 +109,7 @@ pub enum JobDone<D: Disk = DynDisk> {
     BackedUp(remote::Result<BackedUp>),
     Repair(Box<RepairDone>),
     Planned(Box<Plan>),
+    SchemasRefreshed(Result<schemas::Snapshot, String>),
 }
 
 /// The owner of a running job.
@@ -138,6 +144,7 @@ pub(crate) enum JobFor {
     Salvage(ReplyTo),
     /// For the balancer of this controller epoch.
     Plan(types::LeaderEpoch),
+    Schemas,
     Nobody,
 }
 
@@ -176,6 +183,7 @@ impl<D: Disk> std::fmt::Debug for JobDone<D> {
             JobDone::BackedUp(_) => "backed up",
             JobDone::Repair(_) => "repair",
             JobDone::Planned(_) => "planned",
+            JobDone::SchemasRefreshed(_) => "schemas refreshed",
         })
     }
 }
@@ -198,6 +206,7 @@ impl<D: Disk> Job<D> {
             Job::Backup(_) => "backup",
             Job::Repair(_) => "repair",
             Job::Plan(_) => "plan",
+            Job::RefreshSchemas(_) => "refresh schemas",
         }
     }
 
@@ -211,6 +220,7 @@ impl<D: Disk> Job<D> {
             | Job::Plan(_) => JobClass::Background,
             Job::Repair(job) => job.class(),
             Job::Checkpoint(_) => JobClass::Checkpoint,
+            Job::RefreshSchemas(_) => JobClass::Schemas,
             Job::Remote(job) => JobClass::Remote(job.class),
             Job::Backup(_) => JobClass::Remote(remote::JobClass::Backup),
             Job::Log(log::Job::Sync(_) | log::Job::Remove(_))
@@ -241,6 +251,7 @@ impl Job {
             Job::Backup(backup) => JobDone::BackedUp(backup.run()),
             Job::Repair(job) => JobDone::Repair(Box::new(job.run())),
             Job::Plan(situation) => JobDone::Planned(Box::new(situation.plan())),
+            Job::RefreshSchemas(refresh) => JobDone::SchemasRefreshed(refresh()),
             Job::LoadSnapshot(load) => JobDone::SnapshotLoaded(load.run().map(Box::new)),
             Job::Snapshot(snapshot) => {
                 let (writer, image) = *snapshot;

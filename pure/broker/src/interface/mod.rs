@@ -15,6 +15,7 @@ pub(crate) mod node;
 pub(crate) mod operation;
 pub(crate) mod repair;
 pub(crate) mod rpc;
+pub mod schemas;
 pub(crate) mod security;
 pub(crate) mod share;
 pub(crate) mod share_state;

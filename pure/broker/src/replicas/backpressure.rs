@@ -5,20 +5,19 @@
 
 use crate::context::{Context, Deadline};
 use crate::interface::metrics::HealthIssue;
-use crate::interface::operation::{CallId, Claim, PartitionOp, ReplyTo};
+use crate::interface::operation::{Claim, PartitionOp, ReplyTo};
+use crate::replicas::held_memory::{Held, HeldMemory};
 use crate::replicas::{Event, Replicas};
 use log::Disk;
 use metadata::names;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use types::{Instant, ShardId, TopicPartition};
+use types::{Instant, TopicPartition};
 
 const POLL_MS: u64 = 2;
 /// Well below the default request timeout and `replica.lag.time.max.ms`.
 const WAIT_MAX_MS: u64 = 10_000;
 /// How long the health warning outlasts a delay.
 const WARNING_MS: u64 = 10_000;
-/// The memory of a queue entry.
-const OVERHEAD_BYTES: u64 = 256;
 
 #[derive(Default)]
 pub(crate) struct Backpressure {
@@ -27,10 +26,6 @@ pub(crate) struct Backpressure {
     /// The queue and the number of each partition's produce requests. Later ones must follow them.
     producing: BTreeMap<TopicPartition, (usize, usize)>,
     following: BTreeSet<TopicPartition>,
-    /// The number of each request's entries, and the memory that it holds until the last is released.
-    requests: BTreeMap<(ShardId, CallId), (usize, u64)>,
-    /// The total of `requests`.
-    bytes: u64,
     /// A replica has changed its role or directory, so that its entries may have nothing to wait for.
     has_stale: bool,
     poll_at: Option<Instant>,
@@ -43,15 +38,6 @@ struct Delayed {
     request: Option<(PartitionOp, ReplyTo)>,
     /// Never later than that of the entries behind it.
     until: Instant,
-}
-
-/// The bytes that a queued produce operation keeps in memory.
-#[derive(Clone, Copy)]
-enum Held {
-    /// A whole request, which its operations share.
-    Request(usize),
-    /// Without a client that waits for a response, only the operation's own records are known.
-    Records(usize),
 }
 
 impl Backpressure {
@@ -69,30 +55,11 @@ impl Backpressure {
         self.plan_poll(context);
     }
 
-    fn count(&mut self, partition: TopicPartition, directory: usize, to: ReplyTo, held: Held) {
-        self.producing.entry(partition).or_insert((directory, 0)).1 += 1;
-        let (entries, bytes) = self.requests.entry((to.shard, to.call)).or_default();
-        let more = OVERHEAD_BYTES
-            + match held {
-                Held::Records(bytes) => bytes as u64,
-                Held::Request(bytes) if *entries == 0 => bytes as u64,
-                Held::Request(_) => 0,
-            };
-        (*entries, *bytes) = (*entries + 1, *bytes + more);
-        self.bytes += more;
-    }
-
-    fn uncount(&mut self, partition: TopicPartition, to: ReplyTo) {
+    fn uncount(&mut self, partition: TopicPartition) {
         let (_, entries) = self.producing.get_mut(&partition).expect("every queued request is counted");
         *entries -= 1;
         if *entries == 0 {
             self.producing.remove(&partition);
-        }
-        let (entries, bytes) = self.requests.get_mut(&(to.shard, to.call)).expect("every queued request is counted");
-        *entries -= 1;
-        if *entries == 0 {
-            self.bytes -= *bytes;
-            self.requests.remove(&(to.shard, to.call));
         }
     }
 
@@ -118,9 +85,7 @@ impl Replicas {
         let (by, held) = match &op {
             PartitionOp::Produce { claim: Claim::Verified(_), .. } if !needs_descriptor() => return Some(op),
             PartitionOp::Produce { records, acknowledge, .. } => {
-                let request_bytes = acknowledge.and_then(|acknowledge| acknowledge.request_bytes);
-                let held = request_bytes.map_or(Held::Records(records.len()), Held::Request);
-                (acknowledge.map(|acknowledge| acknowledge.by), held)
+                (acknowledge.map(|acknowledge| acknowledge.by), Held::of(records, *acknowledge))
             }
             PartitionOp::Mark { by, .. } if needs_descriptor() => (Some(*by), Held::Records(0)),
             _ => return Some(op),
@@ -133,7 +98,8 @@ impl Replicas {
         // Half of the request's timeout is left for replication.
         let left_ms = by.map_or(u64::MAX, |by| by.ms_since(context.now.at) / 2);
         let until = context.now.at.plus_ms(left_ms.min(WAIT_MAX_MS));
-        self.backpressure.count(partition, directory, to, held);
+        self.backpressure.producing.entry(partition).or_insert((directory, 0)).1 += 1;
+        self.held.add(to, held);
         self.backpressure.push(context, directory, Delayed { partition, request: Some((op, to)), until });
         None
     }
@@ -167,9 +133,7 @@ impl Replicas {
     /// Lets the appends proceed whose turn has come, or all at shutdown.
     pub(crate) fn release_delayed(&mut self, context: &mut Context) {
         self.backpressure.poll_at = None;
-        // The other half of the request memory stays available for other directories and requests.
-        let memory = u64::try_from(context.settings.values.i64("queued.max.request.bytes")).ok().filter(|all| *all > 0);
-        let bytes_max = memory.unwrap_or(u64::MAX) / 2 / u64::from(context.node.data_shard_count());
+        let bytes_max = HeldMemory::bytes_max(context);
         let has_stale = std::mem::take(&mut self.backpressure.has_stale);
         for (directory, mut queue) in std::mem::take(&mut self.backpressure.queues) {
             if has_stale {
@@ -179,7 +143,7 @@ impl Replicas {
                 queue = kept;
             }
             while let Some(delayed) = queue.pop_front_if(|first| {
-                let is_full = self.backpressure.bytes > bytes_max && !self.is_closing_files(directory);
+                let is_full = self.held.bytes() > bytes_max && !self.is_closing_files(directory);
                 let is_over = context.stopping || first.until <= context.now.at || is_full;
                 is_over || !self.directories.is_congested(directory)
             }) {
@@ -203,7 +167,8 @@ impl Replicas {
             self.backpressure.following.remove(&partition);
             return self.events.push(Event::MayFetch(partition));
         };
-        self.backpressure.uncount(partition, to);
+        self.backpressure.uncount(partition);
+        self.held.remove(to);
         self.apply_now(context, partition);
         if let Some(outcome) = self.perform_partition(context, partition, op, to) {
             context.done.push((to, outcome));

@@ -37,6 +37,7 @@ impl Replicas {
             return Vec::new();
         }
         self.configure_remote(context);
+        self.schemas.apply(&context.image, delta);
         if delta.configs.iter().any(|resource| resource.kind == ResourceKind::Broker) {
             self.configs.topics().into_iter().for_each(|topic| self.configure_topic(context, topic));
         }

@@ -14,6 +14,7 @@ mod disk_space;
 mod follower_sessions;
 mod futures;
 mod health;
+mod held_memory;
 mod lifecycle;
 pub(crate) mod log_config;
 mod log_reports;
@@ -26,6 +27,7 @@ mod placement;
 mod remote_storage;
 mod repair;
 mod retention_pause;
+mod schema_validation;
 mod scrubber;
 mod state;
 mod strays;
@@ -45,6 +47,7 @@ use directory_assignments::Assignments;
 use disk_space::DiskSpace;
 use follower_sessions::FollowerSessions;
 use health::Degraded;
+use held_memory::HeldMemory;
 use log_config::Configs;
 use log_reports::LogReports;
 use metadata::controller::Command;
@@ -55,6 +58,7 @@ use placement::Placement;
 use remote_storage::RemoteStorage;
 use repair::Repairs;
 use replica::Replica;
+use schema_validation::SchemaValidation;
 use scrubber::Scrubber;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -86,7 +90,9 @@ pub(crate) struct Replicas {
     pub follower_sessions: FollowerSessions,
     degraded: Degraded,
     pub throttles: Throttles,
+    pub schemas: SchemaValidation,
     backpressure: Backpressure,
+    held: HeldMemory,
     /// `None` without a bucket.
     remote: Option<Box<RemoteStorage>>,
     events: Vec<Event>,
@@ -137,7 +143,9 @@ impl Replicas {
             follower_sessions: FollowerSessions::default(),
             degraded: Degraded::default(),
             throttles: Throttles::default(),
+            schemas: SchemaValidation::default(),
             backpressure: Backpressure::default(),
+            held: HeldMemory::default(),
             remote: storage.map(|storage| Box::new(RemoteStorage::new(context, storage))),
             events: Vec::new(),
         }

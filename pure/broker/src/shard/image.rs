@@ -19,6 +19,7 @@ impl Shard {
             health::warn_of_ignored_min_isr(&mut self.context);
         }
         self.context.opened_at = self.context.now.at;
+        self.replicas.schemas.load(&self.context.image);
         self.replicas.open_partitions(&mut self.context);
     }
 

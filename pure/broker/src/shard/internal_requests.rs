@@ -53,6 +53,7 @@ impl Shard {
         if std::mem::replace(&mut self.context.stopping, true) {
             return;
         }
+        self.replicas.expire_validations(&mut self.context);
         self.replicas.release_delayed(&mut self.context);
         self.membership.close(&mut self.context);
         self.route_membership_events();

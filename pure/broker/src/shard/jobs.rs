@@ -63,6 +63,9 @@ impl Shard {
                     balancer.planned(self.context.now.at, *plan);
                 }
             }
+            (JobFor::Schemas, JobDone::SchemasRefreshed(result)) => {
+                self.replicas.schemas_refreshed(&mut self.context, result)
+            }
             (JobFor::Backup, JobDone::BackedUp(result)) => {
                 if let Ok(BackedUp::Unclaimed { writer, newest }) = result {
                     self.membership.claim_backups(&mut self.context, writer, newest);

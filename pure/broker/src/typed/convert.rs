@@ -119,7 +119,7 @@ fn job<A: Disk, B: Disk>(job: Job<A>, to_disk: fn(&A) -> B, to_file: fn(A::File)
     };
     convert!(job, Job [
         Recover(job), Log(job), Compact(job), Swap(job), Checkpoint(job), Snapshot(job), Remote(job), Backup(job),
-        Repair(job), Plan(job), LoadSnapshot(job),
+        Repair(job), Plan(job), LoadSnapshot(job), RefreshSchemas(job),
     ]
         Job::Warm(ranges) => Job::Warm(ranges.into_iter().map(range).collect()),
         Job::Read(ranges) => Job::Read(ranges.into_iter().map(range).collect()),
@@ -131,7 +131,7 @@ fn job_done<A: Disk, B: Disk>(done: JobDone<A>) -> JobDone<B> {
     convert!(done, JobDone [
         Recovered(done), Log(done), Warmed(done), Read(done), Removed(done), Swapped(done), Checkpointed(done),
         Compacted(done), Snapshot(done), Remote(done), BackedUp(done), Repair(done), Planned(done),
-        SnapshotLoaded(done),
+        SnapshotLoaded(done), SchemasRefreshed(done),
     ])
 }
 

@@ -59,6 +59,11 @@ pub struct Shard<D: Disk> {
 }
 
 impl<D: Disk> Shard<D> {
+    /// Call it before the first input. A shard without one rejects the records of validated topics.
+    pub fn set_schema_validator(&mut self, validator: Box<dyn crate::schemas::Validator>) {
+        self.inner.replicas.schemas.validator = Some(validator);
+    }
+
     /// Handles one input, and appends its outputs to `out` in order.
     pub fn handle(&mut self, now: Now, input: Input<D>, out: &mut Outbox<D>) {
         self.inner.handle(now, input.erase(), &mut self.out);
@@ -134,7 +139,9 @@ impl<D: Disk> Job<D> {
         let disk: &DynDisk = match self {
             Job::Warm(ranges) | Job::Read(ranges) => return ranges.first().map(|range| JobTarget::File(&range.file)),
             Job::RemoveFolder { disk, .. } => return Some(JobTarget::Disk(disk)),
-            Job::Remote(_) | Job::Backup(_) | Job::Plan(_) | Job::LoadSnapshot(_) => return None,
+            Job::Remote(_) | Job::Backup(_) | Job::Plan(_) | Job::LoadSnapshot(_) | Job::RefreshSchemas(_) => {
+                return None;
+            }
             Job::Recover(recovery) => &recovery.disk,
             Job::Log(job) => job.disk(),
             Job::Compact(step) => step.compaction.disk(),

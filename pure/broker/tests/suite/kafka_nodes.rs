@@ -198,6 +198,16 @@ fn cluster_defaults_that_kafka_could_not_apply_are_rejected_beside_it() {
 }
 
 #[test]
+fn schema_validation_cannot_be_enabled_beside_kafka() {
+    let cluster = &mut Cluster::start(&[]);
+    crate::requests::create(&mut cluster.world, "t", 1);
+    cluster.register(2, KAFKA_4_3, -1);
+    let (topic, config) = ((metadata::config::ResourceKind::Topic, "t"), (metadata::schema_validation::VALUE, "true"));
+    let refusal = crate::share_partitions::queue::alter_configs(&mut cluster.world, 1, topic, &[config]);
+    assert!(refusal.unwrap_err().contains("runs an Apache Kafka release"));
+}
+
+#[test]
 fn an_envelope_with_an_unknown_version_is_unsupported() {
     // CreateTopics version 99, correlation id 1, no client id.
     let request_data = Bytes::from_static(&[0, 19, 0, 99, 0, 0, 0, 1, 0xff, 0xff, 0]);

@@ -32,6 +32,7 @@ mod quotas;
 mod remote_storage;
 mod repair;
 mod requests;
+mod schema_validation;
 mod settings;
 mod share_groups;
 mod share_partitions;

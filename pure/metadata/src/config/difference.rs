@@ -1,7 +1,11 @@
 //! Finds the settings that are set, have no effect here, and would change Kafka's behavior.
 
 use super::{Definition, Impact, ResourceKind, Status, definitions, listener, table};
+use crate::schema_validation::{KEY_STRATEGY, VALUE_STRATEGY};
 use std::fmt;
+
+/// Confluent's brokers accept any class for these.
+const STRATEGIES: [&str; 2] = [KEY_STRATEGY, VALUE_STRATEGY];
 
 /// One such setting. It is displayed as `NAME=VALUE`, unless the value is secret or unknown.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -18,6 +22,9 @@ impl Difference {
     pub fn of(kind: ResourceKind, name: &str, value: Option<&str>) -> Option<Difference> {
         let definition = listener::definition(kind, name).or_else(|| removed(kind).find(|it| it.name == name))?;
         let instead = instead(definition)?;
+        if STRATEGIES.contains(&name) && value.is_none_or(|value| definition.accept(value).is_ok()) {
+            return None;
+        }
         let is_default = |value: &str| match definition.default() {
             Some(default) => definition.parse(value) == definition.parse(default),
             None => value.trim().is_empty(),
@@ -53,6 +60,9 @@ fn instead(definition: &Definition) -> Option<&'static str> {
         Status::NotActive { why, impact: Impact::ChangesBehavior } => {
             Some(why.trim_start_matches("Not active: ").trim_end_matches('.'))
         }
+        Status::Active if STRATEGIES.contains(&definition.name) => Some(
+            "only Confluent's three strategies are supported, and a validated topic with another rejects all records",
+        ),
         Status::NotActive { impact: Impact::None, .. } | Status::Active => None,
     }
 }
@@ -84,6 +94,12 @@ mod tests {
         check(Topic, "remote.copy.lag.ms=1000", true);
         check(Topic, "message.timestamp.difference.max.ms=1000", true);
         check(Topic, "metadata.max.retention.ms=1", false);
+        check(Topic, "confluent.key.subject.name.strategy=com.example.Strategy", true);
+        check(
+            Topic,
+            "confluent.key.subject.name.strategy=io.confluent.kafka.serializers.subject.RecordNameStrategy",
+            false,
+        );
         check(Group, "streams.rack.aware.assignment.tags=zone", true);
     }
 }

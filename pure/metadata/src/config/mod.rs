@@ -88,6 +88,12 @@ pub fn find(kind: ResourceKind, name: &str) -> Option<&'static Definition> {
     definitions(kind).find(|known| known.name == name)
 }
 
+/// Whether no release of Apache Kafka has this config.
+#[must_use]
+pub fn is_extension(name: &str) -> bool {
+    name.starts_with("vltava.") || name.starts_with("confluent.") && find(ResourceKind::Topic, name).is_some()
+}
+
 /// If `name` occurs in Kafka properties files but is not a broker setting here, the reason why.
 #[must_use]
 pub fn foreign(name: &str) -> Option<&'static str> {

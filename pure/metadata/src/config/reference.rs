@@ -111,7 +111,7 @@ fn the_reference_matches_the_definitions() {
     let mut page = HEAD.to_owned();
     for (title, of, is_active) in PARTS {
         // Vltava's own topic configs are internal only so that DescribeConfigs lists the same ones as Kafka.
-        let is_public = |known: &Definition| !known.internal || known.name.starts_with("vltava.");
+        let is_public = |known: &Definition| !known.internal || super::is_extension(known.name);
         let is_part = |known: &&Definition| is_public(known) && (known.status == Status::Active) == is_active;
         let mut found: Vec<&Definition> = definitions(of).filter(is_part).collect();
         if !is_active && of == ResourceKind::Topic {

@@ -3,7 +3,7 @@
 use super::definition::{Definition, UpdateMode, split};
 use super::{Overrides, Resource, ResourceKind, Settings, TopicConfig, group, listener, nearest, topic};
 use crate::api_error::refuse;
-use crate::{GroupProtocol, Refused, remote_storage};
+use crate::{GroupProtocol, Refused, remote_storage, schema_validation};
 use types::{ErrorCode, Text};
 
 /// An IncrementalAlterConfigs operation on one config.
@@ -99,7 +99,7 @@ pub fn validate(settings: &Settings, resource: &Resource, values: &Overrides) ->
         definition.accept(value).map_err(|problem| Refused::new(invalid_value(resource.kind, name), problem))?;
     }
     match resource.kind {
-        ResourceKind::Topic => validate_topic(settings, values),
+        ResourceKind::Topic => validate_topic(settings, &resource.name, values),
         ResourceKind::Group => validate_group(settings, values),
         ResourceKind::Broker => validate_broker(settings, resource, values),
         ResourceKind::BrokerLogger | ResourceKind::ClientMetrics => Ok(()),
@@ -172,7 +172,7 @@ fn check_length(name: &str, value: &str) -> Result<(), Refused> {
     Ok(())
 }
 
-fn validate_topic(settings: &Settings, values: &Overrides) -> Result<(), Refused> {
+fn validate_topic(settings: &Settings, topic: &str, values: &Overrides) -> Result<(), Refused> {
     let refuse = |message: String| Err(Refused::new(ErrorCode::INVALID_CONFIG, message));
     let config = TopicConfig::effective(settings, values);
     let (low, high) = (config.min_compaction_lag_ms, config.max_compaction_lag_ms);
@@ -181,6 +181,7 @@ fn validate_topic(settings: &Settings, values: &Overrides) -> Result<(), Refused
             "conflict topic config setting min.compaction.lag.ms ({low}) > max.compaction.lag.ms ({high})"
         ));
     }
+    schema_validation::check_topic(settings, topic, values)?;
     remote_storage::validate_topic(settings, &config)
 }
 

@@ -52,8 +52,29 @@ impl Server {
 
     /// As `start`, with further routes on the HTTP port.
     pub fn start_with(config: Config, extension: Option<Extension>) -> Result<Server, String> {
+        Server::start_validating(config, extension, || None)
+    }
+
+    /// As `start_with`. `validator` is called for each shard; one without a validator rejects the records of validated topics.
+    pub fn start_validating(
+        config: Config,
+        extension: Option<Extension>,
+        validator: impl Fn() -> Option<Box<dyn broker::schemas::Validator>>,
+    ) -> Result<Server, String> {
+        let mut prepared = startup::prepare(&config)?;
+        for (shard, validator) in prepared.shards.iter_mut().zip(std::iter::from_fn(validator)) {
+            shard.set_schema_validator(validator);
+        }
+        Server::spawn_threads(config, extension, prepared)
+    }
+
+    fn spawn_threads(
+        config: Config,
+        extension: Option<Extension>,
+        prepared: startup::Prepared,
+    ) -> Result<Server, String> {
         let startup::Prepared { listeners, addresses, peer, data_dirs, metadata_dir, locks, clock, shards, watchdog } =
-            startup::prepare(&config)?;
+            prepared;
         let has_control_shard = startup::has_control_shard(&config);
         let placement = Placement { has_control_shard, controller_listener: peer.is_some().then_some(addresses.len()) };
         let tls_listeners = background::tls_listeners(&config);

@@ -43,6 +43,20 @@ impl Replicas {
         to: ReplyTo,
     ) -> Option<Outcome> {
         self.apply_now(context, partition);
+        match self.schemas.applies(partition, &op) {
+            true => self.validate_produce(context, partition, op, to),
+            false => self.submit_validated(context, partition, op, to),
+        }
+    }
+
+    /// As `submit`, for an operation that needs no further schema validation.
+    pub(super) fn submit_validated(
+        &mut self,
+        context: &mut Context,
+        partition: TopicPartition,
+        op: PartitionOp,
+        to: ReplyTo,
+    ) -> Option<Outcome> {
         let op = self.delay_produce(context, partition, op, to)?;
         self.perform_partition(context, partition, op, to)
     }

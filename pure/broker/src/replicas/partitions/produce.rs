@@ -13,7 +13,7 @@ use replica::{Acks, Appended, Origin};
 use types::{ErrorCode, Instant, ProducerId, TopicPartition};
 
 impl Replicas {
-    pub(super) fn produce(
+    pub(in crate::replicas) fn produce(
         &mut self,
         context: &mut Context,
         partition: TopicPartition,

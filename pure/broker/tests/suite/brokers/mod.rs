@@ -7,6 +7,7 @@ mod client;
 mod network;
 
 use crate::remote_storage::bucket::TestBucket;
+use crate::schema_validation::FakeRegistry;
 use broker::in_memory::{self, Driver, Hold};
 use broker::{BootError, ConnId, HealthIssue, Input, Listener, MetricsSnapshot, Missing, Settings, Start, Ticket};
 use bytes::Bytes;
@@ -54,6 +55,10 @@ pub struct Brokers {
     held: Option<(usize, Instant)>,
     holds_checkpoints: bool,
     pub holds_snapshot_loads: bool,
+    /// Applies from each broker's next start on.
+    pub schema_registry: Option<Arc<FakeRegistry>>,
+    /// Its refreshes complete only through `finish_read`.
+    pub holds_schema_refreshes: bool,
     /// A broker whose read jobs complete only through `finish_read`.
     pub slow_reader: Option<usize>,
     network: Network,
@@ -178,6 +183,9 @@ impl Brokers {
             ..in_memory::standalone(disks, settings, listeners, self.now)
         };
         let driver = self.drivers[at].insert(Driver::boot(start, storage)?);
+        if let Some(registry) = &self.schema_registry {
+            driver.set_schema_validators(|| registry.validator());
+        }
         self.lines.extend(driver.notes.drain(..).map(|(_, text)| format!("broker {}: {text}", at + 1)));
         self.cluster_id = Some(driver.cluster_id.clone());
         self.stopped.retain(|place| place.0 != at);
@@ -343,6 +351,7 @@ impl Brokers {
             reads: self.slow_reader == Some(at + 1),
             checkpoints: self.holds_checkpoints,
             snapshot_loads: self.holds_snapshot_loads,
+            schema_refreshes: self.holds_schema_refreshes,
         };
         let Some((shard, events)) = driver.step(now) else { return false };
         events.into_iter().for_each(|event| self.on_event((at, shard), event));

@@ -2,6 +2,7 @@
 
 use super::super::definition::{Definition, NULL, Valid, boolean, double, int, list, long, string};
 use super::{CODECS, COPY_LAG, POLICIES, TIMESTAMP_TYPES};
+use crate::schema_validation;
 
 pub const TABLE: &[Definition] = &[
     list("cleanup.policy", "delete").valid(Valid::ListOf(POLICIES)).doc(
@@ -92,5 +93,25 @@ pub const TABLE: &[Definition] = &[
     boolean("vltava.remote.backup.enable", "true").doc("Uploads the topic although it is not tiered.").internal(),
     boolean("vltava.remote.recall.on.disable", "false")
         .doc("Allows disabling remote.storage.enable, which then downloads the records that are only remote.")
+        .internal(),
+    boolean(schema_validation::KEY, "false")
+        .doc("Rejects a record unless its key is null or has the id of a schema of its subject.")
+        .internal(),
+    string(schema_validation::KEY_STRATEGY, schema_validation::TOPIC_NAME)
+        .valid(Valid::OneOf(schema_validation::STRATEGIES))
+        .doc("The subject of validated keys: TopicNameStrategy, RecordNameStrategy or TopicRecordNameStrategy, in the same package.")
+        .internal(),
+    boolean(schema_validation::KEY_PAYLOAD, "false")
+        .doc("As confluent.key.schema.validation, and the key must also decode with its schema.")
+        .internal(),
+    boolean(schema_validation::VALUE, "false")
+        .doc("Rejects a record unless its value is null or has the id of a schema of its subject.")
+        .internal(),
+    string(schema_validation::VALUE_STRATEGY, schema_validation::TOPIC_NAME)
+        .valid(Valid::OneOf(schema_validation::STRATEGIES))
+        .doc("The subject of validated values: TopicNameStrategy, RecordNameStrategy or TopicRecordNameStrategy, in the same package.")
+        .internal(),
+    boolean(schema_validation::VALUE_PAYLOAD, "false")
+        .doc("As confluent.value.schema.validation, and the value must also decode with its schema.")
         .internal(),
 ];

@@ -19,8 +19,7 @@ const KINDS: [ResourceKind; 4] =
 fn the_registry_is_complete_and_well_formed() {
     // In Kafka, these belong to the authorizer and are not broker configs.
     let is_authorizers = |name| ["allow.everyone.if.no.acl.found", "super.users"].contains(&name);
-    let is_kafkas =
-        |definition: &&Definition| !definition.name.starts_with("vltava.") && !is_authorizers(definition.name);
+    let is_kafkas = |definition: &&Definition| !is_extension(definition.name) && !is_authorizers(definition.name);
     let count = |kind| definitions(kind).filter(is_kafkas).count();
     assert_eq!(KINDS.map(count), [382, 38, 27, 3]);
     for definition in KINDS.into_iter().flat_map(definitions) {

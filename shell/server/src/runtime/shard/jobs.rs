@@ -51,7 +51,7 @@ impl JobPools {
         let class = job.class();
         let pool = Arc::clone(match class {
             JobClass::Remote(class) => &self.remote.0[class as usize],
-            JobClass::Foreground | JobClass::Background | JobClass::Checkpoint => {
+            JobClass::Foreground | JobClass::Background | JobClass::Checkpoint | JobClass::Schemas => {
                 self.local.entry((directory, class)).or_default()
             }
         });
@@ -77,7 +77,7 @@ fn threads_max(class: JobClass) -> usize {
     match class {
         JobClass::Foreground => 4,
         JobClass::Background | JobClass::Remote(remote::JobClass::Sweep) => 2,
-        JobClass::Checkpoint | JobClass::Remote(remote::JobClass::Backup) => 1,
+        JobClass::Checkpoint | JobClass::Schemas | JobClass::Remote(remote::JobClass::Backup) => 1,
         // Each holds 8 MiB.
         JobClass::Remote(remote::JobClass::Upload) => 6,
         JobClass::Remote(remote::JobClass::Download | remote::JobClass::Control) => 32,

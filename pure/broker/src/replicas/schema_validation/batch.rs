@@ -1,0 +1,55 @@
+//! Checks the records of one batch, and lists the invalid ones.
+
+use crate::interface::schemas::{Checker, Violation};
+use bytes::Bytes;
+use record::{Invalid, Rejected, Rules};
+use types::ErrorCode;
+
+/// Bounds the time on the shard's thread, and the memory for one record.
+const PLAIN_BYTES_MAX: usize = 64 << 20;
+/// The records after that many invalid ones are not checked.
+const RECORD_ERRORS_MAX: usize = 1000;
+/// A reason may quote the record.
+const REASON_BYTES_MAX: usize = 500;
+
+pub(super) enum Finding {
+    Valid,
+    Invalid(Rejected),
+    /// A newer snapshot may accept it.
+    Unconfirmed,
+}
+
+/// `is_current`: the snapshot is newer than the batch, so that a mismatch is final.
+pub(super) fn check(batch: &Bytes, batch_bytes_max: usize, checker: Checker<'_>, is_current: bool) -> Finding {
+    let is_oversized = batch.len() > batch_bytes_max;
+    let finding = match is_oversized {
+        true => Finding::Invalid(Rejected::new(ErrorCode::MESSAGE_TOO_LARGE, "")),
+        false => scan(batch, checker, is_current).unwrap_or_else(|invalid| Finding::Invalid(invalid.into())),
+    };
+    let Finding::Invalid(rejected) = finding else { return finding };
+    // A damaged batch gets the same error as in any topic, which may be retriable.
+    let rules = Rules { client: true, max_message_bytes: batch_bytes_max, ..Rules::default() };
+    Finding::Invalid(record::validate(batch.clone(), &rules).err().unwrap_or(rejected))
+}
+
+fn scan(batch: &[u8], mut checker: Checker<'_>, is_current: bool) -> Result<Finding, Invalid> {
+    let mut records = record::records(batch, PLAIN_BYTES_MAX)?;
+    let (count, mut index, mut record_errors) = (records.remaining(), 0, Vec::new());
+    while record_errors.len() < RECORD_ERRORS_MAX
+        && let Some(record) = records.next_record()?
+    {
+        match checker(&record) {
+            Ok(()) => {}
+            Err(Violation::Mismatch(_)) if !is_current => return Ok(Finding::Unconfirmed),
+            Err(Violation::Unframed(reason) | Violation::Mismatch(reason)) => {
+                record_errors.push((index, reason[..reason.floor_char_boundary(REASON_BYTES_MAX)].to_owned()));
+            }
+        }
+        index += 1;
+    }
+    let Some((first, reason)) = record_errors.first() else { return Ok(Finding::Valid) };
+    let (bound, faults) = (if index < count { "at least " } else { "" }, record_errors.len());
+    let message =
+        format!("{bound}{faults} of {count} records failed schema validation, starting with record {first}: {reason}");
+    Ok(Finding::Invalid(Rejected { code: ErrorCode::INVALID_RECORD, message, record_errors }))
+}
