@@ -4,6 +4,7 @@
 use crate::actors::CLIENT;
 use crate::kerberos::{self, FakeKerberos};
 use crate::node::{self, Crash, InputOf, Node, OutputOf, Program};
+use crate::schemas::FakeRegistry;
 use crate::tiered::FaultyBucket;
 use broker::remote::{Layout, Storage};
 use broker::{ConnectionSecurity, Job, JobDone, Message, Missing, Outbox, Settings, Shard, Start, in_memory};
@@ -71,7 +72,7 @@ impl Node for BrokerShard {
     }
 
     fn is_remote(job: &Work) -> bool {
-        matches!(job.0.class(), broker::JobClass::Remote(_))
+        matches!(job.0.class(), broker::JobClass::Remote(_) | broker::JobClass::Schemas)
     }
 
     fn describe(frame: &Bytes) -> String {
@@ -177,6 +178,7 @@ pub struct BrokerProgram {
     /// Reads a znode of the ZooKeeper that stores the metadata.
     pub in_zookeeper: Option<usize>,
     pub kerberos: FakeKerberos,
+    pub registry: Arc<FakeRegistry>,
     pub bucket: Option<(Arc<FaultyBucket>, Layout)>,
 }
 
@@ -218,7 +220,8 @@ impl Program for BrokerProgram {
         };
         let storage = self.bucket.clone().map(|(bucket, layout)| Storage::new(bucket, layout));
         let bucket = self.bucket.as_ref().map(|(bucket, _)| bucket);
-        let booted = in_memory::boot_with_bucket(start, storage).map_err(|error| error.to_string())?;
+        let mut booted = in_memory::boot_with_bucket(start, storage).map_err(|error| error.to_string())?;
+        booted.shards.iter_mut().for_each(|shard| shard.set_schema_validator(self.registry.validator()));
         let local = SocketAddr::new(self.host.parse().expect("hosts are addresses here"), PORT);
         Ok(booted
             .shards

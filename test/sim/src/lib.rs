@@ -20,6 +20,7 @@ mod replicas;
 mod runner;
 mod scenario;
 mod schedule;
+mod schemas;
 mod tiered;
 mod trace;
 pub mod world;

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use std::sync::{Mutex, mpsc};
 use std::time::{Duration, Instant, SystemTime};
 
-const USAGE: &str = "usage: vltava-sim [--kind calm|kill|power|full|bad|cluster|exact|zookeeper|rights|kafka|sasl|groups|tiered|combined] \
+const USAGE: &str = "usage: vltava-sim [--kind calm|kill|power|full|bad|cluster|exact|zookeeper|rights|kafka|sasl|schemas|groups|tiered|combined] \
     (--seed N [--trace | --log] | --seeds A..B | --seconds N [--from N]) [--threads N]";
 
 enum Mode {

@@ -120,7 +120,7 @@ pub trait Node {
     fn next_wake(&self) -> Option<Instant>;
     /// Runs a job, without access to the shard.
     fn run(job: Self::Job) -> Self::Done;
-    /// Whether a job waits for a bucket.
+    /// Whether a job waits for a bucket or a schema registry.
     fn is_remote(_: &Self::Job) -> bool {
         false
     }

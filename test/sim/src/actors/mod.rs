@@ -40,6 +40,7 @@ mod offset_monitor;
 mod reader;
 mod reassigner;
 pub mod sasl_client;
+pub mod schema_writer;
 mod security_admin;
 mod sender;
 mod steady_writer;

@@ -350,6 +350,7 @@ impl Cluster {
             let first_disk = MemoryDisk::new(rng.next_u64());
             programs.push(BrokerProgram {
                 kerberos: Default::default(),
+                registry: Default::default(),
                 disks: self.directories.of(process, first_disk),
                 unmounted: None,
                 settings: settings.unwrap_or_else(|problems| panic!("the settings are refused: {problems:?}")),

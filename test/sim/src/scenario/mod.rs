@@ -2,6 +2,7 @@
 
 mod kafka_logs;
 mod sasl;
+mod schemas;
 
 use crate::actor::Actor;
 use crate::actors::{Administrator, Auditor, GroupMember, NewTopic, Sender, SharedOracle, options, poll_interval_ms};
@@ -55,6 +56,8 @@ pub enum Kind {
     Kafka,
     /// As `Kills`, with Kerberos clients, some of which fail to authenticate or exceed a request limit.
     Sasl,
+    /// As `Kills`, with a topic that is validated against a schema registry that lags and fails.
+    Schemas,
     /// Consumer, share and streams groups on one or three brokers.
     Groups,
     /// Tiered storage and restores on one or three brokers, with a bucket that fails.
@@ -80,6 +83,7 @@ impl Kind {
             "rights" => Some(Kind::Rights),
             "kafka" => Some(Kind::Kafka),
             "sasl" => Some(Kind::Sasl),
+            "schemas" => Some(Kind::Schemas),
             "groups" => Some(Kind::Groups),
             "tiered" => Some(Kind::Tiered),
             "combined" => Some(Kind::Combined),
@@ -97,7 +101,8 @@ impl Kind {
             | Kind::FullDisk
             | Kind::BadDisk
             | Kind::Kafka
-            | Kind::Sasl => Mix::default(),
+            | Kind::Sasl
+            | Kind::Schemas => Mix::default(),
             Kind::Cluster => Mix::of(&[Part::Records]),
             Kind::Exact => Mix::of(&[Part::Transactions]),
             Kind::ZooKeeper => Mix::of(&[Part::Records, Part::ZooKeeper]),
@@ -124,6 +129,7 @@ impl Kind {
             Kind::Rights => " --kind rights",
             Kind::Kafka => " --kind kafka",
             Kind::Sasl => " --kind sasl",
+            Kind::Schemas => " --kind schemas",
             Kind::Groups => " --kind groups",
             Kind::Tiered => " --kind tiered",
             Kind::Combined => " --kind combined",
@@ -190,11 +196,15 @@ pub fn run(seed: u64, kind: Option<Kind>, print: bool) -> Outcome {
     scenario.administrate(&mut world);
     scenario.people(&mut world);
     let sasl_clients = (kind == Kind::Sasl).then(|| sasl::Clients::start(&mut world));
+    let writers = (kind == Kind::Schemas).then(|| schemas::Writers::start(&mut scenario, &mut world));
     scenario.faults(&mut world);
     scenario.heal(&mut world);
     scenario.audit(&mut world);
     if let Some(clients) = sasl_clients {
         clients.finish(&mut world);
+    }
+    if let Some(writers) = writers {
+        writers.finish(&mut world);
     }
     scenario.outcome(&world)
 }
@@ -286,6 +296,7 @@ impl Scenario {
             in_zookeeper: None,
             bucket: None,
             kerberos: Default::default(),
+            registry: Default::default(),
         };
         let mut world = World::new(rng.next_u64(), vec![program], print);
         world.may_fail = matches!(self.kind, Kind::BadDisk | Kind::FullDisk);
@@ -406,7 +417,7 @@ impl Scenario {
                 world.stall(0, shard, 1000 * self.rng.below(600));
             }
             8 => world.wall_skew_ms += i64::try_from(self.rng.below(2000)).expect("small") - 500,
-            9 if is_up && matches!(self.kind, Kind::Kills | Kind::Sasl) => {
+            9 if is_up && matches!(self.kind, Kind::Kills | Kind::Sasl | Kind::Schemas) => {
                 world.crash(0, Crash::Kill);
                 world.boot_later(0, down_us);
             }
@@ -508,7 +519,7 @@ impl Scenario {
         // One more crash, which the data must survive.
         let last = match self.kind {
             Kind::Calm | Kind::FullDisk => None,
-            Kind::Kills | Kind::Sasl | Kind::BadDisk => Some(Crash::Kill),
+            Kind::Kills | Kind::Sasl | Kind::Schemas | Kind::BadDisk => Some(Crash::Kill),
             Kind::PowerLosses | Kind::Kafka => Some(Crash::PowerLoss),
             Kind::Cluster
             | Kind::Exact

@@ -85,3 +85,8 @@ fn regression_seeds_pass() {
 fn kerberos_and_request_limits_hold_under_faults() {
     (0..6).for_each(|seed| check(Some(Kind::Sasl), seed));
 }
+
+#[test]
+fn schema_validation_holds_with_a_registry_that_lags() {
+    (0..6).for_each(|seed| check(Some(Kind::Schemas), seed));
+}
