@@ -12,6 +12,7 @@ mod options;
 mod records;
 mod store;
 mod subject;
+pub mod validation;
 mod worker;
 
 pub use access::{Action, AuditEvent, Caller, Resource};
