@@ -21,6 +21,7 @@ from scenarios import (
     replication,
     restore,
     scale,
+    schemas,
     security,
     throughput,
     tiered,
@@ -39,6 +40,7 @@ MODULES = (
     queues,
     tiered,
     restore,
+    schemas,
     clients,
 )
 GROUPS: list[Group] = [group for module in MODULES for group in module.GROUPS]
@@ -76,6 +78,7 @@ OPTIONAL = [
     "healing",
     "tiered",
     "restore",
+    "schemas",
     "clients",
 ]
 WITH_ZOOKEEPER = {"rf3-produce-1k", "rf3-e2e-1k-1000rps"}

@@ -22,6 +22,14 @@ impl Payloads {
         Payloads((0..VARIANTS).map(generate).collect())
     }
 
+    /// Overwrites the start of each value with the prefix of a schema registry's serializers.
+    pub fn set_schema_id(&mut self, id: i32) {
+        for value in &mut self.0 {
+            value[0] = 0;
+            value[1..5].copy_from_slice(&id.to_be_bytes());
+        }
+    }
+
     /// The value of a record. The choice is scattered, so that a batch rarely holds the same value twice.
     pub fn get(&self, index: usize) -> &[u8] {
         &self.0[((index as u64).wrapping_mul(SEED) >> 32) as usize % VARIANTS]

@@ -26,7 +26,10 @@ fn run_producer(arguments: &Arguments, index: usize) -> Result<Vec<Ack>> {
     let in_flight: Option<i32> = arguments.optional("in-flight")?;
     // Consecutive records go to one partition, so that the batch size does not depend on the client's timing.
     let run_length: usize = arguments.get("run-length")?;
-    let payloads = Payloads::new(arguments.get("size")?);
+    let mut payloads = Payloads::new(arguments.get("size")?);
+    if let Some(id) = arguments.optional("schema-id")? {
+        payloads.set_schema_id(id);
+    }
     let producer = Producer::connect(&arguments.client, arguments.get("topic")?)?;
     let deadline = now() + arguments.duration("seconds")?;
     for record in (0..arguments.optional("records")?.unwrap_or(usize::MAX)).take_while(|_| now() < deadline) {
