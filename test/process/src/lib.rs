@@ -7,5 +7,5 @@ mod ports;
 mod process;
 
 pub use binary::{binary, build_directory, vltava, without_settings};
-pub use ports::{HTTP_OFFSET, PortRange, free_address, free_port, is_listening};
+pub use ports::{HTTP_OFFSET, PortRange, REGISTRY_OFFSET, free_address, free_port, is_listening};
 pub use process::{DEADLINE, Error, Process, READY, poll, signal, stop_all, tail};

@@ -10,11 +10,20 @@ use std::time::Duration;
 
 /// The distance from a node's first listener to its default HTTP port.
 pub const HTTP_OFFSET: u16 = 10_000;
-/// Ends below 19092, the HTTP port of a node with default settings.
-const PORTS: Range<u16> = 10_000..19_000;
+/// The distance from a node's first listener to its default schema registry port.
+pub const REGISTRY_OFFSET: u16 = 8989;
+/// No port here is the registry port of another. A node with default settings has its registry on 18081 and its HTTP port on
+/// 19092, which would be the registry port of 10103.
+const PORTS: Range<u16> = 10_104..18_000;
 const PORTS_PER_RANGE: u16 = 40;
+/// The distance between ranges, which puts their registry ports in the gaps between their HTTP ports.
+const RANGE_STEP: u16 = 88;
+const _: () = {
+    let shift = (HTTP_OFFSET - REGISTRY_OFFSET) % RANGE_STEP;
+    assert!(shift >= PORTS_PER_RANGE && shift + PORTS_PER_RANGE <= RANGE_STEP);
+};
 
-/// Consecutive free ports whose HTTP ports are free too. They are reserved until this is dropped.
+/// Consecutive free ports whose HTTP and registry ports are free too. They are reserved until this is dropped.
 pub struct PortRange {
     pub ports: Range<u16>,
     /// Listens on the port before the range, which keeps other tests out while nodes are down.
@@ -25,13 +34,13 @@ impl PortRange {
     #[must_use]
     pub fn reserve() -> PortRange {
         let bind = |port: u16| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).ok();
-        let is_free = |port: u16| bind(port).is_some() && bind(port + HTTP_OFFSET).is_some();
+        let is_free = |port: u16| [0, HTTP_OFFSET, REGISTRY_OFFSET].iter().all(|offset| bind(port + offset).is_some());
         let reserve = |first: u16| {
             let range = PortRange { ports: first + 1..first + PORTS_PER_RANGE, _reservation: bind(first)? };
             range.ports.clone().all(is_free).then_some(range)
         };
         // Processes start at different ranges, so that a released range is not reused at once.
-        let firsts = PORTS.step_by(PORTS_PER_RANGE.into());
+        let firsts = PORTS.step_by(RANGE_STEP.into());
         let (count, own) = (firsts.len(), std::process::id() as usize);
         let reserved = firsts.cycle().skip(own % count).take(count).find_map(reserve);
         reserved.unwrap_or_else(|| panic!("no {PORTS_PER_RANGE} consecutive ports in {PORTS:?} are free"))
