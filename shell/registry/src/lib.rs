@@ -7,6 +7,7 @@ mod access;
 mod api;
 mod catalog;
 mod compatibility;
+pub mod front;
 mod handle;
 mod options;
 mod records;

@@ -49,6 +49,7 @@ pub mod quota;
 mod reassignment;
 pub mod restore;
 pub mod schema;
+mod schema_registry;
 pub mod secure;
 pub mod serve;
 pub mod takeover;

@@ -1,6 +1,7 @@
 //! `vltava serve`: runs a node in the foreground until SIGINT or SIGTERM.
 
 use super::console::embedded::{self, Banner};
+use super::schema_registry::Hosted;
 use crate::error::CliError;
 use crate::output::write_out;
 use clap::Args;
@@ -94,12 +95,17 @@ impl Serve {
         if let Some(zookeeper) = config.zookeeper.as_ref().filter(|_| is_image) {
             wait_for_zookeeper(&zookeeper.servers);
         }
+        let hosted = Hosted::prepare(&config)?;
         let (extension, banner) = embedded::prepare(&config).unzip();
         let server = Server::start_with(config, extension).map_err(CliError::failed)?;
+        let registry_line = hosted.and_then(|hosted| hosted.start(&server));
         let ready = |server: &Server| {
             print_ready(server, banner);
             if is_image {
                 print_kafka_ready(id);
+            }
+            if let Some(line) = registry_line {
+                let _ = writeln!(std::io::stdout(), "{line}");
             }
         };
         server.run(ready).map_err(CliError::failed)

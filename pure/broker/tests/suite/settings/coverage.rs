@@ -33,6 +33,18 @@ const ELSEWHERE: &[(&str, &str)] = &[
         source!("shell/cli/tests/commands/security/console/sign_in.rs"),
         "vltava.console.listener.name vltava.console.session.ms",
     ),
+    (
+        source!("shell/cli/tests/commands/security/schema_registry/port.rs"),
+        "vltava.schema.registry.listen vltava.schema.registry.connections.max vltava.schema.registry.idle.ms",
+    ),
+    (
+        source!("shell/cli/tests/commands/security/schema_registry/authentication.rs"),
+        "vltava.schema.registry.allow.insecure vltava.schema.registry.listener.name",
+    ),
+    (
+        source!("shell/cli/tests/commands/security/schema_registry/storage.rs"),
+        "vltava.schema.registry.compatibility vltava.schema.registry.topic",
+    ),
     (source!("shell/cli/tests/commands/kafka/cases/features.txt"), "vltava.initial.features"),
     (source!("test/deploy/deployments/apache.yaml"), "vltava.cluster.id"),
     (source!("test/sim/src/cluster/mod.rs"), "vltava.initial.scram.users"),

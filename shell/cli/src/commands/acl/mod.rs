@@ -8,6 +8,7 @@ use crate::table::{Table, count};
 use clap::Args;
 pub use operations::acl::operation;
 use operations::acl::{host, host_or_range, principal, resource_label};
+use registry::front::SUBJECT_PREFIX;
 use serde_json::json;
 use server::acl;
 use std::collections::BTreeSet;
@@ -42,6 +43,15 @@ struct Operations {
     /// Create, alter and delete this topic
     #[arg(long, value_name = "TOPIC")]
     manage: Vec<String>,
+    /// Read this subject's schemas; `orders.*` is a prefix and `*` is any subject
+    #[arg(long, value_name = "SUBJECT")]
+    read_schemas: Vec<String>,
+    /// Register schemas under this subject
+    #[arg(long, value_name = "SUBJECT")]
+    write_schemas: Vec<String>,
+    /// Read, register and delete this subject's schemas, and set its compatibility level and mode
+    #[arg(long, value_name = "SUBJECT")]
+    manage_schemas: Vec<String>,
     /// All operations on topics, groups, transactional ids and the cluster, including changing ACLs
     #[arg(long)]
     everything: bool,
@@ -114,10 +124,16 @@ impl Operations {
         let all = [acl::ANY.to_owned()];
         let everything = if self.everything { &all[..] } else { &[] };
         let cluster = if self.everything { vec![acl::CLUSTER.to_owned()] } else { Vec::new() };
-        let wanted: [(AclResource, &[AclOperation], &[String]); 9] = [
+        let [read_schemas, write_schemas, manage_schemas] =
+            [&self.read_schemas, &self.write_schemas, &self.manage_schemas]
+                .map(|subjects| Vec::from_iter(subjects.iter().map(|subject| format!("{SUBJECT_PREFIX}{subject}"))));
+        let wanted: [(AclResource, &[AclOperation], &[String]); 12] = [
             (AclResource::Topic, &[Write], &self.produce),
             (AclResource::Topic, &[Read], &self.consume),
             (AclResource::Topic, &[Create, Alter, AlterConfigs, Delete], &self.manage),
+            (AclResource::Topic, &[Read], &read_schemas),
+            (AclResource::Topic, &[Write], &write_schemas),
+            (AclResource::Topic, &[Read, Write, Delete, AlterConfigs], &manage_schemas),
             (AclResource::Group, &[Read], &self.group),
             (AclResource::TransactionalId, &[Write], &self.transaction),
             (AclResource::Topic, &[All], everything),

@@ -6,6 +6,8 @@ use server::config::{Address, Config, Listener};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+const REGISTRY_LISTENER: &str = "vltava.schema.registry.listener.name";
+
 pub fn check_host(host: &str) -> Result<(), CliError> {
     let is_name = host.chars().all(|letter| letter.is_ascii_alphanumeric() || "-._".contains(letter));
     if is_wildcard(host) || !is_name && host.parse::<IpAddr>().is_err() {
@@ -23,6 +25,10 @@ pub fn certificate_hosts(config: &Config, given: &[String], is_this_machine: boo
     let listeners = config.listeners.iter().chain(&config.peer);
     let known = listeners.filter(|listener| is_this_machine || !is_wildcard(&listener.address.host));
     hosts.extend(known.map(|listener| listener.bound(([0, 0, 0, 0], 0).into()).host.to_string()));
+    let registry = config.schema_registry.iter().filter_map(|registry| registry.api.as_ref()?.as_ref().ok());
+    hosts.extend(
+        registry.filter(|api| api.is_set && !is_wildcard(&api.address.host)).map(|api| api.address.host.clone()),
+    );
     let own = config.voters.iter().filter(|(id, _)| *id == config.settings.node_id().0);
     hosts.extend(own.map(|(_, address)| address.host.clone()));
     hosts.extend(["localhost", "127.0.0.1", "::1"].map(str::to_owned));
@@ -59,6 +65,9 @@ pub fn secure(settings: &mut Properties, config: &Config, host: Option<&String>,
     let names: BTreeSet<String> = all().map(|listener| rename(&listener.name)).chain(controllers).collect();
     let map: Vec<String> = names.iter().map(|name| format!("{name}:SASL_SSL")).collect();
     settings.set("listener.security.protocol.map", &map.join(","));
+    if let Some(name) = config.settings.text(REGISTRY_LISTENER) {
+        settings.replace(REGISTRY_LISTENER, Some(&rename(&name.to_ascii_uppercase())));
+    }
     // The HTTP port has no authentication by default.
     if let Some(http) = config.http.as_ref().filter(|http| !http.is_set) {
         settings.set("vltava.http.listen", &format!("127.0.0.1:{}", http.address.port));

@@ -18,4 +18,6 @@ mod memory;
 mod migrate;
 mod node;
 mod output;
+mod schema_registry;
 mod secure;
+mod token;

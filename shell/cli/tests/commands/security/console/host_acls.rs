@@ -4,9 +4,8 @@ use super::browser::Browser;
 use super::standalone::console;
 use super::{PLAINTEXT, start};
 use crate::security::node::{AS_ROOT, AUTHORIZER, BASE, Node, PLAIN, free_address, wait};
-use base64ct::{Base64UrlUnpadded, Encoding};
-use rcgen::{KeyPair, PublicKeyData};
-use rustls::SignatureScheme;
+use crate::security::token::{key_set, token};
+use rcgen::KeyPair;
 use serde_json::{Value, json};
 use std::io::Read;
 use std::net::{TcpListener, TcpStream};
@@ -153,12 +152,7 @@ fn without_sign_in_the_principal_is_anonymous() {
 #[test]
 fn the_principal_of_a_token_is_its_configured_claim() {
     let (provider, key) = (Node::new(), KeyPair::generate().expect("a key"));
-    let encode = Base64UrlUnpadded::encode_string;
-    let (x, y) = key.der_bytes()[1..].split_at(32);
-    provider.write(
-        "keys.json",
-        &json!({ "keys": [{ "kty": "EC", "crv": "P-256", "x": encode(x), "y": encode(y) }] }).to_string(),
-    );
+    provider.write("keys.json", &key_set(&key));
     let (_node, local) = start_with_orders(&format!(
         "sasl.enabled.mechanisms=PLAIN,OAUTHBEARER\nsasl.oauthbearer.jwks.endpoint.url=file://{}/keys.json\n\
          listener.name.sasl_plaintext.oauthbearer.sasl.jaas.config=\
@@ -175,20 +169,6 @@ fn the_principal_of_a_token_is_its_configured_claim() {
     };
     sign_in("alice", "root").is(403, REFUSED);
     sign_in("bob", "alice").is(200, "token");
-}
-
-/// A JWT with an ES256 signature.
-fn token(key: &KeyPair, claims: &Value) -> String {
-    let encode = Base64UrlUnpadded::encode_string;
-    let text = [json!({ "alg": "ES256" }), claims.clone()].map(|part| encode(part.to_string().as_bytes())).join(".");
-    let key = rustls::pki_types::PrivateKeyDer::Pkcs8(key.serialize_der().into());
-    let key = rustls::crypto::ring::sign::any_ecdsa_type(&key).expect("an ECDSA key");
-    let signer = key.choose_scheme(&[SignatureScheme::ECDSA_NISTP256_SHA256]).expect("a P-256 key");
-    // The signature is a DER sequence of two integers. A JWT has them as 32 bytes each.
-    let der = signer.sign(text.as_bytes()).expect("a signature");
-    let (r, rest) = der[4..].split_at(der[3].into());
-    let fixed = [r, &rest[2..]].map(|number| [&[0; 32], number].concat().split_off(number.len()));
-    format!("{text}.{}", encode(&fixed.concat()))
 }
 
 #[test]

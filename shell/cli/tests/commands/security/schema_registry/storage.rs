@@ -1,0 +1,60 @@
+//! The registry's topic, and its ids after a restore.
+
+use super::{PLAINTEXT, refuse_start, start};
+use crate::security::node::{Node, wait};
+use serde_json::{Value, json};
+
+#[test]
+fn the_topic_and_the_default_level_are_settings() {
+    let (node, client) =
+        start(&[PLAINTEXT, "vltava.schema.registry.topic=own\nvltava.schema.registry.compatibility=NONE\n"]);
+    assert_eq!(client.get("/config").ok()["compatibilityLevel"], "NONE");
+    client.register("a", "int").ok();
+    client.register("a", "string").ok();
+    let directories = node.run("ls data");
+    assert!(directories.contains("own-0") && !directories.contains("_schemas"), "{directories}");
+    refuse_start(&[PLAINTEXT, "vltava.schema.registry.topic=__consumer_offsets\n"], "belongs to a coordinator");
+}
+
+#[test]
+fn a_restored_registry_keeps_its_schemas_and_skips_the_ids_that_it_has_lost() {
+    let bucket = Node::new();
+    let settings = format!(
+        "{PLAINTEXT}vltava.remote.storage.url=file://{}/bucket\nvltava.remote.upload.interval.ms=100\n\
+         remote.log.manager.task.interval.ms=100\nlog.initial.task.delay.ms=0\n",
+        bucket.directory.display()
+    );
+    let (mut node, client) = start(&[&settings]);
+    let register = |primitive: &str| client.register(primitive, primitive).ok()["id"].as_i64().expect("an id");
+    let mut kept = Vec::new();
+    // The second restore must skip again.
+    for (before, lost, after) in [("int", "long", "float"), ("string", "bytes", "double")] {
+        kept.push((before, register(before)));
+        wait_for_upload(&node);
+        node.kill();
+        bucket.run("cp -a bucket earlier");
+        node.start(&[&settings]);
+        let lost_id = register(lost);
+        node.kill();
+        bucket.run("rm -r bucket; mv earlier bucket");
+        node.run("rm -r data; vltava restore --config server.properties --replace");
+        node.start(&[&settings]);
+        client.get(&format!("/schemas/ids/{lost_id}")).is_error(404, 40403);
+        kept.push((after, register(after)));
+        assert!(kept.last().is_some_and(|(_, id)| *id > lost_id), "{kept:?} after {lost_id}");
+        for (primitive, id) in &kept {
+            assert_eq!(client.get(&format!("/schemas/ids/{id}")).ok()["schema"], json!(primitive).to_string());
+        }
+    }
+}
+
+fn wait_for_upload(node: &Node) {
+    let last =
+        node.run("vltava consume _schemas --from-beginning --exit-at-end --format '%o\\n' 2>/dev/null | tail -1");
+    let end = last.trim().parse::<i64>().expect("an offset") + 1;
+    wait("the upload", || {
+        let report = node.attempt("vltava restore --config server.properties --data-dir unused --json 2>/dev/null");
+        let report: Value = serde_json::from_str(&report.unwrap_or_default()).unwrap_or_default();
+        report.to_string().contains(&format!("\"end\":{end},"))
+    });
+}

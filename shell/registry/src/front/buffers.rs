@@ -1,0 +1,122 @@
+//! Bounds the memory of the request and response bodies on all connections together.
+
+use crate::{BODY_BYTES_MAX, error_response};
+use axum::body::Bytes;
+use axum::http::Response;
+use http_body_util::BodyExt;
+use hyper::body::{Body, Incoming};
+use std::sync::Arc;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+/// For each direction.
+const BYTES_MAX: usize = 32 << 20;
+/// The connection limit already bounds the bodies up to this size, so lookups and most registrations never lack memory.
+const UNCOUNTED_BYTES: usize = 8 << 10;
+
+pub struct Buffers {
+    requests: Arc<Semaphore>,
+    responses: Arc<Semaphore>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Failure {
+    TooLarge,
+    NoMemory,
+    Incomplete,
+}
+
+/// Bytes, and what is released with the last reference to them.
+struct Held<T, G> {
+    bytes: T,
+    _guard: G,
+}
+
+impl<T: AsRef<[u8]>, G> AsRef<[u8]> for Held<T, G> {
+    fn as_ref(&self) -> &[u8] {
+        self.bytes.as_ref()
+    }
+}
+
+impl Buffers {
+    pub fn new() -> Buffers {
+        Buffers { requests: Arc::new(Semaphore::new(BYTES_MAX)), responses: Arc::new(Semaphore::new(BYTES_MAX)) }
+    }
+
+    /// Takes memory as the bytes arrive, so that announcing a large body reserves nothing.
+    pub async fn read(&self, body: &mut Incoming) -> Result<Bytes, Failure> {
+        if body.size_hint().lower() > BODY_BYTES_MAX as u64 {
+            return Err(Failure::TooLarge);
+        }
+        let (mut bytes, mut permits) = (Vec::new(), Vec::new());
+        while let Some(frame) = body.frame().await {
+            let Ok(data) = frame.map_err(|_| Failure::Incomplete)?.into_data() else { continue };
+            let length = bytes.len() + data.len();
+            if length > BODY_BYTES_MAX {
+                return Err(Failure::TooLarge);
+            }
+            if length > bytes.capacity() {
+                let capacity = length.max(2 * bytes.capacity()).min(BODY_BYTES_MAX);
+                permits.push(take(&self.requests, counted(capacity).saturating_sub(counted(bytes.capacity())))?);
+                bytes.reserve_exact(capacity - bytes.len());
+            }
+            bytes.extend_from_slice(&data);
+        }
+        Ok(Bytes::from_owner(Held { bytes, _guard: permits }))
+    }
+
+    /// Counts a response until it has been written, and then drops `guard`. One that exceeds the limit needs half of it.
+    pub fn hold(&self, response: Response<Bytes>, guard: impl Send + 'static) -> Response<Bytes> {
+        match take(&self.responses, counted(response.body().len()).min(BYTES_MAX / 2)) {
+            Ok(permit) => response.map(|bytes| Bytes::from_owner(Held { bytes, _guard: (permit, guard) })),
+            Err(failure) => failure.response(),
+        }
+    }
+}
+
+impl Failure {
+    pub fn response(self) -> Response<Bytes> {
+        match self {
+            Failure::TooLarge => error_response(413, 413, &format!("A request has at most {BODY_BYTES_MAX} bytes")),
+            Failure::NoMemory => {
+                error_response(503, 50301, "The schema registry is transferring too much at once: try again")
+            }
+            Failure::Incomplete => error_response(400, 400, "The request's body is incomplete or malformed"),
+        }
+    }
+}
+
+/// Reads a refused request's body without storing it. Closing a socket with unread data would reset the connection, and the
+/// client would not see the response.
+pub async fn discard(body: &mut Incoming) {
+    let mut bytes = 0;
+    while bytes <= 4 * BODY_BYTES_MAX
+        && let Some(Ok(frame)) = body.frame().await
+    {
+        bytes += frame.data_ref().map_or(0, Bytes::len);
+    }
+}
+
+fn counted(bytes: usize) -> usize {
+    bytes.saturating_sub(UNCOUNTED_BYTES)
+}
+
+fn take(memory: &Arc<Semaphore>, bytes: usize) -> Result<OwnedSemaphorePermit, Failure> {
+    let bytes = u32::try_from(bytes).map_err(|_| Failure::NoMemory)?;
+    memory.clone().try_acquire_many_owned(bytes).map_err(|_| Failure::NoMemory)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unsent_responses_are_bounded_and_small_ones_always_pass() {
+        let buffers = Buffers::new();
+        let hold = |bytes: usize| buffers.hold(Response::new(Bytes::from(vec![0; bytes])), ());
+        let unsent = [hold(2 * BYTES_MAX), hold(BYTES_MAX)];
+        assert!(unsent.iter().all(|response| response.status() == 200));
+        assert_eq!([UNCOUNTED_BYTES, UNCOUNTED_BYTES + 1].map(|bytes| hold(bytes).status().as_u16()), [200, 503]);
+        drop(unsent);
+        assert_eq!(hold(BYTES_MAX).status(), 200);
+    }
+}
