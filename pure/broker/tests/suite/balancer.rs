@@ -298,14 +298,19 @@ fn a_rack_that_returns_gets_its_vote_back() {
     }
 }
 
-#[test]
-fn a_voter_that_returns_after_its_successor_was_added_still_leaves() {
+fn with_a_successor_for_the_third_voter() -> Brokers {
     let mut brokers = start(1, 1, &[]);
     brokers.kill(3);
     assert!((0..400).any(|_| {
         brokers.sleep_ms(100);
         quorum(&mut brokers).1.len() == 4
     }));
+    brokers
+}
+
+#[test]
+fn a_voter_that_returns_after_its_successor_was_added_still_leaves() {
+    let mut brokers = with_a_successor_for_the_third_voter();
     brokers.restart(3, &[0]);
     brokers.sleep_ms(15_000);
     assert_eq!(quorum(&mut brokers).1, BTreeSet::from([1, 2, 4]));
@@ -313,12 +318,7 @@ fn a_voter_that_returns_after_its_successor_was_added_still_leaves() {
 
 #[test]
 fn the_next_controller_completes_the_handover_of_a_vote() {
-    let mut brokers = start(1, 1, &[]);
-    brokers.kill(3);
-    assert!((0..400).any(|_| {
-        brokers.sleep_ms(100);
-        quorum(&mut brokers).1.len() == 4
-    }));
+    let mut brokers = with_a_successor_for_the_third_voter();
     brokers.sleep_ms(500);
     let (controller, voters) = quorum(&mut brokers);
     assert_eq!(voters.len(), 4);

@@ -7,6 +7,8 @@ use types::{ErrorCode, Text, Timestamp};
 use wire::metadata_request::MetadataRequestTopic;
 use wire::*;
 
+const CLIENT_METRICS: i8 = 16;
+
 fn metadata(brokers: &mut Brokers) -> MetadataResponse {
     let topic = MetadataRequestTopic { name: Some(Text::from("t")), ..Default::default() };
     brokers.exchange(3, 12, &MetadataRequest { topics: Some(vec![topic]), ..Default::default() })
@@ -192,12 +194,13 @@ fn create_topics(brokers: &mut Brokers, numbers: std::ops::Range<u32>) {
     }
 }
 
-#[test]
-fn a_voter_keeps_the_quorum_available_while_it_loads_a_snapshot() {
+fn topics_on_the_second(brokers: &mut Brokers) -> usize {
+    brokers.exchange(2, 12, &MetadataRequest { topics: None, ..Default::default() }).topics.len()
+}
+
+/// The second broker is needed for the quorum, and its job has not loaded a snapshot of 41 topics. Two more follow.
+fn loading_a_snapshot() -> Brokers {
     let mut brokers = led_by_the_second(&[]);
-    let topics = |brokers: &mut Brokers| {
-        brokers.exchange(2, 12, &MetadataRequest { topics: None, ..Default::default() }).topics.len()
-    };
     brokers.holds_snapshot_loads = true;
     brokers.hold(2, 8000);
     create_topics(&mut brokers, 0..40);
@@ -205,10 +208,29 @@ fn a_voter_keeps_the_quorum_available_while_it_loads_a_snapshot() {
     brokers.kill(3);
     brokers.sleep_ms(5000);
     create_topics(&mut brokers, 40..42);
-    assert!(topics(&mut brokers) < 40, "it still has its old image");
+    assert!(topics_on_the_second(&mut brokers) < 40, "it still has its old image");
+    brokers
+}
+
+#[test]
+fn a_voter_keeps_the_quorum_available_while_it_loads_a_snapshot() {
+    let mut brokers = loading_a_snapshot();
     assert_eq!(brokers.release_jobs(), 1);
     brokers.sleep_ms(1000);
-    assert_eq!(topics(&mut brokers), 43, "the records that were committed meanwhile follow the snapshot");
+    assert_eq!(topics_on_the_second(&mut brokers), 43, "the records that were committed meanwhile follow the snapshot");
+}
+
+#[test]
+fn a_voter_loads_the_snapshot_itself_when_too_many_records_wait_for_the_job() {
+    let mut brokers = loading_a_snapshot();
+    let name = "x".repeat(32_000);
+    for number in 0..1100 {
+        crate::throttles::configure(&mut brokers, CLIENT_METRICS, "all", &[("metrics", &format!("{name}{number}"))]);
+    }
+    assert_eq!(topics_on_the_second(&mut brokers), 43);
+    assert_eq!(brokers.release_jobs(), 1);
+    brokers.sleep_ms(1000);
+    assert_eq!(topics_on_the_second(&mut brokers), 43, "the job's result is outdated");
 }
 
 /// It then receives the metadata as a snapshot, which must not reopen its partitions.

@@ -46,7 +46,7 @@ fn produce(brokers: &mut Brokers, partition: i32, bytes: usize) {
     assert_eq!(response.responses[0].partition_responses[0].error_code, ErrorCode::NONE);
 }
 
-fn configure(brokers: &mut Brokers, kind: i8, name: &str, configs: &[(&str, &str)]) {
+pub fn configure(brokers: &mut Brokers, kind: i8, name: &str, configs: &[(&str, &str)]) {
     let config = |(name, value): &(&str, &str)| AlterableConfig {
         name: Text::from(*name),
         value: Some(Text::from(*value)),

@@ -98,7 +98,9 @@ impl ElectLeaders {
 async fn await_leaders(session: &Session, mut waiting: BTreeSet<TopicPartition>) {
     let deadline = Instant::now() + LEADER_WAIT;
     while Instant::now() < deadline {
-        for topic in session.with_short_timeout(session.client.overview()).await.into_iter().flat_map(|it| it.topics) {
+        let names = BTreeSet::from_iter(waiting.iter().map(|(topic, _)| topic.clone()));
+        let described = session.with_short_timeout(session.client.overview_of(names.into_iter().collect())).await;
+        for topic in described.into_iter().flat_map(|overview| overview.topics) {
             for partition in topic.partitions.iter().filter(|it| it.leader.is_some()) {
                 waiting.remove(&(topic.name.clone(), partition.index));
             }
