@@ -16,6 +16,7 @@ pub mod lines;
 pub mod minio;
 pub mod mixed;
 pub mod nodes;
+pub mod registrations;
 pub mod roundtrip;
 pub mod shared;
 pub mod takeover;

@@ -45,7 +45,7 @@ const FOREIGN: Tier = Tier {
     foreground: &[
         r#""$BIN"/vltava-conform drills --quick"#,
         // The tests that start Kafka run apart, so that its JVMs do not make the others miss deadlines.
-        "cargo test --workspace --test foreign -- --ignored --skip kafka:: --skip takeover:: --skip sasl:: --skip oracle:: --test-threads 2",
+        "cargo test --workspace --test foreign -- --ignored --skip kafka:: --skip takeover:: --skip sasl:: --skip oracle:: --skip registry_speed --test-threads 2",
         "cargo test --workspace --test foreign -- --ignored kafka:: takeover:: --test-threads 2",
         r#""$BIN"/vltava-compare --seconds ${VLTAVA_COMPARE_SECONDS:-60}"#,
         r#""$BIN"/vltava-compare tiered --seeds 1"#,

@@ -2,7 +2,8 @@
 
 use super::fault::{Fault, How};
 use super::net::{End, Net};
-use super::node::{Node, PORT, Product};
+use super::node::{Node, PORT, Product, REGISTRY_PORT};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 pub struct Cluster {
@@ -33,6 +34,13 @@ impl Cluster {
     pub fn bootstrap(&self) -> String {
         let address = |number| format!("{}:{PORT}", End::Node(number).address());
         (1..=self.nodes.len()).map(address).collect::<Vec<_>>().join(",")
+    }
+
+    #[must_use]
+    pub fn registries(&self) -> Vec<SocketAddr> {
+        let address =
+            |number| format!("{}:{REGISTRY_PORT}", End::Node(number).address()).parse().expect("it is an address");
+        (1..=self.nodes.len()).map(address).collect()
     }
 
     fn node(&mut self, number: usize) -> &mut Node {

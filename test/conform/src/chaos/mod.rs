@@ -15,6 +15,7 @@ pub(crate) mod timing;
 use crate::foreign;
 use crate::history::{Counts, History};
 use crate::mixed::Release;
+use crate::registrations::Registrations;
 use cluster::Cluster;
 use fault::Fault;
 pub use load::DEFAULT_RATE;
@@ -37,6 +38,7 @@ const CAUGHT_UP_MAX: Duration = Duration::from_secs(10);
 const AFTER: Duration = Duration::from_secs(12);
 /// How long groups may take to catch up after the producers stop.
 const REST: Duration = Duration::from_secs(5);
+const REGISTRATION_PAUSE: Duration = Duration::from_millis(50);
 /// A fault that follows another sooner than this overlaps its recovery, so availability is not required.
 const APART_US: u64 = 5_000_000;
 
@@ -137,6 +139,11 @@ fn go(options: &Options, directory: &Path, findings: &mut Vec<String>) -> Result
     let mut load = Load::start(cluster.bootstrap(), options.nodes, options.rate, directory, |program| {
         End::Clients.command(program)
     })?;
+    // No fault cuts this process off, so it also reaches a node that the others have lost.
+    let has_registries = options.kafka.is_none() && options.migrated.is_none();
+    let registrations = has_registries
+        .then(|| Registrations::start(&cluster.registries(), options.seed, REGISTRATION_PAUSE))
+        .transpose()?;
     let (windows, struck) = faults(options, &mut cluster, &mut load);
     // A failure must not hide the anomalies in the histories.
     findings.extend(struck.err());
@@ -146,6 +153,7 @@ fn go(options: &Options, directory: &Path, findings: &mut Vec<String>) -> Result
     findings.extend(load.check().err());
     findings.extend(cluster.check().err());
     findings.extend(load.finish(REST));
+    findings.extend(registrations.and_then(|load| load.finish().map(|summary| println!("{summary}")).err()));
     findings.extend(cluster.stop().err());
     findings.extend(compare(&cluster));
     let mut timing = Timing::new(healed);

@@ -9,6 +9,7 @@ use std::time::Duration;
 use vltava_process::{DEADLINE, Process, without_settings};
 
 pub const PORT: u16 = 9092;
+pub const REGISTRY_PORT: u16 = 8081;
 const PEER_PORT: u16 = 9093;
 const STOP_MAX: Duration = Duration::from_secs(30);
 
@@ -103,6 +104,7 @@ impl Node {
                     command.args(["--node-id", &self.number.to_string(), "--voters", &self.voters]);
                     command.args(["--peer-listen", &format!("{}:{PEER_PORT}", self.address())]);
                 }
+                command.args(["--set", &format!("vltava.schema.registry.listen={}:{REGISTRY_PORT}", self.address())]);
                 for setting in self.settings() {
                     command.args(["--set", &setting]);
                 }
