@@ -13,6 +13,7 @@ mod migrate;
 mod misconfiguration;
 mod produce;
 mod quorum;
+mod schemas;
 mod secure;
 mod security;
 mod streams_member;

@@ -16,7 +16,7 @@ mod manual;
 #[cfg(target_os = "linux")]
 mod memory;
 mod migrate;
-mod node;
+pub mod node;
 mod output;
 mod schema_registry;
 mod secure;
