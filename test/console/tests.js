@@ -11,6 +11,7 @@ import { killAll } from "./processes.js";
 import { proxy } from "./proxy.js";
 import { records } from "./records.js";
 import { restricted } from "./restricted.js";
+import { schemas } from "./schemas.js";
 import { deleteUser, sessions } from "./sessions.js";
 import { topics } from "./topics.js";
 import { upkeep } from "./upkeep.js";
@@ -38,6 +39,7 @@ describe("console", { timeout: 480_000 }, () => {
     deleteUser,
     topics,
     records,
+    schemas,
     groups,
     overview,
     administration,

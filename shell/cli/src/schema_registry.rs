@@ -10,10 +10,15 @@ pub const URL_HELP: &str =
 
 /// The registry of the flag `url`, the environment or the properties. Call `Connection::gather` first.
 pub fn named(url: Option<&str>, connection: &Connection) -> Result<Option<RegistryClient>, CliError> {
+    Ok(settings(url, connection)?.map(|settings| RegistryClient::new(HttpTransport::new(settings))))
+}
+
+/// As `named`, for a client that is made on another thread.
+pub fn settings(url: Option<&str>, connection: &Connection) -> Result<Option<Settings>, CliError> {
     // Not left to clap, for which the variable would be a flag that requires others.
     let variable = std::env::var(VARIABLE).ok().filter(|url| !url.is_empty());
     let settings = Settings::new(url.or(variable.as_deref()), &connection.options, connection.request_timeout());
-    Ok(settings.map_err(CliError::usage)?.map(|settings| RegistryClient::new(HttpTransport::new(settings))))
+    settings.map_err(CliError::usage)
 }
 
 pub async fn of_cluster(session: &Session) -> Result<RegistryClient, CliError> {

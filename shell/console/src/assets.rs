@@ -14,6 +14,7 @@ const FILES: &[(&str, &str)] = embedded! {
     "pages/overview.js" "pages/produce.js" "pages/quotas.js" "pages/record.js" "pages/records.js" "pages/reset.js" "pages/sign-in.js"
     "pages/topic.js" "pages/topics.js" "pages/transactions.js" "pages/users.js"
     "lib/configs.js" "pages/broker.js" "pages/visibility.js"
+    "lib/schema.js" "pages/schema.js" "pages/schema-differences.js" "pages/schema-forms.js" "pages/subject.js" "pages/subjects.js"
 };
 
 pub fn find(path: &str) -> Option<Response> {

@@ -8,7 +8,7 @@ use serde_json::json;
 use std::net::IpAddr;
 
 /// The parameters that name what a call is about. Others may hold secrets or records.
-const SUBJECTS: [&str; 6] = ["topic", "group", "user", "principal", "id", "broker"];
+const SUBJECTS: [&str; 7] = ["topic", "subject", "group", "user", "principal", "id", "broker"];
 const NAME_BYTES_MAX: usize = 1024;
 
 #[derive(Clone)]

@@ -7,6 +7,7 @@ use crate::sessions::{Connection, Session};
 use crate::slots::Slot;
 use crate::worker::Console;
 use operations::session::{AdminSession, Frontend, Progress, STALL_LIMIT, Unit};
+use std::net::IpAddr;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::time::Duration;
@@ -17,6 +18,8 @@ use vltava_client::Client;
 pub struct Call {
     pub console: Rc<Console>,
     pub location: Location,
+    /// The browser's address, or else that of its proxy.
+    pub peer: IpAddr,
     pub version: axum::http::Version,
     pub audit: crate::audit::Entry,
     pub session: Rc<Session>,

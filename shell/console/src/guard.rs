@@ -133,6 +133,7 @@ mod tests {
             session_lifetime: std::time::Duration::from_secs(1),
             proxies: Default::default(),
             node: None,
+            registry: Err(String::new()),
         };
         let request = Request::builder().header(header::HOST, host).body(Default::default()).expect("a valid header");
         check_client(&options, peer.parse().expect("an address"), &request).ok()

@@ -18,12 +18,15 @@ mod proxies;
 mod records;
 mod reply;
 mod report;
+mod schemas;
 mod sessions;
 mod slots;
 mod worker;
 
 pub use front::{router, url};
-pub use options::{Access, Cluster, HealthIssue, LocalAcls, LocalFuture, LocalNode, Options, Traffic};
+pub use options::{
+    Access, Cluster, HealthIssue, LocalAcls, LocalFuture, LocalNode, LocalRegistry, Options, Registry, Traffic,
+};
 pub use proxies::Proxies;
 pub use sessions::random_token;
 

@@ -1,8 +1,10 @@
 //! What the program that serves the console tells it.
 
 use crate::Proxies;
+use operations::schemas::{Request, Response, Settings};
 use std::net::IpAddr;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::time::Duration;
 use vltava_client::{AdminConfig, Error};
 
@@ -22,6 +24,22 @@ pub struct Options {
     pub session_lifetime: Duration,
     /// The broker that serves the console, if one does.
     pub node: Option<Box<dyn LocalNode>>,
+    /// Or why there is none.
+    pub registry: Result<Registry, String>,
+}
+
+/// The schema registry. No request can choose another.
+#[derive(Clone)]
+pub enum Registry {
+    /// That of the broker that serves the console. It gets each user's credentials.
+    Local(Arc<dyn LocalRegistry>),
+    /// All users share the credentials in these settings.
+    External(Box<Settings>),
+}
+
+pub trait LocalRegistry: Send + Sync {
+    /// Authenticates the request by its Authorization header. `peer` is the browser's address.
+    fn handle(&self, request: Request, peer: IpAddr) -> LocalFuture<'_, Response>;
 }
 
 pub struct Cluster {

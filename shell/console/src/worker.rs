@@ -1,4 +1,4 @@
-//! The console's thread: authenticates API calls and runs them. Searches use this thread and no other.
+//! The console's thread: authenticates API calls and runs them. Searches use this thread, and another only for records with schemas.
 
 use crate::api::{self, Effect, Route};
 use crate::audit::Entry;
@@ -11,6 +11,7 @@ use crate::options::{Cluster, Options};
 use crate::params::Params;
 use crate::reply::{self, Reply};
 use crate::report::Report;
+use crate::schemas::converter;
 use crate::sessions::{self, Sessions};
 use crate::slots::Slots;
 use axum::body::Body;
@@ -27,7 +28,7 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 use tokio::time::timeout;
 
 const BODY_BYTES_MAX: usize = 64 << 10;
-/// For a record that is produced, or the cursor of a topic with many partitions.
+/// For a record that is produced, a schema, or the cursor of a topic with many partitions.
 const RECORD_BODY_BYTES_MAX: usize = 2 << 20;
 const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Below the age at which the HTTP server closes a connection.
@@ -47,6 +48,7 @@ pub struct Console {
     pub sessions: Sessions,
     pub jobs: Jobs,
     pub slots: Slots,
+    pub schema_thread: converter::Thread,
 }
 
 /// The thread ends when the sender is dropped.
@@ -57,8 +59,13 @@ pub fn start(options: Arc<Options>, mut queue: mpsc::Receiver<Work>) -> std::io:
             Ok(runtime) => runtime,
             Err(error) => return tracing::error!("cannot start the runtime of the web console: {error}"),
         };
-        let console =
-            Rc::new(Console { options, sessions: Sessions::default(), jobs: Jobs::default(), slots: Slots::default() });
+        let console = Rc::new(Console {
+            options,
+            sessions: Sessions::default(),
+            jobs: Jobs::default(),
+            slots: Slots::default(),
+            schema_thread: converter::Thread::default(),
+        });
         runtime.block_on(async {
             while let Some(work) = queue.recv().await {
                 tokio::task::spawn_local(console.clone().run(work));
@@ -122,6 +129,7 @@ impl Console {
         let call = Call {
             console: self,
             location,
+            peer,
             version: head.version,
             audit: entry.clone(),
             session,

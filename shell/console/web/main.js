@@ -12,7 +12,10 @@ import { groups } from "./pages/groups.js";
 import { overview } from "./pages/overview.js";
 import { quotas } from "./pages/quotas.js";
 import { record } from "./pages/record.js";
+import { schema } from "./pages/schema.js";
 import { signIn } from "./pages/sign-in.js";
+import { subject } from "./pages/subject.js";
+import { subjects } from "./pages/subjects.js";
 import { topic } from "./pages/topic.js";
 import { topics } from "./pages/topics.js";
 import { transactions } from "./pages/transactions.js";
@@ -26,6 +29,9 @@ const PAGES = new Map(
     topics,
     topic,
     record,
+    subjects,
+    subject,
+    schema,
     groups,
     group,
     transactions,
@@ -40,6 +46,7 @@ const NAVIGATION = {
   Cluster: {
     Overview: ["overview", "broker"],
     Topics: ["topics", "topic", "record"],
+    Schemas: ["subjects", "subject", "schema"],
     Groups: ["groups", "group"],
     Transactions: ["transactions"],
     Balance: ["balance"],

@@ -110,7 +110,17 @@ interface Sample {
   local: { broker: number; bytes_in: number; bytes_out: number; produce_latency: Bucket[] } | null;
 }
 
-type Payload = { size: number; truncated: boolean; text?: string; base64?: string } | null;
+type Decoded = { size: number; truncated: boolean; text: string };
+type Payload = {
+  size: number;
+  truncated: boolean;
+  text?: string;
+  base64?: string;
+  /** A GUID is a string. */
+  schema_id?: number | string;
+  decoded?: Decoded;
+  decode_error?: string;
+} | null;
 type Location64 = { topic: string; partition: number | string; offset: Int64 };
 
 interface KafkaRecord {
@@ -129,8 +139,37 @@ type StreamEvent =
   | { type: "start"; cursor: string | null }
   | { type: "end"; cursor: string | null; timed_out: boolean }
   | { type: "skipped"; records: number }
+  | { type: "undecoded"; records: number; reasons: { reason: string; records: number }[] }
   | { type: "warning"; warning: string }
   | { type: "error"; status: number; error: string };
+
+type SchemaFormat = "AVRO" | "PROTOBUF" | "JSON";
+type SubjectSummary = { subject: string; format: SchemaFormat | null; version: number | null; id: number | null };
+type Verdict = { compatible: boolean; reasons: string[] };
+
+interface Schema {
+  format: SchemaFormat;
+  schema: string;
+  references: { name: string; subject: string; version: number }[];
+}
+
+interface Subject extends Schema {
+  subject: string;
+  version: number;
+  id: number;
+  versions: number[];
+  compatibility: string | null;
+  compatibility_inherited: boolean | null;
+}
+
+interface SchemaDifference {
+  from: number;
+  to: number;
+  added: number;
+  removed: number;
+  truncated: boolean;
+  lines: ({ change: "same" | "added" | "removed"; text: string } | { change: "skipped"; lines: number })[];
+}
 
 interface GroupSummary {
   group: string;

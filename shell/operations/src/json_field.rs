@@ -21,9 +21,14 @@ impl JsonField {
 
     /// A value that is not JSON does not match.
     pub fn matches(&self, json: &[u8]) -> bool {
+        self.test(json) == Some(true)
+    }
+
+    /// `None` if the value is not JSON.
+    pub fn test(&self, json: &[u8]) -> Option<bool> {
         let mut parser = serde_json::Deserializer::from_slice(json);
         let found = Walk { path: &self.path, expected: self.expected.as_deref() }.deserialize(&mut parser);
-        found.unwrap_or(false) && parser.end().is_ok()
+        found.ok().filter(|_| parser.end().is_ok())
     }
 }
 

@@ -15,6 +15,8 @@ mod quotas;
 mod reassignments;
 mod records;
 mod reset;
+mod subject_changes;
+mod subjects;
 mod tiering;
 mod topic_changes;
 mod topics;
@@ -40,7 +42,7 @@ pub enum Effect {
 pub struct Route {
     pub effect: Effect,
     pub path: &'static str,
-    /// It holds records in memory, and so needs a slot.
+    /// It holds records or schemas in memory, and so needs a slot.
     pub has_records: bool,
     /// The names that it accepts, separated by spaces.
     pub parameters: &'static str,
@@ -75,13 +77,21 @@ const ROUTES: &[Route] = routes! {
     Write "topic/add-partitions" topic_changes::add_partitions, "topic partitions confirm";
     Write "topic/empty" topic_changes::empty, "topic confirm";
     Write "topic/delete" topic_changes::delete, "topic confirm";
-    Read "records" records::search, "topic partition from offset timestamp key header text field limit cursor", records = true;
-    Read "records/tail" records::tail, "topic partition key header text field cursor", records = true;
-    Read "records/export" export::export, "topic partition from offset timestamp key header text field limit format isolation", records = true;
+    Read "records" records::search, "topic partition from offset timestamp key header text field limit cursor decode", records = true;
+    Read "records/tail" records::tail, "topic partition key header text field cursor decode", records = true;
+    Read "records/export" export::export, "topic partition from offset timestamp key header text field limit format isolation decode content", records = true;
     Read "records/transactions" visibility::describe, "topic offsets", records = true;
-    Read "record" records::describe, "topic partition offset", records = true;
+    Read "record" records::describe, "topic partition offset decode", records = true;
     Read "record/download" records::download, "topic partition offset part", records = true;
-    Write "record/produce" records::produce, "topic record", records = true;
+    Write "record/produce" records::produce, "topic record key_subject key_message value_subject value_message", records = true;
+    Read "subjects" subjects::list, "search skip limit";
+    Read "subject" subjects::describe, "subject version";
+    Read "subject/difference" subjects::difference, "subject from to", records = true;
+    Read "subject/check" subject_changes::check, "subject format schema references", records = true;
+    Write "subject/register" subject_changes::register, "subject format schema references", records = true;
+    Write "subject/configure" subject_changes::configure, "subject compatibility";
+    Write "subject/delete" subject_changes::delete, "subject version confirm";
+    Read "schema" subjects::schema, "id subject";
     Read "groups" groups::list, "search type skip limit";
     Read "group" group::describe, "group skip limit";
     Read "group/reset-preview" reset::preview, "group topic partition to value";
@@ -110,13 +120,18 @@ const ROUTES: &[Route] = routes! {
 };
 
 impl Route {
+    /// A schema is too long for a URL.
     fn method(&self) -> Method {
-        if self.effect == Effect::Read { Method::GET } else { Method::POST }
+        if self.effect == Effect::Read && !self.takes("schema") { Method::GET } else { Method::POST }
     }
 
     /// A cursor of thousands of partitions is too long for a URL, so it can also be sent in a body.
     fn accepts(&self, method: &Method) -> bool {
-        self.method() == method || method == Method::POST && self.parameters.split(' ').any(|name| name == "cursor")
+        self.method() == method || method == Method::POST && self.takes("cursor")
+    }
+
+    fn takes(&self, parameter: &str) -> bool {
+        self.parameters.split(' ').any(|name| name == parameter)
     }
 }
 

@@ -7,11 +7,11 @@ use super::lookup;
 use crate::call::Call;
 use crate::error::{ApiError, Doing};
 use crate::host_acls;
-use crate::records::filter::Filter;
-use crate::records::merge::{self, Merge};
+use crate::records::merge::Merge;
 use crate::records::reader::Reader;
+use crate::records::scanner::Scanner;
 use crate::records::selection::{self, Ranges, Selection};
-use crate::records::{cursor, json_text, view};
+use crate::records::{cursor, encoding, json_text, view};
 use crate::reply::{self, Outcome, Reply, Sink};
 use axum::http::StatusCode;
 use operations::error::OperationError;
@@ -34,15 +34,16 @@ const DELETION_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 pub async fn search(call: &Call) -> Outcome {
     let from = call.params.choice("from", &["newest", "oldest", "offset", "time"])?;
     let limit = call.params.optional_integer("limit", 1..=PAGE_RECORDS_MAX)?.unwrap_or(PAGE_RECORDS);
-    let filter = Filter::read(&call.params)?;
+    let scanner = Scanner::read(call)?;
     let Selection { ranges, postponed, .. } = selection::select(call, from).await?;
     let mut reader = Reader::new(call, ranges.len(), 10);
-    let mut merge = Merge::new(ranges, from == "newest", filter, limit);
+    let mut merge = Merge::new(ranges, from == "newest", scanner, limit);
     Ok(events(call, async move |sink| {
         let is_late = timeout(STREAM_TIME, merge.run(&mut reader, sink))
             .await
             .map_or(Ok(true), |result| result.map(|()| false))?;
         sink.event(merge.progress(0)).await;
+        merge.scanner.report(sink).await;
         let next = cursor::format(&merge.cursor().into_iter().chain(postponed).collect());
         sink.event(json!({ "type": "end", "cursor": next, "timed_out": is_late })).await;
         Ok(())
@@ -50,7 +51,7 @@ pub async fn search(call: &Call) -> Outcome {
 }
 
 pub async fn tail(call: &Call) -> Outcome {
-    let filter = Filter::read(&call.params)?;
+    let mut scanner = Scanner::read(call)?;
     let Selection { topic_id, ranges, postponed } = selection::select(call, "end").await?;
     let deleted = deletion(call.clone(), call.params.text("topic")?.to_owned(), topic_id);
     let mut reader = Reader::new(call, ranges.len(), 500);
@@ -64,11 +65,11 @@ pub async fn tail(call: &Call) -> Outcome {
         sink.event(json!({ "type": "start", "cursor": position(&reader) })).await;
         loop {
             for consumed in reader.poll().await? {
-                for record in consumed.records.iter().filter(|record| filter.matches(record)) {
-                    matched += 1;
-                    if matched <= TAIL_RECORDS_MAX {
-                        sink.bytes(merge::line(&consumed.spot, record)).await;
-                    }
+                let matches = scanner.matches(&consumed.spot, &consumed.records).await?;
+                let shown = &matches[..matches.len().min(TAIL_RECORDS_MAX.saturating_sub(matched))];
+                matched += matches.len();
+                for line in scanner.lines(&consumed.spot, shown).await? {
+                    sink.bytes(line).await;
                 }
             }
             let is_last = started.elapsed() >= STREAM_TIME;
@@ -76,6 +77,7 @@ pub async fn tail(call: &Call) -> Outcome {
                 if matched > TAIL_RECORDS_MAX {
                     sink.event(json!({ "type": "skipped", "records": matched - TAIL_RECORDS_MAX })).await;
                 }
+                scanner.report(sink).await;
                 (interval_at, matched) = (Instant::now(), 0);
             }
             if is_last {
@@ -135,8 +137,10 @@ pub async fn while_wanted(
 }
 
 pub async fn describe(call: &Call) -> Outcome {
+    let mut scanner = Scanner::read(call)?;
     let (topic_partition, record) = find(call).await?;
-    Ok(Reply::Json(view::record(topic_partition.1, &record, &view::DETAIL)))
+    let view = scanner.views(&topic_partition, &[&record], &view::DETAIL).await?.pop();
+    Ok(Reply::Json(view.expect("each record has a view")))
 }
 
 pub async fn download(call: &Call) -> Outcome {
@@ -170,6 +174,7 @@ pub async fn produce(call: &Call) -> Outcome {
     if let Some(index) = record.partition.filter(|index| topic.partition(*index).is_none()) {
         return Err(ApiError::missing(format!("topic `{}` has no partition {index}", topic.name)));
     }
+    let record = encoding::encode(call, record).await?;
     // The request limit is above the body limit, so that the broker decides whether a record is too large.
     let mut options = ProducerOptions {
         linger_ms: 0,

@@ -5,10 +5,9 @@
 //! earlier entry. A filter may match nothing in a partition, so a match waits only until the others are read up to its time.
 
 use super::cursor::Cursor;
-use super::filter::Filter;
 use super::reader::Reader;
+use super::scanner::Scanner;
 use super::selection::Ranges;
-use super::view;
 use crate::error::ApiError;
 use crate::reply::Sink;
 use serde_json::{Value, json};
@@ -17,16 +16,18 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 use vltava_client::{ConsumedRecord, TopicPartition};
 
-/// The previews that wait to be merged, over all partitions. Each has at most 4 KiB.
+/// The previews that wait to be merged, over all partitions. Each has at most about 4 KiB.
 const CANDIDATES_MAX: usize = 4096;
 /// What a round aims to read. Fetches beyond a window's end are wasted, so it should be many fetches.
 const ROUND_BYTES: u64 = 256 << 20;
+/// Decoding is much slower than reading, and a round that outlasts its stream is read again.
+const DECODED_ROUND_BYTES: u64 = 8 << 20;
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 
 pub struct Merge {
     partitions: BTreeMap<TopicPartition, Partition>,
     is_backward: bool,
-    filter: Filter,
+    pub scanner: Scanner,
     /// The records that the page still takes.
     room: usize,
     scanned: Scanned,
@@ -54,7 +55,7 @@ struct Candidate {
 }
 
 impl Merge {
-    pub fn new(ranges: Ranges, is_backward: bool, filter: Filter, limit: usize) -> Merge {
+    pub fn new(ranges: Ranges, is_backward: bool, scanner: Scanner, limit: usize) -> Merge {
         let window = i64::try_from((2 * limit / ranges.len().max(1)).max(4).min(limit)).unwrap_or(1);
         let partitions = ranges
             .into_iter()
@@ -62,7 +63,7 @@ impl Merge {
                 (topic_partition, Partition { unread, candidates: VecDeque::new(), window, reached: None })
             })
             .collect();
-        Merge { partitions, is_backward, filter, room: limit, scanned: Scanned::default() }
+        Merge { partitions, is_backward, scanner, room: limit, scanned: Scanned::default() }
     }
 
     /// Runs until the page is full or the ranges are read. If it is cancelled, `cursor` is still valid.
@@ -112,7 +113,7 @@ impl Merge {
         let is_past = |reached| if self.is_backward { reached <= timestamp } else { reached >= timestamp };
         let mut drained = self.partitions.values().filter(|partition| partition.is_drained());
         drained
-            .all(|partition| !self.filter.is_empty() && partition.reached.is_some_and(is_past))
+            .all(|partition| !self.scanner.filter.is_empty() && partition.reached.is_some_and(is_past))
             .then(|| topic_partition.clone())
     }
 
@@ -129,8 +130,7 @@ impl Merge {
         reader.assign(windows.clone()).await?;
         while let Some(polled) = reader.next().await? {
             for consumed in &polled {
-                let matches: Vec<&ConsumedRecord> =
-                    consumed.records.iter().filter(|record| self.filter.matches(record)).collect();
+                let matches = self.scanner.matches(&consumed.spot, &consumed.records).await?;
                 self.scanned.add(&consumed.records);
                 if let (Some(first), Some(last)) = (consumed.records.first(), consumed.records.last()) {
                     let timestamp = reached.entry(consumed.spot.clone()).or_insert(first.timestamp.0);
@@ -143,16 +143,19 @@ impl Merge {
                     true => &matches[matches.len().saturating_sub(keep)..],
                     false => &matches[..matches.len().min(keep - found.len())],
                 };
-                found.extend(kept.iter().map(|record| Candidate::new(&consumed.spot, record)));
+                let lines = self.scanner.lines(&consumed.spot, kept).await?;
+                found.extend(kept.iter().zip(lines).map(|(record, line)| Candidate::new(record, line)));
                 found.drain(..found.len().saturating_sub(keep));
             }
             if reported_at.elapsed() >= PROGRESS_INTERVAL {
                 sink.event(self.progress(length(windows.values()) - length(reader.ranges.values()))).await;
+                self.scanner.report(sink).await;
                 reported_at = Instant::now();
             }
         }
         let record_bytes = (self.scanned.bytes / self.scanned.records.max(1)).max(64);
-        let window_max = i64::try_from(ROUND_BYTES / record_bytes / windows.len().max(1) as u64).unwrap_or(1).max(1);
+        let round_bytes = if self.scanner.has_decoded() { DECODED_ROUND_BYTES } else { ROUND_BYTES };
+        let window_max = i64::try_from(round_bytes / record_bytes / windows.len().max(1) as u64).unwrap_or(1).max(1);
         for (topic_partition, window) in windows {
             let found = found.remove(&topic_partition).unwrap_or_default();
             let partition = self.partitions.get_mut(&topic_partition).expect("the windows are of these partitions");
@@ -193,16 +196,9 @@ impl Partition {
 }
 
 impl Candidate {
-    fn new(topic_partition: &TopicPartition, record: &ConsumedRecord) -> Candidate {
-        Candidate { offset: record.offset.0, timestamp: record.timestamp.0, line: line(topic_partition, record) }
+    fn new(record: &ConsumedRecord, line: String) -> Candidate {
+        Candidate { offset: record.offset.0, timestamp: record.timestamp.0, line }
     }
-}
-
-/// A record's event in a stream.
-pub fn line(topic_partition: &TopicPartition, record: &ConsumedRecord) -> String {
-    let mut event = view::record(topic_partition.1, record, &view::PREVIEW);
-    event["type"] = "record".into();
-    format!("{event}\n")
 }
 
 impl Scanned {

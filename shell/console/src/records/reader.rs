@@ -21,6 +21,8 @@ pub struct Reader {
     /// How many of the first `ranges` the consumer is reading.
     assigned: usize,
     progress_at: Instant,
+    /// The last poll returned records. The time that the caller took for them is not a stall.
+    has_returned: bool,
 }
 
 impl Reader {
@@ -45,7 +47,7 @@ impl Reader {
     }
 
     pub fn of(consumer: Consumer) -> Reader {
-        Reader { consumer, ranges: Ranges::new(), assigned: 0, progress_at: Instant::now() }
+        Reader { consumer, ranges: Ranges::new(), assigned: 0, progress_at: Instant::now(), has_returned: false }
     }
 
     pub async fn assign(&mut self, mut ranges: Ranges) -> Result<(), ApiError> {
@@ -80,7 +82,11 @@ impl Reader {
         if self.assigned == 0 {
             self.assign_first(ASSIGNED_MAX).await?;
         }
+        if self.has_returned {
+            self.progress_at = Instant::now();
+        }
         let (polled, wait) = (self.poll().await?, self.progress_at.elapsed());
+        self.has_returned = polled.iter().any(|consumed| !consumed.records.is_empty());
         if wait > STALL_LIMIT {
             return Err(Error::TimedOut { problem: self.consumer.last_error() }).doing("reading records");
         }

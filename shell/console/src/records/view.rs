@@ -1,6 +1,8 @@
 //! Formats a record for a page. Long keys, values and headers are cut, so that its size is bounded.
 
+use crate::schemas::decoding::{Content, Contents};
 use base64ct::{Base64, Encoding};
+use operations::schemas::Part;
 use serde_json::{Value, json};
 use vltava_client::{ConsumedRecord, PartitionIndex};
 
@@ -26,6 +28,23 @@ pub fn record(partition: PartitionIndex, record: &ConsumedRecord, limits: &Limit
         "key": bytes(record.key.as_deref(), limits.key), "value": bytes(record.value.as_deref(), limits.value),
         "header_count": record.headers.len(), "headers": headers.collect::<Value>(),
     })
+}
+
+/// As `record`, with the JSON of the key and value or the reason why there is none.
+pub fn decoded(partition: PartitionIndex, stored: &ConsumedRecord, contents: &Contents, limits: &Limits) -> Value {
+    let mut view = record(partition, stored, limits);
+    for part in Part::ALL {
+        let shown = &mut view[part.name()];
+        match part.select(&contents.key, &contents.value) {
+            Content::Plain => {}
+            Content::Decoded(decoded) => {
+                shown["schema_id"] = decoded.id_json();
+                shown["decoded"] = bytes(Some(decoded.json.as_bytes()), part.select(limits.key, limits.value));
+            }
+            Content::Failed(reason) => shown["decode_error"] = reason.as_str().into(),
+        }
+    }
+    view
 }
 
 /// Null, or the whole size with the first bytes: as `text` if they are UTF-8, and otherwise as `base64`.

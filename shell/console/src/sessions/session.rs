@@ -2,6 +2,7 @@
 
 use super::Denials;
 use crate::error::{ApiError, Doing};
+use axum::http::HeaderValue;
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
@@ -21,6 +22,7 @@ pub struct Identity {
     pub user: Option<String>,
     pub principal: Option<String>,
     pub owner: Option<String>,
+    pub authorization: Option<HeaderValue>,
 }
 
 pub struct Session {
@@ -31,6 +33,8 @@ pub struct Session {
     pub principal: Option<String>,
     /// Who the session's jobs and slots belong to: a name that the cluster has verified, or a token's fingerprint.
     owner: Option<String>,
+    /// The user's password or token, for the broker's own schema registry.
+    pub authorization: Option<HeaderValue>,
     pub expires_at: Option<Instant>,
     is_ended: watch::Sender<bool>,
     connection: Mutex<Option<Rc<Connection>>>,
@@ -60,12 +64,13 @@ impl Session {
         }
         options.allow_auto_create_topics = false;
         options.fetch_offsets_with_names();
-        let Identity { user, principal, owner } = identity;
+        let Identity { user, principal, owner, authorization } = identity;
         Rc::new(Session {
             config,
             user,
             principal,
             owner,
+            authorization,
             expires_at: lifetime.map(|lifetime| Instant::now() + lifetime),
             is_ended: watch::Sender::default(),
             connection: Mutex::default(),

@@ -7,6 +7,7 @@ use crate::host_acls;
 use crate::options::Access;
 use crate::params::Params;
 use crate::reply;
+use crate::schemas;
 use crate::worker::Console;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::Response;
@@ -90,6 +91,7 @@ async fn authenticate(console: &Console, user: Option<&str>, params: &Params) ->
                     user: None,
                     principal: host_acls::local_acls(console).and_then(|acls| acls.token_principal(password)),
                     owner: Some(format!("token {:x?}", fingerprint(&[password]))),
+                    authorization: schemas::authorization(None, password),
                 },
                 ("OAUTHBEARER", Some(_)) => {
                     return Err(ApiError::invalid("OAUTHBEARER takes the token as `password`, and no `user`"));
@@ -99,6 +101,7 @@ async fn authenticate(console: &Console, user: Option<&str>, params: &Params) ->
                     user: Some(user.to_owned()),
                     principal: Some(format!("User:{user}")),
                     owner: Some(format!("user {user}")),
+                    authorization: schemas::authorization(Some(user), password),
                 },
                 _ => {
                     return Err(ApiError::invalid(format!(

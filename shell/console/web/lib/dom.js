@@ -8,6 +8,7 @@ const ICONS = new Map(
   Object.entries({
     overview: "M4 4h7v9H4zM15 4h5v5h-5zM15 13h5v7h-5zM4 17h7v3H4z",
     topics: "M4 6h16M4 12h16M4 18h10",
+    subjects: "M9 4C6 4 8 11 4 12c4 1 2 8 5 8M15 4c3 0 1 7 5 8c-4 1-2 8-5 8",
     groups: "M4 12h6M10 12l5-6h5M10 12h10M10 12l5 6h5",
     transactions: "M4 8h15l-4-4M20 16H5l4 4",
     balance: "M5 20v-7M12 20V5M19 20V9",

@@ -18,6 +18,12 @@ export function setQuery(page, changes) {
   history.replaceState(null, "", location.hash.split("?")[0] + query);
 }
 
+/** Opens a page, or shows it afresh if it is open. @param {string} hash */
+export function go(hash) {
+  if (location.hash === hash) dispatchEvent(new HashChangeEvent("hashchange"));
+  else location.hash = hash;
+}
+
 /** Waits, and then for the tab to be visible: a hidden one causes no load. @param {number} ms */
 async function pause(ms) {
   await new Promise((resolve) => setTimeout(resolve, ms));
@@ -101,14 +107,14 @@ function redraw(content, render) {
 
 /**
  * A live view of one page of a list. `names` are the parameters of the URL that the request takes.
- * @template {Paged} T @param {Page} page @param {string} path @param {string[]} names @param {(data: T, pages: Child) => Child} render @param {Query} [access]
+ * @template {Paged} T @param {Page} page @param {string} path @param {string[]} names @param {(data: T, pages: Child) => Child} render @param {Query} [access] @param {number} [ms]
  */
-export function list(page, path, names, render, access) {
+export function list(page, path, names, render, access, ms) {
   const query = () => Object.fromEntries([...names, "skip"].map((name) => [name, page.query.get(name)]));
   /** @param {AbortSignal} signal @returns {Promise<T>} */
   const load = (signal) => get(path, query(), signal);
   /** @type {ReturnType<typeof live>} */
-  const view = live(page, load, (data) => render(data, pager(page, data.total, view.refresh)), { access });
+  const view = live(page, load, (data) => render(data, pager(page, data.total, view.refresh)), { access, ms });
   /** @param {Query} changes */
   const filter = (changes) => {
     setQuery(page, { ...changes, skip: null });

@@ -4,7 +4,7 @@ import { download, get } from "../lib/api.js";
 import { openDialog } from "../lib/dialog.js";
 import { fill, h } from "../lib/dom.js";
 import { time } from "../lib/format.js";
-import { payloadView, preview } from "../lib/payload.js";
+import { payloadView, preview, schemaMark } from "../lib/payload.js";
 import { button, card, failure, header, href, loading, muted, table, toast } from "../lib/widgets.js";
 import { topicAccess } from "./topic.js";
 import { transactionMarks } from "./visibility.js";
@@ -86,12 +86,13 @@ function details(at) {
         time(data.timestamp),
         muted(` (${data.timestamp})`),
       ),
-      payloadView("Key", data.key, "The record has no key.", save("key")),
+      payloadView("Key", data.key, "The record has no key.", save("key"), schemaMark(data.key, `${at.topic}-key`)),
       payloadView(
         "Value",
         data.value,
         "Tombstone: the value is null. In a compacted topic, it deletes the key.",
         save("value"),
+        schemaMark(data.value, `${at.topic}-value`),
       ),
       h(
         "section",
@@ -113,6 +114,8 @@ function details(at) {
           ]),
       ),
     );
-  get("record", at).then(render, (error) => fill(element, failure(error, undefined, topicAccess(at.topic, "READ"))));
+  get("record", { ...at, decode: true }).then(render, (error) =>
+    fill(element, failure(error, undefined, topicAccess(at.topic, "READ"))),
+  );
   return element;
 }

@@ -4,7 +4,7 @@ import { download, stream } from "../lib/api.js";
 import { formDialog } from "../lib/dialog.js";
 import { fill, h } from "../lib/dom.js";
 import { bytes, count, number, sentence, time } from "../lib/format.js";
-import { preview } from "../lib/payload.js";
+import { preview, schemaMark } from "../lib/payload.js";
 import { setQuery } from "../lib/view.js";
 import {
   action,
@@ -29,6 +29,7 @@ import { transactionMarks } from "./visibility.js";
 const PAGE_RECORDS = 50;
 const TAIL_ROWS_MAX = 200;
 const ROWS_MAX = 2000;
+const REASONS_MAX = 8;
 
 /** @param {Page} page @param {Topic} data @param {() => void} changed */
 export function records(page, { topic, partition_count: partitions }, changed) {
@@ -154,6 +155,9 @@ class Results {
         ),
     },
   );
+  /** How many records the filters could not be applied to, by the reason. @type {Map<string, number>} */
+  undecoded = new Map();
+  undecodedNotice = h("div", { role: "status" });
   placeholder = h("div");
   footer = h("div", { class: "card-footer" });
 
@@ -167,7 +171,11 @@ class Results {
       ["Partition", (record) => record.partition, "number"],
       ["Offset", (record) => recordLink({ topic, ...record }, String(record.offset)), "number"],
       ["Key", (record) => h("div", { class: "key-cell" }, preview(record.key, "null", this.keyFormat.value)), "mono"],
-      ["Value", (record) => [mark(record), preview(record.value, "tombstone")], "mono wide"],
+      [
+        "Value",
+        (record) => [mark(record), schemaMark(record.value, `${topic}-value`), preview(record.value, "tombstone")],
+        "mono wide",
+      ],
       ["Size", (record) => bytes((record.key?.size ?? 0) + (record.value?.size ?? 0)), "number"],
     ];
     this.table = table("Records", [], this.columns);
@@ -186,6 +194,7 @@ class Results {
       "div",
       { class: "stack" },
       this.problems,
+      this.undecodedNotice,
       h("section", { class: "card records" }, bar, this.table, this.placeholder, this.footer),
     );
   }
@@ -208,6 +217,8 @@ class Results {
     if (!keepsRows) {
       this.rows = [];
       fill(this.body);
+      this.undecoded.clear();
+      fill(this.undecodedNotice);
     }
     fill(this.footer);
     fill(this.status, isTail ? "Connecting" : "Reading");
@@ -236,6 +247,7 @@ class Results {
   add(events) {
     for (const event of events) {
       if (event.type === "warning") fill(this.problems, notice("warn", null, sentence(event.warning)));
+      if (event.type === "undecoded") this.addUndecoded(event.reasons);
       if (event.type !== "record") continue;
       const index = this.isTailing ? 0 : this.rows.length;
       this.rows.splice(index, 0, event);
@@ -243,6 +255,18 @@ class Results {
     }
     for (; this.isTailing && this.rows.length > TAIL_ROWS_MAX; this.rows.pop()) this.body.lastChild?.remove();
     if (this.rows.length) this.showIfEmpty(null);
+  }
+
+  /** @param {{reason: string, records: number}[]} reasons */
+  addUndecoded(reasons) {
+    for (const { reason, records } of reasons) {
+      const key = this.undecoded.has(reason) || this.undecoded.size < REASONS_MAX ? reason : "other reasons";
+      this.undecoded.set(key, (this.undecoded.get(key) ?? 0) + records);
+    }
+    const total = [...this.undecoded.values()].reduce((sum, records) => sum + records);
+    const items = [...this.undecoded].map(([reason, records]) => h("li", {}, `${count(records, "record")}: ${reason}`));
+    const title = `${count(total, "record")} could not be decoded, so matches may be missing`;
+    fill(this.undecodedNotice, notice("warn", title, h("ul", {}, items)));
   }
 
   /** @param {unknown} error @param {() => void} retry */
@@ -274,8 +298,14 @@ class Results {
       let next = cursor;
       do {
         earlier = scanned;
-        next = (await stream("records", { ...query, cursor: next, limit: wanted - this.rows.length }, signal, handle))
-          .cursor;
+        next = (
+          await stream(
+            "records",
+            { ...query, decode: true, cursor: next, limit: wanted - this.rows.length },
+            signal,
+            handle,
+          )
+        ).cursor;
       } while (next && this.rows.length < wanted);
       fill(
         this.status,
@@ -287,7 +317,10 @@ class Results {
       fill(this.footer, next && button("Load more", () => this.search(query, next)));
       this.finish(
         isFiltered
-          ? empty("No record matches", "Filters are case-sensitive.")
+          ? empty(
+              this.undecoded.size ? "No decoded record matches" : "No record matches",
+              "Filters are case-sensitive.",
+            )
           : empty("No records here", "Produce one, or start the live tail and wait for the next."),
       );
     } catch (error) {
@@ -311,7 +344,8 @@ class Results {
     try {
       /** @type {string | null} */
       let cursor = null;
-      while (!signal.aborted) ({ cursor } = await stream("records/tail", { ...query, cursor }, signal, handle));
+      while (!signal.aborted)
+        ({ cursor } = await stream("records/tail", { ...query, decode: true, cursor }, signal, handle));
     } catch (error) {
       if (!signal.aborted) this.fail(error, () => this.tail(query));
     }
@@ -329,23 +363,43 @@ function exportRecords(topic, query) {
     ["read_committed", "Committed records"],
     ["read_uncommitted", "Also aborted and pending"],
   ]);
+  const content = select([
+    ["decoded", "Decoded to JSON"],
+    ["stored", "As stored"],
+  ]);
   const from = query.from === "newest" ? "oldest" : query.from;
   formDialog({
     title: "Export records",
-    text: `Downloads the whole records that match the filters, from ${from === "oldest" ? "the start of the topic" : `the chosen ${from}`} onwards. \`vltava produce --from-json\` reads JSON lines back.`,
-    body: h(
-      "div",
-      { class: "fields" },
-      field("Format", format),
-      field("Transactions", isolation),
-      field("Records at most", limit, "A limit can leave out whole partitions."),
-    ),
+    text: `Downloads the whole records that match the filters, from ${from === "oldest" ? "the start of the topic" : `the chosen ${from}`} onwards. \`vltava produce --from-json\` reads JSON lines back, with \`--encode\` if they are decoded.`,
+    body: [
+      h(
+        "div",
+        { class: "fields" },
+        field("Format", format),
+        field("Transactions", isolation),
+        field("Records at most", limit, "A limit can leave out whole partitions."),
+      ),
+      field(
+        "Records with a schema",
+        content,
+        "Filters apply to the decoded JSON. A record that they cannot be applied to is included.",
+      ),
+    ],
     label: "Download",
     access: topicAccess(topic, "READ"),
     async submit() {
       const headers = await download(
         "records/export",
-        { topic, ...query, from, format: format.value, isolation: isolation.value, limit: limit.value },
+        {
+          topic,
+          ...query,
+          from,
+          format: format.value,
+          isolation: isolation.value,
+          decode: true,
+          content: content.value,
+          limit: limit.value,
+        },
         `${topic}.${format.value}`,
       );
       const held = Number(headers.get("x-console-held-back"));

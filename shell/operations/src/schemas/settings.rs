@@ -125,6 +125,11 @@ impl Settings {
         Ok(Settings { urls, tls, authorization, token_tls, headers, connect_timeout, read_timeout })
     }
 
+    /// Whether requests have a password or a token.
+    pub fn has_authorization(&self) -> bool {
+        self.authorization.is_some()
+    }
+
     /// The URLs, without credentials.
     pub fn name(&self) -> String {
         self.urls.iter().map(Url::to_string).collect::<Vec<_>>().join(",")

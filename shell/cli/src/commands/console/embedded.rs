@@ -1,12 +1,17 @@
 //! Mounts the web console on the HTTP port of `vltava serve`.
 
+use operations::schemas::{Request, Response};
+use registry::front::Front;
 use server::acl::{ANY, Acl, Authorizer, Cidr, Permission, WILDCARD_PRINCIPAL};
 use server::config::{Config, ConsoleListener, Listener};
 use server::extension::{Extension, NodeView};
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::sync::Arc;
 use vltava_client::AdminConfig;
-use web_console::{Access, Cluster, HealthIssue, LocalAcls, LocalFuture, LocalNode, Options, Proxies, Traffic};
+use web_console::{
+    Access, Cluster, HealthIssue, LocalAcls, LocalFuture, LocalNode, LocalRegistry, Options, Proxies, Registry, Traffic,
+};
 
 /// What `vltava serve` prints about the console.
 pub struct Banner {
@@ -29,7 +34,7 @@ impl Banner {
 }
 
 /// `None` if the console or the HTTP port is off.
-pub fn prepare(config: &Config) -> Option<(Extension, Banner)> {
+pub fn prepare(config: &Config, front: Option<Front>) -> Option<(Extension, Banner)> {
     let (console, is_https) = (config.console.clone()?, config.http.as_ref()?.tls.is_some());
     let has_sign_in = console.listener.as_ref().is_ok_and(|listener| !listener.mechanisms.is_empty());
     let is_open_to_other_hosts = console.allow_insecure || has_sign_in && is_https;
@@ -37,6 +42,7 @@ pub fn prepare(config: &Config) -> Option<(Extension, Banner)> {
     let (listeners, id) = (config.listeners.clone(), config.settings.node_id().0);
     let authorizer = Authorizer::of(&config.settings);
     let audited = config.settings.list("vltava.audit.events").iter().map(ToString::to_string).collect();
+    let registry = own_registry(config, front, has_sign_in);
     let extension = move |addresses: &[SocketAddr], view| {
         let node = Node { id, view, authorizer, audited, listener: console.listener.clone().ok() };
         web_console::router(Options {
@@ -48,9 +54,33 @@ pub fn prepare(config: &Config) -> Option<(Extension, Banner)> {
             proxies: Proxies(console.proxies),
             session_lifetime: console.session_lifetime,
             node: Some(Box::new(node)),
+            registry,
         })
     };
     Some((Box::new(extension), banner))
+}
+
+fn own_registry(config: &Config, front: Option<Front>, has_sign_in: bool) -> Result<Registry, String> {
+    let api = config.schema_registry.as_ref().and_then(|registry| registry.api.clone());
+    let (api, front) = api.transpose()?.zip(front).ok_or("vltava.schema.registry.listen is off")?;
+    let listener = &config.listeners[api.listener];
+    // It would ignore their passwords, and give every user the rights of User:ANONYMOUS.
+    if has_sign_in && !listener.protocol.is_sasl() {
+        return Err(format!(
+            "the registry uses listener {}, which cannot authenticate the console's users: set \
+             vltava.schema.registry.listener.name to a SASL listener",
+            listener.name
+        ));
+    }
+    Ok(Registry::Local(Arc::new(OwnRegistry(front))))
+}
+
+struct OwnRegistry(Front);
+
+impl LocalRegistry for OwnRegistry {
+    fn handle(&self, request: Request, peer: IpAddr) -> LocalFuture<'_, Response> {
+        Box::pin(self.0.handle(request, peer))
+    }
 }
 
 fn cluster(listener: &Listener, bound: SocketAddr, chosen: ConsoleListener) -> Cluster {

@@ -4,16 +4,18 @@ pub mod embedded;
 
 use crate::error::CliError;
 use crate::output::write_out;
+use crate::schema_registry;
 use crate::selectors::span;
 use crate::session::Connection;
 use crate::signal::stopped;
 use clap::Args;
 use operations::acl::Cidr;
+use operations::schemas::Settings;
 use serde_json::json;
 use std::net::TcpListener;
 use std::time::Duration;
 use vltava_client::Client;
-use web_console::{Access, Cluster, Options, Proxies};
+use web_console::{Access, Cluster, Options, Proxies, Registry};
 
 const MECHANISM: &str = "sasl.mechanism";
 const PROTOCOL: &str = "security.protocol";
@@ -46,6 +48,9 @@ pub struct Console {
     /// The time after which a sign-in expires
     #[arg(long, value_name = "SPAN", default_value = "8h", value_parser = span)]
     session: i64,
+    /// The schema registry, for all users [default: VLTAVA_SCHEMA_REGISTRY or schema.registry.url]
+    #[arg(long, value_name = "URL")]
+    schema_registry: Option<String>,
     #[command(flatten)]
     connection: Connection,
 }
@@ -60,7 +65,10 @@ impl Console {
             return Err(CliError::usage("--session must be between 1s and 30d"));
         }
         self.connection.gather()?;
-        let access = take_access(&mut self.connection.options)?;
+        let registry = schema_registry::settings(self.schema_registry.as_deref(), &self.connection)?;
+        let has_authorization = registry.as_ref().is_some_and(Settings::has_authorization);
+        let registry = registry.map(|settings| Registry::External(Box::new(settings)));
+        let access = take_access(&mut self.connection.options, has_authorization)?;
         let config = self.connection.admin_config()?;
         let cannot_listen = |error| CliError::failed(format!("--listen: cannot listen on {}: {error}", self.listen));
         let listener = TcpListener::bind(&self.listen).map_err(cannot_listen)?;
@@ -91,6 +99,7 @@ impl Console {
                 proxies: Proxies(self.proxy),
                 session_lifetime: Duration::from_millis(self.session.unsigned_abs()),
                 node: None,
+                registry: registry.ok_or_else(|| "start it with --schema-registry URL".to_owned()),
             });
             let stop = stopped();
             write_out(if self.connection.json {
@@ -107,7 +116,7 @@ impl Console {
 }
 
 /// Chooses how users authenticate. If they sign in, removes SASL from the options: each session adds its own.
-fn take_access(options: &mut Vec<(String, String)>) -> Result<Access, CliError> {
+fn take_access(options: &mut Vec<(String, String)>, has_registry_authorization: bool) -> Result<Access, CliError> {
     let value = |name: &str| {
         options.iter().rfind(|(known, _)| known == name).map(|(_, value)| value.trim().to_ascii_uppercase())
     };
@@ -121,7 +130,9 @@ fn take_access(options: &mut Vec<(String, String)>) -> Result<Access, CliError> 
             options.push((PROTOCOL.to_owned(), transport.to_owned()));
             Ok(Access::SignIn(vec![mechanism]))
         }
-        (None, _) if !has("ssl.keystore.") => Ok(Access::Anonymous),
+        (None, _) if !has("ssl.keystore.") && !has("schema.registry.ssl.keystore.") && !has_registry_authorization => {
+            Ok(Access::Anonymous)
+        }
         _ => web_console::random_token().map(Access::Key).map_err(CliError::failed),
     }
 }

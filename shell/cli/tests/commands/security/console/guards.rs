@@ -74,7 +74,7 @@ fn it_can_be_read_only_or_off() {
     let rows = include_str!("../../../../../../docs/console.md")
         .lines()
         .filter_map(|line| line.strip_prefix("| `POST ")?.split('`').next());
-    let changes: Vec<&str> = rows.filter(|path| !path.starts_with("sign-")).collect();
+    let changes: Vec<&str> = rows.filter(|path| !path.starts_with("sign-") && *path != "subject/check").collect();
     assert!(changes.len() > 15, "{changes:?}");
     changes.iter().for_each(|path| browser.post(path, json!({})).is(403, "read-only"));
 

@@ -5,6 +5,7 @@ mod browser;
 mod guards;
 mod host_acls;
 mod records;
+mod schemas;
 mod sign_in;
 mod standalone;
 

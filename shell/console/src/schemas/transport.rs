@@ -1,0 +1,70 @@
+//! Carries a user's requests to the registry. Only the broker's own registry gets the user's credentials.
+
+use crate::call::Call;
+use crate::options::{LocalFuture, LocalRegistry, Registry};
+use axum::http::{HeaderValue, Method, header};
+use base64ct::{Base64, Encoding};
+use operations::schemas::{HttpTransport, RegistryClient, Request, Response, Transport};
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// Leaves a search the time to report why it could not decode.
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// What a client is made from. Unlike a client, it can move to another thread.
+pub struct Route {
+    registry: Result<Registry, String>,
+    authorization: Option<HeaderValue>,
+    peer: IpAddr,
+}
+
+struct InProcess {
+    registry: Arc<dyn LocalRegistry>,
+    authorization: Option<HeaderValue>,
+    peer: IpAddr,
+}
+
+impl Route {
+    pub fn of(call: &Call) -> Route {
+        let (registry, authorization) = (call.console.options.registry.clone(), call.session.authorization.clone());
+        Route { registry, authorization, peer: call.peer }
+    }
+
+    /// The error says why there is no registry.
+    pub fn client(self) -> Result<RegistryClient, String> {
+        let Route { registry, authorization, peer } = self;
+        match registry {
+            Ok(Registry::Local(registry)) => Ok(RegistryClient::new(InProcess { registry, authorization, peer })),
+            Ok(Registry::External(settings)) => Ok(RegistryClient::new(HttpTransport::new(*settings))),
+            Err(why) => Err(format!("the console has no schema registry: {why}")),
+        }
+    }
+}
+
+impl Transport for InProcess {
+    fn name(&self) -> String {
+        "this broker".to_owned()
+    }
+
+    fn send(&self, mut request: Request) -> LocalFuture<'_, Result<Response, String>> {
+        request.headers_mut().extend(self.authorization.clone().map(|value| (header::AUTHORIZATION, value)));
+        let limit = if request.method() == Method::GET { READ_TIMEOUT } else { Duration::MAX };
+        Box::pin(async move {
+            let response = timeout(limit, self.registry.handle(request, self.peer)).await;
+            response.map_err(|_| format!("no response within {} s", limit.as_secs()))
+        })
+    }
+}
+
+/// The Authorization header for a user's password, or without a user for a token.
+pub fn authorization(user: Option<&str>, secret: &str) -> Option<HeaderValue> {
+    let text = match user {
+        Some(user) => format!("Basic {}", Base64::encode_string(format!("{user}:{secret}").as_bytes())),
+        None => format!("Bearer {secret}"),
+    };
+    let mut value = HeaderValue::try_from(text).ok()?;
+    value.set_sensitive(true);
+    Some(value)
+}
