@@ -50,6 +50,7 @@ mod reassignment;
 pub mod restore;
 pub mod schema;
 mod schema_registry;
+mod schema_validation;
 pub mod secure;
 pub mod serve;
 pub mod takeover;

@@ -96,8 +96,10 @@ impl Serve {
             wait_for_zookeeper(&zookeeper.servers);
         }
         let hosted = Hosted::prepare(&config)?;
-        let (extension, banner) = embedded::prepare(&config).unzip();
-        let server = Server::start_with(config, extension).map_err(CliError::failed)?;
+        let (extension, banner) =
+            embedded::prepare(&config, hosted.as_ref().and_then(|hosted| hosted.front.clone())).unzip();
+        let validator = || hosted.as_ref().map(|hosted| super::schema_validation::validator(&hosted.registry));
+        let server = Server::start_validating(config, extension, validator).map_err(CliError::failed)?;
         let registry_line = hosted.and_then(|hosted| hosted.start(&server));
         let ready = |server: &Server| {
             print_ready(server, banner);

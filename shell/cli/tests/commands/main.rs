@@ -13,6 +13,7 @@ mod migrate;
 mod misconfiguration;
 mod produce;
 mod quorum;
+mod schema_validation;
 mod schemas;
 mod secure;
 mod security;
