@@ -19,7 +19,20 @@ fn another_clusters_registry_is_used_by_its_url_until_it_stops() {
         echo text | vltava produce gauges -q
         echo '{"river":"Elbe","cm":2}' | VLTAVA_SCHEMA_REGISTRY=$(cat url) vltava produce gauges -q --value-subject gauges-value
         read gauges --decode --command-config client.properties"#,
-        expect![[""]],
+        expect![[r#"
+            $ vltava schema list
+            vltava: no schema registry found: cannot reach the schema registry at http://REGISTRY: Connection refused (os error); give the registry's URL with --schema-registry, VLTAVA_SCHEMA_REGISTRY or schema.registry.url
+            exit 3
+            $ vltava schema list --schema-registry $(cat url) --bootstrap not-needed:1 --json
+            [{"deleted":false,"subject":"gauges-value"}]
+            $ vltava topic create gauges --command-config client.properties
+            created topic gauges, 1 partition, 1 replica
+            $ echo text | vltava produce gauges -q
+            $ echo '{"river":"Elbe","cm":2}' | VLTAVA_SCHEMA_REGISTRY=$(cat url) vltava produce gauges -q --value-subject gauges-value
+            $ read gauges --decode --command-config client.properties
+            text
+            {"river":"Elbe","cm":2}
+        "#]],
     );
     external.kill();
     let consume = "vltava consume gauges --from-beginning -e --group readers --command-config client.properties";
