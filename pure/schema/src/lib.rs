@@ -152,6 +152,14 @@ impl Schema {
         dispatch!(self, schema => schema.validate(payload))
     }
 
+    /// As `validate`, for one of the payloads that share `allowance`.
+    pub fn validate_within(&self, payload: Payload<'_>, allowance: &mut limits::Allowance) -> Result<(), Error> {
+        match &self.0 {
+            Parsed::Json(schema) => schema.validate_within(payload, allowance),
+            Parsed::Avro(_) | Parsed::Protobuf(_) => self.validate(payload),
+        }
+    }
+
     /// The bytes that follow the schema id, for the JSON that `decode` returns. `message` is the name of a Protobuf message
     /// type, by default the first.
     pub fn encode(&self, json: &str, message: Option<&str>) -> Result<Vec<u8>, Error> {

@@ -17,6 +17,17 @@ pub const DECODED_BYTES_MAX: usize = 16 << 20;
 /// The reasons that one comparison of two schemas returns.
 pub const INCOMPATIBILITIES_MAX: usize = 100;
 
+/// The steps that the JSON payloads of one batch may take beyond what their sizes give them. Otherwise many tiny records
+/// would multiply the cost of an expensive schema.
+#[derive(Clone, Copy, Debug)]
+pub struct Allowance(pub(crate) usize);
+
+impl Default for Allowance {
+    fn default() -> Allowance {
+        Allowance(10_000_000)
+    }
+}
+
 pub(crate) fn check_sizes(text: &str, imports: &[Import<'_>]) -> Result<(), Error> {
     let resolved = text.len() + imports.iter().map(|import| import.text.len()).sum::<usize>();
     let sizes = [

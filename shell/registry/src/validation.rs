@@ -2,6 +2,7 @@
 
 use crate::catalog::{Catalog, Stored};
 use schema::frame::{self, Payload, SchemaId};
+use schema::limits::Allowance;
 use schema::{Error, Format, Schema};
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -51,6 +52,7 @@ pub struct Check<'a> {
     checks_payload: bool,
     /// The last id that passed. Most batches have only one.
     last: Option<Accepted>,
+    allowance: Allowance,
 }
 
 struct Accepted {
@@ -90,7 +92,7 @@ impl Part {
 impl<'a> Check<'a> {
     #[must_use]
     pub fn new(topic: &'a str, part: Part, strategy: Strategy, checks_payload: bool) -> Check<'a> {
-        Check { topic, part, strategy, checks_payload, last: None }
+        Check { topic, part, strategy, checks_payload, last: None, allowance: Allowance::default() }
     }
 }
 
@@ -123,7 +125,8 @@ impl Validator {
             None => self.look_up(check, id, payload)?,
         };
         let Some(schema) = &check.last.insert(accepted).decoder else { return Ok(()) };
-        contain(|| schema.validate(payload)).map_err(|why| Error(format!("it does not match schema {id}: {why}")))
+        contain(|| schema.validate_within(payload, &mut check.allowance))
+            .map_err(|why| Error(format!("it does not match schema {id}: {why}")))
     }
 
     fn look_up(&mut self, check: &Check<'_>, id: SchemaId, payload: Payload<'_>) -> Result<Accepted, Error> {

@@ -17,6 +17,7 @@ mod validation;
 mod value;
 
 use crate::frame::Payload;
+use crate::limits::Allowance;
 use crate::limits::{DECODED_BYTES_MAX, PAYLOAD_DEPTH_MAX, SCHEMA_DEPTH_MAX};
 use crate::{Error, Import, Incompatibility};
 use graph::Graph;
@@ -68,9 +69,13 @@ impl Schema {
     }
 
     pub fn validate(&self, payload: Payload<'_>) -> Result<(), Error> {
+        self.validate_within(payload, &mut Allowance::default())
+    }
+
+    pub fn validate_within(&self, payload: Payload<'_>, allowance: &mut Allowance) -> Result<(), Error> {
         let json = payload_text(payload.body)?;
         let value = Value::parse(json, PAYLOAD_DEPTH_MAX).map_err(|error| Error(format!("the payload {error}")))?;
-        validation::validate(&self.graph, &value, json.len())
+        validation::validate(&self.graph, &value, json.len(), allowance)
     }
 
     pub fn encode(&self, json: &str, message: Option<&str>) -> Result<Vec<u8>, Error> {

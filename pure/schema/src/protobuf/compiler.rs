@@ -176,7 +176,8 @@ impl Source {
 
     fn new(file: &FileDescriptorProto, bytes: Vec<u8>, totals: &mut Totals) -> Result<Box<Source>, Error> {
         structure::check(file, totals)?;
-        bounds::at_most(file.dependency.len(), bounds::IMPORTS_MAX, "imports in a file")?;
+        let imports = file.dependency.len().max(file.public_dependency.len()).max(file.weak_dependency.len());
+        bounds::at_most(imports, bounds::IMPORTS_MAX, "imports in a file")?;
         let mut dependencies: Vec<Dependency> = Vec::new();
         for (index, name) in (0..).zip(&file.dependency) {
             let modifier = match (file.public_dependency.contains(&index), file.weak_dependency.contains(&index)) {

@@ -99,6 +99,16 @@ fn a_recursive_union_with_a_late_tag_is_valid() {
 }
 
 #[test]
+fn the_payloads_of_a_batch_share_an_allowance() {
+    let costly = schema(&format!("{{'allOf':[{}]}}", list(1000, |index| format!("{{'maximum':{}}}", index + 1))));
+    let mut allowance = crate::limits::Allowance(50_000);
+    let verdicts =
+        Vec::from_iter((0..100).map(|_| costly.validate_within(crate::frame::Payload::new(b"1"), &mut allowance)));
+    assert_eq!(verdicts[0], Ok(()));
+    assert_has(&verdicts[99].clone().unwrap_err().0, "send smaller batches");
+}
+
+#[test]
 fn costly_patterns_are_refused() {
     let pattern = |source: &str| format!("{{'pattern':'{source}'}}");
     assert_has(&refusal(&pattern("((a{1000}){1000}){1000}")), "limit of 500000 states");
