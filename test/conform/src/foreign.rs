@@ -133,20 +133,7 @@ pub fn secured() -> Result<Vec<(&'static str, Command)>, String> {
             programs.push((name, command));
         }
     }
-    if Command::new("npm").arg("--version").output().is_ok() {
-        let directory = cache().join("node");
-        once(
-            "node",
-            &["clients/node/package.json", "clients/node/package-lock.json", "clients/node/secured.js"],
-            || {
-                fs::create_dir_all(&directory).map_err(|error| format!("{}: {error}", directory.display()))?;
-                for name in ["package.json", "package-lock.json", "secured.js"] {
-                    let from = crate::home().join("clients/node").join(name);
-                    fs::copy(&from, directory.join(name)).map_err(|error| format!("{}: {error}", from.display()))?;
-                }
-                run(Command::new("npm").args(["ci", "--silent", "--no-audit", "--no-fund"]).current_dir(&directory))
-            },
-        )?;
+    if let Some(directory) = install_npm("node", &["secured.js"])? {
         let mut command = Command::new("node");
         command.arg(directory.join("secured.js"));
         programs.push(("kafkajs", command));
@@ -158,6 +145,45 @@ pub fn secured() -> Result<Vec<(&'static str, Command)>, String> {
 pub fn install_franz_groups() -> Result<Option<PathBuf>, String> {
     let _lock = lock()?;
     build_go("go-groups", "clients/go/groups")
+}
+
+/// Builds franz-go's case for the schema registry. Returns `None` if Go is not installed.
+pub fn install_franz_registry() -> Result<Option<PathBuf>, String> {
+    let _lock = lock()?;
+    build_go("go-registry", "clients/go/registry")
+}
+
+/// Installs Confluent's registry client for Node.js, and returns its `NODE_PATH`. Returns `None` if npm is not installed.
+pub fn install_node_registry() -> Result<Option<PathBuf>, String> {
+    let _lock = lock()?;
+    Ok(install_npm("node-registry", &[])?.map(|directory| directory.join("node_modules")))
+}
+
+/// Builds the manual's Rust example for the schema registry, which is a workspace of its own.
+pub fn build_registry_example() -> Result<PathBuf, String> {
+    let target = cache().join("rust");
+    let mut cargo = Command::new(env!("CARGO"));
+    cargo.args(["build", "--quiet", "--locked", "--target-dir"]).arg(&target);
+    run(cargo.current_dir(crate::home().join("clients/rust")))?;
+    Ok(target.join("debug/registry-example"))
+}
+
+/// Copies the package `clients/NAME` with these scripts into the cache, and installs its dependencies there.
+fn install_npm(name: &str, scripts: &[&str]) -> Result<Option<PathBuf>, String> {
+    if Command::new("npm").arg("--version").output().is_err() {
+        return Ok(None);
+    }
+    let (directory, files) = (cache().join(name), [&["package.json", "package-lock.json"], scripts].concat());
+    let inputs = Vec::from_iter(files.iter().map(|file| format!("clients/{name}/{file}")));
+    once(name, &Vec::from_iter(inputs.iter().map(String::as_str)), || {
+        fs::create_dir_all(&directory).map_err(|error| format!("{}: {error}", directory.display()))?;
+        for (input, file) in inputs.iter().zip(&files) {
+            fs::copy(crate::home().join(input), directory.join(file)).map_err(|error| format!("{input}: {error}"))?;
+        }
+        let options = ["ci", "--silent", "--ignore-scripts", "--no-audit", "--no-fund"];
+        run(Command::new("npm").args(options).current_dir(&directory))
+    })?;
+    Ok(Some(directory))
 }
 
 fn build_go(name: &str, package: &str) -> Result<Option<PathBuf>, String> {

@@ -7,6 +7,7 @@ mod kafka;
 mod mixed;
 mod monitoring;
 mod partitioners;
+mod registry;
 mod registry_store;
 mod restarts;
 mod sasl;

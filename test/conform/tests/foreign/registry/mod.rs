@@ -1,0 +1,85 @@
+//! Third-party clients produce, evolve a schema and consume, each step through another node's schema registry.
+
+mod cluster;
+
+use cluster::Cluster;
+use conform_suite::{case, foreign, home};
+use std::process::Command;
+use std::time::Instant;
+
+const GUIDE: &str = include_str!("../../../../../docs/schema-clients.md");
+
+#[test]
+#[ignore = "needs third-party clients"]
+fn clients_evolve_their_schemas() {
+    let cases = cases().expect("the clients can be installed");
+    let (cluster, mut problems) = (Cluster::start("clients"), Vec::new());
+    for (topic, case) in cases {
+        let start = Instant::now();
+        problems.extend(cluster.run(topic, case).err());
+        println!("{topic}: {:.1?}", start.elapsed());
+    }
+    assert!(problems.is_empty(), "{}", problems.join("\n"));
+}
+
+/// Each case with its topic. Node.js also reads Python's topics, so the order matters.
+fn cases() -> Result<Vec<(&'static str, Command)>, String> {
+    foreign::install()?;
+    let python = |name: &str, arguments: &[&str]| {
+        let mut command = case::command(&format!("registry/{name}"));
+        command.args(arguments);
+        command
+    };
+    let classpath = format!("{}:{}", foreign::install_confluent_client()?, foreign::classpath());
+    let source = home().join("cases/registry/FlinkClient.java");
+    let mut cases = vec![
+        ("python-avro", python("with_avro.py", &["prefix"])),
+        ("python-header", python("with_avro.py", &["header"])),
+        ("python-latest", python("with_avro.py", &["latest"])),
+        ("python-json", python("with_json.py", &[])),
+        ("python-protobuf", python("with_protobuf.py", &["descriptor"])),
+        ("python-protobuf-text", python("with_protobuf.py", &["text"])),
+        ("java", case::java(&classpath, &source.to_string_lossy())),
+    ];
+    match foreign::install_node_registry()? {
+        Some(modules) => {
+            let mut node = Command::new("node");
+            node.arg(home().join("cases/registry/serializers.js")).env("NODE_PATH", modules);
+            cases.push(("node", node));
+        }
+        None => println!("skipped: npm is not installed"),
+    }
+    match foreign::install_franz_registry()? {
+        Some(program) => cases.push(("go", Command::new(program))),
+        None => println!("skipped: Go is not installed"),
+    }
+    Ok(cases)
+}
+
+#[test]
+#[ignore = "builds third-party crates"]
+fn the_rust_example_evolves_its_schema() {
+    let program = foreign::build_registry_example().expect("the example builds");
+    let cluster = Cluster::start("rust");
+    cluster.run("rust", Command::new(program)).unwrap_or_else(|output| panic!("{output}"));
+}
+
+#[test]
+fn the_guide_shows_code_that_the_cases_run() {
+    let blocks = |language| GUIDE.split("```").skip(1).step_by(2).filter_map(move |block| block.strip_prefix(language));
+    let [example] = Vec::from_iter(blocks("rust"))[..] else { panic!("expected one Rust block") };
+    assert!(include_str!("../../../clients/rust/src/main.rs").contains(example), "no test runs this:{example}");
+    let [dependencies] = Vec::from_iter(blocks("toml"))[..] else { panic!("expected one TOML block") };
+    assert!(include_str!("../../../clients/rust/Cargo.toml").contains(dependencies), "no test uses:{dependencies}");
+    for (language, source) in [
+        ("Python", include_str!("../../../cases/registry/fixture.py")),
+        ("Java", include_str!("../../../cases/registry/FlinkClient.java")),
+        ("Node.js", include_str!("../../../cases/registry/serializers.js")),
+        ("Go", include_str!("../../../clients/go/registry/main.go")),
+        ("Rust", example),
+    ] {
+        let row = GUIDE.lines().find(|line| line.starts_with(&format!("| {language} |"))).expect("it has a row");
+        let call = row.rsplit('`').nth(1).expect("the row ends with code");
+        assert!(source.contains(call), "the {language} case does not call {call}");
+    }
+}
