@@ -22,7 +22,8 @@ pub const VERSION_NOT_SOFT_DELETED: u32 = 40407;
 pub const CONFIG_NOT_FOUND: u32 = 40408;
 pub const MODE_NOT_FOUND: u32 = 40409;
 pub const ASSOCIATION_NOT_FOUND: u32 = 40410;
-pub const INCOMPATIBLE: u32 = 40901;
+/// Recent versions of Confluent's registry send 40901, but franz-go recognizes only the earlier code.
+pub const INCOMPATIBLE: u32 = 409;
 pub const INVALID_REQUEST: u32 = 422;
 pub const INVALID_SCHEMA: u32 = 42201;
 pub const INVALID_VERSION: u32 = 42202;

@@ -35,6 +35,8 @@ pub struct Proposal {
     pub schema: Schema,
     pub config: Config,
     pub is_normalized: bool,
+    /// It was given as a Protobuf descriptor instead of text.
+    pub is_base64: bool,
     pub id: Option<i32>,
     /// -1 registers the schema again unless it is the latest version.
     pub version: Option<i32>,
@@ -64,7 +66,7 @@ impl<'a> Call<'a> {
             stored.references.sort();
             stored.references.dedup();
         }
-        Ok(Proposal { stored, imported_text, schema, config, is_normalized, id, version })
+        Ok(Proposal { stored, imported_text, schema, config, is_normalized, is_base64, id, version })
     }
 
     /// Metadata or rules without a schema are for the latest version's.

@@ -33,7 +33,7 @@ impl<'a> Call<'a> {
         let is_import = self.catalog.effective_mode(subject) == Mode::Import;
         let stored = if is_import { proposal.stored.clone() } else { self.completed(subject, &proposal)? };
         if let Some((number, version)) = self.registered(subject, &proposal, &stored)? {
-            return self.describe(&(subject.clone(), number), version);
+            return self.confirm(&(subject.clone(), number), version, &proposal);
         }
         let (number, version) = match (self.require_writable(subject)? == Mode::Import, proposal.id) {
             (true, Some(id)) => self.import(subject, &proposal, id)?,
@@ -49,7 +49,16 @@ impl<'a> Call<'a> {
             return Err(ApiError::unsupported("`sensitive` metadata, which would be stored unencrypted,"));
         }
         self.add(&(subject.clone(), number), &version);
-        self.describe(&(subject.clone(), number), &version)
+        self.confirm(&(subject.clone(), number), &version, &proposal)
+    }
+
+    /// A client that sends descriptors caches this response for its deserializer, which cannot parse text.
+    fn confirm(&self, place: &Place, version: &Version, proposal: &Proposal) -> Reply {
+        let mut fields = self.describe(place, version)?;
+        if proposal.is_base64 && self.request.text("format").is_none() {
+            fields["schema"] = proposal.schema.formatted("serialized").into();
+        }
+        Ok(fields)
     }
 
     /// The version that makes this registration a repetition.

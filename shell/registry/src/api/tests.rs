@@ -123,6 +123,22 @@ fn check(script: &str, expected: &Expect) {
 }
 
 #[test]
+fn a_registration_in_base64_is_confirmed_in_base64() {
+    let mut topic = Topic::default();
+    let mut schema = |method, uri, text: &Value| {
+        let body = json!({ "schemaType": "PROTOBUF", "schema": text }).to_string();
+        topic.call(method, uri, &body).expect("it succeeds")["schema"].clone()
+    };
+    let text = schema("POST", "/subjects/a/versions", &json!("syntax = 'proto3'; message A { int32 n = 1; }"));
+    let serialized = schema("GET", "/schemas/ids/1?format=serialized", &Value::Null);
+    assert_ne!(serialized, text);
+    for _ in 0..2 {
+        assert_eq!(schema("POST", "/subjects/b/versions", &serialized), serialized);
+    }
+    assert_eq!(schema("GET", "/subjects/b/versions/1", &Value::Null), text);
+}
+
+#[test]
 fn a_schema_has_one_id_and_a_version_in_each_subject() {
     let script = r#"
         POST /subjects/a/versions @x
@@ -226,7 +242,7 @@ fn an_incompatibility_names_the_field_and_the_configuration_is_inherited() {
         script,
         &expect![[r#"
         subject="a" version=1 id=1
-        40901 Schema being registered is incompatible with an earlier schema for subject "a", details: [{errorType:'READER_FIELD_MISSING_DEFAULT_VALUE', description:'The field 'total' at path '/fields/1' has no default in the reader and is missing in the writer', additionalInfo:'the new schema is the reader, and the old one the writer'}, {oldSchemaVersion: 1}, {compatibility: 'BACKWARD'}]
+        409 Schema being registered is incompatible with an earlier schema for subject "a", details: [{errorType:'READER_FIELD_MISSING_DEFAULT_VALUE', description:'The field 'total' at path '/fields/1' has no default in the reader and is missing in the writer', additionalInfo:'the new schema is the reader, and the old one the writer'}, {oldSchemaVersion: 1}, {compatibility: 'BACKWARD'}]
         {"is_compatible":true}
         40402 Version 7 not found.
         40408 Subject 'a' does not have subject-level compatibility configured
@@ -392,7 +408,7 @@ fn contexts_have_their_own_subjects_and_settings() {
             subject=":.test:a" version=1 id=1
             {"compatibility":"NONE"}
             subject=":.test:a" version=2 id=3
-            40901 Schema being registered is incompatible with an earlier schema for subject "a", details: [{errorType:'READER_FIELD_MISSING_DEFAULT_VALUE', description:'The field 'y' at path '/fields/0' has no default in the reader and is missing in the writer', additionalInfo:'the new schema is the reader, and the old one the writer'}, {oldSchemaVersion: 1}, {compatibility: 'BACKWARD'}]
+            409 Schema being registered is incompatible with an earlier schema for subject "a", details: [{errorType:'READER_FIELD_MISSING_DEFAULT_VALUE', description:'The field 'y' at path '/fields/0' has no default in the reader and is missing in the writer', additionalInfo:'the new schema is the reader, and the old one the writer'}, {oldSchemaVersion: 1}, {compatibility: 'BACKWARD'}]
             42211 The context '.test' is the default one, or is not empty
         "#]],
     );
