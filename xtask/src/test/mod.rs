@@ -45,7 +45,7 @@ const FOREIGN: Tier = Tier {
     foreground: &[
         r#""$BIN"/vltava-conform drills --quick"#,
         // The tests that start Kafka run apart, so that its JVMs do not make the others miss deadlines.
-        "cargo test --workspace --test foreign -- --ignored --skip kafka:: --skip takeover:: --skip sasl:: --skip oracle:: --skip registry_speed --test-threads 2",
+        "cargo test --workspace --test foreign -- --ignored --skip kafka:: --skip takeover:: --skip sasl:: --skip oracle:: --skip registry_speed --skip the_rust_example --test-threads 2",
         "cargo test --workspace --test foreign -- --ignored kafka:: takeover:: --test-threads 2",
         r#""$BIN"/vltava-compare --seconds ${VLTAVA_COMPARE_SECONDS:-60}"#,
         r#""$BIN"/vltava-compare tiered --seeds 1"#,
@@ -63,6 +63,7 @@ const LONG: Tier = Tier {
         "cargo xtask tiered --bin target/release/vltava",
         "cargo test --workspace --test commands -- --ignored kafka::",
         "cargo test --workspace --test foreign -- --ignored sasl::oracle:: monitoring::oracle:: --test-threads 1",
+        "cargo test --workspace --test foreign -- --ignored the_rust_example",
         "shell/server/tests/suite/tls/stores/oracle.sh target/foreign/java/jars",
         "cargo xtask compare --seconds 1800",
         "cargo xtask compare tiered --seconds 600",
@@ -86,7 +87,7 @@ const LONG: Tier = Tier {
         "VLTAVA_FUZZ_CASES=100000 cargo test --workspace --bin vltava kafka::tests",
         r#""$BIN"/vltava-fuzz --seconds 600"#,
         r#""$BIN"/../release/vltava-sim --seconds 600"#,
-        r#"for kind in cluster exact zookeeper rights kafka sasl groups tiered; do "$BIN"/../release/vltava-sim --seconds 600 --kind $kind || exit; done"#,
+        r#"for kind in cluster exact zookeeper rights kafka sasl groups tiered schemas; do "$BIN"/../release/vltava-sim --seconds 600 --kind $kind || exit; done"#,
     ],
 };
 
