@@ -15,6 +15,7 @@ mod log_directory;
 mod placeholders;
 mod properties;
 mod sasl;
+mod schemas;
 mod scram_users;
 mod stores;
 
@@ -45,6 +46,7 @@ impl Tally {
     pub fn run(&mut self, case: u64) {
         if case.is_multiple_of(16) {
             sasl::run(&mut Rng::new(case));
+            schemas::run(&mut Rng::new(case));
             scram_users::run(&mut Rng::new(case));
             legacy_messages::run(&mut Rng::new(case));
             cidr::run(&mut Rng::new(case));

@@ -1,0 +1,135 @@
+//! Schemas and records of the registry's three formats: no input panics, a stored text parses to itself, and a record
+//! that decodes is valid and can be encoded again.
+
+use crate::{damage, pick};
+use schema::frame::{self, Payload};
+use schema::{Format, Import, Schema};
+use std::sync::LazyLock;
+use types::Rng;
+
+struct Sample {
+    format: Format,
+    import: Import<'static>,
+    text: &'static str,
+    value: &'static str,
+    /// Replacements for a word of the text.
+    words: &'static [&'static str],
+}
+
+const SAMPLES: &[Sample] = &[
+    Sample {
+        format: Format::Avro,
+        import: Import { name: "x.Kind", text: r#"{"type":"enum","name":"x.Kind","symbols":["A","B"]}"# },
+        text: r#"{"type":"record","name":"Order","namespace":"x","aliases":["Old"],"fields":[
+            {"name":"id","type":"long"},{"name":"kind","type":"Kind","default":"A"},
+            {"name":"price","type":{"type":"bytes","logicalType":"decimal","precision":9,"scale":2}},
+            {"name":"at","type":{"type":"long","logicalType":"timestamp-millis"}},
+            {"name":"tags","type":{"type":"map","values":["null","string","double"]},"default":{}},
+            {"name":"parts","type":{"type":"array","items":"Order"},"default":[]}]}"#,
+        value: r#"{"id":-7,"price":"12.50","at":"2024-02-29T10:00:00.000Z","tags":{"a":null,"b":"ž","c":0.5},
+            "parts":[{"id":1,"kind":"B","price":0,"at":0}]}"#,
+        words: &["null", "int", "float", "bytes", "string", "array", "fixed", "Order", "Kind", "date", "0", "38"],
+    },
+    Sample {
+        format: Format::Protobuf,
+        import: Import { name: "kind.proto", text: r#"syntax = "proto3"; package x; enum Kind { A = 0; B = 1; }"# },
+        text: r#"syntax = "proto3"; package x; import "kind.proto"; import "google/protobuf/timestamp.proto";
+            option java_package = "x";
+            message Order { int64 id = 1; Kind kind = 2; repeated Order parts = 3; map<string, double> tags = 4;
+              oneof payment { string card = 5; bytes token = 6; } google.protobuf.Timestamp at = 7; reserved 9 to 11;
+              message Line { optional sint32 count = 1 [deprecated = true]; } Line line = 8; }"#,
+        value: r#"{"id":"-7","kind":"B","parts":[{"token":"AAE="}],"tags":{"a":0.5},"card":"ž",
+            "at":"2024-02-29T10:00:00Z","line":{"count":2}}"#,
+        words: &[
+            "proto2", "repeated", "optional", "bool", "fixed32", "string", "Order", "Kind", "enum", "max", "0", "12",
+        ],
+    },
+    Sample {
+        format: Format::Json,
+        import: Import { name: "kind.json", text: r#"{"enum":["A","B"]}"# },
+        text: r##"{"title":"Order","type":"object","required":["id"],"additionalProperties":false,"properties":{
+            "id":{"type":"integer","minimum":-9},"kind":{"$ref":"kind.json"},"card":{"type":"string","pattern":"^.+$"},
+            "parts":{"type":"array","items":{"$ref":"#"},"maxItems":3},"tag":{"$ref":"#/definitions/tag"}},
+            "definitions":{"tag":{"oneOf":[{"type":"null"},{"type":"number","multipleOf":0.5}]}}}"##,
+        value: r#"{"id":-7,"kind":"B","card":"ž","parts":[{"id":1,"tag":null}],"tag":1.5}"#,
+        words: &[
+            "allOf",
+            "anyOf",
+            "not",
+            "items",
+            "const",
+            "object",
+            "string",
+            "true",
+            "tag",
+            "definitions",
+            "0",
+            "1e400",
+        ],
+    },
+];
+
+static PARSED: LazyLock<Vec<Schema>> =
+    LazyLock::new(|| SAMPLES.iter().map(|sample| sample.parse(sample.text).expect("the sample is valid")).collect());
+
+impl Sample {
+    fn parse(&self, text: &str) -> Result<Schema, schema::Error> {
+        Schema::parse(self.format, text, &[self.import])
+    }
+}
+
+pub fn run(rng: &mut Rng) {
+    let (sample, original) = *pick(rng, &Vec::from_iter(SAMPLES.iter().zip(PARSED.iter())));
+    // Parsing takes much longer than the rest.
+    let changed = if rng.one_in(4) { sample.parse(&change(rng, sample.text, sample.words)).ok() } else { None };
+    if let Some(changed) = &changed {
+        check_schema(sample, changed, original);
+    }
+    let schema = changed.as_ref().unwrap_or(original);
+    if let Ok(body) = schema.encode(&change(rng, sample.value, &["null", "0", "1e400", "id", "A"]), None) {
+        assert_eq!(schema.validate(Payload::new(&body)), Ok(()), "{}", schema.canonical());
+    }
+    let mut data = frame::join(1, &original.encode(sample.value, None).expect("the sample is valid"));
+    let header = rng.one_in(8).then(|| if rng.one_in(2) { damage::noise(rng) } else { data.drain(..5).collect() });
+    damage::damage(rng, &mut data, 0);
+    if let Ok((_, payload)) = frame::split(&data, header.as_deref()) {
+        check_payload(schema, payload);
+    }
+}
+
+/// Replaces one word, which often leaves the text valid, or damages its bytes.
+fn change(rng: &mut Rng, text: &str, words: &[&str]) -> String {
+    if rng.one_in(3) {
+        let mut bytes = text.as_bytes().to_vec();
+        damage::damage(rng, &mut bytes, 0);
+        return String::from_utf8_lossy(&bytes).into_owned();
+    }
+    let own = Vec::from_iter(text.split(|mark: char| !mark.is_alphanumeric()).filter(|word| !word.is_empty()));
+    let word = *pick(rng, &own);
+    let (position, _) = *pick(rng, &Vec::from_iter(text.match_indices(word)));
+    [&text[..position], *pick(rng, words), &text[position + word.len()..]].concat()
+}
+
+fn check_schema(sample: &Sample, schema: &Schema, original: &Schema) {
+    let parse = |text: &str| sample.parse(text).unwrap_or_else(|error| panic!("{error}: {text}"));
+    let (canonical, normalized) = (schema.canonical(), schema.normalized());
+    assert_eq!(parse(&canonical).canonical(), canonical);
+    assert_eq!(parse(&normalized).normalized(), normalized);
+    for reasons in [schema.incompatibilities(original), original.incompatibilities(schema)] {
+        assert!(reasons.len() <= schema::limits::INCOMPATIBILITIES_MAX, "{canonical}");
+    }
+}
+
+fn check_payload(schema: &Schema, payload: Payload<'_>) {
+    let (validity, name) = (schema.validate(payload), schema.record_name(payload));
+    let Ok(json) = schema.decode(payload) else { return };
+    assert!(!json.contains('\n') && serde_json::from_str::<serde_json::Value>(&json).is_ok(), "{json}");
+    // JSON that does not match its schema can still be shown.
+    assert!(validity.is_ok() || schema.format() == Format::Json, "{validity:?}: {json}");
+    if validity.is_ok() {
+        let message = name.filter(|_| schema.format() == Format::Protobuf);
+        let body = schema.encode(&json, message.as_deref()).unwrap_or_else(|error| panic!("{error}: {json}"));
+        let value = |json: &str| serde_json::from_str::<serde_json::Value>(json).ok();
+        assert_eq!(schema.decode(Payload::new(&body)).map(|again| value(&again)), Ok(value(&json)));
+    }
+}
