@@ -172,10 +172,9 @@ export function schemas(world) {
         undecoded.map((line) => [line.key, typeof line.value_error]),
         ["unknown", "cut"].map((key) => [key, "string"]),
       );
-      assert.equal(
-        (await exported({ "Records with a schema": "stored" }))[0].value_base64,
-        order(2, "Plzeň").value_base64,
-      );
+      // These bytes are valid UTF-8, so they are exported as text.
+      const [stored] = await exported({ "Records with a schema": "stored" });
+      assert.equal(Buffer.from(stored.value).toString("base64"), order(2, "Plzeň").value_base64);
       await tab.go("record?topic=orders&partition=0&offset=2");
       await tab.page.locator(".notice", { hasText: "999" }).waitFor();
       await tab.go("topic?topic=orders&key=Praha");
