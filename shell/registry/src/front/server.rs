@@ -5,11 +5,10 @@ use super::buffers::Buffers;
 use super::connection::{self, Context, HANDSHAKE_MAX};
 use super::slots::Slots;
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::io::Interest;
-use tokio::io::unix::AsyncFd;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::time::sleep;
 
 /// The delay after an accept error, such as too many open files.
@@ -36,27 +35,33 @@ impl Front {
         let Endpoint { listener, host_name, connections_max, idle_max } = endpoint;
         // Clients on other hosts use names that this node cannot know.
         let host_name = listener.local_addr()?.ip().is_loopback().then_some(host_name);
-        let waiting = AsyncFd::with_interest(listener, Interest::READABLE)?;
-        waiting.readable().await?.retain_ready();
-        let listener = waiting.into_inner();
+        let listener = TcpListener::from_std(listener)?;
+        let (stream, peer) = accept(&listener).await;
+        // Both sockets move to the new thread's runtime.
+        let (listener, stream) = (listener.into_std()?, stream.into_std()?);
         let context = Context { front: self, host_name, idle_max, buffers: Buffers::new() };
         let run = move || -> io::Result<()> {
             let mut builder = tokio::runtime::Builder::new_current_thread();
             let runtime = builder.enable_io().enable_time().thread_name("registry-login").build()?;
-            runtime.block_on(accept_all(listener, Arc::new(context), Slots::new(connections_max)))
+            runtime.block_on(async {
+                let (listener, first) = (TcpListener::from_std(listener)?, (TcpStream::from_std(stream)?, peer));
+                serve_all(&listener, first, Arc::new(context), Slots::new(connections_max)).await;
+                Ok(())
+            })
         };
         let thread = std::thread::Builder::new().name("registry-http".to_owned());
         thread.spawn(move || run().unwrap_or_else(|error| report(&error))).map(drop)
     }
 }
 
-async fn accept_all(listener: std::net::TcpListener, context: Arc<Context>, slots: Arc<Slots>) -> io::Result<()> {
-    let listener = TcpListener::from_std(listener)?;
+async fn serve_all(
+    listener: &TcpListener,
+    mut next: (TcpStream, SocketAddr),
+    context: Arc<Context>,
+    slots: Arc<Slots>,
+) {
     loop {
-        let Ok((stream, peer)) = listener.accept().await else {
-            sleep(RETRY).await;
-            continue;
-        };
+        let (stream, peer) = next;
         let slot = slots.take(HANDSHAKE_MAX.min(context.idle_max)).await;
         let descriptor = loop {
             if let Some(descriptor) = context.front.0.options.host.reserve_descriptor() {
@@ -70,6 +75,16 @@ async fn accept_all(listener: std::net::TcpListener, context: Arc<Context>, slot
             connection::serve(context, stream, peer.ip().to_canonical(), Arc::new(slot)).await;
             drop(descriptor);
         });
+        next = accept(listener).await;
+    }
+}
+
+async fn accept(listener: &TcpListener) -> (TcpStream, SocketAddr) {
+    loop {
+        match listener.accept().await {
+            Ok(accepted) => return accepted,
+            Err(_) => sleep(RETRY).await,
+        }
     }
 }
 
