@@ -92,6 +92,10 @@ impl<D: Disk> Recovery<D> {
         log.load_quarantine(&contents.quarantined)?;
         self.restore_remote_marker(&audit, &mut contents, &mut report)?;
         let epochs = self.load_epochs(&contents)?;
+        // The last run may not have synced the file, and after a compaction the batches no longer show where an epoch began.
+        if epochs.is_some() {
+            log.durability.epochs_written();
+        }
         self.load_segments(&mut log, audit, &contents, epochs.as_ref(), &mut report)?;
         self.settle_offsets(&mut log, &audit, contents.remote_start, &mut report)?;
         log.own_epochs_from = evidence.summary.map_or(log.end, |summary| summary.own_epochs_from.min(log.end));

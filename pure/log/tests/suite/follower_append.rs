@@ -251,6 +251,22 @@ fn end_offsets_of_fully_compacted_epochs_survive_a_power_loss() {
 }
 
 #[test]
+fn a_sync_covers_the_epochs_that_a_killed_process_wrote() {
+    for seed in 0..20 {
+        let disk = MemoryDisk::new(seed);
+        let mut log = create(&disk, 1 << 20);
+        lead(&mut log, 0).unwrap();
+        assert!(log.start_sync().run().error().is_none());
+        lead(&mut log, 1).unwrap();
+        let mut restarted = reopen(disk.clone(), 1 << 20, Trust::Killed);
+        assert!(restarted.start_sync().run().error().is_none());
+        disk.lose_power();
+        let stored = disk.read_small("t-0/leader-epoch-checkpoint", usize::MAX).unwrap();
+        assert_eq!(stored, b"0\n2\n0 0\n1 1\n", "seed {seed}");
+    }
+}
+
+#[test]
 fn the_epoch_of_a_failed_append_is_not_applied_to_fetched_records() {
     let mut leader = leader_of(&[4, 4, 4]);
     let bytes = all_bytes(&mut leader);
