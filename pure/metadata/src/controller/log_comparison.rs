@@ -186,6 +186,16 @@ impl<'a> Comparison<'a> {
         (log.is_known() && is_current).then_some(log.committed_offset)
     }
 
+    /// Whether a candidate has every committed record that `other` has below `end`.
+    ///
+    /// In a gap that compaction left, a log that was copied or has lost its epochs starts the next epoch too early. So a higher epoch
+    /// is no divergence if the candidate has committed records beyond it.
+    fn covers(&self, candidate: &Candidate, other: &LogReport, end: Offset) -> bool {
+        let log = candidate.log;
+        let is_committed = self.claim(candidate).is_some_and(|committed| committed.min(log.end_offset) > end);
+        log.contains(other, end) || is_committed && log.epoch_below(end) > other.epoch_below(end)
+    }
+
     /// The best of the admitted logs, and the best that counts as complete.
     ///
     /// The highest epoch does not decide alone: a leader can commit the records of an earlier epoch without writing any.
@@ -193,13 +203,13 @@ impl<'a> Comparison<'a> {
         let mut left: Vec<Candidate> = self.reported.iter().copied().filter(admits).collect();
         let claims =
             || self.reported.iter().filter(|it| it.is_intact()).filter_map(|it| Some((it.log, self.claim(it)?)));
-        narrow(&mut left, |it| claims().all(|(other, committed)| it.log.contains(other, committed)));
+        narrow(&mut left, |it| claims().all(|(other, committed)| self.covers(it, other, committed)));
         let partition = self.partition;
         let complete = self.longest(left.iter().filter(|it| it.log.is_trusted() && partition.counts_on(it.node)));
         let former =
             || self.longest(left.iter().filter(|it| it.is_intact() && partition.last_known_elr.contains(&it.node)));
         if let Some(base) = complete.or_else(former) {
-            narrow(&mut left, |it| it.log.contains(base.log, base.log.end_offset));
+            narrow(&mut left, |it| self.covers(it, base.log, base.log.end_offset));
         }
         (self.longest(left.iter()), complete)
     }
@@ -254,10 +264,13 @@ impl LogReport {
 
     /// Whether this log has the history of `other` up to `end`, as far as their epochs tell.
     fn contains(&self, other: &LogReport, end: Offset) -> bool {
-        let epoch = |log: &LogReport| {
-            log.epochs.iter().rev().find(|(_, start)| *start < end && log.start_offset < end).map(|(epoch, _)| *epoch)
-        };
-        self.end_offset >= end && epoch(self).zip(epoch(other)).is_none_or(|(ours, theirs)| ours == theirs)
+        let epochs = self.epoch_below(end).zip(other.epoch_below(end));
+        self.end_offset >= end && epochs.is_none_or(|(ours, theirs)| ours == theirs)
+    }
+
+    /// The epoch of the offset before `end`, unless that is deleted.
+    fn epoch_below(&self, end: Offset) -> Option<LeaderEpoch> {
+        self.epochs.iter().rev().find(|(_, start)| *start < end && self.start_offset < end).map(|(epoch, _)| *epoch)
     }
 }
 
@@ -279,4 +292,63 @@ fn waits_for_repair(nodes: &[NodeId]) -> String {
 fn replicas(nodes: &[NodeId]) -> String {
     let ids: Vec<String> = nodes.iter().map(NodeId::to_string).collect();
     format!("the {} {}", if ids.len() == 1 { "replica on broker" } else { "replicas on brokers" }, ids.join(", "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use types::{PartitionIndex, TopicPartition, Uuid};
+
+    fn log(epochs: &[(i32, i64)], committed: i64, end: i64) -> LogReport {
+        let partition = TopicPartition { topic: Uuid([1; 16]), partition: PartitionIndex(0) };
+        LogReport {
+            start_offset: Offset::ZERO,
+            end_offset: Offset(end),
+            committed_offset: Offset(committed),
+            epochs: epochs.iter().map(|(epoch, start)| (LeaderEpoch(*epoch), Offset(*start))).collect(),
+            ..LogReport::unread(partition, LeaderEpoch(5), LogCondition::Unverified)
+        }
+    }
+
+    /// Replica 0 was the last leader. It is in the ELR if `is_eligible`.
+    fn winner(logs: &[LogReport; 3], is_eligible: bool) -> Option<NodeId> {
+        let replicas = [0, 1, 2].map(NodeId);
+        let partition = &Partition {
+            replicas: replicas.to_vec(),
+            directories: vec![Uuid::ZERO; 3],
+            isr: Vec::new(),
+            removing_replicas: Vec::new(),
+            adding_replicas: Vec::new(),
+            eligible_leader_replicas: Vec::from_iter(is_eligible.then_some(NodeId(0))),
+            last_known_elr: vec![NodeId(0)],
+            leader: None,
+            recovering: false,
+            unclean_epoch: LeaderEpoch::NONE,
+            leader_epoch: LeaderEpoch(5),
+            partition_epoch: 9,
+        };
+        let reported = replicas.into_iter().zip(logs).map(|(node, log)| Candidate { node, log, waited_ms: 0 });
+        match (Comparison { partition, reported: reported.collect(), silent: Vec::new() }).verdict() {
+            Verdict::Elect { node, .. } => Some(node),
+            Verdict::Delay(_) | Verdict::Wait(_) => None,
+        }
+    }
+
+    #[test]
+    fn a_log_whose_epoch_starts_early_in_a_compacted_gap_wins_with_more_committed_records() {
+        // Epoch 1 began at 53, and compaction has removed 48 to 52 from the last log.
+        let logs = [log(&[(0, 0)], 52, 52), log(&[(0, 0)], 50, 52), log(&[(0, 0), (1, 48)], 90, 90)];
+        for is_eligible in [false, true] {
+            assert_eq!(winner(&logs, is_eligible), Some(NodeId(2)));
+        }
+    }
+
+    #[test]
+    fn a_log_that_diverges_from_a_complete_one_loses() {
+        let complete = log(&[(0, 0), (2, 48)], 52, 52);
+        let (uncommitted, superseded) = (log(&[(0, 0), (3, 48)], 48, 90), log(&[(0, 0)], 90, 90));
+        for other in [uncommitted, superseded] {
+            assert_eq!(winner(&[complete.clone(), complete.clone(), other], true), Some(NodeId(0)));
+        }
+    }
 }
