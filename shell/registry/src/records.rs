@@ -2,6 +2,7 @@
 
 use crate::catalog::{Metadata, Reference, RuleSet, Stored, Version};
 use crate::subject::Subject;
+use base64ct::{Base64, Encoding};
 use schema::Format;
 use schema::frame::Guid;
 use serde::{Deserialize, Serialize};
@@ -124,8 +125,8 @@ pub fn parse_version(subject: &Subject, value: &[u8], timestamp_ms: i64) -> Resu
         metadata: fields.metadata,
         rule_set: fields.rule_set,
     };
-    let hex = |text: &str| u128::from_str_radix(text, 16).ok().map(|number| Guid(number.to_be_bytes()));
-    let guid = fields.md5.and_then(|text| Guid::parse(&text).or_else(|| hex(&text))).unwrap_or_else(|| stored.guid());
+    let given = fields.md5.and_then(|text| Base64::decode_vec(&text).ok()?.try_into().ok());
+    let guid = given.map_or_else(|| stored.guid(), Guid);
     Ok(Version {
         id: fields.id,
         guid,
@@ -146,7 +147,7 @@ impl Change {
             value.remove("schemaType");
         }
         if version.guid != version.stored.guid() {
-            value.insert("md5".to_owned(), version.guid.to_string().into());
+            value.insert("md5".to_owned(), Base64::encode_string(&version.guid.0).into());
         }
         let place = [("version", json!(number)), ("id", json!(version.id)), ("deleted", json!(version.is_deleted))];
         value.extend(place.map(|(name, field)| (name.to_owned(), field)));

@@ -16,7 +16,11 @@ pub struct Subject(Arc<str>);
 
 impl Subject {
     pub fn new(text: &str) -> Subject {
-        let (context, name) = split(text);
+        let (mut context, mut name) = split(text);
+        // The result is stored and parsed again, and must then be the same subject.
+        while context == DEFAULT_CONTEXT && name.starts_with(":.") {
+            (context, name) = split(name);
+        }
         if context == DEFAULT_CONTEXT { Subject(name.into()) } else { Subject(format!(":{context}:{name}").into()) }
     }
 

@@ -87,6 +87,7 @@ impl Worker {
             Work::Read(_permit) => drop(self.store.read().await),
             Work::Refresh(done) => done(self.store.read().await.map(|it| it.catalog).map_err(|it| it.message)),
         }
+        self.store.maintain_replicas().await;
     }
 }
 

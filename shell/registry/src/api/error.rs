@@ -33,6 +33,7 @@ pub const NOT_PERMITTED: u32 = 42205;
 pub const REFERENCED: u32 = 42206;
 pub const INVALID_SUBJECT: u32 = 42208;
 pub const TOO_LARGE: u32 = 42209;
+pub const INVALID_RULE_SET: u32 = 42210;
 pub const CONTEXT_NOT_EMPTY: u32 = 42211;
 pub const STORE_ERROR: u32 = 50001;
 

@@ -72,7 +72,9 @@ impl<'a> Call<'a> {
     /// Metadata or rules without a schema are for the latest version's.
     fn given(&self, subject: &Subject, body: Body) -> Result<Stored, ApiError> {
         let (metadata, rule_set) = (body.metadata, body.rule_set);
+        rule_set.iter().try_for_each(RuleSet::check).map_err(|why| ApiError::new(INVALID_RULE_SET, why))?;
         let Some(text) = body.schema.filter(|text| !text.trim().is_empty()) else {
+            self.require(Action::Read, subject)?;
             let latest =
                 self.catalog.live_versions(subject).next_back().filter(|_| metadata.is_some() || rule_set.is_some());
             let latest = latest.ok_or_else(|| ApiError::invalid_schema("the schema is empty"))?.1;

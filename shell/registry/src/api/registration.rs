@@ -10,6 +10,8 @@ use crate::subject::{DEFAULT_CONTEXT, Subject};
 use schema::frame::SchemaId;
 use std::sync::Arc;
 
+/// New ids continue after the highest one, so this leaves room for them.
+const IMPORTED_ID_MAX: i32 = 1_500_000_000;
 const CONTRACT_FIELDS: [&str; 4] = ["defaultMetadata", "overrideMetadata", "defaultRuleSet", "overrideRuleSet"];
 
 impl<'a> Call<'a> {
@@ -126,6 +128,9 @@ impl<'a> Call<'a> {
 
     /// The text is stored as it is given, because the source's clients and GUIDs depend on it.
     fn import(&mut self, subject: &Subject, proposal: &Proposal, id: i32) -> Result<(i32, Version), ApiError> {
+        if id > IMPORTED_ID_MAX {
+            return Err(ApiError::new(NOT_PERMITTED, format!("an imported id is at most {IMPORTED_ID_MAX}")));
+        }
         let number = match proposal.version {
             Some(number @ 1..) => number,
             Some(_) | None => self.next_number(subject)?,

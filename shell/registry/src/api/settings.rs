@@ -132,7 +132,7 @@ fn config_value(name: &str, value: &Value) -> Result<Option<Value>, ApiError> {
         "normalize" => value.is_boolean(),
         "alias" | "compatibilityGroup" => value.is_string(),
         "defaultMetadata" | "overrideMetadata" => Metadata::deserialize(value).is_ok_and(|it| it.sensitive.is_empty()),
-        "defaultRuleSet" | "overrideRuleSet" => RuleSet::deserialize(value).is_ok(),
+        "defaultRuleSet" | "overrideRuleSet" => RuleSet::deserialize(value).is_ok_and(|it| it.check().is_ok()),
         "compatibilityPolicy" if value == "STRICT" => true,
         _ if UNSUPPORTED_SWITCHES.contains(&name) && value == false => true,
         _ => return Err(ApiError::unsupported(format!("`{name}` with this value"))),

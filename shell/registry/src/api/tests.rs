@@ -562,6 +562,38 @@ fn each_restore_skips_ids_once() {
     );
 }
 
+#[test]
+fn a_repeated_context_prefix_names_the_same_subject() {
+    let mut topic = Topic::default();
+    let mut register =
+        |subject: &str, schema| topic.call("POST", &format!("/subjects/{subject}/versions"), &expand(schema));
+    assert_eq!(register("a", "@x").map(|it| it["version"].clone()).ok(), Some(json!(1)));
+    assert_eq!(register(":.::.:a", "@x,y?").map(|it| it["version"].clone()).ok(), Some(json!(2)));
+}
+
+#[test]
+fn what_another_registry_could_not_read_or_continue_is_refused() {
+    let mut topic = Topic::default();
+    topic.call("PUT", "/mode", r#"{"mode":"IMPORT"}"#).expect("it is a mode");
+    for (fields, code) in [
+        (r#""id":1,"ruleSet":{"domainRules":[{"kind":"condition"}]}"#, error::INVALID_RULE_SET),
+        (r#""id":1,"ruleSet":{"enableAt":"x"}"#, error::INVALID_RULE_SET),
+        (r#""id":2147483647"#, error::NOT_PERMITTED),
+    ] {
+        let result = topic.call("POST", "/subjects/a/versions", &expand(&format!(r#"{{{fields},"schema": @x }}"#)));
+        assert_eq!(result.err().map(|error| error.code), Some(code), "{fields}");
+    }
+}
+
+#[test]
+fn a_stored_hash_is_the_guid_and_survives_a_deletion() {
+    let (mut topic, key) = (Topic::default(), br#"{"keytype":"SCHEMA","subject":"a","version":1,"magic":1}"#);
+    topic.append(key, Some(br#"{"id":1,"schema":"\"int\"","md5":"AAAAAAAAAAAAAAAAAAAAAQ=="}"#)).expect("it is valid");
+    topic.call("DELETE", "/subjects/a/versions/1", "").expect("it exists");
+    topic.compact();
+    assert!(topic.call("GET", "/schemas/guids/00000000-0000-0000-0000-000000000001", "").is_ok());
+}
+
 fn request() -> impl Strategy<Value = (&'static str, String, String)> {
     (0..8, "[ab]|:\\.c:a", 1..4, "@x(,y\\?)?(,z\\?)?").prop_map(|(kind, subject, version, schema)| match kind {
         0 => ("DELETE", format!("/subjects/{subject}"), String::new()),
@@ -588,6 +620,11 @@ proptest! {
                 compacted.compact();
             }
         }
+    }
+
+    #[test]
+    fn a_stored_subject_parses_to_itself(text in "(:|\\.|:\\.:|a){0,8}") {
+        prop_assert_eq!(Subject::new(Subject::new(&text).as_str()), Subject::new(&text));
     }
 
     #[test]

@@ -63,6 +63,33 @@ impl Metadata {
 }
 
 impl RuleSet {
+    /// Confluent's registry skips a record whose rules have other types or values, and loses its schema.
+    pub fn check(&self) -> Result<(), String> {
+        let is_one_of = |value: Option<&str>, names: &str| names.split(' ').any(|name| Some(name) == value);
+        for (name, value) in self.migration_rules.iter().chain(&self.domain_rules).chain(&self.encoding_rules).flatten()
+        {
+            let is_valid = match name.as_str() {
+                _ if value.is_null() => true,
+                "kind" => is_one_of(value.as_str(), "TRANSFORM CONDITION"),
+                "mode" => is_one_of(value.as_str(), "UPGRADE DOWNGRADE UPDOWN WRITE READ WRITEREAD"),
+                "name" | "doc" | "type" | "expr" | "onSuccess" | "onFailure" => value.is_string(),
+                "tags" => value.as_array().is_some_and(|tags| tags.iter().all(Value::is_string)),
+                "params" => value.as_object().is_some_and(|params| params.values().all(Value::is_string)),
+                "disabled" => value.is_boolean(),
+                _ => true,
+            };
+            if !is_valid {
+                return Err(format!("a rule's `{name}` cannot be {value}"));
+            }
+        }
+        match self.enable_at.as_deref() {
+            Some(at) if !is_one_of(Some(at), "ALL CLIENT GATEWAY SERVER NONE") => {
+                Err(format!("`enableAt` cannot be {at}"))
+            }
+            Some(_) | None => Ok(()),
+        }
+    }
+
     /// A rule replaces one of the same name.
     pub fn add(&mut self, other: RuleSet) {
         for (rules, added) in [

@@ -14,8 +14,9 @@ impl Catalog {
         let Some(at_ms) = restored_at_ms.filter(|_| restored_at_ms != self.restored_at) else {
             return Checkpoint { last_id: self.last_id, restored_at: self.restored_at, nonce: 0 };
         };
-        // A second restore from the same backup must also skip what the first one went on to issue.
-        let seconds = i32::try_from(at_ms.saturating_sub(EPOCH_MS) / 1000).unwrap_or(0);
+        // A second restore from the same backup must also skip what the first one went on to issue: an id per second.
+        let written_ms = self.all_versions().map(|(_, version)| version.timestamp_ms).fold(EPOCH_MS, i64::max);
+        let seconds = i32::try_from(at_ms.saturating_sub(written_ms) / 1000).unwrap_or(0);
         let last_id = self.last_id.saturating_add(SKIPPED_IDS).saturating_add(seconds.max(0));
         Checkpoint { last_id, restored_at: restored_at_ms, nonce: 0 }
     }

@@ -5,6 +5,7 @@
 
 mod other_writers;
 mod reader;
+mod replicas;
 mod topic;
 mod writer;
 
@@ -38,6 +39,7 @@ pub struct Store {
     reads: Cell<u64>,
     /// Held during a change, so that those of one node do not compete.
     writer: Mutex<()>,
+    replicas_checked_at: Cell<Option<Instant>>,
     published: watch::Sender<Option<Snapshot>>,
 }
 
@@ -74,6 +76,7 @@ impl Store {
             reader: Mutex::default(),
             reads: Cell::new(0),
             writer: Mutex::default(),
+            replicas_checked_at: Cell::new(None),
             published,
         }
     }

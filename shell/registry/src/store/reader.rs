@@ -13,9 +13,10 @@ use vltava_client::batches::{Batches, FetchBatches, Header, Invalid, ListOffsets
 use vltava_client::text::escape_controls;
 use vltava_client::{ErrorCode, Offset, OffsetAt};
 
-/// Compaction removes a tombstone after `delete.retention.ms`, a day by default. A reader that was away for longer than
-/// this starts again, because it may have missed one.
-const ABSENCE_MAX: Duration = Duration::from_secs(600);
+/// No `delete.retention.ms` that lets a consumer see tombstones is shorter.
+const ABSENCE_SAFE: Duration = Duration::from_millis(200);
+/// A leader that returns a damaged batch is asked to scrub its log this often.
+const SCRUB_INTERVAL: Duration = Duration::from_secs(5);
 const DECOMPRESSED_BYTES_MAX: usize = 256 << 20;
 /// The batches of other nodes that may follow a writer's own before it reads that.
 const NONCES_MAX: usize = 4096;
@@ -98,12 +99,16 @@ impl Store {
         };
         self.confirm_leader(&leader).await?;
         let end = self.offset(&leader, OffsetAt::Latest).await?;
-        let is_stale = reader.log.read_at.is_some_and(|at| at.elapsed().is_ok_and(|away| away > ABSENCE_MAX));
         let mut next = match &reader.log.position {
             Some((known, _)) if known.topic_id == leader.topic_id && known.epoch > leader.epoch => {
                 return Err(Failure::Temporary("a broker has outdated metadata".to_owned()));
             }
-            Some((known, next)) if known.topic_id == leader.topic_id && (*next == end || *next < end && !is_stale) => {
+            // An unclean election may have replaced what was read, so another epoch is read from the start.
+            Some((known, next))
+                if (known.topic_id, known.epoch) == (leader.topic_id, leader.epoch)
+                    && (*next == end
+                        || *next < end && !self.may_miss_tombstones(&leader, reader.log.read_at).await?) =>
+            {
                 *next
             }
             Some(_) | None => {
@@ -122,12 +127,27 @@ impl Store {
             let before = next;
             let applied = reader.apply(&batches, &mut next);
             reader.log.position = Some((leader.clone(), next));
-            applied.map_err(|why| self.unavailable(format!("the batch at offset {} is damaged: {why}", next.0)))?;
+            if let Err(why) = applied {
+                // The scrub repairs it from another replica.
+                let client = self.client(Connection::Reads).await?;
+                client.scrub_replicas(leader.node, vec![leader.partition.clone()], SCRUB_INTERVAL).await?;
+                return Err(Failure::Temporary(format!("the batch at offset {} is damaged: {why}", next.0)));
+            }
             if next == before {
                 return Err(Failure::Temporary(format!("its leader returned no records at offset {}", next.0)));
             }
         }
         Ok(())
+    }
+
+    /// Whether compaction may have removed a tombstone that was written since the last read.
+    async fn may_miss_tombstones(&self, leader: &Leader, read_at: Option<SystemTime>) -> Result<bool, Failure> {
+        let absence = read_at.and_then(|at| at.elapsed().ok()).unwrap_or(Duration::MAX);
+        if absence < ABSENCE_SAFE {
+            return Ok(false);
+        }
+        let retention_ms = self.topic_config(leader, "delete.retention.ms").await?.and_then(|text| text.parse().ok());
+        Ok(absence > Duration::from_millis(retention_ms.unwrap_or(0)) / 2)
     }
 
     /// A new leader refuses this until its high watermark has caught up.

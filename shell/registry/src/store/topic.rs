@@ -1,5 +1,6 @@
 //! Finds, creates and checks the topic.
 
+use super::replicas::{MIN_IN_SYNC, REPLICAS};
 use super::{Connection, Failure, Store};
 use crate::api::ApiError;
 use crate::api::error::STORE_ERROR;
@@ -7,7 +8,6 @@ use std::time::Duration;
 use vltava_client::batches::DescribeTopics;
 use vltava_client::{ErrorCode, LeaderEpoch, NewTopic, NodeId, PartitionIndex, Resource, TopicId, TopicPartition};
 
-const REPLICAS: usize = 3;
 const WITNESS_TIMEOUT: Duration = Duration::from_millis(300);
 /// The largest request's schema, with its key and a checkpoint.
 const BATCH_BYTES_MAX: usize = crate::BODY_BYTES_MAX + (1 << 20);
@@ -19,7 +19,9 @@ pub struct Leader {
     pub topic_id: TopicId,
     pub node: NodeId,
     pub epoch: LeaderEpoch,
-    /// The other in-sync replicas, if they and the leader are a majority.
+    pub replicas: Vec<NodeId>,
+    pub in_sync_count: usize,
+    /// The other in-sync replicas, if no write can be confirmed without one of them or the leader.
     witnesses: Option<Vec<NodeId>>,
 }
 
@@ -45,14 +47,15 @@ impl Store {
             return Err(ApiError::new(STORE_ERROR, message).into());
         };
         let node = partition.leader.ok_or_else(|| Failure::Temporary("it has no leader".to_owned()))?;
-        let (epoch, has_majority) = (partition.leader_epoch, partition.isr.len() * 2 > partition.replicas.len());
-        let witnesses =
-            has_majority.then(|| partition.isr.iter().copied().filter(|replica| *replica != node).collect());
+        let (epoch, has_half) = (partition.leader_epoch, partition.isr.len() * 2 >= partition.replicas.len());
+        let witnesses = has_half.then(|| partition.isr.iter().copied().filter(|replica| *replica != node).collect());
         Ok(Some(Leader {
             partition: (topic.name.clone(), PartitionIndex(0)),
             topic_id: topic.id,
             node,
             epoch,
+            replicas: partition.replicas.clone(),
+            in_sync_count: partition.isr.len(),
             witnesses,
         }))
     }
@@ -85,7 +88,7 @@ impl Store {
             ("max.message.bytes", BATCH_BYTES_MAX.to_string()),
             ("unclean.leader.election.enable", "false".to_owned()),
         ];
-        let quorum = (replicas == REPLICAS).then(|| ("min.insync.replicas", "2".to_owned()));
+        let quorum = (replicas > 1).then(|| (MIN_IN_SYNC.0, MIN_IN_SYNC.1.to_owned()));
         let topic = NewTopic {
             name: self.options.topic.as_str().into(),
             partitions: Some(1),
@@ -99,11 +102,15 @@ impl Store {
         }
     }
 
+    pub(super) async fn topic_config(&self, leader: &Leader, name: &str) -> Result<Option<String>, Failure> {
+        let client = self.client(Connection::Reads).await?;
+        let configs = client.configs_from(leader.node, Resource::Topic(leader.partition.0.clone())).await?;
+        Ok(configs.into_iter().find(|config| config.name == name).and_then(|config| config.value))
+    }
+
     /// Why retention could delete what is written, as in a topic that a client created automatically.
     pub(super) async fn retention_risk(&self, leader: &Leader) -> Result<Option<String>, Failure> {
-        let (client, name) = (self.client(Connection::Reads).await?, &leader.partition.0);
-        let configs = client.configs_from(leader.node, Resource::Topic(name.clone())).await?;
-        let policy = configs.into_iter().find(|config| config.name == "cleanup.policy").and_then(|config| config.value);
+        let (policy, name) = (self.topic_config(leader, "cleanup.policy").await?, &leader.partition.0);
         let remedy = format!("retention would delete schemas from the topic {name}: set its cleanup.policy to compact");
         Ok((policy.as_deref() != Some("compact")).then_some(remedy))
     }

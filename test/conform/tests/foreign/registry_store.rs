@@ -4,9 +4,10 @@ use conform_suite::nodes::{Nodes, ctl};
 use conform_suite::registrations::{Registrations, call};
 use serde_json::{Value, json};
 use std::net::SocketAddr;
+use std::os::unix::fs::FileExt;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
-use vltava_client::{Client, ErrorCode, NewTopic, ProducerOptions, ProducerRecord, Timestamp};
+use vltava_client::{Client, ErrorCode, NewTopic, ProducerOptions, ProducerRecord, Resource, Timestamp};
 use vltava_process::{DEADLINE, REGISTRY_OFFSET, poll};
 
 const TOPIC: &str = "_schemas";
@@ -129,6 +130,30 @@ fn another_registrys_topic_is_served_and_continued_once_that_registry_is_quiet()
     cluster.write_as_other_registry(43..44, None);
     is_refused("another registry has written");
     assert_eq!(cluster.register(2, "a", "int")["id"], 42, "producers keep working");
+}
+
+#[test]
+fn the_topic_gains_replicas_and_a_damaged_leader_is_repaired() {
+    let cluster = Cluster::start(&[]);
+    cluster.create_topic("compact");
+    assert_eq!(cluster.register(0, "a", "boolean")["id"], 1);
+    let leader_once_replicated = async |client: Client| {
+        let partition = client.topic(TOPIC).await.ok()?.partitions.pop()?;
+        let configs = client.configs(Resource::Topic(TOPIC.into())).await.ok()?;
+        let has_quorum = configs.iter().any(|it| it.name == "min.insync.replicas" && it.value.as_deref() == Some("2"));
+        partition.leader.filter(|_| has_quorum && partition.isr.len() == 3)
+    };
+    let leader = poll(DEADLINE, || {
+        cluster.call(0, "GET", "/subjects", &Value::Null);
+        cluster.with_client(leader_once_replicated)
+    });
+    let segment = format!("{}/{TOPIC}-0/00000000000000000000.log", leader.expect("the topic grows"));
+    let segment = cluster.nodes.directory().join(segment);
+    let at =
+        std::fs::read(&segment).expect("it exists").windows(7).position(|it| it == b"boolean").expect("it is there");
+    let file = std::fs::OpenOptions::new().write(true).open(&segment).expect("it opens");
+    file.write_all_at(b"B", at as u64).expect("it is written");
+    assert_eq!(cluster.call(1, "GET", "/schemas/ids/1", &Value::Null)["schema"], "\"boolean\"");
 }
 
 /// `cargo test -p vltava-conform --test foreign registry_speed -- --ignored --nocapture`, with a release build in `VLTAVA_BIN`.

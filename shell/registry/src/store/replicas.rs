@@ -1,0 +1,67 @@
+//! Keeps the topic replicated as the cluster grows. A lost registration would let its id be issued again.
+
+use super::topic::Leader;
+use super::{Connection, Failure, Store};
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::Instant;
+use vltava_client::{ConfigChange, Resource};
+
+pub const REPLICAS: usize = 3;
+pub const MIN_IN_SYNC: (&str, &str) = ("min.insync.replicas", "2");
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+
+impl Store {
+    /// Does nothing to a topic that only another registry has written to. A failure is retried after a later request.
+    pub async fn maintain_replicas(&self) {
+        let own =
+            self.published.borrow().as_ref().and_then(|snapshot| snapshot.last_sequence.and(snapshot.leader.clone()));
+        let is_due = self.replicas_checked_at.get().is_none_or(|at| at.elapsed() > CHECK_INTERVAL);
+        let Some(leader) = own.filter(|_| is_due) else { return };
+        self.replicas_checked_at.set(Some(Instant::now()));
+        for result in [self.require_two_copies(&leader).await, self.add_replicas(&leader).await] {
+            if let Err(failure) = result {
+                tracing::debug!("schema registry: cannot check the replicas of {}: {failure:?}", self.options.topic);
+            }
+        }
+    }
+
+    async fn require_two_copies(&self, leader: &Leader) -> Result<(), Failure> {
+        if leader.in_sync_count < 2 || self.topic_config(leader, MIN_IN_SYNC.0).await?.as_deref() != Some("1") {
+            return Ok(());
+        }
+        let change = vec![(MIN_IN_SYNC.0.into(), ConfigChange::Set(MIN_IN_SYNC.1.into()))];
+        Ok(self
+            .client(Connection::Appends)
+            .await?
+            .alter_configs(Resource::Topic(leader.partition.0.clone()), change, false)
+            .await?)
+    }
+
+    async fn add_replicas(&self, leader: &Leader) -> Result<(), Failure> {
+        if leader.replicas.len() >= REPLICAS {
+            return Ok(());
+        }
+        let client = self.client(Connection::Appends).await?;
+        let live = client.overview_of(Vec::new()).await?.brokers.into_iter().map(|broker| broker.node);
+        let others = Vec::from_iter(live.filter(|node| !leader.replicas.contains(node)));
+        if others.is_empty() || client.reassignments().await?.contains_key(&leader.partition) {
+            return Ok(());
+        }
+        // The snapshot may be older than an operator's reassignment.
+        if self.leader().await?.is_none_or(|current| current.replicas != leader.replicas) {
+            return Ok(());
+        }
+        // One at a time, because a cordoned broker is refused.
+        let mut replicas = leader.replicas.clone();
+        for node in others {
+            let target = [&replicas[..], &[node]].concat();
+            let targets = BTreeMap::from([(leader.partition.clone(), Some(target.clone()))]);
+            if replicas.len() < REPLICAS && client.reassign(targets).await?.is_empty() {
+                tracing::info!("schema registry: adding a replica of {} on broker {node}", self.options.topic);
+                replicas = target;
+            }
+        }
+        Ok(())
+    }
+}
