@@ -6,6 +6,7 @@ mod avro;
 pub mod frame;
 mod json;
 pub mod limits;
+mod memory;
 mod protobuf;
 
 use frame::Payload;
@@ -90,11 +91,19 @@ impl Schema {
     /// `FileDescriptorProto` in base64.
     pub fn parse(format: Format, text: &str, imports: &[Import<'_>]) -> Result<Schema, Error> {
         limits::check_sizes(text, imports)?;
-        Ok(Schema(match format {
+        let schema = Schema(match format {
             Format::Avro => Parsed::Avro(avro::Schema::parse(text, imports)?),
             Format::Protobuf => Parsed::Protobuf(protobuf::Schema::parse(text, imports)?),
             Format::Json => Parsed::Json(json::Schema::parse(text, imports)?),
-        }))
+        });
+        limits::check_memory(schema.memory_bytes())?;
+        Ok(schema)
+    }
+
+    /// An upper estimate of its heap memory, for caches. That can be a hundred times the size of its text.
+    #[must_use]
+    pub fn memory_bytes(&self) -> usize {
+        dispatch!(self, schema => schema.memory_bytes())
     }
 
     #[must_use]

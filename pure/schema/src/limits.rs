@@ -8,6 +8,8 @@ pub const SCHEMA_BYTES_MAX: usize = 1 << 20;
 pub const REFERENCES_MAX: usize = 256;
 /// The text of a schema together with those references.
 pub const RESOLVED_BYTES_MAX: usize = 4 << 20;
+/// The estimated memory of a parsed schema with those references.
+pub const PARSED_BYTES_MAX: usize = 32 << 20;
 /// The levels of types or JSON values within a schema's text.
 pub const SCHEMA_DEPTH_MAX: usize = 100;
 /// The levels of values within a payload.
@@ -39,4 +41,13 @@ pub(crate) fn check_sizes(text: &str, imports: &[Import<'_>]) -> Result<(), Erro
         Some((what, size, unit, max)) => Err(Error(format!("{what} has {size} {unit}, and the limit is {max}"))),
         None => Ok(()),
     }
+}
+
+pub(crate) fn check_memory(bytes: usize) -> Result<(), Error> {
+    if bytes > PARSED_BYTES_MAX {
+        return Err(Error(format!(
+            "once parsed, the schema would take more than the limit of {PARSED_BYTES_MAX} bytes"
+        )));
+    }
+    Ok(())
 }

@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-/// The text of the parsed schemas that one validator keeps, with their references.
-const CACHED_BYTES_MAX: usize = 2 * schema::limits::RESOLVED_BYTES_MAX;
-/// Counted for each of them besides its text.
+/// The memory of the parsed schemas that one validator keeps. The largest fits, so that it is not parsed for each batch.
+const CACHED_BYTES_MAX: usize = schema::limits::PARSED_BYTES_MAX + (8 << 20);
+/// Counted for each of them, also for an error.
 const ENTRY_BYTES: usize = 4 << 10;
 
 /// Belongs to one thread, and takes no locks.
@@ -155,9 +155,8 @@ impl Validator {
             cached.last_use = self.uses;
             return cached.schema.clone();
         }
-        let imports = self.catalog.imports(&stored).unwrap_or_default();
-        let bytes = ENTRY_BYTES + stored.size() + imports.iter().map(|import| import.text.len()).sum::<usize>();
         let schema = contain(|| self.catalog.parse(&stored));
+        let bytes = ENTRY_BYTES + stored.size() + schema.as_ref().map_or(0, Schema::memory_bytes);
         let schema = schema.map(Arc::new).map_err(|why| Error(format!("schema {id} cannot be parsed: {why}")));
         while self.cached_bytes + bytes > CACHED_BYTES_MAX
             && let Some((&oldest, _)) = self.cache.iter().min_by_key(|(_, cached)| cached.last_use)
@@ -187,7 +186,7 @@ mod tests {
     fn register(catalog: &mut Catalog, subject: &str, id: i32, format: Format, text: &str) {
         let key = json!({"keytype": "SCHEMA", "subject": subject, "version": id, "magic": 1});
         let value = json!({"subject": subject, "version": id, "id": id, "schemaType": format.name(), "schema": text, "deleted": false});
-        catalog.replay(key.to_string().as_bytes(), Some(value.to_string().as_bytes()), 0).unwrap();
+        catalog.replay(key.to_string().as_bytes(), Some(value.to_string().as_bytes()), 0).expect("it is valid");
     }
 
     /// Checks the values of one batch of the topic `t`. Each has the start of its reason, or nothing if it is valid.
@@ -235,21 +234,16 @@ mod tests {
     #[test]
     fn the_cache_is_bounded_and_follows_a_reassigned_id() {
         let mut validator = Validator::default();
-        let padding = "x".repeat(900_000);
-        for round in 0..12 {
+        // About 60 KB of text, and 12 MB once it is parsed.
+        let padding = vec![json!({}); 20_000];
+        for round in 0..6 {
             let mut catalog = Catalog::default();
-            register(
-                &mut catalog,
-                "t-value",
-                1,
-                Format::Json,
-                &json!({"const": round, "description": padding}).to_string(),
-            );
+            register(&mut catalog, "t-value", 1, Format::Json, &json!({"const": round, "allOf": padding}).to_string());
             validator.replace(catalog);
             let value = frame::join(1, round.to_string().as_bytes());
             assert_eq!(validator.check(&mut Check::new("t", Part::Value, Strategy::Topic, true), &value, None), Ok(()));
         }
-        assert_eq!(validator.cache.len(), 9);
+        assert_eq!(validator.cache.len(), 3);
         assert!(validator.cached_bytes <= CACHED_BYTES_MAX);
     }
 }

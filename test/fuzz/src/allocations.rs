@@ -4,11 +4,13 @@
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
+use std::thread::LocalKey;
 
 struct Counting;
 
 thread_local! {
     static ALLOCATED_BYTES: Cell<usize> = const { Cell::new(0) };
+    static FREED_BYTES: Cell<usize> = const { Cell::new(0) };
 }
 
 #[global_allocator]
@@ -21,26 +23,36 @@ pub fn count<T>(work: impl FnOnce() -> T) -> (T, usize) {
     (outcome, ALLOCATED_BYTES.get())
 }
 
-fn add(bytes: usize) {
+/// Runs `work`, and returns its result and the bytes that are still allocated.
+#[cfg(test)]
+pub fn retained<T>(work: impl FnOnce() -> T) -> (T, usize) {
+    FREED_BYTES.set(0);
+    let (outcome, allocated) = count(work);
+    (outcome, allocated.saturating_sub(FREED_BYTES.get()))
+}
+
+fn add(counter: &'static LocalKey<Cell<usize>>, bytes: usize) {
     // A thread that is exiting has no cell any more, and nothing to measure.
-    let _ = ALLOCATED_BYTES.try_with(|sum| sum.set(sum.get().saturating_add(bytes)));
+    let _ = counter.try_with(|sum| sum.set(sum.get().saturating_add(bytes)));
 }
 
 // SAFETY: each call is forwarded unchanged to the system allocator, and the caller upholds its contract.
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        add(layout.size());
+        add(&ALLOCATED_BYTES, layout.size());
         // SAFETY: as above.
         unsafe { System.alloc(layout) }
     }
 
     unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
+        add(&FREED_BYTES, layout.size());
         // SAFETY: as above.
         unsafe { System.dealloc(pointer, layout) }
     }
 
     unsafe fn realloc(&self, pointer: *mut u8, layout: Layout, bytes: usize) -> *mut u8 {
-        add(bytes);
+        add(&ALLOCATED_BYTES, bytes);
+        add(&FREED_BYTES, layout.size());
         // SAFETY: as above.
         unsafe { System.realloc(pointer, layout, bytes) }
     }

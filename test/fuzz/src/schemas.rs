@@ -133,3 +133,74 @@ fn check_payload(schema: &Schema, payload: Payload<'_>) {
         assert_eq!(schema.decode(Payload::new(&body)).map(|again| value(&again)), Ok(value(&json)));
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Schemas that take the most memory for their text. `@` is replaced by the items, and `#` in an item by its number.
+    const SHAPES: &[(Format, &str, &str, &str, usize)] = &[
+        (
+            Format::Avro,
+            r#"{"type":"record","name":"R","fields":[@]}"#,
+            r#"{"name":"f#","type":["null","int"]}"#,
+            ",",
+            2000,
+        ),
+        (
+            Format::Avro,
+            "[@]",
+            r#"{"type":"record","name":"R#","aliases":["a"],"a":1,"fields":[{"name":"a","type":"int"}]}"#,
+            ",",
+            2000,
+        ),
+        (Format::Avro, r#"{"type":"enum","name":"E","symbols":[@]}"#, r#""s#""#, ",", 2000),
+        (Format::Json, r#"{"allOf":[@]}"#, "{}", ",", 2000),
+        (Format::Json, r#"{"allOf":[@]}"#, r#"{"properties":{"a":{}},"required":["a"],"enum":[1]}"#, ",", 2000),
+        (Format::Json, r#"{"enum":[@]}"#, r#"[[#],{"":""}]"#, ",", 2000),
+        (Format::Json, r#"{"allOf":[@]}"#, r#"{"pattern":"a|#"}"#, ",", 20),
+        (Format::Json, r#"{"allOf":[@]}"#, r#"{"pattern":"[ab]*a[ab]{12}$|x#"}"#, ",", 20),
+        (Format::Json, r#"{"allOf":[@]}"#, r#"{"pattern":"\\p{L}{1,50}|#"}"#, ",", 2),
+        (Format::Json, r#"{"allOf":[@]}"#, r#"{"pattern":"(?<!x#)\\w"}"#, ",", 20),
+        (Format::Protobuf, "message M{}@", "", "", 1),
+        (Format::Protobuf, "@", "message M#{}", "", 2000),
+        (Format::Protobuf, "package %;@", "message M#{optional int32 a=1;}", "", 1000),
+        (Format::Protobuf, "message M{@}", "optional M a#=#;", "", 2000),
+        (Format::Protobuf, "message M{@}", "optional int32 a#=#[deprecated=true];", "", 2000),
+        (Format::Protobuf, "message M{@}", "map<int32,M> a#=#;", "", 500),
+        (Format::Protobuf, "enum E{@}", "a#=#;", "", 2000),
+        (Format::Protobuf, "message M{}service S{@}", "rpc a#(M)returns(M);", "", 2000),
+        (Format::Protobuf, "message M{reserved @;}", r#""a#""#, ",", 2000),
+        (
+            Format::Protobuf,
+            "import 'confluent/meta.proto';message M{@}",
+            "optional int32 a#=#[(confluent.field_meta)={params:[{},{},{}]}];",
+            "",
+            500,
+        ),
+    ];
+
+    #[test]
+    fn a_schema_takes_no_more_memory_than_it_reports() {
+        let letters = (0..40_000_u32).map(|at| if at.wrapping_mul(at).count_ones() % 2 == 0 { 'a' } else { 'b' });
+        let payload = format!("\"{}a{}\"", String::from_iter(letters), "b".repeat(12));
+        for (format, outer, item, separator, count) in SHAPES {
+            let items = Vec::from_iter((1..=*count).map(|number| item.replace('#', &number.to_string())));
+            let text = outer.replace('@', &items.join(separator)).replace('%', &"p".repeat(400));
+            let used = || {
+                let schema = Schema::parse(*format, &text, &[]).unwrap_or_else(|error| panic!("{item}: {error}"));
+                // Matching fills the patterns' caches.
+                let _ = schema.validate(Payload::new(payload.as_bytes()));
+                schema
+            };
+            // The libraries build their own tables once.
+            used();
+            let (schema, actual) = crate::allocations::retained(used);
+            let reported = schema.memory_bytes();
+            assert!(
+                (actual..30 * actual).contains(&reported),
+                "{item}: it takes {actual} bytes, and reports {reported}"
+            );
+        }
+    }
+}

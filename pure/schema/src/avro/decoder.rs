@@ -1,7 +1,8 @@
-//! Turns a payload into plain JSON: a union is its branch's value, and logical types are text.
+//! Turns a payload into plain JSON: a union is its branch's value unless that is ambiguous, and logical types are text.
 
 use super::binary::Reader;
 use super::document::{escape, escape_bytes, key, non_finite_name, quote, separate};
+use super::encoder::branch_for;
 use super::fault::{Fault, fault};
 use super::model::{Kind, Logical, Primitive, Schema, Type, TypeId};
 use crate::frame::Guid;
@@ -10,10 +11,14 @@ use std::fmt::{Debug, Write};
 
 /// How many bytes of a string are escaped between checks of the limit. One byte can become six.
 const CHUNK_BYTES: usize = 1 << 16;
+/// A larger union is not searched for a rival branch, which would multiply the time for each value.
+const BRANCHES_SCANNED_MAX: usize = 16;
+/// The JSON of one payload that is encoded again to see whether a union's branch needs its name. Beyond it, names are added.
+const REENCODED_BYTES_MAX: usize = 1 << 20;
 
 /// The payload must be valid, because that is what bounds its depth.
 pub fn decode(schema: &Schema, body: &[u8]) -> Result<String, Fault> {
-    let mut decoder = Decoder { schema, reader: Reader::new(body), out: String::new() };
+    let mut decoder = Decoder { schema, reader: Reader::new(body), out: String::new(), reencoded_bytes: 0 };
     if schema.is_raw_bytes() {
         decoder.bytes(&schema[schema.root], body)?;
     } else {
@@ -26,6 +31,7 @@ struct Decoder<'a> {
     schema: &'a Schema,
     reader: Reader<'a>,
     out: String,
+    reencoded_bytes: usize,
 }
 
 impl Decoder<'_> {
@@ -35,7 +41,7 @@ impl Decoder<'_> {
             Kind::Primitive(primitive) => self.primitive(decoded, *primitive)?,
             Kind::Fixed(size) => self.reader.take(*size).and_then(|bytes| self.bytes(decoded, bytes))?,
             Kind::Enum(enumeration) => quote(self.reader.symbol(enumeration)?, &mut self.out),
-            Kind::Union(branches) => self.reader.branch(branches).and_then(|branch| self.value(branch))?,
+            Kind::Union(branches) => self.union(branches)?,
             Kind::Record(record) => {
                 self.out.push('{');
                 for field in &record.fields {
@@ -48,6 +54,26 @@ impl Decoder<'_> {
             Kind::Map(item) => self.blocks(*item, true)?,
         }
         self.check_size()
+    }
+
+    /// Names the branch, as in `{"long":1}`, if its plain value would be encoded as another.
+    fn union(&mut self, branches: &[TypeId]) -> Result<(), Fault> {
+        let (schema, branch, start) = (self.schema, self.reader.branch(branches)?, self.out.len());
+        self.value(branch)?;
+        let text = &self.out[start..];
+        let is_rival =
+            |&other: &TypeId| (other != branch && may_take(&schema[other], text)) || is_key(&schema[other], text);
+        if branches.len() <= BRANCHES_SCANNED_MAX && !branches.iter().any(is_rival) {
+            return Ok(());
+        }
+        self.reencoded_bytes += text.len() + branches.len();
+        if self.reencoded_bytes > REENCODED_BYTES_MAX || branch_for(schema, branches, text) != Some(branch) {
+            let mut opening = "{".to_owned();
+            key(schema[branch].branch_name(), &mut opening);
+            self.out.insert_str(start, &opening);
+            self.out.push('}');
+        }
+        Ok(())
     }
 
     fn blocks(&mut self, item: TypeId, has_keys: bool) -> Result<(), Fault> {
@@ -145,4 +171,23 @@ impl Decoder<'_> {
         }
         Ok(())
     }
+}
+
+/// False if the type takes no JSON of this kind.
+fn may_take(branch: &Type, text: &str) -> bool {
+    let is_number = text.starts_with(|first: char| first == '-' || first.is_ascii_digit());
+    match branch.kind {
+        _ if branch.logical.is_some() => is_number || text.starts_with(['"', '{']),
+        Kind::Primitive(Primitive::Null | Primitive::Boolean) | Kind::Array(_) | Kind::Union(_) => false,
+        Kind::Primitive(Primitive::Int | Primitive::Long) => is_number,
+        Kind::Primitive(Primitive::Float | Primitive::Double) => is_number || text.starts_with('"'),
+        Kind::Primitive(Primitive::Bytes | Primitive::String) | Kind::Enum(_) | Kind::Fixed(_) => text.starts_with('"'),
+        Kind::Record(_) | Kind::Map(_) => text.starts_with('{'),
+    }
+}
+
+/// Whether the JSON starts like a value that names this branch.
+fn is_key(branch: &Type, text: &str) -> bool {
+    let Some((key, _)) = text.strip_prefix("{\"").and_then(|rest| rest.split_once('"')) else { return false };
+    key == branch.branch_name() || branch.named.as_ref().is_some_and(|named| named.name.simple() == key)
 }

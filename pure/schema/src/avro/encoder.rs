@@ -1,6 +1,6 @@
 //! Encodes the JSON that the decoder returns. A union's value may also name its branch, as in Avro's own JSON.
 
-use super::binary::{write_bytes, write_count, write_long};
+use super::binary::{Reader, write_bytes, write_count, write_long};
 use super::decimal::{self, Decimal};
 use super::document::{Json, Member, is_integer};
 use super::fault::{Excerpt, Fault, fault};
@@ -29,6 +29,14 @@ pub fn encode(schema: &Schema, text: &str) -> Result<Vec<u8>, Fault> {
     // The limit on empty values is the validator's.
     validate(schema, &encoder.out)?;
     Ok(encoder.out)
+}
+
+/// The branch of a union that `text` would be encoded as.
+pub fn branch_for(schema: &Schema, branches: &[TypeId], text: &str) -> Option<TypeId> {
+    let steps_left = Some(STEPS_PER_BYTE * text.len() + 4 * branches.len() + 64);
+    let mut encoder = Encoder { schema, out: Vec::new(), steps_left, is_default: false };
+    encoder.union(branches, &Json::parse_value(text).ok()?, 0).ok()?;
+    Reader::new(&encoder.out).branch(branches).ok()
 }
 
 /// How well a value suits a type. A union takes its best branch.
@@ -145,15 +153,13 @@ impl Encoder<'_> {
         for Candidate { index, value, is_named } in candidates.iter().copied() {
             write_count(index, &mut self.out);
             match self.value(branches[index], value, depth) {
-                Ok(fit) if !is_named && (fit == Fit::Exact || self.is_default) => return Ok(fit),
-                // A branch that is named yields only to a map or record that has exactly this JSON.
-                Ok(fit) if is_named => best = Some((fit.max(Fit::Converted), self.out.split_off(start))),
+                Ok(fit) if is_named || fit == Fit::Exact || self.is_default => return Ok(fit),
                 Ok(fit) if best.as_ref().is_none_or(|best| fit < best.0) => {
                     best = Some((fit, self.out.split_off(start)))
                 }
                 Ok(_) => {}
                 Err(fault) if self.steps_left.is_none() => return Err(fault),
-                Err(fault) if is_named || closest.as_ref().is_none_or(|closest| fault.depth() > closest.depth()) => {
+                Err(fault) if closest.as_ref().is_none_or(|closest| fault.depth() > closest.depth()) => {
                     closest = Some(fault);
                 }
                 Err(_) => {}
@@ -185,11 +191,9 @@ impl Encoder<'_> {
         if let [(name, value)] = json.members() {
             let has_simple_name =
                 |branch: &Type| branch.named.as_ref().is_some_and(|named| named.name.simple() == name);
-            let named = types.clone().find(|(_, branch)| branch.label() == name);
+            let named = types.clone().find(|(_, branch)| branch.branch_name() == name);
             let named = named.or_else(|| types.clone().find(|(_, branch)| has_simple_name(branch)));
-            // For a decimal, `{"bytes": ..}` is its bytes, as in Avro's JSON, and not its text.
-            let named = named.filter(|(_, branch)| name != "bytes" || branch.logical.is_none());
-            candidates.extend(named.map(|(index, _)| Candidate { index, value, is_named: true }));
+            candidates.splice(0..0, named.map(|(index, _)| Candidate { index, value, is_named: true }));
         }
         candidates
     }

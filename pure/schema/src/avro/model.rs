@@ -2,6 +2,7 @@
 
 use super::decimal::Decimal;
 use super::temporal::Temporal;
+use crate::memory;
 use std::collections::BTreeMap;
 use std::ops::Index;
 
@@ -25,6 +26,10 @@ impl Index<TypeId> for Schema {
 }
 
 impl Schema {
+    pub fn memory_bytes(&self) -> usize {
+        memory::list(&self.types) + memory::map(&self.names) + self.types.iter().map(Type::memory_bytes).sum::<usize>()
+    }
+
     /// Confluent's serializers write the value of a schema that is just `bytes` without its length.
     pub(super) fn is_raw_bytes(&self) -> bool {
         matches!(self[self.root].kind, Kind::Primitive(Primitive::Bytes))
@@ -68,6 +73,41 @@ impl Type {
     /// What identifies it among the branches of a union.
     pub fn label(&self) -> &str {
         self.named.as_ref().map_or(self.keyword(), |named| &named.name.0)
+    }
+
+    /// The key that selects it in the JSON of a union. For a decimal, `{"bytes": ..}` has its bytes and not its text.
+    pub fn branch_name(&self) -> &str {
+        if self.named.is_none() && matches!(self.logical, Some(Logical::Decimal(_))) { "decimal" } else { self.label() }
+    }
+
+    fn memory_bytes(&self) -> usize {
+        let texts = |texts: &mut dyn Iterator<Item = &String>| texts.map(|text| memory::text(text)).sum::<usize>();
+        let properties = |properties: &Properties| {
+            memory::list(properties) + texts(&mut properties.iter().flat_map(|(key, value)| [key, value]))
+        };
+        let field = |field: &Field| {
+            texts(&mut field.aliases.iter().chain(&field.doc).chain(&field.default).chain([&field.name]))
+                + memory::list(&field.aliases)
+                + properties(&field.properties)
+        };
+        let content = match &self.kind {
+            Kind::Record(record) => {
+                let tables =
+                    memory::list(&record.fields) + memory::list(&record.sized) + memory::map(&record.positions);
+                size_of::<Record>() + tables + record.fields.iter().map(field).sum::<usize>()
+            }
+            Kind::Enum(inner) => {
+                let tables = memory::list(&inner.symbols) + memory::map(&inner.positions);
+                size_of::<Enum>() + tables + texts(&mut inner.symbols.iter().chain(&inner.default))
+            }
+            Kind::Union(branches) => memory::list(branches),
+            Kind::Primitive(_) | Kind::Fixed(_) | Kind::Array(_) | Kind::Map(_) => 0,
+        };
+        let named = self.named.as_ref().map_or(0, |named| {
+            let names = named.aliases.iter().chain([&named.name]).map(|name| &name.0);
+            size_of::<Named>() + memory::list(&named.aliases) + texts(&mut names.chain(&named.doc))
+        });
+        content + named + properties(&self.properties)
     }
 }
 

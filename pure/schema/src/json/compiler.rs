@@ -51,6 +51,7 @@ pub fn compile<'a>(root: &'a Value<'a>, imports: &'a [(&'a str, Value<'a>)]) -> 
         (compiler.place, compiler.draft) = (place, compiler.resources.draft(place));
         nodes.push(compiler.node().map_err(|problem| compiler.error(Id(nodes.len()), &problem))?);
     }
+    nodes.shrink_to_fit();
     let graph = Graph(nodes);
     let mut heights = vec![Height::Unknown; graph.0.len()];
     for id in (0..graph.0.len()).map(Id) {

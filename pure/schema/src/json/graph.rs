@@ -3,6 +3,7 @@
 use super::number::Number;
 use super::pattern::Pattern;
 use super::value::Value;
+use crate::memory;
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -11,6 +12,16 @@ use std::sync::Arc;
 
 /// Every cycle in it passes into an item, a property or a property's name.
 pub struct Graph(pub Vec<Node>);
+
+impl Graph {
+    pub fn memory_bytes(&self) -> usize {
+        let patterns = self.0.iter().flat_map(|node| {
+            node.pattern_properties.iter().map(|(pattern, _)| pattern).chain(&node.assertions.pattern)
+        });
+        let distinct = BTreeMap::from_iter(patterns.map(|pattern| (Arc::as_ptr(pattern), pattern.memory_bytes())));
+        memory::list(&self.0) + self.0.iter().map(Node::memory_bytes).chain(distinct.into_values()).sum::<usize>()
+    }
+}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Id(pub usize);
@@ -81,6 +92,18 @@ impl Node {
     pub fn in_place(&self) -> impl Iterator<Item = Id> {
         let lists = self.all_of.iter().chain(&self.any_of).chain(&self.one_of).chain(self.dependent_schemas.values());
         lists.copied().chain([self.not, self.condition, self.then, self.otherwise].into_iter().flatten())
+    }
+
+    fn memory_bytes(&self) -> usize {
+        let Assertions { values, required, dependent_required, .. } = &self.assertions;
+        let lists = [&self.all_of, &self.any_of, &self.one_of, &self.prefix_items].map(memory::list);
+        let maps = [&self.dependent_schemas, &self.properties].map(memory::map);
+        let sets = dependent_required.values().chain([required]).map(memory::set);
+        let values = values.iter().map(|values| {
+            memory::tree::<Value<'_>>(values.len()) + values.iter().map(Value::memory_bytes).sum::<usize>()
+        });
+        let others = [memory::list(&self.pattern_properties), memory::map(dependent_required)];
+        lists.into_iter().chain(maps).chain(sets).chain(values).chain(others).sum()
     }
 }
 

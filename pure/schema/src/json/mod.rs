@@ -19,7 +19,7 @@ mod value;
 use crate::frame::Payload;
 use crate::limits::Allowance;
 use crate::limits::{DECODED_BYTES_MAX, PAYLOAD_DEPTH_MAX, SCHEMA_DEPTH_MAX};
-use crate::{Error, Import, Incompatibility};
+use crate::{Error, Import, Incompatibility, memory};
 use graph::Graph;
 use value::Value;
 
@@ -43,6 +43,10 @@ impl Schema {
             title: root.get("title").and_then(Value::as_str).map(str::to_owned),
             canonical: text::canonical(text),
         })
+    }
+
+    pub fn memory_bytes(&self) -> usize {
+        memory::text(&self.canonical) + self.title.as_deref().map_or(0, memory::text) + self.graph.memory_bytes()
     }
 
     pub fn canonical(&self) -> String {

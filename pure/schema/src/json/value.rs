@@ -5,6 +5,7 @@
 
 use super::number::Number;
 use super::text;
+use crate::memory;
 use serde::de::{self, DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
 use std::borrow::Cow;
 use std::cell::Cell;
@@ -72,6 +73,17 @@ impl<'a> Value<'a> {
             Value::String(string) => string.len() / 64,
             Value::Array(items) => items.iter().map(Value::weight).sum(),
             Value::Object(members) => members.iter().map(|(key, value)| key.len() / 64 + value.weight()).sum(),
+        }
+    }
+
+    /// What its `owned` copy allocates.
+    pub fn memory_bytes(&self) -> usize {
+        let member = |(key, value): &Member<'_>| size_of::<Member<'_>>() + memory::text(key) + value.memory_bytes();
+        match self {
+            Value::Null | Value::Bool(_) | Value::Number(_) => 0,
+            Value::String(string) => memory::text(string),
+            Value::Array(items) => items.iter().map(|item| 2 * size_of::<Value<'_>>() + item.memory_bytes()).sum(),
+            Value::Object(members) => members.iter().map(member).sum(),
         }
     }
 

@@ -1,7 +1,7 @@
 //! Limits that are checked before a file is parsed. The libraries recurse on the values of options, copy names and
 //! options for each declaration that they apply to, and search ranges and extensions linearly.
 
-use crate::Error;
+use crate::{Error, limits};
 
 /// Levels of braces and brackets. With `NAME_PARTS_MAX`, it keeps an option within prost's recursion limit of 100.
 const NESTING_MAX: usize = 48;
@@ -14,6 +14,7 @@ pub const IMPORTS_MAX: usize = 1000;
 const TOKENS_MAX: usize = 300_000;
 const DECLARATIONS_MAX: usize = 30_000;
 const EXTENSIONS_MAX: usize = 1000;
+const POOL_BYTES: usize = 16 << 10;
 
 /// The totals of a schema and its imports.
 #[derive(Default)]
@@ -21,13 +22,24 @@ pub struct Totals {
     pub tokens: usize,
     pub declarations: usize,
     pub extensions: usize,
+    /// The full names of the declarations.
+    pub name_bytes: usize,
+    /// The serialized descriptors.
+    pub descriptor_bytes: usize,
 }
 
 impl Totals {
+    /// The pool has each descriptor in two forms, and it and the model have each name several times. The fuzz crate's
+    /// tests compare this with the allocator's count.
+    pub fn memory_bytes(&self) -> usize {
+        POOL_BYTES + 1000 * self.declarations + 100 * self.tokens + 8 * self.name_bytes + 4 * self.descriptor_bytes
+    }
+
     pub fn check(&self) -> Result<(), Error> {
         at_most(self.tokens, TOKENS_MAX, "tokens in a schema with its imports")?;
         at_most(self.declarations, DECLARATIONS_MAX, "declarations in a schema with its imports")?;
-        at_most(self.extensions, EXTENSIONS_MAX, "extensions in a schema with its imports")
+        at_most(self.extensions, EXTENSIONS_MAX, "extensions in a schema with its imports")?;
+        limits::check_memory(self.memory_bytes())
     }
 }
 

@@ -28,6 +28,7 @@ pub struct File {
     /// Its own list of dependencies is flattened; see [`Compiler::exports`].
     pub descriptor: FileDescriptor,
     pub dependencies: Vec<Dependency>,
+    pub memory_bytes: usize,
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -54,7 +55,7 @@ pub fn compile(text: &str, imports: &[Import<'_>]) -> Result<File, Error> {
     let source = Source::read(ROOT, text, &mut compiler.totals)?;
     let dependencies = compiler.add(ROOT, source)?;
     let descriptor = compiler.pool.get_file_by_name(ROOT).expect("it was just added");
-    Ok(File { descriptor, dependencies })
+    Ok(File { descriptor, dependencies, memory_bytes: compiler.totals.memory_bytes() })
 }
 
 #[derive(Default)]
@@ -70,7 +71,7 @@ struct Compiler<'a> {
 }
 
 impl Compiler<'_> {
-    fn add(&mut self, name: &str, source: Box<Source>) -> Result<Vec<Dependency>, Error> {
+    fn add(&mut self, name: &str, source: Source) -> Result<Vec<Dependency>, Error> {
         let (mut visible, mut exports) = (BTreeSet::new(), BTreeSet::from([name.to_owned()]));
         for dependency in &source.dependencies {
             self.import(&dependency.name)?;
@@ -102,7 +103,7 @@ impl Compiler<'_> {
     }
 
     /// The standard files take precedence over references, since options and JSON depend on their definitions.
-    fn find(&mut self, name: &str) -> Result<Box<Source>, Error> {
+    fn find(&mut self, name: &str) -> Result<Source, Error> {
         if let Some(file) = builtins::standard(name) {
             return Source::new(&file, file.encode_to_vec(), &mut self.totals);
         }
@@ -127,7 +128,7 @@ struct Source {
 }
 
 impl Source {
-    fn read(name: &str, text: &str, totals: &mut Totals) -> Result<Box<Source>, Error> {
+    fn read(name: &str, text: &str, totals: &mut Totals) -> Result<Source, Error> {
         let digits = text.trim().trim_end_matches('=');
         if digits.is_empty() {
             Err(Error("the schema is empty".to_owned()))
@@ -138,7 +139,7 @@ impl Source {
         }
     }
 
-    fn parse(name: &str, text: &str, totals: &mut Totals) -> Result<Box<Source>, Error> {
+    fn parse(name: &str, text: &str, totals: &mut Totals) -> Result<Source, Error> {
         if bounds::tokens(text).next().is_some_and(|(_, token)| token == "edition") {
             return Err(editions());
         }
@@ -157,7 +158,7 @@ impl Source {
         Ok(source)
     }
 
-    fn deserialize(digits: &str, totals: &mut Totals) -> Result<Box<Source>, Error> {
+    fn deserialize(digits: &str, totals: &mut Totals) -> Result<Source, Error> {
         let invalid =
             |reason: String| Error(format!("neither .proto text nor a FileDescriptorProto in base64: {reason}"));
         let bytes = Base64Unpadded::decode_vec(digits).map_err(|error| invalid(error.to_string()))?;
@@ -174,7 +175,8 @@ impl Source {
         }
     }
 
-    fn new(file: &FileDescriptorProto, bytes: Vec<u8>, totals: &mut Totals) -> Result<Box<Source>, Error> {
+    fn new(file: &FileDescriptorProto, bytes: Vec<u8>, totals: &mut Totals) -> Result<Source, Error> {
+        totals.descriptor_bytes += bytes.len();
         structure::check(file, totals)?;
         let imports = file.dependency.len().max(file.public_dependency.len()).max(file.weak_dependency.len());
         bounds::at_most(imports, bounds::IMPORTS_MAX, "imports in a file")?;
@@ -189,7 +191,7 @@ impl Source {
                 dependencies.push(Dependency { modifier, name: name.clone() });
             }
         }
-        Ok(Box::new(Source { bytes, dependencies, locations: None }))
+        Ok(Source { bytes, dependencies, locations: None })
     }
 
     /// After an error it tries again with the locations, which would otherwise stay in the pool.
@@ -208,7 +210,7 @@ impl Source {
 /// text of one would escape the limit on nesting, so its field gets a type that no such option has.
 static DESCRIPTORS: LazyLock<Model> = LazyLock::new(|| {
     let descriptor = DescriptorPool::global().get_file_by_name("google/protobuf/descriptor.proto").expect("built in");
-    let mut model = Model::new(&File { descriptor, dependencies: Vec::new() });
+    let mut model = Model::new(&File { descriptor, dependencies: Vec::new(), memory_bytes: 0 });
     let fields = model.messages.iter_mut().flat_map(|message| &mut message.fields);
     for field in fields.filter(|field| field.name == "uninterpreted_option") {
         (field.kind, field.label) = (Type::Bool, Label::Optional);

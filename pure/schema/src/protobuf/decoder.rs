@@ -1,6 +1,7 @@
 //! Writes a validated payload in the proto3 JSON mapping, with the field names of the schema.
 //!
 //! A standard message that the mapping cannot express, such as an `Any` of an unknown type, is an object of its fields.
+//! Fields that the schema lacks are kept under [`UNKNOWN_FIELDS`], so that encoding the JSON loses nothing.
 
 use super::model::{Field, JsonForm, Label, Message, Model, Type, camel_case};
 use super::validator::{check_depth, validate};
@@ -12,6 +13,8 @@ use prost_reflect::prost_types::{Duration, Timestamp};
 use std::collections::BTreeMap;
 use std::fmt::{self, Display, Write};
 
+/// The key of the unknown fields, which are in the wire format and in base64.
+pub const UNKNOWN_FIELDS: &str = "@unknown";
 /// Values that are not packed. Each is held until its message is written.
 const VALUES_MAX: usize = 1 << 21;
 
@@ -43,11 +46,11 @@ impl Decoder<'_> {
                 Some((&position, values)) => self.field(&message.fields[position], values)?,
                 None => self.out.put("null")?,
             },
-            JsonForm::Any => self.any(message, slots)?,
+            JsonForm::Any => self.any(message, slots, parts)?,
             JsonForm::Object | JsonForm::Timestamp | JsonForm::Duration | JsonForm::FieldMask => {
                 match as_string(message.json_form, &slots) {
                     Some(text) => self.out.string(&text)?,
-                    None => self.object(message, slots)?,
+                    None => self.object(message, slots, parts)?,
                 }
             }
         }
@@ -72,12 +75,12 @@ impl Decoder<'_> {
         Ok(slots)
     }
 
-    fn object(&mut self, message: &Message, slots: Slots<'_>) -> Result<(), Error> {
+    fn object(&mut self, message: &Message, slots: Slots<'_>, parts: &[Value<'_>]) -> Result<(), Error> {
         self.out.put("{")?;
-        self.members(message, slots)
+        self.members(message, slots, parts)
     }
 
-    fn members(&mut self, message: &Message, mut slots: Slots<'_>) -> Result<(), Error> {
+    fn members(&mut self, message: &Message, mut slots: Slots<'_>, parts: &[Value<'_>]) -> Result<(), Error> {
         for &position in &message.always_shown {
             slots.entry(position).or_default();
         }
@@ -86,20 +89,37 @@ impl Decoder<'_> {
             self.out.put(format_args!("\"{}\":", message.fields[position].name))?;
             self.field(&message.fields[position], &values)?;
         }
+        self.unknown_fields(message, parts)?;
         self.out.put("}")
     }
 
-    fn any(&mut self, any: &Message, slots: Slots<'_>) -> Result<(), Error> {
+    fn unknown_fields(&mut self, message: &Message, parts: &[Value<'_>]) -> Result<(), Error> {
+        let mut unknown = Vec::new();
+        let fields = parts.iter().flat_map(|part| Reader(part.bytes).fields());
+        for (number, value) in fields.filter(|(number, _)| message.position(*number).is_none()) {
+            if unknown.len() + value.bytes.len() > DECODED_BYTES_MAX {
+                return Err(too_large());
+            }
+            wire::put_field(&mut unknown, number, value);
+        }
+        if unknown.is_empty() {
+            return Ok(());
+        }
+        self.out.separate()?;
+        self.out.put(format_args!("\"{UNKNOWN_FIELDS}\":\"{}\"", Base64::encode_string(&unknown)))
+    }
+
+    fn any(&mut self, any: &Message, slots: Slots<'_>, parts: &[Value<'_>]) -> Result<(), Error> {
         let (url, value) = (String::from_utf8_lossy(last(&slots, 0).bytes), last(&slots, 1));
         let model = self.model;
         let Some(inner) = model.by_type_url(&url).filter(|inner| validate(model, inner, value.bytes).is_ok()) else {
-            return if slots.is_empty() { self.out.put("{}") } else { self.object(any, slots) };
+            return if slots.is_empty() { self.out.put("{}") } else { self.object(any, slots, parts) };
         };
         self.out.put("{\"@type\":")?;
         self.out.string(&url)?;
         if inner.json_form == JsonForm::Object {
             let slots = self.collect(inner, &[value])?;
-            return self.members(inner, slots);
+            return self.members(inner, slots, &[value]);
         }
         self.out.put(",\"value\":")?;
         self.message(inner, &[value])?;

@@ -1,6 +1,7 @@
 //! Converts the proto3 JSON mapping to the wire format. Fields are written by number and map entries by key, so equal
 //! values give equal bytes.
 
+use super::decoder::UNKNOWN_FIELDS;
 use super::excerpt;
 use super::model::{Field, JsonForm, Label, Message, Model, Type};
 use super::validator::{check_depth, field_error};
@@ -54,7 +55,7 @@ impl Encoder<'_> {
 
     fn members(&mut self, message: &Message, object: &Object<'_>) -> Result<Vec<u8>, Error> {
         let (mut given, mut chosen) = (BTreeMap::new(), BTreeMap::new());
-        for (name, json) in object {
+        for (name, json) in object.iter().filter(|(name, _)| *name != UNKNOWN_FIELDS) {
             let position = message.by_name.get(name);
             let position =
                 position.ok_or_else(|| Error(format!("{} has no field {:?}", message.name, excerpt(name, 100))))?;
@@ -72,6 +73,12 @@ impl Encoder<'_> {
         let mut out = Vec::new();
         for (position, json) in given {
             self.field(message, &message.fields[position], json, &mut out)?;
+        }
+        if let Some(json) = object.get(UNKNOWN_FIELDS) {
+            let digits = string(json.get());
+            let bytes = digits.and_then(|digits| Base64Unpadded::decode_vec(digits.trim_end_matches('=')).ok());
+            let reason = || Error(format!("{UNKNOWN_FIELDS} of {}: {}", message.name, expected("base64", json.get())));
+            out.extend(bytes.ok_or_else(reason)?);
         }
         Ok(out)
     }

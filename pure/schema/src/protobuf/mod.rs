@@ -53,6 +53,10 @@ impl Schema {
         Ok(Schema { model: Model::new(&file), file })
     }
 
+    pub fn memory_bytes(&self) -> usize {
+        self.file.memory_bytes
+    }
+
     pub fn canonical(&self) -> String {
         printer::print(&self.file, Style::Canonical)
     }

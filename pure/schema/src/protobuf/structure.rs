@@ -33,6 +33,7 @@ struct Checker<'a> {
 impl Checker<'_> {
     fn declare(&mut self, scope: &str, name: &str) -> Result<String, Error> {
         self.totals.declarations += 1;
+        self.totals.name_bytes += scope.len() + name.len();
         self.totals.check()?;
         if !name.starts_with(|first: char| !first.is_ascii_digit()) || !name.chars().all(is_word) {
             return Err(Error(format!("{:?} is not a valid name", excerpt(name, 100))));

@@ -64,7 +64,7 @@ impl Authorization {
                 let [url, id, secret] = ["issuer.endpoint.url", "client.id", "client.secret"]
                     .map(|name| required(&format!("bearer.auth.{name}"), "OAUTHBEARER"));
                 let scope = properties.of_registry("bearer.auth.scope").unwrap_or_default();
-                let grant = Grant::new(url?, &format!("{}:{}", id?, secret?), scope, false);
+                let grant = Grant::new(url?, &format!("{}:{}", id?, secret?), scope, false).map(Authorization::Grant);
                 grant.map_err(|why| format!("bearer.auth.issuer.endpoint.url: {why}")).map(Some)
             }
             (None, Some(_)) => {
@@ -91,9 +91,9 @@ impl Authorization {
 }
 
 impl Grant {
-    fn new(url: &str, client: &str, scope: &str, is_inherited: bool) -> Result<Authorization, String> {
+    fn new(url: &str, client: &str, scope: &str, is_inherited: bool) -> Result<Grant, String> {
         let (url, client) = (Url::parse(url)?.0, header("Basic", client)?);
-        Ok(Authorization::Grant(Grant { url, is_inherited, client, scope: scope.to_owned() }))
+        Ok(Grant { url, is_inherited, client, scope: scope.to_owned() })
     }
 
     pub fn request(&self) -> Result<Request, String> {
@@ -123,6 +123,7 @@ fn oauth(properties: Properties<'_>) -> Result<Option<Authorization>, String> {
     let (id, secret) =
         (get("client.credentials.client.id", "clientId"), get("client.credentials.client.secret", "clientSecret"));
     Grant::new(url, &format!("{id}:{secret}"), get("scope", "scope"), true)
+        .map(Authorization::Grant)
         .map_err(|why| format!("{URL}: {why}"))
         .map(Some)
 }

@@ -15,9 +15,8 @@ use tokio::time::Instant;
 use vltava_client::{Bytes, ConsumedRecord, ProducerRecord, Text};
 
 /// The estimated memory of the cached schemas and misses. It holds the largest schema that the limits allow.
-const CACHE_BYTES_MAX: usize = 48 << 20;
-/// The estimated memory of a parsed schema for each byte of its text, and of any entry.
-const PARSED_BYTES_PER_BYTE: usize = 10;
+const CACHE_BYTES_MAX: usize = schema::limits::PARSED_BYTES_MAX + (8 << 20);
+/// The estimated memory of any entry.
 const ENTRY_BYTES: usize = 4096;
 /// How long a failed lookup is remembered. The schema may still be imported, or an ACL added.
 const MISS_LIFETIME: Duration = Duration::from_secs(30);
@@ -159,7 +158,7 @@ impl Codec {
                 let subject = in_context_of(&self.context, subject);
                 let latest = self.client.version(&subject, Version::Latest, false).await?;
                 let subject = in_context_of(&subject, &latest.subject);
-                self.parse(SchemaId::Id(latest.id), &latest.definition, &subject, latest.has_rules).await?.0
+                self.parse(SchemaId::Id(latest.id), &latest.definition, &subject, latest.has_rules).await?
             }
         };
         if encoder.has_rules {
@@ -179,17 +178,17 @@ impl Codec {
         }
         let fetched = self.fetch(id, &key.1).await.map_err(|error| error.about(&format!("schema {id}")));
         let (entry, bytes) = match &fetched {
-            Ok((found, text_bytes)) => (Entry::Found(found.clone()), text_bytes * PARSED_BYTES_PER_BYTE),
+            Ok(found) => (Entry::Found(found.clone()), found.schema.memory_bytes()),
             Err(error) if error.concerns_record() => {
                 (Entry::Miss { error: error.clone(), until: Instant::now() + MISS_LIFETIME }, error.to_string().len())
             }
             Err(error) => return Err(error.clone()),
         };
         self.cache.borrow_mut().insert(key, entry, ENTRY_BYTES + bytes);
-        fetched.map(|(found, _)| found)
+        fetched
     }
 
-    async fn fetch(&self, id: SchemaId, subject: &str) -> Result<(Encoder, usize), Error> {
+    async fn fetch(&self, id: SchemaId, subject: &str) -> Result<Encoder, Error> {
         let found = self.client.schema(id, Some(subject)).await.map_err(|error| match (id, error.code()) {
             (SchemaId::Guid(_), Some(404)) => Error::Invalid("this registry does not support GUIDs".to_owned()),
             _ => error,
@@ -204,9 +203,8 @@ impl Codec {
         definition: &Definition,
         subject: &str,
         has_rules: bool,
-    ) -> Result<(Encoder, usize), Error> {
-        let resolved = self.client.resolve(definition, subject).await?;
-        Ok((Encoder { id, schema: Rc::new(resolved.schema), has_rules }, resolved.text_bytes))
+    ) -> Result<Encoder, Error> {
+        Ok(Encoder { id, schema: Rc::new(self.client.resolve(definition, subject).await?), has_rules })
     }
 }
 

@@ -25,7 +25,7 @@ pub use http::HttpTransport;
 pub use model::{
     COMPATIBILITY_LEVELS, Definition, Found, MODES, Reference, Setting, SubjectVersion, Verdict, Version, VersionName,
 };
-pub use references::{Resolved, in_context_of};
+pub use references::in_context_of;
 pub use schema::frame::{Guid, SchemaId};
 pub use schema::{Format, Schema, limits};
 pub use settings::{Settings, URL_PROPERTY, is_registry_property};

@@ -7,12 +7,6 @@ use schema::limits::{REFERENCES_MAX, RESOLVED_BYTES_MAX};
 use schema::{Import, Schema};
 use std::collections::BTreeSet;
 
-pub struct Resolved {
-    pub schema: Schema,
-    /// The size of its text and of those that it refers to.
-    pub text_bytes: usize,
-}
-
 /// A schema whose references are being fetched.
 struct Pending {
     name: String,
@@ -23,7 +17,7 @@ struct Pending {
 
 impl RegistryClient {
     /// Parses a schema. Its references are in the context of `subject`, unless they name another.
-    pub async fn resolve(&self, definition: &Definition, subject: &str) -> Result<Resolved, Error> {
+    pub async fn resolve(&self, definition: &Definition, subject: &str) -> Result<Schema, Error> {
         let references = definition.references.clone().into_iter();
         let root = Pending { name: String::new(), subject: subject.to_owned(), text: String::new(), references };
         let (mut stack, mut done, mut names) = (vec![root], Vec::new(), BTreeSet::new());
@@ -58,7 +52,7 @@ impl RegistryClient {
         // The last one is the root.
         done.pop();
         let imports: Vec<_> = done.iter().map(|done| Import { name: &done.name, text: &done.text }).collect();
-        Ok(Resolved { schema: Schema::parse(definition.format, &definition.text, &imports)?, text_bytes })
+        Ok(Schema::parse(definition.format, &definition.text, &imports)?)
     }
 }
 

@@ -92,10 +92,8 @@ fn what_decodes_encodes_to_the_same_json() {
         assert_eq!(schema.validate(Payload::new(&body)), Ok(()), "{text} {body:?}");
         for _ in 0..3 {
             if let Ok(json) = schema.decode(Payload::new(&body)) {
-                // Bytes that come back as a string have other escapes.
-                let value = |json: &str| serde_json::from_str::<Value>(json).unwrap();
                 let encoded = schema.encode(&json, None).unwrap_or_else(|error| panic!("{error}: {text} {json}"));
-                assert_eq!(value(&schema.decode(Payload::new(&encoded)).unwrap()), value(&json), "{text}");
+                assert_eq!(schema.decode(Payload::new(&encoded)).unwrap(), json, "{text}");
                 decoded += 1;
             } else {
                 refused += 1;
@@ -104,6 +102,21 @@ fn what_decodes_encodes_to_the_same_json() {
         }
     }
     assert!(decoded > 2000 && refused > 1000, "{decoded} decoded, {refused} refused");
+}
+
+#[test]
+fn json_keeps_the_branches_of_unions() {
+    let mut named = 0;
+    for (text, body) in samples(3000).filter(|(text, _)| !text.contains("decimal")) {
+        let schema = parse(&text);
+        let json = schema.decode(Payload::new(&body)).unwrap();
+        // Only the blocks of arrays and maps, and the bits of a NaN, have several encodings.
+        if !["\"array\"", "\"map\""].iter().any(|kind| text.contains(kind)) && !json.contains("NaN") {
+            assert_eq!(schema.encode(&json, None).unwrap(), body, "{text} {json}");
+            named += usize::from(["{\"long\":", "{\"int\":", "{\"bytes\":"].iter().any(|name| json.contains(name)));
+        }
+    }
+    assert!(named > 0);
 }
 
 #[test]

@@ -9,7 +9,7 @@ fn check(schema: &str, values: &[&str], expected: Expect) {
     let line = |json: &&str| {
         let describe = |bytes: Vec<u8>| {
             let decoded = schema.decode(Payload::new(&bytes)).unwrap();
-            assert_eq!(schema.decode(Payload::new(&schema.encode(&decoded, None).unwrap())).unwrap(), decoded);
+            assert_eq!(schema.encode(&decoded, None).unwrap(), bytes);
             format!("{} {decoded}", String::from_iter(bytes.iter().map(|byte| format!("{byte:02x}"))))
         };
         outcome(schema.encode(json, None).map(describe)) + "\n"
@@ -179,32 +179,42 @@ fn a_union_takes_the_branch_that_keeps_the_value_or_that_is_named() {
         r#"["float","double","int","long"]"#,
         &numbers,
         expect![[r#"
-        0402 1
-        068080808020 4294967296
-        000000003f 0.5
-        0212954637dd9abf3f 0.123456789012
-        0602 1
-        error: expected int, found "x"
-        error: expected one of [float, double, int, long], found null
-    "#]],
+            0402 1
+            068080808020 4294967296
+            000000003f 0.5
+            0212954637dd9abf3f 0.123456789012
+            0602 {"long":1}
+            error: expected int, found "x"
+            error: expected one of [float, double, int, long], found null
+        "#]],
     );
     check(
         r#"["null","bytes","string"]"#,
         &["null", r#""x""#, r#"{"bytes":"x"}"#, r#"{"string":"x"}"#],
         expect![[r#"
-        00 null
-        040278 "x"
-        020278 "x"
-        040278 "x"
-    "#]],
+            00 null
+            040278 "x"
+            020278 {"bytes":"x"}
+            040278 "x"
+        "#]],
     );
     check(
         r#"["string",{"type":"map","values":"string"}]"#,
-        &[r#"{"string":"x"}"#, r#"{"map":{}}"#],
+        &[r#"{"string":"x"}"#, r#"{"map":{}}"#, r#"{"map":{"string":"x"}}"#],
         expect![[r#"
-        02020c737472696e67027800 {"string":"x"}
-        0200 {}
-    "#]],
+            000278 "x"
+            0200 {}
+            02020c737472696e67027800 {"map":{"string":"x"}}
+        "#]],
+    );
+    check(
+        r#"["string",{"type":"bytes","logicalType":"decimal","precision":4,"scale":2}]"#,
+        &[r#""1.50""#, "1.5", r#"{"decimal":"1.50"}"#],
+        expect![[r#"
+            0008312e3530 "1.50"
+            02040096 {"decimal":"1.50"}
+            02040096 {"decimal":"1.50"}
+        "#]],
     );
     let records = [record("x.A", &[r#"a: "int""#, r#"b: "int", "default": 2"#]), record("x.B", &[r#"a: "int""#])];
     let values = [r#"{"a":1}"#, r#"{"x.A":{"a":1}}"#, r#"{"A":{"a":1}}"#, r#"{"a":1,"b":true}"#];

@@ -1,5 +1,6 @@
 //! Regular expressions. A match cannot be interrupted, so its worst case is estimated from the pattern and paid beforehand.
 
+mod java;
 mod scanner;
 
 use super::text::quoted;
@@ -14,6 +15,8 @@ pub const PATTERN_BYTES_MAX: usize = 4096;
 pub const STATES_MAX: usize = 500_000;
 /// What every automaton counts for, which limits a schema to fewer than 1,000.
 const STATES_BASE: usize = 500;
+/// The memory of an automaton, for each of those states.
+const STATE_BYTES: usize = 40;
 const CACHE_BYTES_MAX: usize = 64 << 10;
 /// A match is tried with each limit in turn, so that an easy one pays little.
 const BACKTRACKS: [usize; 2] = [64, 4096];
@@ -23,6 +26,7 @@ pub struct Pattern {
     pub source: String,
     /// A match satisfies all of them.
     parts: Vec<Part>,
+    states: usize,
 }
 
 struct Part {
@@ -33,6 +37,11 @@ struct Part {
 }
 
 impl Pattern {
+    /// With the caches that matching fills.
+    pub fn memory_bytes(&self) -> usize {
+        self.states * STATE_BYTES + self.parts.iter().map(|part| part.matchers.len() * CACHE_BYTES_MAX).sum::<usize>()
+    }
+
     /// Takes the work from `steps`. `None` if they do not suffice.
     pub fn is_match(&self, text: &str, steps: &mut usize) -> Option<bool> {
         let value = serde_json::Value::from(text);
@@ -83,8 +92,9 @@ impl Patterns {
         if let Some(pattern) = self.compiled.get(source) {
             return Ok(pattern.clone());
         }
+        let states_before = self.states;
         let parts = self.parts(source).map_err(|problem| format!("the pattern {} {problem}", quoted(source)))?;
-        let pattern = Arc::new(Pattern { source: source.to_owned(), parts });
+        let pattern = Arc::new(Pattern { source: source.to_owned(), parts, states: self.states - states_before });
         self.compiled.insert(source.to_owned(), pattern.clone());
         Ok(pattern)
     }
@@ -94,6 +104,7 @@ impl Patterns {
         if source.len() > PATTERN_BYTES_MAX {
             return Err(format!("is longer than the limit of {PATTERN_BYTES_MAX} bytes"));
         }
+        let source = &java::translate(source);
         let (mut whole, mut parts) = (Scanner::new(source), Vec::new());
         whole.alternatives(0, false)?;
         let Some(mut rest) = source.strip_prefix('^').filter(|_| !whole.has_alternatives && !whole.has_backreference)

@@ -18,6 +18,16 @@ fn check(text: &str, values: &[&str]) -> String {
 }
 
 #[test]
+fn unknown_fields_survive_json() {
+    let schema = parse(&proto3("message M { int32 a = 1; M m = 2; }"));
+    let bytes = b"\0\x08\x01\x12\x02\x18\x07\x22\x01x";
+    let json = decode(&schema, bytes);
+    assert_eq!(json, r#"{"a":1,"m":{"a":0,"@unknown":"GAc="},"@unknown":"IgF4"}"#);
+    assert_eq!(schema.encode(&json, None).unwrap(), bytes);
+    assert!(schema.encode(r#"{"@unknown":"IgV4"}"#, None).is_err(), "it ends within a value");
+}
+
+#[test]
 fn json_has_the_schemas_names_and_shows_defaults() {
     let text = proto3(
         "enum E { NONE = 0; ONE = 1; }
@@ -118,7 +128,7 @@ fn payloads_are_read_like_any_parser_does() {
         {"a":2,"r":[1,2,3]}
         {"a":0,"r":[],"m":{"a":7,"r":[1]}}
         {"a":0,"r":[],"y":true}
-        {"a":0,"r":[]}
+        {"a":0,"r":[],"@unknown":"UAFbCAFc"}
         M: a tag has an invalid wire type
         field a of M: the data has the wire type of another field type
         field x of M: the string is not UTF-8

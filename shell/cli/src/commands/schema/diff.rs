@@ -74,9 +74,9 @@ impl Diff {
         let mut definition = found.definition;
         // Registries lay schemas out differently from each other, and so from the file.
         if self.file.is_some()
-            && let Ok(resolved) = context.registry.resolve(&definition, &self.subject).await
+            && let Ok(schema) = context.registry.resolve(&definition, &self.subject).await
         {
-            definition.text = resolved.schema.canonical();
+            definition.text = schema.canonical();
         }
         Ok((format!("{} version {}", self.subject, found.version), definition))
     }
@@ -85,7 +85,7 @@ impl Diff {
         let definition = self.options.read(context, file, &self.subject).await?;
         let name = file.display().to_string();
         let resolved = context.registry.resolve(&definition, &self.subject).await;
-        let text = resolved.map_err(|error| error.during(&format!("parsing {name}")))?.schema.canonical();
+        let text = resolved.map_err(|error| error.during(&format!("parsing {name}")))?.canonical();
         Ok((name, Definition { text, ..definition }))
     }
 }

@@ -112,7 +112,8 @@ async fn endless_and_oversized_references_are_refused() {
         let next = reference(&"x".repeat(target.len()));
         json!({ "subject": "s", "version": 1, "id": 1, "schema": text, "references": [next] })
     }
-    let responders: [(fn(&str) -> Value, _, _); 2] = [
+    type Responder = fn(&str) -> Value;
+    let responders: [(Responder, _, _); 2] = [
         (|target| chain(target, INT), "more than 256 direct and indirect references", 257),
         (|target| chain(target, &" ".repeat(1 << 20)), "more than 4194304 bytes", 5),
     ];
