@@ -20,6 +20,8 @@ pub enum Resource<'a> {
 pub trait Caller: Send + Sync {
     /// It also filters lists, so it is cheap and records nothing.
     fn is_allowed(&self, action: Action, resource: Resource<'_>) -> bool;
+    /// Whether an ACL forbids reading the subject, as opposed to none allowing it.
+    fn is_forbidden(&self, subject: &str) -> bool;
     /// Called for each change and each denial.
     fn audit(&self, event: AuditEvent<'_>);
 }

@@ -16,7 +16,9 @@ mod tests;
 pub use error::{ApiError, error_response};
 pub use route::{Request, Route};
 
-use crate::catalog::{Catalog, Mode};
+use route::Selector;
+
+use crate::catalog::{Catalog, Mode, Place};
 use crate::records::{Change, Checkpoint, Key};
 use crate::subject::{GLOBAL_CONTEXT, Subject};
 use crate::{Action, AuditEvent, Caller, Compatibility, Resource};
@@ -24,6 +26,7 @@ use axum::http::Response;
 use schema::Format;
 use serde_json::{Value, json};
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use vltava_client::Bytes;
 
 /// The largest schema, with room for its escapes.
@@ -140,9 +143,9 @@ impl Call<'_> {
             Route::Schemas => self.schemas(),
             Route::Subjects => self.subjects(),
             Route::Versions(subject) => self.version_numbers(&self.readable(subject)?),
-            Route::Version(subject, selector) => self.version(&self.readable(subject)?, *selector),
+            Route::Version(subject, selector) => self.version(&self.readable_version(subject, *selector)?, *selector),
             Route::VersionText(subject, selector) => {
-                Ok(self.version(&self.readable(subject)?, *selector)?["schema"].take())
+                Ok(self.version(&self.readable_version(subject, *selector)?, *selector)?["schema"].take())
             }
             Route::VersionWithMetadata(subject) => self.version_with_metadata(&self.readable(subject)?),
             Route::ReferencedBy(subject, selector) => self.referenced_by(&self.readable(subject)?, *selector),
@@ -181,6 +184,31 @@ impl Call<'_> {
 
     fn readable(&self, subject: &Subject) -> Result<Subject, ApiError> {
         self.resolve(subject, Action::Read)
+    }
+
+    /// A schema is useless without its references, and whoever registered it could have copied their text into it.
+    fn readable_version(&self, subject: &Subject, selector: Selector) -> Result<Subject, ApiError> {
+        match selector {
+            Selector::Number(number) if !self.may_read(subject) && self.is_referenced((subject.clone(), number)) => {
+                Ok(subject.clone())
+            }
+            Selector::Number(_) | Selector::Latest => self.readable(subject),
+        }
+    }
+
+    /// Whether a chain of references leads to this version from one that the caller may read.
+    fn is_referenced(&self, target: Place) -> bool {
+        let (mut pending, mut seen) = (vec![&target], BTreeSet::new());
+        while let Some(place) = pending.pop() {
+            if self.may_read(&place.0) {
+                return true;
+            }
+            if !self.caller.is_forbidden(place.0.as_str()) {
+                pending
+                    .extend(self.catalog.referrers(place).map(|(place, _)| place).filter(|place| seen.insert(*place)));
+            }
+        }
+        false
     }
 
     /// Follows an alias, and requires the permission on the subject that it stands for.

@@ -8,12 +8,16 @@ use proptest::prelude::*;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-/// It may do everything, except with subjects that contain `secret`.
+/// It may do everything, except with subjects that contain `secret`. An ACL denies those that also contain `top`.
 struct Restricted;
 
 impl Caller for Restricted {
     fn is_allowed(&self, _action: Action, resource: Resource<'_>) -> bool {
         !matches!(resource, Resource::Subject(name) if name.contains("secret"))
+    }
+
+    fn is_forbidden(&self, subject: &str) -> bool {
+        subject.contains("top")
     }
 
     fn audit(&self, _event: AuditEvent<'_>) {}
@@ -467,6 +471,40 @@ fn a_caller_sees_only_its_subjects() {
             subject="a" version=1 id=1
             ["a"]
         "#]],
+    );
+}
+
+#[test]
+fn a_caller_reads_the_versions_that_its_schemas_refer_to() {
+    let script = r#"
+        record {"keytype":"SCHEMA","subject":"secret-a","version":1,"magic":1} {"id":1,"schema":"1"}
+        record {"keytype":"SCHEMA","subject":"secret-a","version":2,"magic":1} {"id":2,"schema":"2"}
+        record {"keytype":"SCHEMA","subject":"top-secret","version":1,"magic":1} {"id":3,"schema":"3"}
+        record {"keytype":"SCHEMA","subject":"secret-b","version":1,"magic":1} {"id":4,"schema":"4","references":[{"name":"A","subject":"secret-a","version":1},{"name":"T","subject":"top-secret","version":1}]}
+        GET /subjects/secret-a/versions/1
+        record {"keytype":"SCHEMA","subject":"open","version":1,"magic":1} {"id":5,"schema":"5","references":[{"name":"B","subject":"secret-b","version":1}]}
+        GET /subjects/secret-b/versions/1
+        GET /subjects/secret-a/versions/1
+        GET /subjects/secret-a/versions/2
+        GET /subjects/secret-b/versions/latest
+        GET /subjects/top-secret/versions/1
+        GET /subjects"#;
+    check(
+        script,
+        &expect![[r#"
+        applied
+        applied
+        applied
+        applied
+        40301 User is denied operation Read on the subject 'secret-a'
+        applied
+        subject="secret-b" version=1 id=4
+        subject="secret-a" version=1 id=1
+        40301 User is denied operation Read on the subject 'secret-a'
+        40301 User is denied operation Read on the subject 'secret-b'
+        40301 User is denied operation Read on the subject 'top-secret'
+        ["open"]
+    "#]],
     );
 }
 

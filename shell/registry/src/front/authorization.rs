@@ -30,6 +30,12 @@ impl Caller for User {
         self.permissions.allow(action, resource)
     }
 
+    fn is_forbidden(&self, subject: &str) -> bool {
+        self.permissions
+            .verdicts(Operation::Read, subject)
+            .is_some_and(|(own, topic)| is_denied(own) || topic.is_some_and(is_denied))
+    }
+
     fn audit(&self, event: AuditEvent<'_>) {
         self.audit.request(&self.permissions.principal, event);
     }
@@ -53,29 +59,37 @@ struct Permissions {
 
 impl Permissions {
     fn allow(&self, action: Action, resource: Resource<'_>) -> bool {
-        let Some(authorizer) = &self.authorizer else { return true };
-        let decide = |operation, resource, name: &str| {
-            let request = AccessRequest { principal: &self.principal, host: &self.host, operation, resource, name };
-            authorizer.decide(&self.acls, &request)
-        };
         let Resource::Subject(subject) = resource else {
-            return action == Action::Read
-                || decide(Operation::AlterConfigs, ResourceType::Cluster, CLUSTER).is_allowed();
+            let verdict = self.decide(Operation::AlterConfigs, ResourceType::Cluster, CLUSTER);
+            return action == Action::Read || verdict.is_none_or(Verdict::is_allowed);
         };
-        let (own_name, topic) = (format!("{SUBJECT_PREFIX}{subject}"), topic_of(subject));
-        let own = |operation| decide(operation, ResourceType::Topic, &own_name);
-        let permits =
-            |operation| combine(own(operation), topic.map(|name| decide(operation, ResourceType::Topic, name)));
-        permits(operation(action))
-            || action == Action::Read && !is_denied(own(Operation::Read)) && permits(Operation::Write)
+        let Some((own, topic)) = self.verdicts(operation(action), subject) else { return true };
+        // A producer reads its topic's schemas, also if it may not register any.
+        let writes = |(own, topic): (Verdict, Option<Verdict>)| combine(own, topic) || topic.is_some_and(is_granted);
+        combine(own, topic)
+            || action == Action::Read && !is_denied(own) && self.verdicts(Operation::Write, subject).is_some_and(writes)
+    }
+
+    /// Those of the subject's own ACLs and of its topic's. `None` without an authorizer.
+    fn verdicts(&self, operation: Operation, subject: &str) -> Option<(Verdict, Option<Verdict>)> {
+        let decide = |name: &str| self.decide(operation, ResourceType::Topic, name);
+        Some((decide(&format!("{SUBJECT_PREFIX}{subject}"))?, topic_of(subject).and_then(decide)))
+    }
+
+    fn decide(&self, operation: Operation, resource: ResourceType, name: &str) -> Option<Verdict> {
+        let request = AccessRequest { principal: &self.principal, host: &self.host, operation, resource, name };
+        Some(self.authorizer.as_ref()?.decide(&self.acls, &request))
     }
 }
 
 /// As if the ACLs of a subject and of its topic were those of one resource.
 fn combine(own: Verdict, topic: Option<Verdict>) -> bool {
     let verdicts = || std::iter::once(own).chain(topic);
-    let is_granted = |verdict| matches!(verdict, Verdict::Allowed(_));
     !verdicts().any(is_denied) && (verdicts().any(is_granted) || verdicts().all(Verdict::is_allowed))
+}
+
+fn is_granted(verdict: Verdict) -> bool {
+    matches!(verdict, Verdict::Allowed(_))
 }
 
 fn is_denied(verdict: Verdict) -> bool {
