@@ -21,7 +21,9 @@ pub fn check() -> Result<Findings, String> {
 /// One line for each package in the build, with its features.
 fn resolved(selection: &[&str]) -> Result<BTreeSet<String>, String> {
     let mut tree = crate::cargo();
-    tree.args(["tree", "--quiet", "--prefix", "none", "--format", "{p} [{f}]"]).args(selection);
+    // Without a target, the tree merges a macro's dependency with the same one of the product, and hides one's children.
+    tree.args(["tree", "--quiet", "--target", "host-tuple", "--prefix", "none", "--format", "{p} [{f}]"])
+        .args(selection);
     let output = tree.output().map_err(|error| format!("cannot start cargo: {error}"))?;
     if !output.status.success() {
         return Err(format!("`cargo tree` failed: {}", String::from_utf8_lossy(&output.stderr)));

@@ -85,7 +85,7 @@ impl Driver {
     }
 
     /// Gives each shard a validator. Call it before the first step.
-    pub fn set_schema_validators(&mut self, validator: impl Fn() -> Box<dyn crate::schemas::Validator>) {
+    pub fn set_schema_validators(&mut self, validator: impl Fn() -> Box<dyn crate::interface::schemas::Validator>) {
         self.shards.iter_mut().for_each(|shard| shard.set_schema_validator(validator()));
     }
 

@@ -60,7 +60,7 @@ pub struct Shard<D: Disk> {
 
 impl<D: Disk> Shard<D> {
     /// Call it before the first input. A shard without one rejects the records of validated topics.
-    pub fn set_schema_validator(&mut self, validator: Box<dyn crate::schemas::Validator>) {
+    pub fn set_schema_validator(&mut self, validator: Box<dyn crate::interface::schemas::Validator>) {
         self.inner.replicas.schemas.validator = Some(validator);
     }
 

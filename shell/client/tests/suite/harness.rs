@@ -51,7 +51,7 @@ pub fn if_known<T>(result: Result<T, Error>) -> Result<Option<T>, Error> {
 
 enum Cluster {
     External(String),
-    InProcess { server: Option<Server>, directory: PathBuf },
+    InProcess { server: Option<Box<Server>>, directory: PathBuf },
 }
 
 impl Cluster {
@@ -70,7 +70,7 @@ impl Cluster {
             ..Options::default()
         };
         let config = Config::read(&options, &[]).expect("the settings of the test are valid");
-        Cluster::InProcess { server: Some(Server::start(config).expect("nothing is in the way")), directory }
+        Cluster::InProcess { server: Some(Box::new(Server::start(config).expect("nothing is in the way"))), directory }
     }
 
     fn bootstrap(&self) -> String {
@@ -86,7 +86,7 @@ impl Cluster {
 impl Drop for Cluster {
     fn drop(&mut self) {
         let Cluster::InProcess { server, directory } = self else { return };
-        let stopped = server.take().map(Server::stop);
+        let stopped = server.take().map(|server| server.stop());
         let _ = std::fs::remove_dir_all(&*directory);
         assert!(std::thread::panicking() || stopped.is_some_and(|stopped| stopped.is_ok()), "the broker does not stop");
     }

@@ -125,7 +125,7 @@ impl Server {
         let accepted = TlsAcceptor::from(self.config()).accept(stream).await;
         let stream = accepted.map_err(|error| error.get_ref()?.downcast_ref().map(errors::of_client))?;
         let leaf = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
-        let certified = self.certified(leaf.and_then(|leaf| Certificate::read(leaf)))?;
+        let certified = self.certified(leaf.and_then(Certificate::read))?;
         Ok((stream, certified))
     }
 
