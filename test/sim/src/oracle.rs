@@ -108,6 +108,8 @@ pub struct Oracle {
     groups: BTreeMap<Text, GroupState>,
     /// The faults have ended, and the workloads start nothing new.
     pub is_healing: bool,
+    /// Until then, a fault that outlasts or follows the healing may keep metadata changes from a running broker.
+    pub metadata_blocked_until: Instant,
     /// The number of records without a delivery result, by producer.
     pub open: BTreeMap<usize, usize>,
     /// The final start and end offsets of each partition.
@@ -197,6 +199,7 @@ impl Oracle {
             facts: BTreeMap::new(),
             groups: BTreeMap::new(),
             is_healing: false,
+            metadata_blocked_until: Instant(0),
             security_changes_seen: 0,
             open: BTreeMap::new(),
             ends: BTreeMap::new(),

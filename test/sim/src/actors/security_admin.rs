@@ -125,6 +125,11 @@ impl SecurityAdmin {
         self.sent_at = now.at;
     }
 
+    /// Whether the broker may not have had the time limit, free of faults, before the last request.
+    fn may_be_cut_off(&self) -> bool {
+        self.sent_at.0.saturating_sub(BOUND_MS * 1000) < self.oracle.borrow().metadata_blocked_until.0
+    }
+
     fn handle_responses(&mut self) {
         while let Some((number, result)) = self.host.engine.poll() {
             let Some(pending) = self.pending.remove(&number) else { continue };
@@ -136,6 +141,7 @@ impl SecurityAdmin {
                     self.known.remove(&self.subject);
                     self.subject += 1;
                 }
+                (Operation::Verify { .. }, Ok(_)) if self.may_be_cut_off() => {}
                 (Operation::Verify { subject, value, node }, Ok(response)) => {
                     let seen = seen(&response);
                     assert_eq!(

@@ -3,6 +3,7 @@
 use super::Cluster;
 use crate::node::Crash;
 use crate::scenario::Sim;
+use types::Instant;
 
 /// Longer than most of the values that are drawn for `replica.lag.time.max.ms`.
 const IDLE_MS: u64 = 4_000;
@@ -17,10 +18,16 @@ impl Cluster {
         }
         world.run(world.now().at.plus_ms(IDLE_MS));
         let victim = usize::try_from(self.scenario.rng.below(self.count() as u64)).expect("few");
-        match self.scenario.rng.below(3) {
+        let fault = self.scenario.rng.below(3);
+        match fault {
             0 => self.crash_one(world, victim, Crash::Kill),
             1 => self.cut(world, victim),
             _ => world.pause(victim, 1000 * self.scenario.rng.below(2 * IDLE_MS)),
+        }
+        // A killed broker has no excuse, because it catches up before it serves.
+        let blocks_metadata = fault > 0;
+        if blocks_metadata {
+            self.scenario.oracle.borrow_mut().metadata_blocked_until = Instant(u64::MAX);
         }
         world.run(world.now().at.plus_ms(self.scenario.rng.below(IDLE_MS)));
         // Without a write, only metadata changes and fetch sessions can restore the ISRs.
@@ -31,6 +38,9 @@ impl Cluster {
         self.scenario.oracle.borrow_mut().is_probing = false;
         world.run(world.awake_at());
         world.heal_all();
+        if blocks_metadata {
+            self.scenario.oracle.borrow_mut().metadata_blocked_until = world.now().at.max(world.zookeeper_outage_end());
+        }
         self.boot_all(world);
         // Reports from before the fault would pass for a recovery.
         self.scenario.oracle.borrow_mut().views.clear();

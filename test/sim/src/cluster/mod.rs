@@ -605,6 +605,7 @@ impl Cluster {
         bucket::heal(world);
         self.boot_all(world);
         self.scenario.oracle.borrow_mut().is_healing = true;
+        self.scenario.oracle.borrow_mut().metadata_blocked_until = world.zookeeper_outage_end();
         let since = world.now().at;
         world.trace.say(since, format_args!("all faults end"));
         self.end_directory_faults(world);
