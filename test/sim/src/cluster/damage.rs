@@ -2,6 +2,7 @@
 //!
 //! Uses its own random stream, so that other scenarios do not change.
 
+use super::disks::VOTE_RESTORED_MS;
 use super::{Cluster, Power, RECOVERY_MS};
 use crate::ledger::SharedLedger;
 use crate::mix::Part;
@@ -9,7 +10,7 @@ use crate::node::Crash;
 use crate::scenario::Sim;
 use log::{Disk, DiskFile, MemoryDisk, Open};
 use record::Batches;
-use types::Rng;
+use types::{Instant, Rng};
 
 const SALT: u64 = 0x0072_6f74;
 const SCRUB_INTERVAL_MS_MAX: u64 = 3500;
@@ -205,9 +206,14 @@ impl Cluster {
     }
 
     /// Damages a healthy cluster: one node in any way while all are down, or all of them at different offsets while they run.
-    pub(super) fn damage_replicas(&mut self, world: &mut Sim, ledger: Option<&SharedLedger>) {
+    pub(super) fn damage_replicas(&mut self, world: &mut Sim, ledger: Option<&SharedLedger>, healed_at: Instant) {
         let Some(mut damage) = self.damage.take() else { return };
         let pace = self.calm(world);
+        // Until a replaced disk has its vote back, one more damaged metadata log makes a majority (F12).
+        let voting_at = healed_at.plus_ms(VOTE_RESTORED_MS);
+        if self.wipes && world.now().at < voting_at {
+            world.run(voting_at);
+        }
         for _ in 0..=damage.below(2) {
             self.wait_until_healthy(world);
             world.run(world.now().at.plus_ms(damage.0.below(3_000)));

@@ -186,6 +186,7 @@ impl Cluster {
         self.faults_for(world, if groups.is_some() { 4_000 } else { 12_000 }, ledger.as_ref());
         groups.iter().for_each(|groups| groups.end_faults(&self.scenario.oracle.borrow()));
         self.heal(world);
+        let healed_at = world.now().at;
         self.finalize_upgrade(world);
         let snapshot = self.take_snapshot(world);
         let settle = |cluster: &mut Cluster, world: &mut Sim| {
@@ -202,7 +203,7 @@ impl Cluster {
         }
         self.set_follower_ahead(world);
         snapshot.into_iter().for_each(|snapshot| self.restore_snapshot(world, snapshot));
-        self.damage_replicas(world, ledger.as_ref());
+        self.damage_replicas(world, ledger.as_ref(), healed_at);
         self.check_balancer(world);
         if [Part::Records, Part::Damage, Part::ClockSteps, Part::Balancing].into_iter().any(|part| self.has(part)) {
             settle(self, world);
