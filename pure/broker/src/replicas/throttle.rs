@@ -72,10 +72,11 @@ impl Throttle {
         }
     }
 
-    fn set(&mut self, rate: u64, candidates: Vec<Candidate>, all_lagging: u64) {
+    fn set(&mut self, now: Instant, rate: u64, candidates: Vec<Candidate>, all_lagging: u64) {
         let lagging = candidates.iter().filter(|candidate| candidate.lags).count() as u64;
-        let share = u128::from(rate) * u128::from(lagging) / u128::from(all_lagging.max(1));
-        self.rate = Some(u64::try_from(share).expect("a part of a rate"));
+        let share = scale(rate, lagging, all_lagging.max(1));
+        self.window.rebase(now, share);
+        self.rate = Some(share);
         self.replicas = candidates.into_iter().map(|candidate| candidate.partition).collect();
     }
 }
@@ -87,22 +88,45 @@ struct Window {
     samples: VecDeque<(Instant, u64)>,
     sample_ms: u64,
     count: usize,
+    /// The rate that the samples are scaled to, or 0 before the first.
+    base_rate: u64,
 }
 
 impl Default for Window {
     fn default() -> Window {
-        Window { samples: VecDeque::new(), sample_ms: 1000, count: 11 }
+        Window { samples: VecDeque::new(), sample_ms: 1000, count: 11, base_rate: 0 }
     }
 }
 
 impl Window {
     fn left(&self, now: Instant, rate: u64) -> u64 {
-        let lives = |sample: &&(Instant, u64)| self.lives(now, sample.0);
-        let oldest = self.samples.iter().find(lives).map_or(now, |(start, _)| *start);
-        let elapsed_ms = now.ms_since(oldest).max(self.sample_ms);
-        let used: u64 = self.samples.iter().filter(lives).map(|(_, bytes)| bytes).sum();
-        let allowed = u128::from(rate) * u128::from(elapsed_ms) / 1000;
-        u64::try_from(allowed.saturating_sub(u128::from(used))).unwrap_or(u64::MAX)
+        self.allowed(now, rate).saturating_sub(self.used(now))
+    }
+
+    fn allowed(&self, now: Instant, rate: u64) -> u64 {
+        let oldest = self.samples.iter().map(|(start, _)| *start).find(|start| self.lives(now, *start));
+        scale(rate, now.ms_since(oldest.unwrap_or(now)).max(self.sample_ms), 1000)
+    }
+
+    fn used(&self, now: Instant) -> u64 {
+        let live = self.samples.iter().filter(|(start, _)| self.lives(now, *start));
+        live.fold(0, |sum, (_, bytes)| sum.saturating_add(*bytes))
+    }
+
+    /// Makes a new rate apply from now on, and not to the past: a lower one would stop the copying until the samples
+    /// expire, and a higher one would allow a burst. The used part of the allowance is kept, and so are bytes beyond it.
+    fn rebase(&mut self, now: Instant, rate: u64) {
+        // A shard without a share keeps its samples for the next one.
+        if rate == 0 {
+            return;
+        }
+        let (before, used) = (std::mem::replace(&mut self.base_rate, rate), self.used(now));
+        if before == 0 || before == rate || used == 0 {
+            return;
+        }
+        let within = used.min(self.allowed(now, before));
+        let rebased = scale(within, rate, before).saturating_add(used - within);
+        self.samples.iter_mut().for_each(|(_, bytes)| *bytes = scale(*bytes, rebased, used));
     }
 
     fn lives(&self, now: Instant, start: Instant) -> bool {
@@ -114,7 +138,7 @@ impl Window {
             self.samples.pop_front();
         }
         match self.samples.back_mut().filter(|(start, _)| now.ms_since(*start) < self.sample_ms) {
-            Some((_, sum)) => *sum += bytes,
+            Some((_, sum)) => *sum = sum.saturating_add(bytes),
             None => self.samples.push_back((now, bytes)),
         }
     }
@@ -127,6 +151,11 @@ impl Window {
             bytes -= part;
         }
     }
+}
+
+/// `value * numerator / denominator`, saturating.
+fn scale(value: u64, numerator: u64, denominator: u64) -> u64 {
+    u64::try_from(u128::from(value) * u128::from(numerator) / u128::from(denominator)).unwrap_or(u64::MAX)
 }
 
 /// A throttled replica.
@@ -153,12 +182,13 @@ impl Throttles {
         self.moves.rate = (rate != UNLIMITED).then(|| rate.div_ceil(shards));
         (self.moves.window.sample_ms, self.moves.window.count) =
             samples(context, "alter.log.dirs.replication.quota.window");
+        self.moves.window.rebase(context.now.at, self.moves.rate.unwrap_or(0));
         for (throttle, found) in
             [(&mut self.leader, leader), (&mut self.follower, follower), (&mut self.balancer, balancer_moves(context))]
         {
             (throttle.window.sample_ms, throttle.window.count) = samples(context, "replication.quota.window");
             match found {
-                Some((rate, candidates, lagging)) => throttle.set(rate, candidates, lagging),
+                Some((rate, candidates, lagging)) => throttle.set(context.now.at, rate, candidates, lagging),
                 None => *throttle = Throttle::default(),
             }
         }
@@ -247,7 +277,7 @@ mod tests {
 
     #[test]
     fn a_rate_is_averaged_over_unexpired_samples() {
-        let mut window = Window { samples: VecDeque::new(), sample_ms: 1000, count: 3 };
+        let mut window = Window { count: 3, ..Window::default() };
         let left = |window: &Window, ms| window.left(at_ms(ms), 100);
         assert_eq!(left(&window, 0), 100, "one sample at least counts as time that has passed");
         window.add(at_ms(0), 100);
@@ -259,6 +289,27 @@ mod tests {
         assert_eq!(left(&window, 4500), 100, "all are forgotten");
         window.take_back(300);
         assert_eq!(left(&window, 2500), 250 - 150);
+    }
+
+    /// Uses `per_second` for ten seconds, with a rate that then changes through `rates`. Returns what is left at once
+    /// and half a second later.
+    fn left_after_change(per_second: u64, rates: &[u64]) -> [u64; 2] {
+        let mut window = Window::default();
+        window.rebase(at_ms(0), rates[0]);
+        (0..10).for_each(|second| window.add(at_ms(second * 1000), per_second));
+        rates.iter().for_each(|rate| window.rebase(at_ms(10_000), *rate));
+        [10_000, 10_500].map(|ms| window.left(at_ms(ms), rates[rates.len() - 1]))
+    }
+
+    #[test]
+    fn a_new_rate_does_not_apply_to_the_past() {
+        assert_eq!(left_after_change(1000, &[1000, 100]), [0, 50], "no pause");
+        assert_eq!(left_after_change(100, &[100, 1000]), [0, 500], "no burst");
+        assert_eq!(left_after_change(1000, &[1000, 0, 100]), [0, 50], "the shard had no share in between");
+        assert_eq!(left_after_change(900, &[1000, 100]), [100, 150], "unused bytes shrink with the rate");
+        assert_eq!(left_after_change(1002, &[1000, 100]), [0, 30], "an excess is still owed");
+        assert_eq!(left_after_change(100, &[1, 10_000]), [0, 4010], "an excess does not grow with the rate");
+        assert_eq!(left_after_change(100, &[0, 1000]), [9000, 9500], "only in-sync replicas were counted");
     }
 
     #[test]
