@@ -8,7 +8,7 @@ use crate::context::Context;
 use metadata::Partition;
 use metadata::balancer::{self, Mode};
 use metadata::config::{ResourceKind, ThrottledReplicas};
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use types::{Instant, PartitionIndex, TopicPartition};
 
 /// Kafka's default rate, which means no limit.
@@ -21,7 +21,7 @@ pub(crate) struct Throttles {
     pub leader: Throttle,
     follower: Throttle,
     /// Of the replicas that the controller moves here. It has its own window, which in-sync replicas do not use up.
-    balancer: Throttle,
+    balancer: BalancerThrottle,
     pub moves: MoveThrottle,
 }
 
@@ -78,6 +78,58 @@ impl Throttle {
         self.window.rebase(now, share);
         self.rate = Some(share);
         self.replicas = candidates.into_iter().map(|candidate| candidate.partition).collect();
+    }
+}
+
+/// Limits the controller's moves to this shard. Each has its own share, because the fetcher that asks most often would
+/// otherwise take the whole rate, while the other moves fall behind their partitions' writes.
+#[derive(Debug, Default)]
+struct BalancerThrottle {
+    /// The sum of the shares. Its window also remembers the moves that have ended.
+    total: Share,
+    shares: BTreeMap<TopicPartition, Share>,
+}
+
+#[derive(Debug, Default)]
+struct Share {
+    /// Bytes per second.
+    rate: u64,
+    window: Window,
+}
+
+impl BalancerThrottle {
+    fn left(&self, now: Instant, partition: TopicPartition) -> Option<u64> {
+        let (own, total) = (self.shares.get(&partition)?.left(now), self.total.left(now));
+        // What a stalled move leaves unused goes to the others. Half a sample is held back for one that is in a long poll.
+        let spare = total.saturating_sub(scale(self.total.rate, self.total.window.sample_ms, 2000));
+        Some(if total == 0 { 0 } else { own.max(spare) })
+    }
+
+    fn record(&mut self, now: Instant, partition: TopicPartition, bytes: u64) {
+        if let Some(share) = self.shares.get_mut(&partition).filter(|_| bytes > 0) {
+            share.window.add(now, bytes);
+            self.total.window.add(now, bytes);
+        }
+    }
+
+    fn set(&mut self, now: Instant, rates: &BTreeMap<TopicPartition, u64>, samples: (u64, usize)) {
+        self.shares.retain(|partition, _| rates.contains_key(partition));
+        for (partition, rate) in rates {
+            self.shares.entry(*partition).or_default().set(now, *rate, samples);
+        }
+        self.total.set(now, rates.values().copied().fold(0, u64::saturating_add), samples);
+    }
+}
+
+impl Share {
+    fn left(&self, now: Instant) -> u64 {
+        self.window.left(now, self.rate)
+    }
+
+    fn set(&mut self, now: Instant, rate: u64, samples: (u64, usize)) {
+        (self.window.sample_ms, self.window.count) = samples;
+        self.window.rebase(now, rate);
+        self.rate = rate;
     }
 }
 
@@ -183,10 +235,10 @@ impl Throttles {
         (self.moves.window.sample_ms, self.moves.window.count) =
             samples(context, "alter.log.dirs.replication.quota.window");
         self.moves.window.rebase(context.now.at, self.moves.rate.unwrap_or(0));
-        for (throttle, found) in
-            [(&mut self.leader, leader), (&mut self.follower, follower), (&mut self.balancer, balancer_moves(context))]
-        {
-            (throttle.window.sample_ms, throttle.window.count) = samples(context, "replication.quota.window");
+        let samples = samples(context, "replication.quota.window");
+        self.balancer.set(context.now.at, &balancer_rates(context), samples);
+        for (throttle, found) in [(&mut self.leader, leader), (&mut self.follower, follower)] {
+            (throttle.window.sample_ms, throttle.window.count) = samples;
             match found {
                 Some((rate, candidates, lagging)) => throttle.set(context.now.at, rate, candidates, lagging),
                 None => *throttle = Throttle::default(),
@@ -196,7 +248,7 @@ impl Throttles {
 
     /// How many bytes an out-of-sync follower may fetch now. `None` if it is not throttled.
     pub fn left_to_fetch(&self, now: Instant, partition: TopicPartition) -> Option<u64> {
-        [&self.follower, &self.balancer].into_iter().filter_map(|throttle| throttle.left(now, partition)).min()
+        [self.follower.left(now, partition), self.balancer.left(now, partition)].into_iter().flatten().min()
     }
 
     pub fn record_fetched(&mut self, now: Instant, partition: TopicPartition, bytes: u64) {
@@ -250,21 +302,16 @@ fn throttled(
     (!found.is_empty() || lagging > 0).then_some((rate, found, lagging))
 }
 
-/// As `throttled`, for the controller's moves to this broker.
-fn balancer_moves(context: &Context) -> Option<(u64, Vec<Candidate>, u64)> {
+/// The rate of each of the controller's moves to this shard.
+fn balancer_rates(context: &Context) -> BTreeMap<TopicPartition, u64> {
     let (me, mut moves) = (context.node.id, balancer::started::running(&context.image));
     moves.retain(|step| {
         step.to == me && context.image.partition(step.partition).is_some_and(|it| !it.isr.contains(&me))
     });
-    if moves.is_empty() {
-        return None;
-    }
-    // A replica must copy faster than its partition grows, or it never catches up.
-    let appends = moves.iter().map(|step| step.bytes_per_second.saturating_mul(2));
-    let rate = appends.fold(context.settings.unsigned(balancer::RATE), u64::saturating_add);
+    let share = context.settings.unsigned(balancer::RATE).div_ceil(moves.len().max(1) as u64);
     let here = moves.iter().filter(|step| context.node.shard_of(step.partition) == context.me);
-    let candidates = here.map(|step| Candidate { partition: step.partition, lags: true }).collect();
-    Some((rate, candidates, moves.len() as u64))
+    // A replica must copy faster than its partition grows, or it never catches up.
+    here.map(|step| (step.partition, share.saturating_add(step.bytes_per_second.saturating_mul(2)))).collect()
 }
 
 #[cfg(test)]
@@ -310,6 +357,55 @@ mod tests {
         assert_eq!(left_after_change(1002, &[1000, 100]), [0, 30], "an excess is still owed");
         assert_eq!(left_after_change(100, &[1, 10_000]), [0, 4010], "an excess does not grow with the rate");
         assert_eq!(left_after_change(100, &[0, 1000]), [9000, 9500], "only in-sync replicas were counted");
+    }
+
+    fn partition(index: i32) -> TopicPartition {
+        TopicPartition { topic: types::TopicId::default(), partition: PartitionIndex(index) }
+    }
+
+    /// Each move has a rate in kB/s, and the interval at which it fetches whole batches of 16 kB. Returns the kB/s that
+    /// each has copied after a minute.
+    fn copied(moves: &[(u64, u64)]) -> Vec<u64> {
+        let mut throttle = BalancerThrottle::default();
+        let rates = (0..).map(partition).zip(moves.iter().map(|(rate, _)| rate * 1000)).collect();
+        throttle.set(at_ms(0), &rates, (1000, 11));
+        let mut sums = vec![0; moves.len()];
+        for ms in 1..=60_000_u64 {
+            for ((index, (_, interval_ms)), sum) in (0..).zip(moves).zip(&mut sums) {
+                let left = throttle.left(at_ms(ms), partition(index)).expect("it moves");
+                if ms.is_multiple_of(*interval_ms) && left > 0 {
+                    let bytes = (left / 16_000).max(1) * 16_000;
+                    throttle.record(at_ms(ms), partition(index), bytes);
+                    *sum += bytes;
+                }
+            }
+        }
+        sums.into_iter().map(|sum| sum / 60_000).collect()
+    }
+
+    #[test]
+    fn a_move_gets_its_share_however_seldom_it_fetches() {
+        let moves = [(100, 5), (100, 500), (400, 500), (50, 100)];
+        let copied = copied(&moves);
+        for ((rate, _), bytes) in moves.iter().zip(&copied) {
+            assert!(bytes.abs_diff(*rate) <= rate / 10, "{copied:?}");
+        }
+    }
+
+    #[test]
+    fn the_share_of_a_stalled_move_goes_to_the_others() {
+        let copied = copied(&[(100, 5), (400, u64::MAX)]);
+        assert!((450..=500).contains(&copied[0]), "{copied:?}");
+    }
+
+    #[test]
+    fn the_excess_of_a_finished_move_delays_the_next() {
+        let mut throttle = BalancerThrottle::default();
+        throttle.set(at_ms(0), &[(partition(0), 100)].into(), (1000, 11));
+        throttle.record(at_ms(0), partition(0), 500);
+        throttle.set(at_ms(1000), &[(partition(1), 100)].into(), (1000, 11));
+        assert_eq!(throttle.left(at_ms(1000), partition(0)), None);
+        assert_eq!([5000, 5500].map(|ms| throttle.left(at_ms(ms), partition(1))), [Some(0), Some(100)]);
     }
 
     #[test]
