@@ -133,6 +133,8 @@ pub struct Oracle {
     /// The subjects on which each broker must report.
     pub subjects: Vec<&'static str>,
     pub excused: Option<Excused>,
+    /// The broker that healing must replace.
+    pub lost_broker: Option<NodeId>,
     /// The latest known leader epoch and leader of each partition.
     pub led_by: BTreeMap<TopicPartition, (LeaderEpoch, NodeId)>,
     /// By partition: the send time of the newest acknowledged probe record.
@@ -214,6 +216,7 @@ impl Oracle {
             views: BTreeMap::new(),
             subjects: vec!["metadata", "groups"],
             excused: None,
+            lost_broker: None,
             led_by: BTreeMap::new(),
             taken: BTreeMap::new(),
             is_probing: false,

@@ -124,8 +124,13 @@ impl Inspector {
                     let (epoch, leader) = (LeaderEpoch(partition.leader_epoch), NodeId(partition.leader_id));
                     oracle.led(topic.topic_id, &topic_partition, epoch, leader);
                 }
+                // Healing needs a broker without a replica (docs/healing.md).
+                let has_no_target = oracle.lost_broker.is_some_and(|lost| {
+                    self.nodes.iter().all(|node| partition.isr_nodes.contains(&node.0) == (*node != lost))
+                });
                 let is_excused = |replica: &i32| {
-                    oracle.excused.as_ref().is_some_and(|excused| excused.covers(*replica, &topic_partition))
+                    has_no_target
+                        || oracle.excused.as_ref().is_some_and(|excused| excused.covers(*replica, &topic_partition))
                 };
                 let is_missing = |replica: &i32| !partition.isr_nodes.contains(replica) && !is_excused(replica);
                 if partition.leader_id < 0 || partition.replica_nodes.iter().any(is_missing) {

@@ -103,6 +103,7 @@ impl Cluster {
         let victim = usize::try_from(self.scenario.rng.below(self.count() as u64)).expect("few");
         self.probe(world, failover::PROBE, 400);
         self.crash_one(world, victim, Crash::Kill);
+        self.scenario.oracle.borrow_mut().lost_broker = Some(node(victim));
         self.scenario.oracle.borrow_mut().views.clear();
         let others: Vec<_> = self.nodes().into_iter().filter(|it| *it != node(victim)).collect();
         let until = world.now().at.plus_ms(session_ms(world) + HEALING_DELAY_MS + RECOVERY_MS);
@@ -118,6 +119,7 @@ impl Cluster {
             assert!(world.now().at < until, "broker {} was not replaced: {problems:?}", node(victim));
         }
         self.scenario.oracle.borrow_mut().is_probing = false;
+        self.scenario.oracle.borrow_mut().lost_broker = None;
         self.boot_all(world);
         self.scenario.oracle.borrow_mut().views.clear();
         self.wait_until_healthy(world);
