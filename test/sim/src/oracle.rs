@@ -141,6 +141,8 @@ pub struct Oracle {
     pub taken: BTreeMap<TopicPartition, Instant>,
     /// The probes keep sending.
     pub is_probing: bool,
+    /// The group members run without automatic commits, which would keep `__consumer_offsets` growing.
+    pub pauses_commits: bool,
     /// How often a broker was seen to apply an acknowledged ACL, user or quota.
     pub security_changes_seen: usize,
 }
@@ -220,6 +222,7 @@ impl Oracle {
             led_by: BTreeMap::new(),
             taken: BTreeMap::new(),
             is_probing: false,
+            pauses_commits: false,
         }
     }
 

@@ -27,6 +27,8 @@ pub struct GroupMember {
     has_subscribed: bool,
     is_static: bool,
     leaving: bool,
+    /// `Oracle::pauses_commits` when this process started.
+    has_paused_commits: bool,
 }
 
 impl GroupMember {
@@ -51,6 +53,7 @@ impl GroupMember {
             has_subscribed: false,
             is_static,
             leaving: false,
+            has_paused_commits: false,
         }
     }
 
@@ -67,6 +70,11 @@ impl GroupMember {
                 self.leaving = false;
                 self.restart(out);
             }
+            return;
+        }
+        if self.oracle.borrow().pauses_commits != self.has_paused_commits {
+            self.leaving = true;
+            self.host.engine.close(now);
             return;
         }
         if self.oracle.borrow().is_healing {
@@ -96,7 +104,11 @@ impl GroupMember {
 
     /// Replaces the process without notifying the group.
     fn restart(&mut self, out: &mut Vec<ActorOutput>) {
-        let options = (self.recipe)(&mut self.rng);
+        let mut options = (self.recipe)(&mut self.rng);
+        self.has_paused_commits = self.oracle.borrow().pauses_commits;
+        if let Some(group) = options.group.as_mut().filter(|_| self.has_paused_commits) {
+            group.auto_commit_ms = None;
+        }
         self.in_doubt();
         self.host.replace(Consumer::new(options), out);
         self.positions.clear();

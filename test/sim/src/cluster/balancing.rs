@@ -19,6 +19,8 @@ const HEALING_DELAY_MS: u64 = 3_000;
 const QUIET_MS: u64 = 5_000;
 /// Once writes have ended, the reported load is constant only when the averages have decayed.
 const RATES_DECAY_MS: u64 = 100_000;
+/// The same for offset commits, which have a far lower rate.
+const COMMITS_DECAY_MS: u64 = 40_000;
 const MOVES_END_MS: u64 = 90_000;
 const SALT: u64 = 0x6261_6c14;
 
@@ -60,12 +62,17 @@ impl Cluster {
         let acknowledged = load.borrow().acknowledged;
         self.check_rolling_restart(world, &load);
         assert!(load.borrow().acknowledged > acknowledged + 100, "the load has stopped");
+        // Without the constant load to outweigh them, offset commits alone would justify moves.
+        self.scenario.oracle.borrow_mut().pauses_commits = true;
         load.borrow_mut().phase = Phase::Deleting;
         await_phase(world, &load, Phase::Deleted);
         // Again with the irregular sizes of the other topics.
-        world.run(decayed_at.max(world.now().at));
+        world.run(decayed_at.max(world.now().at.plus_ms(COMMITS_DECAY_MS)));
         self.wait_until_quiet(world, &load);
         self.check_rolling_restart(world, &load);
+        self.scenario.oracle.borrow_mut().pauses_commits = false;
+        world.run(world.now().at.plus_ms(QUIET_MS));
+        self.wait_until_healthy(world);
         world.pace = pace;
     }
 
