@@ -108,8 +108,8 @@ pub struct Oracle {
     groups: BTreeMap<Text, GroupState>,
     /// The faults have ended, and the workloads start nothing new.
     pub is_healing: bool,
-    /// Until then, a fault that outlasts or follows the healing may keep metadata changes from a running broker.
-    pub metadata_blocked_until: Instant,
+    /// Until then, a fault that outlasts or follows the healing may keep metadata changes from that running broker.
+    pub metadata_blocked_until: BTreeMap<NodeId, Instant>,
     /// The number of records without a delivery result, by producer.
     pub open: BTreeMap<usize, usize>,
     /// The final start and end offsets of each partition.
@@ -135,6 +135,8 @@ pub struct Oracle {
     pub excused: Option<Excused>,
     /// The broker that healing must replace.
     pub lost_broker: Option<NodeId>,
+    /// By partition, as last seen before that broker was lost.
+    pub replica_counts: BTreeMap<TopicPartition, usize>,
     /// The latest known leader epoch and leader of each partition.
     pub led_by: BTreeMap<TopicPartition, (LeaderEpoch, NodeId)>,
     /// By partition: the send time of the newest acknowledged probe record.
@@ -203,7 +205,7 @@ impl Oracle {
             facts: BTreeMap::new(),
             groups: BTreeMap::new(),
             is_healing: false,
-            metadata_blocked_until: Instant(0),
+            metadata_blocked_until: BTreeMap::new(),
             security_changes_seen: 0,
             open: BTreeMap::new(),
             ends: BTreeMap::new(),
@@ -219,6 +221,7 @@ impl Oracle {
             subjects: vec!["metadata", "groups"],
             excused: None,
             lost_broker: None,
+            replica_counts: BTreeMap::new(),
             led_by: BTreeMap::new(),
             taken: BTreeMap::new(),
             is_probing: false,

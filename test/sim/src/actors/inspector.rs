@@ -125,8 +125,13 @@ impl Inspector {
                     oracle.led(topic.topic_id, &topic_partition, epoch, leader);
                 }
                 // Healing needs a broker without a replica (docs/healing.md).
+                if oracle.lost_broker.is_none() {
+                    oracle.replica_counts.insert(topic_partition.clone(), partition.replica_nodes.len());
+                }
                 let has_no_target = oracle.lost_broker.is_some_and(|lost| {
-                    self.nodes.iter().all(|node| partition.isr_nodes.contains(&node.0) == (*node != lost))
+                    oracle.replica_counts.get(&topic_partition) == Some(&self.nodes.len())
+                        && partition.leader_id != lost.0
+                        && self.nodes.iter().all(|node| partition.isr_nodes.contains(&node.0) == (*node != lost))
                 });
                 let is_excused = |replica: &i32| {
                     has_no_target

@@ -1,4 +1,4 @@
-//! Adds and removes replicas, and replaces or cancels reassignments in progress. At the end, every partition has three again.
+//! Adds and removes replicas, and replaces or cancels reassignments in progress. At the end, every partition has at least three.
 
 use super::SharedOracle;
 use crate::host::Host;

@@ -126,8 +126,9 @@ impl SecurityAdmin {
     }
 
     /// Whether the broker may not have had the time limit, free of faults, before the last request.
-    fn may_be_cut_off(&self) -> bool {
-        self.sent_at.0.saturating_sub(BOUND_MS * 1000) < self.oracle.borrow().metadata_blocked_until.0
+    fn may_be_cut_off(&self, node: NodeId) -> bool {
+        let blocked_until = self.oracle.borrow().metadata_blocked_until.get(&node).copied();
+        blocked_until.is_some_and(|until| self.sent_at.0.saturating_sub(BOUND_MS * 1000) < until.0)
     }
 
     fn handle_responses(&mut self) {
@@ -141,7 +142,7 @@ impl SecurityAdmin {
                     self.known.remove(&self.subject);
                     self.subject += 1;
                 }
-                (Operation::Verify { .. }, Ok(_)) if self.may_be_cut_off() => {}
+                (Operation::Verify { node, .. }, Ok(_)) if self.may_be_cut_off(node) => {}
                 (Operation::Verify { subject, value, node }, Ok(response)) => {
                     let seen = seen(&response);
                     assert_eq!(

@@ -18,17 +18,19 @@ impl Cluster {
         }
         world.run(world.now().at.plus_ms(IDLE_MS));
         let victim = usize::try_from(self.scenario.rng.below(self.count() as u64)).expect("few");
-        let fault = self.scenario.rng.below(3);
-        match fault {
-            0 => self.crash_one(world, victim, Crash::Kill),
+        let cut_off = match self.scenario.rng.below(3) {
+            // A killed broker catches up before it serves.
+            0 => {
+                self.crash_one(world, victim, Crash::Kill);
+                Vec::new()
+            }
             1 => self.cut(world, victim),
-            _ => world.pause(victim, 1000 * self.scenario.rng.below(2 * IDLE_MS)),
-        }
-        // A killed broker has no excuse, because it catches up before it serves.
-        let blocks_metadata = fault > 0;
-        if blocks_metadata {
-            self.scenario.oracle.borrow_mut().metadata_blocked_until = Instant(u64::MAX);
-        }
+            _ => {
+                world.pause(victim, 1000 * self.scenario.rng.below(2 * IDLE_MS));
+                vec![victim]
+            }
+        };
+        self.block_metadata(cut_off.iter().copied(), Instant(u64::MAX));
         world.run(world.now().at.plus_ms(self.scenario.rng.below(IDLE_MS)));
         // Without a write, only metadata changes and fetch sessions can restore the ISRs.
         if self.scenario.rng.below(4) > 0 {
@@ -38,9 +40,7 @@ impl Cluster {
         self.scenario.oracle.borrow_mut().is_probing = false;
         world.run(world.awake_at());
         world.heal_all();
-        if blocks_metadata {
-            self.scenario.oracle.borrow_mut().metadata_blocked_until = world.now().at.max(world.zookeeper_outage_end());
-        }
+        self.block_metadata(cut_off, world.now().at.max(world.zookeeper_outage_end()));
         self.boot_all(world);
         // Reports from before the fault would pass for a recovery.
         self.scenario.oracle.borrow_mut().views.clear();

@@ -475,7 +475,7 @@ impl Cluster {
                 }
                 Power::GoesAnywhere => self.crash(world, victim, Crash::PowerLoss),
             },
-            13 | 14 if faults.cuts => self.cut(world, victim),
+            13 | 14 if faults.cuts => drop(self.cut(world, victim)),
             15 if faults.cuts => world.heal_all(),
             16 if faults.clocks => {
                 world.set_clock_rate(victim, 900 + rng.below(200));
@@ -518,8 +518,9 @@ impl Cluster {
         }
     }
 
-    /// Partitions a broker from another, from all others or from a client, in one or both directions.
-    fn cut(&mut self, world: &mut Sim, victim: usize) {
+    /// Partitions a broker from another, from all others or from a client, in one or both directions. Returns the
+    /// brokers that have lost a link to another.
+    fn cut(&mut self, world: &mut Sim, victim: usize) -> Vec<usize> {
         let rng = &mut self.scenario.rng;
         let others: Vec<Place> = match rng.below(4) {
             0 => vec![Client(usize::try_from(rng.below(self.clients as u64)).expect("few"))],
@@ -527,13 +528,25 @@ impl Cluster {
             _ => (0..self.scenario.hosts.len()).map(Process).collect(),
         };
         let way = rng.below(4);
+        let mut affected = Vec::new();
         for other in others {
             match way {
                 0 => world.cut(Process(victim), other),
                 1 => world.cut(other, Process(victim)),
                 _ => world.part(Process(victim), other),
             }
+            if let Process(other) = other
+                && other != victim
+            {
+                affected.extend([victim, other]);
+            }
         }
+        affected
+    }
+
+    fn block_metadata(&self, brokers: impl IntoIterator<Item = usize>, until: Instant) {
+        let blocked = brokers.into_iter().map(|broker| (node(broker), until));
+        self.scenario.oracle.borrow_mut().metadata_blocked_until.extend(blocked);
     }
 
     /// Replaces a machine with one that has the same node id and an empty disk.
@@ -606,7 +619,7 @@ impl Cluster {
         bucket::heal(world);
         self.boot_all(world);
         self.scenario.oracle.borrow_mut().is_healing = true;
-        self.scenario.oracle.borrow_mut().metadata_blocked_until = world.zookeeper_outage_end();
+        self.block_metadata(0..self.count(), world.zookeeper_outage_end());
         let since = world.now().at;
         world.trace.say(since, format_args!("all faults end"));
         self.end_directory_faults(world);
