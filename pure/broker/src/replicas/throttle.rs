@@ -129,6 +129,9 @@ impl Share {
     fn set(&mut self, now: Instant, rate: u64, samples: (u64, usize)) {
         (self.window.sample_ms, self.window.count) = samples;
         self.window.rebase(now, rate);
+        if self.rate == 0 {
+            self.window.forfeit(now, rate);
+        }
         self.rate = rate;
     }
 }
@@ -179,6 +182,14 @@ impl Window {
         let within = used.min(self.allowed(now, before));
         let rebased = scale(within, rate, before).saturating_add(used - within);
         self.samples.iter_mut().for_each(|(_, bytes)| *bytes = scale(*bytes, rebased, used));
+    }
+
+    /// Gives up the unused allowance beyond one sample's, because other shards had the rate at that time.
+    fn forfeit(&mut self, now: Instant, rate: u64) {
+        let unused = self.left(now, rate).saturating_sub(scale(rate, self.sample_ms, 1000));
+        if let Some(oldest) = self.samples.iter().position(|(start, _)| self.lives(now, *start)) {
+            self.samples[oldest].1 = self.samples[oldest].1.saturating_add(unused);
+        }
     }
 
     fn lives(&self, now: Instant, start: Instant) -> bool {
@@ -357,6 +368,16 @@ mod tests {
         assert_eq!(left_after_change(1002, &[1000, 100]), [0, 30], "an excess is still owed");
         assert_eq!(left_after_change(100, &[1, 10_000]), [0, 4010], "an excess does not grow with the rate");
         assert_eq!(left_after_change(100, &[0, 1000]), [9000, 9500], "only in-sync replicas were counted");
+    }
+
+    #[test]
+    fn a_shard_saves_no_allowance_while_it_has_no_moves() {
+        let mut share = Share::default();
+        share.set(at_ms(0), 1000, (1000, 11));
+        share.window.add(at_ms(0), 100);
+        share.set(at_ms(100), 0, (1000, 11));
+        share.set(at_ms(10_000), 1000, (1000, 11));
+        assert_eq!(share.left(at_ms(10_000)), 1000);
     }
 
     fn partition(index: i32) -> TopicPartition {
