@@ -168,7 +168,9 @@ impl<D: Disk> Replica<D> {
             );
             return Err(Failure::new(ErrorCode::OFFSET_OUT_OF_RANGE, message));
         }
-        if spans(fetched) && log.start_offset() < fetched.offset && fetched.log_start_offset >= fetched.offset {
+        let starts_below = log.start_offset() < fetched.offset;
+        self.leader_start_offset = fetched.log_start_offset;
+        if spans(fetched) && starts_below && fetched.log_start_offset >= fetched.offset {
             // The leader has deleted all these offsets, and the logs diverged: one of its batches spans this log's end.
             self.restart(now, fetched.offset)?;
             self.raise_high_watermark(fetched.offset);

@@ -173,11 +173,12 @@ impl<D: Disk> Replica<D> {
             Ok(piece) => slice.pieces.extend(piece),
             Err(error) => {
                 let is_beyond = request.offset > slice.log_end_offset;
+                let is_deleted = request.offset < self.leader_start_offset && !is_beyond;
                 let failure = self.failure(error);
                 // Only the leader knows that an offset does not exist. OFFSET_OUT_OF_RANGE would reset the consumer's
-                // position, although a follower may just be catching up after a power loss.
+                // position, although a follower may just be catching up after a power loss, or be ahead with retention.
                 let code = match &mut self.role {
-                    Role::Follower(_) if failure.code == ErrorCode::OFFSET_OUT_OF_RANGE => {
+                    Role::Follower(_) if failure.code == ErrorCode::OFFSET_OUT_OF_RANGE && !is_deleted => {
                         ErrorCode::OFFSET_NOT_AVAILABLE
                     }
                     // Only consumers need the check: a follower learns of a new leader in other ways.

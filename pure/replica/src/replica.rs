@@ -89,6 +89,8 @@ pub struct Replica<D: Disk = log::DynDisk> {
     pub(crate) sends_high_watermark: bool,
     /// The log start offset that a restart would find, while a later one awaits its checkpoint.
     pub(crate) checkpointed_start: Option<Offset>,
+    /// The log start offset in the last fetch response. This replica's own may be higher.
+    pub(crate) leader_start_offset: Offset,
     /// See `sync_before_fetching` and `sync_before_joining`.
     pub(crate) required_sync: Offset,
     pub(crate) has_caught_up: bool,
@@ -141,6 +143,7 @@ impl<D: Disk> Replica<D> {
             high_watermark,
             sends_high_watermark: false,
             checkpointed_start: None,
+            leader_start_offset: Offset::NONE,
             required_sync: Offset::ZERO,
             has_caught_up: false,
             evidence: Default::default(),

@@ -89,6 +89,9 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: FetchRequest) -> 
         None => Vec::new(),
     };
     let session_request = SessionRequest { id, epoch, is_of_follower: follower.is_some(), uses_ids, parts, forgotten };
+    if epoch <= 0 {
+        shard.close_remote_session(id);
+    }
     let now = shard.context.now.at;
     let opened = shard.fetch_sessions.open(now, &mut shard.context.rng, session_request);
     shard.count_fetch_requests();
@@ -217,7 +220,7 @@ fn is_node(shard: &Shard, fetching: &PendingFetch) -> bool {
 /// Reads every partition once, or only the stale ones of the session.
 fn read(shard: &mut Shard, mut fetching: PendingFetch) -> Step {
     if fetching.by_changes {
-        fetching.parts = shard.fetch_sessions.stale(fetching.session, fetching.follower);
+        fetching.parts = shard.fetch_sessions.stale(fetching.session, fetching.follower, fetching.isolation);
     }
     let is_node = is_node(shard, &fetching);
     let is_kafka = fetching.follower.is_some_and(|(id, _)| shard.context.image.is_kafka_broker(id));
@@ -368,10 +371,7 @@ fn exceeds_quota(shard: &mut Shard, fetching: &PendingFetch, outcomes: &[Outcome
 fn respond_throttled(shard: &mut Shard, fetching: &PendingFetch) -> Step {
     let session_id = if fetching.incremental { fetching.session } else { 0 };
     if session_id != fetching.session {
-        let (id, parts, forgotten) = (fetching.session, Vec::new(), Vec::new());
-        let end = SessionRequest { id, epoch: -1, is_of_follower: false, uses_ids: false, parts, forgotten };
-        // Closing a session cannot fail.
-        let _ = shard.fetch_sessions.open(shard.context.now.at, &mut shard.context.rng, end);
+        shard.fetch_sessions.close(fetching.session);
     }
     let throttle_time_ms = shard.throttler().wait_ms(&fetching.request);
     fetching.request.reply(&FetchResponse { throttle_time_ms, session_id, ..Default::default() })

@@ -333,6 +333,7 @@ pub enum Message<D: Disk = DynDisk> {
     },
     /// For the receiver's fetch sessions.
     PartitionsChanged(Vec<PartitionChange>),
+    CloseFetchSession(i32),
     /// The control shard checks that the receiver is not stuck.
     Ping,
     Pong,

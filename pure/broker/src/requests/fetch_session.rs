@@ -2,9 +2,10 @@
 //! only changes. A session with topic ids reads only stale partitions: those requested again, changed, or not returned in full.
 //!
 //! A session lives on the shard that created it, which its id encodes. On another shard it is not found, and the client
-//! starts a new one.
+//! starts a new one. Its request to close the old one is forwarded.
 
 use crate::interface::operation::{PartitionChange, ReplyTo};
+use replica::Isolation;
 use std::collections::btree_map::Entry as MapEntry;
 use std::collections::{BTreeMap, BTreeSet};
 use types::{
@@ -87,6 +88,8 @@ struct Session {
     polled_at: Option<Instant>,
     /// The follower of the last read. Each partition must learn of a new broker epoch.
     follower: Option<(NodeId, BrokerEpoch)>,
+    /// That of the last read. With another, a partition may have more to return.
+    isolation: Isolation,
     /// The next read covers every partition.
     is_invalid: bool,
     /// The next response begins after this partition, so that each partition is first in turn.
@@ -172,7 +175,7 @@ impl Sessions {
         self.sessions.values_mut().for_each(|session| session.collect_request_counts(&mut self.uncounted));
     }
 
-    fn close(&mut self, id: i32) {
+    pub fn close(&mut self, id: i32) {
         if let Some(mut session) = self.sessions.remove(&id) {
             session.collect_request_counts(&mut self.uncounted);
             // Only incremental fetches subscribe.
@@ -301,13 +304,18 @@ impl Sessions {
     }
 
     /// Begins a read: returns the partitions of a session that must be read again, in rotation order.
-    pub fn stale(&mut self, id: i32, follower: Option<(NodeId, BrokerEpoch)>) -> Vec<(PartKey, PartitionRequest)> {
+    pub fn stale(
+        &mut self,
+        id: i32,
+        follower: Option<(NodeId, BrokerEpoch)>,
+        isolation: Isolation,
+    ) -> Vec<(PartKey, PartitionRequest)> {
         let Some(session) = self.sessions.get_mut(&id) else {
             return Vec::new();
         };
-        if session.is_invalid || session.follower != follower {
+        if session.is_invalid || (session.follower, session.isolation) != (follower, isolation) {
             session.stale = session.parts.keys().map(|key| (key.clone(), Stale::Unread)).collect();
-            (session.is_invalid, session.follower) = (false, follower);
+            (session.is_invalid, session.follower, session.isolation) = (false, follower, isolation);
         }
         session.stale.values_mut().for_each(|stale| *stale = Stale::Unsent);
         if session.wakeup == Wakeup::Due {
@@ -345,6 +353,7 @@ impl Sessions {
             shards: BTreeSet::new(),
             polled_at: None,
             follower: None,
+            isolation: Isolation::default(),
             is_invalid: true,
             cursor: None,
             used: now,
@@ -452,6 +461,11 @@ impl Entry {
     }
 }
 
+/// The shard that gave out a session id.
+pub(crate) fn owner(id: i32) -> Option<ShardId> {
+    (id > 0xff).then_some(ShardId(id.to_le_bytes()[0].into()))
+}
+
 fn released(session: i32, (topic, partition): &PartKey) -> Option<(i32, TopicPartition)> {
     match topic {
         TopicKey::Id(topic) => Some((session, TopicPartition { topic: *topic, partition: *partition })),
@@ -530,7 +544,7 @@ mod tests {
     }
 
     fn stale(sessions: &mut Sessions, id: i32) -> Vec<i32> {
-        sessions.stale(id, None).iter().map(|((_, partition), _)| partition.0).collect()
+        sessions.stale(id, None, Isolation::HighWatermark).iter().map(|((_, partition), _)| partition.0).collect()
     }
 
     fn request(id: i32, epoch: i32, parts: &[(i32, i64)], forgotten: &[i32]) -> SessionRequest {
@@ -626,7 +640,7 @@ mod tests {
         let read_stale = |sessions: &mut Sessions, broker_epoch: i64, changed: &[i32]| -> Vec<i32> {
             let follower = Some((NodeId(2), BrokerEpoch(broker_epoch)));
             changed.iter().for_each(|index| assert_eq!(sessions.note_change(change(id, *index, true)), None));
-            let parts = sessions.stale(id, follower);
+            let parts = sessions.stale(id, follower, Isolation::LogEnd);
             parts.iter().map(|((_, partition), _)| partition.0).collect()
         };
         assert_eq!(read_stale(&mut sessions, 0, &[]), [0, 1, 2]);
@@ -650,6 +664,13 @@ mod tests {
         settle(&mut sessions, 1);
         sessions.invalidate();
         assert_eq!(read_stale(&mut sessions, 1, &[]), [0, 2], "and after an ACL change");
+        for isolation in [Isolation::Committed, Isolation::HighWatermark] {
+            assert_eq!(sessions.stale(id, None, isolation).len(), 2, "and with another isolation level");
+            for index in [0, 2] {
+                sessions.record_sent(id, &id_key(index), response);
+            }
+            assert_eq!(sessions.stale(id, None, isolation), []);
+        }
     }
 
     #[test]

@@ -2,10 +2,11 @@
 
 use crate::interface::Message;
 use crate::interface::operation::{Outcome, PartitionChange, PartitionOp, ShardOp};
+use crate::requests::fetch_session;
 use crate::shard::Shard;
 use crate::shard::internal_requests::INTERNAL;
 use crate::shard::requests::Step;
-use types::TopicPartition;
+use types::{ShardId, TopicPartition};
 
 impl Shard {
     /// Passes the changes of this shard's partitions to their sessions, in one message for each other shard.
@@ -28,6 +29,20 @@ impl Shard {
     pub(super) fn note_partition_changes(&mut self, changes: Vec<PartitionChange>) {
         let woken = changes.into_iter().filter_map(|change| self.fetch_sessions.note_change(change));
         self.context.done.extend(woken.map(|fetch| (fetch, Outcome::Changed)));
+    }
+
+    /// A client that has reconnected may close a session of another shard, which would otherwise keep its slot.
+    pub(crate) fn close_remote_session(&mut self, session: i32) {
+        let is_remote = |owner: &ShardId| *owner != self.context.me && owner.0 < self.context.node.shards;
+        if let Some(owner) = fetch_session::owner(session).filter(is_remote) {
+            self.context.send_to_shard(owner, Message::CloseFetchSession(session));
+        }
+    }
+
+    pub(super) fn close_session(&mut self, session: i32) {
+        self.fetch_sessions.close(session);
+        self.count_fetch_requests();
+        self.release_partitions();
     }
 
     /// Ends the subscriptions to the partitions that sessions no longer have.

@@ -358,6 +358,7 @@ impl Shard {
             Message::Return { call, outcomes } => self.returned(call, outcomes),
             Message::Cancel { call } => self.replicas.forget_waits_of(&mut self.context, from, call),
             Message::PartitionsChanged(changes) => self.note_partition_changes(changes),
+            Message::CloseFetchSession(session) => self.close_session(session),
             Message::Image { image, delta, number } => {
                 self.apply_image(image, &delta);
                 self.unacknowledged_images.push(number);

@@ -141,6 +141,18 @@ fn no_partition_of_a_session_starves_behind_smaller_ones() {
 }
 
 #[test]
+fn a_client_closes_its_session_through_another_shard() {
+    let mut reader = Reader::start(3, 1, &[]);
+    let [first, second] = [1, 2].map(|shard| reader.world.connect_to_shard(1, shard));
+    let mut request = FetchRequest { session_epoch: 0, max_wait_ms: 0, ..reader.request(vec![wanted(0)]) };
+    request.session_id = reader.world.exchange(first, 15, &request).session_id;
+    let successor = reader.world.exchange(second, 15, &request).session_id;
+    assert!(![0, request.session_id].contains(&successor));
+    request.session_epoch = 1;
+    assert_eq!(reader.world.exchange(first, 15, &request).error_code, ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
+}
+
+#[test]
 fn a_fetch_that_reaches_the_partition_limit_does_not_wait_for_min_bytes() {
     let mut reader = Reader::start(1, 1, &[]);
     (0..5).for_each(|_| reader.produce(0, 300));

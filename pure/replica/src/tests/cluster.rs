@@ -884,6 +884,11 @@ fn a_follower_serves_consumers_that_allow_follower_fetching() {
     assert_eq!(two.read(now, &new).unwrap_err().code, ErrorCode::UNKNOWN_LEADER_EPOCH);
     let beyond = Read { leader_only: false, offset: Offset(4), ..Read::default() };
     assert_eq!(two.read(now, &beyond).unwrap_err().code, ErrorCode::OFFSET_NOT_AVAILABLE, "the leader may have it");
+    for command in ["delete 2", "copy 2"] {
+        fixture.run(command);
+    }
+    let deleted = Read { leader_only: false, offset: Offset(1), ..Read::default() };
+    assert_eq!(fixture.node(2).read(now, &deleted).unwrap_err().code, ErrorCode::OFFSET_OUT_OF_RANGE);
 }
 
 /// A leader that is cut off from the controller may have been replaced. OFFSET_OUT_OF_RANGE would make a consumer reset
