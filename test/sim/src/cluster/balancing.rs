@@ -22,6 +22,8 @@ const RATES_DECAY_MS: u64 = 100_000;
 /// The same for offset commits, which have a far lower rate.
 const COMMITS_DECAY_MS: u64 = 40_000;
 const MOVES_END_MS: u64 = 90_000;
+/// A record of the constant load, on its three replicas.
+const STEADY_BYTES_PER_RECORD: u64 = 3 * 16_000;
 const SALT: u64 = 0x6261_6c14;
 
 /// It has its own random stream, so that the other seeds do not change. The monitor of the groups needs three brokers.
@@ -78,14 +80,18 @@ impl Cluster {
 
     /// At first the other topics' bytes can outweigh the constant load, until its partitions have grown.
     fn wait_until_even(&self, world: &mut Sim, load: &RefCell<SteadyLoad>) {
-        let until = world.now().at.plus_ms(MOVES_END_MS);
+        // The broker that has returned must copy its share, and gains on the writes only at the configured rate.
+        let share = load.borrow().acknowledged * STEADY_BYTES_PER_RECORD / self.count() as u64;
+        let rate = world.processes[0].program.settings.i64("vltava.balancing.bytes.per.second").unsigned_abs();
+        let limit_ms = MOVES_END_MS + share * 1000 / rate;
+        let until = world.now().at.plus_ms(limit_ms);
         loop {
             let replicas = load.borrow().replicas.clone();
             let count = |broker: &NodeId| replicas.iter().filter(|id| **id == broker.0).count();
             if self.nodes().iter().all(|broker| count(broker) > 0 && count(broker) * self.count() == replicas.len()) {
                 return;
             }
-            assert!(world.now().at < until, "the load is uneven after {MOVES_END_MS} ms: {replicas:?}");
+            assert!(world.now().at < until, "the load is uneven after {limit_ms} ms: {replicas:?}");
             world.run(world.now().at.plus_ms(1000));
         }
     }
