@@ -53,7 +53,9 @@ impl Membership {
                 self.controller_host.as_ref().is_some_and(|controller_host| controller_host.store.is_zookeeper());
             let text = match in_zookeeper {
                 true => "no active controller: check that ZooKeeper is reachable at zookeeper.connect",
-                false if context.settings.text("authorizer.class.name").is_some_and(|class| !class.is_empty()) => {
+                false
+                    if context.settings.values.text("authorizer.class.name").is_some_and(|class| !class.is_empty()) =>
+                {
                     "no active controller: a majority of the quorum's voters must be running and able \
                      to reach each other, and the nodes' principal must be in super.users"
                 }

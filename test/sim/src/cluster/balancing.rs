@@ -80,7 +80,7 @@ impl Cluster {
 
     /// At first the other topics' bytes can outweigh the constant load, until its partitions have grown.
     fn wait_until_even(&self, world: &mut Sim, load: &RefCell<SteadyLoad>) {
-        // The broker that has returned must copy its share, and gains on the writes only at the configured rate.
+        // The broker that has returned must copy its share, and gains on the writes at least at the configured rate.
         let share = load.borrow().acknowledged * STEADY_BYTES_PER_RECORD / self.count() as u64;
         let rate = world.processes[0].program.settings.i64("vltava.balancing.bytes.per.second").unsigned_abs();
         let limit_ms = MOVES_END_MS + share * 1000 / rate;
