@@ -13,7 +13,8 @@ fn a_subject_evolves_and_is_deleted() {
         vltava schema diff gauges-value --file gauge.avsc
         vltava schema check gauges-value wider.avsc
         vltava schema check gauge-value renamed.avsc
-        vltava schema check gauges-value renamed.avsc | grep -o -m1 'READER_FIELD_MISSING_DEFAULT_VALUE'
+        vltava schema check gauges-value renamed.avsc > reasons
+        grep -o -m1 'READER_FIELD_MISSING_DEFAULT_VALUE' reasons
         vltava schema register gauges-value renamed.avsc 2>&1 | grep -o 'error 409'
         vltava schema register gauges-value wider.avsc
         vltava schema diff gauges-value
@@ -53,10 +54,11 @@ fn a_subject_evolves_and_is_deleted() {
             $ vltava schema check gauge-value renamed.avsc
             warning: subject `gauge-value` does not exist: did you mean `gauges-value`?
             renamed.avsc is compatible with gauge-value
-            $ vltava schema check gauges-value renamed.avsc | grep -o -m1 'READER_FIELD_MISSING_DEFAULT_VALUE'
+            $ vltava schema check gauges-value renamed.avsc > reasons
             vltava: renamed.avsc is not compatible with gauges-value
-            READER_FIELD_MISSING_DEFAULT_VALUE
             exit 1
+            $ grep -o -m1 'READER_FIELD_MISSING_DEFAULT_VALUE' reasons
+            READER_FIELD_MISSING_DEFAULT_VALUE
             $ vltava schema register gauges-value renamed.avsc 2>&1 | grep -o 'error 409'
             error 409
             exit 1
