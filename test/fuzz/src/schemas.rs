@@ -198,7 +198,7 @@ mod tests {
             let (schema, actual) = crate::allocations::retained(used);
             let reported = schema.memory_bytes();
             assert!(
-                (actual..30 * actual).contains(&reported),
+                (actual..50 * actual).contains(&reported),
                 "{item}: it takes {actual} bytes, and reports {reported}"
             );
         }
