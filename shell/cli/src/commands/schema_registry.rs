@@ -119,12 +119,17 @@ struct Node {
 }
 
 impl registry::Node for Node {
-    fn client_config(&self) -> Result<AdminConfig, vltava_client::Error> {
+    fn client_configs(&self) -> Result<Vec<AdminConfig>, vltava_client::Error> {
         // Only a request that arrives while the node's threads are being started waits here.
         let (_, addresses) = self.running.wait();
-        let (mut config, index) = (service::node_client(&self.security)?, self.inter_broker);
-        service::bootstrap(&mut config, &self.listeners[index], addresses[index], self.advertised.as_ref());
-        Ok(config)
+        let (listener, address) = (&self.listeners[self.inter_broker], addresses[self.inter_broker]);
+        let mut configs = vec![service::node_client(&self.security)?];
+        // While a cluster is being secured, the nodes that have not restarted yet have no TLS.
+        if listener.door.is_ajar {
+            configs.push(AdminConfig::from_map(std::iter::empty::<(&str, &str)>())?);
+        }
+        configs.iter_mut().for_each(|config| service::bootstrap(config, listener, address, self.advertised.as_ref()));
+        Ok(configs)
     }
 
     fn restored_at_ms(&self) -> LocalFuture<'_, Result<Option<i64>, String>> {

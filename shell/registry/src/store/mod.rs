@@ -34,6 +34,8 @@ pub struct Store {
     options: Arc<Options>,
     /// A broker handles the requests of a connection in turn, so an append would delay reads.
     clients: [RefCell<Option<Client>>; 2],
+    /// Chooses among the node's client configurations.
+    config_number: Cell<usize>,
     reader: Mutex<Reader>,
     /// The number of reads that have started.
     reads: Cell<u64>,
@@ -73,6 +75,7 @@ impl Store {
         Store {
             options,
             clients: Default::default(),
+            config_number: Cell::new(0),
             reader: Mutex::default(),
             reads: Cell::new(0),
             writer: Mutex::default(),
@@ -91,7 +94,8 @@ impl Store {
         if let Some(client) = slot.borrow().clone() {
             return Ok(client);
         }
-        let mut config = self.options.node.client_config()?;
+        let mut configs = self.options.node.client_configs()?;
+        let mut config = configs.swap_remove(self.config_number.get() % configs.len());
         let options = &mut config.options;
         (options.api_timeout_ms, options.request_timeout_ms, options.connect_timeout_ms) =
             (REQUEST_TIMEOUT_MS, REQUEST_TIMEOUT_MS, REQUEST_TIMEOUT_MS);
@@ -103,6 +107,7 @@ impl Store {
     async fn retry<T>(&self, mut attempt: impl AsyncFnMut() -> Result<T, Failure>) -> Result<T, ApiError> {
         let deadline = Instant::now() + RETRY_TIME;
         loop {
+            let config_number = self.config_number.get();
             match attempt().await {
                 Ok(done) => return Ok(done),
                 Err(Failure::Final(error)) => return Err(error),
@@ -111,8 +116,19 @@ impl Store {
                     self.clients.iter().for_each(|client| drop(client.take()));
                     return Err(self.unavailable(why));
                 }
-                Err(Failure::Temporary(_)) => tokio::time::sleep(RETRY_BACKOFF).await,
+                Err(Failure::Temporary(_)) => {
+                    self.replace_config(config_number);
+                    tokio::time::sleep(RETRY_BACKOFF).await;
+                }
             }
+        }
+    }
+
+    /// Takes the next client configuration if there are several, unless another operation has done so already.
+    fn replace_config(&self, failed: usize) {
+        if self.config_number.get() == failed && self.options.node.client_configs().is_ok_and(|all| all.len() > 1) {
+            self.config_number.set(failed.wrapping_add(1));
+            self.clients.iter().for_each(|client| drop(client.take()));
         }
     }
 

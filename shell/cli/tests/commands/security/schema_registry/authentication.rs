@@ -63,6 +63,20 @@ fn a_cluster_that_is_being_secured_still_serves_clients_without_tls() {
 }
 
 #[test]
+fn a_node_that_is_being_secured_reaches_the_topic_on_one_that_is_not() {
+    let (mut first, mut second) = (Node::new(), Node::new());
+    let common = format!("{BASE}{PLAINTEXT}controller.quorum.voters=1@{}\n", first.address);
+    first.write("server.properties", &common);
+    second.write("server.properties", &format!("{common}node.id=2\nprocess.roles=broker\n"));
+    first.serve("vltava serve --config server.properties");
+    Client::of(&first).register("a", "int").ok();
+    second.run("vltava secure --config server.properties --gradually");
+    second.serve("vltava serve --config secure/server.properties");
+    wait("the second broker", || Client::of(&second).register("b", "long").status == 200);
+    assert_eq!(Client::of(&first).get("/subjects").ok(), json!(["a", "b"]));
+}
+
+#[test]
 fn guesses_are_limited_and_audited_and_a_dynamic_password_takes_effect() {
     let (node, client) = start(&[PLAIN, AUDIT]);
     let guesser = client.connecting_from(Ipv4Addr::new(127, 0, 0, 2));
