@@ -12,7 +12,6 @@ pub const RANGES_MAX: usize = 1000;
 const RANGES_WITH_OPTIONS_MAX: usize = 8;
 pub const IMPORTS_MAX: usize = 1000;
 const TOKENS_MAX: usize = 300_000;
-const DECLARATIONS_MAX: usize = 30_000;
 const EXTENSIONS_MAX: usize = 1000;
 const POOL_BYTES: usize = 16 << 10;
 
@@ -37,7 +36,6 @@ impl Totals {
 
     pub fn check(&self) -> Result<(), Error> {
         at_most(self.tokens, TOKENS_MAX, "tokens in a schema with its imports")?;
-        at_most(self.declarations, DECLARATIONS_MAX, "declarations in a schema with its imports")?;
         at_most(self.extensions, EXTENSIONS_MAX, "extensions in a schema with its imports")?;
         limits::check_memory(self.memory_bytes())
     }

@@ -68,7 +68,7 @@ fn expanding_schemas_are_refused() {
     );
     assert_says(&refusal("message M { extensions 1,2,3,4,5,6,7,8,9 [a = 1]; }"), "8 ranges that share options");
     assert_says(&refusal(&Base64::encode_string(&field(4, &[]).repeat(300_000))), "300000 tokens");
-    assert_says(&refusal(&Base64::encode_string(&field(4, &field(1, b"M")).repeat(30_001))), "30000 declarations");
+    assert_says(&refusal(&Base64::encode_string(&field(4, &field(1, b"M")).repeat(30_001))), "once parsed");
     let fields = numbered(2200, |n| format!("M f{n} = {n};"));
     assert_says(&refusal(&proto3(&format!("package {long}; message M {{ {fields} }}"))), "as formatted text");
     let values = field(8, &field(5000, &field(2, &vec![0; 100_000])));

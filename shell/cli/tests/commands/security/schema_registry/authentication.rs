@@ -70,6 +70,7 @@ fn a_node_that_is_being_secured_reaches_the_topic_on_one_that_is_not() {
     second.write("server.properties", &format!("{common}node.id=2\nprocess.roles=broker\n"));
     first.serve("vltava serve --config server.properties");
     Client::of(&first).register("a", "int").ok();
+    second.serve("vltava serve --config server.properties");
     second.run("vltava secure --config server.properties --gradually");
     second.serve("vltava serve --config secure/server.properties");
     wait("the second broker", || Client::of(&second).register("b", "long").status == 200);
