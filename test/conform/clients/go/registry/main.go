@@ -191,7 +191,8 @@ func deletion() {
 	equal(must(third.SubjectVersions(withDeleted, subject)), []int{1, 2})
 	equal(must(third.SchemaByID(ctx, old.ID)), old.Schema)
 	equal(first.DeleteSchema(ctx, subject, 1, sr.HardDelete), nil)
-	equal(refusal(third.SchemaByID(ctx, old.ID)), sr.ErrSchemaNotFound)
+	// The other brokers may serve the id for two more seconds.
+	equal(refusal(first.SchemaByID(ctx, old.ID)), sr.ErrSchemaNotFound)
 
 	equal(refusal(second.DeleteSubject(ctx, subject, sr.HardDelete)), sr.ErrSubjectNotSoftDeleted)
 	equal(must(second.DeleteSubject(ctx, subject, sr.SoftDelete)), []int{2})
