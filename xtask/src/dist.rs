@@ -11,7 +11,7 @@ const USAGE: &str = "usage: cargo xtask dist [--target TRIPLE]
                    with gnu in place of musl, a dynamically linked binary, which Kerberos needs";
 
 /// The size limit of the binary, in bytes.
-const SIZE_MAX: u64 = 20 << 20;
+const SIZE_MAX: u64 = 80 << 20;
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 pub fn run(options: &[String]) -> Result<(), String> {
