@@ -90,14 +90,18 @@ fn unfinished_bodies_cannot_use_unbounded_memory_or_block_small_requests() {
     let (_node, client) = start(&[PLAINTEXT]);
     let length = registry::BODY_BYTES_MAX;
     let unfinished = format!("content-length: {length}\r\n\r\n{}", " ".repeat(length - 1));
-    let begin = |_| {
+    let begin = || {
         let mut connection = client.connect();
         connection.write("POST /subjects/a/versions", &unfinished).expect("the registry reads it");
         connection
     };
-    let stalled = Vec::from_iter((0..=(32 << 20) / length).map(begin));
     let large = || client.send("POST /subjects/a/versions", &" ".repeat(length)).status;
-    crate::security::node::wait("the limit", || large() == 503);
+    // Bodies that arrive together compete for the last bytes, and a refused one holds nothing. So one is added for each probe.
+    let mut stalled = Vec::new();
+    while stalled.is_empty() || large() != 503 {
+        assert!(stalled.len() < 4 * (32 << 20) / length, "the bodies are not limited");
+        stalled.push(begin());
+    }
     client.register("a", "int").ok();
     drop(stalled);
     crate::security::node::wait("the release", || large() != 503);
