@@ -219,30 +219,16 @@ pub(crate) fn required_end<D: Disk>(recovery: &Recovery<D>, evidence: Evidence) 
 }
 
 /// The base offset of the first segment, if it has vanished since the checkpoint. A deleted file does not show how far retention
-/// went, so another replica has to tell if there is one, unless the summary accounts for every file.
+/// went, so another replica has to tell if there is one.
 pub(crate) fn lost_head<D: Disk>(recovery: &Recovery<D>, evidence: Evidence, contents: &Contents) -> Option<Offset> {
     let (first, found) = (evidence.summary.map_or(Offset::ZERO, |summary| summary.first), *contents.segments.first()?);
     if first.max(recovery.start_offset) >= found || contents.remote_start.is_some() {
         return None;
     }
-    let is_deleted = recovery.config.cleanup.delete
-        && contents.deleted.range(first..found).next().is_some()
-        && (evidence.committed_offset.is_none()
-            || evidence.summary.is_some_and(|summary| is_head_deleted(recovery, &summary, contents, found)));
+    let is_deleted = evidence.committed_offset.is_none()
+        && recovery.config.cleanup.delete
+        && contents.deleted.range(first..found).next().is_some();
     (!is_deleted).then_some(first)
-}
-
-/// Whether each of the summary's segments below `found` is a deleted file. After a power loss on all nodes, no other replica
-/// may be able to confirm that.
-fn is_head_deleted<D: Disk>(recovery: &Recovery<D>, summary: &Summary, contents: &Contents, found: Offset) -> bool {
-    let dir = recovery.partition_dir();
-    let deleted = contents.deleted.range(summary.first..found).map(|base| (*base, names::DELETED));
-    let kept = contents.segments.iter().filter(|base| **base < summary.active).map(|base| (*base, ""));
-    let layout = deleted.chain(kept).try_fold(Layout::default(), |layout, (base, ending)| {
-        let file = dir.disk.open(&(names::path(dir.path, base, names::LOG) + ending), Open::Read).ok()?;
-        Some(layout.with((base, file.length().ok()?)))
-    });
-    !recovery.config.cleanup.compact && found <= summary.active && layout == Some(summary.sealed)
 }
 
 /// The error for records that are missing from the segment at `base`, with the remedy.

@@ -43,6 +43,15 @@ impl<D: Disk> Log<D> {
             }
         }
         self.discard(now, Span::Before(start), Reason::Retention)?;
+        // The remote marker accounts for the segments that local retention deletes.
+        self.delete_first(now, if count > expired { count } else { count.min(self.below_checkpointed_start()) })
+    }
+
+    fn delete_first(&mut self, now: Now, count: usize) -> Result<(), Error> {
+        if count == 0 {
+            return Ok(());
+        }
+        let local_start = self.segments[count].base;
         let permit = match self.permit_below_start(local_start) {
             Some(permit) => permit,
             None => self.authorize(now, Span::Before(local_start), Reason::LocalRetention)?,
@@ -58,6 +67,27 @@ impl<D: Disk> Log<D> {
             self.durability.sealed_changed();
         }
         Ok(())
+    }
+
+    /// Reports the log start offset in the owner's checkpoint. From the first call on, a segment is deleted only if it is below
+    /// that offset. After a crash, a segment that was deleted earlier would look like a lost one.
+    pub fn set_checkpointed_start(&mut self, start: Offset) {
+        self.gate.checkpointed_start = Some(start.min(self.start));
+    }
+
+    /// The checkpointed log start offset, if a segment's deletion waits for a newer one.
+    #[must_use]
+    pub fn outdated_start_checkpoint(&self) -> Option<Offset> {
+        self.gate.checkpointed_start.filter(|_| self.below_checkpointed_start() < self.segments_below(self.start))
+    }
+
+    fn below_checkpointed_start(&self) -> usize {
+        self.segments_below(self.gate.checkpointed_start.unwrap_or(self.start))
+    }
+
+    /// The number of sealed segments that end at or below `offset`.
+    fn segments_below(&self, offset: Offset) -> usize {
+        self.segments[1..].partition_point(|next| next.base <= offset)
     }
 
     /// When the first segment becomes deletable by time alone.

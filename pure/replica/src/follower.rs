@@ -119,6 +119,14 @@ impl<D: Disk> Replica<D> {
         self.checkpointed_start.get_or_insert(previous);
     }
 
+    /// Returns the log start offset if the deletion of a segment waits for its checkpoint, and none is under way.
+    pub fn request_start_checkpoint(&mut self) -> Option<Offset> {
+        let log = self.log().filter(|_| !self.awaits_start_checkpoint())?;
+        let (previous, start) = (log.outdated_start_checkpoint()?, log.start_offset());
+        self.await_start_checkpoint(previous);
+        Some(start)
+    }
+
     #[must_use]
     pub fn awaits_start_checkpoint(&self) -> bool {
         self.checkpointed_start.is_some()
@@ -126,6 +134,7 @@ impl<D: Disk> Replica<D> {
 
     /// A checkpoint has this log start offset. Returns a later one that still needs its own.
     pub fn start_checkpointed(&mut self, start: Offset) -> Option<Offset> {
+        self.log.iter_mut().for_each(|log| log.set_checkpointed_start(start));
         let later = self.log().map(log::Log::start_offset).filter(|current| *current > start);
         self.checkpointed_start = later.map(|_| start);
         later

@@ -528,7 +528,8 @@ pub(super) fn committed_offset(row: &CheckpointRow, trust: Trust) -> Offset {
     }
 }
 
-fn open_replica(context: &Context, log: Log, high_watermark: Offset) -> Box<Replica> {
+fn open_replica(context: &Context, mut log: Log, high_watermark: Offset) -> Box<Replica> {
+    log.set_checkpointed_start(log.start_offset());
     let mut replica = Box::new(Replica::open(log, context.node.id, high_watermark));
     retention_pause::apply(context, &mut replica);
     replica

@@ -21,7 +21,7 @@
 //!
 //! The functions that unlink, rename or truncate a segment take a [`Permit`], and only `Log::authorize` creates one.
 //! A truncation or restart is durable when it returns. A new log start offset is persisted by the checkpoint that the
-//! owner of the log writes after [`Log::take_discards`].
+//! owner of the log writes after [`Log::take_discards`], and its segments are deleted after [`Log::set_checkpointed_start`].
 
 mod journal;
 mod quarantine;
@@ -142,6 +142,8 @@ impl Permit {
 pub(crate) struct Gate {
     paused_until: Instant,
     unclean_epoch: LeaderEpoch,
+    /// See [`Log::set_checkpointed_start`].
+    pub checkpointed_start: Option<Offset>,
     pub peers: Peers,
     journal: Journal,
     quarantine: Quarantine,
@@ -162,6 +164,7 @@ impl Default for Gate {
         Gate {
             paused_until: Instant(0),
             unclean_epoch: LeaderEpoch::NONE,
+            checkpointed_start: None,
             peers: Peers::default(),
             journal,
             quarantine,
@@ -173,6 +176,7 @@ impl Gate {
     /// Continues the restrictions and the unreported discards of a log that this one replaces.
     pub(crate) fn inherit(&mut self, original: &Gate) {
         (self.paused_until, self.unclean_epoch) = (original.paused_until, original.unclean_epoch);
+        self.checkpointed_start = original.checkpointed_start;
         (self.peers, self.journal) = (original.peers, original.journal.clone());
     }
 }
@@ -242,6 +246,8 @@ impl<D: Disk> Log<D> {
             Span::From(offset) => self.truncate(now, offset, permit)?,
             Span::All { restart_at } => self.truncate_fully(now, restart_at, permit)?,
         }
+        // A truncation or a restart can lower the log start offset, and later checkpoints have the lower one.
+        self.gate.checkpointed_start = self.gate.checkpointed_start.map(|start| start.min(self.start));
         Ok(())
     }
 

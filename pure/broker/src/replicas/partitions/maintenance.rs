@@ -116,9 +116,11 @@ impl Replicas {
         replica.tick(now, &mut jobs);
         let sync = if replica.needs_sync(now.at) { replica.start_sync(now.at) } else { None };
         jobs.extend(sync.map(log::Job::Sync));
+        let start = replica.request_start_checkpoint();
         if replica.take_new_evidence() {
             self.checkpoint_soon(context);
         }
+        start.into_iter().for_each(|start| self.await_start_checkpoint(partition, start));
         self.note_offline(context, partition);
         self.drive_remote(context, partition);
         self.work.touched.push(partition);

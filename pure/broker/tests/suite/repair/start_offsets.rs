@@ -2,9 +2,10 @@
 
 use super::cluster::{Cluster, NODES};
 use crate::directories::{delete_records, fetch_from};
-use crate::share_partitions::queue::message;
+use crate::share_partitions::queue::{alter_configs, message};
 use crate::storage::reassign;
 use log::{Disk, DiskFile, Open};
+use metadata::config::ResourceKind::Topic;
 use types::ErrorCode;
 
 pub fn lead(cluster: &mut Cluster, node: i32) {
@@ -97,5 +98,30 @@ fn a_first_batch_that_no_replica_has_intact_does_not_pass_for_deleted() {
         cluster.scrub(3);
         cluster.sleep_ms(40_000);
         assert_eq!((cluster.leader(), cluster.plan(1).1), (-1, vec![(0, 1)]));
+    }
+}
+
+#[test]
+fn all_nodes_can_fail_before_or_after_the_checkpoint_of_retention() {
+    let limits = [("retention.ms", "1000"), ("retention.bytes", "1000000")];
+    for (policy, limit) in ["delete", "compact,delete"].into_iter().flat_map(|policy| limits.map(|it| (policy, it))) {
+        for (is_checkpointed, loses_power) in [(false, false), (false, true), (true, false), (true, true)] {
+            let case = format!("{policy} {limit:?} {is_checkpointed} {loses_power}");
+            let mut cluster = Cluster::start(true, &[("log.cleaner.min.compaction.lag.ms", "3600000")]);
+            cluster.sleep_ms(30_000);
+            if !is_checkpointed {
+                cluster.hold_checkpoints();
+            }
+            alter_configs(&mut cluster, 1, (Topic, "t"), &[("cleanup.policy", policy), limit]).expect("it is valid");
+            cluster.sleep_ms(5000);
+            let is_deleted = NODES.map(|node| !cluster.disk(node).exists("t-0/00000000000000000000.log"));
+            cluster.kill_all();
+            NODES.into_iter().filter(|_| loses_power).for_each(|node| cluster.disk(node).lose_power());
+            cluster.release_jobs();
+            cluster.start_all(&NODES);
+            assert_ne!(cluster.leader(), -1, "{case}: {:#?}", cluster.lines);
+            assert_eq!(NODES.map(|node| cluster.repairs(node).findings), [0; 3], "{case}");
+            assert_eq!(is_deleted, [is_checkpointed; 3], "{case}");
+        }
     }
 }
