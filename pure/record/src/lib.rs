@@ -45,4 +45,4 @@ pub use header::{Attributes, Codec, Crc32, Crc32c, HEADER_BYTES, Header, Timesta
 pub use record::{Headers, Record};
 pub use records::{Records, records, shared_records};
 pub use scan::{first_at, plain_bytes};
-pub use validate::{Batch, Rules, validate};
+pub use validate::{Batch, Inspected, Rules, inspect, validate, validate_inspected};

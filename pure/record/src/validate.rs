@@ -6,7 +6,7 @@ use crate::codec::Encoder;
 use crate::decompress::Decompressor;
 use crate::header::{at, check_crc, put};
 use crate::scan::{scan, scan_checked};
-use crate::{Codec, HEADER_BYTES, Header, Invalid, Rejected, TimestampType, lz4};
+use crate::{Codec, HEADER_BYTES, Header, Invalid, Record, Rejected, TimestampType, lz4, records};
 use bytes::Bytes;
 use std::ops::ControlFlow;
 use types::{ErrorCode, LeaderEpoch, Offset, Timestamp, with_defaults};
@@ -91,6 +91,15 @@ impl Rules {
 /// Validates a request's records for one partition, and returns the batches ready for offset assignment. A producer
 /// must send exactly one batch.
 pub fn validate(records: Bytes, rules: &Rules) -> Result<Vec<Batch>, Rejected> {
+    validate_inspected(records, rules, None)
+}
+
+/// As [`validate`], but does not read the records of the `inspected` batch again. The result is the same.
+pub fn validate_inspected(
+    records: Bytes,
+    rules: &Rules,
+    inspected: Option<&Inspected>,
+) -> Result<Vec<Batch>, Rejected> {
     let mut rest = records;
     let mut batches = Vec::with_capacity(1);
     loop {
@@ -103,7 +112,9 @@ pub fn validate(records: Bytes, rules: &Rules) -> Result<Vec<Batch>, Rejected> {
         if needed > rest.len() {
             return Err(Invalid::Truncated { needed, found: rest.len() }.into());
         }
-        batches.push(validate_batch(header, &rest.split_to(needed), rules)?);
+        let bytes = rest.split_to(needed);
+        let known = inspected.filter(|it| std::ptr::eq(&*it.batch, &*bytes)).map(|it| it.summary);
+        batches.push(validate_batch(header, &bytes, rules, known)?);
         if rest.is_empty() {
             return Ok(batches);
         }
@@ -113,11 +124,41 @@ pub fn validate(records: Bytes, rules: &Rules) -> Result<Vec<Batch>, Rejected> {
     }
 }
 
+/// A batch whose records were all read and are well-formed.
+#[derive(Debug)]
+pub struct Inspected {
+    /// Keeps the buffer, so that no other batch can have its address.
+    batch: Bytes,
+    summary: BatchSummary,
+}
+
+/// Passes each record of a batch to `visit`, and decompresses at most `limit_bytes`. `None` if `visit` breaks.
+#[inline]
+pub fn inspect(
+    batch: &Bytes,
+    limit_bytes: usize,
+    mut visit: impl FnMut(&Record<'_>) -> ControlFlow<()>,
+) -> Result<Option<Inspected>, Invalid> {
+    let (mut records, mut summary) = (records(batch, limit_bytes)?, BatchSummary::EMPTY);
+    while let Some(record) = records.next_record()? {
+        summary.add(record.timestamp, record.key.is_some());
+        if visit(&record).is_break() {
+            return Ok(None);
+        }
+    }
+    Ok(Some(Inspected { batch: batch.clone(), summary }))
+}
+
 fn invalid(message: impl Into<String>) -> Rejected {
     Rejected::new(ErrorCode::INVALID_RECORD, message)
 }
 
-fn validate_batch(header: Header, bytes: &Bytes, rules: &Rules) -> Result<Batch, Rejected> {
+fn validate_batch(
+    header: Header,
+    bytes: &Bytes,
+    rules: &Rules,
+    known: Option<BatchSummary>,
+) -> Result<Batch, Rejected> {
     check_crc(bytes)?;
     if header.record_count == 0 || i64::from(header.last_offset_delta) + 1 != i64::from(header.record_count) {
         let count = header.record_count;
@@ -135,7 +176,7 @@ fn validate_batch(header: Header, bytes: &Bytes, rules: &Rules) -> Result<Batch,
     let target = rules.target_codec.filter(|(target, _)| *target != codec && !header.attributes.is_control());
     match target {
         Some((target, level)) => recompress(&mut batch, codec, (target, level), rules)?,
-        None => check_body(&mut batch, codec, rules)?,
+        None => check_body(&mut batch, codec, rules, known)?,
     }
     if rules.client {
         // Reset it only after validation: the timestamp type determines the records' timestamps, even if a producer set
@@ -166,25 +207,30 @@ fn check_sender(header: &Header) -> Result<(), Rejected> {
 }
 
 /// Validates the records of a batch that keeps its codec, and corrects its maximum timestamp.
-fn check_body(batch: &mut Batch, codec: Codec, rules: &Rules) -> Result<(), Rejected> {
+fn check_body(batch: &mut Batch, codec: Codec, rules: &Rules, known: Option<BatchSummary>) -> Result<(), Rejected> {
     if codec == Codec::Lz4 && lz4::has_linked_blocks(&batch.body) {
         return Err(invalid("Kafka clients cannot read linked lz4 blocks; compress with independent blocks"));
     }
-    let summary = BatchSummary::of(&batch.header, &batch.body, rules)?;
+    // Only the scan checks the size of each record.
+    let summary = match known.filter(|_| rules.max_decompressed_bytes.is_none() || codec == Codec::None) {
+        Some(summary) => summary,
+        None => BatchSummary::of(&batch.header, &batch.body, rules)?.0,
+    };
+    summary.check(&batch.header, &batch.body, rules)?;
     batch.header.max_timestamp = summary.max_timestamp;
     Ok(())
 }
 
 /// Validates the records and recompresses them.
 fn recompress(batch: &mut Batch, from: Codec, (to, level): (Codec, i32), rules: &Rules) -> Result<(), Rejected> {
-    let summary = BatchSummary::of(&batch.header, &batch.body, rules)?;
+    let (summary, plain_bytes) = BatchSummary::of(&batch.header, &batch.body, rules)?;
+    summary.check(&batch.header, &batch.body, rules)?;
     batch.header.max_timestamp = summary.max_timestamp;
     // Undefined attribute bits are not carried over.
     batch.header.attributes = batch.header.attributes.of_records().with_codec(to);
-    let estimated_bytes =
-        usize::try_from(summary.plain_bytes / if to == Codec::None { 1 } else { 2 }).unwrap_or(usize::MAX);
+    let estimated_bytes = usize::try_from(plain_bytes / if to == Codec::None { 1 } else { 2 }).unwrap_or(usize::MAX);
     let out = Vec::with_capacity(estimated_bytes.min(rules.max_message_bytes));
-    let mut encoder = Encoder::new(to, level, Some(summary.plain_bytes), out);
+    let mut encoder = Encoder::new(to, level, Some(plain_bytes), out);
     let mut pieces = Decompressor::new(from, &batch.body, usize::MAX)?;
     // However large the decompressed data is, no more output is held than may be appended.
     while pieces.refill()? {
@@ -197,23 +243,26 @@ fn recompress(batch: &mut Batch, from: Codec, (to, level): (Codec, i32), rules: 
 }
 
 /// The result of one allocation-free pass over a batch's records.
+#[derive(Clone, Copy, Debug)]
 struct BatchSummary {
     /// Ignores records without a timestamp.
     min_timestamp: Timestamp,
     max_timestamp: Timestamp,
     keyless: bool,
-    plain_bytes: u64,
 }
 
 impl BatchSummary {
-    /// Scans all records, and rejects the batch if one violates the topic's rules. The offsets have no gaps, because
-    /// they increase and their count matches the batch's range.
+    const EMPTY: BatchSummary =
+        BatchSummary { min_timestamp: Timestamp(i64::MAX), max_timestamp: Timestamp::NONE, keyless: false };
+
+    /// Scans all records, and also returns their uncompressed size. The offsets have no gaps, because they increase and
+    /// their count matches the batch's range.
     #[inline]
-    fn of(header: &Header, body: &[u8], rules: &Rules) -> Result<BatchSummary, Rejected> {
+    fn of(header: &Header, body: &[u8], rules: &Rules) -> Result<(BatchSummary, u64), Invalid> {
         // Two copies of the scan, so that topics without the limit do not pay for it.
         match rules.max_decompressed_bytes.filter(|_| header.attributes.codec() != Ok(Codec::None)) {
-            None => BatchSummary::checked(header, body, rules, |_| Ok(())),
-            Some(limit_bytes) => BatchSummary::checked(header, body, rules, |bytes| {
+            None => BatchSummary::checked(header, body, |_| Ok(())),
+            Some(limit_bytes) => BatchSummary::checked(header, body, |bytes| {
                 if bytes <= limit_bytes { Ok(()) } else { Err(Invalid::RecordTooLarge { bytes, limit_bytes }) }
             }),
         }
@@ -223,24 +272,32 @@ impl BatchSummary {
     fn checked(
         header: &Header,
         body: &[u8],
-        rules: &Rules,
         check_size: impl Fn(usize) -> Result<(), Invalid>,
-    ) -> Result<BatchSummary, Rejected> {
-        let (mut min_timestamp, mut max_timestamp) = (Timestamp(i64::MAX), Timestamp::NONE);
-        let mut keyless = false;
+    ) -> Result<(BatchSummary, u64), Invalid> {
+        let mut summary = BatchSummary::EMPTY;
         let plain_bytes = scan_checked(header, body, check_size, |record| {
-            if record.timestamp != Timestamp::NONE {
-                min_timestamp = min_timestamp.min(record.timestamp);
-            }
-            max_timestamp = max_timestamp.max(record.timestamp);
-            keyless |= !record.has_key;
+            summary.add(record.timestamp, record.has_key);
             ControlFlow::Continue(())
         })?;
-        let summary = BatchSummary { min_timestamp, max_timestamp, keyless, plain_bytes };
-        if summary.may_have_invalid_records(rules) || has_invalid_timestamp_type(header, rules) {
+        Ok((summary, plain_bytes))
+    }
+
+    #[inline]
+    fn add(&mut self, timestamp: Timestamp, has_key: bool) {
+        if timestamp != Timestamp::NONE {
+            self.min_timestamp = self.min_timestamp.min(timestamp);
+        }
+        self.max_timestamp = self.max_timestamp.max(timestamp);
+        self.keyless |= !has_key;
+    }
+
+    /// Rejects the batch if a record violates the topic's rules.
+    #[inline]
+    fn check(&self, header: &Header, body: &[u8], rules: &Rules) -> Result<(), Rejected> {
+        if self.may_have_invalid_records(rules) || has_invalid_timestamp_type(header, rules) {
             reject_invalid_records(header, body, rules)?;
         }
-        Ok(summary)
+        Ok(())
     }
 
     fn may_have_invalid_records(&self, rules: &Rules) -> bool {

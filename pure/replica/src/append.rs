@@ -123,6 +123,17 @@ impl<D: Disk> Replica<D> {
     /// Appends a record set from a client or a coordinator. It is not copied before the write, unless the topic
     /// requires another codec.
     pub fn append(&mut self, now: Now, records: Bytes, origin: Origin, acks: Acks) -> Result<Appended, Rejected> {
+        self.append_inspected(now, (records, None), origin, acks)
+    }
+
+    /// As `append`, with [`record::validate_inspected`].
+    pub fn append_inspected(
+        &mut self,
+        now: Now,
+        (records, inspected): (Bytes, Option<&record::Inspected>),
+        origin: Origin,
+        acks: Acks,
+    ) -> Result<Appended, Rejected> {
         let epoch = self.leader_epoch;
         let (log, leading) = self.leading().map_err(|failure| Rejected::new(failure.code, failure.message))?;
         if acks == Acks::All && leading.is_under_min_isr(log.config()) {
@@ -135,7 +146,7 @@ impl<D: Disk> Replica<D> {
             leading.sequence_grace_until = now.at.plus_ms(SEQUENCE_GRACE_MS);
             return Err(Rejected::new(ErrorCode::NOT_ENOUGH_REPLICAS, message));
         }
-        let mut batches = record::validate(records, &rules(log.config(), now, origin))?;
+        let mut batches = record::validate_inspected(records, &rules(log.config(), now, origin), inspected)?;
         let is_log_append_time =
             log.config().timestamp_type == TimestampType::LogAppendTime && origin == Origin::Client;
         // With an unanswered ISR change, this leader may have been replaced by one that has the missing batches.

@@ -4,8 +4,9 @@ use bytes::Bytes;
 use proptest::prelude::*;
 use record::{
     Batches, Builder, Cleaned, Cleaning, Codec, HEADER_BYTES, Header, Invalid, Rules, Template, clean, crc_matches,
-    crc32c, records, validate,
+    crc32c, inspect, records, validate, validate_inspected,
 };
+use std::ops::ControlFlow;
 use types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp};
 
 /// Two records: "k1" -> "v1" with a header, then one without key and value.
@@ -185,6 +186,30 @@ proptest! {
         let mut turn = false;
         if let Ok(Cleaned::Rewritten(bytes)) = clean(&batch, &cleaning, |_| { turn = !turn; turn }) {
             prop_assert!(crc_matches(&bytes) && read_all(&bytes, 1 << 20).is_ok());
+        }
+    }
+
+    #[test]
+    fn an_inspection_changes_no_verdict(codec in codec(), all in prop::collection::vec(owned(), 1..20),
+            flips in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 0..3),
+            (compacted, client) in any::<(bool, bool)>(), target in prop::option::of(codec()),
+            max_decompressed_bytes in prop::option::of(0..300_usize), after_max_ms in prop::option::of(0..i64::MAX)) {
+        let intact = build(Template { codec, level: 1, ..Template::default() }, &all);
+        let mut batch = intact.to_vec();
+        for (index, byte) in flips {
+            let at = 12 + index.index(batch.len() - 12);
+            batch[at] = byte;
+        }
+        let crc = crc32c(&batch[21..]);
+        batch[17..21].copy_from_slice(&crc.to_be_bytes());
+        let (batch, target_codec) = (Bytes::from(batch), target.map(|codec| (codec, 1)));
+        let after_max_ms = after_max_ms.unwrap_or(i64::MAX);
+        let rules = Rules { client, compacted, target_codec, max_decompressed_bytes, after_max_ms, ..Rules::default() };
+        // That of another batch must not count.
+        for source in [&batch, &intact] {
+            let inspected = inspect(source, 1 << 20, |_| ControlFlow::Continue(())).ok().flatten();
+            prop_assert!(inspected.is_some() || *source != intact);
+            prop_assert_eq!(validate_inspected(batch.clone(), &rules, inspected.as_ref()), validate(batch.clone(), &rules));
         }
     }
 

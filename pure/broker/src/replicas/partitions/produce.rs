@@ -25,7 +25,8 @@ impl Replicas {
         let replica = self.table.leader(partition)?;
         let all = acknowledge.is_some_and(|acknowledge| acknowledge.all);
         let acks = if all { Acks::All } else { Acks::Leader };
-        let appended = match replica.append(now, records, Origin::Client, acks) {
+        let inspected = self.schemas.inspected.as_ref();
+        let appended = match replica.append_inspected(now, (records, inspected), Origin::Client, acks) {
             Ok(appended) => appended,
             Err(rejected) => {
                 if replica.is_checking_leadership() {

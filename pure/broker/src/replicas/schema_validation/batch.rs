@@ -2,7 +2,8 @@
 
 use crate::interface::schemas::{Checker, Violation};
 use bytes::Bytes;
-use record::{Invalid, Rejected, Rules};
+use record::{Header, Inspected, Invalid, Rejected, Rules};
+use std::ops::ControlFlow;
 use types::ErrorCode;
 
 /// Bounds the time on the shard's thread, and the memory for one record.
@@ -13,7 +14,7 @@ const RECORD_ERRORS_MAX: usize = 1000;
 const REASON_BYTES_MAX: usize = 500;
 
 pub(super) enum Finding {
-    Valid,
+    Valid(Inspected),
     Invalid(Rejected),
     /// A newer snapshot may accept it.
     Unconfirmed,
@@ -32,22 +33,25 @@ pub(super) fn check(batch: &Bytes, batch_bytes_max: usize, checker: Checker<'_>,
     Finding::Invalid(record::validate(batch.clone(), &rules).err().unwrap_or(rejected))
 }
 
-fn scan(batch: &[u8], mut checker: Checker<'_>, is_current: bool) -> Result<Finding, Invalid> {
-    let mut records = record::records(batch, PLAIN_BYTES_MAX)?;
-    let (count, mut index, mut record_errors) = (records.remaining(), 0, Vec::new());
-    while record_errors.len() < RECORD_ERRORS_MAX
-        && let Some(record) = records.next_record()?
-    {
-        match checker(&record) {
-            Ok(()) => {}
-            Err(Violation::Mismatch(_)) if !is_current => return Ok(Finding::Unconfirmed),
-            Err(Violation::Unframed(reason) | Violation::Mismatch(reason)) => {
-                record_errors.push((index, reason[..reason.floor_char_boundary(REASON_BYTES_MAX)].to_owned()));
-            }
-        }
+fn scan(batch: &Bytes, mut checker: Checker<'_>, is_current: bool) -> Result<Finding, Invalid> {
+    let (mut index, mut record_errors, mut is_unconfirmed) = (0, Vec::new(), false);
+    let inspected = record::inspect(batch, PLAIN_BYTES_MAX, |record| {
         index += 1;
-    }
-    let Some((first, reason)) = record_errors.first() else { return Ok(Finding::Valid) };
+        let reason = match checker(record) {
+            Ok(()) => return ControlFlow::Continue(()),
+            Err(Violation::Mismatch(_)) if !is_current => {
+                is_unconfirmed = true;
+                return ControlFlow::Break(());
+            }
+            Err(Violation::Unframed(reason) | Violation::Mismatch(reason)) => reason,
+        };
+        record_errors.push((index - 1, reason[..reason.floor_char_boundary(REASON_BYTES_MAX)].to_owned()));
+        if record_errors.len() < RECORD_ERRORS_MAX { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    })?;
+    let Some((first, reason)) = record_errors.first().filter(|_| !is_unconfirmed) else {
+        return Ok(inspected.map_or(Finding::Unconfirmed, Finding::Valid));
+    };
+    let count = Header::parse(batch)?.record_count;
     let (bound, faults) = (if index < count { "at least " } else { "" }, record_errors.len());
     let message =
         format!("{bound}{faults} of {count} records failed schema validation, starting with record {first}: {reason}");

@@ -17,7 +17,7 @@ use batch::Finding;
 use bytes::Bytes;
 use metadata::config::{Resource, ResourceKind};
 use metadata::{Delta, Image, TopicChange};
-use record::{Header, Rejected};
+use record::{Header, Inspected, Rejected};
 use refreshes::{Evidence, Refreshes};
 use retries::Retries;
 use std::collections::{BTreeMap, VecDeque};
@@ -31,6 +31,8 @@ const HELD_BYTES_MAX: u64 = 64 << 20;
 pub(crate) struct SchemaValidation {
     /// `None` if this broker has no registry.
     pub validator: Option<Box<dyn Validator>>,
+    /// The batch that is being passed on. An append that follows at once need not decompress and read it again.
+    pub inspected: Option<Inspected>,
     /// The validated topics.
     topics: BTreeMap<TopicId, (Text, Result<Rules, String>)>,
     /// No queue is empty. The producers without an id share one for each partition.
@@ -55,7 +57,7 @@ struct Append {
 }
 
 enum Verdict {
-    Pass,
+    Pass(Option<Inspected>),
     /// Its sequence numbers were used, so the log finds the duplicate or rejects it. It cannot be appended.
     Repeated,
     Reject(Rejected),
@@ -139,7 +141,7 @@ impl Replicas {
     fn judge(&mut self, context: &Context, append: &Append) -> Option<Verdict> {
         let Append { partition, header, records, .. } = append;
         let SchemaValidation { validator, topics, refreshes, retries, .. } = &mut self.schemas;
-        let Some((topic, rules)) = topics.get(&partition.topic) else { return Some(Verdict::Pass) };
+        let Some((topic, rules)) = topics.get(&partition.topic) else { return Some(Verdict::Pass(None)) };
         let is_elected = context.image.partition(*partition).is_some_and(|it| it.leader == Some(context.node.id));
         if !is_elected {
             return Some(Verdict::Reject(Rejected::new(ErrorCode::NOT_LEADER_OR_FOLLOWER, "")));
@@ -159,8 +161,8 @@ impl Replicas {
             }
         };
         match (finding, evidence, log) {
-            (Finding::Valid, Evidence::Outdated, _) => None,
-            (Finding::Valid, ..) => Some(Verdict::Pass),
+            (Finding::Valid(_), Evidence::Outdated, _) => None,
+            (Finding::Valid(inspected), ..) => Some(Verdict::Pass(Some(inspected))),
             (_, _, Some(log)) if retries::is_repeated(log, header) => Some(Verdict::Repeated),
             (Finding::Invalid(rejected), _, Some(_)) => Some(Verdict::Reject(rejected)),
             // Only the log can tell that it is no duplicate.
@@ -189,12 +191,17 @@ impl Replicas {
         let Append { partition, header, records, acknowledge, claim, to, .. } = append;
         match verdict {
             Verdict::Retry(_) => self.schemas.retries.expect(context, partition, &header),
-            Verdict::Pass | Verdict::Repeated | Verdict::Reject(_) => self.schemas.retries.settle(partition, &header),
+            Verdict::Pass(_) | Verdict::Repeated | Verdict::Reject(_) => {
+                self.schemas.retries.settle(partition, &header)
+            }
         }
         let rejected = match verdict {
-            Verdict::Pass => {
+            Verdict::Pass(inspected) => {
                 let op = PartitionOp::Produce { records, acknowledge, claim };
-                return self.submit_validated(context, partition, op, to);
+                self.schemas.inspected = inspected;
+                let outcome = self.submit_validated(context, partition, op, to);
+                self.schemas.inspected = None;
+                return outcome;
             }
             // At once, because the producer's state could change while it waits in a later stage.
             Verdict::Repeated if matches!(self.table.admit(partition), Some(Ok(_))) => {
