@@ -86,12 +86,9 @@ struct Session {
     /// The shards that have had a partition of the session.
     shards: BTreeSet<ShardId>,
     polled_at: Option<Instant>,
-    /// The follower of the last read. Each partition must learn of a new broker epoch.
-    follower: Option<(NodeId, BrokerEpoch)>,
-    /// That of the last read. With another, a partition may have more to return.
-    isolation: Isolation,
-    /// The next read covers every partition.
-    is_invalid: bool,
+    /// The follower and the isolation level of the last read, or `None` if the next one covers every partition. So does a
+    /// read with others: each partition must learn of a new broker epoch, and may have more to return at another level.
+    reader: Option<(Option<(NodeId, BrokerEpoch)>, Isolation)>,
     /// The next response begins after this partition, so that each partition is first in turn.
     cursor: Option<PartKey>,
     used: Instant,
@@ -207,13 +204,13 @@ impl Sessions {
         session.epoch = if session.epoch == i32::MAX { 1 } else { session.epoch + 1 };
         session.used = now;
         let bytes_before = session.bytes;
-        for (key, wanted) in request.parts {
+        for (key, wanted) in &request.parts {
             session.stale.insert(detached(key.clone()), Stale::Unread);
-            match session.parts.get_mut(&key) {
-                Some(entry) => entry.wanted = wanted,
+            match session.parts.get_mut(key) {
+                Some(entry) => entry.wanted = *wanted,
                 None => {
-                    session.bytes += entry_bytes(&key);
-                    session.parts.insert(detached(key), Entry::new(wanted, session.requests));
+                    session.bytes += entry_bytes(key);
+                    session.parts.insert(detached(key.clone()), Entry::new(*wanted, session.requests));
                 }
             }
         }
@@ -227,6 +224,10 @@ impl Sessions {
             session.stale.remove(key);
         }
         session.requests += 1;
+        if session.parts.is_empty() {
+            self.close(request.id);
+            return Ok(Opened { id: 0, incremental: false, parts: request.parts });
+        }
         let is_of_follower = session.is_of_follower;
         if session.bytes > bytes_before && !self.make_room(now, is_of_follower, 0) {
             self.close(request.id);
@@ -283,7 +284,7 @@ impl Sessions {
 
     /// Makes every session read all its partitions again, because the ACLs have changed.
     pub fn invalidate(&mut self) {
-        self.sessions.values_mut().for_each(|session| session.is_invalid = true);
+        self.sessions.values_mut().for_each(|session| session.reader = None);
     }
 
     /// Marks a partition as stale. Returns the fetch that this wakes.
@@ -313,9 +314,8 @@ impl Sessions {
         let Some(session) = self.sessions.get_mut(&id) else {
             return Vec::new();
         };
-        if session.is_invalid || (session.follower, session.isolation) != (follower, isolation) {
+        if session.reader.replace((follower, isolation)) != Some((follower, isolation)) {
             session.stale = session.parts.keys().map(|key| (key.clone(), Stale::Unread)).collect();
-            (session.is_invalid, session.follower, session.isolation) = (false, follower, isolation);
         }
         session.stale.values_mut().for_each(|stale| *stale = Stale::Unsent);
         if session.wakeup == Wakeup::Due {
@@ -352,9 +352,7 @@ impl Sessions {
             wakeup: Wakeup::None,
             shards: BTreeSet::new(),
             polled_at: None,
-            follower: None,
-            isolation: Isolation::default(),
-            is_invalid: true,
+            reader: None,
             cursor: None,
             used: now,
             requests: 0,
@@ -603,6 +601,14 @@ mod tests {
         assert_eq!(ended.id, 0);
         let gone = sessions.open(now, &mut rng, request(opened.id, 3, &[], &[]));
         assert_eq!(gone, Err(ErrorCode::FETCH_SESSION_ID_NOT_FOUND));
+    }
+
+    #[test]
+    fn a_session_that_forgets_its_last_partition_is_closed() {
+        let (mut sessions, mut rng) = (Sessions::new(ShardId(0), 2), Rng::new(1));
+        let id = sessions.open(Instant(0), &mut rng, request(0, 0, &[(0, 0)], &[])).expect("a new session").id;
+        let emptied = sessions.open(Instant(0), &mut rng, request(id, 1, &[], &[0]));
+        assert_eq!((emptied, sessions.count()), (Ok(Opened { id: 0, incremental: false, parts: Vec::new() }), 0));
     }
 
     #[test]
