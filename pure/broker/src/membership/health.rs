@@ -51,20 +51,15 @@ impl Membership {
         if self.active_controller.is_none() {
             let in_zookeeper =
                 self.controller_host.as_ref().is_some_and(|controller_host| controller_host.store.is_zookeeper());
-            let text = match in_zookeeper {
-                true => "no active controller: check that ZooKeeper is reachable at zookeeper.connect",
-                false
-                    if context.settings.values.text("authorizer.class.name").is_some_and(|class| !class.is_empty()) =>
-                {
-                    "no active controller: a majority of the quorum's voters must be running and able \
-                     to reach each other, and the nodes' principal must be in super.users"
-                }
+            let has_acls = context.settings.values.text("authorizer.class.name").is_some_and(|class| !class.is_empty());
+            let hint = if has_acls { ", and the nodes' principal must be in super.users" } else { "" };
+            let remedy = match in_zookeeper {
+                true => "check that ZooKeeper is reachable at zookeeper.connect".to_owned(),
                 false => {
-                    "no active controller: a majority of the quorum's voters must be running and able \
-                     to reach each other"
+                    format!("a majority of the quorum's voters must be running and able to reach each other{hint}")
                 }
             };
-            found.push(HealthIssue::hinders("no_controller", text));
+            found.push(HealthIssue::hinders("no_controller", format!("no active controller: {remedy}")));
         }
         if self.lifecycle.as_ref().is_some_and(|lifecycle| lifecycle.fenced) {
             let text = "this broker is fenced: its heartbeats do not reach the controller, or it has not caught up \

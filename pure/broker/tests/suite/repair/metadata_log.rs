@@ -176,3 +176,14 @@ fn a_wrong_leader_in_the_stored_vote_is_corrected() {
         cluster.assert_whole();
     }
 }
+
+#[test]
+fn a_node_without_a_controller_mentions_super_users_only_if_acls_apply() {
+    let authorizer = ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer");
+    for settings in [&[][..], &[authorizer, ("allow.everyone.if.no.acl.found", "true")]] {
+        let mut cluster = Cluster::empty(true, settings);
+        cluster.kill_all();
+        cluster.start_all(&[1]);
+        assert_eq!(cluster.issue(1, "no_controller").contains("super.users"), !settings.is_empty());
+    }
+}
