@@ -40,7 +40,20 @@ impl Decoder<'_> {
         self.depth += 1;
         check_depth(self.depth)?;
         let slots = self.collect(message, parts)?;
+        let has_unknown = || {
+            parts.iter().flat_map(|part| Reader(part.bytes).fields()).any(|field| message.position(field.0).is_none())
+        };
+        let is_not_finite = |position: usize| {
+            message.fields[position].kind == Type::Double && !f64::from_bits(last(&slots, position).bits).is_finite()
+        };
         match message.json_form {
+            // As an object, these would be read back as a `Struct`.
+            JsonForm::Wrapper | JsonForm::Value if has_unknown() => {
+                return Err(Error(format!("JSON cannot express a {} with unknown fields", message.name)));
+            }
+            JsonForm::Value if slots.keys().copied().any(is_not_finite) => {
+                return Err(Error(format!("JSON cannot express a {} that is NaN or infinite", message.name)));
+            }
             JsonForm::Wrapper => self.field(&message.fields[0], slot(&slots, 0))?,
             JsonForm::Value => match slots.first_key_value() {
                 Some((&position, values)) => self.field(&message.fields[position], values)?,
@@ -48,7 +61,7 @@ impl Decoder<'_> {
             },
             JsonForm::Any => self.any(message, slots, parts)?,
             JsonForm::Object | JsonForm::Timestamp | JsonForm::Duration | JsonForm::FieldMask => {
-                match as_string(message.json_form, &slots) {
+                match as_string(message.json_form, &slots).filter(|_| !has_unknown()) {
                     Some(text) => self.out.string(&text)?,
                     None => self.object(message, slots, parts)?,
                 }

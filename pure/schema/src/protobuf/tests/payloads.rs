@@ -84,6 +84,15 @@ fn standard_messages_have_their_own_json() {
         "noon" is not a valid google.protobuf.Timestamp
         the schema has no type for the @type "x/Unknown""#]]
     .assert_eq(&check(&text, &others));
+    let extended = r#"{"t":{"seconds":"5","nanos":0,"@unknown":"SAE="}}"#;
+    assert_eq!(check(&text, &[extended]), extended);
+    let (not_a_number, extended) = (b"\0\x3a\x09\x11\0\0\0\0\0\0\xf8\x7f", b"\0\x32\x02\x48\x01");
+    expect![[r#"
+        JSON cannot express a google.protobuf.Value that is NaN or infinite
+        JSON cannot express a google.protobuf.Int64Value with unknown fields"#]]
+    .assert_eq(
+        &[&not_a_number[..], extended].map(|bytes| parse(&text).decode(Payload::new(bytes)).unwrap_err().0).join("\n"),
+    );
 }
 
 #[test]
