@@ -77,7 +77,11 @@ pub fn decide(catalog: &Catalog, request: &Request, caller: &dyn Caller, conditi
         parsed_bytes: Cell::new(0),
     };
     let result = call.run().map(|value| match value {
-        Value::String(schema) if matches!(request.route, Route::SchemaText(_) | Route::VersionText(..)) => schema,
+        Value::String(text)
+            if matches!(request.route, Route::SchemaText(_) | Route::VersionText(..) | Route::Schemas) =>
+        {
+            text
+        }
         value => value.to_string(),
     });
     let changes = if result.is_ok() { call.changes } else { Vec::new() };
@@ -186,14 +190,18 @@ impl Call<'_> {
         self.resolve(subject, Action::Read)
     }
 
-    /// A schema is useless without its references, and whoever registered it could have copied their text into it.
+    /// Clients fetch references this way, so no alias hides a version that another refers to.
     fn readable_version(&self, subject: &Subject, selector: Selector) -> Result<Subject, ApiError> {
-        match selector {
-            Selector::Number(number) if !self.may_read(subject) && self.is_referenced((subject.clone(), number)) => {
-                Ok(subject.clone())
-            }
-            Selector::Number(_) | Selector::Latest => self.readable(subject),
+        let Selector::Number(number) = selector else { return self.readable(subject) };
+        let place = (subject.clone(), number);
+        if self.catalog.referrers(&place).next().is_none() {
+            return self.readable(subject);
         }
+        // A schema is useless without its references, and whoever registered it could have copied their text into it.
+        if !self.is_referenced(place) {
+            self.require(Action::Read, subject)?;
+        }
+        Ok(subject.clone())
     }
 
     /// Whether a chain of references leads to this version from one that the caller may read.

@@ -114,10 +114,13 @@ impl<'a> Call<'a> {
 
     /// The outer error is the request's, the inner one the schema's.
     fn parse(&self, stored: &Stored) -> Result<Result<Schema, schema::Error>, ApiError> {
-        let imports = match self.catalog.imports(stored) {
-            Ok(imports) => imports,
+        let (imports, subjects) = match self.catalog.imports(stored) {
+            Ok(found) => found,
             Err(error) => return Ok(Err(error)),
         };
+        // A resolved form has their text, and an incompatibility names their fields.
+        let mut denied = subjects.iter().filter(|subject| self.caller.is_forbidden(subject.as_str()));
+        denied.try_for_each(|subject| self.require(Action::Read, subject))?;
         self.parsed_bytes.update(|bytes| bytes + stored.size() + imports.iter().map(|it| it.text.len()).sum::<usize>());
         if self.parsed_bytes.get() > PARSED_BYTES_MAX {
             let message =

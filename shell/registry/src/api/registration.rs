@@ -8,6 +8,7 @@ use crate::catalog::{Mode, Place, Stored, VERSION_PROPERTY, Version};
 use crate::records::{Change, Key};
 use crate::subject::{DEFAULT_CONTEXT, Subject};
 use schema::frame::SchemaId;
+use serde_json::json;
 use std::sync::Arc;
 
 /// New ids continue after the highest one, so this leaves room for them.
@@ -56,6 +57,10 @@ impl<'a> Call<'a> {
 
     /// A client that sends descriptors caches this response for its deserializer, which cannot parse text.
     fn confirm(&self, place: &Place, version: &Version, proposal: &Proposal) -> Reply {
+        // The version may have inherited metadata and rules.
+        if !self.may_read(&place.0) {
+            return Ok(json!({ "id": version.id, "guid": version.guid.to_string(), "version": place.1 }));
+        }
         let mut fields = self.describe(place, version)?;
         if proposal.is_base64 && self.request.text("format").is_none() {
             fields["schema"] = proposal.schema.formatted("serialized").into();

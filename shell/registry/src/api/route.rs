@@ -8,6 +8,9 @@ use schema::frame::{Guid, SchemaId};
 use serde::de::DeserializeOwned;
 use vltava_client::Bytes;
 
+/// A parsed value can take a hundred times the memory of its text, and metadata and rules stay in memory.
+const BODY_VALUES_MAX: usize = 5000;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Selector {
     Latest,
@@ -111,11 +114,28 @@ impl Request {
 
     pub fn body<T: DeserializeOwned>(&self) -> Result<T, ApiError> {
         let body = self.body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&self.body);
+        if count_values(body) > BODY_VALUES_MAX {
+            return Err(ApiError::new(TOO_LARGE, format!("A request has at most {BODY_VALUES_MAX} JSON values")));
+        }
         serde_json::from_slice(body).map_err(|error| {
             let code = if error.is_data() { INVALID_REQUEST } else { 400 };
             ApiError::new(code, format!("the request's body is invalid: {error}"))
         })
     }
+}
+
+/// An upper bound that takes no memory: the first value of a container, and each one after a comma.
+fn count_values(json: &[u8]) -> usize {
+    let (mut bytes, mut count, mut is_in_string) = (json.iter(), 0, false);
+    while let Some(byte) = bytes.next() {
+        match byte {
+            b'\\' => drop(bytes.next()),
+            b'"' => is_in_string = !is_in_string,
+            b'[' | b'{' | b',' if !is_in_string => count += 1,
+            _ => {}
+        }
+    }
+    count
 }
 
 impl Route {

@@ -75,6 +75,7 @@ impl<'a> Call<'a> {
         Ok(ids.into_iter().map(|(context, id)| json!({ "context": context, "id": id })).collect())
     }
 
+    /// Returns the JSON as text, so that only one schema at a time is held as a value.
     pub(super) fn schemas(&self) -> Reply {
         if let Some(name) = ["resourceType", "associationType"].into_iter().find(|it| self.request.text(it).is_some()) {
             return Err(ApiError::unsupported(format!("the parameter `{name}`")));
@@ -87,14 +88,16 @@ impl<'a> Call<'a> {
         let listed =
             self.listed(false).filter(|(place, version)| is_shown(version) && (!latest_only || is_latest(place)));
         let count_max = if self.request.text("limit").is_some() { usize::MAX } else { LISTED_DEFAULT };
-        let page = Vec::from_iter(self.request.page(listed)?.take(count_max));
-        if page.iter().map(|(_, version)| version.stored.size() + 256).sum::<usize>() > LISTED_BYTES_MAX {
-            return Err(ApiError::new(
-                INVALID_REQUEST,
-                format!("the list would exceed {LISTED_BYTES_MAX} bytes: set a lower `limit`"),
-            ));
+        let mut list = "[".to_owned();
+        for (place, version) in self.request.page(listed)?.take(count_max) {
+            list += if list.len() > 1 { "," } else { "" };
+            list += &self.describe(place, version)?.to_string();
+            if list.len() > LISTED_BYTES_MAX {
+                let message = format!("the list would exceed {LISTED_BYTES_MAX} bytes: set a lower `limit`");
+                return Err(ApiError::new(INVALID_REQUEST, message));
+            }
         }
-        page.into_iter().map(|(place, version)| self.describe(place, version)).collect()
+        Ok((list + "]").into())
     }
 
     /// The versions that match `subjectPrefix` and that the caller may read. Without that parameter, they are those of

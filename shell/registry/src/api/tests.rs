@@ -9,11 +9,13 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 
 /// It may do everything, except with subjects that contain `secret`. An ACL denies those that also contain `top`.
+/// It cannot read those that contain `blind`.
 struct Restricted;
 
 impl Caller for Restricted {
-    fn is_allowed(&self, _action: Action, resource: Resource<'_>) -> bool {
-        !matches!(resource, Resource::Subject(name) if name.contains("secret"))
+    fn is_allowed(&self, action: Action, resource: Resource<'_>) -> bool {
+        let Resource::Subject(name) = resource else { return true };
+        !(name.contains("secret") || action == Action::Read && name.contains("blind"))
     }
 
     fn is_forbidden(&self, subject: &str) -> bool {
@@ -506,6 +508,77 @@ fn a_caller_reads_the_versions_that_its_schemas_refer_to() {
         ["open"]
     "#]],
     );
+}
+
+#[test]
+fn no_response_shows_what_an_acl_denies() {
+    let script = r#"
+        record {"keytype":"SCHEMA","subject":"top-secret","version":1,"magic":1} {"id":1,"schema": @hidden }
+        record {"keytype":"SCHEMA","subject":"open","version":1,"magic":1} {"id":2,"schema":"[\"R\"]","references":[{"name":"R","subject":"top-secret","version":1}]}
+        GET /subjects/open/versions/1
+        GET /subjects/open/versions/1?format=resolved
+        GET /schemas?format=resolved
+        POST /subjects/other/versions?format=resolved {"schema":"\"R\"","references":[{"name":"O","subject":"open","version":1}]}
+        POST /compatibility/subjects/open/versions?verbose=true @other
+        record {"keytype":"SCHEMA","subject":"blind","version":1,"magic":1} {"id":3,"schema": @a ,"metadata":{"properties":{"k":"v"}}}
+        POST /subjects/blind/versions @a,b? | id version metadata"#;
+    check(
+        script,
+        &expect![[r#"
+        applied
+        applied
+        subject="open" version=1 id=2
+        40301 User is denied operation Read on the subject 'top-secret'
+        40301 User is denied operation Read on the subject 'top-secret'
+        40301 User is denied operation Read on the subject 'top-secret'
+        40301 User is denied operation Read on the subject 'top-secret'
+        applied
+        id=4 version=2 metadata=null
+    "#]],
+    );
+}
+
+#[test]
+fn an_alias_does_not_replace_a_referenced_version() {
+    let script = r#"
+        POST /subjects/a/versions @a
+        POST /subjects/b/versions @b
+        POST /subjects/user/versions {"schema":"[\"R\"]","references":[{"name":"R","subject":"a","version":1}]}
+        PUT /config/a {"alias":"b"}
+        GET /subjects/a/versions/1
+        GET /subjects/a/versions/latest"#;
+    check(
+        script,
+        &expect![[r#"
+        subject="a" version=1 id=1
+        subject="b" version=1 id=2
+        subject="user" version=1 id=3
+        {"alias":"b"}
+        subject="a" version=1 id=1
+        subject="b" version=1 id=2
+    "#]],
+    );
+}
+
+#[test]
+fn the_values_of_a_body_and_the_bytes_of_a_list_are_limited() {
+    let (mut topic, padding) = (Topic::default(), vec![json!({ "": 0 }); 3000]);
+    let rules = json!({ "schema": "\"int\"", "ruleSet": { "domainRules": padding } });
+    let config = json!({ "defaultMetadata": { "x": padding } });
+    for (method, uri, body) in [("POST", "/subjects/a/versions", rules), ("PUT", "/config/a", config)] {
+        assert_eq!(topic.call(method, uri, &body.to_string()).map_err(|it| it.code), Err(error::TOO_LARGE));
+    }
+    // Punctuation in a string does not count.
+    let large = json!({ "type": "record", "name": "R", "doc": "\\\",[{".repeat(120_000), "fields": [] }).to_string();
+    topic.call("POST", "/subjects/large/versions", &json!({ "schema": large }).to_string()).expect("it is valid");
+    let small = r#"{"schema":"[\"R\"]","references":[{"name":"R","subject":"large","version":1}]}"#;
+    for number in 0..30 {
+        topic.call("POST", &format!("/subjects/{number}/versions"), small).expect("it is valid");
+    }
+    let count = |list: Value| list.as_array().map(Vec::len);
+    assert_eq!(topic.call("GET", "/schemas", "").map(count).ok(), Some(Some(31)));
+    let resolved = topic.call("GET", "/schemas?format=resolved", "").map(count);
+    assert_eq!(resolved.map_err(|it| it.code), Err(error::INVALID_REQUEST));
 }
 
 #[test]

@@ -1,20 +1,21 @@
 //! Resolves a schema's references within the catalog.
 
 use super::{Catalog, Stored};
+use crate::subject::Subject;
 use schema::limits::REFERENCES_MAX;
 use schema::{Error, Import, Schema};
 
 impl Catalog {
     /// Parses the schema with its references. The result is not cached.
     pub fn parse(&self, stored: &Stored) -> Result<Schema, Error> {
-        Schema::parse(stored.format, &stored.text, &self.imports(stored)?)
+        Schema::parse(stored.format, &stored.text, &self.imports(stored)?.0)
     }
 
-    /// The direct and indirect references, each after those that it needs.
-    pub(crate) fn imports<'a>(&'a self, stored: &'a Stored) -> Result<Vec<Import<'a>>, Error> {
+    /// The direct and indirect references, each after those that it needs, and their subjects.
+    pub(crate) fn imports<'a>(&'a self, stored: &'a Stored) -> Result<(Vec<Import<'a>>, Vec<Subject>), Error> {
         let mut imports = Vec::new();
         self.collect_imports(stored, &mut Vec::new(), &mut imports)?;
-        Ok(imports)
+        Ok(imports.into_iter().unzip())
     }
 
     /// The first reference with a name stands for all, as in Confluent's registry. That also ends a cycle.
@@ -22,7 +23,7 @@ impl Catalog {
         &'a self,
         stored: &'a Stored,
         names: &mut Vec<&'a str>,
-        imports: &mut Vec<Import<'a>>,
+        imports: &mut Vec<(Import<'a>, Subject)>,
     ) -> Result<(), Error> {
         for (reference, target) in stored.references.iter().zip(stored.targets()) {
             if names.contains(&reference.name.as_str()) {
@@ -38,7 +39,7 @@ impl Catalog {
                 return Err(Error(format!("{} is {}, not {}", described(), found.format.name(), stored.format.name())));
             }
             self.collect_imports(found, names, imports)?;
-            imports.push(Import { name: &reference.name, text: &found.text });
+            imports.push((Import { name: &reference.name, text: &found.text }, target.0.clone()));
         }
         Ok(())
     }

@@ -44,13 +44,13 @@ struct Operations {
     #[arg(long, value_name = "TOPIC")]
     manage: Vec<String>,
     /// Read this subject's schemas; `orders.*` is a prefix and `*` is any subject
-    #[arg(long, value_name = "SUBJECT")]
+    #[arg(long, value_name = "SUBJECT", value_parser = subject)]
     read_schemas: Vec<String>,
     /// Register schemas under this subject
-    #[arg(long, value_name = "SUBJECT")]
+    #[arg(long, value_name = "SUBJECT", value_parser = subject)]
     write_schemas: Vec<String>,
     /// Read, register and delete this subject's schemas, and set its compatibility level and mode
-    #[arg(long, value_name = "SUBJECT")]
+    #[arg(long, value_name = "SUBJECT", value_parser = subject)]
     manage_schemas: Vec<String>,
     /// All operations on topics, groups, transactional ids and the cluster, including changing ACLs
     #[arg(long)]
@@ -267,6 +267,14 @@ impl Remove {
             rules = session.request("deleting ACLs", session.client.delete_acls(filters)).await?;
         }
         report(session, self.mode, ["remove", "removed"], &rules)
+    }
+}
+
+/// The registry drops the default context from a name before it looks for ACLs.
+fn subject(text: &str) -> Result<String, String> {
+    match text.starts_with(":.:") {
+        true => Err("a subject in the default context is named without `:.:`".to_owned()),
+        false => Ok(text.to_owned()),
     }
 }
 

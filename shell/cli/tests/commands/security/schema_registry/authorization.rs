@@ -39,6 +39,7 @@ fn the_options_of_vltava_acl_grant_what_they_say() {
     alice.register("orders-value", "long").ok();
     alice.connecting_from(Ipv4Addr::new(127, 0, 0, 2)).register("orders-value", "long").is_error(403, 40301);
     alice.connecting_from(Ipv4Addr::new(127, 0, 0, 2)).get("/subjects/orders-value/versions").ok();
+    node.refuse(&format!("vltava acl deny alice --read-schemas :.:written {AS_ROOT}"), "without `:.:`");
     node.run(&format!("vltava acl remove alice --write-schemas written {AS_ROOT}"));
     alice.register("written", "long").is_error(403, 40301);
     for (host, status) in [("127.0.0.1", 200), ("127.0.0.2", 403)] {
