@@ -17,7 +17,7 @@ pub struct Options {
 
 /// It is called on the registry's thread.
 pub trait Node: Send + Sync {
-    /// The node's own identity, then any others to try in turn after a failure.
+    /// The node's own identity, and possibly a second one to use for a while after a failure.
     fn client_configs(&self) -> Result<Vec<AdminConfig>, Error>;
     /// When the cluster was last restored from a bucket, in milliseconds since 1970. Fails while the node has no current metadata.
     fn restored_at_ms(&self) -> LocalFuture<'_, Result<Option<i64>, String>>;

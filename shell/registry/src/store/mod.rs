@@ -3,6 +3,7 @@
 //! Nothing follows the topic in the background: a request first reads to its end. Any node may write; `writer` explains
 //! why that is safe.
 
+mod config_choice;
 mod other_writers;
 mod reader;
 mod replicas;
@@ -10,10 +11,12 @@ mod topic;
 mod writer;
 
 pub use reader::Snapshot;
+pub use replicas::lacks_replicas;
 
 use crate::api::ApiError;
 use crate::api::error::STORE_ERROR;
 use crate::options::Options;
+use config_choice::ConfigChoice;
 use reader::Reader;
 use std::cell::{Cell, RefCell};
 use std::fmt::Display;
@@ -34,8 +37,7 @@ pub struct Store {
     options: Arc<Options>,
     /// A broker handles the requests of a connection in turn, so an append would delay reads.
     clients: [RefCell<Option<Client>>; 2],
-    /// Chooses among the node's client configurations.
-    config_number: Cell<usize>,
+    config: Cell<ConfigChoice>,
     reader: Mutex<Reader>,
     /// The number of reads that have started.
     reads: Cell<u64>,
@@ -75,7 +77,7 @@ impl Store {
         Store {
             options,
             clients: Default::default(),
-            config_number: Cell::new(0),
+            config: Cell::new(ConfigChoice::Preferred),
             reader: Mutex::default(),
             reads: Cell::new(0),
             writer: Mutex::default(),
@@ -95,7 +97,7 @@ impl Store {
             return Ok(client);
         }
         let mut configs = self.options.node.client_configs()?;
-        let mut config = configs.swap_remove(self.config_number.get() % configs.len());
+        let mut config = configs.swap_remove(self.config.get().index().min(configs.len() - 1));
         let options = &mut config.options;
         (options.api_timeout_ms, options.request_timeout_ms, options.connect_timeout_ms) =
             (REQUEST_TIMEOUT_MS, REQUEST_TIMEOUT_MS, REQUEST_TIMEOUT_MS);
@@ -107,7 +109,8 @@ impl Store {
     async fn retry<T>(&self, mut attempt: impl AsyncFnMut() -> Result<T, Failure>) -> Result<T, ApiError> {
         let deadline = Instant::now() + RETRY_TIME;
         loop {
-            let config_number = self.config_number.get();
+            let config = self.config.get().at(Instant::now());
+            self.choose_config(config);
             match attempt().await {
                 Ok(done) => return Ok(done),
                 Err(Failure::Final(error)) => return Err(error),
@@ -117,17 +120,22 @@ impl Store {
                     return Err(self.unavailable(why));
                 }
                 Err(Failure::Temporary(_)) => {
-                    self.replace_config(config_number);
+                    self.replace_config(config);
                     tokio::time::sleep(RETRY_BACKOFF).await;
                 }
             }
         }
     }
 
-    /// Takes the next client configuration if there are several, unless another operation has done so already.
-    fn replace_config(&self, failed: usize) {
-        if self.config_number.get() == failed && self.options.node.client_configs().is_ok_and(|all| all.len() > 1) {
-            self.config_number.set(failed.wrapping_add(1));
+    /// Takes the other client configuration if there is one, unless another operation has done so already.
+    fn replace_config(&self, failed: ConfigChoice) {
+        if self.config.get() == failed && self.options.node.client_configs().is_ok_and(|all| all.len() > 1) {
+            self.choose_config(failed.other(Instant::now()));
+        }
+    }
+
+    fn choose_config(&self, config: ConfigChoice) {
+        if self.config.replace(config) != config {
             self.clients.iter().for_each(|client| drop(client.take()));
         }
     }

@@ -2,17 +2,29 @@
 
 use super::topic::Leader;
 use super::{Connection, Failure, Store};
+use metadata::Image;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
-use vltava_client::{ConfigChange, Resource};
+use vltava_client::{ConfigChange, NodeId, Resource};
 
 pub const REPLICAS: usize = 3;
 pub const MIN_IN_SYNC: (&str, &str) = ("min.insync.replicas", "2");
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
+/// Whether `node` leads the topic, and `maintain_replicas` may have work.
+pub fn lacks_replicas(image: &Image, topic: &str, node: NodeId) -> bool {
+    let Some(topic) = image.topic_by_name(topic) else { return false };
+    let Some(partition) = topic.partitions.first().filter(|it| it.leader == Some(node)) else { return false };
+    let overrides = image.overrides(&metadata::config::Resource::topic(topic.name.clone()));
+    let has_min_in_sync =
+        overrides.is_some_and(|all| all.iter().any(|(name, value)| &**name == MIN_IN_SYNC.0 && &**value != "1"));
+    partition.replicas.len() < image.alive_brokers().take(REPLICAS).count()
+        || partition.isr.len() > 1 && !has_min_in_sync
+}
+
 impl Store {
-    /// Does nothing to a topic that only another registry has written to. A failure is retried after a later request.
+    /// Does nothing to a topic that only another registry has written to. A failure is retried after a later request or check.
     pub async fn maintain_replicas(&self) {
         let own =
             self.published.borrow().as_ref().and_then(|snapshot| snapshot.last_sequence.and(snapshot.leader.clone()));
