@@ -1,14 +1,14 @@
 //! The entry point of requests. It serves known ids itself, and hands everything else to the registry's thread.
 
 use crate::api::{self, ApiError, Request};
-use crate::store::Snapshot;
+use crate::store::{Snapshot, lacks_replicas};
 use crate::worker::{self, Work};
 use crate::{Caller, Catalog, Options};
 use axum::http;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
-use vltava_client::Bytes;
+use vltava_client::{Bytes, NodeId};
 
 /// The requests on the registry's thread. Further ones wait.
 const CALLS_MAX: usize = 256;
@@ -53,6 +53,16 @@ impl Registry {
     pub fn refresh(&self, done: Box<dyn FnOnce(Result<Catalog, String>) + Send>) {
         if let Err(Work::Refresh(done)) = self.send(Work::Refresh(done)) {
             done(Err(failed().message));
+        }
+    }
+
+    /// Adds replicas to the topic if the cluster has grown. Call it periodically, because clients cache schemas, and no request
+    /// may come for a long time.
+    pub fn check_replicas(&self, image: &metadata::Image, node: NodeId) {
+        if lacks_replicas(image, &self.0.options.topic, node)
+            && let Ok(permit) = self.0.reads.clone().try_acquire_owned()
+        {
+            drop(self.send(Work::Read(permit)));
         }
     }
 

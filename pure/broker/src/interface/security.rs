@@ -42,6 +42,7 @@ impl fmt::Debug for ListenerPolicy {
 /// What a service beside the broker needs to authenticate and authorize as a listener does.
 #[derive(Clone)]
 pub struct AccessState {
+    pub node: types::NodeId,
     pub image: Arc<Image>,
     /// The SCRAM users of the nodes, which apply unless the image has the same user.
     pub node_credentials: Vec<(Digest, String, Credential)>,

@@ -94,6 +94,7 @@ impl<D: Disk> Shard<D> {
     pub fn current_access(&self, listener: &str) -> Option<AccessState> {
         let context = &self.inner.context;
         self.inner.membership.follows_controller().then(|| AccessState {
+            node: context.node.id,
             image: context.image.clone(),
             node_credentials: context.node.node_credentials.clone(),
             overrides: context.settings.values.dynamic_security(Some(listener)),

@@ -10,8 +10,11 @@ use server::extension::NodeView;
 use server::service::{self, Socket};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 use tokio::net::TcpStream;
 use vltava_client::AdminConfig;
+
+const REPLICA_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A broker's registry. It starts nothing until it is used, and fails temporarily until `start`.
 pub struct Hosted {
@@ -62,6 +65,7 @@ impl Hosted {
     /// Returns the line to print, unless the API is off.
     pub fn start(self, server: &Server) -> Option<String> {
         self.node.running.get_or_init(|| (server.view(), server.addresses().to_vec()));
+        server.spawn(check_replicas(self.registry, server.view(), self.node.listeners[self.node.inter_broker].clone()));
         match self.port?.and_then(Port::open) {
             Ok((endpoint, url)) => {
                 server.spawn(self.front?.serve(endpoint));
@@ -103,6 +107,15 @@ impl Port {
         let host = if bound.ip().is_unspecified() { Ipv4Addr::LOCALHOST.to_string() } else { address.host.clone() };
         let url = format!("{}://{}", if has_tls { "https" } else { "http" }, Address { host, port: bound.port() });
         Ok((Endpoint { listener, host_name: address.host, connections_max, idle_max }, url))
+    }
+}
+
+async fn check_replicas(registry: Registry, view: NodeView, listener: Listener) {
+    loop {
+        tokio::time::sleep(REPLICA_CHECK_INTERVAL).await;
+        if let Some(state) = view.access(&listener.name).await {
+            registry.check_replicas(&state.image, state.node);
+        }
     }
 }
 

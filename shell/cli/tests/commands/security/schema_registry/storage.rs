@@ -1,7 +1,8 @@
 //! The registry's topic, and its ids after a restore.
 
+use super::client::Client;
 use super::{PLAINTEXT, refuse_start, start};
-use crate::security::node::{Node, wait};
+use crate::security::node::{BASE, Node, wait};
 use serde_json::{Value, json};
 
 #[test]
@@ -14,6 +15,23 @@ fn the_topic_and_the_default_level_are_settings() {
     let directories = node.run("ls data");
     assert!(directories.contains("own-0") && !directories.contains("_schemas"), "{directories}");
     refuse_start(&[PLAINTEXT, "vltava.schema.registry.topic=__consumer_offsets\n"], "belongs to a coordinator");
+}
+
+#[test]
+fn the_topic_grows_with_the_cluster_without_a_request() {
+    let (mut first, mut second) = (Node::new(), Node::new());
+    let common = format!("{BASE}{PLAINTEXT}controller.quorum.voters=1@{}\n", first.address);
+    first.write("server.properties", &common);
+    second.write("server.properties", &format!("{common}node.id=2\nprocess.roles=broker\n"));
+    first.serve("vltava serve --config server.properties");
+    Client::of(&first).register("a", "int").ok();
+    first.serve("vltava serve --config server.properties");
+    second.serve("vltava serve --config server.properties");
+    wait("two required copies", || {
+        let configs = first.attempt("vltava config describe --topic _schemas | grep min.insync.replicas");
+        configs.is_ok_and(|line| line.split_whitespace().nth(1) == Some("2"))
+    });
+    assert!(second.run("ls data").contains("_schemas-0"));
 }
 
 #[test]
