@@ -163,7 +163,9 @@ fn a_follower_that_drops_the_partition_from_its_session_leaves_the_isr_at_the_ne
     brokers.sleep_ms(1000);
     let partition =
         fetch_request::FetchPartition { current_leader_epoch: -1, partition_max_bytes: 1000, ..Default::default() };
-    let topics = vec![fetch_request::FetchTopic { topic_id, partitions: vec![partition], ..Default::default() }];
+    // The second partition keeps the session open.
+    let partitions = vec![partition.clone(), fetch_request::FetchPartition { partition: 1, ..partition }];
+    let topics = vec![fetch_request::FetchTopic { topic_id, partitions, ..Default::default() }];
     let forgotten = fetch_request::ForgottenTopic { topic_id, partitions: vec![0], ..Default::default() };
     let mut request = FetchRequest { replica_id: 3, session_epoch: 0, topics, ..Default::default() };
     for epoch in 0..30 {
