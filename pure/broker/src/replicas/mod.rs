@@ -218,12 +218,6 @@ impl Replicas {
         self.events.push(Event::AwaitsStartCheckpoint { partition, start });
     }
 
-    pub fn start_checkpointed(&mut self, partition: TopicPartition, start: types::Offset) {
-        let later = self.table.replica(partition).and_then(|replica| replica.start_checkpointed(start));
-        later.into_iter().for_each(|start| self.await_start_checkpoint(partition, start));
-        self.events.push(Event::MayFetch(partition));
-    }
-
     /// Continues after `Event::AwaitsCheckpoint`.
     pub fn checkpointed(&mut self, context: &mut Context, partition: TopicPartition, move_id: Option<u64>) {
         match move_id {

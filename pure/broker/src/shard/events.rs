@@ -38,7 +38,7 @@ impl Shard {
                 }
                 replicas::Event::AwaitsStartCheckpoint { partition, start } => {
                     self.run_internal(ShardOp::AwaitCheckpoint, move |shard, _| {
-                        shard.replicas.start_checkpointed(partition, start)
+                        shard.replicas.start_checkpointed(&mut shard.context, partition, start);
                     });
                 }
                 replicas::Event::AwaitsPurgeCheckpoint(partition) => {

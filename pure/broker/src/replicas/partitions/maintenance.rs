@@ -4,7 +4,7 @@ use crate::context::{Context, Deadline};
 use crate::interface::job::{Job, JobFor};
 use crate::replicas::{Event, Replicas};
 use log::Disk;
-use types::TopicPartition;
+use types::{Offset, TopicPartition};
 
 /// The longest interval between two maintenance runs of an active partition.
 const FLUSH_AFTER_MS: u64 = 1000;
@@ -166,6 +166,19 @@ impl Replicas {
         match if is_moving { Some(done) } else { replica.postpone_purge(done) } {
             Some(done) => self.apply_job_result(context, partition, done),
             None => self.events.push(Event::AwaitsPurgeCheckpoint(partition)),
+        }
+    }
+
+    /// Continues after `Event::AwaitsStartCheckpoint`.
+    pub(crate) fn start_checkpointed(&mut self, context: &mut Context, partition: TopicPartition, start: Offset) {
+        self.events.push(Event::MayFetch(partition));
+        let Some(replica) = self.table.replica(partition) else { return };
+        let has_deletions = replica.log().is_some_and(|log| log.outdated_start_checkpoint().is_some());
+        if let Some(later) = replica.start_checkpointed(start) {
+            self.await_start_checkpoint(partition, later);
+        }
+        if has_deletions && !context.stopping {
+            self.tick_partition(context, partition);
         }
     }
 
