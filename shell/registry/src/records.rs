@@ -1,6 +1,6 @@
 //! The keys and values of `_schemas`, in the JSON of Confluent's registry.
 
-use crate::catalog::{Metadata, Reference, RuleSet, Stored, Version};
+use crate::catalog::{Metadata, Packed, Reference, RuleSet, Stored, Version};
 use crate::subject::Subject;
 use base64ct::{Base64, Encoding};
 use schema::Format;
@@ -122,8 +122,8 @@ pub fn parse_version(subject: &Subject, value: &[u8], timestamp_ms: i64) -> Resu
         format: Format::from_name(name).ok_or_else(|| format!("the schema type {name} is not supported"))?,
         text: fields.schema,
         references: fields.references.unwrap_or_default(),
-        metadata: fields.metadata,
-        rule_set: fields.rule_set,
+        metadata: fields.metadata.map(Packed::new),
+        rule_set: fields.rule_set.map(Packed::new),
     };
     let given = fields.md5.and_then(|text| Base64::decode_vec(&text).ok()?.try_into().ok());
     let guid = given.map_or_else(|| stored.guid(), Guid);

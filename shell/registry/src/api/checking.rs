@@ -54,7 +54,7 @@ impl Call<'_> {
             return Err(ApiError::unsupported(format!("`{name}` in the configuration of '{subject}'")));
         }
         if let Some(name) = config.text("compatibilityGroup") {
-            let group = |stored: &Stored| stored.metadata.as_ref().and_then(|it| it.properties.get(name).cloned());
+            let group = |stored: &Stored| stored.metadata()?.properties.remove(name);
             versions.retain(|(_, version)| group(&version.stored) == group(completed));
         }
         let count = if level.is_transitive { usize::MAX } else { usize::from(level.is_backward || level.is_forward) };

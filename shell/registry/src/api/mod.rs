@@ -221,7 +221,8 @@ impl Call<'_> {
 
     /// Follows an alias, and requires the permission on the subject that it stands for.
     fn resolve(&self, subject: &Subject, action: Action) -> Result<Subject, ApiError> {
-        let alias = self.catalog.config(subject).and_then(|config| config.text("alias"));
+        let config = self.catalog.config(subject);
+        let alias = config.as_ref().and_then(|config| config.text("alias"));
         let subject = alias.map_or_else(|| subject.clone(), |alias| Subject::within(subject.context(), alias));
         if subject.name().is_empty() || subject.as_str().starts_with(GLOBAL_CONTEXT) {
             return Err(ApiError::new(error::INVALID_SUBJECT, format!("'{subject}' is a context, not a subject")));

@@ -3,7 +3,7 @@
 use super::Call;
 use super::error::*;
 use crate::Action;
-use crate::catalog::{Config, Metadata, Place, Reference, RuleSet, Stored, VERSION_PROPERTY, Version, merge};
+use crate::catalog::{Config, Metadata, Packed, Place, Reference, RuleSet, Stored, VERSION_PROPERTY, Version, merge};
 use crate::subject::Subject;
 use schema::limits::{REFERENCES_MAX, SCHEMA_BYTES_MAX};
 use schema::{Format, Schema};
@@ -71,8 +71,8 @@ impl<'a> Call<'a> {
 
     /// Metadata or rules without a schema are for the latest version's.
     fn given(&self, subject: &Subject, body: Body) -> Result<Stored, ApiError> {
-        let (metadata, rule_set) = (body.metadata, body.rule_set);
-        rule_set.iter().try_for_each(RuleSet::check).map_err(|why| ApiError::new(INVALID_RULE_SET, why))?;
+        body.rule_set.iter().try_for_each(RuleSet::check).map_err(|why| ApiError::new(INVALID_RULE_SET, why))?;
+        let (metadata, rule_set) = (body.metadata.map(Packed::new), body.rule_set.map(Packed::new));
         let Some(text) = body.schema.filter(|text| !text.trim().is_empty()) else {
             self.require(Action::Read, subject)?;
             let latest =
@@ -165,18 +165,18 @@ impl<'a> Call<'a> {
         let (given, config) = (&proposal.stored, &proposal.config);
         let latest = self.catalog.live_versions(subject).next_back().map(|(_, version)| &version.stored);
         let invalid = |why| ApiError::new(NOT_PERMITTED, format!("in the configuration of '{subject}', {why}"));
-        let metadata = given.metadata.clone().or_else(|| latest?.metadata.clone());
+        let metadata = given.metadata().or_else(|| latest?.metadata());
         let metadata = [
             config.get("defaultMetadata").map_err(invalid)?,
             metadata,
             config.get("overrideMetadata").map_err(invalid)?,
         ];
-        let rule_set = given.rule_set.clone().or_else(|| latest?.rule_set.clone());
+        let rule_set = given.rule_set().or_else(|| latest?.rule_set());
         let rule_set =
             [config.get("defaultRuleSet").map_err(invalid)?, rule_set, config.get("overrideRuleSet").map_err(invalid)?];
         Ok(Stored {
-            metadata: merge(metadata, Metadata::add),
-            rule_set: merge(rule_set, RuleSet::add),
+            metadata: merge(metadata, Metadata::add).map(Packed::new),
+            rule_set: merge(rule_set, RuleSet::add).map(Packed::new),
             ..given.clone()
         })
     }
@@ -198,10 +198,9 @@ fn references(stored: &Stored) -> std::collections::BTreeSet<(&str, Place)> {
 /// The registry adds the version property, so it counts only if the request has it too.
 fn is_same_contract(wanted: &Stored, stored: &Stored) -> bool {
     let (wanted_metadata, mut metadata) =
-        (wanted.metadata.clone().unwrap_or_default(), stored.metadata.clone().unwrap_or_default());
+        (wanted.metadata().unwrap_or_default(), stored.metadata().unwrap_or_default());
     if !wanted_metadata.properties.contains_key(VERSION_PROPERTY) {
         metadata.properties.remove(VERSION_PROPERTY);
     }
-    wanted_metadata == metadata
-        && wanted.rule_set.clone().unwrap_or_default() == stored.rule_set.clone().unwrap_or_default()
+    wanted_metadata == metadata && wanted.rule_set().unwrap_or_default() == stored.rule_set().unwrap_or_default()
 }

@@ -4,7 +4,7 @@ use super::error::*;
 use super::proposal::Proposal;
 use super::route::Selector;
 use super::{Call, Reply};
-use crate::catalog::{Mode, Place, Stored, VERSION_PROPERTY, Version};
+use crate::catalog::{Mode, Packed, Place, Stored, VERSION_PROPERTY, Version};
 use crate::records::{Change, Key};
 use crate::subject::{DEFAULT_CONTEXT, Subject};
 use schema::frame::SchemaId;
@@ -48,7 +48,7 @@ impl<'a> Call<'a> {
                 return Err(ApiError::new(NOT_PERMITTED, format!("Subject {subject} is not in import mode")));
             }
         };
-        if version.stored.metadata.as_ref().is_some_and(|metadata| !metadata.sensitive.is_empty()) {
+        if version.stored.metadata().is_some_and(|metadata| !metadata.sensitive.is_empty()) {
             return Err(ApiError::unsupported("`sensitive` metadata, which would be stored unencrypted,"));
         }
         self.add(&(subject.clone(), number), &version);
@@ -112,10 +112,10 @@ impl<'a> Call<'a> {
                 format!("Schema being registered is incompatible with an earlier schema for subject \"{subject}\"");
             return Err(ApiError::new(INCOMPATIBLE, format!("{summary}, details: [{}]", messages.join(", "))));
         }
-        if proposal.version.is_some()
-            || stored.metadata.as_ref().is_some_and(|it| it.properties.contains_key(VERSION_PROPERTY))
-        {
-            stored.metadata.get_or_insert_default().properties.insert(VERSION_PROPERTY.to_owned(), number.to_string());
+        let mut metadata = stored.metadata().unwrap_or_default();
+        if proposal.version.is_some() || metadata.properties.contains_key(VERSION_PROPERTY) {
+            metadata.properties.insert(VERSION_PROPERTY.to_owned(), number.to_string());
+            stored.metadata = Some(Packed::new(metadata));
         }
         let mut twins = self.catalog.uses(SchemaId::Guid(stored.guid())).map(|(_, version)| version);
         let version = match twins.find(|twin| *twin.stored == stored) {

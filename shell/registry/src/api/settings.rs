@@ -25,7 +25,7 @@ impl Call<'_> {
         let effective = self.catalog.effective_config(scope);
         let mut config = match self.catalog.config(scope) {
             _ if is_top_level(scope) || self.request.flag("defaultToGlobal") => effective.clone(),
-            Some(own) => own.clone(),
+            Some(own) => own,
             None => return Err(no_config(scope)),
         };
         config.0.insert(Config::LEVEL.to_owned(), self.level(&effective)?.name().into());
@@ -40,7 +40,7 @@ impl Call<'_> {
         if given.is_empty() {
             return Err(invalid_level());
         }
-        let mut fields = self.catalog.config(scope).cloned().unwrap_or_default().0;
+        let mut fields = self.catalog.config(scope).unwrap_or_default().0;
         for (name, value) in &given {
             let name = if name == "compatibility" { Config::LEVEL } else { name };
             match config_value(name, value)? {
@@ -60,7 +60,7 @@ impl Call<'_> {
         } else if !is_top_level(scope) {
             return Err(ApiError::no_subject(scope));
         }
-        let mut previous = self.catalog.config(scope).cloned().unwrap_or_default().0;
+        let mut previous = self.catalog.config(scope).unwrap_or_default().0;
         previous.insert(Config::LEVEL.to_owned(), self.level(&self.catalog.effective_config(scope))?.name().into());
         Ok(previous.into())
     }

@@ -61,7 +61,7 @@ impl<'a> Call<'a> {
         self.select(subject, Selector::Latest, self.request.flag("deleted"))?;
         let wanted = Vec::from_iter(self.request.texts("key").zip(self.request.texts("value")));
         let matches = |version: &Version| {
-            let properties = version.stored.metadata.as_ref().map(|metadata| &metadata.properties);
+            let properties = version.stored.metadata().map(|metadata| metadata.properties);
             properties.is_some_and(|all| wanted.iter().all(|(key, value)| all.get(*key).is_some_and(|it| it == value)))
         };
         let found = self.catalog.versions(subject).rfind(|(_, it)| self.is_listed(it.is_deleted) && matches(it));

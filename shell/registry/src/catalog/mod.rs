@@ -2,12 +2,14 @@
 
 mod contract;
 mod ids;
+mod packed;
 mod replay;
 mod resolution;
 mod scopes;
 mod stored;
 
 pub use contract::{Metadata, RuleSet, VERSION_PROPERTY, merge};
+pub use packed::Packed;
 pub use scopes::{Config, Mode};
 pub use stored::{Reference, Stored};
 
@@ -38,7 +40,7 @@ pub struct Catalog {
     by_guid: OrdSet<(Guid, Place)>,
     /// Each referenced version, with a version that refers to it.
     referrers: OrdSet<(Place, Place)>,
-    configs: OrdMap<Subject, Config>,
+    configs: OrdMap<Subject, Packed<Config>>,
     modes: OrdMap<Subject, Mode>,
     contexts: OrdSet<String>,
     /// What another registry has stored, by the text of its key.

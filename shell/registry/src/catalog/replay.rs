@@ -59,9 +59,9 @@ impl Catalog {
             Key::Schema(subject, number) => {
                 return Ok(self.put_version((subject.clone(), *number), parse_version(subject, value, timestamp_ms)?));
             }
-            Key::Config(subject) => {
-                drop(self.configs.insert(subject.clone(), parse::<Config>(value)?.without_subject()))
-            }
+            Key::Config(subject) => drop(
+                self.configs.insert(subject.clone(), super::Packed::new(parse::<Config>(value)?.without_subject())),
+            ),
             Key::Mode(subject) => drop(self.modes.insert(subject.clone(), parse::<ModeFields>(value)?.mode)),
             Key::DeleteSubject(subject) => self.delete_up_to(subject, parse::<DeleteSubjectFields>(value)?.version),
             Key::ClearSubject(scope) => {

@@ -1,13 +1,13 @@
 //! Configurations and modes, which a subject inherits from its context and from the global context.
 
-use super::Catalog;
+use super::{Catalog, Packed};
 use crate::subject::{GLOBAL_CONTEXT, Subject};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 /// The fields of a CONFIG record, including those that only other registries know.
-#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Config(pub Map<String, Value>);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,15 +50,15 @@ fn scopes(subject: &Subject) -> [Subject; 3] {
 }
 
 impl Catalog {
-    pub(crate) fn config(&self, scope: &Subject) -> Option<&Config> {
-        self.configs.get(scope)
+    pub(crate) fn config(&self, scope: &Subject) -> Option<Config> {
+        self.configs.get(scope).map(Packed::get)
     }
 
     /// Each field from the narrowest scope that has it. An alias is not inherited.
     pub(crate) fn effective_config(&self, subject: &Subject) -> Config {
         let mut merged = Map::new();
         for scope in scopes(subject).iter().rev() {
-            let fields = self.config(scope).into_iter().flat_map(|config| config.0.clone());
+            let fields = self.config(scope).into_iter().flat_map(|config| config.0);
             merged.extend(fields.filter(|(name, _)| name != "alias" || scope == subject));
         }
         Config(merged)

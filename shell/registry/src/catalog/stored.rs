@@ -1,5 +1,6 @@
 //! A schema as it is stored: its text, references, metadata and rules.
 
+use super::Packed;
 use super::contract::{Metadata, RuleSet};
 use crate::subject::Subject;
 use md5::{Digest, Md5};
@@ -16,8 +17,8 @@ pub struct Stored {
     pub(crate) format: Format,
     pub(crate) text: String,
     pub(crate) references: Vec<Reference>,
-    pub(crate) metadata: Option<Metadata>,
-    pub(crate) rule_set: Option<RuleSet>,
+    pub(crate) metadata: Option<Packed<Metadata>>,
+    pub(crate) rule_set: Option<Packed<RuleSet>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -34,6 +35,19 @@ impl Stored {
         self.text.len()
     }
 
+    pub(crate) fn metadata(&self) -> Option<Metadata> {
+        self.metadata.as_ref().map(Packed::get)
+    }
+
+    pub(crate) fn rule_set(&self) -> Option<RuleSet> {
+        self.rule_set.as_ref().map(Packed::get)
+    }
+
+    /// The bytes of its metadata and rules.
+    pub(crate) fn contract_bytes(&self) -> usize {
+        self.metadata.as_ref().map_or(0, Packed::bytes) + self.rule_set.as_ref().map_or(0, Packed::bytes)
+    }
+
     /// The subject and version of each reference.
     pub(crate) fn targets(&self) -> impl Iterator<Item = (Subject, i32)> {
         self.references.iter().map(|reference| (Subject::within(&self.context, &reference.subject), reference.version))
@@ -48,8 +62,8 @@ impl Stored {
             hash.update(&reference.subject);
             hash.update(reference.version.to_be_bytes());
         }
-        self.metadata.iter().for_each(|metadata| metadata.hash(&mut hash));
-        self.rule_set.iter().for_each(|rule_set| rule_set.hash(&mut hash));
+        self.metadata().iter().for_each(|metadata| metadata.hash(&mut hash));
+        self.rule_set().iter().for_each(|rule_set| rule_set.hash(&mut hash));
         Guid(hash.finalize().into())
     }
 
@@ -59,8 +73,8 @@ impl Stored {
             ("schemaType", Some(json!(self.format.name()))),
             ("schema", Some(json!(self.text))),
             ("references", (!self.references.is_empty()).then(|| json!(self.references))),
-            ("metadata", self.metadata.as_ref().map(|metadata| json!(metadata))),
-            ("ruleSet", self.rule_set.as_ref().map(|rule_set| json!(rule_set))),
+            ("metadata", self.metadata().map(|metadata| json!(metadata))),
+            ("ruleSet", self.rule_set().map(|rule_set| json!(rule_set))),
         ];
         fields.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()
     }

@@ -76,3 +76,25 @@ fn wait_for_upload(node: &Node) {
         report.to_string().contains(&format!("\"end\":{end},"))
     });
 }
+
+#[cfg(target_os = "linux")]
+#[test]
+fn rules_and_configurations_take_about_the_memory_of_their_text() {
+    let (node, client) = start(&[PLAINTEXT]);
+    let id = node.process.as_ref().expect("it runs").id();
+    let resident_mib = || {
+        let line = node.run(&format!("grep RssAnon /proc/{id}/status"));
+        line.split_whitespace().nth(1).expect("a size").parse::<u64>().expect("KiB") >> 10
+    };
+    let rules = json!({ "domainRules": vec![json!({ "": 0 }); 2400] });
+    let (config, schema) = (json!({ "defaultRuleSet": rules }), json!({ "schema": "\"int\"", "ruleSet": rules }));
+    let store = |number: u32| {
+        client.send(&format!("PUT /config/c{number}"), &config.to_string()).ok();
+        client.send(&format!("POST /subjects/:.c{number}:s/versions"), &schema.to_string()).ok();
+    };
+    (0..5).for_each(store);
+    let before = resident_mib();
+    (5..55).for_each(store);
+    // Parsed, either half would take 75 MiB.
+    assert!(resident_mib() < before + 50, "{} MiB after {before}", resident_mib());
+}
