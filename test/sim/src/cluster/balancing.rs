@@ -20,7 +20,7 @@ const QUIET_MS: u64 = 5_000;
 /// Once writes have ended, the reported load is constant only when the averages have decayed.
 const RATES_DECAY_MS: u64 = 100_000;
 /// The same for offset commits, which have a far lower rate.
-const COMMITS_DECAY_MS: u64 = 40_000;
+const COMMITS_DECAY_MS: u64 = 70_000;
 const MOVES_END_MS: u64 = 90_000;
 /// A record of the constant load, on its three replicas.
 const STEADY_BYTES_PER_RECORD: u64 = 3 * 16_000;

@@ -20,7 +20,10 @@ impl Cluster {
     }
 
     pub(super) fn upgrade_one(&mut self, world: &mut Sim) {
-        if self.has(Part::Upgrade) && self.scenario.rng.one_in(6) && world.processes.iter().all(|it| it.is_up()) {
+        // A new cluster stores its level with the first registration, which precedes any topic.
+        let has_level = !self.scenario.oracle.borrow().partitions.is_empty();
+        let is_up = world.processes.iter().all(|it| it.is_up());
+        if self.has(Part::Upgrade) && self.scenario.rng.one_in(6) && is_up && has_level {
             self.upgrade_next(world);
         }
     }
