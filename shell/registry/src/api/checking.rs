@@ -55,7 +55,8 @@ impl Call<'_> {
         }
         if let Some(name) = config.text("compatibilityGroup") {
             let group = |stored: &Stored| stored.metadata()?.properties.remove(name);
-            versions.retain(|(_, version)| group(&version.stored) == group(completed));
+            let own = group(completed);
+            versions.retain(|(_, version)| group(&version.stored) == own);
         }
         let count = if level.is_transitive { usize::MAX } else { usize::from(level.is_backward || level.is_forward) };
         for (number, version) in versions.into_iter().rev().take(count) {

@@ -8,7 +8,7 @@ use schema::frame::{Guid, SchemaId};
 use serde::de::DeserializeOwned;
 use vltava_client::Bytes;
 
-/// A parsed value can take a hundred times the memory of its text, and metadata and rules stay in memory.
+/// A parsed value can take a hundred times the memory of its text.
 const BODY_VALUES_MAX: usize = 5000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -17,8 +17,7 @@ pub fn lacks_replicas(image: &Image, topic: &str, node: NodeId) -> bool {
     let Some(topic) = image.topic_by_name(topic) else { return false };
     let Some(partition) = topic.partitions.first().filter(|it| it.leader == Some(node)) else { return false };
     let overrides = image.overrides(&metadata::config::Resource::topic(topic.name.clone()));
-    let has_min_in_sync =
-        overrides.is_some_and(|all| all.iter().any(|(name, value)| &**name == MIN_IN_SYNC.0 && &**value != "1"));
+    let has_min_in_sync = overrides.and_then(|all| all.get(MIN_IN_SYNC.0)).is_some_and(|value| &**value != "1");
     partition.replicas.len() < image.alive_brokers().take(REPLICAS).count()
         || partition.isr.len() > 1 && !has_min_in_sync
 }
