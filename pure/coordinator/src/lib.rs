@@ -6,6 +6,7 @@
 pub mod generated;
 pub mod group;
 pub mod machine;
+pub mod restore;
 pub mod share_state;
 pub mod transaction;
 

@@ -16,8 +16,8 @@ pub(crate) struct RemoteState<F> {
     uploaded: Offset,
     /// Local retention keeps the segments from here on, although they are uploaded.
     pub unverified_from: Option<Offset>,
-    /// The least compaction lag while the log has transactional producers.
-    pub transaction_lag_ms: u64,
+    /// The least compaction lag of a log with transactional producers or group offsets.
+    pub restore_lag_ms: u64,
     /// Compaction keeps the tombstones and transaction markers from here on.
     pub tombstones_from: Option<Offset>,
     pub has_begun_recall: bool,
@@ -102,10 +102,10 @@ impl<D: Disk> Log<D> {
         self.producers.iter().any(|(_, producer)| producer.coordinator_epoch >= 0)
     }
 
-    /// A restore rolls back the newest transactions, and then needs the values that they replaced.
+    /// A restore rolls back the newest transactions and group offsets, and then needs the values that they replaced.
     pub fn delay_compaction_of_transactions(&mut self, ms: u64) {
         if ms > 0 || self.remote.is_some() {
-            self.remote_state().transaction_lag_ms = ms;
+            self.remote_state().restore_lag_ms = ms;
         }
     }
 
@@ -175,7 +175,7 @@ impl<D: Disk> Log<D> {
                 marker: None,
                 uploaded: Offset::ZERO,
                 unverified_from: None,
-                transaction_lag_ms: 0,
+                restore_lag_ms: 0,
                 tombstones_from: None,
                 has_begun_recall: false,
                 chunks: BTreeMap::new(),

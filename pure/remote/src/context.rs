@@ -35,13 +35,15 @@ pub enum ProblemKind {
     Unverified,
     /// A deletion has failed, and is retried.
     Deletion,
+    /// A long transaction keeps the records behind it out of the bucket, and holds the restore point back.
+    OpenTransaction,
 }
 
 impl ProblemKind {
     /// They end with the leadership.
-    pub(crate) const OF_WRITER: [ProblemKind; 6] = {
+    pub(crate) const OF_WRITER: [ProblemKind; 7] = {
         use ProblemKind::*;
-        [Manifest, Upload, Lag, Conflict, Missing, Deletion]
+        [Manifest, Upload, Lag, Conflict, Missing, Deletion, OpenTransaction]
     };
 }
 

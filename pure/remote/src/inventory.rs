@@ -8,12 +8,21 @@ use types::{Offset, PartitionIndex, Timestamp, TopicId, TopicPartition};
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Inventory {
     pub partitions: BTreeMap<TopicPartition, Uploaded>,
-    /// Every transaction that was decided until then is uploaded in all its partitions, with its markers.
+    /// The restore point. Every record until then is uploaded, and so are the markers of the transactions decided by then.
     pub complete_at: Option<Timestamp>,
     /// The topics whose uploads are disabled on a leader.
     pub excluded: BTreeSet<TopicId>,
     /// The partitions whose uploads are not known to have caught up at any time, so that `complete_at` cannot advance.
     pub pending: BTreeSet<TopicPartition>,
+    pub backlogs: BTreeMap<TopicPartition, Backlog>,
+}
+
+/// Committed records that a leader has not uploaded yet.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Backlog {
+    pub high_watermark: Offset,
+    /// They have waited for a transaction for longer than the upload interval.
+    pub has_open_transaction: bool,
 }
 
 /// A confirmed manifest, and its offsets.
@@ -44,6 +53,9 @@ impl Inventory {
         for (TopicPartition { topic, partition }, Uploaded { manifest, start, end }) in &self.partitions {
             out.line(format_args!("uploaded {topic} {partition} {manifest} {start} {end}"));
         }
+        for (TopicPartition { topic, partition }, Backlog { high_watermark, has_open_transaction }) in &self.backlogs {
+            out.line(format_args!("backlog {topic} {partition} {high_watermark} {has_open_transaction}"));
+        }
     }
 
     /// Ignores the other entries of a backup.
@@ -54,6 +66,9 @@ impl Inventory {
             self.excluded.insert(TopicId::parse(&fields.next::<String>()?).ok_or("a topic id is invalid")?);
         } else if name == "pending" {
             self.pending.insert(decode_partition(fields)?);
+        } else if name == "backlog" {
+            let (partition, high_watermark) = (decode_partition(fields)?, Offset(fields.next()?));
+            self.backlogs.insert(partition, Backlog { high_watermark, has_open_transaction: fields.next()? });
         } else if name == "uploaded" {
             self.partitions.insert(decode_partition(fields)?, Uploaded::decode(fields)?);
         }

@@ -37,7 +37,7 @@ mod tests;
 pub use bucket::{Bucket, Error, ErrorKind, Result};
 pub use context::{Problem, ProblemKind};
 pub use index::Index;
-pub use inventory::{Inventory, Uploaded};
+pub use inventory::{Backlog, Inventory, Uploaded};
 pub use job::{Done, Job, JobClass};
 pub use keys::{ManifestId, ObjectId, PartitionKeys, Term};
 pub use manager::{Manager, PartitionStatus};

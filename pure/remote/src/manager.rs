@@ -12,6 +12,8 @@ use types::{Instant, LeaderEpoch, Now, Offset, ShardId, Text, Timestamp, TopicPa
 
 /// A failed read is reported for this long after its last attempt.
 const READ_PROBLEM_MS: u64 = 300_000;
+/// How long a transaction may hold the restore point back without a warning, unless the upload interval is longer.
+const OPEN_TRANSACTION_MIN_MS: u64 = 10_000;
 
 pub struct Manager<D: Disk = log::DynDisk> {
     cluster_id: Text,
@@ -257,6 +259,26 @@ impl<D: Disk> Manager<D> {
             .map(|writer| writer.progress(now, log, stable))
             .unwrap_or_default();
         Progress { age_ms: if log.end_offset() == Offset::ZERO { Some(0) } else { progress.age_ms }, ..progress }
+    }
+
+    /// After `progress`, reports or clears `ProblemKind::OpenTransaction`. Returns whether the partition has that problem.
+    pub fn check_open_transaction(&mut self, now: Now, partition: TopicPartition, log: &Log<D>) -> bool {
+        let since = self.partitions.get(&partition).and_then(|it| it.writer.as_ref()?.samples.undecided_since());
+        let limit_ms = self.shared.tuning.upload_interval_ms.max(OPEN_TRANSACTION_MIN_MS);
+        let open_ms = since.map(|at| now.at.ms_since(at)).filter(|ms| *ms >= limit_ms && log.config().remote.uploads);
+        let oldest = || log.producers().filter_map(|(id, it)| Some((it.transaction_start?, id))).min();
+        let Some((ms, (first, producer))) = open_ms.and_then(|ms| Some((ms, oldest()?))) else {
+            self.shared.problems.remove(&(ProblemKind::OpenTransaction, partition));
+            return false;
+        };
+        let message = format!(
+            "that of producer {producer} has been open for at least {} s, so the {} records from offset {first} on are not \
+             uploaded; `vltava transaction list` shows it, and `vltava transaction abort` ends it",
+            ms / 1000,
+            log.end_offset().minus(first)
+        );
+        self.open(now, partition).1.report(ProblemKind::OpenTransaction, message);
+        true
     }
 
     /// Whether waiting for the partition's uploads is pointless at the moment.

@@ -61,6 +61,8 @@ pub struct Manifest {
     pub purges: Vec<(Timestamp, Offset)>,
     /// The last DeleteRecords that is not among those.
     pub deleted_at: Option<Timestamp>,
+    /// The latest such requests, each with the log start offset before it. Older releases keep only `deleted_at`.
+    pub deletions: Vec<(Timestamp, Offset)>,
     /// The segments of which a forced restore has left out records.
     pub skipped: Vec<std::ops::Range<Offset>>,
     /// In the order of their removal.
@@ -183,21 +185,27 @@ impl Manifest {
     /// Takes over what a manifest passes on even to one that shares no extent with it.
     pub(crate) fn inherit(&mut self, previous: &Manifest) {
         self.purges.clone_from(&previous.purges);
+        self.deletions.clone_from(&previous.deletions);
+        self.deleted_at = previous.deleted_at;
         self.retention_history.clone_from(&previous.retention_history);
         self.cleaned_history.clone_from(&previous.cleaned_history);
         self.kept.clone_from(&previous.kept);
         (self.copied, self.origin) = (previous.copied, previous.origin);
     }
 
-    /// Beyond the maximum, the two that are closest for their age become one, which can only make a restore start earlier.
     pub(crate) fn note_purge(&mut self, now: Timestamp, previous_start: Offset) {
-        extend_history(&mut self.purges, Some((now, previous_start)), |purges| {
-            let closeness =
-                |at: &usize| crate::age_ms(now, purges[*at].0) / crate::age_ms(purges[*at].0, purges[at - 1].0).max(1);
-            let at = (1..purges.len()).max_by_key(closeness).expect("there are several");
-            purges[at - 1].0 = purges[at].0;
-            at
-        });
+        extend_starts(&mut self.purges, now, previous_start);
+    }
+
+    pub(crate) fn note_deletion(&mut self, now: Timestamp, previous_start: Offset) {
+        self.deleted_at = Some(now);
+        extend_starts(&mut self.deletions, now, previous_start);
+    }
+
+    /// The log start offset before the `deletions` after a time, if there are any.
+    #[must_use]
+    pub fn start_before_deletions(&self, after: Timestamp) -> Option<Offset> {
+        self.deletions.iter().filter(|(at, _)| *at > after).map(|(_, start)| Offset::ZERO.max(*start)).min()
     }
 
     /// Adds `retention` to the history if it is new in the manifest `id`. Beyond the maximum, the oldest value is forgotten.
@@ -288,6 +296,7 @@ impl Manifest {
         }
         self.purges.iter().for_each(|(at, start)| out.line(format_args!("purged {} {start}", at.0)));
         self.deleted_at.iter().for_each(|at| out.line(format_args!("deleted {}", at.0)));
+        self.deletions.iter().for_each(|(at, start)| out.line(format_args!("deleted-from {} {start}", at.0)));
         self.skipped.iter().for_each(|it| out.line(format_args!("skipped {} {}", it.start, it.end)));
         self.kept.iter().for_each(|ids| out.line(format_args!("kept {} {}", ids.start(), ids.end())));
         self.origin.iter().for_each(|id| out.line(format_args!("origin {id}")));
@@ -315,6 +324,7 @@ impl Manifest {
                 "copied" => manifest.copied = Some(Uploaded::decode(fields)?),
                 "purged" => manifest.purges.push((Timestamp(fields.next()?), Offset(fields.next()?))),
                 "deleted" => manifest.deleted_at = Some(Timestamp(fields.next()?)),
+                "deleted-from" => manifest.deletions.push((Timestamp(fields.next()?), Offset(fields.next()?))),
                 "skipped" => manifest.skipped.push(Offset(fields.next()?)..Offset(fields.next()?)),
                 "kept" => manifest.kept.push(fields.next()?..=fields.next()?),
                 "origin" => manifest.origin = Some(fields.next()?),
@@ -333,6 +343,17 @@ impl Manifest {
         ensure(ends.map_or(manifest.start >= manifest.end, covers), "its extents do not cover its offsets")?;
         Ok(manifest)
     }
+}
+
+/// Beyond the maximum, the two entries that are closest for their age become one, which can only make a restore start earlier.
+fn extend_starts(history: &mut Vec<(Timestamp, Offset)>, now: Timestamp, previous_start: Offset) {
+    extend_history(history, Some((now, previous_start)), |starts| {
+        let closeness =
+            |at: &usize| crate::age_ms(now, starts[*at].0) / crate::age_ms(starts[*at].0, starts[at - 1].0).max(1);
+        let at = (1..starts.len()).max_by_key(closeness).expect("there are several");
+        starts[at - 1].0 = starts[at].0;
+        at
+    });
 }
 
 /// While the history is too long, `fold` merges an entry into a neighbor, and returns its position.

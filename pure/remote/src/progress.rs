@@ -38,6 +38,11 @@ impl Samples {
         }
     }
 
+    /// The time of a sample whose transactions are not all decided yet.
+    pub fn undecided_since(&self) -> Option<Instant> {
+        self.undecided.map(|(at, _)| at)
+    }
+
     pub fn complete_at(&mut self, uploaded: Offset) -> Option<Instant> {
         let count = self.decided.partition_point(|(_, end)| *end <= uploaded);
         self.complete_at = self.decided.drain(..count).next_back().map(|(at, _)| at).or(self.complete_at);

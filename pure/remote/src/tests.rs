@@ -50,6 +50,7 @@ fn any_manifest(rng: &mut Rng) -> Manifest {
             extent,
         }));
         manifest.note_purge(extent.max_timestamp, extent.base);
+        manifest.note_deletion(extent.max_timestamp, extent.end);
         manifest.skipped.extend(rng.one_in(5).then_some(extent.base..extent.end));
         manifest.kept.extend(rng.one_in(5).then_some(ObjectId::default()..=extent.id));
     }
@@ -77,6 +78,12 @@ fn any_inventory(rng: &mut Rng) -> crate::Inventory {
     };
     let partitions: std::collections::BTreeMap<_, _> = extents.iter().map(entry).collect();
     crate::Inventory {
+        backlogs: partitions
+            .iter()
+            .map(|(partition, it)| {
+                (*partition, crate::Backlog { high_watermark: it.end, has_open_transaction: rng.one_in(2) })
+            })
+            .collect(),
         pending: partitions.keys().copied().step_by(2).collect(),
         partitions,
         complete_at: rng.one_in(2).then(|| Timestamp(number(rng, 63))),

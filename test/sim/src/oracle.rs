@@ -6,7 +6,7 @@
 use client::{Consumed, ConsumedRecord, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::Hasher;
-use types::{FixedHasher, Instant, LeaderEpoch, NodeId, Offset, PartitionIndex, Text, TopicId};
+use types::{FixedHasher, Instant, LeaderEpoch, NodeId, Offset, PartitionIndex, Text, Timestamp, TopicId};
 
 /// The unique number of a produced record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -45,6 +45,7 @@ struct PartitionState {
     /// The first and the last offset at which each record was seen.
     offsets: BTreeMap<Id, (Offset, Offset)>,
     acknowledged: BTreeMap<Offset, Id>,
+    acknowledged_at: BTreeMap<Offset, Timestamp>,
     /// Each increase of the high watermark, and when it was observed.
     high_watermarks: Vec<(Instant, Offset)>,
     keys: BTreeMap<Id, Option<Vec<u8>>>,
@@ -366,14 +367,33 @@ impl Oracle {
     }
 
     /// Records a producer's acknowledgement.
-    pub fn acknowledged(&mut self, topic_partition: &TopicPartition, offset: Option<Offset>, id: Id, by_all: bool) {
+    pub fn acknowledged(
+        &mut self,
+        now: Timestamp,
+        (topic_partition, offset): (&TopicPartition, Option<Offset>),
+        id: Id,
+        by_all: bool,
+    ) {
         self.counts.acknowledged += 1;
         let Some(offset) = offset else { return };
         if self.nature(&topic_partition.0).fleeting || !by_all && !self.promise.leader_acks_last {
             return;
         }
         self.saw(topic_partition, offset, id);
-        self.facts.entry(topic_partition.clone()).or_default().acknowledged.insert(offset, id);
+        let facts = self.facts.entry(topic_partition.clone()).or_default();
+        facts.acknowledged.insert(offset, id);
+        facts.acknowledged_at.insert(offset, now);
+    }
+
+    /// Of the records from an offset on, the one that was acknowledged first.
+    #[must_use]
+    pub fn first_acknowledged_from(
+        &self,
+        topic_partition: &TopicPartition,
+        from: Offset,
+    ) -> Option<(Offset, Timestamp)> {
+        let later = self.facts.get(topic_partition)?.acknowledged_at.range(from..);
+        later.map(|(offset, at)| (*offset, *at)).min_by_key(|(_, at)| *at)
     }
 
     /// Checks the result of a poll. `from` is the consumer's previous position, if known.

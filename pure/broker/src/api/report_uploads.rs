@@ -3,7 +3,7 @@
 use super::{Outcome, Request, Shard, ShardOp, Step};
 use crate::interface::backup::{PartitionUploads, UploadReport};
 use crate::interface::operation::ControllerOp;
-use remote::{Progress, Uploaded};
+use remote::{Backlog, Progress, Uploaded};
 use types::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex, Timestamp, TopicPartition};
 use wire::report_uploads_request::ReportedUploads;
 use wire::{ReportUploadsRequest, ReportUploadsResponse};
@@ -29,5 +29,9 @@ fn uploads(reported: &ReportedUploads) -> PartitionUploads {
             uploaded: manifest.map(|manifest| Uploaded { manifest, start, end }),
             age_ms: reported.age_ms.try_into().ok(),
         },
+        backlog: (reported.high_watermark >= 0).then_some(Backlog {
+            high_watermark: Offset(reported.high_watermark),
+            has_open_transaction: reported.has_open_transaction,
+        }),
     }
 }

@@ -3,7 +3,7 @@
 use super::clocks::Clocks;
 use crate::interface::backup::UploadReport;
 use metadata::Image;
-use remote::{Inventory, Uploaded};
+use remote::{Backlog, Inventory, Uploaded};
 use std::collections::BTreeMap;
 use types::{Instant, Now, PartitionIndex, Timestamp, TopicPartition};
 
@@ -22,6 +22,7 @@ pub(super) struct Uploads {
 #[derive(Clone, Copy)]
 struct Entry {
     uploaded: Option<Uploaded>,
+    backlog: Option<Backlog>,
     completion: Completion,
 }
 
@@ -48,6 +49,7 @@ impl Uploads {
                 entry.uploaded = reported.progress.uploaded;
                 (self.has_changed, self.changed_at) = (true, Some(report.wall));
             }
+            self.has_changed |= std::mem::replace(&mut entry.backlog, reported.backlog) != reported.backlog;
             self.has_changed |= reported.is_uploaded == matches!(entry.completion, Completion::Exempt);
             self.has_changed |= reported.progress.age_ms.is_some() && matches!(entry.completion, Completion::Unknown);
             entry.completion = match (reported.progress.age_ms, entry.completion) {
@@ -91,12 +93,24 @@ impl Uploads {
         let excluded = excluded.map(|(partition, _)| partition.topic).collect();
         let pending = self.partitions.iter().filter(|(_, entry)| matches!(entry.completion, Completion::Unknown));
         let pending = pending.map(|(partition, _)| *partition).collect();
-        Inventory { partitions: partitions.collect(), complete_at: oldest.map(by_slowest_clock), excluded, pending }
+        let backlogs =
+            self.partitions.iter().filter_map(|(partition, entry)| Some((*partition, entry.backlog?))).collect();
+        Inventory {
+            partitions: partitions.collect(),
+            complete_at: oldest.map(by_slowest_clock),
+            excluded,
+            pending,
+            backlogs,
+        }
     }
 }
 
 impl Entry {
     fn new(created_after: Option<Now>) -> Entry {
-        Entry { uploaded: None, completion: created_after.map_or(Completion::Unknown, Completion::Until) }
+        Entry {
+            uploaded: None,
+            backlog: None,
+            completion: created_after.map_or(Completion::Unknown, Completion::Until),
+        }
     }
 }

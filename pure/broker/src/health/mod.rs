@@ -43,6 +43,7 @@ const LOGGED_KINDS: &[(&str, &str)] = &[
     ("remote_unreachable", "the manifests in the bucket can be read again"),
     ("remote_upload_failing", "uploads to the bucket no longer fail"),
     ("remote_upload_lag", "uploads to the bucket have caught up"),
+    ("remote_open_transaction", "no open transaction holds the restore point back any more"),
     ("remote_download_failing", "downloads from the bucket no longer fail"),
     ("remote_catch_up", "no elected leader waits for the bucket any more"),
     ("remote_backup_failing", "metadata backups no longer fail"),

@@ -4,7 +4,7 @@ use metadata::backup_history::BackupId;
 use metadata::config::ResourceKind;
 use metadata::{Image, Record};
 use remote::cluster::{self, Backup};
-use remote::{ErrorKind, Inventory, Progress, Result};
+use remote::{Backlog, ErrorKind, Inventory, Progress, Result};
 use std::sync::Arc;
 use types::{LeaderEpoch, NodeId, Text, Timestamp, TopicId, TopicPartition};
 
@@ -23,6 +23,7 @@ pub struct PartitionUploads {
     /// False if the topic's configuration excludes it.
     pub is_uploaded: bool,
     pub progress: Progress,
+    pub backlog: Option<Backlog>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -115,6 +116,10 @@ impl BackupJob {
             previous.inventory.partitions.iter().filter(|(it, _)| image.partition(**it).is_some())
         {
             inventory.partitions.entry(*partition).or_insert(*uploaded);
+        }
+        for (partition, backlog) in previous.inventory.backlogs.iter().filter(|(it, _)| inventory.pending.contains(it))
+        {
+            inventory.backlogs.entry(*partition).or_insert(*backlog);
         }
         if inventory.complete_at.is_none() {
             // The previous point stays, and it did not cover these topics.

@@ -444,7 +444,7 @@ fn described_quorum(response: DescribeQuorumResponse) -> Outcome {
 }
 
 fn reported_uploads(
-    &PartitionUploads { partition, leader_epoch, is_uploaded, progress }: &PartitionUploads,
+    &PartitionUploads { partition, leader_epoch, is_uploaded, progress, backlog }: &PartitionUploads,
 ) -> ReportedUploads {
     ReportedUploads {
         topic_id: partition.topic,
@@ -455,6 +455,8 @@ fn reported_uploads(
         manifest_id: progress.uploaded.map(|it| it.manifest.to_string().into()).unwrap_or_default(),
         start_offset: progress.uploaded.map_or(-1, |it| it.start.0),
         end_offset: progress.uploaded.map_or(-1, |it| it.end.0),
+        high_watermark: backlog.map_or(-1, |it| it.high_watermark.0),
+        has_open_transaction: backlog.is_some_and(|it| it.has_open_transaction),
         ..Default::default()
     }
 }

@@ -14,10 +14,11 @@ use crate::log_dir::{self, offline};
 use crate::recovery::{SKIPPED_EPOCHS, unknown_endpoint};
 use crate::replicas::log_config::remote_config;
 use crate::takeover::{compatibility, image_of};
+pub use group_offsets::GroupChanges;
 use log::{Disk, DynDisk};
 use metadata::backup_history::{BackupId, FORK_OFFSETS, restore_time_record};
 use metadata::config::{Overrides, Resource, Settings, TopicConfig};
-use metadata::names::TRANSACTION_STATE;
+use metadata::names::{CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE};
 use metadata::{Image, Topic, wire_version};
 pub use partitions::PartitionReport;
 use quorum::{SnapshotId, Voter};
@@ -58,7 +59,7 @@ pub enum Mode {
 pub struct Options {
     /// The time of a metadata backup, instead of the newest.
     pub point: Option<Timestamp>,
-    /// Aborts the transactions that may be incomplete. It needs `Mode::Replace`.
+    /// Aborts the transactions that may be incomplete, and returns the groups to the restore point. It needs `Mode::Replace`.
     pub is_consistent: bool,
     /// `Depth::Listing` serves only for a report.
     pub depth: Depth,
@@ -190,14 +191,22 @@ impl Restore {
         self.image.topic_by_name(TRANSACTION_STATE).is_some()
     }
 
-    /// Whether transactions should be kept whole, but some partition had not reported its uploads yet.
+    #[must_use]
+    pub fn has_groups(&self) -> bool {
+        self.topics().any(|topic| topic.name == CONSUMER_OFFSETS || topic.name == SHARE_GROUP_STATE)
+    }
+
+    /// Whether transactions or groups should return to a restore point, but some partition had not reported its uploads yet.
     #[must_use]
     pub fn lacks_restore_point(&self) -> bool {
         let is_expected = self.image.require(metadata::upgrade::RESTORE_POINTS).is_ok();
-        is_expected && self.options.is_consistent && self.has_transactions() && self.complete_at().is_none()
+        is_expected
+            && self.options.is_consistent
+            && (self.has_transactions() || self.has_groups())
+            && self.complete_at().is_none()
     }
 
-    /// The transactions that were committed later are aborted.
+    /// The transactions and group offsets that were committed later are undone.
     #[must_use]
     pub fn rolls_back_after(&self) -> Option<Timestamp> {
         self.complete_at().filter(|_| self.options.is_consistent)
@@ -324,7 +333,7 @@ impl Restore {
 
     /// How many committed offsets are beyond the restored end of their partition. `Mode::Replace` lowers them.
     pub fn offsets_ahead(&self, reports: &[PartitionReport]) -> Result<usize, String> {
-        Ok(group_offsets::corrections(reports)?.values().map(Vec::len).sum())
+        Ok(GroupChanges::of(reports).offsets_ahead)
     }
 
     /// Makes an empty directory the only voter of the restored cluster. `reports` are those of all `partitions`.

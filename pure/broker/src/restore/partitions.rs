@@ -1,6 +1,7 @@
 //! Inspects the objects of each partition, and writes the manifests from which the restored cluster starts.
 
-use super::{Damage, Depth, Restore, group_offsets};
+use super::group_offsets::{self, Groups};
+use super::{Damage, Depth, Restore};
 use crate::recovery::SKIPPED_EPOCHS;
 use remote::offline::{Objects, Plan, Point, Target};
 use remote::{Inventory, PartitionKeys, Term};
@@ -15,15 +16,19 @@ pub struct PartitionReport {
     pub uploaded_at: Option<Timestamp>,
     pub offsets: std::ops::Range<Offset>,
     pub bytes: u64,
-    /// Committed records that are known to be left out. Any written after the last manifest are lost too.
+    /// Committed records that are known to be left out. Any written after the last backup are lost too.
     pub lost_records: i64,
     pub damage: Vec<Damage>,
     /// The cluster has no restore point, because this partition's uploads have never caught up. It may lack any of its records.
     pub is_pending: bool,
+    /// A long transaction in this partition held the restore point back.
+    has_open_transaction: bool,
+    /// The records from here on return although they were deleted, because a group resumes there.
+    pub needed_from: Option<Offset>,
     /// Above every epoch that the source may have used.
     pub(super) epoch: LeaderEpoch,
     pub(super) plan: Plan,
-    pub(super) coordinator_records: Vec<coordinator::group::Record>,
+    pub(super) groups: Option<Groups>,
 }
 
 impl PartitionReport {
@@ -55,6 +60,14 @@ impl PartitionReport {
     #[must_use]
     pub fn skipped(&self) -> Vec<String> {
         skipped(&self.topic, self.partition, &self.plan)
+    }
+
+    /// A note if the restore point is older than it would be without this partition.
+    #[must_use]
+    pub fn open_transaction(&self) -> Option<String> {
+        let (topic, index) = (&self.topic, self.partition.partition);
+        let note = "an open transaction held back its uploads, and the restore point of the whole cluster";
+        self.has_open_transaction.then(|| format!("{topic}-{index}: {note}"))
     }
 
     /// When DeleteRecords last removed records that no restore to the latest point brings back.
@@ -89,41 +102,62 @@ impl Restore {
             is_chosen: self.options.point.is_some(),
             is_exact: self.is_earlier_point,
             superseded_at: Some(self.successors.superseded_at.unsigned_abs()),
+            needed_from: None,
         }
     }
 
     /// Reads the manifest of one of `partitions`, and checks its objects. Several threads may call it.
     pub fn inspect(&self, partition: TopicPartition) -> Result<PartitionReport, String> {
-        let topic = self.image.topic(partition.topic).expect("the partition is from the backup");
-        let (plan, coordinator_records) = self.with_objects(partition, |objects| {
-            let (mut plan, mut depth) = (Plan::read(objects, self.target(partition))?, self.options.depth);
-            if let Some(time) = self.rolls_back_after() {
-                // The point did not wait for a topic whose uploads were disabled.
-                let is_covered = !self.inventory.excluded.contains(&topic.id);
-                // A partition that was empty at the backup has no entry.
-                let end = self.target(partition).expected.map_or(Offset::ZERO, |it| it.end);
-                plan.roll_back(objects, Point { time, markers_end: is_covered.then_some(end) })?;
+        self.inspect_from(partition, None)
+    }
+
+    /// Undoes each DeleteRecords after the restore point as far as a group needs the records again. An application may
+    /// delete what it has processed, and its output may be lost. `reports` are those of all `partitions`.
+    pub fn return_needed_records(&self, reports: &mut [PartitionReport]) -> Result<(), String> {
+        let Some(time) = self.rolls_back_after() else { return Ok(()) };
+        let positions = group_offsets::positions(reports);
+        for report in reports {
+            let Some(start) = report.plan.manifest.start_before_deletions(time) else { continue };
+            let own = positions.get(&report.partition).into_iter().flatten().map(|position| position.unwrap_or(start));
+            if let Some(first) = own.filter(|offset| (start..report.offsets.start).contains(offset)).min() {
+                *report = self.inspect_from(report.partition, Some(first))?;
             }
-            let records =
-                if depth == Depth::Listing { None } else { group_offsets::read(&topic.name, objects, &mut plan)? };
+        }
+        Ok(())
+    }
+
+    fn inspect_from(&self, partition: TopicPartition, needed_from: Option<Offset>) -> Result<PartitionReport, String> {
+        let topic = self.image.topic(partition.topic).expect("the partition is from the backup");
+        let target = Target { needed_from, ..self.target(partition) };
+        // A partition that was empty at the backup has no entry.
+        let expected_end = target.expected.map_or(Offset::ZERO, |it| it.end);
+        let (plan, groups) = self.with_objects(partition, |objects| {
+            let (mut plan, mut depth) = (Plan::read(objects, target)?, self.options.depth);
+            // The point did not wait for a topic whose uploads were disabled.
+            let markers_end = (!self.inventory.excluded.contains(&topic.id)).then_some(expected_end);
+            let point = self.rolls_back_after().map(|time| Point { time, markers_end });
+            point.into_iter().try_for_each(|point| plan.roll_back(objects, point))?;
+            let groups =
+                if depth == Depth::Listing { None } else { Groups::read(&topic.name, objects, &mut plan, point)? };
             // A compacted partition has no leader until all of it is read.
             if depth == Depth::Indexes && (plan.manifest.is_compacted || !plan.damage().is_empty()) {
                 depth = Depth::Records;
             }
-            if records.is_none() {
+            if groups.is_none() {
                 plan.check(objects, depth)?;
             }
-            plan.excuse_deleted(objects, self.target(partition))?;
+            plan.excuse_deleted(objects, target)?;
             // A partition that had no manifest gets one too, and `undelete` finds a topic by this name.
             plan.manifest.topic = topic.name.clone();
-            Ok((plan, records.unwrap_or_default()))
+            Ok((plan, groups))
         })?;
         let known = topic
             .partition(partition.partition)
             .map(|state| state.leader_epoch)
             .max(plan.newest_term.map(|term| term.leader_epoch));
         let manifest = &plan.manifest;
-        let known_end = self.target(partition).expected.map_or(Offset::ZERO, |it| it.end).max(manifest.high_watermark);
+        let backlog = self.inventory.backlogs.get(&partition).copied().unwrap_or_default();
+        let known_end = expected_end.max(manifest.high_watermark).max(backlog.high_watermark);
         Ok(PartitionReport {
             topic: topic.name.clone(),
             partition,
@@ -134,8 +168,10 @@ impl Restore {
             damage: plan.damage(),
             is_pending: self.complete_at().is_none() && self.inventory.pending.contains(&partition),
             epoch: LeaderEpoch(known.unwrap_or_default().0.saturating_add(SKIPPED_EPOCHS)),
+            has_open_transaction: backlog.has_open_transaction,
+            needed_from,
             plan,
-            coordinator_records,
+            groups,
         })
     }
 
@@ -154,7 +190,7 @@ impl Restore {
         let term = |report: &PartitionReport| Term { leader_epoch: report.epoch, generation: 0, metadata_offset };
         let claimed = self.options.parallel.map(reports, |report| self.claim(report, term(report)));
         let reports = claimed.into_iter().collect::<Result<Vec<_>, _>>()?;
-        let corrections = group_offsets::corrections(&reports)?;
+        let corrections = group_offsets::corrections(&reports);
         let published = self.options.parallel.map(&reports, |report| {
             let batches = group_offsets::batches(&corrections[&report.partition], now);
             let uploaded = self
@@ -174,7 +210,8 @@ impl Restore {
             objects.bucket.put(&objects.keys.claim(term), bytes::Bytes::new())?;
             report.plan.is_current(objects, self.target(report.partition))
         })?;
-        let current = if is_current { report.clone() } else { self.inspect(report.partition)? };
+        let current =
+            if is_current { report.clone() } else { self.inspect_from(report.partition, report.needed_from)? };
         match current.damage.first().filter(|_| report.damage.is_empty()) {
             Some(new) => Err(new.reason.clone()),
             None => Ok(PartitionReport { epoch: report.epoch, ..current }),

@@ -18,6 +18,7 @@ mod offsets;
 mod pending_offsets;
 mod records;
 mod replay;
+mod restore;
 pub mod share;
 mod state;
 pub mod streams;
@@ -35,7 +36,7 @@ pub use config::Config;
 pub use decision::{Decision, Undo};
 pub use expiry::Expired;
 pub use modern::GroupType;
-pub use records::lower_offset;
+pub use restore::{RestoredOffsets, lower_offset};
 pub use state::State;
 pub use views::GroupView;
 

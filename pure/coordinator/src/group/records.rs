@@ -63,26 +63,6 @@ pub(super) fn offset(group: &Text, topic: &Text, partition: PartitionIndex, comm
     Record { key: offset_key(group, topic, partition), value: Some(encode!(version, value, version)) }
 }
 
-/// If the record commits an offset beyond the end of its partition, the record that commits that end instead. `end` returns
-/// `None` for a partition that is to be left alone.
-pub fn lower_offset(
-    key: &Bytes,
-    value: &Bytes,
-    end: &dyn Fn(&Text, PartitionIndex) -> Option<Offset>,
-) -> Result<Option<Record>, Corrupt> {
-    let Key::Offset { group, topic, partition } = read_key(key)? else { return Ok(None) };
-    let committed = read_offset(value)?;
-    let lowered = |end| {
-        offset(
-            &group,
-            &topic,
-            partition,
-            &Committed { offset: end, leader_epoch: LeaderEpoch::NONE, ..committed.clone() },
-        )
-    };
-    Ok(end(&topic, partition).filter(|end| *end < committed.offset).map(lowered))
-}
-
 pub(super) fn offset_tombstone(group: &Text, topic: &Text, partition: PartitionIndex) -> Record {
     Record { key: offset_key(group, topic, partition), value: None }
 }

@@ -18,7 +18,7 @@ mod tests;
 pub use command::{Command, Failure, Key, Op, Reply, State, StateBatch, UNINITIALIZED_OFFSET, UNKNOWN_COUNT};
 pub use config::Config;
 pub use requests::{SHARE_PARTITIONS_MAX, STATE_BATCHES_MAX};
-pub use restore::lower_offsets;
+pub use restore::{RestoredStates, lower_offsets};
 
 use crate::machine::{self, Corrupt, Machine, Token, as_coordinator_error};
 use bytes::Bytes;

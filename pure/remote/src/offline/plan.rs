@@ -30,6 +30,8 @@ pub struct Target {
     pub is_chosen: bool,
     /// The records that a consumer has deleted since then return.
     pub rolls_back_after: Option<Timestamp>,
+    /// So do those from this offset on.
+    pub needed_from: Option<Offset>,
     /// Manifests with a lower metadata offset belong to a cluster that this one has replaced.
     pub restored_offset: u64,
     /// Objects with a metadata offset from here on belong to a cluster that has replaced this one, and count only if no other manifest is left.
@@ -154,7 +156,10 @@ impl Plan {
             Some(it) if it.start < manifest.start => lower_start(&mut manifest, it.start),
             Some(_) | None => Vec::new(),
         };
-        let purged = target.rolls_back_after.map(|after| undo_purges(&mut manifest, after)).unwrap_or_default();
+        let purged = target
+            .rolls_back_after
+            .map(|after| undo_purges(&mut manifest, after, target.needed_from))
+            .unwrap_or_default();
         let mut plan = Plan { source, later_retention, ..Plan::of(objects, manifest)? };
         if reason.is_some() || plan.manifest.start < current_start || plan.manifest.retired.len() < retired_count {
             plan.manifest.epochs = objects.find_epochs(&plan.manifest.extents)?;
@@ -223,7 +228,7 @@ impl Plan {
 
     fn note_purged(&mut self, Objects { bucket, keys, .. }: Objects<'_>, offsets: Range<Offset>) {
         let reason = format!(
-            "{} lacks records that were deleted after the restore point, and that aborted transactions may have read",
+            "{} lacks records that were deleted after the restore point, and that their consumers must read again",
             bucket.describe(&keys.segments())
         );
         match offsets.start < self.manifest.start {
@@ -432,10 +437,12 @@ fn rewind_cleaned_offset(manifest: &mut Manifest, point: ManifestId, first: Opti
     manifest.cleaned_offset = if is_original { since[0] } else { since.into_iter().fold(Offset::ZERO, Ord::max) };
 }
 
-/// Lowers the log start offset to what it was at a time. Returns the offsets that cannot return.
-fn undo_purges(manifest: &mut Manifest, after: Timestamp) -> Vec<Range<Offset>> {
+/// Lowers the log start offset to what it was at a time, or to `needed_from`. Returns the offsets that cannot return.
+fn undo_purges(manifest: &mut Manifest, after: Timestamp, needed_from: Option<Offset>) -> Vec<Range<Offset>> {
     let undone = manifest.purges.extract_if(.., |(at, _)| *at > after);
-    let Some(wanted) = undone.map(|(_, start)| start.max(Offset::ZERO)).min() else { return Vec::new() };
+    let Some(wanted) = undone.map(|(_, start)| start.max(Offset::ZERO)).chain(needed_from).min() else {
+        return Vec::new();
+    };
     let mut lost = lower_start(manifest, wanted);
     lost.extend(Some(wanted..manifest.start).filter(|head| !head.is_empty()));
     lost

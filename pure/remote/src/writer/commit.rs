@@ -125,8 +125,10 @@ impl<F: log::DiskFile> Writer<F> {
             .partition(|it| crate::age_ms(now, it.at) >= grace_ms);
         let has_deleted = previous.manifest.start < manifest.start.min(self.deletion)
             && !is_purged_by_consumer(log, &previous.manifest);
-        manifest.deleted_at = has_deleted.then_some(now).or(previous.manifest.deleted_at);
         manifest.inherit(&previous.manifest);
+        if has_deleted {
+            manifest.note_deletion(now, previous.manifest.start);
+        }
         if manifest.start > previous.manifest.start
             && previous.id.is_some()
             && is_purged_by_consumer(log, &previous.manifest)

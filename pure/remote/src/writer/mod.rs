@@ -88,7 +88,7 @@ pub(crate) struct Writer<F> {
     damaged: Vec<Extent>,
     /// The last segment whose index an upload could not build on.
     unreadable: Option<ObjectId>,
-    samples: Samples,
+    pub samples: Samples,
     upload: Option<Upload<F>>,
     schedule: Schedule,
     /// The copy of a compacted log that replaces the manifest once it is complete.

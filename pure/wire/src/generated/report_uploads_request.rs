@@ -46,7 +46,7 @@ impl ReportUploadsRequest {
     }
 }
 
-#[derive(Clone, Debug, PartialEq, Default)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct ReportedUploads {
     pub topic_id: Uuid,
     pub partition_index: i32,
@@ -56,12 +56,32 @@ pub struct ReportedUploads {
     pub manifest_id: Text,
     pub start_offset: i64,
     pub end_offset: i64,
+    pub high_watermark: i64,
+    pub has_open_transaction: bool,
     pub unknown_tagged_fields: TaggedFields,
+}
+
+impl Default for ReportedUploads {
+    fn default() -> Self {
+        Self {
+            topic_id: Uuid::ZERO,
+            partition_index: 0,
+            leader_epoch: 0,
+            is_uploaded: false,
+            age_ms: 0,
+            manifest_id: Text::default(),
+            start_offset: 0,
+            end_offset: 0,
+            high_watermark: -1,
+            has_open_transaction: false,
+            unknown_tagged_fields: TaggedFields::default(),
+        }
+    }
 }
 
 impl ReportedUploads {
     pub fn decode(r: &mut Reader, version: i16) -> Result<Self, DecodeError> {
-        Ok(Self {
+        let mut it = Self {
             topic_id: r.uuid()?,
             partition_index: r.i32()?,
             leader_epoch: r.i32()?,
@@ -70,14 +90,34 @@ impl ReportedUploads {
             manifest_id: r.text(true)?,
             start_offset: r.i64()?,
             end_offset: r.i64()?,
-            unknown_tagged_fields: TaggedFields::decode(r)?,
-        })
+            high_watermark: -1,
+            has_open_transaction: false,
+            unknown_tagged_fields: TaggedFields::default(),
+        };
+        let mut tags = Tags::open(r)?;
+        while let Some(tag) = tags.next(r)? {
+            match tag {
+                0 => it.high_watermark = r.i64()?,
+                1 => it.has_open_transaction = r.bool()?,
+                _ => it.unknown_tagged_fields.push(tag, tags.take(r)?),
+            }
+        }
+        Ok(it)
     }
 
     pub fn size(&self, version: i16) -> usize {
         let mut n = 49;
         n += size::put_text(true, Some(&self.manifest_id));
-        n += self.unknown_tagged_fields.size(0);
+        let mut known = 0;
+        if self.high_watermark != -1 {
+            known += 1;
+            n += size::tagged(0, 8);
+        }
+        if self.has_open_transaction {
+            known += 1;
+            n += size::tagged(1, 1);
+        }
+        n += self.unknown_tagged_fields.size(known);
         n
     }
 
@@ -90,6 +130,18 @@ impl ReportedUploads {
         w.put_text(true, Some(&self.manifest_id));
         w.i64(self.start_offset);
         w.i64(self.end_offset);
-        self.unknown_tagged_fields.encode(w);
+        let has_0 = self.high_watermark != -1;
+        let has_1 = self.has_open_transaction;
+        self.unknown_tagged_fields.encode_count(w, u32::from(has_0) + u32::from(has_1));
+        if has_0 {
+            w.tag(0, 8);
+            w.i64(self.high_watermark);
+        }
+        self.unknown_tagged_fields.encode_range(w, 0..=0);
+        if has_1 {
+            w.tag(1, 1);
+            w.bool(self.has_open_transaction);
+        }
+        self.unknown_tagged_fields.encode_range(w, 1..=u32::MAX);
     }
 }

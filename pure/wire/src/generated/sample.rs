@@ -2904,6 +2904,8 @@ pub static MESSAGES: &[Message] = &[
                 field(Text, 0, 0),
                 field(Fixed(8), 0, 0),
                 field(Fixed(8), 0, 0),
+                field(Fixed(8), 0, 0).tag(0),
+                field(Bool, 0, 0).tag(1),
             ],
         ],
     },

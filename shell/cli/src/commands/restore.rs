@@ -3,15 +3,15 @@
 use crate::commands::bucket::{Source, inspect, time};
 use crate::error::CliError;
 use crate::output::{some, write_out};
-use crate::table::{Table, count, size};
+use crate::table::{Table, count, printable, size};
 use clap::Args;
 use serde_json::{Value, json};
 use server::config::{Config, Options};
 use server::inspect::RETENTION_PAUSED;
-use server::restore::{self, Depth, Mode, PartitionReport, Selection};
+use server::restore::{self, Depth, GroupChanges, Mode, PartitionReport, Selection};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-use vltava_client::{NodeId, Timestamp};
+use vltava_client::{NodeId, Text, Timestamp};
 
 /// Rebuild a cluster, or some of its topics, from its bucket on one empty node.
 #[derive(Debug, Args)]
@@ -38,7 +38,7 @@ pub struct Restore {
     /// Return the metadata and the partitions to this restore point [default: the latest]
     #[arg(long, value_name = "POINT")]
     point: Option<i64>,
-    /// Keep each partition's newest transactions, although some may be incomplete
+    /// Keep the newest transactions and group offsets, although their output may be incomplete
     #[arg(long)]
     newest: bool,
     /// In a dry run, read only what the restore itself would
@@ -71,7 +71,7 @@ pub struct Restore {
 struct Report {
     plan: restore::Restore,
     partitions: Vec<PartitionReport>,
-    offsets_ahead: usize,
+    groups: GroupChanges,
     node: NodeId,
     applied: Option<Mode>,
 }
@@ -104,15 +104,17 @@ impl Restore {
         if self.list {
             return self.list_points(&plan);
         }
-        let partitions = inspect(&plan)?;
-        let offsets_ahead = plan.offsets_ahead(&partitions).map_err(CliError::failed)?;
+        let mut partitions = inspect(&plan)?;
+        plan.return_needed_records(&mut partitions).map_err(CliError::failed)?;
+        let groups = GroupChanges::of(&partitions);
+        plan.notes.extend(partitions.iter().filter_map(PartitionReport::open_transaction));
         plan.notes.extend(partitions.iter().flat_map(PartitionReport::skipped));
         plan.notes.extend(titles(&partitions, |it| it.is_pending).map(|titles| {
             format!(
                 "the uploads of these partitions had never caught up, so they may lack any number of records: {titles}"
             )
         }));
-        let mut report = Report { plan, partitions, offsets_ahead, node: config.settings.node_id(), applied: None };
+        let mut report = Report { plan, partitions, groups, node: config.settings.node_id(), applied: None };
         let result = self.apply(&config, &mut report);
         write_out(if self.json { format!("{}\n", report.json()) } else { report.text(result.is_ok()) })?;
         result
@@ -189,7 +191,8 @@ impl Report {
                  of the bucket has their objects, put them back. Otherwise add --force to restore them empty"
             ))
         } else if self.plan.lacks_restore_point() {
-            let cause = "the backup has no restore point, so the last transactions may be restored in part";
+            let cause = "the backup has no restore point, so the last transactions may be restored in part, and groups may skip \
+                         records whose output is lost";
             Some(format!("{cause}; nothing was changed. Choose an earlier --point, or accept that with --newest"))
         } else if let Some(titles) = titles(&self.partitions, PartitionReport::has_backdated_commit) {
             Some(format!(
@@ -207,7 +210,8 @@ impl Report {
     }
 
     fn may_lack_input(&self, partition: &PartitionReport) -> bool {
-        self.plan.has_transactions() && self.plan.rolls_back_after().is_some_and(|at| partition.deleted_at() > Some(at))
+        (self.plan.has_transactions() || self.plan.has_groups())
+            && self.plan.rolls_back_after().is_some_and(|at| partition.deleted_at() > Some(at))
     }
 
     fn transactions_note(&self) -> Option<String> {
@@ -223,6 +227,21 @@ impl Report {
         ))
     }
 
+    fn group_notes(&self) -> Vec<String> {
+        let Some(at) = self.plan.rolls_back_after().map(time) else {
+            let note = "groups keep their newest offsets, so they may skip records whose output is not restored";
+            return Vec::from_iter(self.plan.has_groups().then(|| note.to_owned()));
+        };
+        let rewound = format!("these groups return to their offsets of {at}, and read the later records again");
+        let restarted =
+            format!("these groups read partitions from the start, because the bucket has no offsets of {at} for them");
+        let changes = [(rewound, &self.groups.rewound), (restarted, &self.groups.restarted)];
+        let changes = changes.into_iter().filter(|(_, groups)| !groups.is_empty());
+        changes
+            .map(|(what, groups)| format!("{what}: {}", some(groups.iter().map(|it| printable(it).to_string()))))
+            .collect()
+    }
+
     fn json(&self) -> Value {
         let partition = |it: &PartitionReport| {
             let damage = it
@@ -236,6 +255,7 @@ impl Report {
                 "aborted_from": it.rolled_back().map(|(_, first)| first.0), "deleted_after_point": self.may_lack_input(it),
             })
         };
+        let names = |groups: &BTreeSet<Text>| groups.iter().map(Text::as_str).collect::<Value>();
         let kept = self.plan.kept_configs(&self.partitions);
         let kept = kept.iter().map(|it| json!({ "topic": it.topic.as_str(), "name": it.name, "value": it.value }));
         let (acls, credentials, quotas) = self.plan.security_counts();
@@ -245,7 +265,8 @@ impl Report {
             "retention_paused": self.applied.is_some(), "point": self.plan.backed_up_at.0.to_string(),
             "complete_at": self.plan.complete_at().map(time), "consistent": self.plan.rolls_back_after().is_some(),
             "brokers": self.plan.brokers().iter().map(|id| id.0).collect::<Value>(),
-            "acls": acls, "credentials": credentials, "quotas": quotas, "offsets_ahead": self.offsets_ahead, "notes": self.plan.notes,
+            "acls": acls, "credentials": credentials, "quotas": quotas, "offsets_ahead": self.groups.offsets_ahead, "notes": self.plan.notes,
+            "rewound_groups": names(&self.groups.rewound), "restarted_groups": names(&self.groups.restarted),
             "kept_configs": kept.collect::<Value>(), "partitions": self.partitions.iter().map(partition).collect::<Value>(),
         })
     }
@@ -254,10 +275,18 @@ impl Report {
         let mut table = Table::new("topic, >partition, >start, >end, >size, uploaded, missing");
         let mut notes = self.plan.notes.clone();
         notes.extend(self.transactions_note());
+        notes.extend(self.group_notes());
         for it in self.partitions.iter().filter(|it| self.may_lack_input(it)) {
+            let effect = match it.needed_from {
+                Some(first) => format!("; those from offset {first} on return, because a group resumes there"),
+                None => {
+                    ", which transactions or offset commits that are not restored may have consumed; `vltava bucket \
+                         undelete` brings them back within the grace period"
+                        .to_owned()
+                }
+            };
             notes.push(format!(
-                "{}-{}: records were deleted after the restore point, which transactions that are not restored may \
-                 have consumed; `vltava bucket undelete` brings them back within the grace period",
+                "{}-{}: records were deleted after the restore point{effect}",
                 it.topic, it.partition.partition
             ));
         }
@@ -296,13 +325,16 @@ impl Report {
         notes.extend(kept.iter().map(|(config, topics)| {
             format!("the original brokers applied {config}, which becomes a config of these topics: {}", list(topics))
         }));
-        if self.offsets_ahead > 0 {
+        if self.groups.offsets_ahead > 0 {
             let fate = match self.applied {
                 Some(Mode::Replace) => "lowered to it",
                 Some(Mode::ReadOnly) => "kept, so their consumers apply auto.offset.reset",
                 None => "--replace lowers them",
             };
-            notes.push(format!("committed offsets beyond the end of their partition: {} ({fate})", self.offsets_ahead));
+            notes.push(format!(
+                "committed offsets beyond the end of their partition: {} ({fate})",
+                self.groups.offsets_ahead
+            ));
         }
         let (acls, credentials, quotas) = self.plan.security_counts();
         let notes: String = notes.iter().map(|note| format!("note: {note}\n")).collect();

@@ -8,7 +8,8 @@ use crate::storage::disk::LocalDisk;
 pub use broker::config::REMOTE_TOPIC_ID as TOPIC_ID;
 use broker::remote::Parallel;
 pub use broker::restore::{
-    Damage, Depth, Mode, Options, PartitionReport, Restore, Selection, StoredPartition, StoredTopic, TopicState,
+    Damage, Depth, GroupChanges, Mode, Options, PartitionReport, Restore, Selection, StoredPartition, StoredTopic,
+    TopicState,
 };
 use broker::types::{NodeId, Rng, TopicId};
 use std::sync::Arc;

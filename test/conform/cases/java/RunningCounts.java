@@ -6,16 +6,18 @@ import org.apache.kafka.streams.StreamsConfig;
 import org.apache.kafka.streams.state.BuiltInDslStoreSuppliers;
 
 /**
- * An exactly-once application with a repartition topic and a state store, which runs until it is killed. It counts the
- * values of "numbers" by their last digit, and writes every count to "counts". The argument is its state directory.
+ * An application with a repartition topic and a state store, which runs until it is killed. It counts the values of
+ * "numbers" by their last digit, writes every count to "counts", and every repartitioned value to "seen". The arguments
+ * are its processing guarantee and its state directory.
  */
 public final class RunningCounts {
     public static void main(String[] arguments) {
         var options = new Properties();
         options.put(StreamsConfig.BOOTSTRAP_SERVERS_CONFIG, System.getenv("VLTAVA_BOOTSTRAP"));
         options.put(StreamsConfig.APPLICATION_ID_CONFIG, "running-counts");
-        options.put(StreamsConfig.PROCESSING_GUARANTEE_CONFIG, StreamsConfig.EXACTLY_ONCE_V2);
-        options.put(StreamsConfig.STATE_DIR_CONFIG, arguments[0]);
+        options.put(StreamsConfig.PROCESSING_GUARANTEE_CONFIG, arguments[0]);
+        options.put(StreamsConfig.COMMIT_INTERVAL_MS_CONFIG, 100);
+        options.put(StreamsConfig.STATE_DIR_CONFIG, arguments[1]);
         options.put(StreamsConfig.STATESTORE_CACHE_MAX_BYTES_CONFIG, 0);
         options.put(StreamsConfig.REPARTITION_PURGE_INTERVAL_MS_CONFIG, 200);
         options.put(StreamsConfig.consumerPrefix("session.timeout.ms"), 6000);
@@ -26,8 +28,11 @@ public final class RunningCounts {
                 StreamsConfig.DSL_STORE_SUPPLIERS_CLASS_CONFIG,
                 BuiltInDslStoreSuppliers.InMemoryDslStoreSuppliers.class);
         var builder = new StreamsBuilder();
-        builder.<String, String>stream("numbers")
-                .groupBy((key, number) -> number.substring(number.length() - 1))
+        var byDigit = builder.<String, String>stream("numbers")
+                .selectKey((key, number) -> number.substring(number.length() - 1))
+                .repartition();
+        byDigit.to("seen");
+        byDigit.groupByKey()
                 .count()
                 .toStream()
                 .mapValues((digit, count) -> digit + " " + count)

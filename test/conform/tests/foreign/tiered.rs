@@ -146,22 +146,74 @@ fn a_lost_broker_is_restored() {
     });
 }
 
+const CONSUME: &str = "vltava consume --from-beginning --exit-at-end --read-committed";
+const PRODUCE_NUMBERS: &str =
+    "exec vltava produce numbers < <(for number in $(seq 30000); do echo $number || exit; sleep 0.01; done)";
+
+/// Starts three nodes with the topics of `RunningCounts`, and returns its command without the state directory.
+fn prepare_application(cluster: &mut Cluster, guarantee: &str) -> Outcome<String> {
+    conform_suite::foreign::install()?;
+    cluster.settings += "offsets.topic.num.partitions=3\ntransaction.state.log.num.partitions=3\n";
+    (1..=3).for_each(|id| cluster.define(id, &voter_command(id)));
+    cluster.start_all()?;
+    cluster.admin("vltava topic create numbers counts seen --partitions 3 --replication-factor 3")?;
+    let classpath = conform_suite::foreign::classpath();
+    Ok(format!("exec java -XX:+UseSerialGC -Xmx256m -cp '{classpath}' RunningCounts {guarantee}"))
+}
+
+#[test]
+#[ignore = "installs MinIO and third-party clients"]
+fn an_at_least_once_application_loses_no_output_across_a_restore() {
+    check("minio-at-least-once", |cluster, minio| {
+        let application = prepare_application(cluster, "at_least_once")?;
+        let restore = format!("vltava restore {} --data-dir data/1 --node-id 1 --json", minio.options());
+        let uploaded = |cluster: &Cluster, topic: &str| -> Outcome<i64> {
+            let report: serde_json::Value =
+                serde_json::from_str(&cluster.run(&format!("{restore} --quick --topic {topic} 2>/dev/null"))?)?;
+            Ok(report["partitions"].as_array().into_iter().flatten().filter_map(|it| it["end"].as_i64()).sum())
+        };
+        let clients = [cluster.spawn(PRODUCE_NUMBERS)?, cluster.spawn(&format!("{application} state-before"))?];
+        cluster.wait("uploaded output", |cluster| ensure(uploaded(cluster, "seen")? > 200, "too little"))?;
+        // An open transaction keeps the output out of the bucket, while the input and the offsets are uploaded.
+        let python = conform_suite::foreign::python();
+        cluster.run(&format!("'{}' -c \"{OPEN_TRANSACTION}\"", python.display()))?;
+        let before = uploaded(cluster, "numbers")?;
+        cluster.wait("more input", |cluster| ensure(uploaded(cluster, "numbers")? > before + 600, "too little"))?;
+        (1..=3).try_for_each(|id| cluster.kill(id))?;
+        drop(clients);
+        let (inputs, outputs) = (uploaded(cluster, "numbers")?, uploaded(cluster, "seen")?);
+        println!("the bucket has {inputs} inputs and {outputs} outputs");
+        ensure(inputs > outputs, "the bucket has all output")?;
+        cluster.run(&format!("rm -r data && {restore} --replace"))?;
+        cluster.start_all()?;
+        let _application = cluster.spawn(&format!("{application} state-after"))?;
+        cluster.run(&format!("{CONSUME} numbers | sort > expected && test $(wc -l < expected) = {inputs}"))?;
+        cluster.wait("an output for each input", |cluster| {
+            let missing =
+                cluster.run(&format!("{CONSUME} seen 2>/dev/null | sort -u | comm -13 - expected | wc -l"))?;
+            ensure(missing.trim() == "0", format!("{} of {inputs} are missing", missing.trim()))
+        })
+    });
+}
+
+const OPEN_TRANSACTION: &str = "
+import confluent_kafka, os
+options = {'bootstrap.servers': os.environ['VLTAVA_BOOTSTRAP'], 'transactional.id': 'open', 'transaction.timeout.ms': 600000}
+producer = confluent_kafka.Producer(options)
+producer.init_transactions(60)
+producer.begin_transaction()
+for partition in range(3):
+    producer.produce('seen', b'open', partition=partition)
+os._exit(producer.flush(60))
+";
+
 #[test]
 #[ignore = "installs MinIO and third-party clients"]
 fn the_output_of_an_exactly_once_application_matches_its_restored_input() {
     check("minio-streams", |cluster, minio| {
-        conform_suite::foreign::install()?;
-        let application =
-            format!("exec java -XX:+UseSerialGC -Xmx256m -cp '{}' RunningCounts", conform_suite::foreign::classpath());
-        let consume = "vltava consume --from-beginning --exit-at-end --read-committed";
+        let application = prepare_application(cluster, "exactly_once_v2")?;
         let restore = format!("vltava restore {} --data-dir data/1 --node-id 1 --json", minio.options());
-        cluster.settings += "offsets.topic.num.partitions=3\ntransaction.state.log.num.partitions=3\n";
-        (1..=3).for_each(|id| cluster.define(id, &voter_command(id)));
-        cluster.start_all()?;
-        cluster.admin("vltava topic create numbers counts --partitions 3 --replication-factor 3")?;
-        let producer =
-            "exec vltava produce numbers < <(for number in $(seq 30000); do echo $number || exit; sleep 0.01; done)";
-        let clients = [cluster.spawn(producer)?, cluster.spawn(&format!("{application} state-before"))?];
+        let clients = [cluster.spawn(PRODUCE_NUMBERS)?, cluster.spawn(&format!("{application} state-before"))?];
         cluster.wait("uploaded counts, and transactions after the restore point", |cluster| {
             let report: serde_json::Value =
                 serde_json::from_str(&cluster.run(&format!("{restore} --topic counts 2>/dev/null"))?)?;
@@ -177,10 +229,10 @@ fn the_output_of_an_exactly_once_application_matches_its_restored_input() {
         cluster.start_all()?;
         let _application = cluster.spawn(&format!("{application} state-after"))?;
         cluster.admin("seq 10 | vltava produce numbers")?;
-        let expected = format!("{consume} numbers | awk '{{ digit = $1 % 10; print digit, ++count[digit] }}' | sort");
+        let expected = format!("{CONSUME} numbers | awk '{{ digit = $1 % 10; print digit, ++count[digit] }}' | sort");
         cluster.run(&format!("{expected} > expected && test $(wc -l < expected) -gt 150"))?;
         cluster.wait("each count once", |cluster| {
-            cluster.run(&format!("{consume} counts | sort | diff - expected")).map(drop)
+            cluster.run(&format!("{CONSUME} counts | sort | diff - expected")).map(drop)
         })
     });
 }

@@ -173,9 +173,9 @@ impl Sender {
             };
             match taken {
                 Ok(()) => {}
-                Err(NotTaken::Refused(error)) => self.delivered(number, Err(error)),
+                Err(NotTaken::Refused(error)) => self.delivered(now, number, Err(error)),
                 Err(NotTaken::Full | NotTaken::Unknown(_)) if deadline <= now.at => {
-                    self.delivered(number, Err(SendError::TimedOut { was_sent: false }));
+                    self.delivered(now, number, Err(SendError::TimedOut { was_sent: false }));
                 }
                 Err(NotTaken::Full | NotTaken::Unknown(_)) => {
                     blocked.insert(message.topic.clone());
@@ -186,16 +186,16 @@ impl Sender {
         self.host.engine.handle(now, Event::Wake);
     }
 
-    fn deliveries(&mut self) {
+    fn deliveries(&mut self, now: Now) {
         while let Some(delivery) = self.host.engine.poll_delivery() {
             assert_eq!(i32::try_from(delivery.ticket.len()), Ok(delivery.count), "a record has no number");
             for (index, number) in (0..).zip(&delivery.ticket) {
-                self.delivered(*number, delivery.result(index));
+                self.delivered(now, *number, delivery.result(index));
             }
         }
     }
 
-    fn delivered(&mut self, number: u64, result: Result<Place, SendError>) {
+    fn delivered(&mut self, now: Now, number: u64, result: Result<Place, SendError>) {
         let Open { id, topic, sent_at } = self.open.remove(&number).expect("each record is reported once");
         let mut oracle = self.oracle.borrow_mut();
         oracle.open.insert(self.number, self.open.len());
@@ -203,7 +203,7 @@ impl Sender {
             Ok(place) => {
                 let by_all = self.acks == Acks::All;
                 let topic_partition = (topic, place.partition);
-                oracle.acknowledged(&topic_partition, place.offset, id, by_all);
+                oracle.acknowledged(now.wall, (&topic_partition, place.offset), id, by_all);
                 if self.is_probe {
                     let newest = oracle.taken.entry(topic_partition).or_default();
                     *newest = sent_at.max(*newest);
@@ -240,7 +240,7 @@ impl Actor for Sender {
         } else if !self.waiting.is_empty() {
             self.send_waiting(now);
         }
-        self.deliveries();
+        self.deliveries(now);
         self.host.output(out);
     }
 

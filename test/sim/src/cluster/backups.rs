@@ -2,6 +2,7 @@
 
 use super::bucket::bucket;
 use super::exactly_once::TOPICS;
+use super::restored_groups::Positions;
 use super::{Cluster, RECOVERY_MS};
 use crate::ledger::SharedLedger;
 use crate::mix::Part;
@@ -54,8 +55,9 @@ impl Rehearsal {
         }
     }
 
-    /// Returns the committed records of the transactions' topics. Whatever was damaged, every partition must be readable.
-    fn apply(&self, world: &Sim) -> BTreeSet<u64> {
+    /// Returns the committed records of the transactions' topics, and the groups' positions. Whatever was damaged, every
+    /// partition must be readable.
+    fn apply(&self, world: &Sim) -> (BTreeSet<u64>, Positions) {
         let (bucket, before, mut numbers) = (&*self.bucket, self.bucket.objects().clone(), BTreeSet::new());
         let applied = self.restore.apply(
             (&MemoryDisk::new(0), NodeId(1)),
@@ -66,17 +68,19 @@ impl Rehearsal {
         );
         applied.expect("the disk is empty");
         assert!(before.keys().all(|key| bucket.objects().contains_key(key)), "a restore has deleted an object");
+        let mut positions = Positions::default();
         for report in &self.reports {
             let keys = PartitionKeys::new(&self.restore.cluster_id, report.partition);
             let View { manifest, .. } = View::read(bucket, &keys).expect("the restore has written a manifest");
-            let read = offline::read_committed(bucket, &keys, &manifest, &mut |_, batch| {
+            let read = offline::read_committed(bucket, &keys, &manifest, &mut |header, batch| {
+                positions.replay(&self.reports, &report.topic, header.max_timestamp, batch);
                 if TOPICS.contains(&&*report.topic) {
                     numbers.extend(entries(batch).into_iter().filter_map(|(.., entry)| entry.number));
                 }
             });
             read.expect("a restored partition is intact");
         }
-        numbers
+        (numbers, positions)
     }
 }
 
@@ -88,9 +92,13 @@ impl Cluster {
             // A new leader that finds no intact manifest needs the operator.
             self.damage_object(world, rng, |key| key.contains("/segments/"));
         }
-        if rng.one_in(12) {
+        if rng.one_in(if self.clocks_agree() { 3 } else { 12 }) {
             self.rehearse_restore(world, ledger);
         }
+    }
+
+    fn clocks_agree(&self) -> bool {
+        !self.has(Part::ClockDrift) && !self.has(Part::ClockSteps)
     }
 
     /// Only of records that are still on disk (F1).
@@ -105,20 +113,24 @@ impl Cluster {
     }
 
     fn rehearse_restore(&self, world: &Sim, ledger: Option<&SharedLedger>) {
-        let Some(rehearsal) = Rehearsal::plan(world) else { return };
+        let Some(mut rehearsal) = Rehearsal::plan(world) else { return };
+        rehearsal.restore.return_needed_records(&mut rehearsal.reports).expect("memory does not fail");
         // DeleteRecords does not wait for a bucket that fails.
-        let (damage, numbers) = (Vec::from_iter(rehearsal.damage(false)), rehearsal.apply(world));
+        let (damage, (numbers, positions)) = (Vec::from_iter(rehearsal.damage(false)), rehearsal.apply(world));
         for (partition, reason) in &damage {
             let is_real = bucket(world).is_some_and(|it| it.has_damaged(*partition) || it.has_damaged(None));
             assert!(is_real, "an intact bucket is reported as damaged: {reason}");
         }
-        let clocks_agree = !self.has(Part::ClockDrift) && !self.has(Part::ClockSteps);
+        let clocks_agree = self.clocks_agree();
         let is_backdated = rehearsal.reports.iter().any(PartitionReport::has_backdated_commit);
         assert!(!is_backdated || !clocks_agree || !damage.is_empty(), "a restore blames a clock that was right");
         // The command refuses these without `--force` or `--newest`.
         let is_exact = damage.is_empty()
             && rehearsal.restore.complete_at().is_some()
             && !rehearsal.reports.iter().any(PartitionReport::may_lack_compacted_values);
+        if is_exact && clocks_agree {
+            positions.check(&rehearsal.reports, &self.scenario.oracle.borrow());
+        }
         if let Some(ledger) = ledger.filter(|_| is_exact) {
             ledger.borrow().check_restored(&numbers, clocks_agree, is_backdated);
         }
@@ -150,10 +162,13 @@ impl Cluster {
             // The restore point follows the slowest clock, so markers and deletions by the others can stay beyond it.
             let committed = ledger.filter(|_| !self.has(Part::ClockSteps)).map(|ledger| ledger.borrow().last.0.clone());
             let lacking = || {
-                committed?.difference(&rehearsal.apply(world)).next().map(|number| format!("it lacks record {number}"))
+                committed?
+                    .difference(&rehearsal.apply(world).0)
+                    .next()
+                    .map(|number| format!("it lacks record {number}"))
             };
             let is_incomplete = rehearsal.restore.complete_at().is_none();
-            let damage = rehearsal.damage(!self.has(Part::ClockSteps) && !self.has(Part::ClockDrift)).next();
+            let damage = rehearsal.damage(self.clocks_agree()).next();
             damage
                 .map(|(_, reason)| reason.clone())
                 .or(is_incomplete.then(|| "it has no restore point".to_owned()))

@@ -18,6 +18,7 @@ mod idle;
 mod metadata_rollback;
 mod outage;
 mod restore;
+mod restored_groups;
 mod rolling;
 pub mod tiered;
 #[cfg(test)]

@@ -15,6 +15,9 @@ fn describe(kind: ProblemKind) -> (&'static str, &'static str) {
         ProblemKind::Manifest => ("remote_unreachable", "cannot read the manifest of"),
         ProblemKind::Upload => ("remote_upload_failing", "local disks grow, because uploads fail for"),
         ProblemKind::Lag => ("remote_upload_lag", "uploads are behind for"),
+        ProblemKind::OpenTransaction => {
+            ("remote_open_transaction", "the restore point of the cluster waits for an open transaction in")
+        }
         ProblemKind::Conflict => ("remote_conflict", "uploads are stopped for"),
         ProblemKind::Download => ("remote_download_failing", "cannot download records of"),
         ProblemKind::Unverified => ("remote_object_unverified", "local retention waits for intact objects of"),
@@ -31,6 +34,7 @@ pub(super) fn log_problem(context: &mut Context, kind: ProblemKind, partition: T
         ProblemKind::Manifest
         | ProblemKind::Upload
         | ProblemKind::Lag
+        | ProblemKind::OpenTransaction
         | ProblemKind::Download
         | ProblemKind::Unverified
         | ProblemKind::Deletion => Level::Debug,

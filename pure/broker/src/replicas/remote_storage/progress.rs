@@ -3,6 +3,7 @@
 use crate::context::Context;
 use crate::interface::backup::{PartitionUploads, ShardUploads};
 use crate::replicas::Replicas;
+use remote::Backlog;
 use std::collections::BTreeMap;
 use types::Offset;
 
@@ -22,7 +23,10 @@ impl Replicas {
             if flushes && is_uploaded && !remote.manager.is_failing(partition) {
                 pending.extend(target.filter(is_behind).map(|target| (partition, target)));
             }
-            uploads.partitions.push(PartitionUploads { partition, leader_epoch, is_uploaded, progress });
+            let has_open_transaction = remote.manager.check_open_transaction(context.now, partition, log);
+            let backlog = Some(Backlog { high_watermark: replica.high_watermark(), has_open_transaction })
+                .filter(|it| is_uploaded && is_behind(&it.high_watermark));
+            uploads.partitions.push(PartitionUploads { partition, leader_epoch, is_uploaded, progress, backlog });
         }
         uploads.is_flushing = !pending.is_empty();
         if flushes {

@@ -11,6 +11,7 @@ mod reads;
 mod replacement;
 mod restore;
 mod restore_points;
+mod restored_groups;
 mod rules;
 mod undelete;
 mod uploads;

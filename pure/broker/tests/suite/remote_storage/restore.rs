@@ -28,7 +28,8 @@ pub fn plan_at(brokers: &Brokers, point: Option<types::Timestamp>) -> (Restore, 
     let options = Options { point, is_consistent: true, depth: Depth::Records, ..Options::default() };
     let restore =
         Restore::plan_with(brokers.bucket.clone(), Selection::default(), options).unwrap().with_paused_retention();
-    let reports = restore.partitions().into_iter().map(|partition| restore.inspect(partition).unwrap()).collect();
+    let mut reports = Vec::from_iter(restore.partitions().into_iter().map(|it| restore.inspect(it).unwrap()));
+    restore.return_needed_records(&mut reports).unwrap();
     (restore, reports)
 }
 

@@ -352,7 +352,7 @@ fn with_uploaded_transaction(brokers: &mut Brokers) -> Queue<'_> {
 }
 
 /// Runs `change`, and leaves the bucket with the metadata backups from before it.
-fn after_the_restore_point(brokers: &mut Brokers, change: impl FnOnce(&mut Brokers)) {
+pub fn after_the_restore_point(brokers: &mut Brokers, change: impl FnOnce(&mut Brokers)) {
     let before = brokers.bucket.memory.objects().clone();
     change(brokers);
     brokers.offload(0).offload(0).offload(0);

@@ -60,6 +60,7 @@ impl Verify {
         let (bytes, findings, complete_at) =
             (reports.iter().map(|it| it.bytes).sum::<u64>(), lines.len(), plan.complete_at().map(time));
         let mut notes = Vec::from_iter(reports.iter().flat_map(|it| it.skipped()).chain(plan.excluded_topics()));
+        notes.extend(reports.iter().filter_map(PartitionReport::open_transaction));
         notes.extend(kept_objects(&plan, &reports)?);
         lines.extend(notes.iter().map(|note| format!("note: {note}")));
         lines.push(format!(

@@ -1,0 +1,89 @@
+//! Fits the committed offsets of classic, consumer and streams groups to a restore.
+
+use super::records::{self, Key};
+use super::state::Committed;
+use crate::machine::{Corrupt, Record};
+use crate::restore::{Correction, CorrectionKind};
+use bytes::Bytes;
+use std::collections::BTreeMap;
+use std::ops::Range;
+use types::{LeaderEpoch, Offset, PartitionIndex, Text};
+
+/// The offsets in one partition of `__consumer_offsets`, by group, topic and partition.
+#[derive(Clone, Debug, Default)]
+pub struct RestoredOffsets(BTreeMap<(Text, Text, PartitionIndex), Commits>);
+
+#[derive(Clone, Debug)]
+struct Commits {
+    latest: Committed,
+    /// The commit at the restore point, or a late one that is lower, as after a reset.
+    safe: Option<Committed>,
+}
+
+impl RestoredOffsets {
+    pub fn replay(&mut self, record: &Record, is_late: bool) -> Result<(), Corrupt> {
+        let Key::Offset { group, topic, partition } = records::read_key(&record.key)? else { return Ok(()) };
+        let key = (group, topic, partition);
+        let earlier = self.0.remove(&key).and_then(|it| it.safe);
+        if let Some(latest) = record.value.as_ref().map(records::read_offset).transpose()? {
+            let is_safe = !is_late || earlier.as_ref().is_some_and(|it| latest.offset < it.offset);
+            self.0.insert(key, Commits { safe: if is_safe { Some(latest.clone()) } else { earlier }, latest });
+        }
+        Ok(())
+    }
+
+    /// Where each group resumes. `None` is the start of the partition.
+    pub fn positions(&self) -> impl Iterator<Item = (&Text, PartitionIndex, Option<Offset>)> {
+        self.0.iter().map(|((_, topic, partition), it)| (topic, *partition, it.safe.as_ref().map(|safe| safe.offset)))
+    }
+
+    /// `restored` returns the offsets of a partition, or `None` if it is not restored.
+    pub fn corrections(&self, restored: impl Fn(&Text, PartitionIndex) -> Option<Range<Offset>>) -> Vec<Correction> {
+        let mut corrections = Vec::new();
+        for ((group, topic, partition), commits) in &self.0 {
+            let change = match restored(topic, *partition) {
+                Some(offsets) => commits
+                    .correct(&offsets)
+                    .map(|(kind, committed)| (kind, records::offset(group, topic, *partition, &committed))),
+                // The partition is newer than the backup. The offset must not apply to one that is created in its place.
+                None => commits
+                    .safe
+                    .is_none()
+                    .then(|| (CorrectionKind::Rewound, records::offset_tombstone(group, topic, *partition))),
+            };
+            corrections.extend(change.map(|(kind, record)| Correction { group: group.clone(), kind, record }));
+        }
+        corrections
+    }
+}
+
+impl Commits {
+    fn correct(&self, offsets: &Range<Offset>) -> Option<(CorrectionKind, Committed)> {
+        let at = |offset, it: &Committed| Committed { offset, leader_epoch: LeaderEpoch::NONE, ..it.clone() };
+        // Without an offset within the log, `auto.offset.reset=latest` would skip all restored records.
+        let (kind, committed) = match &self.safe {
+            None => {
+                (CorrectionKind::Restarted, Committed { metadata: Text::default(), ..at(offsets.start, &self.latest) })
+            }
+            Some(safe) if safe.offset > offsets.end => (CorrectionKind::Lowered, at(offsets.end, safe)),
+            Some(safe) => (CorrectionKind::Rewound, at(safe.offset.max(offsets.start), safe)),
+        };
+        let Committed { offset, committed_at, expires_at, .. } = self.latest;
+        // Some consumers keep a part of their progress in the metadata.
+        let is_changed =
+            committed.offset < offset || committed.offset == offset && committed.metadata != self.latest.metadata;
+        is_changed.then_some((kind, Committed { committed_at, expires_at, ..committed }))
+    }
+}
+
+/// If the record commits an offset beyond the end of its partition, the record that commits that end instead. `end` returns
+/// `None` for a partition that is to be left alone.
+pub fn lower_offset(
+    key: &Bytes,
+    value: &Bytes,
+    end: &dyn Fn(&Text, PartitionIndex) -> Option<Offset>,
+) -> Result<Option<Record>, Corrupt> {
+    let mut offsets = RestoredOffsets::default();
+    offsets.replay(&Record { key: key.clone(), value: Some(value.clone()) }, false)?;
+    Ok(offsets.corrections(|topic, partition| Some(Offset::ZERO..end(topic, partition)?)).pop().map(|it| it.record))
+}
