@@ -109,7 +109,7 @@ def main():
         shutil.rmtree(workspace)
     else:
         print(f"logs and data are in {workspace}")
-    print(f"{sum(passed)} of {len(passed)} deployments passed")
+    print(f"{sum(passed)} passed, {len(passed) - sum(passed)} failed")
     return 0 if all(passed) else 1
 
 

@@ -40,6 +40,10 @@ pub fn run(suite: &str, options: &[String]) -> Result<(), String> {
         },
         _ => (None, options),
     };
+    if !std::path::Path::new(suite).exists() {
+        println!("skipped {suite}: it does not exist\n0 passed, 0 failed, 1 skipped");
+        return Ok(());
+    }
     let listed =
         Command::new(suite).arg("--list").output().map_err(|error| format!("cannot start {suite}: {error}"))?;
     let excluded = not_yet()?;

@@ -9,3 +9,11 @@ mod process;
 pub use binary::{binary, build_directory, vltava, without_settings};
 pub use ports::{HTTP_OFFSET, PortRange, REGISTRY_OFFSET, free_address, free_port, is_listening};
 pub use process::{DEADLINE, Error, Process, READY, poll, signal, stop_all, tail};
+
+/// Makes `cargo xtask test` count the current test as skipped, because this machine cannot run all of it.
+pub fn skip(reason: &str) {
+    use std::io::Write;
+    // The test harness would capture the output of `println!`.
+    let line = format!("\nSKIPPED {}: {reason}\n", std::thread::current().name().unwrap_or("a test"));
+    std::io::stdout().write_all(line.as_bytes()).expect("standard output is open");
+}

@@ -1,31 +1,37 @@
-//! `vltava-sim`: replays a seed, or runs many. This crate's tests run the regression seeds.
+//! `vltava-sim`: replays a seed, or runs many.
 
-use sim_suite::{Coverage, Failed, Kind, Outcome, attempt};
+use sim_suite::{Coverage, Failed, Kind, Outcome, attempt, known_seeds};
 use std::num::NonZeroUsize;
 use std::process::ExitCode;
 use std::sync::{Mutex, mpsc};
 use std::time::{Duration, Instant, SystemTime};
 
-const USAGE: &str = "usage: vltava-sim [--kind calm|kill|power|full|bad|cluster|exact|zookeeper|rights|kafka|sasl|schemas|groups|tiered|combined] \
-    (--seed N [--trace | --log] | --seeds A..B | --seconds N [--from N]) [--threads N]";
+const USAGE: &str = "usage: vltava-sim [--kind KIND,...|all] \
+    (--seed N [--trace | --log] | --seeds A..B | (--seconds N | --count N) [--from N] | --known) [--threads N]
+test/sim/README.md lists the kinds.";
 
+#[derive(Clone, Copy)]
 enum Mode {
     One(u64),
     Range(u64, u64),
     Seconds(u64),
+    Count(usize),
+    /// Those in `seeds.txt`.
+    Known,
 }
 
 struct Arguments {
     mode: Mode,
-    kind: Option<Kind>,
+    /// With `None`, the seed selects a kind.
+    kinds: Vec<Option<Kind>>,
     trace: bool,
-    /// The first seed of a timed run, instead of one derived from the clock.
+    /// The first seed of `--seconds` or `--count`, instead of one derived from the clock.
     from: Option<u64>,
     threads: NonZeroUsize,
 }
 
 fn arguments() -> Option<Arguments> {
-    let (mut mode, mut kind, mut trace, mut from) = (Mode::Seconds(10), None, false, None);
+    let (mut mode, mut kinds, mut trace, mut from) = (Mode::Seconds(10), vec![None], false, None);
     let mut threads = NonZeroUsize::MIN;
     let mut words = std::env::args().skip(1);
     while let Some(word) = words.next() {
@@ -39,7 +45,14 @@ fn arguments() -> Option<Arguments> {
             "--from" => from = Some(words.next()?.parse().ok()?),
             "--threads" => threads = words.next()?.parse().ok()?,
             "--seconds" => mode = Mode::Seconds(words.next()?.parse().ok()?),
-            "--kind" => kind = Some(Kind::parse(&words.next()?)?),
+            "--count" => mode = Mode::Count(words.next()?.parse().ok()?),
+            "--known" => mode = Mode::Known,
+            "--kind" => {
+                kinds = match words.next()?.as_str() {
+                    "all" => Kind::ALL.map(|(kind, _)| Some(kind)).to_vec(),
+                    names => names.split(',').map(|name| Kind::parse(name).map(Some)).collect::<Option<_>>()?,
+                }
+            }
             "--seeds" => {
                 let range = words.next()?;
                 let (first, end) = range.split_once("..")?;
@@ -48,7 +61,7 @@ fn arguments() -> Option<Arguments> {
             _ => return None,
         }
     }
-    Some(Arguments { mode, kind, trace, from, threads })
+    Some(Arguments { mode, kinds, trace, from, threads })
 }
 
 #[derive(Default)]
@@ -79,26 +92,32 @@ fn main() -> ExitCode {
         return ExitCode::from(2);
     };
     let mut tally = Tally::default();
+    arguments.kinds.iter().for_each(|kind| run_kind(&mut tally, &arguments, *kind));
+    if arguments.kinds == [Some(Kind::Combined)] && tally.passed > 1 {
+        println!("{}", tally.coverage);
+    }
+    println!("{} passed, {} failed", tally.passed, tally.failed);
+    if tally.failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+}
+
+fn run_kind(tally: &mut Tally, arguments: &Arguments, kind: Option<Kind>) {
+    let fresh = (arguments.from.unwrap_or_else(seed_from_clock)..).map(|seed| (seed, kind));
     match arguments.mode {
         Mode::One(seed) => {
-            let result = attempt(seed, arguments.kind, !arguments.trace, arguments.trace);
+            let result = attempt(seed, kind, !arguments.trace, arguments.trace);
             if let Ok(outcome) = &result {
                 println!("{outcome:?}");
             }
             tally.count(&result);
         }
-        Mode::Range(first, end) => run_all(&mut tally, &arguments, first..end),
+        Mode::Range(first, end) => run_all(tally, arguments, (first..end).map(|seed| (seed, kind))),
         Mode::Seconds(seconds) => {
-            let from = arguments.from.unwrap_or_else(seed_from_clock);
             let end = Instant::now() + Duration::from_secs(seconds);
-            run_all(&mut tally, &arguments, (from..).take_while(|_| Instant::now() < end));
+            run_all(tally, arguments, fresh.take_while(|_| Instant::now() < end));
         }
+        Mode::Count(count) => run_all(tally, arguments, fresh.take(count)),
+        Mode::Known => run_all(tally, arguments, known_seeds().into_iter().filter(|it| kind.is_none() || it.1 == kind)),
     }
-    if arguments.kind == Some(Kind::Combined) && tally.passed > 1 {
-        println!("{}", tally.coverage);
-    }
-    println!("{} passed, {} failed", tally.passed, tally.failed);
-    if tally.failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 /// A seed derived from the clock, so that each run covers new ones.
@@ -108,14 +127,14 @@ fn seed_from_clock() -> u64 {
 }
 
 /// Every 16th seed runs twice, to check determinism.
-fn run_all(tally: &mut Tally, arguments: &Arguments, seeds: impl Iterator<Item = u64> + Send) {
+fn run_all(tally: &mut Tally, arguments: &Arguments, seeds: impl Iterator<Item = (u64, Option<Kind>)> + Send) {
     let (seeds, (sender, results)) = (Mutex::new(seeds), mpsc::channel());
     let next = || seeds.lock().expect("drawing a seed does not panic").next();
     std::thread::scope(|scope| {
         for sender in std::iter::repeat_n(sender, arguments.threads.get()) {
             scope.spawn(move || {
-                while let Some(seed) = next() {
-                    let result = attempt(seed, arguments.kind, seed.is_multiple_of(16), false);
+                while let Some((seed, kind)) = next() {
+                    let result = attempt(seed, kind, seed.is_multiple_of(16), false);
                     sender.send(result).expect("the results are read until every thread has ended");
                 }
             });

@@ -19,7 +19,7 @@ impl Failed {
     /// The command that replays it.
     #[must_use]
     pub fn line(&self) -> String {
-        let kind = self.kind.map_or("", |kind| kind.flag());
+        let kind = self.kind.map(Kind::flag).unwrap_or_default();
         format!("cargo xtask sim --seed {}{kind}   # {}", self.seed, self.reason)
     }
 }

@@ -12,7 +12,8 @@ const USAGE: &str = "usage: cargo xtask test [--foreign | --only-foreign | --lon
                   Further options, such as --ignored, go to the test executables
   (no option)     the basic tier, which needs only Rust and a C compiler
   --foreign       the basic tier, then third-party clients, Kafka, ZooKeeper,
-                  Kerberos, browser tests, the quick drills and more simulation seeds
+                  Kerberos, browser tests, the quick drills, the storage matrices,
+                  and fresh and regression seeds of the simulation
   --only-foreign  the same without the basic tier
   --long          all drills, comparisons with Kafka and soak tests; takes hours
   --list          print the commands instead of running them
@@ -33,7 +34,10 @@ const INSTALL_CLIENTS: &str = r#""$BIN"/vltava-conform install"#;
 // The seeds are fixed, so that a failure points at the change under test.
 const BASIC: Tier = Tier {
     setup: &[BUILD],
-    foreground: &["cargo test --workspace --no-fail-fast -- --skip simulation::"],
+    // The tests of real processes wait for most of their time, so several share a core.
+    foreground: &[
+        "cargo test --workspace --no-fail-fast -- --skip simulation:: --skip matrices:: --test-threads ${RUST_TEST_THREADS:-6}",
+    ],
     background: &[
         "cargo test --quiet --workspace --tests --no-fail-fast -- simulation::",
         r#""$BIN"/vltava-fuzz --seconds ${VLTAVA_FUZZ_SECONDS:-10}"#,
@@ -43,7 +47,7 @@ const BASIC: Tier = Tier {
 const FOREIGN: Tier = Tier {
     setup: &[BUILD, INSTALL_CLIENTS],
     foreground: &[
-        r#""$BIN"/vltava-conform drills --quick"#,
+        r#""$BIN"/vltava-conform drills --quick --jobs 4"#,
         // The tests that start Kafka run apart, so that its JVMs do not make the others miss deadlines.
         "cargo test --workspace --test foreign -- --ignored --skip kafka:: --skip takeover:: --skip sasl:: --skip oracle:: --skip registry_speed --skip the_rust_example --test-threads 2",
         "cargo test --workspace --test foreign -- --ignored kafka:: takeover:: --test-threads 2",
@@ -53,7 +57,14 @@ const FOREIGN: Tier = Tier {
         "cargo test --workspace --test foreign -- --ignored sasl:: --skip oracle",
         r#"test/console/run "$BIN"/vltava"#,
     ],
-    background: &[r#""$BIN"/vltava-sim --seeds 0..1000"#],
+    // Most faults are found by clusters, so their seeds get most of the time.
+    background: &[
+        r#""$BIN"/vltava-sim --known"#,
+        "cargo test --quiet --workspace --test suite -- matrices::",
+        r#""$BIN"/vltava-sim --kind calm,kill,power,full,bad,kafka,sasl,schemas --count 15 ${VLTAVA_SIM_FROM:+--from $VLTAVA_SIM_FROM}"#,
+        r#""$BIN"/vltava-sim --kind tiered --count 150 ${VLTAVA_SIM_FROM:+--from $VLTAVA_SIM_FROM}"#,
+        r#""$BIN"/vltava-sim --kind combined --count 100 --threads 2 ${VLTAVA_SIM_FROM:+--from $VLTAVA_SIM_FROM}"#,
+    ],
 };
 
 const LONG: Tier = Tier {
@@ -76,8 +87,8 @@ const LONG: Tier = Tier {
         "cargo xtask chaos",
         "cargo xtask chaos --migrated 1 --minutes 30 --rate 60",
         "cargo xtask chaos --migrated 2 --minutes 30 --rate 60",
-        r#"[ ! -x "${SHARED_CONFORMANCE:=../shared/conformance/run}" ] || cargo xtask shared "$SHARED_CONFORMANCE" --mixed kafka"#,
-        r#"[ ! -x "${SHARED_CONFORMANCE:=../shared/conformance/run}" ] || cargo xtask shared "$SHARED_CONFORMANCE" --mixed vltava"#,
+        r#"cargo xtask shared "${SHARED_CONFORMANCE:-../shared/conformance/run}" --mixed kafka"#,
+        r#"cargo xtask shared "${SHARED_CONFORMANCE:-../shared/conformance/run}" --mixed vltava"#,
         "cargo xtask bench --rounds 1 --size 0.01 --warm-up 0",
         "cargo xtask bench --only tiered --rounds 1 --size 0.2",
         "test/console/install && node test/console/bench.js target/release/vltava",
@@ -86,8 +97,9 @@ const LONG: Tier = Tier {
         "cargo test --quiet --workspace --lib -- --ignored simulation::",
         "VLTAVA_FUZZ_CASES=100000 cargo test --workspace --bin vltava kafka::tests",
         r#""$BIN"/vltava-fuzz --seconds 600"#,
-        r#""$BIN"/../release/vltava-sim --seconds 600"#,
-        r#"for kind in cluster exact zookeeper rights kafka sasl groups tiered schemas; do "$BIN"/../release/vltava-sim --seconds 600 --kind $kind || exit; done"#,
+        r#""$BIN"/../release/vltava-sim --seeds 0..1000"#,
+        r#""$BIN"/../release/vltava-sim --kind all --seconds 400"#,
+        r#""$BIN"/../release/vltava-sim --kind combined --count 2000"#,
     ],
 };
 
@@ -117,7 +129,7 @@ fn run_matching(filter: &str, arguments: &[String]) -> Result<(), String> {
         sum.failed_steps.extend((tally.failed > 0).then_some(line));
         sum.add(tally);
     }
-    if sum.passed + sum.failed == 0 {
+    if sum.passed + sum.failed + sum.skipped == 0 {
         return Err(format!("no test matches {filter:?}; tests that need third-party software run with --ignored"));
     }
     report(&sum)
@@ -141,7 +153,9 @@ fn run_tiers(options: &[String]) -> Result<(), String> {
     for tier in tiers {
         for line in tier.setup {
             println!("== {line}");
+            let started = std::time::Instant::now();
             crate::execute(line, &mut step::shell(line, "0")?)?;
+            println!("== took {} s: {line}", started.elapsed().as_secs());
         }
         sum.add(step::run_both(tier.foreground, tier.background)?);
     }
@@ -149,6 +163,6 @@ fn run_tiers(options: &[String]) -> Result<(), String> {
 }
 
 fn report(sum: &Tally) -> Result<(), String> {
-    println!("{} passed, {} failed", sum.passed, sum.failed);
+    println!("{} passed, {} failed, {} skipped", sum.passed, sum.failed, sum.skipped);
     if sum.failed == 0 { Ok(()) } else { Err(format!("these steps failed:\n{}", sum.failed_steps.join("\n"))) }
 }

@@ -1,5 +1,6 @@
 //! Runs test commands as child processes, and counts the results in their output.
 
+use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 use std::time::Instant;
@@ -9,6 +10,7 @@ use std::time::Instant;
 pub struct Tally {
     pub passed: u64,
     pub failed: u64,
+    pub skipped: u64,
     pub failed_steps: Vec<String>,
 }
 
@@ -16,6 +18,7 @@ impl Tally {
     pub fn add(&mut self, other: Tally) {
         self.passed += other.passed;
         self.failed += other.failed;
+        self.skipped += other.skipped;
         self.failed_steps.extend(other.failed_steps);
     }
 }
@@ -42,7 +45,7 @@ fn run_all(steps: &[&str], niceness: &str, print: &mut dyn FnMut(&str)) -> Resul
         print(&format!("== {step}"));
         let started = Instant::now();
         let tally = run(shell(step, niceness)?, print).map_err(|error| format!("`{step}`: {error}"))?;
-        if tally.passed + tally.failed == 0 {
+        if tally.passed + tally.failed + tally.skipped == 0 {
             return Err(format!("`{step}`: no test matches the filter"));
         }
         print(&format!("== took {} s: {step}", started.elapsed().as_secs()));
@@ -63,43 +66,61 @@ pub fn run(mut command: Command, print: &mut dyn FnMut(&str)) -> Result<Tally, S
     let mut child = command.stdout(Stdio::piped()).spawn().map_err(|error| format!("cannot start it: {error}"))?;
     let output = child.stdout.take().expect("stdout is piped");
     let mut tally = Tally::default();
-    let mut is_cargo_test = false;
+    let (mut is_cargo_test, mut skipped_tests) = (false, BTreeSet::new());
     for line in BufReader::new(output).split(b'\n') {
         let line = line.map_err(|error| format!("cannot read its output: {error}"))?;
         let line = String::from_utf8_lossy(&line);
         print(&line);
         is_cargo_test |= line.starts_with("test result: ");
+        skipped_tests.extend(skipped_test(&line).map(str::to_owned));
         tally.add(result(&line));
     }
+    tally.passed = tally.passed.saturating_sub(skipped_tests.len() as u64);
+    tally.skipped += skipped_tests.len() as u64;
     let status = child.wait().map_err(|error| format!("cannot wait for it: {error}"))?;
     // A step that crashes, or does not compile, prints no result; one without counts is one test.
     match (status.success(), tally.failed) {
         (false, 0) => tally.failed = 1,
-        (true, 0) if tally.passed == 0 && !is_cargo_test => tally.passed = 1,
+        (true, 0) if tally.passed + tally.skipped == 0 && !is_cargo_test => tally.passed = 1,
         _ => {}
     }
     Ok(tally)
 }
 
-/// The counts of a result line: `test result: ok. 3 passed; 0 failed; ..` or `3 passed, 0 failed`.
+/// The name in a line of `vltava_process::skip`. The test harness counts that test as passed.
+fn skipped_test(line: &str) -> Option<&str> {
+    Some(line.strip_prefix("SKIPPED ")?.split_once(": ")?.0)
+}
+
+/// The counts of a result line: `test result: ok. 3 passed; 0 failed; ..` or `3 passed, 0 failed[, 1 skipped]`.
 fn result(line: &str) -> Tally {
     let line = line.strip_prefix("test result: ").unwrap_or(line);
     let line = line.trim_start_matches("ok. ").trim_start_matches("FAILED. ");
     let counts = line.split_once(" passed").and_then(|(passed, rest)| {
-        let failed = rest.trim_start_matches([';', ',', ' ']).split_once(" failed")?.0;
-        Some(Tally { passed: passed.parse().ok()?, failed: failed.parse().ok()?, ..Tally::default() })
+        let (failed, rest) = rest.trim_start_matches([';', ',', ' ']).split_once(" failed")?;
+        let skipped = rest.strip_prefix(", ").and_then(|it| it.strip_suffix(" skipped")?.parse().ok()).unwrap_or(0);
+        Some(Tally { passed: passed.parse().ok()?, failed: failed.parse().ok()?, skipped, ..Tally::default() })
     });
     counts.unwrap_or_default()
 }
 
 #[cfg(test)]
 mod tests {
-    use super::result;
+    use super::{result, run, shell};
 
     #[track_caller]
     fn check(line: &str, passed: u64, failed: u64) {
         let tally = result(line);
         assert_eq!((tally.passed, tally.failed), (passed, failed));
+    }
+
+    #[test]
+    fn what_is_skipped_does_not_count_as_passed() {
+        let tests = "SKIPPED a::b: no Go\nSKIPPED a::b: no npm\ntest result: ok. 3 passed; 0 failed; 0 ignored";
+        for (output, expected) in [("0 passed, 0 failed, 1 skipped", (0, 1)), (tests, (2, 1))] {
+            let tally = run(shell(&format!("echo '{output}'"), "0").unwrap(), &mut |_| {}).unwrap();
+            assert_eq!((tally.passed, tally.skipped), expected);
+        }
     }
 
     #[test]

@@ -7,7 +7,7 @@ use super::{Drill, Outcome, ensure};
 pub const DRILLS: &[Drill] = &[Drill {
     name: "self-healing",
     covers: &[("healing.md", "See what moves"), ("healing.md", "Balancing")],
-    is_quick: false,
+    is_quick: true,
     run: self_healing,
 }];
 

@@ -41,11 +41,23 @@ pub use vltava_process::DEADLINE;
 
 pub type Outcome<T = ()> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
+/// The error of a drill that this machine cannot run. It counts as neither passed nor failed.
+#[derive(Debug)]
+pub struct Skipped(pub String);
+
+impl std::fmt::Display for Skipped {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for Skipped {}
+
 pub struct Drill {
     pub name: &'static str,
     /// Pages under `docs/` and headings. The drill fails unless it uses every command in their code blocks.
     pub covers: &'static [(&'static str, &'static str)],
-    /// Whether `--quick`, and so `cargo xtask test --foreign`, runs it. It then needs no old release or namespace.
+    /// Whether `--quick`, and so `cargo xtask test --foreign`, runs it. It then needs no namespace, and no release but the last.
     pub is_quick: bool,
     /// Starts a cluster of at least three nodes and leaves it running for [`Cluster::finish`].
     pub run: fn(&mut Cluster) -> Outcome,
@@ -103,7 +115,7 @@ fn run_from(drills: &[&Drill], arguments: &[String]) -> Result<(), String> {
         }
         return Ok(());
     }
-    let (next, failed) = (AtomicUsize::new(0), AtomicUsize::new(0));
+    let [next, failed, skipped] = [0; 3].map(AtomicUsize::new);
     thread::scope(|scope| {
         for _ in 0..options.jobs.min(selected.len()) {
             scope.spawn(|| {
@@ -111,6 +123,10 @@ fn run_from(drills: &[&Drill], arguments: &[String]) -> Result<(), String> {
                     let start = Instant::now();
                     match run_one(drill, &options) {
                         Ok(summary) => println!("ok      {} ({} s): {summary}", drill.name, start.elapsed().as_secs()),
+                        Err(reason) if reason.is::<Skipped>() => {
+                            println!("skipped {}: {reason}", drill.name);
+                            skipped.fetch_add(1, Ordering::Relaxed);
+                        }
                         Err(error) => {
                             println!("FAILED  {} ({} s): {error}", drill.name, start.elapsed().as_secs());
                             failed.fetch_add(1, Ordering::Relaxed);
@@ -120,8 +136,8 @@ fn run_from(drills: &[&Drill], arguments: &[String]) -> Result<(), String> {
             });
         }
     });
-    let failed = failed.into_inner();
-    println!("{} passed, {failed} failed", selected.len() - failed);
+    let (failed, skipped) = (failed.into_inner(), skipped.into_inner());
+    println!("{} passed, {failed} failed, {skipped} skipped", selected.len() - failed - skipped);
     if failed == 0 { Ok(()) } else { Err("some drills failed".to_owned()) }
 }
 
@@ -132,13 +148,13 @@ fn run_one(drill: &Drill, options: &Options) -> Outcome<String> {
     drop(cluster);
     match outcome {
         Ok(summary) if options.keep => Ok(format!("{summary}; kept in {}", site.directory.display())),
-        Ok(summary) => {
-            std::fs::remove_dir_all(&site.directory)?;
-            Ok(summary)
-        }
-        Err(error) => {
+        Err(error) if !error.is::<Skipped>() => {
             let (tail, directory) = (site.transcript_tail(), site.directory.display());
             Err(format!("{error}\n{tail}\ntranscript.log, the node logs and the data are kept in {directory}").into())
+        }
+        passed_or_skipped => {
+            std::fs::remove_dir_all(&site.directory)?;
+            passed_or_skipped
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The binaries of earlier releases: built from git history once and cached in `target/releases`.
 
 use super::options::Options;
-use super::{Outcome, ensure};
+use super::{Outcome, Skipped, ensure};
 use std::fs::{self, File};
 use std::path::PathBuf;
 use std::process::Command;
@@ -19,20 +19,29 @@ pub fn binary(commit: &str, options: &Options) -> Outcome<PathBuf> {
         return Ok(binary);
     }
 
+    let repository = crate::home().join("../..");
+    let found = Command::new("git").current_dir(&repository).args(["cat-file", "-e", commit]).output();
+    if !found.is_ok_and(|it| it.status.success()) {
+        return Err(Skipped(format!("fetch the full git history, or pass --release {commit}=PATH")).into());
+    }
     println!("building release {commit} into {}", cache.display());
     let run = |command: &mut Command| {
         let succeeded = command.status().is_ok_and(|status| status.success());
-        ensure(succeeded, format!("{command:?} failed; fetch the full git history or pass --release {commit}=PATH"))
+        ensure(succeeded, format!("{command:?} failed"))
     };
     let source = cache.join(commit);
     fs::create_dir_all(&source)?;
-    let (repository, archive) = (crate::home().join("../.."), source.join("source.tar"));
+    let archive = source.join("source.tar");
     run(Command::new("git").current_dir(repository).args(["archive", commit, "--output"]).arg(&archive))?;
-    run(Command::new("tar").current_dir(&source).arg("-xf").arg(&archive))?;
-    // The load is light, so build time matters more than speed.
-    let build = "build --quiet --locked --package vltava --target-dir target \
+    // Without the times of the commit, because cargo would take the files for unchanged since another release's build.
+    run(Command::new("tar").current_dir(&source).arg("-xmf").arg(&archive))?;
+    // The load is light, so build time matters more than speed. The dependencies are shared with the tests, and the
+    // optimization level keeps the workspace's own crates apart.
+    let build = "build --quiet --locked --workspace --bin vltava --target-dir target \
                  --config profile.dev.opt-level=0 --config profile.dev.debug=false";
-    run(Command::new(env!("CARGO")).current_dir(&source).args(build.split(' ')).env("CARGO_INCREMENTAL", "0"))?;
+    let mut cargo = Command::new(env!("CARGO"));
+    cargo.env("CARGO_BUILD_BUILD_DIR", cache.parent().expect("it is in the target directory"));
+    run(cargo.current_dir(&source).args(build.split(' ')).env("CARGO_INCREMENTAL", "0"))?;
     fs::rename(source.join("target/debug/vltava"), &binary)?;
     fs::remove_dir_all(&source)?;
     Ok(binary)

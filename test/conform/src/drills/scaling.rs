@@ -20,7 +20,7 @@ pub const DRILLS: &[Drill] = &[
         is_quick: false,
         run: reassign,
     },
-    Drill { name: "shrink", covers: &[(PAGE, "Remove a node")], is_quick: false, run: shrink },
+    Drill { name: "shrink", covers: &[(PAGE, "Remove a node")], is_quick: true, run: shrink },
 ];
 
 fn grow(cluster: &mut Cluster) -> Outcome {

@@ -1,8 +1,8 @@
 //! Drills for rolling upgrade, rollback and finalization from each earlier release.
 
 use super::cluster::{Cluster, SETTINGS, voter_command};
-use super::{Drill, Outcome, ensure, releases};
-use std::path::Path;
+use super::{Drill, Outcome, ensure, releases, tiering};
+use std::path::{Path, PathBuf};
 
 const PAGE: &str = "upgrade.md";
 const UPGRADE: &[(&str, &str)] =
@@ -12,6 +12,7 @@ pub const DRILLS: &[Drill] = &[
     Drill { name: "upgrade-6bb0077", covers: UPGRADE, is_quick: false, run: from_level_1 },
     Drill { name: "upgrade-9a06232", covers: UPGRADE, is_quick: false, run: |cluster| upgrade(cluster, "9a06232") },
     Drill { name: "upgrade-f2c0cdb", covers: UPGRADE, is_quick: false, run: |cluster| upgrade(cluster, "f2c0cdb") },
+    Drill { name: "upgrade-574ba19a", covers: UPGRADE, is_quick: true, run: within_level },
     Drill { name: "internal-topics", covers: &[(PAGE, "Repair an internal topic")], is_quick: false, run: repair },
 ];
 
@@ -27,7 +28,30 @@ fn from_level_1(cluster: &mut Cluster) -> Outcome {
     cluster.verify()
 }
 
-fn upgrade(cluster: &mut Cluster, commit: &str) -> Outcome {
+/// The last release has this build's level, so there is nothing to finalize, and each must read what the other has written.
+fn within_level(cluster: &mut Cluster) -> Outcome {
+    cluster.settings += &format!("vltava.remote.storage.url=file://bucket\n{}", tiering::SETTINGS);
+    let (old, new) = start_release(cluster, "574ba19a")?;
+    (1..=3).try_for_each(|id| switch(cluster, id, &new))?;
+    cluster.step("--finalize")?;
+    cluster.wait_output(&cluster.documented("cluster upgrade$")?, "\nfinalized")?;
+    cluster.change_metadata()?;
+
+    // Interruption: all nodes crash, and two come back rolled back.
+    (1..=3).try_for_each(|id| cluster.kill(id))?;
+    for id in 1..=2 {
+        cluster.node(id)?.binary = old.clone();
+    }
+    cluster.start_all()?;
+    cluster.wait("a clean report", |cluster| cluster.step("doctor"))?;
+    for binary in [old, new] {
+        cluster.wait_output(&format!("'{}' bucket verify --from file://bucket", binary.display()), "restorable")?;
+    }
+    Ok(())
+}
+
+/// Starts and populates three nodes of a release. Returns its binary and the current one.
+fn start_release(cluster: &mut Cluster, commit: &str) -> Outcome<(PathBuf, PathBuf)> {
     let (old, new) = (releases::binary(commit, &cluster.site.options)?, cluster.site.binary.clone());
     for id in 1..=3 {
         cluster.define(id, &voter_command(id));
@@ -35,6 +59,11 @@ fn upgrade(cluster: &mut Cluster, commit: &str) -> Outcome {
     }
     cluster.start_all()?;
     cluster.populate()?;
+    Ok((old, new))
+}
+
+fn upgrade(cluster: &mut Cluster, commit: &str) -> Outcome {
+    let (old, new) = start_release(cluster, commit)?;
     // 6bb0077 checkpoints log start offsets only periodically, so killing it below would undo the history's DeleteRecords.
     cluster.restart(3)?;
     let (status, finalize) = (cluster.documented("cluster upgrade$")?, cluster.documented("--finalize")?);

@@ -69,7 +69,7 @@ kafka44_cases! {
 fn check_franz(protocol: &str) {
     match foreign::install_franz_groups().expect("franz-go can be installed") {
         Some(program) => check_program(&format!("franz-{protocol}"), Command::new(program), &[protocol]),
-        None => println!("skipped: Go is not installed"),
+        None => vltava_process::skip("Go is not installed"),
     }
 }
 

@@ -69,27 +69,29 @@ pub enum Kind {
 }
 
 impl Kind {
+    /// Every kind, with its name on the command line.
+    pub const ALL: [(Kind, &str); 16] = [
+        (Kind::Calm, "calm"),
+        (Kind::Kills, "kill"),
+        (Kind::PowerLosses, "power"),
+        (Kind::FullDisk, "full"),
+        (Kind::BadDisk, "bad"),
+        (Kind::Cluster, "cluster"),
+        (Kind::Exact, "exact"),
+        (Kind::ZooKeeper, "zookeeper"),
+        (Kind::Rights, "rights"),
+        (Kind::Kafka, "kafka"),
+        (Kind::Sasl, "sasl"),
+        (Kind::Schemas, "schemas"),
+        (Kind::Groups, "groups"),
+        (Kind::Tiered, "tiered"),
+        (Kind::Combined, "combined"),
+        (Kind::Balancer, "balancer"),
+    ];
+
     #[must_use]
     pub fn parse(text: &str) -> Option<Kind> {
-        match text {
-            "calm" => Some(Kind::Calm),
-            "kill" => Some(Kind::Kills),
-            "power" => Some(Kind::PowerLosses),
-            "full" => Some(Kind::FullDisk),
-            "bad" => Some(Kind::BadDisk),
-            "cluster" => Some(Kind::Cluster),
-            "exact" => Some(Kind::Exact),
-            "zookeeper" => Some(Kind::ZooKeeper),
-            "rights" => Some(Kind::Rights),
-            "kafka" => Some(Kind::Kafka),
-            "sasl" => Some(Kind::Sasl),
-            "schemas" => Some(Kind::Schemas),
-            "groups" => Some(Kind::Groups),
-            "tiered" => Some(Kind::Tiered),
-            "combined" => Some(Kind::Combined),
-            "balancer" => Some(Kind::Balancer),
-            _ => None,
-        }
+        Kind::ALL.into_iter().find(|(_, name)| *name == text).map(|(kind, _)| kind)
     }
 
     /// The workloads of a cluster. A single broker has none.
@@ -116,25 +118,9 @@ impl Kind {
 
     /// The command-line flag that selects this kind.
     #[must_use]
-    pub fn flag(self) -> &'static str {
-        match self {
-            Kind::Calm => " --kind calm",
-            Kind::Kills => " --kind kill",
-            Kind::PowerLosses => " --kind power",
-            Kind::FullDisk => " --kind full",
-            Kind::BadDisk => " --kind bad",
-            Kind::Cluster => " --kind cluster",
-            Kind::Exact => " --kind exact",
-            Kind::ZooKeeper => " --kind zookeeper",
-            Kind::Rights => " --kind rights",
-            Kind::Kafka => " --kind kafka",
-            Kind::Sasl => " --kind sasl",
-            Kind::Schemas => " --kind schemas",
-            Kind::Groups => " --kind groups",
-            Kind::Tiered => " --kind tiered",
-            Kind::Combined => " --kind combined",
-            Kind::Balancer => " --kind balancer",
-        }
+    pub fn flag(self) -> String {
+        let (_, name) = Kind::ALL.into_iter().find(|(kind, _)| *kind == self).expect("every kind is listed");
+        format!(" --kind {name}")
     }
 }
 

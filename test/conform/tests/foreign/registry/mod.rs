@@ -47,11 +47,11 @@ fn cases() -> Result<Vec<(&'static str, Command)>, String> {
             node.arg(home().join("cases/registry/serializers.js")).env("NODE_PATH", modules);
             cases.push(("node", node));
         }
-        None => println!("skipped: npm is not installed"),
+        None => vltava_process::skip("npm is not installed"),
     }
     match foreign::install_franz_registry()? {
         Some(program) => cases.push(("go", Command::new(program))),
-        None => println!("skipped: Go is not installed"),
+        None => vltava_process::skip("Go is not installed"),
     }
     Ok(cases)
 }

@@ -130,7 +130,7 @@ fn every_accepted_security_setting_has_its_effect() {
         let cases = std::iter::from_fn(|| CASES.get(next.fetch_add(1, Ordering::Relaxed)));
         for case in cases.filter(|case| case.name().starts_with(&only)) {
             if case.name() == "vltava.ssl.in.kernel" && crate::tls::sealed_by_linux().is_none() {
-                println!("{}: skipped, the kernel has no TLS module", case.name());
+                vltava_process::skip("vltava.ssl.in.kernel needs the kernel's TLS module");
                 continue;
             }
             match case.run() {
