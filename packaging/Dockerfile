@@ -37,8 +37,10 @@ COPY vltava /vltava
 # A new volume inherits the owner of this empty directory.
 COPY --chown=1000:1000 data /var/lib/vltava
 USER 1000:1000
+ENV VLTAVA_IMAGE_DATA_DIR=/var/lib/vltava
 VOLUME /var/lib/vltava
 EXPOSE 9092 19092
-HEALTHCHECK --interval=10s --timeout=5s --start-period=30s CMD ["/vltava", "topic", "list", "--timeout", "4"]
+HEALTHCHECK --interval=10s --timeout=5s --start-period=30s CMD ["/vltava", "health-check"]
 ENTRYPOINT ["/vltava"]
-CMD ["serve", "--listen", "0.0.0.0:9092", "--data-dir", "/var/lib/vltava"]
+# No flags: they would override the user's variables.
+CMD ["serve"]

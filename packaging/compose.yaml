@@ -4,7 +4,7 @@ name: vltava
 
 x-node: &node
   image: ${VLTAVA_IMAGE:-vltava}
-  command: [serve, --data-dir, /var/lib/vltava]
+  command: [serve]
   restart: unless-stopped
   stop_grace_period: 30s
 

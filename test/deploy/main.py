@@ -27,6 +27,9 @@ INVALID_VALUES = [
     ({"auth": {"existingsecret": "kafka-auth"}}, "existingsecret"),
     ({"rack": {"names": ["a"]}}, "a name for each replica"),
     ({"rack": {"fromZone": True}}, "needs Kubernetes 1.35"),
+    ({"extraEnv": [{"name": "VLTAVA_NODE_ID", "value": "7"}]}, "the index of its pod"),
+    ({"rack": {"names": ["a", "b", "c"]}, "config": {"broker.rack": "d"}}, "excludes rack.names"),
+    ({"config": {"log.dir": "/data"}}, "use log.dirs"),
 ]
 
 

@@ -77,7 +77,7 @@ class Container:
             for tool in ["sh", "bash", "env", "ls", "grep", "sleep", "sed", "hostname"]:
                 (self.root / "usr/bin" / tool).symlink_to(f"/host/{tool}")
             (self.root / "usr/bin/nc").symlink_to("/host/nc.openbsd")
-            self.environment = dict([self.stage["ENV"].split("=")]) | self.environment
+        self.environment = dict([self.stage["ENV"].split("=")]) | self.environment
         for path in ["/tmp", *(self.writable or [])]:
             (self.root / path[1:]).mkdir(parents=True, exist_ok=True)
         for path, content in self.files.items():

@@ -70,6 +70,8 @@ def perform(step, containers, deployment):
             assert containers[index].stop() == 0, "SIGTERM must stop the node cleanly"
         case {"wipe": index, "path": path}:
             shutil.rmtree(containers[index].root / path[1:])
+        case {"copy": index, "path": path, "to": target}:
+            shutil.copytree(containers[index].root / path[1:], containers[index].root / target[1:])
         case {"kill": index}:
             containers[index].stop(signal.SIGKILL)
         case {"start": index, "creates": path}:

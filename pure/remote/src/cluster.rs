@@ -116,7 +116,7 @@ pub fn created_at(key: &str) -> Timestamp {
 }
 
 fn deleted_directory(cluster_id: &str) -> String {
-    format!("{}/deleted", keys::escape(cluster_id))
+    format!("{}/deleted", keys::root(cluster_id))
 }
 
 /// The offsets and keys of what `Backup::put_deletion` has stored, newest first.
@@ -131,7 +131,7 @@ pub fn deletions(bucket: &dyn Bucket, cluster_id: &str) -> Result<BTreeMap<Topic
 }
 
 fn directory(cluster_id: &str) -> String {
-    format!("{}/metadata", keys::escape(cluster_id))
+    format!("{}/metadata", keys::root(cluster_id))
 }
 
 /// The offsets and keys of a cluster's backups, newest first.

@@ -155,7 +155,12 @@ impl PartitionKeys {
 }
 
 pub(crate) fn topics(cluster_id: &str) -> String {
-    format!("{}/topics", escape(cluster_id))
+    format!("{}/topics", root(cluster_id))
+}
+
+/// The directory of a cluster's objects. A rehearsal reads those of its source.
+pub(crate) fn root(cluster_id: &str) -> String {
+    escape(crate::rehearsal::source(cluster_id).unwrap_or(cluster_id))
 }
 
 /// A cluster id can be any text. The result is one path segment that needs no URL encoding.

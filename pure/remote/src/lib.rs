@@ -25,6 +25,7 @@ mod partition;
 mod progress;
 mod reader;
 mod recall;
+pub mod rehearsal;
 mod retention;
 mod salvage;
 mod storage;

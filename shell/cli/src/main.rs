@@ -56,6 +56,9 @@ enum Command {
     Console(commands::console::Console),
     Doctor(commands::doctor::Doctor),
     Completion(commands::completion::Completion),
+    /// Check the node that the environment configures.
+    #[command(hide = true)]
+    HealthCheck,
 }
 
 fn after_help() -> String {
@@ -110,6 +113,9 @@ fn run(command: Command) -> Result<(), error::CliError> {
         Command::Doctor(doctor) => doctor.run(),
         Command::Config(config) => config.run(),
         Command::Completion(completion) => completion.run(&mut Arguments::command()),
+        Command::HealthCheck => commands::health_check::run(|flags| {
+            run(Arguments::parse_from(["vltava", "topic", "list", "--timeout", "4"].iter().chain(flags)).command)
+        }),
     }
 }
 

@@ -1,4 +1,4 @@
-# Vltava's own Compose file and Helm chart.
+# Vltava's own image, Compose file and Helm chart.
 compose:
   compose: packaging/compose.yaml
   clients: {host: {at: "localhost:9092"}, network: {at: "vltava-1:9092"}}
@@ -9,6 +9,33 @@ compose:
     client network: writes
     brokers: 1@localhost:9092 2@localhost:9192 3@localhost:9292
     data: /var/lib/vltava
+
+image-variables:
+  compose:
+    services:
+      kafka:
+        image: vltava
+        environment:
+          VLTAVA_LISTENERS: SASL_PLAINTEXT://:9092
+          VLTAVA_SASL_ENABLED_MECHANISMS: PLAIN
+          VLTAVA_SASL_MECHANISM_INTER_BROKER_PROTOCOL: PLAIN
+          VLTAVA_SASL_JAAS_CONFIG: org.apache.kafka.common.security.plain.PlainLoginModule required
+            username="admin" password="admin-s3cret" user_admin="admin-s3cret";
+          VLTAVA_LOG_DIRS: /data
+  clients: {admin: {at: "kafka:9092", sasl: PLAIN admin admin-s3cret}, anonymous: {at: "kafka:9092"}}
+  expect: {start: started, client admin: writes, client anonymous: refused, brokers: "1@10.99.0.2:9092", data: /data}
+
+# The first start leaves the data where an image that ignored the variable had it.
+image-upgrade:
+  compose: {services: {kafka: {image: vltava}}}
+  clients: {anonymous: {at: "kafka:9092"}}
+  steps:
+    - stop: 0
+    - {start: 0, environment: {VLTAVA_LOG_DIRS: /data}, expect: refused}
+    - {copy: 0, path: /var/lib/vltava, to: /data}
+    - {start: 0, environment: {VLTAVA_LISTENERS: "PLAINTEXT://:9192"}}
+  says: data in /data
+  expect: {start: started, client anonymous: writes, brokers: "1@10.99.0.2:9092", data: /var/lib/vltava}
 
 helm-single-node:
   helm: {replicas: 1, controllers: 1, tls: {existingSecret: kafka-tls, clientAuth: required}}

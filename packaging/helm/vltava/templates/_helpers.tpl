@@ -14,7 +14,24 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{ .Release.Name }}-nodes.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
 {{- end }}
 
+{{/* Takes the context and a setting's name. Not empty if config or extraEnv has that setting. */}}
+{{- define "vltava.sets" -}}
+{{- $values := (first .).Values }}
+{{- $variable := print "VLTAVA_" (last . | upper | replace "." "_") }}
+{{- if hasKey ($values.config | default dict) (last .) }}true{{ end }}
+{{- range $values.extraEnv }}{{ if eq .name $variable }}true{{ end }}{{ end }}
+{{- end }}
+
 {{- define "vltava.validate" -}}
+{{- if or (include "vltava.sets" (list . "node.id")) (include "vltava.sets" (list . "broker.id")) }}
+{{- fail "a node's id is the index of its pod; remove node.id and broker.id from config and extraEnv" }}
+{{- end }}
+{{- if and (or .Values.rack.names .Values.rack.fromZone) (include "vltava.sets" (list . "broker.rack")) }}
+{{- fail "broker.rack in config or extraEnv excludes rack.names and rack.fromZone" }}
+{{- end }}
+{{- if and (hasKey (.Values.config | default dict) "log.dir") (not (include "vltava.sets" (list . "log.dirs"))) }}
+{{- fail "log.dir in config has no effect, and the data is in /var/lib/vltava/data; remove it, or use log.dirs" }}
+{{- end }}
 {{- if lt (int .Values.replicas) (int .Values.controllers) }}
 {{- fail "replicas must be at least controllers; for a single node, set both to 1" }}
 {{- end }}

@@ -68,7 +68,7 @@ spec:
             - serve
             - --config=/etc/vltava/config/server.properties
             - --node-id=$(POD_INDEX)
-            {{- if eq (int .Values.controllers) 1 }}
+            {{- if and (eq (int .Values.controllers) 1) (not (include "vltava.sets" (list . "process.roles"))) }}
             - --set=process.roles=${file:/etc/vltava/config/roles.properties:$(POD_INDEX)}
             {{- end }}
             {{- if .Values.rack.names }}

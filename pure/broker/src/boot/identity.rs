@@ -3,7 +3,7 @@
 use crate::boot::{BootError, Start, stored_image};
 use crate::log_dir::{Joining, MetaProperties, Owner, Scan};
 use log::DynDisk;
-use remote::Bucket;
+use remote::{Bucket, rehearsal};
 use std::hash::Hasher;
 use types::{NodeId, Rng, Text, Uuid};
 
@@ -25,7 +25,8 @@ pub(super) fn identity(
     let (node_id, overview) = (start.settings.node_id(), &scan.overview);
     let in_zookeeper = start.in_zookeeper.is_some() && !overview.has_metadata_log;
     let configured = start.settings.text("vltava.cluster.id").filter(|id| !id.is_empty());
-    let check = |holder: &str, found: &Text| match configured.filter(|id| *id != found) {
+    let names = |id: &Text, found: &Text| id == found || rehearsal::source(found) == Some(id.as_str());
+    let check = |holder: &str, found: &Text| match configured.filter(|id| !names(id, found)) {
         Some(id) => Err(BootError(format!(
             "{holder} has the cluster id {found}, but vltava.cluster.id (CLUSTER_ID) is {id}. Correct or remove the setting"
         ))),
@@ -45,6 +46,12 @@ pub(super) fn identity(
     check(&path, &cluster_id)?;
     if let Some(other) = start.join_cluster_id.as_ref().filter(|id| **id != cluster_id) {
         let directory = overview.path("");
+        if !start.join.is_empty() && rehearsal::source(other).is_some() {
+            return Err(BootError(format!(
+                "{directory} belongs to cluster {cluster_id}, but --join names the restored cluster {other}. To join, start \
+                 with an empty directory"
+            )));
+        }
         let is_alone = || stored_image(disk).is_some_and(|image| image.brokers().all(|broker| broker.id == node_id));
         // A member of a larger cluster starts anyway: then it is the other node that is mistaken.
         if !start.join.is_empty() && is_alone() {
@@ -70,7 +77,10 @@ fn joining(start: &Start, is_backed_up: bool) -> (bool, Joining) {
     // The first voters of a new cluster also learn its id from each other.
     let must_catch_up =
         is_backed_up || !start.join.is_empty() || start.join_cluster_id != derived_cluster_id(&start.voters);
-    let is_listed = start.voters.iter().any(|(id, ..)| *id == start.settings.node_id());
+    // After a restore, the setting still says which nodes vote, although `start.voters` omits its outdated addresses.
+    let entries = start.settings.list("controller.quorum.voters").iter();
+    let configured = entries.filter_map(|entry| entry.split_once('@')?.0.trim().parse().ok().map(NodeId));
+    let is_listed = start.voters.iter().map(|(id, ..)| *id).chain(configured).any(|id| id == start.settings.node_id());
     let may_vote = !start.is_controller_alone || start.settings.boolean("controller.quorum.auto.join.enable");
     let is_newcomer = is_listed || may_vote && !start.join.is_empty();
     (must_catch_up, if is_newcomer { Joining::Newcomer } else { Joining::Settled })

@@ -7,6 +7,7 @@ mod directories;
 mod identity;
 mod listeners;
 mod node_credentials;
+pub mod origin;
 
 pub use directories::is_new;
 pub use listeners::{between_brokers, controller_listener};
@@ -212,7 +213,10 @@ fn quorum_config(start: &Start, node: &Node) -> quorum::Config {
         endpoint: quorum::Endpoint { host: host.clone(), port: *port },
     };
     config.listener = controller_listener(&start.settings);
-    config.voters = start.voters.iter().map(voter).collect();
+    // A rehearsal's voters are always in its log, and the configured ones may be its source's.
+    if remote::rehearsal::source(&node.cluster_id).is_none() {
+        config.voters = start.voters.iter().map(voter).collect();
+    }
     if config.voters.is_empty() && start.join.is_empty() {
         let endpoint = config.endpoint.clone();
         config.voters = vec![quorum::Voter { id: node.id, directory: node.directory_id, endpoint }];

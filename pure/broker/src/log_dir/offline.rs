@@ -9,6 +9,11 @@ pub(crate) fn format(cluster_id: &str, node_id: NodeId, directory_id: Uuid) -> V
     vec![Step::WriteProperties(MetaProperties::new(cluster_id, node_id).with_directory_id(directory_id))]
 }
 
+/// Only for a directory that no node has run on, because the state file also has the id.
+pub(crate) fn rename_cluster(overview: &Overview, cluster_id: &str) -> Vec<Step> {
+    overview.properties.iter().map(|it| Step::WriteProperties(it.clone().with_cluster_id(cluster_id))).collect()
+}
+
 /// Assigns a directory id, which Kafka before 3.7 does not.
 pub(crate) fn identify(overview: &Overview, rng: &mut Rng) -> Vec<Step> {
     let unidentified = overview.properties.iter().filter(|properties| properties.directory_id().is_none());

@@ -76,6 +76,11 @@ impl MetaProperties {
         self
     }
 
+    pub(super) fn with_cluster_id(mut self, id: &str) -> MetaProperties {
+        self.set("cluster.id", id);
+        self
+    }
+
     pub(super) fn with_directory_id(mut self, id: Uuid) -> MetaProperties {
         self.set("directory.id", &id.to_string());
         self

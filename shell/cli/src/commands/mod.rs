@@ -42,6 +42,7 @@ pub mod console;
 pub mod consume;
 pub mod doctor;
 pub mod group;
+pub mod health_check;
 pub mod migrate;
 pub mod perf;
 pub mod produce;

@@ -9,18 +9,14 @@ use server::Server;
 use server::config::{Config, Options};
 use server::logging;
 use std::io::Write;
-use std::net::{TcpStream, ToSocketAddrs};
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
-
-const ZOOKEEPER_WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// Run a broker or controller.
 ///
 /// Without options, it starts a single-node cluster on port 9092.
 ///
 /// Settings have Kafka's names. In increasing order of precedence, they come from --config, the environment
-/// (VLTAVA_LOG_RETENTION_MS sets log.retention.ms), the flags below, and --set.
+/// (VLTAVA_LOG_RETENTION_MS sets log.retention.ms), the flags below, and --set. Only --join overrides --set.
 ///
 /// With VLTAVA_KAFKA_ENV=apache, confluent or bitnami, the KAFKA_* variables of that container image are read too.
 #[derive(Debug, Args)]
@@ -92,9 +88,7 @@ impl Serve {
         logging::start(&self.node.log_level, self.node.log_format.unwrap_or(config.log_format))
             .map_err(CliError::failed)?;
         let (is_image, id) = (std::env::var_os("VLTAVA_KAFKA_ENV").is_some(), config.settings.node_id().0);
-        if let Some(zookeeper) = config.zookeeper.as_ref().filter(|_| is_image) {
-            wait_for_zookeeper(&zookeeper.servers);
-        }
+        config.awaits_zookeeper = is_image;
         let hosted = Hosted::prepare(&config)?;
         let (extension, banner) =
             embedded::prepare(&config, hosted.as_ref().and_then(|hosted| hosted.front.clone())).unzip();
@@ -118,22 +112,6 @@ impl Serve {
 pub fn read_config(options: &Options) -> Result<Config, CliError> {
     let environment = vltava_client::sources::environment();
     Config::read(options, &environment).map_err(|problems| CliError::failed(problems.join("\nvltava: ")))
-}
-
-/// Compose starts ZooKeeper and the broker together. If no server listens in time, the start reports it.
-fn wait_for_zookeeper(servers: &str) {
-    let is_listening = |server: &str| {
-        let addresses = server.to_socket_addrs().or_else(|_| (server, 2181).to_socket_addrs());
-        addresses
-            .into_iter()
-            .flatten()
-            .any(|address| TcpStream::connect_timeout(&address, Duration::from_secs(1)).is_ok())
-    };
-    tracing::info!("waiting for ZooKeeper at {servers}");
-    let deadline = Instant::now() + ZOOKEEPER_WAIT_MAX;
-    while !servers.split(',').map(str::trim).any(is_listening) && Instant::now() < deadline {
-        std::thread::sleep(Duration::from_millis(200));
-    }
 }
 
 /// A program that started the broker may wait for the first line on standard output.

@@ -199,7 +199,9 @@ fn unformatted<'a>(given: &Arguments, config: &'a Config, cluster_id: &str) -> R
         for (name, expected, found) in
             [("cluster.id", cluster_id, meta.cluster_id()), ("node.id", &node, stored_node.as_deref())]
         {
-            if let Some(found) = found.filter(|found| *found != expected) {
+            if let Some(found) =
+                found.filter(|found| *found != expected && server::restore::rehearsal_source(found) != Some(expected))
+            {
                 return Err(CliError::failed(format!(
                     "Invalid {name} in: {path}. Expected {expected}, but read {found}"
                 )));

@@ -6,6 +6,7 @@
 mod address;
 mod bootstrap;
 mod console;
+mod directories;
 mod dynamic;
 mod enforcement;
 mod host_name;
@@ -19,6 +20,7 @@ mod sources;
 mod zookeeper;
 
 pub use address::Address;
+pub(crate) use bootstrap::has_metadata;
 pub use bootstrap::{BOOTSTRAP_FILE, hash_scram_users};
 pub use console::{Console, ConsoleListener};
 pub use dynamic::{DynamicSecurity, DynamicSecurity as Doors, limits};
@@ -36,10 +38,11 @@ use crate::security::tls;
 use broker::config::Settings;
 use broker::types::SecurityProtocol;
 use broker::{PeerListener, Security};
+use directories::data_dirs;
 use security::OutboundSecurity;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use vltava_client::stores::Secret;
@@ -104,6 +107,8 @@ pub struct Config {
     pub shards: Option<u16>,
     /// Whether SIGTERM and SIGINT stop the broker.
     pub signals: bool,
+    /// Whether startup waits for ZooKeeper to listen.
+    pub awaits_zookeeper: bool,
     pub log_format: Format,
     /// Warnings about settings that are ignored or probably mistaken.
     pub notes: Vec<String>,
@@ -118,6 +123,12 @@ pub struct Listener {
 }
 
 impl Listener {
+    /// Whether it has neither TLS nor SASL.
+    #[must_use]
+    pub fn is_plaintext(&self) -> bool {
+        self.protocol == SecurityProtocol::Plaintext
+    }
+
     pub fn bound(&self, address: SocketAddr) -> broker::Listener {
         let host = &self.address.host;
         let is_wildcard = host.is_empty() || host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified());
@@ -143,8 +154,10 @@ impl Config {
     pub fn read(options: &Options, environment: &[(String, String)]) -> Result<Config, Vec<String>> {
         let image = image::translate(options, environment).map_err(|problem| vec![problem])?;
         let environment = image.environment.as_slice();
-        let sources::Gathered { settings: given, of_listeners, providers, foreign, zookeeper } =
+        let sources::Gathered { settings: mut given, of_listeners, providers, foreign, zookeeper } =
             sources::gather(options, image.settings, environment)?;
+        let displaced = directories::displace_defaults(&mut given, environment);
+        image::drop_outdated_defaults(&mut given);
         let settings = settings(given, environment, zookeeper.is_some())?;
         let settings = settings.with_listener_values(of_listeners.values());
         let problems = listeners::problems(&settings);
@@ -211,6 +224,7 @@ impl Config {
         let join = quorum::join(&settings)?;
         notes.extend(quorum::misplaced(&settings, &voters, listeners.iter().chain(&peer)));
         let (data_dirs, metadata_apart) = data_dirs(&settings, environment).map_err(|problem| vec![problem])?;
+        directories::refuse_abandoning(&displaced, &data_dirs).map_err(|problem| vec![problem])?;
         Ok(Config {
             listeners,
             peer,
@@ -235,10 +249,23 @@ impl Config {
             idle_max: u64::try_from(settings.i64("connections.max.idle.ms")).ok().map(Duration::from_millis),
             shards: None,
             signals: false,
+            awaits_zookeeper: false,
             log_format: log_format(&settings).map_err(|problem| vec![problem])?,
             notes,
             settings,
         })
+    }
+
+    /// Also removes the warning about the former list.
+    pub(crate) fn replace_voters(&mut self, voters: Vec<(i32, Address)>) {
+        let misplaced = quorum::misplaced(&self.settings, &self.voters, self.listeners.iter().chain(&self.peer));
+        self.notes.retain(|note| Some(note) != misplaced.as_ref());
+        self.voters = voters;
+    }
+
+    /// The addresses in `advertised.listeners`.
+    pub(crate) fn advertised(&self) -> impl Iterator<Item = Address> {
+        self.settings.list("advertised.listeners").iter().filter_map(|it| Some(address::parse_listener(it).ok()?.1))
     }
 
     /// The listeners as other nodes reach them: with their bound ports, and with this host's primary address in place
@@ -360,32 +387,6 @@ fn http(
             Ok(port.map(|port| Http { address: Address { host, port }, is_set: false, tls: None, password }))
         }
     }
-}
-
-/// The data directories, and whether the first one holds only the metadata log.
-fn data_dirs(settings: &Settings, environment: &[(String, String)]) -> Result<(Vec<PathBuf>, bool), String> {
-    let mut directories = replica_dirs(settings, environment)?;
-    let metadata = settings.text("metadata.log.dir").filter(|path| !path.is_empty());
-    let apart = metadata.map(|path| PathBuf::from(path.as_str())).filter(|path| !directories.contains(path));
-    let is_apart = apart.is_some();
-    directories.splice(0..0, apart);
-    Ok((directories, is_apart))
-}
-
-/// The log directories: the configured ones, or the platform's default for service or user data. The default is never
-/// under /tmp.
-fn replica_dirs(settings: &Settings, environment: &[(String, String)]) -> Result<Vec<PathBuf>, String> {
-    let set = [settings.list("log.dirs"), settings.list("log.dir")].into_iter().find(|list| !list.is_empty());
-    if let Some(set) = set {
-        return Ok(set.iter().map(|path| PathBuf::from(path.as_str())).collect());
-    }
-    let variable = |name: &str| {
-        let found = environment.iter().find(|(variable, _)| variable == name);
-        found.map(|(_, value)| Path::new(value)).filter(|path| path.is_absolute())
-    };
-    platform::data_dir(variable("XDG_DATA_HOME"), variable("HOME"))
-        .map(|only| vec![only])
-        .ok_or_else(|| "no default data directory: HOME is not set to an absolute path; pass --data-dir".to_owned())
 }
 
 fn sockets(settings: &Settings) -> SocketOptions {

@@ -1,5 +1,5 @@
 //! Collects settings in order of increasing precedence: the properties file, a Kafka image's variables, `VLTAVA_*`
-//! variables, flags and `--set`. Each setting records its source for error messages.
+//! variables, flags, `--set` and `--join`. Each setting records its source for error messages.
 
 use super::Options;
 use super::security::{self, ListenerOverrides};
@@ -18,6 +18,24 @@ pub struct RawSetting {
     pub name: String,
     pub value: String,
     pub place: String,
+}
+
+/// The `place` of a setting that an image adds.
+pub const IMAGE_DEFAULT: &str = "derived from the KAFKA_* variables";
+
+impl RawSetting {
+    pub fn is_image_default(&self) -> bool {
+        self.place == IMAGE_DEFAULT
+    }
+
+    /// Whether it comes from a variable whose name starts with `prefix`.
+    pub fn is_variable(&self, prefix: &str) -> bool {
+        self.place.strip_prefix("the environment variable ").is_some_and(|name| name.starts_with(prefix))
+    }
+
+    pub fn is_flag(&self) -> bool {
+        self.place.starts_with("--")
+    }
 }
 
 /// An unknown setting in a file, and the reason for ignoring it.
@@ -55,6 +73,8 @@ pub fn gather(
     let mut overrides = from_environment(&variables);
     overrides.extend(from_flags(options));
     overrides.extend(from_sets(options, &mut problems));
+    // Even over `--set`: after a restore, a node must not join the cluster that its usual command names instead.
+    overrides.sort_by_key(|given| given.place == "--join");
     let all = given.iter().chain(&overrides).map(|given| (given.name.as_str(), given.value.as_str()));
     let providers = Providers::new(all, environment.iter().cloned());
     for settings in [&mut given, &mut overrides] {
@@ -175,7 +195,7 @@ fn from_environment(environment: &[(String, String)]) -> Vec<RawSetting> {
 fn is_foreign(variable: &str, value: &str) -> bool {
     let name = &variable[PREFIX.len()..];
     is_service_link(variable, value)
-        || ["LOG", "BOOTSTRAP", "SCHEMA_REGISTRY", "PORT", "KAFKA_ENV"].contains(&name)
+        || ["LOG", "BOOTSTRAP", "SCHEMA_REGISTRY", "PORT", "KAFKA_ENV", "IMAGE_DATA_DIR"].contains(&name)
         || name.starts_with("SERVICE_")
 }
 

@@ -3,6 +3,8 @@
 use crate::config::{Address, Config};
 use crate::runtime::executor;
 use broker::config::METADATA_HOME;
+use broker::origin::FORK_OFFSETS;
+use broker::remote::rehearsal;
 use broker::types::Text;
 use bytes::Bytes;
 use std::io::{Read, Write};
@@ -30,7 +32,15 @@ pub fn others(nodes: &[Address], own: &[SocketAddr]) -> Vec<Address> {
     nodes.iter().filter(|node| !is_own(node, own)).cloned().collect()
 }
 
-fn is_own(node: &Address, own: &[SocketAddr]) -> bool {
+/// The addresses that this node is about to bind.
+pub fn own_sockets(config: &Config) -> Vec<SocketAddr> {
+    let resolve = |Address { host, port }: &Address| {
+        (if host.is_empty() { "::" } else { host.as_str() }, *port).to_socket_addrs().into_iter().flatten()
+    };
+    config.listeners.iter().chain(&config.peer).flat_map(|listener| resolve(&listener.address)).collect()
+}
+
+pub fn is_own(node: &Address, own: &[SocketAddr]) -> bool {
     let same_port: Vec<SocketAddr> = own.iter().copied().filter(|socket| socket.port() == node.port).collect();
     if same_port.is_empty() {
         return false;
@@ -52,11 +62,6 @@ fn is_own(node: &Address, own: &[SocketAddr]) -> bool {
 /// The cluster id from the first node that responds. Waits for one to start. `security` has the client options for TLS
 /// and authentication, and is empty if neither is needed.
 pub fn cluster_id(nodes: &[Address], security: &[(String, Secret)]) -> Result<Text, String> {
-    wait_for_cluster_id(nodes, security, NEW_CLUSTER)
-}
-
-/// `advice` is logged if the first node does not respond.
-fn wait_for_cluster_id(nodes: &[Address], security: &[(String, Secret)], advice: &str) -> Result<Text, String> {
     let mut last = String::new();
     let deadline = Instant::now() + WAIT_MAX;
     while Instant::now() < deadline {
@@ -67,7 +72,7 @@ fn wait_for_cluster_id(nodes: &[Address], security: &[(String, Secret)], advice:
                 Err(why) => last = format!("{node}: {why}"),
             }
             if is_first {
-                tracing::warn!("waiting for a bootstrap server to respond: {last}. {advice}");
+                tracing::warn!("waiting for a bootstrap server to respond: {last}. {NEW_CLUSTER}");
             }
         }
         thread::sleep(PAUSE);
@@ -79,7 +84,7 @@ fn wait_for_cluster_id(nodes: &[Address], security: &[(String, Secret)], advice:
 }
 
 /// The configured voters and bootstrap servers, without this node's own entry among the voters.
-fn peers(config: &Config) -> Vec<Address> {
+pub fn peers(config: &Config) -> Vec<Address> {
     let voters = config.voters.iter().filter(|(id, _)| *id != config.settings.node_id().0);
     voters.map(|(_, address)| address).chain(&config.join).cloned().collect()
 }
@@ -160,11 +165,6 @@ pub fn refuse_unsupported_cluster(config: &Config) -> Result<(), String> {
 /// start a second cluster, which after a restore has the same id and bucket.
 pub fn refuse_joining_from_zookeeper(config: &Config, own: &[SocketAddr]) -> Result<(), String> {
     let (nodes, security) = (others(&config.join, own), config.join_security.clone());
-    // A file may list bootstrap servers for a later move to a quorum, so only the flag is a reason to wait.
-    if config.must_join && !nodes.is_empty() {
-        // A restored node may still be starting. If none responds, ZooKeeper decides, as it does without the flag.
-        drop(wait_for_cluster_id(&nodes, &security, "A broker with zookeeper.connect needs no --join"));
-    }
     let has_only_quorum = move |node: &Address| {
         let defaults = with_client(node, &security, async |client, _| {
             client.quorum().await?;
@@ -184,6 +184,95 @@ pub fn refuse_joining_from_zookeeper(config: &Config, own: &[SocketAddr]) -> Res
             Ok(())
         }
     }
+}
+
+/// Compose starts ZooKeeper and the broker together. If no server listens in time, the start reports it.
+pub fn wait_for_zookeeper(servers: &str) {
+    let is_listening = |server: &str| {
+        let addresses = server.to_socket_addrs().or_else(|_| (server, 2181).to_socket_addrs());
+        addresses
+            .into_iter()
+            .flatten()
+            .any(|address| TcpStream::connect_timeout(&address, Duration::from_secs(1)).is_ok())
+    };
+    tracing::info!("waiting for ZooKeeper at {servers}");
+    let deadline = Instant::now() + WAIT_MAX;
+    while !servers.split(',').map(str::trim).any(is_listening) && Instant::now() < deadline {
+        thread::sleep(Duration::from_millis(200));
+    }
+}
+
+/// The id of these nodes' cluster, if it was restored or recovered, and so has other voters than it was configured with.
+pub fn restored_cluster_id(config: &Config, nodes: Vec<Address>) -> Option<Text> {
+    let (security, voters) = (config.join_security.clone(), config.voters.clone());
+    let has_zookeeper = config.zookeeper.is_some();
+    let probe = move |node: &Address| {
+        let id = request_cluster_id(node, &security).ok()?;
+        if rehearsal::source(&id).is_some() {
+            return Some(id);
+        }
+        // A listed voter may need this node's vote before it has any metadata.
+        let wait = if voters.iter().any(|(_, voter)| voter == node) { Duration::ZERO } else { 2 * TIMEOUT };
+        let defaults =
+            || with_client(node, &security, async |client, _| client.configs(Resource::Broker(Text::default())).await);
+        let needs_zookeeper = || has_zookeeper && defaults().iter().flatten().any(|it| it.name == METADATA_HOME);
+        (has_forked_quorum(node, &security, wait) && !needs_zookeeper()).then_some(id)
+    };
+    in_parallel(nodes, 5 * TIMEOUT, probe).pop()
+}
+
+/// The epoch of the finalized features is the metadata offset, which skips ahead at a fork. A starting node has `wait` to learn it.
+fn has_forked_quorum(node: &Address, security: &[(String, Secret)], wait: Duration) -> bool {
+    let deadline = Instant::now() + wait;
+    loop {
+        if let Ok(found) = with_client(node, security, async |_, versions| Ok(versions.features))
+            && let Some(offset) = found.epoch.filter(|offset| *offset >= 0)
+        {
+            return offset >= FORK_OFFSETS && found.features.get("kraft.version").is_some_and(|it| it.level > 0);
+        }
+        if Instant::now() >= deadline {
+            return false;
+        }
+        thread::sleep(PAUSE);
+    }
+}
+
+/// Those of the nodes that respond with this cluster id.
+pub fn members(config: &Config, nodes: Vec<Address>, cluster_id: &str) -> Vec<Address> {
+    let (security, id) = (config.join_security.clone(), cluster_id.to_owned());
+    in_parallel(nodes, 2 * TIMEOUT, move |node| {
+        (*request_cluster_id(node, &security).ok()? == *id).then(|| node.clone())
+    })
+}
+
+/// Refuses a new node whose id a running node has. It would wait, and take that node's place and vote at its next restart.
+/// Call it before binding the listeners, when whatever responds must be another process.
+pub fn refuse_running_node_id(config: &Config) -> Result<(), String> {
+    if has_metadata_log(config) || config.zookeeper.is_some() || peers(config).is_empty() {
+        return Ok(());
+    }
+    let (me, security, own) = (config.settings.node_id(), config.join_security.clone(), own_sockets(config));
+    let advertised = Vec::from_iter(config.advertised());
+    let nodes = Vec::from_iter(config.voters.iter().map(|(_, at)| at).chain(&config.join).cloned());
+    let nodes = others(&nodes, &own);
+    let probe = move |node: &Address| {
+        connect(node).ok()?;
+        let cluster = with_client(node, &security, async |client, _| client.describe_cluster().await).ok()?;
+        let holder = &cluster.brokers.iter().find(|it| it.broker.node == me && !it.is_fenced)?.broker;
+        let at = Address { host: holder.host.clone(), port: holder.port };
+        // A killed broker stays listed until its session expires, and a proxy for this node accepts connections without it.
+        let is_running = match advertised.contains(&at) {
+            true => request_cluster_id(&at, &security).is_ok(),
+            false => connect(&at).is_ok(),
+        };
+        (is_running && !is_own(&at, &own)).then_some((at, cluster.cluster_id))
+    };
+    in_parallel(nodes, TIMEOUT, probe).pop().map_or(Ok(()), |(at, cluster_id)| {
+        Err(format!(
+            "node {me} of cluster {cluster_id} is already running at {at}; nothing was changed. Choose another --node-id, or \
+             stop that node to replace it. To join a restored cluster instead, name one of its nodes in --join"
+        ))
+    })
 }
 
 fn has_metadata_log(config: &Config) -> bool {

@@ -7,6 +7,7 @@ use crate::runtime::clock::Clock;
 use crate::storage::disk::LocalDisk;
 pub use broker::config::REMOTE_TOPIC_ID as TOPIC_ID;
 use broker::remote::Parallel;
+pub use broker::remote::rehearsal::source as rehearsal_source;
 pub use broker::restore::{
     Damage, Depth, GroupChanges, Mode, Options, PartitionReport, Restore, Selection, StoredPartition, StoredTopic,
     TopicState,
@@ -82,5 +83,10 @@ pub fn apply(
         .collect::<Result<Vec<_>, _>>()
         .map_err(|error| error.to_string())?;
     disks.iter().try_for_each(broker::restore::check_empty)?;
-    restore.apply((disks.first().ok_or("log.dirs is empty")?, node), reports, mode, Clock::start().now(), &mut rng()?)
+    let (disk, rng) = (disks.first().ok_or("log.dirs is empty")?, &mut rng()?);
+    restore.apply((disk, node), reports, mode, Clock::start().now(), rng)?;
+    match mode {
+        Mode::Replace => Ok(()),
+        Mode::ReadOnly => broker::origin::begin_rehearsal(disk, &restore.cluster_id, rng),
+    }
 }

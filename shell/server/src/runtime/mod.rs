@@ -4,6 +4,7 @@ mod background;
 pub(crate) mod clock;
 pub(crate) mod executor;
 pub(crate) mod mailbox;
+mod restored;
 pub(crate) mod server;
 pub(crate) mod shard;
 mod shard_thread;

@@ -57,11 +57,11 @@ impl Server {
 
     /// As `start_with`. `validator` is called for each shard; one without a validator rejects the records of validated topics.
     pub fn start_validating(
-        config: Config,
+        mut config: Config,
         extension: Option<Extension>,
         validator: impl Fn() -> Option<Box<dyn broker::schemas::Validator>>,
     ) -> Result<Server, String> {
-        let mut prepared = startup::prepare(&config)?;
+        let mut prepared = startup::prepare(&mut config)?;
         for (shard, validator) in prepared.shards.iter_mut().zip(std::iter::from_fn(validator)) {
             shard.set_schema_validator(validator);
         }

@@ -11,9 +11,11 @@ use crate::offline::inspect::reimport;
 use crate::platform::descriptors;
 use crate::remote::{self, Location, ObjectBucket};
 use crate::runtime::clock::Clock;
+use crate::runtime::restored::Restored;
 use crate::storage::disk::{DirectoryLock, LOCK, LocalDisk, Root, Unclaimed};
 use crate::storage::write_back;
 use crate::zookeeper::metadata_store;
+use broker::remote::rehearsal;
 use broker::types::{NodeId, SecurityProtocol, Text};
 use broker::{LogFields, Shard};
 use std::hash::{BuildHasher, RandomState};
@@ -38,11 +40,19 @@ pub(super) struct Prepared {
     pub watchdog: Watchdog,
 }
 
-pub(super) fn prepare(config: &Config) -> Result<Prepared, String> {
+pub(super) fn prepare(config: &mut Config) -> Result<Prepared, String> {
     descriptors::raise_limit();
     let location = Location::of(&config.settings)?;
+    let mut restored = Restored::find(config)?;
+    if let Some(restored) = &restored {
+        restored.supersede(config);
+    }
+    if let Some(zookeeper) = config.zookeeper.as_ref().filter(|_| config.awaits_zookeeper) {
+        discovery::wait_for_zookeeper(&zookeeper.servers);
+    }
     discovery::refuse_outdated_controllers(config)?;
     discovery::refuse_unsupported_cluster(config)?;
+    discovery::refuse_running_node_id(config)?;
     let running_id = discovery::running_cluster_id(config)?;
     let listeners = bind_all(config)?;
     let addresses: Vec<SocketAddr> = listeners.iter().filter_map(|listener| listener.local_addr().ok()).collect();
@@ -69,7 +79,20 @@ pub(super) fn prepare(config: &Config) -> Result<Prepared, String> {
     let zookeeper_id = zookeeper.map(|to| metadata_store::prepare(to, &config.settings)).transpose()?;
     let clock = Clock::start();
     let shards = config.shards.unwrap_or_else(cores);
-    let (join, join_cluster_id) = find_cluster(config, &listeners, broker::is_new(&disks), zookeeper_id)?;
+    let (mut join, join_cluster_id) = find_cluster(config, &listeners, broker::is_new(&disks), zookeeper_id)?;
+    let join_cluster_id = join_cluster_id.or(running_id);
+    if restored.is_none()
+        && broker::is_new(&disks)
+        && let Some(id) = join_cluster_id.as_ref().filter(|id| rehearsal::source(id).is_some())
+    {
+        let servers = if join.is_empty() { discovery::peers(config) } else { join };
+        restored.insert(Restored::join(config, id, servers)?).supersede(config);
+        join = config.join.clone();
+    }
+    if let Some(restored) = &restored {
+        bucket.iter().try_for_each(|bucket| restored.check_advertised(config, &**bucket))?;
+        restored.persist(&present)?;
+    }
     broker::takeover::reimport::fence_zookeeper_mode(&present, import)?;
     let start = broker::Start {
         disks,
@@ -81,7 +104,7 @@ pub(super) fn prepare(config: &Config) -> Result<Prepared, String> {
         listeners: config.bound(&addresses),
         peer: config.peer.as_ref().zip(peer).map(|(listener, address)| listener.bound(address)),
         voters: config.voters.iter().map(|(id, at)| (NodeId(*id), at.host.as_str().into(), at.port)).collect(),
-        join_cluster_id: join_cluster_id.or(running_id),
+        join_cluster_id,
         join: join.iter().map(|at| (at.host.as_str().into(), at.port)).collect(),
         loggers: logging::loggers(),
         metadata_apart: config.metadata_apart,

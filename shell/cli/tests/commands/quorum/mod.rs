@@ -5,6 +5,8 @@
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod first_node;
+mod packaged_defaults;
+mod restored;
 mod settings;
 mod vanished_directories;
 

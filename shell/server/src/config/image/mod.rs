@@ -8,7 +8,8 @@ pub use apache::stands_for_variables;
 pub(super) use generated::take_copied_variables;
 
 use super::Options;
-use super::sources::{RawSetting, from_file, is_service_link};
+use super::address::parse_listener;
+use super::sources::{IMAGE_DEFAULT, RawSetting, from_file, is_service_link};
 use broker::config::{LISTENER_PREFIX, ResourceKind, find, foreign, nearest};
 use std::path::Path;
 use vltava_client::sources::{Providers, parse_properties, read_properties_text};
@@ -61,6 +62,15 @@ pub fn translate(options: &Options, environment: &[(String, String)]) -> Result<
     Ok(image)
 }
 
+/// An image derives its defaults from the sources that it reads. This removes those that a `VLTAVA_*` variable or a flag contradicts.
+pub fn drop_outdated_defaults(given: &mut Vec<RawSetting>) {
+    let socket = |entry: &str| parse_listener(entry.trim()).ok().map(|(name, at)| (name.to_uppercase(), at.port));
+    let Some(listeners) = given.iter().rfind(|it| it.name == "listeners") else { return };
+    let bound = Vec::from_iter(listeners.value.split(',').map(socket));
+    let is_bound = |it: &RawSetting| it.value.split(',').all(|entry| bound.contains(&socket(entry)));
+    given.retain(|it| !it.is_image_default() || it.name != "advertised.listeners" || is_bound(it));
+}
+
 impl Translation {
     /// As in the images' scripts, an empty variable counts as unset.
     fn variable(&self, name: &str) -> Option<String> {
@@ -84,7 +94,7 @@ impl Translation {
 
     fn set_default(&mut self, name: &str, value: &str) {
         if self.setting(name).is_none() {
-            let place = "derived from the KAFKA_* variables".to_owned();
+            let place = IMAGE_DEFAULT.to_owned();
             self.settings.push(RawSetting { name: name.to_owned(), value: value.to_owned(), place });
         }
     }

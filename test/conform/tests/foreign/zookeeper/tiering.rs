@@ -53,7 +53,7 @@ fn an_unclean_election_gets_the_records_of_lost_disks_from_the_bucket() {
 
 #[test]
 #[ignore = "needs a ZooKeeper"]
-fn a_restored_cluster_admits_no_broker_that_still_uses_zookeeper() {
+fn a_broker_that_joins_a_restored_cluster_ignores_zookeeper() {
     let zookeeper = ZooKeeper::start("restored-tiering");
     let (mut node, file, address) = tiered_broker(&zookeeper);
     let (second, _) = zookeeper.new_broker("two");
@@ -67,15 +67,10 @@ fn a_restored_cluster_admits_no_broker_that_still_uses_zookeeper() {
     );
     zookeeper.shell(&format!("sed -i /^zookeeper.connect/d '{file}'"));
     expect(&restore, "Restored node 1");
+    zookeeper.shell(&format!("grep ^vltava.remote '{file}' >> '{second}'"));
     let early = serve_with(&second, &["--node-id", "2", "--join", &address], "waiting for a bootstrap server");
     let _node = serve_until(&file, "is ready");
-    wait_for("this node has zookeeper.connect", || early.output());
+    wait_for("may name the original: zookeeper.connect", || early.output());
+    wait_for("is ready", || early.output());
     wait_for_record(&address);
-    let servers = format!("controller.quorum.bootstrap.servers={address}");
-    for flag in [["--join", &address], ["--set", &servers]] {
-        expect(
-            &[&["serve", "--config", &second, "--node-id", "2"][..], &flag].concat(),
-            "this node has zookeeper.connect",
-        );
-    }
 }

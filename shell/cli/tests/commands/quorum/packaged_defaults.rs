@@ -1,0 +1,51 @@
+//! The defaults of the images and of the Debian package yield to the user's settings, and no data is left behind.
+
+use super::Cluster;
+use std::fs;
+
+/// What `serve --dry-run` prints.
+fn plan(cluster: &Cluster, flags: &str, variables: &str) -> String {
+    let variables = variables.split(' ').filter_map(|pair| pair.split_once('='));
+    let output = cluster.command(&format!("serve --dry-run {flags}")).envs(variables).output().unwrap();
+    String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+}
+
+#[test]
+fn the_drop_in_images_yield_to_variables_and_files() {
+    let cluster = Cluster::new();
+    fs::write(cluster.root.join("file"), "log.dir=mine").unwrap();
+    for image in ["apache", "confluent", "bitnami"] {
+        for (flags, variables) in [
+            ("", "VLTAVA_LOG_DIR=mine"),
+            ("--config file", ""),
+            ("", "VLTAVA_LOG_DIRS=mine VLTAVA_LISTENERS=A://:1 VLTAVA_LISTENER_SECURITY_PROTOCOL_MAP=A:PLAINTEXT"),
+        ] {
+            let plan = plan(&cluster, flags, &format!("VLTAVA_KAFKA_ENV={image} {variables}"));
+            assert!(plan.starts_with("mine"), "{image} {flags} {variables}: {plan}");
+        }
+    }
+}
+
+#[test]
+fn a_variable_that_was_overridden_does_not_abandon_the_data() {
+    let cluster = Cluster::new();
+    let packaged = include_str!("../../../../../packaging/server.properties");
+    fs::write(cluster.root.join("file"), packaged.replace("/var/lib/vltava", "packaged")).unwrap();
+    let check = |flags: &str, expected: &str| {
+        let plan = plan(&cluster, &format!("--config file {flags}"), "VLTAVA_LOG_DIR=mine");
+        assert!(plan.contains(expected), "{plan}");
+    };
+    let format = |name: &str, cluster_id: &str| {
+        fs::create_dir_all(cluster.root.join(name)).unwrap();
+        let properties = format!("version=1\nnode.id=1\ncluster.id={cluster_id}");
+        fs::write(cluster.root.join(name).join("meta.properties"), properties).unwrap();
+    };
+    check("", "mine");
+    format("packaged", "real");
+    check("", "packaged holds a node's data");
+    format("mine", "other");
+    check("", "packaged holds a node's data");
+    check("--data-dir mine", "cluster.id=other");
+    format("mine", "real");
+    check("", "cluster.id=real");
+}
