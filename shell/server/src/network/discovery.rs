@@ -5,7 +5,7 @@ use crate::runtime::executor;
 use broker::config::METADATA_HOME;
 use broker::origin::FORK_OFFSETS;
 use broker::remote::rehearsal;
-use broker::types::Text;
+use broker::types::{NodeId, Text};
 use bytes::Bytes;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs, UdpSocket};
@@ -22,6 +22,8 @@ const PAUSE: Duration = Duration::from_millis(500);
 const WAIT_MAX: Duration = Duration::from_secs(60);
 const NEW_CLUSTER: &str = "Bootstrap servers only locate a running cluster. To create one, set \
     controller.quorum.voters=ID@HOST:PORT,... (--voters) on all of its controllers";
+/// A running node fetches the metadata log at least this often.
+const FETCH_INTERVAL_MS_MAX: i64 = 1000;
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
 /// The timeout of checks that must not delay startup, such as the DNS lookup of whether an address is this host's.
 const LOOKUP_MAX: Duration = Duration::from_secs(1);
@@ -246,33 +248,41 @@ pub fn members(config: &Config, nodes: Vec<Address>, cluster_id: &str) -> Vec<Ad
 }
 
 /// Refuses a new node whose id a running node has. It would wait, and take that node's place and vote at its next restart.
-/// Call it before binding the listeners, when whatever responds must be another process.
 pub fn refuse_running_node_id(config: &Config) -> Result<(), String> {
-    if has_metadata_log(config) || config.zookeeper.is_some() || peers(config).is_empty() {
+    if has_metadata_log(config) || config.zookeeper.is_some() {
         return Ok(());
     }
-    let (me, security, own) = (config.settings.node_id(), config.join_security.clone(), own_sockets(config));
-    let advertised = Vec::from_iter(config.advertised());
-    let nodes = Vec::from_iter(config.voters.iter().map(|(_, at)| at).chain(&config.join).cloned());
-    let nodes = others(&nodes, &own);
+    let (me, security) = (config.settings.node_id(), config.join_security.clone());
     let probe = move |node: &Address| {
-        connect(node).ok()?;
-        let cluster = with_client(node, &security, async |client, _| client.describe_cluster().await).ok()?;
-        let holder = &cluster.brokers.iter().find(|it| it.broker.node == me && !it.is_fenced)?.broker;
-        let at = Address { host: holder.host.clone(), port: holder.port };
-        // A killed broker stays listed until its session expires, and a proxy for this node accepts connections without it.
-        let is_running = match advertised.contains(&at) {
-            true => request_cluster_id(&at, &security).is_ok(),
-            false => connect(&at).is_ok(),
-        };
-        (is_running && !is_own(&at, &own)).then_some((at, cluster.cluster_id))
+        let earlier = recent_fetch(node, &security, me)?;
+        // A node that was just killed has a recent fetch too, and the leader may still be holding its last one.
+        thread::sleep(Duration::from_millis(2 * FETCH_INTERVAL_MS_MAX.unsigned_abs()));
+        recent_fetch(node, &security, me).filter(|later| later.saturating_sub(earlier) > FETCH_INTERVAL_MS_MAX)?;
+        request_cluster_id(node, &security).ok()
     };
-    in_parallel(nodes, TIMEOUT, probe).pop().map_or(Ok(()), |(at, cluster_id)| {
+    in_parallel(peers(config), 2 * TIMEOUT, probe).pop().map_or(Ok(()), |cluster_id| {
         Err(format!(
-            "node {me} of cluster {cluster_id} is already running at {at}; nothing was changed. Choose another --node-id, or \
-             stop that node to replace it. To join a restored cluster instead, name one of its nodes in --join"
+            "node {me} of cluster {cluster_id} is already running; nothing was changed. Choose another --node-id, or stop that \
+             node to replace it. To join a restored cluster instead, name one of its nodes in --join"
         ))
     })
+}
+
+/// When the node `id` last fetched the metadata log, by the leader's clock, unless it is silent.
+fn recent_fetch(node: &Address, security: &[(String, Secret)], id: NodeId) -> Option<i64> {
+    connect(node).ok()?;
+    // A cluster that is still forming has no leader to respond.
+    let described = with_client(node, security, async |client, versions| match versions.features.epoch {
+        Some(0..) => client.quorum().await.map(Some),
+        Some(_) | None => Ok(None),
+    });
+    let quorum = described.ok()??;
+    let last_fetch = |id: NodeId| {
+        let replicas = quorum.voters.iter().chain(&quorum.observers).filter(|replica| replica.node == id);
+        replicas.filter_map(|replica| Some(replica.last_fetch?.0)).max()
+    };
+    let now = last_fetch(quorum.leader?)?;
+    last_fetch(id).filter(|at| now.saturating_sub(*at) < 3 * FETCH_INTERVAL_MS_MAX)
 }
 
 fn has_metadata_log(config: &Config) -> bool {
