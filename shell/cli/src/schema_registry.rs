@@ -2,7 +2,9 @@
 
 use crate::error::CliError;
 use crate::session::{Connection, Session};
-use operations::schemas::{Codec, Guid, HttpTransport, RegistryClient, SchemaId, Settings, discover};
+use operations::schemas::{
+    Codec, Guid, HttpTransport, RegistryClient, SchemaId, Settings, configured_addresses, discover_or,
+};
 
 const VARIABLE: &str = "VLTAVA_SCHEMA_REGISTRY";
 pub const URL_HELP: &str =
@@ -25,7 +27,8 @@ pub async fn of_cluster(session: &Session) -> Result<RegistryClient, CliError> {
     let connection = &session.connection;
     let bootstrap = vltava_client::addresses(&connection.bootstrap).map_err(session.context("connecting"))?;
     let cluster = session.request("describing the cluster", session.client.describe_cluster()).await?;
-    discover(&bootstrap, &cluster.cluster_id, &connection.options, connection.request_timeout()).await
+    let configured = configured_addresses(&session.client, &cluster, &bootstrap);
+    discover_or(&bootstrap, configured, (&cluster.cluster_id, &connection.options), connection.request_timeout()).await
 }
 
 pub async fn codec(session: &Session, url: Option<&str>, context: Option<&str>) -> Result<Codec, CliError> {

@@ -19,7 +19,7 @@ mod transport;
 
 pub use client::RegistryClient;
 pub use codec::{Codec, Decoded, Encoder, Part, SchemaChoice};
-pub use discovery::{PORT_OFFSET, discover};
+pub use discovery::{PORT_OFFSET, configured_addresses, discover, discover_or};
 pub use error::Error;
 pub use http::HttpTransport;
 pub use model::{

@@ -61,3 +61,16 @@ fn only_the_clusters_own_registry_gets_its_credentials_unasked() {
     let as_alice = trusting.replace("schema list", "schema show gauges-value") + " -X basic.auth.user.info=alice:hush";
     node.refuse(&as_alice, "(error 40301)");
 }
+
+#[test]
+fn the_clusters_registry_is_found_on_a_configured_port_and_from_a_second_listener() {
+    let spare = Node::new();
+    let configured = format!("{LISTENER}vltava.schema.registry.listen={}\n", spare.address);
+    let second = format!(
+        "listeners=FIRST://{},PLAINTEXT://ADDRESS\nlistener.security.protocol.map=FIRST:PLAINTEXT,PLAINTEXT:PLAINTEXT\n",
+        spare.address
+    );
+    for settings in [configured, second] {
+        assert_eq!(Node::started(&[&settings]).run("vltava schema list --json --timeout 60").trim(), "[]");
+    }
+}
