@@ -75,10 +75,24 @@ impl Authorizer {
 
     #[must_use]
     pub fn decide(&self, rules: &AclIndex, action: &AccessRequest<'_>) -> Verdict {
+        self.decide_without(rules, action, None)
+    }
+
+    /// As `decide`, without the ACLs that also cover the first `length` bytes of the name.
+    #[must_use]
+    pub fn decide_below(&self, rules: &AclIndex, action: &AccessRequest<'_>, length: usize) -> Verdict {
+        self.decide_without(rules, action, action.name.get(..length))
+    }
+
+    #[inline]
+    fn decide_without(&self, rules: &AclIndex, action: &AccessRequest<'_>, parent: Option<&str>) -> Verdict {
         if self.super_users.contains(action.principal) {
             return Verdict::SuperUser;
         }
-        let patterns = rules.over(action.resource, action.name);
+        let mut patterns = rules.over(action.resource, action.name);
+        if let Some(wider) = parent.map(|parent| rules.over(action.resource, parent)) {
+            patterns.retain(|found| !wider.iter().any(|it| it.pattern == found.pattern));
+        }
         if patterns.is_empty() {
             return Verdict::Unnamed { allowed: self.allows_unnamed };
         }

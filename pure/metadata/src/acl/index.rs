@@ -24,7 +24,7 @@ struct Key {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Pattern {
+pub(super) struct Pattern {
     kind: PatternType,
     resource: ResourceType,
     name: Text,
@@ -193,7 +193,7 @@ fn common(one: &str, other: &str) -> usize {
 /// A pattern that has ACLs.
 pub(super) struct Found<'a> {
     rules: &'a AclIndex,
-    pattern: Pattern,
+    pub(super) pattern: Pattern,
 }
 
 impl<'a> Found<'a> {

@@ -73,11 +73,22 @@ impl Permissions {
     /// Those of the subject's own ACLs and of its topic's. `None` without an authorizer.
     fn verdicts(&self, operation: Operation, subject: &str) -> Option<(Verdict, Option<Verdict>)> {
         let decide = |name: &str| self.decide(operation, ResourceType::Topic, name);
-        Some((decide(&format!("{SUBJECT_PREFIX}{subject}"))?, topic_of(subject).and_then(decide)))
+        let own = decide(&format!("{SUBJECT_PREFIX}{subject}"))?;
+        let qualified = (!subject.starts_with(":.")).then(|| format!("{SUBJECT_PREFIX}:.:{subject}"));
+        // A shorter prefix, such as `:.`, is meant for the other contexts.
+        let other = qualified.and_then(|name| {
+            let request = self.request(operation, ResourceType::Topic, &name);
+            Some(self.authorizer.as_ref()?.decide_below(&self.acls, &request, SUBJECT_PREFIX.len() + ":.".len()))
+        });
+        Some((other.map_or(own, |other| stronger(own, other)), topic_of(subject).and_then(decide)))
+    }
+
+    fn request<'a>(&'a self, operation: Operation, resource: ResourceType, name: &'a str) -> AccessRequest<'a> {
+        AccessRequest { principal: &self.principal, host: &self.host, operation, resource, name }
     }
 
     fn decide(&self, operation: Operation, resource: ResourceType, name: &str) -> Option<Verdict> {
-        let request = AccessRequest { principal: &self.principal, host: &self.host, operation, resource, name };
+        let request = self.request(operation, resource, name);
         Some(self.authorizer.as_ref()?.decide(&self.acls, &request))
     }
 }
@@ -86,6 +97,16 @@ impl Permissions {
 fn combine(own: Verdict, topic: Option<Verdict>) -> bool {
     let verdicts = || std::iter::once(own).chain(topic);
     !verdicts().any(is_denied) && (verdicts().any(is_granted) || verdicts().all(Verdict::is_allowed))
+}
+
+/// For two names of one resource.
+fn stronger(one: Verdict, other: Verdict) -> Verdict {
+    std::cmp::max_by_key(one, other, |verdict| match verdict {
+        Verdict::Unnamed { .. } => 0,
+        Verdict::NotAllowed => 1,
+        Verdict::Allowed(_) => 2,
+        Verdict::Denied(_) | Verdict::SuperUser => 3,
+    })
 }
 
 fn is_granted(verdict: Verdict) -> bool {
@@ -140,6 +161,15 @@ mod tests {
             host: words.get(4).copied().unwrap_or("*").into(),
             ..Acl::default()
         }
+    }
+
+    #[test]
+    fn an_acl_may_spell_out_the_default_context() {
+        check("alice ALLOW READ :subject::.:a", "a", "R");
+        check("alice ALLOW ALL :subject:a; alice DENY DELETE :subject::.:*", "a", "RWC");
+        check("open; bob ALLOW READ :subject::.:a", "a", "");
+        check("alice ALLOW ALL :subject::.:*", ":.test:a", "");
+        check("alice ALLOW ALL :subject::.*; bob ALLOW READ :subject::.:a", "a", "");
     }
 
     #[test]
