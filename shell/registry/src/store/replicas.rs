@@ -6,7 +6,7 @@ use metadata::Image;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
-use vltava_client::{ConfigChange, NodeId, Resource};
+use vltava_client::{ConfigChange, ConfigSource, NodeId, Resource};
 
 pub const REPLICAS: usize = 3;
 pub const MIN_IN_SYNC: (&str, &str) = ("min.insync.replicas", "2");
@@ -17,9 +17,19 @@ pub fn lacks_replicas(image: &Image, topic: &str, node: NodeId) -> bool {
     let Some(topic) = image.topic_by_name(topic) else { return false };
     let Some(partition) = topic.partitions.first().filter(|it| it.leader == Some(node)) else { return false };
     let overrides = image.overrides(&metadata::config::Resource::topic(topic.name.clone()));
-    let has_min_in_sync = overrides.and_then(|all| all.get(MIN_IN_SYNC.0)).is_some_and(|value| &**value != "1");
-    partition.replicas.len() < image.alive_brokers().take(REPLICAS).count()
-        || partition.isr.len() > 1 && !has_min_in_sync
+    let min_in_sync = overrides.and_then(|all| all.get(MIN_IN_SYNC.0)).map(|value| &**value);
+    lacks_min_in_sync(partition.isr.len(), min_in_sync)
+        || !candidates(&partition.replicas, image.alive_brokers().map(|broker| broker.id)).is_empty()
+}
+
+/// `own` is the topic's own setting. A broker's default could be lowered, or differ on the next leader.
+fn lacks_min_in_sync(in_sync_count: usize, own: Option<&str>) -> bool {
+    in_sync_count > 1 && own.is_none_or(|value| value == "1")
+}
+
+/// The brokers that could take a missing replica.
+fn candidates(replicas: &[NodeId], live: impl Iterator<Item = NodeId>) -> Vec<NodeId> {
+    live.filter(|node| replicas.len() < REPLICAS && !replicas.contains(node)).collect()
 }
 
 impl Store {
@@ -38,15 +48,18 @@ impl Store {
     }
 
     async fn require_two_copies(&self, leader: &Leader) -> Result<(), Failure> {
-        if leader.in_sync_count < 2 || self.topic_config(leader, MIN_IN_SYNC.0).await?.as_deref() != Some("1") {
+        if !lacks_min_in_sync(leader.in_sync_count, None) {
             return Ok(());
         }
-        let change = vec![(MIN_IN_SYNC.0.into(), ConfigChange::Set(MIN_IN_SYNC.1.into()))];
-        Ok(self
-            .client(Connection::Appends)
-            .await?
-            .alter_configs(Resource::Topic(leader.partition.0.clone()), change, false)
-            .await?)
+        let (client, topic) = (self.client(Connection::Appends).await?, Resource::Topic(leader.partition.0.clone()));
+        let configs = client.configs_from(leader.node, topic.clone()).await?;
+        let Some(config) = configs.iter().find(|config| config.name == MIN_IN_SYNC.0) else { return Ok(()) };
+        let value = config.value.as_deref();
+        if !lacks_min_in_sync(leader.in_sync_count, value.filter(|_| config.source == ConfigSource::Topic)) {
+            return Ok(());
+        }
+        let value = value.filter(|value| *value != "1").unwrap_or(MIN_IN_SYNC.1);
+        Ok(client.alter_configs(topic, vec![(MIN_IN_SYNC.0.into(), ConfigChange::Set(value.into()))], false).await?)
     }
 
     async fn add_replicas(&self, leader: &Leader) -> Result<(), Failure> {
@@ -55,7 +68,7 @@ impl Store {
         }
         let client = self.client(Connection::Appends).await?;
         let live = client.overview_of(Vec::new()).await?.brokers.into_iter().map(|broker| broker.node);
-        let others = Vec::from_iter(live.filter(|node| !leader.replicas.contains(node)));
+        let others = candidates(&leader.replicas, live);
         if others.is_empty() || client.reassignments().await?.contains_key(&leader.partition) {
             return Ok(());
         }
