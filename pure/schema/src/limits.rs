@@ -19,14 +19,25 @@ pub const DECODED_BYTES_MAX: usize = 16 << 20;
 /// The reasons that one comparison of two schemas returns.
 pub const INCOMPATIBILITIES_MAX: usize = 100;
 
-/// The steps that the JSON payloads of one batch may take beyond what their sizes give them. Otherwise many tiny records
-/// would multiply the cost of an expensive schema.
+/// The flaws that are listed for one schema.
+pub const FLAWS_MAX: usize = 100;
+
+/// The steps that the JSON payloads of one batch have left. Many tiny records would otherwise multiply the cost of an
+/// expensive schema without bound. It limits the size of a batch, and never changes the verdict on a payload.
 #[derive(Clone, Copy, Debug)]
 pub struct Allowance(pub(crate) usize);
 
 impl Default for Allowance {
+    /// A little more than the bytes of the largest batch, 64 MiB, give its payloads.
     fn default() -> Allowance {
-        Allowance(10_000_000)
+        Allowance(2_200_000_000)
+    }
+}
+
+impl Allowance {
+    #[must_use]
+    pub fn is_spent(self) -> bool {
+        self.0 == 0
     }
 }
 

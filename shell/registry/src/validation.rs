@@ -69,6 +69,8 @@ pub enum Violation {
     Unframed(String),
     /// Another catalog might accept it.
     Mismatch(String),
+    /// The earlier records have used up the work that one batch may take. This one was not checked.
+    BatchTooLarge,
 }
 
 impl Part {
@@ -112,6 +114,7 @@ impl Validator {
         let (id, payload) = frame::split(data, header).map_err(|why| Violation::Unframed(explain(why)))?;
         match &check.last {
             Some(Accepted { id: last, message: None, decoder: None }) if *last == id => Ok(()),
+            Some(_) | None if check.allowance.is_spent() => Err(Violation::BatchTooLarge),
             Some(_) | None => self.check_fully(check, id, payload).map_err(|why| Violation::Mismatch(explain(why))),
         }
     }
@@ -229,6 +232,25 @@ mod tests {
         check(Strategy::Topic, true, &[(1, b"\x01", ""), (1, b"", "does not match schema 1"), (1, b"\0", "")]);
         check(Strategy::Topic, true, &[(3, b"7", ""), (3, b"\"7\"", "does not match schema 3")]);
         check(Strategy::TopicRecord, true, &[(2, b"\0\x08\x01", ""), (2, b"\0\x08", "does not match schema 2")]);
+    }
+
+    #[test]
+    fn a_valid_record_passes_in_any_batch() {
+        let pattern = r"^(?!^[-+.]*$)[+-]?0*(?:\d{0,8}|(?=[\d.]{1,11}0*$)\d{0,8}\.\d{0,2}0*$)";
+        let decimal = json!({"anyOf": [{"type": "number"}, {"type": "string", "pattern": pattern}]});
+        let codes = Vec::from_iter((0..600).map(|code| json!({"const": code})));
+        let cases = [
+            (json!({"additionalProperties": decimal}), json!({"net": "123456.78", "tax": "12345.67"}), 10_000),
+            (json!({"items": decimal}), json!(vec!["123456.78"; 5000]), 1),
+            (json!({"oneOf": codes}), json!(7), 10_000),
+        ];
+        let rejected = cases.map(|(schema, value, count)| {
+            let (mut validator, value) = (Validator::default(), frame::join(1, value.to_string().as_bytes()));
+            register(&mut validator.catalog, "t-value", 1, Format::Json, &schema.to_string());
+            let mut check = Check::new("t", Part::Value, Strategy::Topic, true);
+            (0..count).filter(|_| validator.check(&mut check, &value, None).is_err()).count()
+        });
+        assert_eq!(rejected, [0; 3]);
     }
 
     #[test]

@@ -45,6 +45,7 @@ impl Validator for FakeValidator {
         Box::new(|record| match record.value.map(|value| value[0]) {
             Some(digit @ b'1'..=b'9') if digit - b'0' > self.newest => Err(Violation::Mismatch("unknown".to_owned())),
             Some(b'1'..=b'9') | None => Ok(()),
+            Some(b'!') => Err(Violation::BatchTooLarge),
             Some(_) => Err(Violation::Unframed("no id".to_owned())),
         })
     }
@@ -145,6 +146,14 @@ fn plain() -> Template {
 fn idempotent(producer: i64, sequence: i32) -> Template {
     let (producer_id, base_sequence) = (ProducerId(producer), Sequence(sequence));
     Template { producer_id, producer_epoch: ProducerEpoch(0), base_sequence, ..plain() }
+}
+
+#[test]
+fn a_batch_that_takes_too_much_work_is_too_large_and_has_no_invalid_record() {
+    let f = &mut Fixture::start(&[]);
+    let connection = f.send(plain(), &["1", "!"]);
+    let response = f.response(connection).expect("a response");
+    assert_eq!((response.error_code, response.record_errors.len()), (ErrorCode::MESSAGE_TOO_LARGE, 0));
 }
 
 #[test]

@@ -10,7 +10,7 @@ use crate::limits::Allowance;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-/// A step is about the work of applying one small subschema to one value. Every payload gets these, while its batch has them.
+/// A step is about the work of applying one small subschema to one value. Every payload gets these.
 pub const STEPS_BASE: usize = 100_000;
 pub const STEPS_PER_BYTE: usize = 32;
 pub const STEPS_MAX: usize = 50_000_000;
@@ -19,17 +19,14 @@ pub const NESTING_MAX: usize = 1000;
 const REMEMBERED_MAX: usize = 50_000;
 
 pub fn validate(graph: &Graph, value: &Value<'_>, bytes: usize, allowance: &mut Allowance) -> Result<(), Error> {
-    let steps = STEPS_MAX.min(STEPS_BASE.min(allowance.0) + STEPS_PER_BYTE * bytes);
+    let steps = STEPS_MAX.min(STEPS_BASE + STEPS_PER_BYTE * bytes);
     let mut validation = Validation::new(graph, steps);
     validation.remembers_below = steps.saturating_sub(1000 + bytes);
     let verdict = validation.apply(ROOT, Subject::new(value));
-    allowance.0 = allowance.0.saturating_sub((steps - validation.steps).saturating_sub(STEPS_PER_BYTE * bytes));
+    allowance.0 = allowance.0.saturating_sub(steps - validation.steps);
     let Err(failure) = verdict else { return Ok(()) };
     let pointer = value.pointer_to(failure.address);
     Err(Error(match failure.reason {
-        Reason::Steps if steps < STEPS_BASE => {
-            "validating the batch takes too many steps: send smaller batches".to_owned()
-        }
         Reason::Steps => {
             format!("at {pointer}: validation takes more than the limit of {steps} steps for {bytes} bytes")
         }

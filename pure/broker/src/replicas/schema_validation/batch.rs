@@ -34,13 +34,18 @@ pub(super) fn check(batch: &Bytes, batch_bytes_max: usize, checker: Checker<'_>,
 }
 
 fn scan(batch: &Bytes, mut checker: Checker<'_>, is_current: bool) -> Result<Finding, Invalid> {
-    let (mut index, mut record_errors, mut is_unconfirmed) = (0, Vec::new(), false);
+    let (mut index, mut record_errors, mut interruption) = (0, Vec::new(), None);
     let inspected = record::inspect(batch, PLAIN_BYTES_MAX, |record| {
         index += 1;
         let reason = match checker(record) {
             Ok(()) => return ControlFlow::Continue(()),
             Err(Violation::Mismatch(_)) if !is_current => {
-                is_unconfirmed = true;
+                interruption = Some(Finding::Unconfirmed);
+                return ControlFlow::Break(());
+            }
+            Err(Violation::BatchTooLarge) => {
+                let message = "validating the batch takes too many steps: send smaller batches";
+                interruption = Some(Finding::Invalid(Rejected::new(ErrorCode::MESSAGE_TOO_LARGE, message)));
                 return ControlFlow::Break(());
             }
             Err(Violation::Unframed(reason) | Violation::Mismatch(reason)) => reason,
@@ -48,7 +53,10 @@ fn scan(batch: &Bytes, mut checker: Checker<'_>, is_current: bool) -> Result<Fin
         record_errors.push((index - 1, reason[..reason.floor_char_boundary(REASON_BYTES_MAX)].to_owned()));
         if record_errors.len() < RECORD_ERRORS_MAX { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     })?;
-    let Some((first, reason)) = record_errors.first().filter(|_| !is_unconfirmed) else {
+    if let Some(finding) = interruption {
+        return Ok(finding);
+    }
+    let Some((first, reason)) = record_errors.first() else {
         return Ok(inspected.map_or(Finding::Unconfirmed, Finding::Valid));
     };
     let count = Header::parse(batch)?.record_count;

@@ -1,11 +1,14 @@
-//! Regular expressions. A match cannot be interrupted, so its worst case is estimated from the pattern and paid beforehand.
+//! Regular expressions. The engine cannot be interrupted, so its worst case is estimated from the pattern and paid beforehand.
+//! Where that is expensive, `metered` tries first, and pays only for the work that it does.
 
 mod java;
+mod metered;
 mod scanner;
 
 use super::text::quoted;
 use jsonschema::error::ValidationErrorKind;
 use jsonschema::{Draft, PatternOptions, PatternSyntax, Validator};
+use metered::Program;
 use scanner::{STATES_OF_UNICODE_CLASS, Scanner, Shape};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,6 +23,8 @@ const STATE_BYTES: usize = 40;
 const CACHE_BYTES_MAX: usize = 64 << 10;
 /// A match is tried with each limit in turn, so that an easy one pays little.
 const BACKTRACKS: [usize; 2] = [64, 4096];
+/// Up to these steps for each byte, the engine runs at once.
+const CHEAP_STEPS: usize = 4;
 const INVALID: &str = "is not a valid regular expression";
 
 pub struct Pattern {
@@ -34,19 +39,22 @@ struct Part {
     shape: Shape,
     /// Each with its limit of backtracks. A linear one has none.
     matchers: Vec<(Validator, Option<usize>)>,
+    program: Option<Program>,
 }
 
 impl Pattern {
     /// With the caches that matching fills.
     pub fn memory_bytes(&self) -> usize {
-        self.states * STATE_BYTES + self.parts.iter().map(|part| part.matchers.len() * CACHE_BYTES_MAX).sum::<usize>()
+        let part = |part: &Part| {
+            part.matchers.len() * CACHE_BYTES_MAX + part.program.as_ref().map_or(0, Program::memory_bytes)
+        };
+        self.states * STATE_BYTES + self.parts.iter().map(part).sum::<usize>()
     }
 
     /// Takes the work from `steps`. `None` if they do not suffice.
     pub fn is_match(&self, text: &str, steps: &mut usize) -> Option<bool> {
-        let value = serde_json::Value::from(text);
         for part in &self.parts {
-            if part.is_match(&value, text.len() + 1, steps)? != part.must_match {
+            if part.is_match(text, steps)? != part.must_match {
                 return Some(false);
             }
         }
@@ -61,16 +69,33 @@ impl PartialEq for Pattern {
 }
 
 impl Part {
-    fn is_match(&self, text: &serde_json::Value, positions: usize, steps: &mut usize) -> Option<bool> {
+    fn worst_case(&self, text: &str, backtracks: Option<usize>) -> usize {
+        let positions = text.len() + 1;
         let scan = self.shape.width.min(self.shape.atoms.saturating_mul(positions)).max(1).saturating_mul(positions);
-        for (matcher, backtracks) in &self.matchers {
-            // Each position and each backtrack may scan again, on average half of the text.
-            let scans = backtracks.map_or(1, |backtracks| (positions + backtracks) / 2);
-            *steps = steps.checked_sub(4 + scan.saturating_mul(scans) / 4)?;
-            if backtracks.is_none() {
-                return Some(matcher.is_valid(text));
+        // Each position and each backtrack may scan again, on average half of the text.
+        4 + scan.saturating_mul(backtracks.map_or(1, |backtracks| (positions + backtracks) / 2)) / 4
+    }
+
+    fn is_match(&self, text: &str, steps: &mut usize) -> Option<bool> {
+        let worst_case = self.worst_case(text, self.matchers[0].1);
+        if let Some(program) = self.program.as_ref().filter(|_| worst_case > CHEAP_STEPS * (text.len() + 1)) {
+            // If it gives up, the engine's charge covers its work too.
+            match program.run(text, worst_case.min(*steps)) {
+                Some((is_match, used)) => {
+                    *steps -= used;
+                    return Some(is_match);
+                }
+                None if worst_case > *steps => *steps = 0,
+                None => {}
             }
-            match matcher.validate(text) {
+        }
+        let value = &serde_json::Value::from(text);
+        for (matcher, backtracks) in &self.matchers {
+            *steps = steps.checked_sub(self.worst_case(text, *backtracks))?;
+            if backtracks.is_none() {
+                return Some(matcher.is_valid(value));
+            }
+            match matcher.validate(value) {
                 Ok(()) => return Some(true),
                 Err(error) if matches!(error.kind(), ValidationErrorKind::Pattern { .. }) => return Some(false),
                 Err(_) => {}
@@ -146,7 +171,8 @@ impl Patterns {
                 matchers.extend(matcher.map(|matcher| (matcher, backtracks)));
             }
             if matchers.len() == limits.len() {
-                return Ok(Part { must_match, shape, matchers });
+                let program = Program::compile(source).filter(|_| syntax == PatternSyntax::Ecma262);
+                return Ok(Part { must_match, shape, matchers, program });
             }
         }
         Err(INVALID.to_owned())

@@ -99,13 +99,13 @@ fn a_recursive_union_with_a_late_tag_is_valid() {
 }
 
 #[test]
-fn the_payloads_of_a_batch_share_an_allowance() {
+fn a_spent_allowance_changes_no_verdict() {
     let costly = schema(&format!("{{'allOf':[{}]}}", list(1000, |index| format!("{{'maximum':{}}}", index + 1))));
     let mut allowance = crate::limits::Allowance(50_000);
     let verdicts =
         Vec::from_iter((0..100).map(|_| costly.validate_within(crate::frame::Payload::new(b"1"), &mut allowance)));
-    assert_eq!(verdicts[0], Ok(()));
-    assert_has(&verdicts[99].clone().unwrap_err().0, "send smaller batches");
+    assert_eq!(verdicts, vec![Ok(()); 100]);
+    assert!(allowance.is_spent());
 }
 
 #[test]
