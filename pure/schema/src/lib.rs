@@ -6,8 +6,11 @@ mod avro;
 pub mod frame;
 mod json;
 pub mod limits;
+mod matching;
 mod memory;
 mod protobuf;
+
+pub use matching::{Matcher, is_same_text, sorted_text};
 
 use frame::Payload;
 use std::fmt;
@@ -50,6 +53,12 @@ pub struct Import<'a> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Error(pub String);
 
+impl Error {
+    fn without_line(&self) -> &str {
+        self.0.strip_prefix("line ").and_then(|rest| rest.split_once(": ")).map_or(&self.0, |(_, cause)| cause)
+    }
+}
+
 impl fmt::Display for Error {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(&self.0)
@@ -88,16 +97,39 @@ macro_rules! dispatch {
 
 impl Schema {
     /// `imports` has the direct and indirect references, each after those that it needs. Protobuf may be text or a
-    /// `FileDescriptorProto` in base64.
+    /// `FileDescriptorProto` in base64. It refuses every flaw but an invalid Avro default, as Confluent's clients do.
     pub fn parse(format: Format, text: &str, imports: &[Import<'_>]) -> Result<Schema, Error> {
         limits::check_sizes(text, imports)?;
-        let schema = Schema(match format {
+        Schema::new(match format {
             Format::Avro => Parsed::Avro(avro::Schema::parse(text, imports)?),
             Format::Protobuf => Parsed::Protobuf(protobuf::Schema::parse(text, imports)?),
             Format::Json => Parsed::Json(json::Schema::parse(text, imports)?),
-        });
+        })
+    }
+
+    /// As `parse`, for a schema that a registry may already hold. It tolerates the mistakes that other registries accept,
+    /// which [`Schema::new_flaw`] reports.
+    pub fn parse_lenient(format: Format, text: &str, imports: &[Import<'_>]) -> Result<Schema, Error> {
+        limits::check_sizes(text, imports)?;
+        Schema::new(match format {
+            Format::Avro => Parsed::Avro(avro::Schema::parse_lenient(text, imports)?),
+            Format::Protobuf => Parsed::Protobuf(protobuf::Schema::parse_lenient(text, imports)?),
+            Format::Json => Parsed::Json(json::Schema::parse_lenient(text, imports)?),
+        })
+    }
+
+    fn new(parsed: Parsed) -> Result<Schema, Error> {
+        let schema = Schema(parsed);
         limits::check_memory(schema.memory_bytes())?;
         Ok(schema)
+    }
+
+    /// The first mistake that `previous` does not have too.
+    #[must_use]
+    pub fn new_flaw(&self, previous: Option<&Schema>) -> Option<Error> {
+        let flaws = |of: &Schema| dispatch!(of, schema => schema.flaws());
+        let known = previous.map(flaws).unwrap_or_default();
+        flaws(self).into_iter().find(|flaw| known.iter().all(|it| it.without_line() != flaw.without_line()))
     }
 
     /// An upper estimate of its heap memory, for caches. That can be a hundred times the size of its text.
@@ -161,7 +193,7 @@ impl Schema {
         dispatch!(self, schema => schema.validate(payload))
     }
 
-    /// As `validate`, for one of the payloads that share `allowance`.
+    /// As `validate`, and takes its work from `allowance`.
     pub fn validate_within(&self, payload: Payload<'_>, allowance: &mut limits::Allowance) -> Result<(), Error> {
         match &self.0 {
             Parsed::Json(schema) => schema.validate_within(payload, allowance),

@@ -28,3 +28,7 @@ pub fn map<T>(map: &BTreeMap<String, T>) -> usize {
 pub fn set(set: &BTreeSet<String>) -> usize {
     tree::<String>(set.len()) + set.iter().map(|key| text(key)).sum::<usize>()
 }
+
+pub fn errors(errors: &Vec<crate::Error>) -> usize {
+    list(errors) + errors.iter().map(|error| text(&error.0)).sum::<usize>()
+}

@@ -45,13 +45,33 @@ const SAMPLES: &[Sample] = &[
         ],
     },
     Sample {
+        format: Format::Protobuf,
+        import: Import { name: "kind.proto", text: "package x; enum Kind { A = 1; B = 2 [(gone) = 1]; }" },
+        text: r#"edition = "2024"; package x; import "kind.proto"; export message Order { int64 id = 1 [(unit) = { a: 1 }];
+            int32 _id = 2 [features.field_presence = IMPLICIT]; Kind kind = 3; reserved old; extensions 9 [(owner) = 1];
+            repeated Order parts = 4 [features.message_encoding = DELIMITED]; }"#,
+        value: r#"{"id":"-7","_id":1,"kind":"B","parts":[{"id":"1"}]}"#,
+        words: &[
+            "2023",
+            "local",
+            "option",
+            "optional",
+            "reserved",
+            "LEGACY_REQUIRED",
+            "deprecated",
+            "Order",
+            "enum",
+            "0",
+        ],
+    },
+    Sample {
         format: Format::Json,
         import: Import { name: "kind.json", text: r#"{"enum":["A","B"]}"# },
         text: r##"{"title":"Order","type":"object","required":["id"],"additionalProperties":false,"properties":{
-            "id":{"type":"integer","minimum":-9},"kind":{"$ref":"kind.json"},"card":{"type":"string","pattern":"^.+$"},
+            "id":{"type":"integer","minimum":-9},"kind":{"$ref":"kind.json"},"card":{"type":"string","pattern":"^(?:a|[b-d]{1,9})*(?!0).+$"},
             "parts":{"type":"array","items":{"$ref":"#"},"maxItems":3},"tag":{"$ref":"#/definitions/tag"}},
             "definitions":{"tag":{"oneOf":[{"type":"null"},{"type":"number","multipleOf":0.5}]}}}"##,
-        value: r#"{"id":-7,"kind":"B","card":"ž","parts":[{"id":1,"tag":null}],"tag":1.5}"#,
+        value: r#"{"id":-7,"kind":"B","card":"ž","parts":[{"id":1,"card":"abc1","tag":null}],"tag":1.5}"#,
         words: &[
             "allOf",
             "anyOf",
@@ -74,7 +94,7 @@ static PARSED: LazyLock<Vec<Schema>> =
 
 impl Sample {
     fn parse(&self, text: &str) -> Result<Schema, schema::Error> {
-        Schema::parse(self.format, text, &[self.import])
+        Schema::parse_lenient(self.format, text, &[self.import])
     }
 }
 
@@ -115,6 +135,8 @@ fn check_schema(sample: &Sample, schema: &Schema, original: &Schema) {
     let (canonical, normalized) = (schema.canonical(), schema.normalized());
     assert_eq!(parse(&canonical).canonical(), canonical);
     assert_eq!(parse(&normalized).normalized(), normalized);
+    assert_eq!(parse(&canonical).new_flaw(Some(schema)).filter(|_| schema.new_flaw(None).is_none()), None);
+    assert!(schema::Matcher::new(schema, &canonical, false).matches(&parse(&canonical), &canonical), "{canonical}");
     for reasons in [schema.incompatibilities(original), original.incompatibilities(schema)] {
         assert!(reasons.len() <= schema::limits::INCOMPATIBILITIES_MAX, "{canonical}");
     }

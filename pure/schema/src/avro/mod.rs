@@ -9,6 +9,7 @@ mod binary;
 mod compatibility;
 mod decimal;
 mod decoder;
+mod defaults;
 mod document;
 mod encoder;
 mod fault;
@@ -28,7 +29,21 @@ use printer::Form;
 
 impl Schema {
     pub fn parse(text: &str, imports: &[Import<'_>]) -> Result<Schema, Error> {
+        let schema = Schema::parse_lenient(text, imports)?;
+        schema.flaws.first().cloned().map_or(Ok(schema), Err)
+    }
+
+    pub fn parse_lenient(text: &str, imports: &[Import<'_>]) -> Result<Schema, Error> {
         parser::parse(text, imports)
+    }
+
+    pub fn flaws(&self) -> Vec<Error> {
+        [self.flaws.clone(), defaults::flaws(self)].concat()
+    }
+
+    /// The same for schemas that are equal in Confluent's registry. `None` if its imports nest it too deeply.
+    pub fn identity(&self) -> Option<String> {
+        printer::print(self, Form::Identity)
     }
 
     pub fn canonical(&self) -> String {

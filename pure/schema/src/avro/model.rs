@@ -2,7 +2,7 @@
 
 use super::decimal::Decimal;
 use super::temporal::Temporal;
-use crate::memory;
+use crate::{Error, memory};
 use std::collections::BTreeMap;
 use std::ops::Index;
 
@@ -12,6 +12,8 @@ pub struct Schema {
     pub(super) root: TypeId,
     /// The types before this one come from imports.
     pub(super) first_own: TypeId,
+    /// Without the invalid defaults, which take longer to find.
+    pub(super) flaws: Vec<Error>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -27,7 +29,10 @@ impl Index<TypeId> for Schema {
 
 impl Schema {
     pub fn memory_bytes(&self) -> usize {
-        memory::list(&self.types) + memory::map(&self.names) + self.types.iter().map(Type::memory_bytes).sum::<usize>()
+        memory::list(&self.types)
+            + memory::map(&self.names)
+            + memory::errors(&self.flaws)
+            + self.types.iter().map(Type::memory_bytes).sum::<usize>()
     }
 
     /// Confluent's serializers write the value of a schema that is just `bytes` without its length.

@@ -1,4 +1,5 @@
 //! Parses a schema as Confluent's Java client does with Avro 1.11. Like that client, it does not check defaults.
+//! A mistake that leaves the binary encoding unambiguous is only noted as a flaw.
 
 use super::decimal::Decimal;
 use super::document::{Json, java_double};
@@ -7,6 +8,7 @@ use super::model::{
     Enum, Extent, Field, Kind, Logical, Name, Named, Primitive, Properties, Record, Schema, Type, TypeId,
 };
 use super::temporal::Temporal;
+use crate::limits::FLAWS_MAX;
 use crate::{Error, Import};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,8 +23,8 @@ const FIELD_KEYS: &[&str] = &["name", "type", "doc", "default", "order", "aliase
 
 pub fn parse(text: &str, imports: &[Import<'_>]) -> Result<Schema, Error> {
     let types = Primitive::ALL.into_iter().map(|primitive| Type::new(Kind::Primitive(primitive))).collect();
-    let schema = Schema { types, names: BTreeMap::new(), root: TypeId(0), first_own: TypeId(0) };
-    let mut parser = Parser { schema, full_names_bytes: 0 };
+    let schema = Schema { types, names: BTreeMap::new(), root: TypeId(0), first_own: TypeId(0), flaws: Vec::new() };
+    let mut parser = Parser { schema, full_names_bytes: 0, flaws: Vec::new() };
     let mut seen = BTreeSet::new();
     // One schema may be imported under the names of several of its types.
     for import in imports.iter().filter(|import| seen.insert(import.text)) {
@@ -30,13 +32,16 @@ pub fn parse(text: &str, imports: &[Import<'_>]) -> Result<Schema, Error> {
         parser.document(import.text).map_err(in_import)?;
     }
     parser.schema.first_own = TypeId(parser.schema.types.len());
+    parser.flaws.clear();
     parser.schema.root = parser.document(text)?;
+    parser.schema.flaws = parser.flaws.into_iter().map(Error::from).collect();
     Ok(parser.schema)
 }
 
 struct Parser {
     schema: Schema,
     full_names_bytes: usize,
+    flaws: Vec<Fault>,
 }
 
 impl Parser {
@@ -84,7 +89,7 @@ impl Parser {
         let required = |key| json.get(key).ok_or_else(|| fault!("the {keyword} has no '{key}'"));
         let kind = match keyword {
             "record" | "error" => Kind::Record(Box::new(Record { is_error: keyword == "error", ..Record::default() })),
-            "enum" => Kind::Enum(Box::new(enumeration(json)?)),
+            "enum" => Kind::Enum(Box::new(self.enumeration(json)?)),
             "fixed" => Kind::Fixed(fixed_size(required("size")?)?),
             "array" => Kind::Array(self.any(required("items")?, namespace)?),
             "map" => Kind::Map(self.any(required("values")?, namespace)?),
@@ -112,7 +117,7 @@ impl Parser {
         let keyword = self.schema[id].keyword();
         let name = json.text("name").ok_or_else(|| fault!("the {keyword} has no 'name'"))?;
         let name = self.qualify(name, json.text("namespace").unwrap_or(enclosing))?;
-        check_name(name.simple())?;
+        self.check_name(name.simple())?;
         if Primitive::from_name(&name.0).is_some() {
             return Err(fault!("the {keyword} cannot have the name of the primitive type '{}'", name.0));
         }
@@ -120,9 +125,9 @@ impl Parser {
             return Err(fault!("the type '{}' is defined twice", Excerpt(&name.0)));
         }
         let mut aliases = Vec::new();
-        for alias in alias_texts(json)? {
+        for alias in self.tolerate(alias_texts(json)).unwrap_or_default() {
             let alias = self.qualify(alias, name.namespace())?;
-            check_name(alias.simple())?;
+            self.check_name(alias.simple())?;
             aliases.push(alias);
         }
         let doc = json.text("doc").map(str::to_owned);
@@ -139,7 +144,10 @@ impl Parser {
         for (position, field) in fields.iter().enumerate() {
             let field_name = field.text("name");
             let field_name = field_name.ok_or_else(|| fault!("a field of '{}' has no 'name'", Excerpt(&name.0)))?;
+            let flaws_before = self.flaws.len();
             let field = self.field(field, field_name, name.namespace()).map_err(|fault| fault.in_field(field_name))?;
+            let flaws = self.flaws.split_off(flaws_before);
+            self.flaws.extend(flaws.into_iter().map(|flaw| flaw.in_field(field_name)));
             if record.positions.insert(field.name.clone(), position).is_some() {
                 return Err(fault!("the record '{}' has the field '{}' twice", Excerpt(&name.0), Excerpt(field_name)));
             }
@@ -161,23 +169,60 @@ impl Parser {
     }
 
     fn field(&mut self, json: &Json<'_>, name: &str, namespace: &str) -> Result<Field, Fault> {
-        check_name(name)?;
+        self.check_name(name)?;
         let type_id = self.any(json.get("type").ok_or_else(|| fault!("it has no 'type'"))?, namespace)?;
         let order = match json.get("order").map(|order| order.as_str().unwrap_or("").to_ascii_lowercase()).as_deref() {
             None | Some("ascending") => None,
             Some("descending") => Some("descending"),
             Some("ignore") => Some("ignore"),
-            Some(_) => return Err(fault!("its 'order' must be ascending, descending or ignore")),
+            Some(_) => self.tolerate(Err(fault!("its 'order' must be ascending, descending or ignore"))),
         };
+        let default = json.get("default").map(|value| {
+            self.tolerate(default(value, &self.schema[type_id].kind)).unwrap_or_else(|| value.printed(false))
+        });
         Ok(Field {
             name: name.to_owned(),
             type_id,
             doc: json.text("doc").map(str::to_owned),
-            default: json.get("default").map(|value| default(value, &self.schema[type_id].kind)).transpose()?,
+            default,
             order,
-            aliases: distinct(alias_texts(json)?).into_iter().map(str::to_owned).collect(),
+            aliases: distinct(self.tolerate(alias_texts(json)).unwrap_or_default())
+                .into_iter()
+                .map(str::to_owned)
+                .collect(),
             properties: properties(json, FIELD_KEYS),
         })
+    }
+
+    fn enumeration(&mut self, json: &Json<'_>) -> Result<Enum, Fault> {
+        let symbols = json.get("symbols").and_then(texts);
+        let symbols = symbols.ok_or_else(|| fault!("an enum needs an array of strings as its 'symbols'"))?;
+        let mut positions = BTreeMap::new();
+        for (position, &symbol) in symbols.iter().enumerate() {
+            self.check_name(symbol)?;
+            if positions.insert(symbol.to_owned(), position).is_some() {
+                return Err(fault!("the enum has the symbol '{}' twice", Excerpt(symbol)));
+            }
+        }
+        let mut default = json.text("default");
+        if let Some(unknown) = default.filter(|&default| !positions.contains_key(default)) {
+            default = self.tolerate(Err(fault!("the enum's default '{}' is not one of its symbols", Excerpt(unknown))));
+        }
+        Ok(Enum {
+            symbols: symbols.into_iter().map(str::to_owned).collect(),
+            positions,
+            default: default.map(str::to_owned),
+        })
+    }
+
+    fn check_name(&mut self, name: &str) -> Result<(), Fault> {
+        check_length(name)?;
+        self.tolerate(check_spelling(name));
+        Ok(())
+    }
+
+    fn tolerate<T>(&mut self, result: Result<T, Fault>) -> Option<T> {
+        result.map_err(|flaw| self.flaws.extend((self.flaws.len() < FLAWS_MAX).then_some(flaw))).ok()
     }
 
     fn qualify(&mut self, name: &str, namespace: &str) -> Result<Name, Fault> {
@@ -198,27 +243,6 @@ impl Parser {
 
 fn undefined(name: &Name) -> Fault {
     fault!("the type '{}' is not defined before its use, or in a reference", Excerpt(&name.0))
-}
-
-fn enumeration(json: &Json<'_>) -> Result<Enum, Fault> {
-    let symbols = json.get("symbols").and_then(texts);
-    let symbols = symbols.ok_or_else(|| fault!("an enum needs an array of strings as its 'symbols'"))?;
-    let mut positions = BTreeMap::new();
-    for (position, &symbol) in symbols.iter().enumerate() {
-        check_name(symbol)?;
-        if positions.insert(symbol.to_owned(), position).is_some() {
-            return Err(fault!("the enum has the symbol '{}' twice", Excerpt(symbol)));
-        }
-    }
-    let default = json.text("default");
-    if let Some(default) = default.filter(|&default| !positions.contains_key(default)) {
-        return Err(fault!("the enum's default '{}' is not one of its symbols", Excerpt(default)));
-    }
-    Ok(Enum {
-        symbols: symbols.into_iter().map(str::to_owned).collect(),
-        positions,
-        default: default.map(str::to_owned),
-    })
 }
 
 fn fixed_size(json: &Json<'_>) -> Result<usize, Fault> {
@@ -271,8 +295,7 @@ fn distinct<T: Ord + Clone>(mut items: Vec<T>) -> Vec<T> {
 }
 
 /// Java allows the letters and digits of every script, and does not check namespaces.
-fn check_name(name: &str) -> Result<(), Fault> {
-    check_length(name)?;
+fn check_spelling(name: &str) -> Result<(), Fault> {
     let starts_well = name.starts_with(|first: char| first.is_alphabetic() || first == '_');
     if starts_well && name.chars().all(|character| character.is_alphanumeric() || character == '_') {
         return Ok(());

@@ -11,19 +11,23 @@ pub enum Form {
     Normalized,
     /// With the definitions of imported types.
     Resolved,
+    /// Resolved, and in the order of `Normalized`.
+    Identity,
 }
 
-/// `None` if the types are nested too deeply, which only the imports of [`Form::Resolved`] can cause.
+/// `None` if the types are nested too deeply, which only resolved imports can cause.
 pub fn print(schema: &Schema, form: Form) -> Option<String> {
-    let is_imported = |index| form != Form::Resolved && index < schema.first_own.0;
+    let is_imported = |index| matches!(form, Form::Canonical | Form::Normalized) && index < schema.first_own.0;
     let is_defined = (0..schema.types.len()).map(is_imported).collect();
-    let mut printer = Printer { schema, is_sorted: form == Form::Normalized, is_defined, out: String::new() };
+    let is_sorted = matches!(form, Form::Normalized | Form::Identity);
+    let mut printer = Printer { schema, form, is_sorted, is_defined, out: String::new() };
     printer.any(schema.root, "", 0)?;
     Some(printer.out)
 }
 
 struct Printer<'a> {
     schema: &'a Schema,
+    form: Form,
     is_sorted: bool,
     is_defined: Vec<bool>,
     out: String,
@@ -71,7 +75,7 @@ impl<'a> Printer<'a> {
         if let Some(named) = &printed.named {
             self.text("name", Some(named.name.simple()));
             self.text("namespace", Some(named.name.namespace()).filter(|&own| own != namespace));
-            self.text("doc", named.doc.as_deref().filter(|doc| !(self.is_sorted && doc.is_empty())));
+            self.text("doc", named.doc.as_deref().filter(|doc| !(self.form == Form::Normalized && doc.is_empty())));
             namespace = named.name.namespace();
         }
         match &printed.kind {
@@ -111,7 +115,7 @@ impl<'a> Printer<'a> {
             let kind = &self.schema[*first.unwrap_or(&field.type_id)].kind;
             let is_float = matches!(kind, Kind::Primitive(Primitive::Float | Primitive::Double));
             match default.parse::<f64>() {
-                Ok(number) if self.is_sorted && is_float && is_integer(default) => {
+                Ok(number) if self.form == Form::Normalized && is_float && is_integer(default) => {
                     self.json("default", &java_double(number));
                 }
                 _ => self.json("default", default),

@@ -7,7 +7,7 @@ use super::resources::{Draft, Place, Resources};
 use super::text::{excerpt, quoted};
 use super::value::{Member, Value};
 use crate::Error;
-use crate::limits::SCHEMA_DEPTH_MAX;
+use crate::limits::{FLAWS_MAX, SCHEMA_DEPTH_MAX};
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
 use std::collections::btree_map::{BTreeMap, Entry};
@@ -34,7 +34,8 @@ const CHECKED: [&str; 16] = [
     "uniqueItems",
 ];
 
-pub fn compile<'a>(root: &'a Value<'a>, imports: &'a [(&'a str, Value<'a>)]) -> Result<Graph, Error> {
+/// Also returns the flaws: the keywords that cannot be read, and so have no effect.
+pub fn compile<'a>(root: &'a Value<'a>, imports: &'a [(&'a str, Value<'a>)]) -> Result<(Graph, Vec<Error>), Error> {
     let resources = Resources::new(root, imports)?;
     let place = resources.root();
     let mut compiler = Compiler {
@@ -45,6 +46,8 @@ pub fn compile<'a>(root: &'a Value<'a>, imports: &'a [(&'a str, Value<'a>)]) -> 
         ids: BTreeMap::from([(root.address(), Id(0))]),
         patterns: Patterns::default(),
         checked: BTreeSet::new(),
+        ignored: Vec::new(),
+        flaws: Vec::new(),
     };
     let mut nodes = Vec::new();
     while let Some(&place) = compiler.places.get(nodes.len()) {
@@ -57,7 +60,7 @@ pub fn compile<'a>(root: &'a Value<'a>, imports: &'a [(&'a str, Value<'a>)]) -> 
     for id in (0..graph.0.len()).map(Id) {
         height(&graph, id, &mut heights, 0).map_err(|(id, problem)| compiler.error(id, &problem))?;
     }
-    Ok(graph)
+    Ok((graph, compiler.flaws))
 }
 
 struct Compiler<'a> {
@@ -69,6 +72,9 @@ struct Compiler<'a> {
     ids: BTreeMap<usize, Id>,
     patterns: Patterns,
     checked: BTreeSet<(&'a str, &'a Value<'a>)>,
+    /// The invalid keywords of this subschema.
+    ignored: Vec<&'static str>,
+    flaws: Vec<Error>,
 }
 
 impl<'a> Compiler<'a> {
@@ -76,7 +82,17 @@ impl<'a> Compiler<'a> {
         Error(format!("at {}: {problem}", self.resources.describe(self.places[id.0])))
     }
 
+    fn tolerate<T>(&mut self, result: Result<T, String>) -> Option<T> {
+        if let Err(problem) = &result
+            && self.flaws.len() < FLAWS_MAX
+        {
+            self.flaws.push(Error(format!("at {}: {problem}", self.resources.describe(self.place))));
+        }
+        result.ok()
+    }
+
     fn node(&mut self) -> Result<Node, String> {
+        self.ignored.clear();
         let mut node = Node::default();
         match self.place.value {
             Value::Object(_) => {}
@@ -92,7 +108,7 @@ impl<'a> Compiler<'a> {
         node.all_of = self.references()?;
         // Up to draft 7, `$ref` replaces the keywords beside it.
         if node.all_of.is_empty() || self.draft > Draft::V7 {
-            self.check_keywords()?;
+            self.check_keywords();
             node.assertions = self.assertions()?;
             self.read_combinations(&mut node)?;
             self.read_properties(&mut node)?;
@@ -105,7 +121,7 @@ impl<'a> Compiler<'a> {
 
     /// The value of a keyword, if the draft has that keyword.
     fn get(&self, keyword: &str) -> Option<&'a Value<'a>> {
-        let value = self.place.value.get(keyword)?;
+        let value = self.place.value.get(keyword).filter(|_| !self.ignored.contains(&keyword))?;
         let drafts = match keyword {
             "const" | "contains" | "propertyNames" => Draft::V6..=Draft::V2020,
             "if" => Draft::V7..=Draft::V2020,
@@ -122,27 +138,33 @@ impl<'a> Compiler<'a> {
         let mut targets = Vec::new();
         for keyword in ["$ref", "$recursiveRef", "$dynamicRef"] {
             let Some(value) = self.get(keyword) else { continue };
-            let reference = value.as_str().ok_or_else(|| format!("{keyword} must be a string, not {value}"))?;
-            let mut target = self
-                .resources
-                .resolve(self.place, reference)
-                .ok_or_else(|| format!("{keyword} {value} is neither in the schema nor in one of its references"))?;
-            if keyword != "$ref" {
-                target = self.resources.outermost(target, reference).ok_or_else(|| {
-                    format!("{keyword} {value} has several targets and none in the root schema, which is not supported")
-                })?;
+            if let Some(target) = self.tolerate(self.target(keyword, value)) {
+                targets.push(self.id(target)?);
             }
-            targets.push(self.id(target)?);
         }
         Ok(targets)
     }
 
-    fn check_keywords(&mut self) -> Result<(), String> {
+    fn target(&self, keyword: &str, value: &Value<'_>) -> Result<Place<'a>, String> {
+        let reference = value.as_str().ok_or_else(|| format!("{keyword} must be a string, not {value}"))?;
+        let target = self
+            .resources
+            .resolve(self.place, reference)
+            .ok_or_else(|| format!("{keyword} {value} is neither in the schema nor in one of its references"))?;
+        if keyword == "$ref" {
+            return Ok(target);
+        }
+        self.resources.outermost(target, reference).ok_or_else(|| {
+            format!("{keyword} {value} has several targets and none in the root schema, which is not supported")
+        })
+    }
+
+    fn check_keywords(&mut self) {
         for keyword in CHECKED {
             let Some(value) = self.get(keyword) else { continue };
             // Draft 4's form also appears under a `$schema` that names no draft.
             let is_flag = keyword.starts_with("exclusive") && matches!(value, Value::Bool(_));
-            if (is_flag && self.draft <= Draft::V7) || !self.checked.insert((keyword, value)) {
+            if (is_flag && self.draft <= Draft::V7) || self.checked.contains(&(keyword, value)) {
                 continue;
             }
             let schema = serde_json::json!({ keyword: shallow(value, true) });
@@ -152,12 +174,15 @@ impl<'a> Compiler<'a> {
                 "pattern" if value.as_str().is_some() => Ok(()),
                 _ => jsonschema::draft7::meta::validate(&schema),
             };
-            result.map_err(|error| match keyword {
+            let result = result.map_err(|error| match keyword {
                 "type" => format!("type must be a JSON type or a list of different ones, and it is {value}"),
                 _ => format!("{keyword} is invalid: {}", excerpt(&error.to_string())),
-            })?;
+            });
+            match self.tolerate(result) {
+                Some(()) => drop(self.checked.insert((keyword, value))),
+                None => self.ignored.push(keyword),
+            }
         }
-        Ok(())
     }
 
     fn assertions(&mut self) -> Result<Assertions, String> {
@@ -165,7 +190,7 @@ impl<'a> Compiler<'a> {
             let names = value.items().iter().chain([value]).filter_map(Value::as_str);
             names.fold(Types::NONE, |types, name| types | Types::named(name))
         });
-        let pattern = self.get("pattern").and_then(Value::as_str);
+        let pattern = self.get("pattern").and_then(Value::as_str).map(|source| self.patterns.compile(source));
         Ok(Assertions {
             types: types.unwrap_or_default(),
             values: self.values()?,
@@ -173,11 +198,14 @@ impl<'a> Compiler<'a> {
             maximum: self.bound(["maximum", "exclusiveMaximum"], Ordering::Less),
             multiple_of: self.number("multipleOf"),
             length: self.counts(["minLength", "maxLength"], 0),
-            pattern: pattern.map(|source| self.patterns.compile(source)).transpose()?,
+            pattern: pattern.and_then(|compiled| self.tolerate(compiled)),
             item_count: self.counts(["minItems", "maxItems"], 0),
             has_unique_items: self.get("uniqueItems") == Some(&Value::Bool(true)),
             property_count: self.counts(["minProperties", "maxProperties"], 0),
-            required: self.get("required").map(|value| names("required", value)).transpose()?.unwrap_or_default(),
+            required: self
+                .get("required")
+                .and_then(|value| self.tolerate(names("required", value)))
+                .unwrap_or_default(),
             ..Assertions::default()
         })
     }
@@ -248,7 +276,11 @@ impl<'a> Compiler<'a> {
     }
 
     fn read_items(&mut self, node: &mut Node) -> Result<(), String> {
-        let is_tuple = self.draft < Draft::V2020 && matches!(self.get("items"), Some(Value::Array(_)));
+        let is_tuple = matches!(self.get("items"), Some(Value::Array(_)));
+        // Karapace reads every schema as draft 7.
+        if is_tuple && self.draft == Draft::V2020 {
+            self.tolerate::<()>(Err("items cannot be an array in draft 2020-12: use prefixItems".to_owned()));
+        }
         let (prefix, rest) = if is_tuple { ("items", "additionalItems") } else { ("prefixItems", "items") };
         (node.prefix_items, node.items) = (self.list(prefix)?, self.single(rest)?);
         node.unevaluated_items = self.single("unevaluatedItems")?;

@@ -27,10 +27,16 @@ pub struct Schema {
     canonical: String,
     title: Option<String>,
     graph: Graph,
+    flaws: Vec<Error>,
 }
 
 impl Schema {
     pub fn parse(text: &str, imports: &[Import<'_>]) -> Result<Schema, Error> {
+        let schema = Schema::parse_lenient(text, imports)?;
+        schema.flaws.first().cloned().map_or(Ok(schema), Err)
+    }
+
+    pub fn parse_lenient(text: &str, imports: &[Import<'_>]) -> Result<Schema, Error> {
         let root = Value::parse(text, SCHEMA_DEPTH_MAX).map_err(|error| Error(format!("the schema {error}")))?;
         let mut documents = Vec::new();
         for import in imports {
@@ -38,15 +44,24 @@ impl Schema {
                 .map_err(|error| Error(format!("the reference {} {error}", text::quoted(import.name))))?;
             documents.push((import.name, document));
         }
+        let (graph, flaws) = compiler::compile(&root, &documents)?;
         Ok(Schema {
-            graph: compiler::compile(&root, &documents)?,
+            graph,
+            flaws,
             title: root.get("title").and_then(Value::as_str).map(str::to_owned),
             canonical: text::canonical(text),
         })
     }
 
+    pub fn flaws(&self) -> Vec<Error> {
+        self.flaws.clone()
+    }
+
     pub fn memory_bytes(&self) -> usize {
-        memory::text(&self.canonical) + self.title.as_deref().map_or(0, memory::text) + self.graph.memory_bytes()
+        memory::text(&self.canonical)
+            + self.title.as_deref().map_or(0, memory::text)
+            + self.graph.memory_bytes()
+            + memory::errors(&self.flaws)
     }
 
     pub fn canonical(&self) -> String {
@@ -95,6 +110,14 @@ impl Schema {
     pub fn record_name(&self, _payload: Payload<'_>) -> Option<String> {
         self.title.clone()
     }
+}
+
+pub fn is_same_value(one: &str, other: &str) -> bool {
+    matches!([one, other].map(|text| Value::parse(text, SCHEMA_DEPTH_MAX)), [Ok(one), Ok(other)] if one == other)
+}
+
+pub fn sorted(json: &str) -> Option<String> {
+    Value::parse(json, SCHEMA_DEPTH_MAX).is_ok().then(|| text::sorted(&text::canonical(json)))
 }
 
 fn payload_text(body: &[u8]) -> Result<&str, Error> {

@@ -1,14 +1,38 @@
 //! The files that a schema may import without a reference. Clients have their own copies, and never register them.
 
 use prost_reflect::DescriptorPool;
-use prost_reflect::prost_types::FileDescriptorProto;
+use prost_reflect::prost_types::{DescriptorProto, FileDescriptorProto};
 
 pub const META: &str = "confluent/meta.proto";
+pub const DESCRIPTOR: &str = "google/protobuf/descriptor.proto";
+
+/// The features that are newer than the library's `descriptor.proto`.
+const NEWER_FEATURES: &str = "message FeatureSet {
+    enum EnforceNamingStyle { ENFORCE_NAMING_STYLE_UNKNOWN = 0; STYLE2024 = 1; STYLE_LEGACY = 2; }
+    enum DefaultSymbolVisibility {
+      DEFAULT_SYMBOL_VISIBILITY_UNKNOWN = 0; EXPORT_ALL = 1; EXPORT_TOP_LEVEL = 2; LOCAL_ALL = 3; STRICT = 4;
+    }
+    optional EnforceNamingStyle enforce_naming_style = 7; optional DefaultSymbolVisibility default_symbol_visibility = 8;
+    extensions 1000 to 10000;
+}";
 
 /// A file of `google/protobuf/`.
 pub fn standard(name: &str) -> Option<FileDescriptorProto> {
     let file = DescriptorPool::global().get_file_by_name(name)?;
-    Some(FileDescriptorProto { source_code_info: None, ..file.file_descriptor_proto().clone() })
+    let mut file = FileDescriptorProto { source_code_info: None, ..file.file_descriptor_proto().clone() };
+    file.message_type.iter_mut().filter(|message| message.name() == "FeatureSet").for_each(update_features);
+    Some(file)
+}
+
+fn update_features(features: &mut DescriptorProto) {
+    let newer = protox::file::File::from_source(DESCRIPTOR, NEWER_FEATURES).expect("it is valid");
+    let newer = FileDescriptorProto::from(newer).message_type.remove(0);
+    features.field.extend(newer.field);
+    features.enum_type.extend(newer.enum_type);
+    features.extension_range = newer.extension_range;
+    // `utf8_validation = NONE` was renumbered before editions were released.
+    let values = features.enum_type.iter_mut().flat_map(|inner| &mut inner.value);
+    values.filter(|value| value.name() == "NONE").for_each(|value| value.number = Some(3));
 }
 
 pub fn is_standard(name: &str) -> bool {
@@ -17,10 +41,45 @@ pub fn is_standard(name: &str) -> bool {
 
 /// The text of any other built-in file.
 pub fn text(name: &str) -> Option<String> {
+    if let Some((_, body)) = LANGUAGE_FEATURES.iter().find(|(path, _)| *path == name) {
+        return Some(format!("package pb; import '{DESCRIPTOR}'; {body}"));
+    }
     let (directory, _) = name.rsplit_once('/')?;
     let (_, body) = FILES.iter().find(|(path, _)| *path == name)?;
     Some(format!("syntax = 'proto3'; package {}; {body}", directory.replace('/', ".")))
 }
+
+const LANGUAGE_FEATURES: [(&str, &str); 3] = [
+    (
+        "google/protobuf/cpp_features.proto",
+        "extend google.protobuf.FeatureSet { optional CppFeatures cpp = 1000; }
+        message CppFeatures {
+          enum StringType { STRING_TYPE_UNKNOWN = 0; VIEW = 1; CORD = 2; STRING = 3; }
+          optional bool legacy_closed_enum = 1; optional StringType string_type = 2; optional bool enum_name_uses_string_view = 3;
+        }",
+    ),
+    (
+        "google/protobuf/java_features.proto",
+        "extend google.protobuf.FeatureSet { optional JavaFeatures java = 1001; }
+        message JavaFeatures {
+          enum Utf8Validation { UTF8_VALIDATION_UNKNOWN = 0; DEFAULT = 1; VERIFY = 2; }
+          enum NestInFileClass { NEST_IN_FILE_CLASS_UNKNOWN = 0; NO = 1; YES = 2; LEGACY = 3; }
+          optional bool legacy_closed_enum = 1; optional Utf8Validation utf8_validation = 2; optional bool large_enum = 3;
+          optional bool use_old_outer_classname_default = 4; optional NestInFileClass nest_in_file_class = 5;
+        }",
+    ),
+    (
+        "google/protobuf/go_features.proto",
+        "extend google.protobuf.FeatureSet { optional GoFeatures go = 1002; }
+        message GoFeatures {
+          enum APILevel { API_LEVEL_UNSPECIFIED = 0; API_OPEN = 1; API_HYBRID = 2; API_OPAQUE = 3; }
+          enum StripEnumPrefix {
+            STRIP_ENUM_PREFIX_UNSPECIFIED = 0; STRIP_ENUM_PREFIX_KEEP = 1; STRIP_ENUM_PREFIX_GENERATE_BOTH = 2; STRIP_ENUM_PREFIX_STRIP = 3;
+          }
+          optional bool legacy_unmarshal_json_enum = 1; optional APILevel api_level = 2; optional StripEnumPrefix strip_enum_prefix = 3;
+        }",
+    ),
+];
 
 pub const FILES: [(&str, &str); 20] = [
     (

@@ -144,6 +144,17 @@ impl<'a> Comparison<'a> {
     fn types(&mut self, place: Place<'a>, new: &Field, old: &Field) -> bool {
         let (reader, writer) = (self.reader, self.writer);
         let shape = |field: &Field| (field.label == Label::Map, field.is_message().then_some(field.kind));
+        // Karapace stores the map of a descriptor as a list of its entries, which has the same encoding.
+        let is_list =
+            |field: &Field| field.kind == Type::Message && matches!(field.label, Label::Map | Label::Repeated);
+        if is_list(new)
+            && is_list(old)
+            && new.label != old.label
+            && reader.messages[new.target].local_name == writer.messages[old.target].local_name
+        {
+            self.enqueue((new.target, old.target), Some(place));
+            return true;
+        }
         let kind = if shape(new) != shape(old) {
             "FIELD_KIND_CHANGED"
         } else if new.label == Label::Map {

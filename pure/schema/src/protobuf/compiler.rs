@@ -1,9 +1,11 @@
 //! Turns a file and its imports, as text or serialized, into resolved descriptors.
 
 use super::bounds::{self, Totals};
+use super::dialect::{self, Dialect, Features, OPTION_DEPENDENCY_FIELD, Syntax};
 use super::model::{Label, Model, Type};
-use super::wire::{self, Reader};
-use super::{builtins, excerpt, structure, validator};
+use super::option_filter::{Filter, Omitted};
+use super::wire;
+use super::{builtins, excerpt, lowering, rules, structure, validator};
 use crate::{Error, Import};
 use base64ct::{Base64Unpadded, Encoding};
 use prost_reflect::prost::Message as _;
@@ -17,6 +19,7 @@ use std::sync::LazyLock;
 const ROOT: &str = "default";
 /// Above this, errors have no line numbers: `prost-reflect` searches all locations for each error and option.
 const LOCATIONS_MAX: usize = 5000;
+const IN_IMPORT: &str = "in the import";
 
 const NAME_FIELD: u32 = 1;
 const DEPENDENCY_FIELD: u32 = 3;
@@ -28,6 +31,12 @@ pub struct File {
     /// Its own list of dependencies is flattened; see [`Compiler::exports`].
     pub descriptor: FileDescriptor,
     pub dependencies: Vec<Dependency>,
+    pub dialect: Dialect,
+    /// Those of each file in the pool, by its name.
+    features: BTreeMap<String, Features>,
+    /// The options that `descriptor` lacks.
+    pub omitted: Vec<Omitted>,
+    pub flaws: Vec<Error>,
     pub memory_bytes: usize,
 }
 
@@ -42,26 +51,65 @@ pub enum Modifier {
     Plain,
     Public,
     Weak,
+    /// It provides only options, so clients do not need it.
+    Option,
 }
 
 impl File {
     pub fn serialized(&self) -> Vec<u8> {
-        with_header(&self.descriptor.encode_to_vec(), ROOT, &self.dependencies)
+        // A client could not load a file with an import that does not exist.
+        let mut dependencies = self.dependencies.clone();
+        dependencies.retain(|it| it.modifier == Modifier::Option || self.features.contains_key(&it.name));
+        with_header(&self.dialect.restore(&self.descriptor.encode_to_vec()), ROOT, &dependencies)
+    }
+
+    pub fn features(&self, file: &FileDescriptor) -> Features {
+        self.features.get(file.name()).copied().unwrap_or(Features::new(Syntax::Proto2))
     }
 }
 
+/// Omits as few options as it can. Each attempt has its own pool, because a failure damages one.
 pub fn compile(text: &str, imports: &[Import<'_>]) -> Result<File, Error> {
-    let mut compiler = Compiler { imports, importers: vec![ROOT.to_owned()], ..Compiler::default() };
-    let source = Source::read(ROOT, text, &mut compiler.totals)?;
-    let dependencies = compiler.add(ROOT, source)?;
+    attempt(text, imports, Filter::All).or_else(|_| {
+        let mut bare = attempt(text, imports, Filter::Essential)?;
+        match attempt(text, imports, Filter::DeclaredIn(bare.descriptor.parent_pool())) {
+            Ok(mut file) => {
+                let names = BTreeSet::from_iter(file.omitted.iter().map(|option| &option.name));
+                let flaw = |name| Error(format!("the option {name} is not declared in the schema or its imports"));
+                file.flaws.extend(names.into_iter().map(flaw));
+                Ok(file)
+            }
+            Err(error) => {
+                bare.flaws.extend(Some(error).filter(|error| !error.0.starts_with(IN_IMPORT)));
+                Ok(bare)
+            }
+        }
+    })
+}
+
+/// The options of a text that do not affect the encoding, uninterpreted.
+pub fn written_options(text: &str) -> Vec<Omitted> {
+    let source = Source::read(ROOT, text, &mut Totals::default());
+    source.map(|mut source| Filter::Essential.apply(&mut source.bytes)).unwrap_or_default()
+}
+
+fn attempt(text: &str, imports: &[Import<'_>], filter: Filter<'_>) -> Result<File, Error> {
+    let mut compiler = Compiler { imports, filter, importers: vec![ROOT.to_owned()], ..Compiler::default() };
+    let mut source = Source::read(ROOT, text, &mut compiler.totals)?;
+    let omitted = compiler.add(ROOT, &mut source)?;
+    compiler.totals.name_bytes += omitted.iter().map(|option| option.identity.len() / 2).sum::<usize>();
+    let Source { dependencies, dialect, flaws, .. } = source;
     let descriptor = compiler.pool.get_file_by_name(ROOT).expect("it was just added");
-    Ok(File { descriptor, dependencies, memory_bytes: compiler.totals.memory_bytes() })
+    let (features, memory_bytes) = (compiler.features, compiler.totals.memory_bytes());
+    Ok(File { descriptor, dependencies, dialect, features, omitted, flaws, memory_bytes })
 }
 
 #[derive(Default)]
 struct Compiler<'a> {
     imports: &'a [Import<'a>],
+    filter: Filter<'a>,
     pool: DescriptorPool,
+    features: BTreeMap<String, Features>,
     totals: Totals,
     /// The chain of files that wait for an import.
     importers: Vec<String>,
@@ -71,21 +119,34 @@ struct Compiler<'a> {
 }
 
 impl Compiler<'_> {
-    fn add(&mut self, name: &str, source: Source) -> Result<Vec<Dependency>, Error> {
+    fn add(&mut self, name: &str, source: &mut Source) -> Result<Vec<Omitted>, Error> {
+        if source.dialect.syntax.is_edition() {
+            // Otherwise the library uses its own, older definition of the features.
+            self.import(builtins::DESCRIPTOR)?;
+        }
+        let mut missing = Vec::new();
         let (mut visible, mut exports) = (BTreeSet::new(), BTreeSet::from([name.to_owned()]));
         for dependency in &source.dependencies {
             self.import(&dependency.name)?;
-            visible.extend(self.exports[&dependency.name].iter().cloned());
+            let Some(exported) = self.exports.get(&dependency.name) else {
+                missing.extend((dependency.modifier != Modifier::Option).then(|| missing_import(&dependency.name)));
+                continue;
+            };
+            visible.extend(exported.iter().cloned());
             if dependency.modifier == Modifier::Public {
-                exports.extend(self.exports[&dependency.name].iter().cloned());
+                exports.extend(exported.iter().cloned());
             }
         }
+        let omitted = self.filter.apply(&mut source.bytes);
         let visible: Vec<_> = visible.into_iter().map(|name| Dependency { modifier: Modifier::Plain, name }).collect();
         source
             .resolve(&with_header(&source.bytes, name, &visible), &mut self.pool)
-            .map_err(|error| within(name, error))?;
+            .map_err(|error| within(name, missing.first().cloned().unwrap_or(error)))?;
+        source.flaws.extend(missing);
+        let added = self.pool.get_file_by_name(name).expect("it was just added");
+        self.features.insert(name.to_owned(), Features::new(source.dialect.syntax).within(|| added.options()));
         self.exports.insert(name.to_owned(), exports);
-        Ok(source.dependencies)
+        Ok(omitted)
     }
 
     fn import(&mut self, name: &str) -> Result<(), Error> {
@@ -95,28 +156,23 @@ impl Compiler<'_> {
         if self.importers.iter().any(|importer| importer == name) {
             return Err(Error(format!("the import {:?} is circular", excerpt(name, 200))));
         }
-        let source = self.find(name)?;
+        let Some(mut source) = self.find(name)? else { return Ok(()) };
         self.importers.push(name.to_owned());
-        self.add(name, source)?;
+        self.add(name, &mut source)?;
         self.importers.pop();
         Ok(())
     }
 
     /// The standard files take precedence over references, since options and JSON depend on their definitions.
-    fn find(&mut self, name: &str) -> Result<Source, Error> {
+    fn find(&mut self, name: &str) -> Result<Option<Source>, Error> {
         if let Some(file) = builtins::standard(name) {
-            return Source::new(&file, file.encode_to_vec(), &mut self.totals);
+            return Source::new(&file, file.encode_to_vec(), None, &mut self.totals).map(Some);
         }
         let builtin = builtins::text(name);
         let reference = self.imports.iter().rfind(|import| import.name == name).map(|import| import.text);
-        let text = reference.or(builtin.as_deref()).ok_or_else(|| {
-            Error(format!(
-                "the import {:?} is not built in, and the schema has no reference of that name",
-                excerpt(name, 200)
-            ))
-        })?;
+        let Some(text) = reference.or(builtin.as_deref()) else { return Ok(None) };
         bounds::at_most(name.len(), bounds::NAME_BYTES_MAX, "bytes in the name of an import")?;
-        Source::read(name, text, &mut self.totals).map_err(|error| within(name, error))
+        Source::read(name, text, &mut self.totals).map(Some).map_err(|error| within(name, error))
     }
 }
 
@@ -124,6 +180,8 @@ impl Compiler<'_> {
 struct Source {
     bytes: Vec<u8>,
     dependencies: Vec<Dependency>,
+    dialect: Dialect,
+    flaws: Vec<Error>,
     locations: Option<SourceCodeInfo>,
 }
 
@@ -132,7 +190,7 @@ impl Source {
         let digits = text.trim().trim_end_matches('=');
         if digits.is_empty() {
             Err(Error("the schema is empty".to_owned()))
-        } else if digits.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'+' | b'/')) {
+        } else if is_base64(text) {
             Source::deserialize(digits, totals)
         } else {
             Source::parse(name, text.trim_start_matches('\u{feff}'), totals)
@@ -140,10 +198,9 @@ impl Source {
     }
 
     fn parse(name: &str, text: &str, totals: &mut Totals) -> Result<Source, Error> {
-        if bounds::tokens(text).next().is_some_and(|(_, token)| token == "edition") {
-            return Err(editions());
-        }
         bounds::check_text(text, totals)?;
+        let lowered = lowering::lower(text)?;
+        let text = &lowered.text;
         let anchored = anchor_meta_options(text);
         let parsed = protox::file::File::from_source(name, anchored.as_deref().unwrap_or(text));
         let mut file = FileDescriptorProto::from(parsed.map_err(|error| describe(name, &error))?);
@@ -153,7 +210,12 @@ impl Source {
             file.dependency.push(builtins::META.to_owned());
         }
         let locations = file.source_code_info.take().filter(|info| info.location.len() <= LOCATIONS_MAX);
-        let mut source = Source::new(&file, file.encode_to_vec(), totals)?;
+        let edition = Some(lowered.dialect).filter(|dialect| dialect.syntax.is_edition());
+        if edition.is_some() {
+            file.message_type.iter_mut().for_each(dialect::copy_map_features);
+        }
+        let mut source = Source::new(&file, file.encode_to_vec(), edition, totals)?;
+        source.flaws.extend(lowered.flaws.into_iter().map(|flaw| Error(flaw.to_owned())));
         source.locations = locations;
         Ok(source)
     }
@@ -168,21 +230,25 @@ impl Source {
         totals.tokens += 3 * messages;
         totals.check()?;
         let file = FileDescriptorProto::decode(&bytes[..]).map_err(|error| invalid(error.to_string()))?;
-        match file.syntax.as_deref() {
-            None | Some("proto2" | "proto3") => Source::new(&file, bytes, totals),
-            Some("editions") => Err(editions()),
-            Some(syntax) => Err(Error(format!("the syntax {:?} is unknown", excerpt(syntax, 100)))),
-        }
+        Source::new(&file, bytes, None, totals)
     }
 
-    fn new(file: &FileDescriptorProto, bytes: Vec<u8>, totals: &mut Totals) -> Result<Source, Error> {
+    /// `dialect` replaces that of the descriptor.
+    fn new(
+        file: &FileDescriptorProto,
+        bytes: Vec<u8>,
+        dialect: Option<Dialect>,
+        totals: &mut Totals,
+    ) -> Result<Source, Error> {
         totals.descriptor_bytes += bytes.len();
         structure::check(file, totals)?;
+        let dialect = dialect.map_or_else(|| Dialect::read(&bytes), Ok)?;
         let imports = file.dependency.len().max(file.public_dependency.len()).max(file.weak_dependency.len());
-        bounds::at_most(imports, bounds::IMPORTS_MAX, "imports in a file")?;
+        bounds::at_most(imports.max(dialect.option_imports.len()), bounds::IMPORTS_MAX, "imports in a file")?;
         let mut dependencies: Vec<Dependency> = Vec::new();
-        for (index, name) in (0..).zip(&file.dependency) {
+        for (index, name) in (0..).zip(file.dependency.iter().chain(&dialect.option_imports)) {
             let modifier = match (file.public_dependency.contains(&index), file.weak_dependency.contains(&index)) {
+                _ if dialect.option_imports.contains(name) => Modifier::Option,
                 (true, _) => Modifier::Public,
                 (false, true) => Modifier::Weak,
                 (false, false) => Modifier::Plain,
@@ -191,7 +257,10 @@ impl Source {
                 dependencies.push(Dependency { modifier, name: name.clone() });
             }
         }
-        Ok(Source { bytes, dependencies, locations: None })
+        dependencies.sort_by_key(|dependency| dependency.modifier == Modifier::Option);
+        let mut flaws = Vec::new();
+        let bytes = rules::relax(file, bytes, dialect.syntax, &mut flaws);
+        Ok(Source { bytes, dependencies, dialect, flaws, locations: None })
     }
 
     /// After an error it tries again with the locations, which would otherwise stay in the pool.
@@ -209,8 +278,9 @@ impl Source {
 /// `descriptor.proto`, to check a serialized file before it is decoded. Compilers leave no option uninterpreted, and the
 /// text of one would escape the limit on nesting, so its field gets a type that no such option has.
 static DESCRIPTORS: LazyLock<Model> = LazyLock::new(|| {
-    let descriptor = DescriptorPool::global().get_file_by_name("google/protobuf/descriptor.proto").expect("built in");
-    let mut model = Model::new(&File { descriptor, dependencies: Vec::new(), memory_bytes: 0 });
+    let descriptor = DescriptorPool::global().get_file_by_name(builtins::DESCRIPTOR).expect("built in");
+    let (dependencies, dialect, features, omitted, flaws) = Default::default();
+    let mut model = Model::new(&File { descriptor, dependencies, dialect, features, omitted, flaws, memory_bytes: 0 });
     let fields = model.messages.iter_mut().flat_map(|message| &mut message.fields);
     for field in fields.filter(|field| field.name == "uninterpreted_option") {
         (field.kind, field.label) = (Type::Bool, Label::Optional);
@@ -223,18 +293,17 @@ fn with_header(file: &[u8], name: &str, dependencies: &[Dependency]) -> Vec<u8> 
     let mut out = Vec::with_capacity(file.len());
     wire::put_bytes(&mut out, NAME_FIELD, name.as_bytes());
     for (index, dependency) in (0..).zip(dependencies) {
-        wire::put_bytes(&mut out, DEPENDENCY_FIELD, dependency.name.as_bytes());
+        let field = if dependency.modifier == Modifier::Option { OPTION_DEPENDENCY_FIELD } else { DEPENDENCY_FIELD };
+        wire::put_bytes(&mut out, field, dependency.name.as_bytes());
         match dependency.modifier {
-            Modifier::Plain => {}
+            Modifier::Plain | Modifier::Option => {}
             Modifier::Public => wire::put_integer(&mut out, PUBLIC_DEPENDENCY_FIELD, index),
             Modifier::Weak => wire::put_integer(&mut out, WEAK_DEPENDENCY_FIELD, index),
         }
     }
     let replaced =
         [NAME_FIELD, DEPENDENCY_FIELD, SOURCE_CODE_INFO_FIELD, PUBLIC_DEPENDENCY_FIELD, WEAK_DEPENDENCY_FIELD];
-    for (number, value) in Reader(file).fields().filter(|(number, _)| !replaced.contains(number)) {
-        wire::put_field(&mut out, number, value);
-    }
+    out.extend(wire::filtered(file, |number, _| !replaced.contains(&number)));
     out
 }
 
@@ -258,8 +327,12 @@ pub fn is_meta_option(name: &str) -> bool {
     matches!(target, Some("file" | "message" | "field" | "enum" | "enum_value"))
 }
 
-fn editions() -> Error {
-    Error("Protobuf editions are not supported; use the syntax proto2 or proto3".to_owned())
+pub fn is_base64(text: &str) -> bool {
+    text.trim().trim_end_matches('=').bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'+' | b'/'))
+}
+
+fn missing_import(name: &str) -> Error {
+    Error(format!("the import {:?} is not built in, and the schema has no reference of that name", excerpt(name, 200)))
 }
 
 /// Both libraries give the position only in `Debug`, as `FILE:LINE:COLUMN: MESSAGE`.
@@ -271,5 +344,5 @@ fn describe(file: &str, error: &dyn Debug) -> Error {
 }
 
 fn within(file: &str, error: Error) -> Error {
-    if file == ROOT { error } else { Error(format!("in the import {file:?}: {error}")) }
+    if file == ROOT { error } else { Error(format!("{IN_IMPORT} {file:?}: {error}")) }
 }

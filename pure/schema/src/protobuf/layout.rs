@@ -57,6 +57,22 @@ pub fn arrange(
     items.into_iter().map(|(_, item)| item).collect()
 }
 
+/// The order of Confluent's registry and Karapace, which disregard the indexes of maps and groups.
+pub fn group_by_kind(items: &mut [Item]) {
+    items.sort_by_key(|item| match item {
+        Item::Field(member) if member.proto.r#type() != Type::Group => 0,
+        Item::Oneof(..) => 1,
+        Item::Field(_) => 2,
+        Item::Message(_) => 3,
+        Item::Extend(..) => 4,
+    });
+}
+
+/// With each map as a repeated field and a message.
+pub fn outline(fields: &[FieldDescriptor], messages: Vec<MessageDescriptor>) -> Vec<Item> {
+    field_items(fields, &Indexes::new()).into_iter().chain(messages.into_iter().map(Item::Message)).collect()
+}
+
 type Indexes = BTreeMap<String, usize>;
 
 /// Gives each item the index of the next type that its list declares, so that sorting keeps the list's order. Sorted

@@ -1,4 +1,4 @@
-//! Protobuf, in the syntaxes proto2 and proto3.
+//! Protobuf, in proto2, proto3 and editions.
 //!
 //! `protox` parses text and `prost-reflect` resolves it. Payloads are converted straight between the wire format and
 //! JSON, because a `DynamicMessage` can take hundreds of times their size, and orders maps at random.
@@ -7,13 +7,19 @@ mod bounds;
 mod builtins;
 mod compatibility;
 mod compiler;
+mod declarations;
 mod decoder;
+mod dialect;
 mod encoder;
 mod indexes;
+mod json_names;
 mod layout;
+mod lowering;
 mod model;
+mod option_filter;
 mod options;
 mod printer;
+mod rules;
 mod structure;
 #[cfg(test)]
 mod tests;
@@ -21,20 +27,29 @@ mod validator;
 mod wire;
 
 use crate::frame::Payload;
-use crate::limits::SCHEMA_BYTES_MAX;
-use crate::{Error, Import, Incompatibility};
+use crate::limits::{FLAWS_MAX, SCHEMA_BYTES_MAX};
+use crate::{Error, Import, Incompatibility, memory};
 use base64ct::{Base64, Encoding};
 use compiler::File;
+pub use compiler::is_base64;
 use model::Model;
 use printer::Style;
 
 pub struct Schema {
     file: File,
     model: Model,
+    flaws: Vec<Error>,
+    /// The text, if printing would lose some of its options.
+    verbatim: Option<String>,
 }
 
 impl Schema {
     pub fn parse(text: &str, imports: &[Import<'_>]) -> Result<Schema, Error> {
+        let schema = Schema::parse_lenient(text, imports)?;
+        schema.flaws.first().cloned().map_or(Ok(schema), Err)
+    }
+
+    pub fn parse_lenient(text: &str, imports: &[Import<'_>]) -> Result<Schema, Error> {
         // prost-reflect panics on some contradictory definitions of options, such as a redefined `FileOptions`.
         std::panic::catch_unwind(|| Schema::compile(text, imports))
             .unwrap_or_else(|_| Err(Error("the schema's options contradict their definitions".to_owned())))
@@ -43,26 +58,59 @@ impl Schema {
     /// The result is always that of the canonical text, so what a registry stores is known to parse and to mean the same.
     fn compile(text: &str, imports: &[Import<'_>]) -> Result<Schema, Error> {
         let mut file = compiler::compile(text, imports)?;
-        let canonical = printer::print(&file, Style::Canonical);
+        let flaws: Vec<_> =
+            std::mem::take(&mut file.flaws).into_iter().chain(rules::flaws(&file)).take(FLAWS_MAX).collect();
+        let canonical = if file.omitted.is_empty() { printer::print(&file, Style::Canonical) } else { text.to_owned() };
         if canonical != text {
             drop(file);
             bounds::at_most(canonical.len(), SCHEMA_BYTES_MAX, "bytes in a schema as formatted text")?;
             file = compiler::compile(&canonical, imports)
+                .and_then(|file| file.flaws.first().filter(|flaw| !flaws.contains(flaw)).cloned().map_or(Ok(file), Err))
                 .map_err(|error| Error(format!("the schema is invalid as formatted text: {error}")))?;
         }
-        Ok(Schema { model: Model::new(&file), file })
+        let verbatim = (!file.omitted.is_empty()).then_some(canonical);
+        Ok(Schema { model: Model::new(&file), file, flaws, verbatim })
+    }
+
+    pub fn flaws(&self) -> Vec<Error> {
+        self.flaws.clone()
     }
 
     pub fn memory_bytes(&self) -> usize {
-        self.file.memory_bytes
+        self.file.memory_bytes + memory::errors(&self.flaws) + self.verbatim.as_deref().map_or(0, memory::text)
     }
 
     pub fn canonical(&self) -> String {
-        printer::print(&self.file, Style::Canonical)
+        self.verbatim.clone().unwrap_or_else(|| printer::print(&self.file, Style::Canonical))
     }
 
     pub fn normalized(&self) -> String {
-        printer::print(&self.file, Style::Normalized)
+        self.verbatim.clone().unwrap_or_else(|| printer::print(&self.file, Style::Normalized))
+    }
+
+    /// The same for schemas that Confluent's registry or Karapace stores as one text.
+    /// `None` if some of its options cannot be interpreted.
+    pub fn identity(&self) -> Option<String> {
+        self.file.omitted.is_empty().then(|| printer::print(&self.file, Style::Grouped))
+    }
+
+    /// As `identity`, with the options as they are written in its `text`.
+    pub fn written_identity(&self, text: &str) -> String {
+        compiler::written_options(text)
+            .iter()
+            .fold(printer::print(&self.file, Style::Bare), |all, it| all + &it.identity)
+    }
+
+    pub fn outline(&self) -> String {
+        printer::print(&self.file, Style::Outline)
+    }
+
+    /// Whether its `text` may be what Karapace has kept of a descriptor.
+    pub fn is_outline(&self, text: &str) -> bool {
+        let has_more = |(_, token)| matches!(token, "(" | "<" | "map_entry" | "json_name" | "packed" | "default");
+        !self.file.dialect.syntax.is_edition()
+            && !bounds::tokens(text).any(has_more)
+            && text != printer::print(&self.file, Style::Canonical)
     }
 
     pub fn formatted(&self, form: &str) -> Option<String> {
@@ -99,6 +147,10 @@ impl Schema {
     pub fn record_name(&self, payload: Payload<'_>) -> Option<String> {
         indexes::read(&self.model, payload).ok().map(|(message, _)| message.name.clone())
     }
+}
+
+pub fn has_same_tokens(one: &str, other: &str) -> bool {
+    bounds::tokens(one).map(|token| token.1).eq(bounds::tokens(other).map(|token| token.1))
 }
 
 /// Shortens input that an error quotes.

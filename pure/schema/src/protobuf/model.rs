@@ -1,11 +1,12 @@
 //! The types of a schema as plain tables, which threads can read without touching a reference count.
 
 use super::compiler::{File, Modifier};
-use super::{builtins, structure, wire};
+use super::dialect::{Features, Presence};
+use super::{builtins, json_names, structure, wire};
 use prost_reflect::prost_types::FieldDescriptorProto;
 use prost_reflect::prost_types::field_descriptor_proto::Label as Cardinality;
 pub use prost_reflect::prost_types::field_descriptor_proto::Type;
-use prost_reflect::{EnumDescriptor, FileDescriptor, MessageDescriptor, Syntax};
+use prost_reflect::{EnumDescriptor, FileDescriptor, MessageDescriptor};
 use std::collections::BTreeMap;
 
 pub struct Model {
@@ -62,7 +63,7 @@ pub struct Field {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Label {
-    /// A proto3 field without a label.
+    /// A field without presence, as in proto3 without a label.
     Implicit,
     Optional,
     Required,
@@ -83,6 +84,7 @@ impl Model {
     pub fn new(file: &File) -> Model {
         let pool = file.descriptor.parent_pool();
         let builder = Builder {
+            root: file,
             file: defining_file(file),
             messages: pool.all_messages().map(|message| message.full_name().to_owned()).zip(0..).collect(),
             enums: pool.all_enums().map(|inner| inner.full_name().to_owned()).zip(0..).collect(),
@@ -95,7 +97,7 @@ impl Model {
             package: builder.file.package_name().to_owned(),
             roots: builder.file.messages().map(|message| builder.messages[message.full_name()]).collect(),
             messages: pool.all_messages().map(|message| builder.message(&message)).collect(),
-            enums: pool.all_enums().map(|inner| Enum::new(&inner)).collect(),
+            enums: pool.all_enums().map(|inner| Enum::new(&inner, file.features(&inner.parent_file()))).collect(),
             by_name: builder.messages,
         }
     }
@@ -141,14 +143,14 @@ impl Field {
 }
 
 impl Enum {
-    fn new(descriptor: &EnumDescriptor) -> Enum {
+    fn new(descriptor: &EnumDescriptor, of_file: Features) -> Enum {
         let values = &descriptor.enum_descriptor_proto().value;
         Enum {
             name: descriptor.full_name().to_owned(),
             // The first of several aliases is shown.
             names: values.iter().rev().map(|value| (value.number(), value.name().to_owned())).collect(),
             numbers: values.iter().map(|value| (value.name().to_owned(), value.number())).collect(),
-            is_closed: descriptor.parent_file().syntax() == Syntax::Proto2,
+            is_closed: of_file.within(|| descriptor.options()).is_closed,
         }
     }
 
@@ -168,19 +170,26 @@ fn defining_file(file: &File) -> FileDescriptor {
     imported.unwrap_or_else(|| own.clone())
 }
 
-struct Builder {
+struct Builder<'a> {
+    root: &'a File,
     file: FileDescriptor,
     messages: BTreeMap<String, usize>,
     enums: BTreeMap<String, usize>,
     map_entries: Vec<bool>,
 }
 
-impl Builder {
+impl Builder<'_> {
     fn message(&self, descriptor: &MessageDescriptor) -> Message {
         let (proto, file) = (descriptor.descriptor_proto(), descriptor.parent_file());
-        let mut fields: Vec<_> = proto.field.iter().map(|field| self.field(field, file.syntax())).collect();
+        // The features of a field are set on itself or on its file.
+        let mut features = self.root.features(&file);
+        features.is_delimited &= !structure::is_map_entry(proto);
+        let fields =
+            descriptor.fields().map(|it| self.field(it.field_descriptor_proto(), features.within(|| it.options())));
+        let mut fields = Vec::from_iter(fields);
         for extension in descriptor.extensions() {
-            let field = self.field(extension.field_descriptor_proto(), extension.parent_file().syntax());
+            let features = self.root.features(&extension.parent_file()).within(|| extension.options());
+            let field = self.field(extension.field_descriptor_proto(), features);
             let label = if extension.is_list() { Label::Repeated } else { Label::Optional };
             fields.push(Field { name: format!("[{}]", extension.full_name()), label, ..field });
         }
@@ -188,7 +197,7 @@ impl Builder {
         fields.dedup_by_key(|field| field.number);
         let positions = |test: fn(&Field) -> bool| (0..fields.len()).filter(|&at| test(&fields[at])).collect();
         let json_names = fields.iter().zip(0..).filter_map(|(field, position)| {
-            Some((descriptor.get_field(field.number)?.json_name().to_owned(), position))
+            Some((json_names::original(descriptor.get_field(field.number)?.json_name()).to_owned(), position))
         });
         Message {
             name: descriptor.full_name().to_owned(),
@@ -209,7 +218,7 @@ impl Builder {
         }
     }
 
-    fn field(&self, proto: &FieldDescriptorProto, syntax: Syntax) -> Field {
+    fn field(&self, proto: &FieldDescriptorProto, features: Features) -> Field {
         let targets = if proto.r#type() == Type::Enum { &self.enums } else { &self.messages };
         let target = targets.get(proto.type_name().trim_start_matches('.')).copied();
         // A serialized import can declare a group with the name of an enum.
@@ -221,10 +230,15 @@ impl Builder {
             (Cardinality::Required, _) => Label::Required,
             (Cardinality::Optional, _) if proto.proto3_optional() => Label::Optional,
             (Cardinality::Optional, Some(oneof)) => Label::Oneof(oneof),
-            (Cardinality::Optional, None) if syntax == Syntax::Proto2 => Label::Optional,
-            (Cardinality::Optional, None) => Label::Implicit,
+            (Cardinality::Optional, None) => match features.presence {
+                Presence::Explicit => Label::Optional,
+                Presence::Implicit => Label::Implicit,
+                Presence::Required => Label::Required,
+            },
         };
-        let is_packed = proto.options.as_ref().and_then(|options| options.packed).unwrap_or(syntax == Syntax::Proto3);
+        let kind =
+            if kind == Type::Message && features.is_delimited && label != Label::Map { Type::Group } else { kind };
+        let is_packed = proto.options.as_ref().and_then(|options| options.packed).unwrap_or(features.is_packed);
         Field { number: proto.number().cast_unsigned(), name: proto.name().to_owned(), kind, target, label, is_packed }
     }
 }

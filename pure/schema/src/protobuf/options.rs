@@ -1,8 +1,10 @@
 //! Prints options and their values. Options that no imported file defines are left out, as text cannot name them.
 
 use super::compiler::is_meta_option;
+use super::option_filter::ESSENTIAL;
+use super::printer::Style;
 use crate::limits::SCHEMA_BYTES_MAX;
-use prost_reflect::{DescriptorPool, DynamicMessage, Kind, Value};
+use prost_reflect::{DescriptorPool, DynamicMessage, Kind, ReflectMessage, Value};
 use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -11,30 +13,42 @@ pub struct Options {
     pool: DescriptorPool,
     /// Every package and its parents.
     packages: BTreeSet<String>,
-    has_custom: bool,
+    style: Style,
     /// The bytes of names and values so far. One serialized byte can stand for a long name, so printing stops once the
     /// text is sure to be refused for its size.
     bytes: Cell<usize>,
 }
 
 impl Options {
-    pub fn new(pool: &DescriptorPool, has_custom: bool) -> Options {
+    pub fn new(pool: &DescriptorPool, style: Style) -> Options {
         let packages =
             pool.file_descriptor_protos().flat_map(|file| scopes(file.package())).map(str::to_owned).collect();
-        Options { pool: pool.clone(), packages, has_custom, bytes: Cell::new(0) }
+        Options { pool: pool.clone(), packages, style, bytes: Cell::new(0) }
     }
 
     /// Each option of the declaration `scope` as `name = value`: the standard ones, then the custom ones, by name.
     pub fn assignments(&self, scope: &str, options: &DynamicMessage) -> Vec<String> {
-        let standard = options.fields().map(|(field, value)| (false, field.name().to_owned(), field.kind(), value));
+        let has_custom = !matches!(self.style, Style::WithoutExtensions | Style::Outline);
+        let standard = options
+            .fields()
+            .filter(|_| self.style != Style::Outline)
+            .map(|(field, value)| (false, field.name().to_owned(), field.kind(), value));
         let custom = options
             .extensions()
-            .filter(|(extension, _)| self.has_custom || is_meta_option(extension.full_name()))
+            .filter(|(extension, _)| has_custom || is_meta_option(extension.full_name()))
             .map(|(extension, value)| (true, extension.full_name().to_owned(), extension.kind(), value));
         let mut all: Vec<_> = standard.chain(custom).collect();
+        // The members of `features` are essential too.
+        if self.style == Style::Bare && options.descriptor().name() != "FeatureSet" {
+            all.retain(|(is_custom, name, ..)| !is_custom && ESSENTIAL.contains(&name.as_str()));
+        }
         all.sort_by(|left, right| (left.0, &left.1).cmp(&(right.0, &right.1)));
         let mut assignments = Vec::new();
         for (is_custom, name, kind, value) in all {
+            if let Some(features) = value.as_message().filter(|_| !is_custom && name == "features") {
+                assignments.extend(self.assignments(scope, features).iter().map(|it| format!("features.{it}")));
+                continue;
+            }
             let name = if is_custom { format!("({}{name})", self.anchor(scope, &name)) } else { name };
             for element in self.elements(value, &kind) {
                 let name = if self.is_full() { String::new() } else { self.counted(name.clone()) };
@@ -127,7 +141,7 @@ impl Options {
     }
 }
 
-fn scopes(name: &str) -> impl Iterator<Item = &str> {
+pub fn scopes(name: &str) -> impl Iterator<Item = &str> {
     name.match_indices('.').map(|(end, _)| &name[..end]).chain([name])
 }
 

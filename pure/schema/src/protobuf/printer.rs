@@ -1,15 +1,18 @@
 //! Prints a descriptor as .proto text, with full type names and without comments.
 
+use super::bounds::is_identifier;
 use super::compiler::{File, Modifier};
-use super::layout::{Item, Member, arrange};
+use super::dialect::Syntax;
+use super::json_names;
+use super::layout::{self, Item, Member, arrange};
 use super::model::{Type, camel_case};
 use super::options::{Options, quoted};
 use super::wire::{NUMBER_MAX, Reader};
 use prost_reflect::prost_types::FieldDescriptorProto;
 use prost_reflect::prost_types::field_descriptor_proto::Label;
 use prost_reflect::{
-    DynamicMessage, EnumDescriptor, ExtensionDescriptor, FieldDescriptor, MessageDescriptor, ServiceDescriptor, Syntax,
-    Value,
+    DescriptorPool, DynamicMessage, EnumDescriptor, ExtensionDescriptor, FieldDescriptor, MessageDescriptor,
+    ServiceDescriptor, Value,
 };
 use std::cell::OnceCell;
 
@@ -20,10 +23,17 @@ pub enum Style {
     Normalized,
     /// Without extensions, their ranges, and custom options other than Confluent's.
     WithoutExtensions,
+    /// Only for comparisons: with the kinds of declarations and imports in the order of other registries.
+    Grouped,
+    /// Grouped, with only the options that affect the encoding.
+    Bare,
+    /// Grouped, without what Karapace drops from a descriptor: maps, defaults, services, extensions, and options. Confluent's
+    /// options stay, because they tag fields for encryption.
+    Outline,
 }
 
 pub fn print(file: &File, style: Style) -> String {
-    let options = Options::new(file.descriptor.parent_pool(), style != Style::WithoutExtensions);
+    let options = Options::new(file.descriptor.parent_pool(), style);
     let mut printer = Printer { file, style, options, serialized: OnceCell::new(), out: String::new(), indent: 0 };
     printer.file();
     printer.out
@@ -45,7 +55,7 @@ struct Printer<'a> {
 impl Printer<'_> {
     fn file(&mut self) {
         let file = self.file.descriptor.clone();
-        self.line(if file.syntax() == Syntax::Proto3 { "syntax = \"proto3\";" } else { "syntax = \"proto2\";" });
+        self.line(&self.file.dialect.syntax.statement());
         if !file.package_name().is_empty() {
             self.line(&format!("package {};", file.package_name()));
         }
@@ -53,12 +63,15 @@ impl Printer<'_> {
         let mut dependencies = self.file.dependencies.clone();
         if self.style == Style::Normalized {
             dependencies.sort();
+        } else if matches!(self.style, Style::Grouped | Style::Bare | Style::Outline) {
+            dependencies.sort_by_key(|dependency| dependency.modifier);
         }
         for dependency in dependencies {
             let modifier = match dependency.modifier {
                 Modifier::Plain => "",
                 Modifier::Public => "public ",
                 Modifier::Weak => "weak ",
+                Modifier::Option => "option ",
             };
             self.line(&format!("import {modifier}{};", quoted(dependency.name.as_bytes())));
         }
@@ -67,7 +80,9 @@ impl Printer<'_> {
         self.items(Vec::new(), file.extensions().collect(), file.messages().collect());
         file.enums().for_each(|inner| self.enumeration(&inner));
         self.gap();
-        file.services().for_each(|service| self.service(&service));
+        if self.style != Style::Outline {
+            file.services().for_each(|service| self.service(&service));
+        }
         self.close_gap();
     }
 
@@ -84,7 +99,7 @@ impl Printer<'_> {
         }
         self.items(fields, message.child_extensions().collect(), message.child_messages().collect());
         message.child_enums().for_each(|inner| self.enumeration(&inner));
-        if self.style != Style::WithoutExtensions && !proto.extension_range.is_empty() {
+        if !matches!(self.style, Style::WithoutExtensions | Style::Outline) && !proto.extension_range.is_empty() {
             self.gap();
             self.extension_ranges(message);
         }
@@ -99,8 +114,16 @@ impl Printer<'_> {
         if self.style == Style::WithoutExtensions {
             extensions.clear();
         }
+        let mut items = if self.style == Style::Outline {
+            layout::outline(&fields, messages)
+        } else {
+            arrange(&fields, &extensions, messages)
+        };
+        if matches!(self.style, Style::Grouped | Style::Bare | Style::Outline) {
+            layout::group_by_kind(&mut items);
+        }
         let mut was_field = None;
-        for item in arrange(&fields, &extensions, messages) {
+        for item in items {
             let is_field = matches!(item, Item::Field(_));
             if was_field.replace(is_field).is_some_and(|was_field| was_field != is_field) {
                 self.gap();
@@ -115,7 +138,8 @@ impl Printer<'_> {
                     members.iter().for_each(|member| printer.member(member, true));
                 }),
                 Item::Message(message) => {
-                    self.block(&format!("message {}", message.name()), |printer| printer.message_body(&message));
+                    let head = format!("{}message {}", self.visibility(message.full_name()), message.name());
+                    self.block(&head, |printer| printer.message_body(&message));
                 }
             }
         }
@@ -124,9 +148,14 @@ impl Printer<'_> {
         }
     }
 
+    fn visibility(&self, full_name: &str) -> String {
+        let name = full_name[self.file.descriptor.package_name().len()..].trim_start_matches('.');
+        self.file.dialect.visibilities.get(name).map(|(keyword, _)| format!("{keyword} ")).unwrap_or_default()
+    }
+
     fn member(&mut self, member: &Member, has_label: bool) {
         let proto = &member.proto;
-        let is_optional = proto.proto3_optional() || self.file.descriptor.syntax() == Syntax::Proto2;
+        let is_optional = proto.proto3_optional() || self.file.dialect.syntax == Syntax::Proto2;
         let label = match proto.label() {
             Label::Repeated => "repeated ",
             Label::Required => "required ",
@@ -149,16 +178,21 @@ impl Printer<'_> {
     }
 
     fn member_options(&self, member: &Member) -> Vec<String> {
+        let assignments = self.options.assignments(&member.full_name, &member.options);
+        if self.style == Style::Outline {
+            return assignments;
+        }
         let (proto, mut options) = (&member.proto, Vec::new());
         match &member.default {
             Some(Value::EnumNumber(_)) => options.push(format!("default = {}", proto.default_value())),
             Some(value) => options.push(format!("default = {}", self.options.elements(value, &member.kind).concat())),
             None => {}
         }
-        if proto.json_name() != camel_case(proto.name()) {
-            options.push(format!("json_name = {}", quoted(proto.json_name().as_bytes())));
+        let json_name = json_names::original(proto.json_name());
+        if json_name != camel_case(proto.name()) {
+            options.push(format!("json_name = {}", quoted(json_name.as_bytes())));
         }
-        options.extend(self.options.assignments(&member.full_name, &member.options));
+        options.extend(assignments);
         options
     }
 
@@ -183,11 +217,8 @@ impl Printer<'_> {
             let mut values = Reader(bytes).fields().filter(|(number, _)| number.cast_signed() == step[0]);
             bytes = values.nth(usize::try_from(step[1]).ok()?)?.1.bytes;
         }
-        DynamicMessage::decode(
-            message.parent_pool().get_message_by_name("google.protobuf.ExtensionRangeOptions")?,
-            bytes,
-        )
-        .ok()
+        let find = |pool: &DescriptorPool| pool.get_message_by_name("google.protobuf.ExtensionRangeOptions");
+        DynamicMessage::decode(find(message.parent_pool()).or_else(|| find(&DescriptorPool::global()))?, bytes).ok()
     }
 
     fn enumeration(&mut self, enumeration: &EnumDescriptor) {
@@ -198,9 +229,11 @@ impl Printer<'_> {
         if let (Style::Normalized, [_, rest @ ..]) = (self.style, &mut values[..]) {
             rest.sort_by_key(prost_reflect::EnumValueDescriptor::number);
         }
-        self.block(&format!("enum {}", enumeration.name()), |printer| {
+        self.block(&format!("{}enum {}", self.visibility(enumeration.full_name()), enumeration.name()), |printer| {
             let ranges = proto.reserved_range.iter().map(|range| (range.start(), range.end()));
-            printer.reserved(ranges.collect(), i32::MAX, &proto.reserved_name);
+            if printer.style != Style::Outline {
+                printer.reserved(ranges.collect(), i32::MAX, &proto.reserved_name);
+            }
             printer.option_lines(enumeration.full_name(), &enumeration.options());
             for value in values {
                 let options = bracketed(&printer.options.assignments(value.full_name(), &value.options()));
@@ -230,7 +263,9 @@ impl Printer<'_> {
     }
 
     fn reserved(&mut self, mut ranges: Vec<(i32, i32)>, max: i32, names: &[String]) {
-        let mut names: Vec<_> = names.iter().map(|name| quoted(name.as_bytes())).collect();
+        let is_bare = |name: &str| self.file.dialect.syntax.is_edition() && is_identifier(name);
+        let mut names: Vec<_> =
+            names.iter().map(|name| if is_bare(name) { name.clone() } else { quoted(name.as_bytes()) }).collect();
         if self.style == Style::Normalized {
             names.sort();
             ranges.sort_unstable();

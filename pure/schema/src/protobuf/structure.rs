@@ -1,6 +1,6 @@
 //! Checks of a descriptor that `prost-reflect` and the printer take for granted.
 
-use super::bounds::{NAME_BYTES_MAX, RANGES_MAX, Totals, at_most, is_word};
+use super::bounds::{NAME_BYTES_MAX, RANGES_MAX, Totals, at_most, is_identifier};
 use super::excerpt;
 use crate::Error;
 use prost_reflect::prost_types::field_descriptor_proto::{Label, Type};
@@ -35,7 +35,7 @@ impl Checker<'_> {
         self.totals.declarations += 1;
         self.totals.name_bytes += scope.len() + name.len();
         self.totals.check()?;
-        if !name.starts_with(|first: char| !first.is_ascii_digit()) || !name.chars().all(is_word) {
+        if !is_identifier(name) {
             return Err(Error(format!("{:?} is not a valid name", excerpt(name, 100))));
         }
         at_most(scope.len() + name.len(), NAME_BYTES_MAX, "bytes in a full name")?;

@@ -97,6 +97,25 @@ impl<'a> Reader<'a> {
     }
 }
 
+/// The value of a singular field in a well-formed message.
+pub fn last(message: &[u8], number: u32) -> Option<Value<'_>> {
+    Reader(message).fields().filter(|field| field.0 == number).last().map(|field| field.1)
+}
+
+/// The fields of a well-formed message that pass the test.
+pub fn filtered(message: &[u8], mut keeps: impl FnMut(u32, Value<'_>) -> bool) -> Vec<u8> {
+    let mut out = Vec::with_capacity(message.len());
+    for (number, value) in Reader(message).fields().filter(|&(number, value)| keeps(number, value)) {
+        put_field(&mut out, number, value);
+    }
+    out
+}
+
+pub fn replace(message: &mut Vec<u8>, number: u32, bytes: &[u8]) {
+    *message = filtered(message, |other, _| other != number);
+    put_bytes(message, number, bytes);
+}
+
 pub fn put_field(out: &mut Vec<u8>, number: u32, value: Value<'_>) {
     put_varint(out, u64::from(number) << 3 | u64::from(value.wire_type));
     put_value(out, value);

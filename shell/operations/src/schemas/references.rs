@@ -16,7 +16,7 @@ struct Pending {
 }
 
 impl RegistryClient {
-    /// Parses a schema. Its references are in the context of `subject`, unless they name another.
+    /// Parses a schema as leniently as a registry does one that it holds. Its references are in the context of `subject`, unless they name another.
     pub async fn resolve(&self, definition: &Definition, subject: &str) -> Result<Schema, Error> {
         let references = definition.references.clone().into_iter();
         let root = Pending { name: String::new(), subject: subject.to_owned(), text: String::new(), references };
@@ -52,7 +52,7 @@ impl RegistryClient {
         // The last one is the root.
         done.pop();
         let imports: Vec<_> = done.iter().map(|done| Import { name: &done.name, text: &done.text }).collect();
-        Ok(Schema::parse(definition.format, &definition.text, &imports)?)
+        Ok(Schema::parse_lenient(definition.format, &definition.text, &imports)?)
     }
 }
 

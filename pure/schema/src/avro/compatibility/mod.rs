@@ -1,7 +1,9 @@
-//! Whether a reader's schema resolves against a writer's, with the verdicts of Confluent's Java client.
+//! Whether a reader's schema resolves against a writer's, with the verdicts of Confluent's Java client. Unlike that
+//! client, it does not count a default that Java's reader cannot use.
 
 mod report;
 
+use super::defaults::Defaults;
 use super::model::{Enum, Field, Kind, Named, Primitive, Record, Schema, TypeId};
 use crate::Incompatibility;
 use crate::limits::INCOMPATIBILITIES_MAX;
@@ -16,8 +18,14 @@ const STORED_STEPS: usize = 8;
 const NARROW_BRANCHES_MAX: usize = 32;
 
 pub fn compare(reader: &Schema, writer: &Schema) -> Vec<Incompatibility> {
-    let mut checker =
-        Checker { reader, writer, verdicts: BTreeMap::new(), failures: Vec::new(), steps_left: STEPS_MAX };
+    let mut checker = Checker {
+        reader,
+        writer,
+        defaults: Defaults::new(reader),
+        verdicts: BTreeMap::new(),
+        failures: Vec::new(),
+        steps_left: STEPS_MAX,
+    };
     match checker.check(Pair { reader: reader.root, writer: writer.root }, 0) {
         Ok(None) => Vec::new(),
         Ok(Some(failure)) => report::describe(&checker, failure),
@@ -79,6 +87,7 @@ enum Abort<'a> {
 struct Checker<'a> {
     reader: &'a Schema,
     writer: &'a Schema,
+    defaults: Defaults<'a>,
     verdicts: BTreeMap<Pair, Option<usize>>,
     failures: Vec<Failure<'a>>,
     steps_left: usize,
@@ -160,7 +169,8 @@ impl<'a> Checker<'a> {
                     let pair = Pair { reader: field.type_id, writer: writer.fields[found].type_id };
                     causes.extend(self.within(Step::Field(position, field), pair, depth)?);
                 }
-                (None, _) => causes.extend(field.default.is_none().then_some(Cause::MissingDefault(position, field))),
+                (None, _) if self.defaults.is_valid(field) => {}
+                (None, _) => causes.push(Cause::MissingDefault(position, field)),
             }
         }
         Ok(())

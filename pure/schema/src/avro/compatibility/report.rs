@@ -84,7 +84,10 @@ fn sentence(checker: &Checker<'_>, pair: Pair, cause: &Cause<'_>, path: &[Step<'
                 Some(pointer) if !is_enum => ("READER_FIELD_MISSING_DEFAULT_VALUE", pointer),
                 _ => ("TYPE_MISMATCH", &*pointer),
             };
-            let problem = "has no default in the reader and is missing in the writer";
+            let problem = match field.default {
+                None => "has no default in the reader and is missing in the writer",
+                Some(_) => "is missing in the writer, and its default is not of its type, or of a union's first branch",
+            };
             (kind, format!("The field '{names}' at path '{pointer}' {problem}"))
         }
         (Cause::Branch { .. }, ..) => (

@@ -87,7 +87,7 @@ fn invalid_schemas_are_refused_with_their_place() {
         at #/properties/a: a schema must be an object or a boolean, not "string"
         at #: the pattern "(" is not a valid regular expression
         at #: the pattern "a)" is not a valid regular expression
-        at #/items: a schema must be an object or a boolean, not an array
+        at #: items cannot be an array in draft 2020-12: use prefixItems
         at #: exclusiveMinimum is invalid: true is not of type "number"
         at #: $ref must be a string, not 7
         at #/not: $ref "#/definitions/gone" is neither in the schema nor in one of its references

@@ -1,6 +1,7 @@
 //! Fixtures and seeded properties. `prost-reflect`'s `DynamicMessage` is the independent reader of payloads.
 
 mod compatibility;
+mod dialects;
 mod generator;
 mod limits;
 mod payloads;

@@ -78,9 +78,10 @@ fn damaged_records_are_refused_or_decode_to_json() {
 #[test]
 fn damaged_schemas_are_refused_or_have_a_stable_text() {
     let mut accepted = 0;
-    for seed in 0..40 {
+    let dialects = super::dialects::corpus().filter(|(is_valid, _)| *is_valid).map(|(_, text)| Some(text));
+    for (seed, text) in (0..).zip([None; 40].into_iter().chain(dialects)) {
         let random = &mut Random(seed);
-        let text = Draft::new(random).text();
+        let text = text.map_or_else(|| Draft::new(random).text(), str::to_owned);
         let bytes = parse(&text).file.serialized();
         for _ in 0..30 {
             let texts = [
@@ -88,8 +89,10 @@ fn damaged_schemas_are_refused_or_have_a_stable_text() {
                 Base64::encode_string(&random.damage(&bytes)),
             ];
             for schema in texts.iter().filter_map(|text| Schema::compile(text, &[]).ok()) {
-                assert_eq!(parse(&schema.canonical()).canonical(), schema.canonical(), "seed {seed}");
-                accepted += 1;
+                let again = Schema::compile(&schema.canonical(), &[]).unwrap();
+                assert_eq!(again.canonical(), schema.canonical(), "seed {seed}");
+                assert!(again.flaws.len() <= schema.flaws.len(), "seed {seed}");
+                accepted += usize::from(schema.flaws.is_empty());
             }
         }
     }

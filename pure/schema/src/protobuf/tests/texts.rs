@@ -277,7 +277,7 @@ fn errors_say_what_and_where() {
     let message = proto2("message M { optional bytes b = 1; map<int32, int32> m = 2; }");
     let errors = [
         refusal(" "),
-        refusal("// new\nedition = \"2023\"; message M {}"),
+        refusal("// new\nedition = \"2019\"; message M {}"),
         refusal(&altered(&message, |file| file.syntax = Some("editions".to_owned()))),
         refusal("syntax = 'proto3';\nmessage M {\n  int32 a 1;\n}"),
         refusal("syntax = 'proto3';\nmessage M {\n  Missing a = 1;\n}"),
@@ -299,8 +299,8 @@ fn errors_say_what_and_where() {
     ];
     expect![[r#"
         the schema is empty
-        Protobuf editions are not supported; use the syntax proto2 or proto3
-        Protobuf editions are not supported; use the syntax proto2 or proto3
+        the edition 2019 is not supported; use one of 2023, 2024
+        the edition number 0 is not supported; use one of 2023, 2024
         line 3:11: expected '=', but found '1'
         line 3:3: name 'Missing' is not defined
         the import "Cargo.toml" is not built in, and the schema has no reference of that name

@@ -39,6 +39,7 @@ fn cases() -> Result<Vec<(&'static str, Command)>, String> {
         ("python-json", python("with_json.py", &[])),
         ("python-protobuf", python("with_protobuf.py", &["descriptor"])),
         ("python-protobuf-text", python("with_protobuf.py", &["text"])),
+        ("protoc", python("with_protoc.py", &[])),
         ("java", case::java(&classpath, &source.to_string_lossy())),
     ];
     match foreign::install_node_registry()? {
