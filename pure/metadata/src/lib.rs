@@ -24,6 +24,7 @@ mod placement;
 mod preserved;
 pub mod quotas;
 mod record_version;
+mod registry_topic;
 pub mod remote_storage;
 pub mod schema_validation;
 mod snapshot;

@@ -17,7 +17,6 @@ const RECORD_NAME: &str = "io.confluent.kafka.serializers.subject.RecordNameStra
 const TOPIC_RECORD_NAME: &str = "io.confluent.kafka.serializers.subject.TopicRecordNameStrategy";
 pub(crate) const STRATEGIES: &[&str] = &[TOPIC_NAME, RECORD_NAME, TOPIC_RECORD_NAME];
 
-const REGISTRY_TOPIC: &str = "vltava.schema.registry.topic";
 const DEAD_LETTERS: &str = "errors.deadletterqueue.group.enable";
 
 /// What a topic requires of its records.
@@ -80,7 +79,7 @@ pub(crate) fn check_topic(settings: &Settings, topic: &str, set: &Overrides) -> 
     let Some(name) = [KEY, VALUE, KEY_PAYLOAD, VALUE_PAYLOAD].into_iter().find(|name| is_true(set, name)) else {
         return Ok(());
     };
-    if names::is_internal(topic) || settings.text(REGISTRY_TOPIC).is_some_and(|own| own.as_str() == topic) {
+    if names::is_internal(topic) || crate::registry_topic::is_named(settings, topic) {
         return refuse!(INVALID_CONFIG, "Cannot enable {name} on {topic}: its records have no schemas.");
     }
     if is_true(set, DEAD_LETTERS) {

@@ -21,4 +21,4 @@ pub use api::{BODY_BYTES_MAX, error_response};
 pub use catalog::{Catalog, Stored};
 pub use compatibility::Compatibility;
 pub use handle::Registry;
-pub use options::{LocalFuture, Node, Options};
+pub use options::{History, LocalFuture, Node, Options};

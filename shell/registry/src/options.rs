@@ -21,4 +21,26 @@ pub trait Node: Send + Sync {
     fn client_configs(&self) -> Result<Vec<AdminConfig>, Error>;
     /// When the cluster was last restored from a bucket, in milliseconds since 1970. Fails while the node has no current metadata.
     fn restored_at_ms(&self) -> LocalFuture<'_, Result<Option<i64>, String>>;
+
+    /// Fails while the node has no current metadata.
+    fn history(&self) -> LocalFuture<'_, Result<History, String>> {
+        Box::pin(async { Ok(History { restored_at_ms: self.restored_at_ms().await?, ..History::default() }) })
+    }
+}
+
+/// The events after which the topic may lack ids that were issued.
+#[derive(Clone, Debug, Default)]
+pub struct History {
+    pub(crate) replacements: i64,
+    /// It reveals a copy that the controller has not counted, because it is older or does not know the topic's name.
+    pub(crate) topic_id: Option<String>,
+    pub restored_at_ms: Option<i64>,
+}
+
+impl History {
+    #[must_use]
+    pub fn of(image: &metadata::Image) -> History {
+        let restored_at_ms = image.restored_at().map(|time| time.0);
+        History { replacements: image.registry_topic_replacements(), topic_id: None, restored_at_ms }
+    }
 }

@@ -45,6 +45,9 @@ pub struct Checkpoint {
     pub last_id: i32,
     /// The restore for which ids were last skipped.
     pub restored_at: Option<i64>,
+    /// The deletions and undeletions of the topic for which ids were skipped. Older releases write neither this nor `topic_id`.
+    pub replacements: Option<i64>,
+    pub topic_id: Option<String>,
     /// Tells a writer that the batch is its own.
     pub nonce: u64,
 }

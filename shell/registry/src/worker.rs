@@ -3,7 +3,7 @@
 use crate::api::error::STORE_ERROR;
 use crate::api::{self, ApiError, Conditions, Decision, Request, Route};
 use crate::store::{Snapshot, Store, now_ms};
-use crate::{Caller, Catalog, Options};
+use crate::{Caller, Catalog, History, Options};
 use axum::http::Response;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -64,7 +64,13 @@ pub fn start(
 
 pub fn conditions(options: &Options) -> Conditions {
     let default_compatibility = options.default_compatibility;
-    Conditions { default_compatibility, now_ms: now_ms(), restored_at_ms: None, cluster_id: None, is_read_only: false }
+    Conditions {
+        default_compatibility,
+        now_ms: now_ms(),
+        history: History::default(),
+        cluster_id: None,
+        is_read_only: false,
+    }
 }
 
 /// One request on the registry's thread.
@@ -112,9 +118,9 @@ impl Task<'_> {
             return Ok(first);
         }
         let decide = async |snapshot: &Snapshot| {
-            let restored_at_ms =
-                self.worker.options.node.restored_at_ms().await.map_err(|why| ApiError::new(STORE_ERROR, why))?;
-            self.decide(snapshot.catalog.clone(), Conditions { restored_at_ms, ..conditions.clone() }).await
+            let history = self.worker.options.node.history().await.map_err(|why| ApiError::new(STORE_ERROR, why))?;
+            let history = History { topic_id: snapshot.topic_id(), ..history };
+            self.decide(snapshot.catalog.clone(), Conditions { history, ..conditions.clone() }).await
         };
         Ok(store.write(decide).await.unwrap_or_else(|error| first.not_stored(error)))
     }

@@ -1,11 +1,11 @@
 //! DeleteTopics.
 
 use super::{TopicName, config_changes, repeated};
-use crate::Refused;
 use crate::api_error::refuse;
-use crate::config::{Overrides, Resource, Settings};
+use crate::config::{Overrides, Resource, Settings, TopicConfig};
 use crate::generated::{Record, RemoveTopicRecord};
 use crate::image::{Image, Topic};
+use crate::{Refused, registry_topic};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use types::{ErrorCode, TopicId};
@@ -29,6 +29,12 @@ pub(super) fn delete(image: &Image, settings: &Settings, topics: &[TopicName]) -
             let set = image.overrides(&resource);
             records.extend(set.into_iter().flat_map(|set| config_changes(&resource, set, &Overrides::new())));
             records.push(Record::RemoveTopic(RemoveTopicRecord { topic_id: topic.id, ..Default::default() }));
+            // No registry writes to a topic that is not compacted, such as one that a client created by accident.
+            if registry_topic::is_named(settings, &topic.name)
+                && TopicConfig::effective(settings, set.unwrap_or(&Overrides::new())).cleanup_policy.compact
+            {
+                records.push(registry_topic::replacement_record(image));
+            }
             TopicName { name: Some(topic.name.clone()), id: topic.id }
         });
         match result {

@@ -9,7 +9,7 @@ use crate::names::{self, collision_key};
 use crate::placement::{Placer, new_partition};
 use crate::snapshot::partition_record;
 use crate::upgrade;
-use crate::{KafkaRelease, Refused, remote_storage};
+use crate::{KafkaRelease, Refused, registry_topic, remote_storage};
 use std::collections::{BTreeMap, BTreeSet};
 use types::limits::{PARTITIONS_PER_TOPIC_MAX, TOPICS_PER_REQUEST_MAX};
 use types::{ErrorCode, NodeId, PartitionIndex, Rng, Text, TopicId};
@@ -195,6 +195,9 @@ impl Batch<'_> {
             configs: topic_entries(self.settings, &set),
         };
         let head = TopicRecord { name: resource.name.clone(), topic_id: created.id, ..Default::default() };
+        if adopted_id.is_some() && registry_topic::is_named(self.settings, &topic.name) {
+            self.records.push(registry_topic::replacement_record(self.image));
+        }
         self.records.push(Record::Topic(head));
         self.records.extend(configs);
         let numbered = (0..).zip(&partitions);

@@ -2,7 +2,7 @@
 
 use crate::error::CliError;
 use registry::front::{self, Access, BoxFuture, Endpoint, Front, Handshake, Host, Stream, Tls};
-use registry::{Compatibility, LocalFuture, Registry};
+use registry::{Compatibility, History, LocalFuture, Registry};
 use server::Server;
 use server::acl::Authorizer;
 use server::config::{Address, Config, DynamicSecurity, Listener, RegistryApi};
@@ -146,10 +146,14 @@ impl registry::Node for Node {
     }
 
     fn restored_at_ms(&self) -> LocalFuture<'_, Result<Option<i64>, String>> {
+        Box::pin(async { Ok(self.history().await?.restored_at_ms) })
+    }
+
+    fn history(&self) -> LocalFuture<'_, Result<History, String>> {
         Box::pin(async {
             let (view, _) = self.running.get().ok_or("this broker is starting")?;
             let state = view.access(&self.listeners[self.inter_broker].name).await;
-            Ok(state.ok_or("this broker has no current metadata")?.image.restored_at().map(|time| time.0))
+            Ok(History::of(&state.ok_or("this broker has no current metadata")?.image))
         })
     }
 }

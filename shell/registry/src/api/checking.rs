@@ -20,7 +20,7 @@ impl Call<'_> {
             Some(Selector::Latest) => Vec::from_iter(self.catalog.live_versions(subject).next_back()),
             Some(selector) => vec![self.select(subject, selector, false).map(|(place, version)| (place.1, version))?],
         };
-        let messages = match self.proposal(subject) {
+        let messages = match self.proposal(subject).and_then(|it| self.require_valid(subject, &it).map(|()| it)) {
             Ok(proposal) => {
                 self.incompatibilities(subject, &proposal, &self.completed(subject, &proposal)?, versions)?
             }
@@ -60,7 +60,7 @@ impl Call<'_> {
         }
         let count = if level.is_transitive { usize::MAX } else { usize::from(level.is_backward || level.is_forward) };
         for (number, version) in versions.into_iter().rev().take(count) {
-            let (old, new) = (self.parse_stored(&(subject.clone(), number), version)?, &proposal.schema);
+            let (old, new) = (self.parse_stored(&(subject.clone(), number), version)?, proposal.schema()?);
             let directions =
                 [(level.is_backward, new, &old, "new", "old"), (level.is_forward, &old, new, "old", "new")];
             let mut messages = Vec::new();

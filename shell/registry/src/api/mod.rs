@@ -4,6 +4,7 @@
 mod checking;
 mod deletion;
 pub mod error;
+mod matching;
 mod proposal;
 mod registration;
 mod route;
@@ -21,7 +22,7 @@ use route::Selector;
 use crate::catalog::{Catalog, Mode, Place};
 use crate::records::{Change, Checkpoint, Key};
 use crate::subject::{GLOBAL_CONTEXT, Subject};
-use crate::{Action, AuditEvent, Caller, Compatibility, Resource};
+use crate::{Action, AuditEvent, Caller, Compatibility, History, Resource};
 use axum::http::Response;
 use schema::Format;
 use serde_json::{Value, json};
@@ -37,7 +38,7 @@ pub const BODY_BYTES_MAX: usize = 3 << 20;
 pub struct Conditions {
     pub default_compatibility: Compatibility,
     pub now_ms: i64,
-    pub restored_at_ms: Option<i64>,
+    pub history: History,
     pub cluster_id: Option<String>,
     /// Whether another registry, or damage, prevents changes.
     pub is_read_only: bool,
@@ -72,18 +73,11 @@ pub fn decide(catalog: &Catalog, request: &Request, caller: &dyn Caller, conditi
         caller,
         conditions,
         changes: Vec::new(),
-        checkpoint: catalog.checkpoint(conditions.restored_at_ms),
+        checkpoint: catalog.checkpoint(&conditions.history),
         permission: RefCell::default(),
         parsed_bytes: Cell::new(0),
     };
-    let result = call.run().map(|value| match value {
-        Value::String(text)
-            if matches!(request.route, Route::SchemaText(_) | Route::VersionText(..) | Route::Schemas) =>
-        {
-            text
-        }
-        value => value.to_string(),
-    });
+    let result = call.run();
     let changes = if result.is_ok() { call.changes } else { Vec::new() };
     Decision { result, changes, checkpoint: call.checkpoint, permission: call.permission.into_inner() }
 }
@@ -130,8 +124,10 @@ fn resource(subject: &Subject) -> Resource<'_> {
 }
 
 impl Call<'_> {
-    fn run(&mut self) -> Reply {
-        match &self.request.route {
+    /// Returns the body of the response.
+    fn run(&mut self) -> Result<String, ApiError> {
+        let text_of = |version: Value| version["schema"].as_str().unwrap_or_default().to_owned();
+        let reply = match &self.request.route {
             Route::Root => Ok(json!({})),
             Route::ClusterId => {
                 let clusters = json!({ "kafka-cluster": self.conditions.cluster_id, "schema-registry-cluster": "schema-registry" });
@@ -140,16 +136,16 @@ impl Call<'_> {
             Route::ServerVersion => Ok(json!({ "version": env!("CARGO_PKG_VERSION"), "commitId": "vltava" })),
             Route::Types => Ok(json!(Format::ALL.map(Format::name))),
             Route::Schema(id) => self.schema(*id),
-            Route::SchemaText(id) => Ok(self.schema(schema::frame::SchemaId::Id(*id))?["schema"].take()),
+            Route::SchemaText(id) => return self.schema(schema::frame::SchemaId::Id(*id)).map(text_of),
             Route::SubjectsOfId(id) => self.subjects_of_id(*id),
             Route::VersionsOfId(id) => self.versions_of_id(*id),
             Route::IdsOfGuid(guid) => self.ids_of_guid(*guid),
-            Route::Schemas => self.schemas(),
+            Route::Schemas => return self.schemas(),
             Route::Subjects => self.subjects(),
             Route::Versions(subject) => self.version_numbers(&self.readable(subject)?),
             Route::Version(subject, selector) => self.version(&self.readable_version(subject, *selector)?, *selector),
             Route::VersionText(subject, selector) => {
-                Ok(self.version(&self.readable_version(subject, *selector)?, *selector)?["schema"].take())
+                return self.version(&self.readable_version(subject, *selector)?, *selector).map(text_of);
             }
             Route::VersionWithMetadata(subject) => self.version_with_metadata(&self.readable(subject)?),
             Route::ReferencedBy(subject, selector) => self.referenced_by(&self.readable(subject)?, *selector),
@@ -169,7 +165,8 @@ impl Call<'_> {
             Route::SetMode(scope) => self.set_mode(scope),
             Route::DeleteMode(scope) => self.delete_mode(scope),
             Route::DeleteContext(context) => self.delete_context(context),
-        }
+        };
+        Ok(reply?.to_string())
     }
 
     fn may_read(&self, subject: &Subject) -> bool {

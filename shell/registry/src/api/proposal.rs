@@ -1,9 +1,9 @@
-//! The schema in a request's body: its stored form, and the version of a subject that already has it.
+//! The schema in a request's body, and its stored form.
 
 use super::Call;
 use super::error::*;
 use crate::Action;
-use crate::catalog::{Config, Metadata, Packed, Place, Reference, RuleSet, Stored, VERSION_PROPERTY, Version, merge};
+use crate::catalog::{Config, Metadata, Packed, Place, Reference, RuleSet, Stored, Version, merge};
 use crate::subject::Subject;
 use schema::limits::{REFERENCES_MAX, SCHEMA_BYTES_MAX};
 use schema::{Format, Schema};
@@ -30,9 +30,9 @@ struct Body {
 
 pub struct Proposal {
     pub stored: Stored,
-    /// The text as it was given, unless that was in base64 or is to be normalized.
-    pub imported_text: String,
-    pub schema: Schema,
+    pub given_text: String,
+    /// Another registry may have stored even a text that cannot be parsed, and its producers still need the id.
+    pub parsed: Result<Schema, schema::Error>,
     pub config: Config,
     pub is_normalized: bool,
     /// It was given as a Protobuf descriptor instead of text.
@@ -42,7 +42,18 @@ pub struct Proposal {
     pub version: Option<i32>,
 }
 
-impl<'a> Call<'a> {
+impl Proposal {
+    pub fn schema(&self) -> Result<&Schema, ApiError> {
+        self.parsed.as_ref().map_err(ApiError::invalid_schema)
+    }
+
+    /// The text as it was given, unless that was in base64 or is to be normalized.
+    pub fn imported_text(&self) -> &str {
+        if self.is_normalized || self.is_base64 { &self.stored.text } else { &self.given_text }
+    }
+}
+
+impl Call<'_> {
     pub(super) fn proposal(&self, subject: &Subject) -> Result<Proposal, ApiError> {
         let body: Body = self.request.body()?;
         let has_tags =
@@ -55,10 +66,11 @@ impl<'a> Call<'a> {
         let is_normalized = self.request.flag("normalize") || config.is_on("normalize");
         let mut stored = self.given(subject, body)?;
         self.pin_references(&mut stored)?;
-        let schema = self.parse(&stored)?.map_err(ApiError::invalid_schema)?;
-        let given = std::mem::replace(&mut stored.text, form(&schema, is_normalized));
-        let is_base64 = stored.format == Format::Protobuf && !given.contains([';', '{']);
-        let imported_text = if is_normalized || is_base64 { stored.text.clone() } else { given };
+        let (parsed, given_text) = (self.parse(&stored)?, stored.text.clone());
+        if let Ok(schema) = &parsed {
+            stored.text = if is_normalized { schema.normalized() } else { schema.canonical() };
+        }
+        let is_base64 = stored.format == Format::Protobuf && !given_text.contains([';', '{']);
         if stored.size() > SCHEMA_BYTES_MAX {
             return Err(too_large(&stored));
         }
@@ -66,7 +78,7 @@ impl<'a> Call<'a> {
             stored.references.sort();
             stored.references.dedup();
         }
-        Ok(Proposal { stored, imported_text, schema, config, is_normalized, is_base64, id, version })
+        Ok(Proposal { stored, given_text, parsed, config, is_normalized, is_base64, id, version })
     }
 
     /// Metadata or rules without a schema are for the latest version's.
@@ -113,7 +125,7 @@ impl<'a> Call<'a> {
     }
 
     /// The outer error is the request's, the inner one the schema's.
-    fn parse(&self, stored: &Stored) -> Result<Result<Schema, schema::Error>, ApiError> {
+    pub(super) fn parse(&self, stored: &Stored) -> Result<Result<Schema, schema::Error>, ApiError> {
         let (imports, subjects) = match self.catalog.imports(stored) {
             Ok(found) => found,
             Err(error) => return Ok(Err(error)),
@@ -121,13 +133,18 @@ impl<'a> Call<'a> {
         // A resolved form has their text, and an incompatibility names their fields.
         let mut denied = subjects.iter().filter(|subject| self.caller.is_forbidden(subject.as_str()));
         denied.try_for_each(|subject| self.require(Action::Read, subject))?;
-        self.parsed_bytes.update(|bytes| bytes + stored.size() + imports.iter().map(|it| it.text.len()).sum::<usize>());
+        self.count_parsed(stored.size() + imports.iter().map(|it| it.text.len()).sum::<usize>())?;
+        Ok(Schema::parse_lenient(stored.format, &stored.text, &imports))
+    }
+
+    pub(super) fn count_parsed(&self, bytes: usize) -> Result<(), ApiError> {
+        self.parsed_bytes.update(|before| before + bytes);
         if self.parsed_bytes.get() > PARSED_BYTES_MAX {
             let message =
                 format!("the subject's versions have more than {PARSED_BYTES_MAX} bytes to compare: delete old ones");
             return Err(ApiError::new(TOO_LARGE, message));
         }
-        Ok(Schema::parse(stored.format, &stored.text, &imports))
+        Ok(())
     }
 
     pub(super) fn parse_stored(&self, (subject, number): &Place, version: &Version) -> Result<Schema, ApiError> {
@@ -136,28 +153,15 @@ impl<'a> Call<'a> {
         self.parse(&version.stored)?.map_err(unreadable)
     }
 
-    /// The latest of these versions with the proposed text and references, and with the metadata and rules of one of `forms`.
-    pub(super) fn find(
-        &self,
-        proposal: &Proposal,
-        forms: &[&Stored],
-        versions: impl DoubleEndedIterator<Item = (i32, &'a Version)>,
-    ) -> Result<Option<(i32, &'a Version)>, ApiError> {
-        let wanted = &proposal.stored;
-        let has_contract = |stored: &Stored| forms.iter().any(|form| is_same_contract(form, stored));
-        let candidates = Vec::from_iter(versions.rev().filter(|(_, Version { stored, .. })| {
-            stored.format == wanted.format && references(stored) == references(wanted) && has_contract(stored)
-        }));
-        if let Some(found) = candidates.iter().find(|(_, version)| version.stored.text == wanted.text) {
-            return Ok(Some(*found));
+    /// A new version may keep the flaws of the latest one, because renaming a field would break its applications.
+    pub(super) fn require_valid(&self, subject: &Subject, proposal: &Proposal) -> Result<(), ApiError> {
+        let schema = proposal.schema()?;
+        if schema.new_flaw(None).is_none() {
+            return Ok(());
         }
-        // Another registry, or a request without `normalize`, may have stored the schema in another layout.
-        for (number, version) in candidates {
-            if self.parse(&version.stored)?.is_ok_and(|schema| form(&schema, proposal.is_normalized) == wanted.text) {
-                return Ok(Some((number, version)));
-            }
-        }
-        Ok(None)
+        let latest = self.catalog.live_versions(subject).next_back();
+        let latest = latest.map(|(_, version)| self.parse(&version.stored)).transpose()?.and_then(Result::ok);
+        schema.new_flaw(latest.as_ref()).map_or(Ok(()), |flaw| Err(ApiError::invalid_schema(flaw)))
     }
 
     /// The proposal with the metadata and rules that it inherits from the latest version and from the configuration.
@@ -182,25 +186,6 @@ impl<'a> Call<'a> {
     }
 }
 
-fn form(schema: &Schema, is_normalized: bool) -> String {
-    if is_normalized { schema.normalized() } else { schema.canonical() }
-}
-
 fn too_large(stored: &Stored) -> ApiError {
     ApiError::new(TOO_LARGE, format!("The schema has {} bytes, and the limit is {SCHEMA_BYTES_MAX}", stored.size()))
-}
-
-/// Their order has no meaning.
-fn references(stored: &Stored) -> std::collections::BTreeSet<(&str, Place)> {
-    stored.references.iter().map(|reference| reference.name.as_str()).zip(stored.targets()).collect()
-}
-
-/// The registry adds the version property, so it counts only if the request has it too.
-fn is_same_contract(wanted: &Stored, stored: &Stored) -> bool {
-    let (wanted_metadata, mut metadata) =
-        (wanted.metadata().unwrap_or_default(), stored.metadata().unwrap_or_default());
-    if !wanted_metadata.properties.contains_key(VERSION_PROPERTY) {
-        metadata.properties.remove(VERSION_PROPERTY);
-    }
-    wanted_metadata == metadata && wanted.rule_set().unwrap_or_default() == stored.rule_set().unwrap_or_default()
 }

@@ -16,14 +16,27 @@ const IMPORTED_ID_MAX: i32 = 1_500_000_000;
 const CONTRACT_FIELDS: [&str; 4] = ["defaultMetadata", "overrideMetadata", "defaultRuleSet", "overrideRuleSet"];
 
 impl<'a> Call<'a> {
+    /// A subject without a context is also looked up in the other contexts.
     pub(super) fn look_up(&self, subject: &Subject) -> Reply {
+        self.look_up_in(subject).or_else(|error| {
+            let is_open =
+                subject.context() == DEFAULT_CONTEXT && [SUBJECT_NOT_FOUND, SCHEMA_NOT_FOUND].contains(&error.code);
+            let others =
+                self.catalog.contexts().iter().take_while(|_| is_open).map(|it| Subject::within(it, subject.name()));
+            others.filter(|it| self.may_read(it)).find_map(|it| self.look_up_in(&it).ok()).ok_or(error)
+        })
+    }
+
+    fn look_up_in(&self, subject: &Subject) -> Reply {
         let with_deleted = self.request.flag("deleted");
         self.select(subject, Selector::Latest, with_deleted)?;
         let proposal = self.proposal(subject)?;
         let forms = [&proposal.stored, &self.completed(subject, &proposal)?];
         let versions = self.catalog.versions(subject).filter(|(_, version)| with_deleted || !version.is_deleted);
-        let found = self.find(&proposal, &forms, versions)?;
-        let (number, version) = found.ok_or_else(|| ApiError::new(SCHEMA_NOT_FOUND, "Schema not found"))?;
+        let Some((number, version)) = self.find(&proposal, &forms, versions)? else {
+            proposal.schema()?;
+            return Err(ApiError::new(SCHEMA_NOT_FOUND, "Schema not found"));
+        };
         self.describe(&(subject.clone(), number), version)
     }
 
@@ -38,6 +51,7 @@ impl<'a> Call<'a> {
         if let Some((number, version)) = self.registered(subject, &proposal, &stored)? {
             return self.confirm(&(subject.clone(), number), version, &proposal);
         }
+        proposal.schema()?;
         let (number, version) = match (self.require_writable(subject)? == Mode::Import, proposal.id) {
             (true, Some(id)) => self.import(subject, &proposal, id)?,
             (false, None) => self.evolve(subject, &proposal, stored)?,
@@ -63,7 +77,7 @@ impl<'a> Call<'a> {
         }
         let mut fields = self.describe(place, version)?;
         if proposal.is_base64 && self.request.text("format").is_none() {
-            fields["schema"] = proposal.schema.formatted("serialized").into();
+            fields["schema"] = proposal.schema()?.formatted("serialized").into();
         }
         Ok(fields)
     }
@@ -97,6 +111,7 @@ impl<'a> Call<'a> {
         proposal: &Proposal,
         mut stored: Stored,
     ) -> Result<(i32, Version), ApiError> {
+        self.require_valid(subject, proposal)?;
         let number = self.next_number(subject)?;
         if let Some(wanted) = proposal.version.filter(|wanted| ![-1, number].contains(wanted)) {
             return Err(ApiError::invalid_schema(format!("`version` is {wanted}, but the next version is {number}")));
@@ -117,8 +132,7 @@ impl<'a> Call<'a> {
             metadata.properties.insert(VERSION_PROPERTY.to_owned(), number.to_string());
             stored.metadata = Some(Packed::new(metadata));
         }
-        let mut twins = self.catalog.uses(SchemaId::Guid(stored.guid())).map(|(_, version)| version);
-        let version = match twins.find(|twin| *twin.stored == stored) {
+        let version = match self.twin(proposal, &stored) {
             Some(twin) => self.new_version(twin.id, twin.stored.clone()),
             None => {
                 let id = self.checkpoint.last_id.checked_add(1);
@@ -147,7 +161,7 @@ impl<'a> Call<'a> {
         }
         let same_id = self.catalog.uses(SchemaId::Id(id)).find(|(place, _)| place.0.context() == subject.context());
         let stored = match same_id {
-            None => Arc::new(Stored { text: proposal.imported_text.clone(), ..proposal.stored.clone() }),
+            None => Arc::new(Stored { text: proposal.imported_text().to_owned(), ..proposal.stored.clone() }),
             Some((_, version)) => {
                 let found = self.find(proposal, &[&proposal.stored], [(number, version)].into_iter())?;
                 let message = format!("Overwrite new schema with id {id} is not permitted.");

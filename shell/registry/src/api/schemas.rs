@@ -76,7 +76,7 @@ impl<'a> Call<'a> {
     }
 
     /// Returns the JSON as text, so that only one schema at a time is held as a value.
-    pub(super) fn schemas(&self) -> Reply {
+    pub(super) fn schemas(&self) -> Result<String, ApiError> {
         if let Some(name) = ["resourceType", "associationType"].into_iter().find(|it| self.request.text(it).is_some()) {
             return Err(ApiError::unsupported(format!("the parameter `{name}`")));
         }
@@ -97,7 +97,7 @@ impl<'a> Call<'a> {
                 return Err(ApiError::new(INVALID_REQUEST, message));
             }
         }
-        Ok((list + "]").into())
+        Ok(list + "]")
     }
 
     /// The versions that match `subjectPrefix` and that the caller may read. Without that parameter, they are those of

@@ -1,28 +1,55 @@
 //! Chooses the next id. Ids are unique across contexts, so a client that omits its context never gets a wrong schema.
 
 use super::Catalog;
+use crate::History;
 use crate::records::Checkpoint;
 
-/// A restore can lose the last registrations while records with their ids survive in other topics.
+/// A restore, or the deletion of the topic, can lose the last registrations while records with their ids survive in other topics.
 const SKIPPED_IDS: i32 = 1_000_000;
 /// The start of 2026.
 const EPOCH_MS: i64 = 1_767_225_600_000;
 
 impl Catalog {
-    /// The state of the ids once the cluster's last restore is taken into account.
-    pub(crate) fn checkpoint(&self, restored_at_ms: Option<i64>) -> Checkpoint {
-        let Some(at_ms) = restored_at_ms.filter(|_| restored_at_ms != self.restored_at) else {
-            return Checkpoint { last_id: self.last_id, restored_at: self.restored_at, nonce: 0 };
-        };
+    /// The state of the ids once the cluster's history is taken into account.
+    pub(crate) fn checkpoint(&self, history: &History) -> Checkpoint {
+        let restore = history.restored_at_ms.filter(|at_ms| Some(*at_ms) != self.ids.restored_at);
+        let skipped = restore
+            .map_or(0, |at_ms| self.skipped_for_restore(at_ms))
+            .saturating_add(self.skipped_for_replacements(history));
+        Checkpoint {
+            last_id: self.ids.last_id.saturating_add(skipped).max(self.inherited_id),
+            restored_at: restore.or(self.ids.restored_at),
+            replacements: Some(history.replacements),
+            topic_id: history.topic_id.clone(),
+            nonce: 0,
+        }
+    }
+
+    /// Each topic that existed in between has had a range of its own.
+    fn skipped_for_replacements(&self, history: &History) -> i32 {
+        let is_copy = self.ids.topic_id.as_ref().zip(history.topic_id.as_ref()).is_some_and(|(was, is)| was != is);
+        let count = history.replacements.saturating_sub(self.ids.replacements.unwrap_or(0)).max(is_copy.into());
+        i32::try_from(count).unwrap_or(i32::MAX).saturating_mul(SKIPPED_IDS)
+    }
+
+    fn skipped_for_restore(&self, at_ms: i64) -> i32 {
         // A second restore from the same backup must also skip what the first one went on to issue: an id per second.
         let written_ms = self.all_versions().map(|(_, version)| version.timestamp_ms).fold(EPOCH_MS, i64::max);
         let seconds = i32::try_from(at_ms.saturating_sub(written_ms) / 1000).unwrap_or(0);
-        let last_id = self.last_id.saturating_add(SKIPPED_IDS).saturating_add(seconds.max(0));
-        Checkpoint { last_id, restored_at: restored_at_ms, nonce: 0 }
+        SKIPPED_IDS.saturating_add(seconds.max(0))
+    }
+
+    pub(super) fn put_checkpoint(&mut self, checkpoint: Checkpoint) {
+        self.ids = Checkpoint {
+            last_id: self.ids.last_id.max(checkpoint.last_id),
+            replacements: checkpoint.replacements.or(self.ids.replacements),
+            topic_id: checkpoint.topic_id.or(self.ids.topic_id.take()),
+            ..checkpoint
+        };
     }
 
     /// Continues the ids of a catalog that this one replaces, because records may still use them.
     pub(crate) fn continue_ids(&mut self, previous: &Catalog) {
-        self.last_id = self.last_id.max(previous.last_id);
+        self.inherited_id = previous.ids.last_id.max(previous.inherited_id);
     }
 }

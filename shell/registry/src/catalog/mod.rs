@@ -13,7 +13,7 @@ pub use packed::Packed;
 pub use scopes::{Config, Mode};
 pub use stored::{Reference, Stored};
 
-use crate::records::Key;
+use crate::records::{Checkpoint, Key};
 use crate::subject::{DEFAULT_CONTEXT, Subject};
 use imbl::{OrdMap, OrdSet};
 use schema::frame::{Guid, SchemaId};
@@ -51,8 +51,9 @@ pub struct Catalog {
     unreadable: OrdMap<Key, String>,
     /// The versions that were skipped because their id had another schema, with that id.
     rejected: OrdMap<Key, i32>,
-    last_id: i32,
-    restored_at: Option<i64>,
+    ids: Checkpoint,
+    /// The highest id of the catalogs that this one has replaced.
+    inherited_id: i32,
 }
 
 fn first_place() -> Place {

@@ -1,7 +1,7 @@
 //! Applies the records of `_schemas` to the catalog.
 
 use super::{Catalog, Config, Mode, Place, Version};
-use crate::records::{Checkpoint, Key, parse_version};
+use crate::records::{Key, parse_version};
 use crate::subject::{DEFAULT_CONTEXT, Subject};
 use schema::frame::SchemaId;
 use serde::Deserialize;
@@ -38,7 +38,8 @@ impl Catalog {
         }
         self.unreadable.remove(&key);
         self.rejected.remove(&key);
-        let Some(value) = value else {
+        // Karapace deletes with an empty value.
+        let Some(value) = value.filter(|value| !value.is_empty()) else {
             self.remove(&key);
             return Ok(());
         };
@@ -70,10 +71,7 @@ impl Catalog {
             }
             Key::Context(context) => drop(self.contexts.insert(context.clone())),
             Key::Association(text) => drop(self.associations.insert(text.clone(), parse(value)?)),
-            Key::Checkpoint => {
-                let checkpoint: Checkpoint = parse(value)?;
-                (self.last_id, self.restored_at) = (self.last_id.max(checkpoint.last_id), checkpoint.restored_at);
-            }
+            Key::Checkpoint => self.put_checkpoint(parse(value)?),
             Key::Other => {}
         }
         Ok(None)
@@ -91,10 +89,11 @@ impl Catalog {
     }
 
     fn put_version(&mut self, place: Place, mut version: Version) -> Option<String> {
-        self.last_id = self.last_id.max(version.id);
+        self.ids.last_id = self.ids.last_id.max(version.id);
         let earlier = self.uses(SchemaId::Id(version.id)).find(|(other, _)| other.0.context() == place.0.context());
         if let Some((other, earlier)) = earlier {
-            if earlier.stored.text != version.stored.text {
+            // Karapace writes a schema that it has read in its own layout.
+            if !schema::is_same_text(version.stored.format, &earlier.stored.text, &version.stored.text) {
                 let conflict = format!("id {} already has another schema, in the subject '{}'", version.id, other.0);
                 self.rejected.insert(Key::Schema(place.0, place.1), version.id);
                 return Some(conflict);

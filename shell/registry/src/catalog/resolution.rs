@@ -1,6 +1,6 @@
 //! Resolves a schema's references within the catalog.
 
-use super::{Catalog, Stored};
+use super::{Catalog, Place, Stored};
 use crate::subject::Subject;
 use schema::limits::REFERENCES_MAX;
 use schema::{Error, Import, Schema};
@@ -8,7 +8,15 @@ use schema::{Error, Import, Schema};
 impl Catalog {
     /// Parses the schema with its references. The result is not cached.
     pub fn parse(&self, stored: &Stored) -> Result<Schema, Error> {
-        Schema::parse(stored.format, &stored.text, &self.imports(stored)?.0)
+        Schema::parse_lenient(stored.format, &stored.text, &self.imports(stored)?.0)
+    }
+
+    /// The version of each reference. Other registries may have stored -1 for the latest.
+    pub(crate) fn targets(&self, stored: &Stored) -> impl Iterator<Item = Place> {
+        stored.targets().map(|(subject, number)| {
+            let latest = (number == -1).then(|| self.live_versions(&subject).next_back()).flatten();
+            (subject, latest.map_or(number, |(latest, _)| latest))
+        })
     }
 
     /// The direct and indirect references, each after those that it needs, and their subjects.
@@ -25,7 +33,7 @@ impl Catalog {
         names: &mut Vec<&'a str>,
         imports: &mut Vec<(Import<'a>, Subject)>,
     ) -> Result<(), Error> {
-        for (reference, target) in stored.references.iter().zip(stored.targets()) {
+        for (reference, target) in stored.references.iter().zip(self.targets(stored)) {
             if names.contains(&reference.name.as_str()) {
                 continue;
             }

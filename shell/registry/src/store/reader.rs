@@ -32,6 +32,12 @@ pub struct Snapshot {
     pub(super) foreign: ForeignRecords,
 }
 
+impl Snapshot {
+    pub fn topic_id(&self) -> Option<String> {
+        self.leader.as_ref().map(|leader| leader.topic_id.to_string())
+    }
+}
+
 /// The records that other programs wrote.
 #[derive(Clone, Copy, Default)]
 pub(super) struct ForeignRecords {

@@ -26,5 +26,5 @@ pub const TABLE: &[Definition] = &[
          there is one, and otherwise the inter-broker listener.",
     ),
     string("vltava.schema.registry.topic", "_schemas")
-        .doc("Topic in which the schema registry stores its state. Set it on every broker."),
+        .doc("Topic in which the schema registry stores its state. Set it on every node."),
 ];

@@ -37,11 +37,7 @@ fn the_topic_grows_with_the_cluster_without_a_request() {
 #[test]
 fn a_restored_registry_keeps_its_schemas_and_skips_the_ids_that_it_has_lost() {
     let bucket = Node::new();
-    let settings = format!(
-        "{PLAINTEXT}vltava.remote.storage.url=file://{}/bucket\nvltava.remote.upload.interval.ms=100\n\
-         remote.log.manager.task.interval.ms=100\nlog.initial.task.delay.ms=0\n",
-        bucket.directory.display()
-    );
+    let settings = backed_up_to(&bucket);
     let (mut node, client) = start(&[&settings]);
     let register = |primitive: &str| client.register(primitive, primitive).ok()["id"].as_i64().expect("an id");
     let mut kept = Vec::new();
@@ -64,6 +60,38 @@ fn a_restored_registry_keeps_its_schemas_and_skips_the_ids_that_it_has_lost() {
             assert_eq!(client.get(&format!("/schemas/ids/{id}")).ok()["schema"], json!(primitive).to_string());
         }
     }
+}
+
+#[test]
+fn no_id_is_issued_again_after_the_topic_is_deleted_or_undeleted() {
+    let bucket = Node::new();
+    let settings = backed_up_to(&bucket);
+    let (mut node, client) = start(&[&settings]);
+    let register = |primitive: &str| client.register(primitive, primitive).ok()["id"].as_i64().expect("an id");
+    let mut ids = vec![register("int")];
+    wait_for_upload(&node);
+    node.run("vltava bucket undelete _schemas --as older --config server.properties --timeout 60");
+    ids.push(register("long"));
+    let undelete = "vltava bucket undelete older --as _schemas --config server.properties --timeout 60
+        vltava topic alter _schemas --config cleanup.policy=compact";
+    for (replacement, primitive) in [(undelete, "float"), ("true", "double"), (undelete, "bytes")] {
+        node.run("vltava topic delete _schemas --timeout 60");
+        // A running broker remembers the ids.
+        node.kill();
+        node.start(&[&settings]);
+        node.run(replacement);
+        ids.push(register(primitive));
+        assert!(ids.is_sorted_by(|earlier, later| earlier < later), "{ids:?}");
+    }
+    assert_eq!(register("int"), ids[0]);
+}
+
+fn backed_up_to(bucket: &Node) -> String {
+    format!(
+        "{PLAINTEXT}vltava.remote.storage.url=file://{}/bucket\nvltava.remote.upload.interval.ms=100\n\
+         remote.log.manager.task.interval.ms=100\nlog.initial.task.delay.ms=0\n",
+        bucket.directory.display()
+    )
 }
 
 fn wait_for_upload(node: &Node) {

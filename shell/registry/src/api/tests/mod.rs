@@ -1,5 +1,7 @@
 //! Requests against a catalog that replays the records of each decision.
 
+mod migration;
+
 use super::*;
 use crate::records::CHECKPOINT_KEY;
 use axum::http;
@@ -29,7 +31,7 @@ impl Caller for Restricted {
 struct Topic {
     records: Vec<(Vec<u8>, Option<Vec<u8>>)>,
     catalog: Catalog,
-    restored_at_ms: Option<i64>,
+    history: History,
 }
 
 impl Topic {
@@ -44,7 +46,7 @@ impl Topic {
         let conditions = Conditions {
             default_compatibility: Compatibility::from_name("backward").expect("it is a level"),
             now_ms: 0,
-            restored_at_ms: self.restored_at_ms,
+            history: self.history.clone(),
             cluster_id: None,
             is_read_only: false,
         };
@@ -99,7 +101,7 @@ fn check(script: &str, expected: &Expect) {
                 continue;
             }
             "restore" => {
-                topic.restored_at_ms = target.parse().ok();
+                topic.history.restored_at_ms = target.parse().ok();
                 continue;
             }
             "record" => topic
@@ -674,6 +676,21 @@ fn each_restore_skips_ids_once() {
 }
 
 #[test]
+fn each_replacement_of_the_topic_skips_ids_once() {
+    let mut topic = Topic::default();
+    let ids =
+        [(0, "a", "v"), (2, "b", "w"), (2, "b", "x"), (2, "c", "y"), (2, "c", "z")].map(|(replacements, id, name)| {
+            topic.history = History { replacements, topic_id: Some(id.to_owned()), restored_at_ms: None };
+            topic.compact();
+            topic
+                .call("POST", &format!("/subjects/{name}/versions"), &expand(&format!("@{name}")))
+                .expect("it is valid")["id"]
+                .take()
+        });
+    assert_eq!(ids, [1, 2_000_002, 2_000_003, 3_000_004, 3_000_005]);
+}
+
+#[test]
 fn a_repeated_context_prefix_names_the_same_subject() {
     let mut topic = Topic::default();
     let mut register =
@@ -742,7 +759,7 @@ proptest! {
     fn arbitrary_requests_and_records_do_not_panic(path in "(/(subjects|versions|contexts|config|ids|schemas|[:.*%a0-9-]{0,6})){1,6}", body in ".{0,20}") {
         let mut topic = Topic::default();
         let key = json!({ "keytype": "SCHEMA", "subject": path, "version": 1 }).to_string();
-        prop_assert!(topic.append(key.as_bytes(), Some(body.as_bytes())).is_err());
+        prop_assert_eq!(topic.append(key.as_bytes(), Some(body.as_bytes())).is_ok(), body.is_empty());
         for method in ["GET", "POST", "PUT", "DELETE"] {
             prop_assert!(topic.call(method, &path, &body).err().is_none_or(|error| error.response().status().is_client_error()));
         }
