@@ -3,6 +3,7 @@
 //!
 //! Makes no decisions, and must not depend on the modules that receive it.
 
+use crate::interface::clock::{Clock, ClusterTime, Reading};
 use crate::interface::delayed::Waits;
 use crate::interface::job::{Job, JobFor};
 use crate::interface::metrics::Counters;
@@ -17,11 +18,15 @@ use metadata::{GroupProtocol, Image, Refused};
 use sasl::{Digest, Nonces};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use types::{Instant, NodeId, Now, Rng, ShardId, Text, TopicPartition};
+use types::{Instant, NodeId, Now, Rng, ShardId, Text, Timestamp, TopicPartition};
 
 pub(crate) struct Context {
     pub me: ShardId,
+    /// Its wall clock is the cluster's, if the other nodes contradict the system's.
     pub now: Now,
+    pub time: ClusterTime,
+    /// Only for comparing clocks.
+    pub system_time: Timestamp,
     /// When this shard began to open its partitions.
     pub opened_at: Instant,
     pub node: Arc<Node>,
@@ -51,6 +56,8 @@ pub(crate) struct Context {
 
 /// The most partitions that a message names.
 const NAMED_MAX: usize = 5;
+/// A more uncertain clock pauses deletions in the bucket, because a longer grace period thins out the restore points.
+const GRACE_EXTENSION_MS_MAX: u64 = 3_600_000;
 
 /// What a timer triggers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -147,6 +154,8 @@ impl Context {
             nonces: Nonces::new(own),
             me,
             now,
+            time: ClusterTime::Starting,
+            system_time: now.wall,
             opened_at: now.at,
             node,
             settings: EffectiveSettings { values: given.with_dynamic(&image) },
@@ -168,6 +177,10 @@ impl Context {
 
     pub fn log(&mut self, level: Level, text: String) {
         self.out.log(level, text);
+    }
+
+    pub fn clock_reading(&self) -> Reading {
+        Reading { system: Clock::of(Now { wall: self.system_time, ..self.now }), confirmed: self.time.confirmed() }
     }
 
     /// Whether this shard hosts no partitions.
@@ -206,7 +219,8 @@ impl Context {
 
     pub fn transaction_config(&self) -> coordinator::transaction::Config {
         let version = self.image.feature("transaction.version").unwrap_or(0);
-        coordinator::transaction::Config { version, ..self.settings.transaction_config() }
+        let clock_uncertainty_ms = self.time.uncertainty_ms();
+        coordinator::transaction::Config { version, clock_uncertainty_ms, ..self.settings.transaction_config() }
     }
 
     /// Fails with a message for the client unless the protocol is enabled.
@@ -226,10 +240,10 @@ impl Context {
             is_read_only: self.is_bucket_read_only() || !self.image.has_used_bucket(),
             expects_backup: self.image.has_used_bucket(),
             backup_offset: self.image.backed_up_offset().unwrap_or(0),
-            grace_ms: if settings.values.pauses_retention() {
+            grace_ms: if settings.values.pauses_retention() || self.time.uncertainty_ms() > GRACE_EXTENSION_MS_MAX {
                 u64::MAX
             } else {
-                self.image.deletion_grace_ms(&settings.values)
+                self.image.deletion_grace_ms(&settings.values).saturating_add(self.time.uncertainty_ms())
             },
             restored_offset: self.image.restored_offset(),
             skips_uploaded: settings.values.boolean("follower.fetch.last.tiered.offset.enable"),

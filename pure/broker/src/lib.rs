@@ -9,6 +9,7 @@ mod backup;
 mod balancer;
 mod boot;
 mod checkpoints;
+mod clock_check;
 mod compat;
 mod context;
 mod coordinators;

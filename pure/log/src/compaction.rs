@@ -128,7 +128,10 @@ impl<D: Disk> Log<D> {
     fn min_compaction_lag_ms(&self) -> u64 {
         let is_rolled_back = || self.identity().folder.starts_with("__consumer_offsets-") || self.has_transactions();
         let for_restore = self.remote.as_ref().map(|it| it.restore_lag_ms).filter(|ms| *ms > 0 && is_rolled_back());
-        self.config.min_compaction_lag_ms.max(for_restore.unwrap_or(0).min(self.config.max_compaction_lag_ms))
+        match self.config.min_compaction_lag_ms.max(for_restore.unwrap_or(0).min(self.config.max_compaction_lag_ms)) {
+            0 => 0,
+            lag_ms => lag_ms.saturating_add(self.config.clock_uncertainty_ms),
+        }
     }
 
     /// The first uncleanable segment: the active one, one with records at or above the last stable offset, or one with

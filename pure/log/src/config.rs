@@ -2,6 +2,7 @@
 //! duration is `u64::MAX`, and an absent limit is `None`.
 
 use record::{Codec, TimestampType};
+use types::Timestamp;
 
 /// `cleanup.policy`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -78,11 +79,21 @@ pub struct Config {
     pub producer_id_expiration_ms: u64,
     /// The interval between checks for expired producers.
     pub producer_id_expiration_check_interval_ms: u64,
+    /// How far the wall clock may be ahead. Everything expires that much later.
+    pub clock_uncertainty_ms: u64,
     /// `log.cleaner.enable`, of the broker.
     pub cleaner_enable: bool,
     /// `log.cleaner.dedupe.buffer.size`, of the broker: memory that one compaction may use for its map of keys.
     pub cleaner_dedupe_buffer_bytes: u64,
     pub remote: RemoteConfig,
+}
+
+impl Config {
+    /// The time by which records and producers expire: the earliest that the true time can be.
+    #[must_use]
+    pub fn expiry_time(&self, now: Timestamp) -> Timestamp {
+        Timestamp(now.0.saturating_sub_unsigned(self.clock_uncertainty_ms))
+    }
 }
 
 impl Default for Config {
@@ -114,6 +125,7 @@ impl Default for Config {
             timestamp_after_max_ms: 3_600_000,
             producer_id_expiration_ms: 86_400_000,
             producer_id_expiration_check_interval_ms: 600_000,
+            clock_uncertainty_ms: 0,
             cleaner_enable: true,
             cleaner_dedupe_buffer_bytes: 134_217_728,
             remote: RemoteConfig::default(),

@@ -68,7 +68,7 @@ impl<D: Disk> Log<D> {
         }
         if now.at >= self.next_expiry_check() {
             self.producer_schedule.expiry_checked(now.at);
-            self.producers.expire(now.wall, self.config.producer_id_expiration_ms);
+            self.producers.expire(self.config.expiry_time(now.wall), self.config.producer_id_expiration_ms);
         }
         self.try_persist_start()?;
         jobs.extend(self.start_verify().map(Job::Verify));

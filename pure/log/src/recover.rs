@@ -371,7 +371,7 @@ impl<D: Disk> Recovery<D> {
             }
         }
         log.replay(from, !audit.accepts_loss(), report)?;
-        log.producers.expire(self.now.wall, self.config.producer_id_expiration_ms);
+        log.producers.expire(self.config.expiry_time(self.now.wall), self.config.producer_id_expiration_ms);
         Ok(())
     }
 }

@@ -98,6 +98,7 @@ impl<D: Disk> Log<D> {
         if now.at < self.retention_paused_until() {
             return self.end_of_pause().filter(|_| self.size_bytes() > 0);
         }
+        let now = Now { wall: self.config.expiry_time(now.wall), ..now };
         let first_used = self.segments.iter().position(|segment| segment.bytes > 0);
         let candidates = &self.segments[..first_used.map_or(self.segments.len() - 1, |at| at + 1)];
         let deadline = |ms: Option<u64>, time: AgedFrom<D::File>| {
@@ -191,6 +192,7 @@ impl<D: Disk> Log<D> {
         retention_ms: Option<(u64, Offset, AgedFrom<D::File>)>,
         retention_bytes: Option<u64>,
     ) -> usize {
+        let now = self.config.expiry_time(now);
         let mut excess = retention_bytes.and_then(|bytes| self.size_bytes().checked_sub(bytes));
         let mut count = 0;
         for (at, segment) in self.segments.iter().enumerate() {

@@ -75,6 +75,11 @@ impl<D: Disk> Quorum<D> {
         own.any(|voter| Some(&voter.endpoint) == self.relocation.former.as_ref())
     }
 
+    /// The voters, with the addresses at which this node contacts them.
+    pub fn voter_endpoints(&self) -> impl Iterator<Item = (NodeId, Endpoint)> {
+        self.storage.voters().iter().map(|it| (it.id, self.relocation.resolve(Some(it.id), it.endpoint.clone())))
+    }
+
     /// A voter that moved alone first checks that it is not still running at its former address. Returns whether it waits for that.
     pub(crate) fn begin_relocation(&mut self, now: Now, saved: ElectionState) -> bool {
         for (node, (recorded, configured)) in self.relocation.others.clone() {

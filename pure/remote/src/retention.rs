@@ -30,7 +30,7 @@ pub(crate) fn expire<D: Disk>(
     let mut remaining = total_bytes(remote).saturating_add(log.bytes_from(last.end));
     for extent in remote {
         remaining = remaining.saturating_sub(extent.bytes);
-        let age_ms = crate::age_ms(now.wall, extent.max_timestamp);
+        let age_ms = crate::age_ms(config.expiry_time(now.wall), extent.max_timestamp);
         let left_ms = config.retention_ms.map(|ms| ms.saturating_add(1).saturating_sub(age_ms));
         if left_ms != Some(0) && config.retention_bytes.is_none_or(|bytes| remaining < bytes) {
             left_ms.into_iter().for_each(|ms| context.wake_at(now.at.plus_ms(ms.min(RECHECK_MS))));

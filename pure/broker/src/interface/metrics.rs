@@ -361,6 +361,8 @@ pub struct MetricsSnapshot {
     pub groups: Vec<GroupMetrics>,
     pub transactions: TransactionMetrics,
     pub shares: ShareMetrics,
+    /// On shard 0: how far each node's system clock is ahead of the time that this node acts on.
+    pub clock_skews_ms: BTreeMap<types::NodeId, i64>,
     /// Downloaded records on disk.
     pub remote_cache_bytes: u64,
     /// On the active controller: how much a restore from the bucket would lose.

@@ -6,6 +6,7 @@
 pub(crate) mod audit;
 pub(crate) mod backup;
 pub(crate) mod balancer;
+pub(crate) mod clock;
 pub(crate) mod delayed;
 pub(crate) mod job;
 pub(crate) mod log_swap;
@@ -364,6 +365,10 @@ pub enum Message<D: Disk = DynDisk> {
     ActiveController(Option<ActiveController>),
     /// The quorum has `kraft.version` 1.
     DynamicQuorum,
+    /// The result of a comparison of the nodes' clocks.
+    Time(clock::ClusterTime),
+    /// Another node may disagree about the time.
+    CompareClocks,
     /// The connection that carried a broker's heartbeats is closed.
     Suspect {
         broker: NodeId,

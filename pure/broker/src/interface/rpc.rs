@@ -27,6 +27,8 @@ pub(crate) const FULL_TAG: u32 = 10_000;
 pub(crate) const PURGED_TAG: u32 = 10_001;
 /// The tagged field of a marker in WriteTxnMarkers with the time of the coordinator's decision. Apache Kafka ignores it.
 pub(crate) const DECIDED_AT_TAG: u32 = 10_002;
+/// The tagged field of ApiVersions with the sender's clocks. Apache Kafka ignores it.
+pub(crate) const CLOCK_TAG: u32 = 10_003;
 
 /// Selects the connection to a node, so that slow requests do not delay urgent ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -59,6 +61,8 @@ pub(crate) enum RpcChannel {
     Probe,
     /// Load reports, which may be large, and descriptions of the quorum.
     Reports,
+    /// Clock readings, which any delay would distort.
+    Clock,
 }
 
 /// Why an RPC has no response.

@@ -3,6 +3,7 @@
 use crate::context::Context;
 use crate::context::Deadline;
 use crate::interface::Level;
+use crate::interface::clock::ClusterTime;
 use crate::interface::operation::{ControllerOp, Outcome};
 use crate::log_dir::{Directory, METADATA_DIR};
 use crate::membership::{Event, Membership};
@@ -130,12 +131,14 @@ impl Membership {
     fn heartbeat(&self, context: &Context, epoch: i64) -> Heartbeat {
         let applied =
             self.controller_host.as_ref().map_or(Offset::NONE, |controller_host| controller_host.applied_offset());
+        // What it wrote with a clock that is far behind would expire at once.
+        let awaits_time = context.time == ClusterTime::Starting && !self.is_serving();
         Heartbeat {
             broker: context.node.id,
             epoch,
             metadata_offset: applied,
             // It cannot serve before it has the cluster's metadata.
-            want_fence: !self.image_known || self.shard_watchdog.wants_fence(),
+            want_fence: !self.image_known || awaits_time || self.shard_watchdog.wants_fence(),
             want_shutdown: self.lifecycle.as_ref().is_some_and(|lifecycle| lifecycle.leaving_until.is_some()),
             offline_directories: self.lifecycle.as_ref().map_or_else(Vec::new, |lifecycle| lifecycle.failures.clone()),
             cordoned_directories: self.changed_cordons(context),

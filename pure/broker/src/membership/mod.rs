@@ -12,6 +12,7 @@ mod controller_registration;
 mod failure_detector;
 mod health;
 pub(crate) mod metadata_store;
+mod peers;
 pub(crate) mod producer_ids;
 mod quorum;
 mod rejected_registration;

@@ -29,7 +29,7 @@ impl Configs {
             let topic = TopicConfig::effective(&context.settings.values, set);
             let mut remote = remote_config(name, &topic);
             remote.uploads &= self.has_bucket;
-            Arc::new(log::Config { remote, ..log_config(&topic, &context.settings) })
+            Arc::new(log::Config { remote, ..log_config(&topic, context) })
         };
         self.by_topic.entry(id).or_insert_with(derive).clone()
     }
@@ -44,7 +44,8 @@ impl Configs {
 }
 
 /// Converts a topic's configuration to the log's.
-fn log_config(topic: &TopicConfig, live: &crate::interface::node::EffectiveSettings) -> log::Config {
+fn log_config(topic: &TopicConfig, context: &Context) -> log::Config {
+    let live = &context.settings;
     let ms = |value: i64| u64::try_from(value).unwrap_or(u64::MAX);
     let never = |value: i64| if value == i64::MAX { u64::MAX } else { ms(value) };
     let bound = |value: i64| u64::try_from(value).ok();
@@ -76,6 +77,7 @@ fn log_config(topic: &TopicConfig, live: &crate::interface::node::EffectiveSetti
         timestamp_after_max_ms: never(topic.message_timestamp_after_max_ms),
         producer_id_expiration_ms: live.unsigned("producer.id.expiration.ms"),
         producer_id_expiration_check_interval_ms: live.unsigned("producer.id.expiration.check.interval.ms"),
+        clock_uncertainty_ms: context.time.uncertainty_ms(),
         cleaner_enable: live.values.boolean("log.cleaner.enable"),
         cleaner_dedupe_buffer_bytes: live.unsigned("log.cleaner.dedupe.buffer.size"),
         remote: RemoteConfig::default(),

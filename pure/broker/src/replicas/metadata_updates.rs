@@ -133,6 +133,14 @@ impl Replicas {
         }
     }
 
+    /// Derives all configurations again, after a change that is not in the image.
+    pub(crate) fn reconfigure(&mut self, context: &mut Context) {
+        if !context.is_control_shard() && !context.stopping {
+            self.configure_remote(context);
+            self.configs.topics().into_iter().for_each(|topic| self.configure_topic(context, topic));
+        }
+    }
+
     /// Applies a topic's configuration to its logs.
     fn configure_topic(&mut self, context: &Context, id: TopicId) {
         let Some(topic) = context.image.topic(id) else { return };

@@ -274,6 +274,14 @@ impl<S> Peers<S> {
         }
     }
 
+    /// Closes the links of a channel that have no request in flight.
+    pub fn close_idle(&mut self, context: &mut Context, channel: RpcChannel) {
+        let idle = self.links.iter().filter(|(_, link)| link.channel == channel && link.in_flight.is_empty());
+        for id in Vec::from_iter(idle.map(|(id, _)| *id)) {
+            self.drop_link(context, id, "the connection is no longer needed", true);
+        }
+    }
+
     /// Closes the link of a channel if it has a request in flight.
     pub fn give_up_on(&mut self, context: &mut Context, channel: RpcChannel, to: &Address) -> Completions<S> {
         let id = self.by_channel.get(&(channel, to.clone())).copied();

@@ -30,6 +30,7 @@ impl Shard {
         if self.context.me == ShardId(0) {
             all.extend(self.backups.health_issues(&self.context));
             all.extend(health::paused_retention(&self.context));
+            all.extend(self.clock_check.health_issue(&self.context));
         }
         all.extend(self.groups.health_issues(&self.context));
         all.extend(self.transactions.health_issues(&self.context));
@@ -102,6 +103,7 @@ impl Shard {
             clients: self.client_metrics.metrics(),
             dropped_client_points: self.client_metrics.dropped(),
             partitions: self.replicas.partition_metrics(&self.context),
+            clock_skews_ms: self.clock_check.skews_ms().clone(),
             remote_cache_bytes: self.replicas.remote_cache_bytes(),
             restore_point_age_ms: self.backups.restore_point_age_ms(self.context.now.wall),
             repairs: metrics.repairs,

@@ -21,6 +21,7 @@ impl Shard {
         self.context.opened_at = self.context.now.at;
         self.replicas.schemas.load(&self.context.image);
         self.replicas.open_partitions(&mut self.context);
+        self.compare_clocks();
     }
 
     pub(crate) fn apply_image(&mut self, image: Arc<Image>, delta: &Delta) {
@@ -77,6 +78,10 @@ impl Shard {
         self.groups_image_changed(&last, delta);
         self.share_state_image_changed(&last, delta);
         self.shares.image_changed(&mut self.context, &mut self.replicas, delta);
+        if !delta.brokers.is_empty() && self.context.time.confirmed().is_none() {
+            self.clock_check.request();
+            self.compare_clocks();
+        }
     }
 
     fn plan_slice(&mut self) {

@@ -4,6 +4,7 @@
 //! reached by message, and waiting uses a waiter or a timer.
 
 mod balancing;
+mod clock;
 mod events;
 mod fetch_sessions;
 mod forwarding;
@@ -22,11 +23,13 @@ mod uploads;
 use crate::backup::Backups;
 use crate::balancer::{self, Balancer};
 use crate::checkpoints::Checkpoints;
+use crate::clock_check::ClockCheck;
 use crate::context::{Context, Deadline};
 use crate::coordinators::share_state::ShareState;
 use crate::coordinators::{Groups, Transactions};
 use crate::health::Health;
 use crate::interface::audit::AuditFilter;
+use crate::interface::clock::ClusterTime;
 use crate::interface::metrics::MetricsSnapshot;
 use crate::interface::node::Node;
 use crate::interface::operation::{ControllerOp, Outcome, ReplyTo, ShardOp};
@@ -77,6 +80,7 @@ pub(crate) struct Shard {
     pub(crate) shares: Shares,
     pub(crate) membership: Membership,
     pub(crate) health: Health,
+    clock_check: ClockCheck,
     backups: Backups,
     reporter: uploads::Reporter,
     /// Only on the active controller.
@@ -107,7 +111,11 @@ impl Shard {
         let Parts { me, now, node, given, image, seed, .. } = parts;
         let authorization = AuthorizationCache::new(Authorizer::of(&given), AuditFilter::of(&given));
         let rng = Rng::new(seed ^ u64::from(me.0) << 48);
-        let context = Context::new(me, now, node, given, image, rng);
+        let mut context = Context::new(me, now, node, given, image, rng);
+        // Only a sole voter has the metadata this early.
+        if parts.membership.knows_image() && context.image.brokers().all(|broker| broker.id == context.node.id) {
+            context.time = ClusterTime::Local;
+        }
         let slots = context.settings.unsigned("max.incremental.fetch.session.cache.slots");
         let slots = usize::try_from(slots).unwrap_or(usize::MAX) / usize::from(context.node.data_shard_count());
         Shard {
@@ -136,6 +144,7 @@ impl Shard {
             shares: Shares::default(),
             membership: parts.membership,
             health: Health::default(),
+            clock_check: ClockCheck::default(),
             unacknowledged_images: Vec::new(),
             is_slice_planned: false,
         }
@@ -146,8 +155,8 @@ impl Shard {
         if self.replicas.is_closed() {
             return;
         }
-        self.context.now = now;
         std::mem::swap(&mut self.context.out, out);
+        self.advance_time(now);
         match input {
             Input::Started => self.started(),
             Input::Opened { connection, peer, local, entrance } => {
@@ -300,6 +309,7 @@ impl Shard {
                 Deadline::FlushUploads => self.flush_uploads(),
                 Deadline::Health => {
                     self.client_metrics.expire(self.context.now.at);
+                    self.compare_clocks();
                     self.check_health();
                 }
                 Deadline::Moves => self.replicas.retry_moves(&mut self.context),
@@ -370,6 +380,8 @@ impl Shard {
             Message::CheckpointOutdated => self.checkpoints.outdate(),
             Message::Recovered => self.checkpoints.shard_recovered(&self.context),
             Message::Closed { rows, recovered } => self.checkpoints.shard_closed(rows, recovered),
+            Message::Time(time) => self.set_time(time),
+            Message::CompareClocks => self.clock_check.request(),
             Message::DynamicQuorum => self.membership.has_dynamic_quorum = true,
             Message::ActiveController(active_controller) => self.membership.set_active_controller(active_controller),
             Message::Suspect { broker, epoch } => self.heartbeats_lost(broker, epoch),

@@ -141,7 +141,7 @@ fn message<A: Disk, B: Disk>(message: Message<A>) -> Message<B> {
         Ping, Pong, CheckpointSoon, CheckpointOutdated,
         ApplySlice, Recovered, Closed { rows, recovered }, Image { image, delta, number }, ImageSeen { number },
         ActiveController(controller), DynamicQuorum, Suspect { broker, epoch }, Doubt { broker },
-        DirectoryFailed { directory, reason }, Stop,
+        DirectoryFailed { directory, reason }, Stop, Time(time), CompareClocks,
     ])
 }
 

@@ -6,6 +6,7 @@ mod balancer;
 mod batches;
 mod brokers;
 mod checkpoints;
+mod clocks;
 mod congestion;
 mod consumer_groups;
 mod control_shard;

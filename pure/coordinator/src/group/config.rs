@@ -18,6 +18,8 @@ with_defaults! {
         /// `offsets.retention.minutes`, in milliseconds.
         pub offsets_retention_ms: i64 = 10_080 * 60_000,
         pub offsets_retention_check_interval_ms: u64 = 600_000,
+        /// How far the wall clock may be ahead. Everything expires that much later.
+        pub clock_uncertainty_ms: u64 = 0,
         /// How long to wait for a member that does not know its id yet.
         pub new_member_join_timeout_ms: u64 = 300_000,
         /// `max.message.bytes` of `__consumer_offsets`: no batch is larger.

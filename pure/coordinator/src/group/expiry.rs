@@ -64,6 +64,7 @@ impl Group {
         if self.group_type() == GroupType::Share {
             return false;
         }
+        let now = Timestamp(now.0.saturating_sub_unsigned(config.clock_uncertainty_ms));
         // As for a modern group, retention then counts from each commit.
         let is_simple = self.protocol_type.is_none();
         let is_empty = self.state() == State::Empty;

@@ -3,7 +3,7 @@
 use super::state::{Metadata, State, described};
 use super::{Coordinator, Decision, RETRY_MS, Timer, Transaction, records};
 use crate::machine::Note;
-use types::{Now, Text};
+use types::{Now, Text, Timestamp};
 
 /// The most transactional ids that one scan expires.
 const EXPIRED_PER_SCAN_MAX: usize = 1_000;
@@ -29,8 +29,9 @@ impl Coordinator {
     /// Aborts the transactions that have exceeded their producer's timeout.
     pub(super) fn abort_timed_out(&mut self, now: Now, out: &mut Decision) {
         let mut late = Vec::new();
+        let earliest = self.earliest(now);
         for (id, known) in &mut self.transactions {
-            if known.is_late(now) && known.uncommitted == 0 && late.len() < ABORTED_PER_SCAN_MAX {
+            if known.is_late(earliest) && known.uncommitted == 0 && late.len() < ABORTED_PER_SCAN_MAX {
                 late.push(id.clone());
             }
         }
@@ -53,7 +54,7 @@ impl Coordinator {
     /// Deletes the transactional ids that have been idle for `transactional.id.expiration.ms`.
     pub(super) fn expire(&mut self, now: Now, out: &mut Decision) {
         let is_unused = |known: &Transaction| {
-            let idle_ms = now.wall.0.saturating_sub(known.metadata.updated_at.0);
+            let idle_ms = self.earliest(now).wall.0.saturating_sub(known.metadata.updated_at.0);
             let is_idle = known.metadata.state != State::Ongoing && !known.metadata.state.is_decided();
             is_idle && known.uncommitted == 0 && idle_ms >= self.config.expiration_ms
         };
@@ -65,5 +66,10 @@ impl Coordinator {
             false => RETRY_MS,
         };
         self.timers.insert((now.at.plus_ms(again_ms), Timer::Expired));
+    }
+
+    /// The earliest that the true time can be.
+    fn earliest(&self, now: Now) -> Now {
+        Now { wall: Timestamp(now.wall.0.saturating_sub_unsigned(self.config.clock_uncertainty_ms)), ..now }
     }
 }

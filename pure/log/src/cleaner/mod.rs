@@ -274,8 +274,10 @@ impl<D: Disk> CleanJob<D> {
             output.append(self, batch, header)?;
             return Ok(None);
         }
+        // A delete horizon is set by the latest possible time, and passed by the earliest.
+        let now = if header.delete_horizon().is_some() { self.config.expiry_time(self.now) } else { self.now };
         let cleaning = Cleaning {
-            now: self.now,
+            now,
             delete_retention_ms: i64::try_from(self.config.delete_retention_ms).unwrap_or(i64::MAX),
             discard,
             keep_tombstones: transactions.skipped_batch || awaits_upload,
@@ -286,7 +288,7 @@ impl<D: Disk> CleanJob<D> {
             record.key.is_some_and(|key| map.latest.get(key).is_none_or(|latest| record.offset >= *latest))
         };
         let cleaned = record::clean(batch, &cleaning, is_latest);
-        let has_expired = !awaits_upload && header.delete_horizon().is_some_and(|horizon| self.now >= horizon);
+        let has_expired = !awaits_upload && header.delete_horizon().is_some_and(|horizon| now >= horizon);
         if has_expired && !matches!(cleaned, Ok(record::Cleaned::Kept) | Err(_)) {
             transactions.purged_to = header.next_offset();
         }

@@ -61,6 +61,7 @@ pub async fn collect(call: &Call, evidence: &Evidence<'_>) -> Value {
 fn remedy(kind: &str) -> &'static str {
     match kind {
         "fenced" => "Check the network between this broker and the controller.",
+        "clock_skew" => "Check the time service of the named node.",
         "foreign_cluster" => "Join this node to its cluster again, or correct the other cluster's addresses.",
         "refused_writes" => "Free disk space: lower the retention of large topics, or delete records.",
         "offline_replicas" => "The broker's log names the cause; see the manual's page on disks.",

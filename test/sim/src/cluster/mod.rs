@@ -202,7 +202,7 @@ impl Cluster {
             self.wake_during_fault(world);
             self.lose_disks(world);
         }
-        self.set_follower_ahead(world);
+        self.set_one_clock_wrong(world);
         snapshot.into_iter().for_each(|snapshot| self.restore_snapshot(world, snapshot));
         self.damage_replicas(world, ledger.as_ref(), healed_at);
         self.check_balancer(world);

@@ -182,6 +182,7 @@ fn metrics(machine: &Coordinator) -> Vec<GroupMetrics> {
 /// Offsets from an old backup would otherwise expire before their consumers have restarted.
 fn config(context: &Context) -> coordinator::group::Config {
     let mut config = context.settings.group_config();
+    config.clock_uncertainty_ms = context.time.uncertainty_ms();
     if context.settings.values.pauses_retention() {
         config.offsets_retention_ms = i64::MAX;
     }

@@ -105,7 +105,7 @@ impl Membership {
 
     /// Removes expired delegation tokens.
     pub(crate) fn end_tokens(&mut self, context: &mut Context) {
-        let now = context.now.wall.0;
+        let now = context.now.wall.0.saturating_sub_unsigned(context.time.uncertainty_ms());
         if let Some(controller_host) =
             self.controller_host.as_ref().filter(|controller_host| controller_host.active.is_some())
         {

@@ -51,6 +51,7 @@ pub struct Brokers {
     pub clock_step_ms: i64,
     /// A broker whose wall clock is ahead of the others', and by how much.
     pub skew_ms: Option<(usize, i64)>,
+    hides_clocks: bool,
     /// A broker that is paused, and until when.
     held: Option<(usize, Instant)>,
     holds_checkpoints: bool,
@@ -248,6 +249,14 @@ impl Brokers {
 
     pub fn is_running(&self, node: i32) -> bool {
         self.drivers[index(node)].is_some()
+    }
+
+    /// From now on no broker learns another's clock, as beside Kafka or an older release.
+    pub fn hide_clocks(&mut self) {
+        self.hides_clocks = true;
+        // A step makes them compare their clocks.
+        self.clock_step_ms += 2000;
+        self.sleep_ms(3000);
     }
 
     /// Pauses a broker for a while.

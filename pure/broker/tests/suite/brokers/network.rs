@@ -72,6 +72,7 @@ impl Brokers {
             Event::SetPaused { .. } => {}
             Event::Dial { link, port, .. } => self.open_link(place, link, port),
             Event::Request { link, frame } => {
+                let frame = if self.hides_clocks { without_clock(frame) } else { frame };
                 self.requests.iter_mut().for_each(|requests| requests.push(frame.slice(4..)));
                 let own = self.dropped_from.filter(|(node, _)| *node == place.0 + 1).map(|(_, key)| key);
                 let is_dropped = own.or(self.dropped).is_some_and(|key| frame[4..6] == key.number().to_be_bytes());
@@ -197,4 +198,16 @@ impl Brokers {
 
 pub fn loopback(port: u16) -> SocketAddr {
     SocketAddr::from(([127, 0, 0, 1], port))
+}
+
+fn without_clock(frame: Bytes) -> Bytes {
+    let mut reader = types::codec::Reader::new(frame.slice(4..));
+    let (key, header) = wire::RequestHeader::read(&mut reader).expect("a header");
+    if key != wire::ApiKey::ApiVersions {
+        return frame;
+    }
+    let version = header.request_api_version;
+    let mut request = <wire::ApiVersionsRequest as wire::Call>::decode(&mut reader, version).expect("a request");
+    request.unknown_tagged_fields = Default::default();
+    wire::encode_request(header.correlation_id, header.client_id.as_ref(), version, &request)
 }

@@ -11,6 +11,8 @@ const DAY_MS: i64 = 86_400_000;
 
 fn start(settings: &[(&str, &str)]) -> Brokers {
     let mut brokers = cluster(3, settings);
+    // The coordinator would otherwise use the cluster's time.
+    brokers.hide_clocks();
     create_topic(&mut brokers, "__transaction_state", &[&[3, 2, 1]], &[]);
     create_topic(&mut brokers, "__consumer_offsets", &[&[1]], &[]);
     create_topic(&mut brokers, "t", &[&[1]], &[]);

@@ -13,6 +13,7 @@ const DAY_MS: i64 = 86_400_000;
 #[test]
 fn a_follower_does_not_expire_records_by_its_own_clock() {
     let mut cluster = Cluster::start(true, &[("log.retention.check.interval.ms", "1000")]);
+    cluster.hide_clocks();
     let [follower, _] = cluster.followers();
     cluster.skew_ms = Some((usize::try_from(follower).expect("a node id"), 8 * DAY_MS));
     cluster.sleep_ms(19_000);

@@ -32,7 +32,8 @@ const KNOWN: [&str; 10] = [
     "retention_paused",
 ];
 /// Warnings that leave a broker ready, but need an operator or mean that a partition is unavailable.
-const SEVERE: [&str; 8] = [
+const SEVERE: [&str; 9] = [
+    "clock_skew",
     "damaged_replicas",
     "election_waiting",
     "foreign_cluster",

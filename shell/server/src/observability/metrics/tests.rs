@@ -39,6 +39,7 @@ fn fixture() -> (Vec<MetricsSnapshot>, Process) {
     (one.shares.sessions, other.shares.sessions) = (1, 2);
     (one.shares.records.rejected, other.shares.records.rejected) = (3, 4);
     other.transactions = broker::TransactionMetrics { ids: 4, open: 2, oldest: Some(Timestamp(5_000)) };
+    one.clock_skews_ms.insert(broker::types::NodeId(2), -7000);
     one.partitions[0].led = Some(LeaderMetrics { replicas: 3, in_sync: 1, min_in_sync: 2 });
     one.ailments.push(broker::HealthIssue::hinders("under_min_isr", ""));
     one.ailments.push(broker::HealthIssue::note("slow_disk", ""));

@@ -18,6 +18,9 @@ pub const HEALTH: &[Metric] = &[
         .alias("vltava_notice")
         .labels(&["kind"])
         .help("1 for each current health warning. Warnings do not affect readiness."),
+    Metric::gauge("vltava_clock_skew_seconds", clock_skews)
+        .labels(&["node_id"])
+        .help("How far a node's system clock was ahead of this node's cluster time at the last comparison. Negative if behind."),
     ACTIVE_CONTROLLER,
     Metric::gauge("vltava_brokers_alive", |scrape| single(scrape.cluster().brokers))
         .help("Unfenced brokers that are not in controlled shutdown. Every node reports it.")
@@ -256,6 +259,11 @@ pub const LOG_END_OFFSET: Metric =
         .labels(PARTITION_LABELS)
         .help("Offset of the next record appended to the replica's log.")
         .mbean("kafka.log:type=Log,name=LogEndOffset");
+
+fn clock_skews(scrape: &Scrape) -> Vec<Sample> {
+    let skews = scrape.shards.iter().flat_map(|shard| &shard.clock_skews_ms);
+    skews.map(|(node, ms)| sample(&[node], ms / 1000)).collect()
+}
 
 /// One sample per kind: several shards can report the same one.
 fn health_issues(scrape: &Scrape, is_failure: bool) -> Vec<Sample> {

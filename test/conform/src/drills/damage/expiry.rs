@@ -12,7 +12,7 @@ const EXPOSURE: Duration = Duration::from_secs(8);
 const TRANSACTIONAL_ID: &str = "keeper";
 const FAKETIME: &str = "FAKETIME_CACHE_DURATION=1 FAKETIME_DONT_FAKE_MONOTONIC=1 FAKETIME_FORCE_MONOTONIC_FIX=0";
 
-/// A follower's clock is ahead by more than the retention. Then all clocks step back during a transaction.
+/// A leader's clock is set ahead by more than the retention, and it restarts like that. Then all clocks step back during a transaction.
 pub fn wrong_clock(cluster: &mut Cluster) -> Outcome {
     let (_, libraries) = cluster.attempt("ls /usr/lib*/{,*/}faketime/libfaketimeMT.so.1 2> /dev/null")?;
     let Some(library) = libraries.lines().next() else {
@@ -29,16 +29,13 @@ pub fn wrong_clock(cluster: &mut Cluster) -> Outcome {
     cluster.start_all()?;
     cluster.populate()?;
     create(cluster, "ponds", 110, "")?;
-    // Node 3 leads nothing after its restart. A leader's clock does expire records.
-    cluster.restart(3)?;
-    // libfaketime rereads its file up to two seconds late, and node 3 must not lead before it has.
-    for (offset, duration) in [("+8d", EXPOSURE), ("+0", Duration::from_secs(3))] {
-        set_clock(cluster, 3, offset)?;
-        let start = Instant::now();
-        while start.elapsed() < duration {
-            cluster.progress()?;
-        }
-    }
+    set_clock(cluster, 3, "+30d")?;
+    lead_with_wrong_clock(cluster)?;
+    cluster.stop(&[3])?;
+    cluster.start(3)?;
+    lead_with_wrong_clock(cluster)?;
+    set_clock(cluster, 3, "+0")?;
+    cluster.wait_healthy()?;
     cluster.verify()?;
     cluster.restart(1)?;
     check_healed(cluster, "ponds")?;
@@ -53,6 +50,20 @@ pub fn wrong_clock(cluster: &mut Cluster) -> Outcome {
     let age = (SystemTime::UNIX_EPOCH + Duration::from_millis(appended.trim().parse()?)).elapsed()?;
     ensure(age > Duration::from_secs(1500), "the node's clock did not change")?;
     cluster.accept_changes(&["pools"])
+}
+
+fn lead_with_wrong_clock(cluster: &mut Cluster) -> Outcome {
+    elect_preferred(cluster, "ponds")?;
+    let start = Instant::now();
+    while start.elapsed() < EXPOSURE {
+        cluster.progress()?;
+    }
+    let records = cluster.admin("vltava consume ponds --from-beginning --exit-at-end")?.lines().count();
+    ensure(records == 110, format!("{records} of 110 records are left"))?;
+    (1..=3).try_for_each(|id| cluster.wait_unhealthy(id, "clock_skew"))?;
+    cluster.wait_output("! vltava doctor", "the clock of node 3 is 30 days ahead")?;
+    let seconds = cluster.metric("vltava_clock_skew_seconds{node_id=\"3\"}")? / 3;
+    ensure(seconds.abs_diff(30 * 86_400) < 10, format!("the metric shows a skew of {seconds} s"))
 }
 
 fn set_clock(cluster: &Cluster, id: u16, offset: &str) -> Outcome {
