@@ -19,8 +19,8 @@ const HEALING_DELAY_MS: u64 = 3_000;
 const QUIET_MS: u64 = 5_000;
 /// Once writes have ended, the reported load is constant only when the averages have decayed.
 const RATES_DECAY_MS: u64 = 100_000;
-/// The same for offset commits, which have a far lower rate.
-const COMMITS_DECAY_MS: u64 = 70_000;
+/// The same for offset commits. It takes up to 70 reports, and a broker may report only at every other tick.
+const COMMITS_DECAY_MS: u64 = 140_000;
 const MOVES_END_MS: u64 = 90_000;
 /// A record of the constant load, on its three replicas.
 const STEADY_BYTES_PER_RECORD: u64 = 3 * 16_000;
