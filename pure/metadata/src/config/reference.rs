@@ -12,7 +12,7 @@ say otherwise, and Vltava's own settings start with `vltava.`. This page is gene
 
 ## Sources and precedence
 
-Later rows override earlier ones.
+Later rows override earlier ones, except that `--join` overrides `--set`.
 
 | Source | Example |
 |---|---|
