@@ -3,7 +3,7 @@
 use super::batches::Batch;
 use super::{check_healed, create, elect_preferred};
 use crate::drills::cluster::{Cluster, voter_command};
-use crate::drills::{Outcome, ensure};
+use crate::drills::{Outcome, Skipped, ensure};
 use std::time::{Duration, Instant, SystemTime};
 use vltava_client::{ProducerOptions, ProducerRecord};
 
@@ -15,10 +15,7 @@ const FAKETIME: &str = "FAKETIME_CACHE_DURATION=1 FAKETIME_DONT_FAKE_MONOTONIC=1
 /// A leader's clock is set ahead by more than the retention, and it restarts like that. Then all clocks step back during a transaction.
 pub fn wrong_clock(cluster: &mut Cluster) -> Outcome {
     let (_, libraries) = cluster.attempt("ls /usr/lib*/{,*/}faketime/libfaketimeMT.so.1 2> /dev/null")?;
-    let Some(library) = libraries.lines().next() else {
-        cluster.report("SKIPPED the clock faults: install libfaketime (the faketime package) to run them".to_owned());
-        return cluster.start_three();
-    };
+    let library = libraries.lines().next().ok_or(Skipped("install libfaketime (the faketime package)".to_owned()))?;
     cluster.settings += "log.retention.check.interval.ms=1000\nauto.leader.rebalance.enable=false\n";
     cluster.settings += "transaction.abort.timed.out.transaction.cleanup.interval.ms=1000\n";
     for id in 1..=3 {

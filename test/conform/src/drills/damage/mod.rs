@@ -38,7 +38,7 @@ pub const DRILLS: &[Drill] = &[
         is_quick: false,
         run: |it| on_three(it, repairs::internal_logs),
     },
-    Drill { name: "damage-wrong-clock", covers: &[], is_quick: false, run: expiry::wrong_clock },
+    Drill { name: "damage-wrong-clock", covers: &[], is_quick: true, run: expiry::wrong_clock },
     Drill { name: "damage-stale-follower", covers: &[], is_quick: false, run: expiry::stale_follower },
     Drill {
         name: "damage-zookeeper",
