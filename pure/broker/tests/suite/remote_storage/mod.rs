@@ -7,6 +7,7 @@ mod conflicts;
 mod damage_matrix;
 pub mod fixture;
 mod markers;
+mod races;
 mod reads;
 mod replacement;
 mod restore;

@@ -7,7 +7,7 @@ use super::fixture::*;
 use super::restore::{FREQUENT_UPLOADS, damage, plan_at};
 use crate::brokers::Brokers;
 use crate::directories::delete_records;
-use crate::share_partitions::queue::{Queue, create_topic};
+use crate::share_partitions::queue::{Queue, cluster, create_topic, message};
 use broker::restore::TopicState;
 use log::Disk;
 use metadata::config::REMOTE_TOPIC_ID;
@@ -118,6 +118,56 @@ fn delete_records_uploads_its_records_first() {
     assert!(plan_at(&brokers, None).1[0].deleted_at().is_some());
     undelete(brokers.offload(0).offload(0).delete_topic().offload(0).offload(0), true);
     assert_eq!(brokers.consume(), [0]);
+}
+
+#[test]
+fn deleting_a_topic_uploads_its_records_first() {
+    for node in 1..=3 {
+        let mut brokers = cluster(3, &[URL]);
+        create_topic(&mut brokers, "t", &[&[1, 2]], &[]);
+        brokers.write(3);
+        brokers.sleep_ms(65_000);
+        let request = message!(DeleteTopicsRequest { topic_names: vec!["t".into()], timeout_ms: 0 });
+        let started = brokers.now.at;
+        assert!(brokers.exchange(node, 5, &request).responses[0].error_code.is_ok());
+        assert!(brokers.now.at.ms_since(started) < 2000);
+        let (restore, _) = plan_at(&brokers, None);
+        let stored = restore.stored_partitions(&restore.stored_topics().unwrap()[0]).unwrap();
+        assert_eq!(stored[0].offsets, Offset(0)..Offset(3), "through broker {node}");
+    }
+}
+
+#[test]
+fn a_topic_is_deleted_during_an_outage_with_a_warning() {
+    let mut brokers = start(&[], &[]);
+    brokers.offload(1).bucket.set_down(true);
+    let lines = &brokers.delete_topic().lines;
+    assert!(lines.iter().any(|line| line.contains("cannot be undeleted") && line.contains("t-0")), "{lines:#?}");
+}
+
+#[test]
+fn a_purge_erases_the_values_that_compaction_has_removed() {
+    for (settings, later_records) in [(&[FREQUENT_UPLOADS[0], FREQUENT_SWEEPS][..], 0), (FREQUENT_UPLOADS, 1)] {
+        let mut brokers = start(settings, &[("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0")]);
+        // The other keys keep the copy below twice the size of the log.
+        for (key, value) in b"abcdeafgh".iter().zip(b'1'..) {
+            let mut builder = record::Builder::new(Default::default());
+            builder.append(brokers.now.wall, Some(&[*key]), Some(&[value; 400]), &[]);
+            brokers.exchange(1, 9, &crate::requests::produce("t", 0, -1, builder.finish()));
+            brokers.offload(0);
+        }
+        let has_first_value = |brokers: &Brokers| {
+            brokers.bucket.memory.objects().values().any(|bytes| bytes.windows(400).any(|it| it == [b'1'; 400]))
+        };
+        assert!(brokers.consume()[0] == 1 && has_first_value(&brokers));
+        for _ in 0..2 {
+            let (restore, _) = plan_at(&brokers, None);
+            restore.purge(&restore.stored_topics().unwrap()[0]).unwrap();
+            brokers.offload(later_records);
+        }
+        assert!(!has_first_value(&brokers));
+        assert_eq!((damage(&brokers), brokers.bucket.keys(".rebuild")), (String::new(), Vec::new()));
+    }
 }
 
 #[test]

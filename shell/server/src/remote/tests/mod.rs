@@ -179,3 +179,31 @@ fn a_silent_server_times_out() {
         assert_eq!(exchange(50, bytes, stall), Err(HttpErrorKind::Timeout));
     }
 }
+
+#[test]
+fn a_stalled_upload_times_out_long_before_the_limit_of_its_size() {
+    let started = std::time::Instant::now();
+    assert_eq!(exchange(50, 20_000, |mut stream| drop(stream.read_exact(&mut [0]))), Err(HttpErrorKind::Timeout));
+    assert!(started.elapsed() < Duration::from_secs(20));
+}
+
+#[test]
+fn an_upload_has_the_checksum_that_object_lock_requires() {
+    let (endpoint, heads) = respond_with(400, "<Error><Code>InvalidRequest</Code></Error>");
+    let _ = open("s3://data", &endpoint, KEY).put("a", "".into());
+    assert!(heads.try_recv().is_ok_and(|head| head.contains("x-amz-checksum-sha256: 47deqpj8")));
+}
+
+#[test]
+fn only_an_authentication_error_blames_the_credentials() {
+    for (status, code, blames) in
+        [(400, "InvalidRequest", false), (400, "ExpiredToken", true), (403, "AccessDenied", true)]
+    {
+        let bucket = open("s3://data", &respond_with(status, &format!("<Error><Code>{code}</Code></Error>")).0, KEY);
+        assert_eq!(
+            check_access(&bucket, true, false).map_err(|why| why.contains("credentials")),
+            Err(blames),
+            "{code}"
+        );
+    }
+}
