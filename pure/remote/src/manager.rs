@@ -156,15 +156,20 @@ impl<D: Disk> Manager<D> {
         pending.for_each(|partition| self.wake(now, partition));
     }
 
-    /// Uploads a leader's records below `end` at once, if their objects would outlive a deletion. Returns whether that is pending.
+    /// As `expedite`, unless the partition's requests are failing.
     pub fn upload_before_deletion(&mut self, now: Now, partition: TopicPartition, log: &Log<D>, end: Offset) -> bool {
+        !self.is_failing(partition) && self.expedite(now, partition, log, end)
+    }
+
+    /// Uploads a leader's records below `end` at once, if their objects would outlive a deletion. Returns whether that is pending.
+    pub fn expedite(&mut self, now: Now, partition: TopicPartition, log: &Log<D>, end: Offset) -> bool {
         let tuning = &self.shared.tuning;
         let writer = self.partitions.get(&partition).and_then(|state| state.writer.as_ref());
         let grace_ms =
             writer.map_or_else(|| tuning.grace_ms_of(log, &Default::default()), |it| it.grace_ms(tuning, log));
         let is_wanted = log.config().remote.uploads && !tuning.is_read_only && grace_ms > 0;
         let uploaded = self.status(partition).map_or(Offset::ZERO, |status| status.end).max(log.start_offset());
-        if !is_wanted || end <= uploaded || self.is_failing(partition) {
+        if !is_wanted || end <= uploaded {
             return false;
         }
         let (state, mut context) = self.open(now, partition);

@@ -35,7 +35,7 @@ const NEEDS: &[(ApiKey, Needs)] = &[
     // Fetching as a replica requires ClusterAction.
     (ApiKey::Produce, Each(&[(Write, TransactionalId), (Write, Topic)])),
     (ApiKey::Fetch, Each(&[(Read, Topic), (ClusterAction, TheCluster)])),
-    (ApiKey::ListOffsets, Each(&[(Describe, Topic)])),
+    (ApiKey::ListOffsets, Each(&[(Describe, Topic), (ClusterAction, TheCluster)])),
     (ApiKey::Metadata, Each(&[(Describe, Topic), (Create, Topic), (Create, TheCluster), (Describe, TheCluster)])),
     (ApiKey::OffsetCommit, Each(&[(Read, Group), (Read, Topic)])),
     (ApiKey::OffsetFetch, Each(&[(Describe, Group), (Describe, Topic)])),

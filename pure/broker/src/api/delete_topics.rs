@@ -4,12 +4,43 @@
 
 use super::authorization::Caller;
 use super::{Outcome, Request, Shard, ShardOp, Step, error_fields};
+use crate::interface::operation::UPLOAD_WAIT_MAX_MS;
+use crate::shard::topic_deletion::FinalUploads;
 use ::metadata::Refused;
 use ::metadata::acl::{Operation, ResourceType};
 use ::metadata::controller::{Command, Reply, TopicName};
-use types::{ErrorCode, Text, Uuid};
+use std::collections::BTreeMap;
+use types::codec::Reader;
+use types::{ErrorCode, PartitionIndex, Text, TopicPartition, Uuid};
 use wire::delete_topics_response::DeletableTopicResult;
 use wire::{DeleteTopicsRequest, DeleteTopicsResponse};
+
+/// Some clients send a timeout of 0, and still wait for the response.
+const UPLOAD_WAIT_DEFAULT_MS: u64 = 2500;
+
+/// The controller authorizes the deletion. This check only keeps other clients from causing uploads.
+pub(crate) fn final_uploads(shard: &Shard, request: &Request, body: &Reader) -> Option<FinalUploads> {
+    if !shard.can_undelete() {
+        return None;
+    }
+    let body: DeleteTopicsRequest = request.decode(body.clone()).ok()?;
+    let (image, caller) = (&shard.context.image, Caller::of(shard, request));
+    let names = body.topic_names.iter().chain(body.topics.iter().filter_map(|it| it.name.as_ref()));
+    let by_id = body.topics.iter().filter_map(|it| image.topic(it.topic_id));
+    let allowed = names.filter_map(|name| image.topic_by_name(name)).chain(by_id).filter(|topic| {
+        caller.runs(shard, Operation::Delete) || caller.sees(shard, Operation::Delete, ResourceType::Topic, &topic.name)
+    });
+    let counts = BTreeMap::from_iter(allowed.map(|topic| (topic.id, topic.partition_count())));
+    let all = |(topic, count)| (0..count).map(move |index| TopicPartition { topic, partition: PartitionIndex(index) });
+    let wait_ms = match body.timeout_ms {
+        ..=0 => UPLOAD_WAIT_DEFAULT_MS,
+        ms => u64::from(ms.unsigned_abs() / 2).min(UPLOAD_WAIT_MAX_MS),
+    };
+    Some(FinalUploads {
+        partitions: counts.into_iter().flat_map(all).collect(),
+        until: shard.context.now.at.plus_ms(wait_ms),
+    })
+}
 
 pub(crate) fn start(shard: &mut Shard, request: Request, body: DeleteTopicsRequest) -> Step {
     let mut topics: Vec<TopicName> = if request.version >= 6 {

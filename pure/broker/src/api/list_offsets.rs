@@ -6,6 +6,8 @@
 
 use super::authorization::Caller;
 use super::{Outcome, PartitionOp, Request, Shard, ShardOp, Step, of_each};
+use crate::interface::operation::UPLOAD_WAIT_MAX_MS;
+use crate::interface::rpc::UPLOAD_TAG;
 use ::metadata::acl::{Operation, ResourceType};
 use replica::{Isolation, OffsetSpec};
 use std::collections::BTreeSet;
@@ -24,7 +26,18 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: ListOffsetsReques
     let version = request.version;
     let (topics, repeated) = distinct(body.topics);
     let caller = Caller::of(shard, &request);
+    let wait_ms = u64::try_from(body.timeout_ms).unwrap_or(0).min(UPLOAD_WAIT_MAX_MS);
+    let uploads = body.unknown_tagged_fields.iter().any(|(tag, _)| *tag == UPLOAD_TAG);
     let shard_op = |topic: &Text, part: &ListOffsetsPartition| {
+        if uploads {
+            let allowed = caller.may_on_cluster(shard, Operation::ClusterAction);
+            let resolved =
+                allowed.and_then(|()| shard.resolve(Uuid::ZERO, topic, PartitionIndex(part.partition_index)));
+            return ShardOp::of_partition(
+                resolved,
+                PartitionOp::Upload { end: None, until: shard.context.now.at.plus_ms(wait_ms) },
+            );
+        }
         if let Err(code) = caller.may(shard, Operation::Describe, ResourceType::Topic, topic) {
             return ShardOp::refused(code, String::new());
         }

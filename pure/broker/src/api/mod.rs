@@ -278,6 +278,7 @@ pub(crate) fn api() -> Api {
         start,
         is_served_early,
         route: alter_configs::route,
+        final_uploads: delete_topics::final_uploads,
         refuse_envelope: envelope::refuse_envelope,
         on_raw_sasl: sasl::on_raw_sasl,
     }

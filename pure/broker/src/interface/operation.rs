@@ -128,7 +128,7 @@ pub enum ControllerOp {
     DescribeQuorum,
 }
 
-/// DeleteRecords must still free disk space while uploads are behind.
+/// A deletion must still free disk space while uploads are behind.
 pub(crate) const UPLOAD_WAIT_MAX_MS: u64 = 15_000;
 
 /// When to acknowledge a produce request.
@@ -240,6 +240,11 @@ pub enum PartitionOp {
         /// It waits until then for the records to be uploaded, so that the deletion can be undone.
         upload_until: Instant,
     },
+    /// Uploads the records below `end` at once, by default all, and lists that offset when the bucket has them.
+    Upload {
+        end: Option<Offset>,
+        until: Instant,
+    },
     /// Waits until the logs of the in-sync replicas start at `offset` or later.
     AwaitLogStart {
         offset: Offset,
@@ -282,6 +287,7 @@ impl PartitionOp {
             | PartitionOp::ListOffset { .. }
             | PartitionOp::EpochEnd { .. }
             | PartitionOp::AwaitLogStart { .. }
+            | PartitionOp::Upload { .. }
             | PartitionOp::DeleteRecords { .. } => false,
         }
     }

@@ -29,6 +29,8 @@ pub(crate) const PURGED_TAG: u32 = 10_001;
 pub(crate) const DECIDED_AT_TAG: u32 = 10_002;
 /// The tagged field of ApiVersions with the sender's clocks. Apache Kafka ignores it.
 pub(crate) const CLOCK_TAG: u32 = 10_003;
+/// The empty tagged field of ListOffsets with which a broker asks a leader to upload its records first. Older releases ignore it.
+pub(crate) const UPLOAD_TAG: u32 = 10_010;
 
 /// Selects the connection to a node, so that slow requests do not delay urgent ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -63,6 +65,8 @@ pub(crate) enum RpcChannel {
     Reports,
     /// Clock readings, which any delay would distort.
     Clock,
+    /// Waits for the uploads before a topic's deletion.
+    Uploads,
 }
 
 /// Why an RPC has no response.

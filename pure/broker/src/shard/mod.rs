@@ -18,6 +18,7 @@ pub(crate) mod requests;
 pub(crate) mod share;
 pub(crate) mod share_state;
 mod stop_check;
+pub(crate) mod topic_deletion;
 mod uploads;
 
 use crate::backup::Backups;

@@ -10,6 +10,7 @@ use crate::requests::forwarding::{Route, is_for_controller};
 use crate::requests::quotas::Throttler;
 use crate::requests::{ReadHeader, Refused, Request, SlotId, calls};
 use crate::shard::Shard;
+use crate::shard::topic_deletion::FinalUploads;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use types::ShardId;
@@ -32,6 +33,8 @@ pub(crate) struct Api {
     pub is_served_early: fn(i16, bool) -> bool,
     /// Decides how much of a request for the controller is forwarded. It runs the local part of a split request.
     pub route: fn(&mut Shard, &Request, &Reader) -> Route,
+    /// What a DeleteTopics request has to wait for, if anything.
+    pub final_uploads: fn(&Shard, &Request, &Reader) -> Option<FinalUploads>,
     /// The response to an Envelope on a node that is no longer the active controller.
     pub refuse_envelope: fn(&Request) -> Step,
     /// Handles a raw SASL token, which is not framed as a request.
@@ -114,6 +117,11 @@ impl Shard {
         }
         self.context.metrics.request(key, version, request.bytes);
         self.throttler().count_time_of(&request);
+        if key == ApiKey::DeleteTopics
+            && let Some(uploads) = (self.api.final_uploads)(self, &request, &reader)
+        {
+            return self.upload_and_forward(slot, frame, uploads);
+        }
         let is_controller = self.membership.is_active_controller(&self.context);
         if is_for_controller(key)
             && !is_controller

@@ -139,6 +139,7 @@ impl Replicas {
                 PartitionOp::DeleteRecords { before, upload_until } => {
                     self.delete_records(context, partition, (before, upload_until), to)
                 }
+                PartitionOp::Upload { end, until } => self.upload(context, partition, (end, until), to),
                 PartitionOp::AwaitLogStart { offset, until } => {
                     waiters::await_log_start(context, (partition, replica), offset, until, to)
                 }
@@ -178,6 +179,7 @@ impl Replicas {
             | PartitionOp::Unsubscribe { .. }
             | PartitionOp::Watch { .. }
             | PartitionOp::DeleteRecords { .. }
+            | PartitionOp::Upload { .. }
             | PartitionOp::AwaitLogStart { .. }
             | PartitionOp::Scrub(_)
             | PartitionOp::Salvage(_)

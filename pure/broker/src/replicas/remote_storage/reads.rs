@@ -1,5 +1,5 @@
 //! Fetches and lookups by time that need remote records. They wait for a limited time, and their downloads continue
-//! after a timeout. DeleteRecords waits for uploads in the same way.
+//! after a timeout. Deletions wait for uploads in the same way.
 
 use crate::context::{Context, Deadline};
 use crate::interface::delayed::{Wait, Waiting};
@@ -36,7 +36,9 @@ impl Replicas {
                 Ok(None) => remote::Wait::Pending,
                 Err(failure) => return Some(failed(failure)),
             },
-            PartitionOp::DeleteRecords { .. } => return self.perform_partition(context, partition, op, to),
+            PartitionOp::DeleteRecords { .. } | PartitionOp::Upload { .. } => {
+                return self.perform_partition(context, partition, op, to);
+            }
             _ => unreachable!("no other operation reads remote records"),
         };
         if is_late {
@@ -91,6 +93,30 @@ impl Replicas {
         }
         self.touch(partition);
         Some(deleted.map_or_else(failed, |log_start_offset| Outcome::Deleted { log_start_offset }))
+    }
+
+    /// Unlike DeleteRecords, which applications send all the time, it also waits for retries and for open transactions.
+    pub(in crate::replicas) fn upload(
+        &mut self,
+        context: &mut Context,
+        partition: TopicPartition,
+        (end, until): (Option<Offset>, Instant),
+        to: ReplyTo,
+    ) -> Option<Outcome> {
+        let replica = self.table.peek(partition).expect("the caller has found it");
+        let offset = end.or(replica.log().map(log::Log::end_offset)).unwrap_or(Offset::ZERO);
+        let active = self.remote.as_mut().filter(|remote| remote.is_active).zip(replica.log());
+        if !active.is_some_and(|(remote, log)| remote.manager.expedite(context.now, partition, log, offset)) {
+            return Some(Outcome::Listed(ListedOffset {
+                offset,
+                timestamp: Timestamp::NONE,
+                leader_epoch: replica.leader_epoch(),
+            }));
+        }
+        if context.now.at >= until {
+            return Some(Outcome::refused(ErrorCode::REQUEST_TIMED_OUT, "timed out uploading to remote storage"));
+        }
+        self.await_remote(context, (partition, PartitionOp::Upload { end: Some(offset), until }), until, to)
     }
 
     fn give_up_download(&mut self, partition: TopicPartition, wait: remote::Wait) -> Outcome {

@@ -1,0 +1,140 @@
+//! Holds a DeleteTopics request until the leaders have uploaded the records, so that the deletion can be undone.
+//!
+//! The broker that receives the request does this, because a dedicated controller has no connections to brokers.
+
+use crate::interface::Level;
+use crate::interface::operation::{Outcome, PartitionOp, ShardOp};
+use crate::interface::rpc::{Rpc, RpcChannel, UPLOAD_TAG};
+use crate::requests::SlotId;
+use crate::requests::calls::Until;
+use crate::shard::Shard;
+use crate::shard::internal_requests::INTERNAL;
+use crate::shard::requests::{Call, Step};
+use bytes::Bytes;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use types::{Instant, NodeId, TopicPartition};
+use wire::ListOffsetsRequest;
+use wire::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+
+const RETRY_MS: u64 = 200;
+/// How long after the deadline a leader's response may arrive.
+const RESPONSE_MS: u64 = 500;
+/// The first with a timeout.
+const LIST_OFFSETS_VERSION: i16 = 10;
+const LATEST: i64 = -1;
+
+/// The partitions that a request would delete, and how long it may wait for them.
+pub(crate) struct FinalUploads {
+    pub partitions: Vec<TopicPartition>,
+    pub until: Instant,
+}
+
+/// Each outstanding call holds a reference, and the last one releases the request.
+struct HeldRequest {
+    slot: SlotId,
+    frame: Bytes,
+    until: Instant,
+}
+
+impl Shard {
+    /// Whether this node is a broker, and objects outlive the deletion of their topic.
+    pub(crate) fn can_undelete(&self) -> bool {
+        let context = &self.context;
+        context.image.has_used_bucket()
+            && context.image.allows_remote_storage()
+            && context.image.broker(context.node.id).is_some()
+            && !context.is_bucket_read_only()
+            && context.remote_tuning().grace_ms > 0
+    }
+
+    pub(super) fn upload_and_forward(&mut self, slot: SlotId, frame: Bytes, uploads: FinalUploads) {
+        self.request_uploads(Arc::new(HeldRequest { slot, frame, until: uploads.until }), uploads.partitions);
+    }
+
+    fn request_uploads(&mut self, held: Arc<HeldRequest>, partitions: Vec<TopicPartition>) {
+        let mut by_leader: BTreeMap<Option<NodeId>, Vec<TopicPartition>> = BTreeMap::new();
+        for partition in partitions {
+            if let Some(state) = self.context.image.partition(partition) {
+                by_leader.entry(state.leader).or_default().push(partition);
+            }
+        }
+        for (leader, partitions) in by_leader {
+            match leader {
+                Some(leader) if leader == self.context.node.id => self.upload_here(held.clone(), partitions),
+                Some(leader) => self.upload_on(leader, held.clone(), partitions),
+                None => self.uploads_ended(held.clone(), partitions),
+            }
+        }
+        self.uploads_ended(held, Vec::new());
+    }
+
+    fn upload_here(&mut self, held: Arc<HeldRequest>, partitions: Vec<TopicPartition>) {
+        let upload =
+            |&partition| ShardOp::Partition { partition, op: PartitionOp::Upload { end: None, until: held.until } };
+        let step = Step::all(partitions.iter().map(upload).collect(), move |shard: &mut Shard, outcomes| {
+            let failed = partitions.into_iter().zip(outcomes).filter(|(_, it)| !matches!(it, Outcome::Listed(_)));
+            shard.uploads_ended(held, failed.map(|(partition, _)| partition).collect());
+            Step::Silent
+        });
+        self.run(INTERNAL, step);
+    }
+
+    fn upload_on(&mut self, leader: NodeId, held: Arc<HeldRequest>, mut partitions: Vec<TopicPartition>) {
+        let Some(to) = &self.context.broker_address(leader) else { return self.uploads_ended(held, partitions) };
+        let (image, wait_ms) = (self.context.image.clone(), held.until.ms_since(self.context.now.at));
+        let request = &upload_request(&image, &partitions, wait_ms);
+        let (channel, version, timeout_ms) = (RpcChannel::Uploads, LIST_OFFSETS_VERSION, wait_ms + RESPONSE_MS);
+        self.send_rpc(&Rpc { to, channel, version, request, timeout_ms }, move |shard, response| {
+            let mut uploaded = BTreeSet::new();
+            for topic in response.iter().flat_map(|it| &it.topics) {
+                let id = image.topic_by_name(&topic.name).map(|it| it.id);
+                uploaded.extend(
+                    topic.partitions.iter().filter(|it| it.error_code.is_ok()).map(|it| (id, it.partition_index)),
+                );
+            }
+            partitions.retain(|it| !uploaded.contains(&(Some(it.topic), it.partition.0)));
+            shard.uploads_ended(held, partitions);
+        });
+    }
+
+    /// The `failed` partitions may have a new leader soon.
+    fn uploads_ended(&mut self, held: Arc<HeldRequest>, failed: Vec<TopicPartition>) {
+        let retry_at = self.context.now.at.plus_ms(RETRY_MS);
+        if !failed.is_empty() && retry_at < held.until {
+            let then = Box::new(move |shard: &mut Shard, _| {
+                shard.request_uploads(held, failed);
+                Step::Silent
+            });
+            return self.run(INTERNAL, Step::Call(Call { shard_ops: Vec::new(), until: Until::Time(retry_at), then }));
+        }
+        if !failed.is_empty() {
+            let text = format!(
+                "timed out uploading {} before their deletion, so their newest records cannot be undeleted",
+                self.context.titles(&failed)
+            );
+            self.context.log(Level::Warn, text);
+        }
+        // A client that has gone retries, and may then create the topic again.
+        if let Some(held) = Arc::into_inner(held).filter(|it| self.connections.is_open(it.slot.connection)) {
+            self.forward(held.slot, held.frame, None);
+        }
+    }
+}
+
+fn upload_request(image: &metadata::Image, partitions: &[TopicPartition], wait_ms: u64) -> ListOffsetsRequest {
+    let partition = |it: &TopicPartition| ListOffsetsPartition {
+        partition_index: it.partition.0,
+        timestamp: LATEST,
+        ..Default::default()
+    };
+    let topic = |own: &[TopicPartition]| {
+        let name = image.topic(own[0].topic)?.name.clone();
+        Some(ListOffsetsTopic { name, partitions: own.iter().map(partition).collect(), ..Default::default() })
+    };
+    let topics = partitions.chunk_by(|one, next| one.topic == next.topic).filter_map(topic).collect();
+    let timeout_ms = wait_ms.try_into().unwrap_or(i32::MAX);
+    let mut request = ListOffsetsRequest { replica_id: -1, topics, timeout_ms, ..Default::default() };
+    request.unknown_tagged_fields.push(UPLOAD_TAG, Bytes::new());
+    request
+}
