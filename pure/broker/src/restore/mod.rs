@@ -5,6 +5,7 @@
 
 mod group_offsets;
 mod partitions;
+mod races;
 mod retention;
 mod snapshot;
 mod successors;
@@ -23,7 +24,7 @@ use metadata::{Image, Topic, wire_version};
 pub use partitions::PartitionReport;
 use quorum::{SnapshotId, Voter};
 use remote::cluster::{self, Backup};
-pub use remote::offline::{Damage, Depth};
+pub use remote::offline::{Copied, Damage, Depth};
 use remote::{Bucket, ErrorKind, Inventory, Parallel};
 pub use retention::KeptConfig;
 use std::collections::BTreeSet;
@@ -109,6 +110,15 @@ impl Restore {
     }
 
     pub fn plan_with(bucket: Arc<dyn Bucket>, selection: Selection, options: Options) -> Result<Restore, String> {
+        Restore::plan_or_retry(bucket, selection, options, races::PLAN_RETRIES)
+    }
+
+    fn plan_or_retry(
+        bucket: Arc<dyn Bucket>,
+        selection: Selection,
+        options: Options,
+        retries: usize,
+    ) -> Result<Restore, String> {
         let cluster_id = choose_cluster(&*bucket, selection.cluster_id.as_deref())?;
         let backups = cluster::backups(&*bucket, &cluster_id).map_err(|error| error.message)?;
         let mut notes = Vec::new();
@@ -119,6 +129,9 @@ impl Restore {
         {
             let backup = match Backup::read(&*bucket, key) {
                 Ok(backup) => backup,
+                Err(error) if retries > 0 && races::was_pruned(&*bucket, &cluster_id, &backups, &error) => {
+                    return Restore::plan_or_retry(bucket, selection, options, retries - 1);
+                }
                 Err(error) if matches!(error.kind, ErrorKind::Corrupt | ErrorKind::NotFound) => {
                     notes.push(format!("passed over a metadata backup: {error}"));
                     continue;

@@ -131,7 +131,7 @@ impl Restore {
         let target = Target { needed_from, ..self.target(partition) };
         // A partition that was empty at the backup has no entry.
         let expected_end = target.expected.map_or(Offset::ZERO, |it| it.end);
-        let (plan, groups) = self.with_objects(partition, |objects| {
+        let (plan, groups) = self.with_inspection(partition, |objects, inspection| {
             let (mut plan, mut depth) = (Plan::read(objects, target)?, self.options.depth);
             // The point did not wait for a topic whose uploads were disabled.
             let markers_end = (!self.inventory.excluded.contains(&topic.id)).then_some(expected_end);
@@ -144,9 +144,9 @@ impl Restore {
                 depth = Depth::Records;
             }
             if groups.is_none() {
-                plan.check(objects, depth)?;
+                inspection.check(objects, &mut plan, depth)?;
             }
-            plan.excuse_deleted(objects, target)?;
+            inspection.excuse_deleted(objects, &mut plan, target)?;
             // A partition that had no manifest gets one too, and `undelete` finds a topic by this name.
             plan.manifest.topic = topic.name.clone();
             Ok((plan, groups))

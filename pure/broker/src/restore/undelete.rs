@@ -6,7 +6,7 @@ use metadata::backup_history::FORK_OFFSETS;
 use metadata::config::Resource;
 use metadata::{Image, names};
 use remote::cluster::{self, Backup};
-use remote::offline::{self, Objects, Piece, Plan, STAGED, Target};
+use remote::offline::{self, Copied, CopySource, Objects, Piece, Plan, STAGED, Target};
 use remote::{ErrorKind, Inventory, PartitionKeys};
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -49,6 +49,7 @@ pub struct StoredPartition {
     pub superseded: Option<Range<Offset>>,
     /// Of the manifest and its pages.
     pub damage: Vec<Damage>,
+    target: Target,
     plan: Plan,
     with_removed: Vec<Piece>,
 }
@@ -167,14 +168,8 @@ impl Restore {
 
     pub fn stored_partitions(&self, topic: &StoredTopic) -> Result<Vec<StoredPartition>, String> {
         self.for_partitions(topic, |partition, objects| {
-            let plan = Plan::read(
-                objects,
-                Target {
-                    expected: topic.inventory.partitions.get(&partition).copied(),
-                    restored_offset: self.restored_offset(topic, partition),
-                    ..Target::default()
-                },
-            )?;
+            let target = self.stored_target(topic, partition);
+            let plan = Plan::read(objects, target)?;
             let (remote::offline::WithRemoved { pieces: with_removed, doubtful_end, superseded }, offsets) =
                 (plan.with_removed(objects)?, plan.manifest.start..plan.manifest.next_offset());
             let first_offset = with_removed.first().map_or(offsets.start, |first| first.segment.base);
@@ -186,10 +181,16 @@ impl Restore {
                 doubtful,
                 superseded,
                 damage: plan.damage(),
+                target,
                 plan,
                 with_removed,
             })
         })
+    }
+
+    pub(super) fn stored_target(&self, topic: &StoredTopic, partition: TopicPartition) -> Target {
+        let expected = topic.inventory.partitions.get(&partition).copied();
+        Target { expected, restored_offset: self.restored_offset(topic, partition), ..Target::default() }
     }
 
     /// A restore writes a manifest only for the partitions that its metadata has, and every later inventory lists those.
@@ -215,23 +216,41 @@ impl Restore {
         self.options.parallel.map(&all, |it| self.with_objects(*it, |objects| work(*it, objects))).into_iter().collect()
     }
 
-    /// Copies a partition to a topic that is then created with `id`. Returns its offsets, and the damage that it has left out.
+    /// As `copy`. Returns the offsets, and the damage that it has left out.
     pub fn copy_partition(
+        &self,
+        source: &StoredPartition,
+        with_removed: bool,
+        topic: (TopicId, &Text),
+        now: Timestamp,
+    ) -> Result<(Range<Offset>, Vec<Damage>), String> {
+        self.copy(source, with_removed, topic, now).map(|it| (it.uploaded.start..it.uploaded.end, it.damage))
+    }
+
+    /// Copies a partition to a topic that is then created with `id`.
+    pub fn copy(
         &self,
         source: &StoredPartition,
         with_removed: bool,
         (id, name): (TopicId, &Text),
         now: Timestamp,
-    ) -> Result<(Range<Offset>, Vec<Damage>), String> {
+    ) -> Result<Copied, String> {
         let keys = &PartitionKeys::new(&self.cluster_id, TopicPartition { topic: id, ..source.partition });
         let (pieces, start) = match with_removed {
             true => (source.with_removed.clone(), source.first_offset),
             false => (Piece::whole(&source.plan.manifest.extents), source.offsets.start),
         };
-        let (copied, damage) = self.with_objects(source.partition, |objects| {
-            offline::copy((objects, pieces.as_slice()), start, (Objects { keys, ..objects }, name), now)
+        let copied = self.with_objects(source.partition, |objects| {
+            let reload = &|| match Plan::read(objects, source.target)? {
+                plan if plan.source.is_none() || !plan.damage().is_empty() => Ok(None),
+                plan if with_removed => plan.with_removed(objects).map(|it| Some(it.pieces)),
+                plan => Ok(Some(Piece::whole(&plan.manifest.extents))),
+            };
+            let source =
+                CopySource { objects, pieces: &pieces, is_compacted: source.plan.manifest.is_compacted, reload };
+            source.copy(start, (Objects { keys, ..objects }, name), now)
         })?;
-        Ok((copied.start..copied.end, [source.damage.clone(), damage].concat()))
+        Ok(Copied { damage: [source.damage.clone(), copied.damage].concat(), ..copied })
     }
 
     /// Deletes a copy for which no topic was created.

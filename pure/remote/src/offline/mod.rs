@@ -1,6 +1,8 @@
 //! Reads, checks and rewrites a partition's objects without a broker: for a restore, and to undo a deletion. Every function blocks.
 
 mod builder;
+mod copy;
+mod inspection;
 mod outcomes;
 mod plan;
 mod recovery;
@@ -10,9 +12,11 @@ mod segments;
 mod undelete;
 
 pub use crate::audit::{Depth, Objects};
+pub use copy::{Copied, CopySource, copy};
+pub use inspection::Inspection;
 pub use plan::{Plan, Target};
 pub use rollback::Point;
-pub use undelete::{Piece, Purge, STAGED, WithRemoved, copy, plan_purge};
+pub use undelete::{Piece, Purge, STAGED, WithRemoved, plan_purge};
 
 use crate::view::Listing;
 use crate::{Bucket, Error, ErrorKind, Index, Manifest, ObjectId, PartitionKeys, Result, Term, View};

@@ -199,7 +199,7 @@ impl Plan {
         self.outline.iter().cloned().chain(self.findings.values().map(|it| it.damage(self.manifest.start))).collect()
     }
 
-    fn note(&mut self, findings: Vec<Finding>) {
+    pub(super) fn note(&mut self, findings: Vec<Finding>) {
         for finding in findings {
             self.findings.entry(finding.extent.base).or_insert(finding);
         }

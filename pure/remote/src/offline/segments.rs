@@ -43,7 +43,7 @@ impl Objects<'_> {
             for opened in self.parallel.map(window, |segment| self.open(*segment)) {
                 let mut opened = opened?;
                 visit(&mut opened)?;
-                findings.extend(opened.reason.map(|reason| Finding { extent: opened.segment, reason }));
+                findings.extend(opened.finding());
             }
         }
         Ok(findings)
@@ -60,6 +60,10 @@ impl Objects<'_> {
 }
 
 impl Opened {
+    pub fn finding(&self) -> Option<Finding> {
+        self.reason.clone().map(|reason| Finding { extent: self.segment, reason })
+    }
+
     /// Without an index, each part is one chunk.
     fn chunk_count(&self) -> usize {
         self.index.as_ref().map_or(self.segment.parts as usize, |index| index.chunks.len())

@@ -1,21 +1,18 @@
-//! Copies a partition's records to a new topic, including those in their grace period, or ends that period.
+//! Finds a partition's records that are in their grace period, or ends that period.
 
-use super::rewrite::Rewriter;
-use super::rollback::Rollback;
-use super::{Damage, Objects, Plan, commit};
+use super::{Objects, Plan};
 use crate::bucket::DELETED_AT_ONCE_MAX;
 use crate::manifest::ALL;
 use crate::view::Listing;
-use crate::{Bucket, Error, Extent, Manifest, ManifestId, ObjectId, Result, Term, Uploaded, View, keys};
+use crate::{Bucket, Error, ErrorKind, Extent, ManifestId, ObjectId, Result, View, keys};
 use std::collections::BTreeSet;
 use std::ops::{ControlFlow, Range};
-use types::{LeaderEpoch, Offset, ProducerId, Text, Timestamp};
+use types::Offset;
 
 /// The metadata offset in the keys of a topic that does not exist yet. No controller takes it for a deleted one.
 pub const STAGED: u64 = i64::MAX.unsigned_abs();
-/// Set in the producer ids of a copy, and in none that a cluster hands out. A running producer starts at sequence 0 in a new topic,
-/// so under its own id its records would be taken for duplicates.
-const COPIED_PRODUCER_BIT: i64 = 1 << 62;
+/// A running cluster may replace a manifest or a page while a purge is planned.
+const PURGE_ATTEMPTS: usize = 4;
 
 /// A segment, and the offset up to which it is copied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -103,40 +100,6 @@ impl Plan {
     }
 }
 
-/// Copies `pieces` from `start` on to the partition `target` of a topic that is yet to be created. All batches get leader epoch 0.
-/// Also returns the damage, whose offsets are left out.
-pub fn copy(
-    (source, pieces): (Objects<'_>, &[Piece]),
-    start: Offset,
-    (target, topic): (Objects<'_>, &Text),
-    now: Timestamp,
-) -> Result<(Uploaded, Vec<Damage>)> {
-    let term = Term { leader_epoch: LeaderEpoch(0), generation: 0, metadata_offset: STAGED };
-    target.bucket.put(&target.keys.claim(term), bytes::Bytes::new())?;
-    let mut manifest = Manifest { topic: topic.clone(), start, end: start, uploaded_at: now, ..Manifest::default() };
-    let mut rewriter = Rewriter {
-        source,
-        target,
-        manifest: &Manifest::default(),
-        rollback: &Rollback::default(),
-        producer_id: |id| ProducerId(id.0 | COPIED_PRODUCER_BIT),
-        id: ObjectId { term, number: 0 },
-        previous: Default::default(),
-        now,
-    };
-    let segments = Vec::from_iter(pieces.iter().map(|piece| piece.segment));
-    let mut ends = pieces.iter().map(|piece| piece.end).enumerate();
-    let findings = source.read(&segments, &mut |opened| {
-        let (at, end) = ends.next().expect("each segment is visited once");
-        let segment = rewriter.rewrite(opened, manifest.end..end, &segments[at + 1..])?;
-        manifest.push(segment, &[(LeaderEpoch(0), start)]);
-        Ok(())
-    })?;
-    let damage = findings.iter().map(|it| it.damage(start)).collect();
-    manifest.copied = Some(Uploaded { manifest: rewriter.id.advance(), start, end: manifest.next_offset() });
-    Ok((commit(target, manifest, rewriter.id)?, damage))
-}
-
 /// The objects of a partition that stay only for the grace period, or because a restore or a leader has left them out.
 #[derive(Clone, Debug)]
 pub struct Purge {
@@ -154,6 +117,16 @@ impl Purge {
 
 /// `None` if there is nothing to purge. It changes nothing.
 pub fn plan_purge(objects: Objects<'_>, restored_offset: u64) -> Result<Option<Purge>> {
+    for _ in 1..PURGE_ATTEMPTS {
+        match find_removed(objects, restored_offset) {
+            Err(Error { kind: ErrorKind::NotFound | ErrorKind::Corrupt, .. }) => {}
+            planned => return planned,
+        }
+    }
+    find_removed(objects, restored_offset)
+}
+
+fn find_removed(objects: Objects<'_>, restored_offset: u64) -> Result<Option<Purge>> {
     let Objects { bucket, keys, .. } = objects;
     let view = View::refresh(bucket, keys, &View::default(), restored_offset)?;
     let (manifest, retired) = (&view.manifest, view.manifest.retired_extents());

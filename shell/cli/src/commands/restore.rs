@@ -1,6 +1,6 @@
 //! `vltava restore`: rebuilds a cluster, or some of its topics, from the bucket on an empty node.
 
-use crate::commands::bucket::{Source, inspect, time};
+use crate::commands::bucket::{Source, inspect, inspect_to_apply, time};
 use crate::error::CliError;
 use crate::output::{some, write_out};
 use crate::table::{Table, count, printable, size};
@@ -104,7 +104,8 @@ impl Restore {
         if self.list {
             return self.list_points(&plan);
         }
-        let mut partitions = inspect(&plan)?;
+        let mut partitions =
+            if self.replace || self.read_only { inspect_to_apply(&mut plan)? } else { inspect(&plan)? };
         plan.return_needed_records(&mut partitions).map_err(CliError::failed)?;
         let groups = GroupChanges::of(&partitions);
         plan.notes.extend(partitions.iter().filter_map(PartitionReport::open_transaction));

@@ -152,6 +152,32 @@ fn the_object_that_replaces_merged_ones_is_verified_instead() {
 }
 
 #[test]
+fn a_topic_that_is_deleted_meanwhile_is_not_damaged() {
+    let delete = |brokers: &mut Brokers| _ = brokers.delete_topic().offload(0);
+    check(fragmented(&[NO_GRACE]), delete, |bucket| {
+        let restore = open(bucket);
+        let mut reports = Vec::from_iter(restore.partitions().into_iter().map(|it| restore.inspect(it).unwrap()));
+        restore.review(&mut reports).unwrap();
+        assert!(reports.iter().all(|it| it.damage.is_empty()));
+    });
+}
+
+#[test]
+fn a_copy_does_not_mix_two_uploads_of_a_compacted_topic() {
+    let configs = [("cleanup.policy", "compact"), ("min.compaction.lag.ms", "3600000")];
+    let mut brokers = start(&[FREQUENT_UPLOADS[0], NO_GRACE], &configs);
+    brokers.offload(12);
+    let compact = |brokers: &mut Brokers| {
+        brokers.try_alter(Topic, "t", &[("min.compaction.lag.ms", "0")]).unwrap();
+        brokers.offload(0).offload(0);
+    };
+    check(brokers, compact, |bucket| {
+        let offsets = undelete(bucket);
+        assert!(offsets == Vec::from_iter(0..12) || offsets == [9, 10, 11], "{offsets:?}");
+    });
+}
+
+#[test]
 fn a_copy_follows_merged_objects() {
     let change = |brokers: &mut Brokers| _ = append_small(brokers);
     check(fragmented(&[]), change, |bucket| assert_eq!(undelete(bucket)[..10], Vec::from_iter(0..10)));

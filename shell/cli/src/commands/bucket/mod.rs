@@ -5,7 +5,7 @@ mod source;
 mod undelete;
 mod verify;
 
-pub use source::{Source, inspect, time};
+pub use source::{Source, inspect, inspect_to_apply, time};
 
 use crate::error::CliError;
 use clap::{Args, Subcommand};

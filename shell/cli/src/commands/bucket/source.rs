@@ -11,6 +11,7 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 use vltava_client::Timestamp;
 
+const PLANS_MAX: usize = 5;
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(3);
 
 #[derive(Debug, Args)]
@@ -50,7 +51,26 @@ impl Source {
     }
 }
 
+/// For a report. Beside a running cluster, some partitions may be judged by a newer metadata backup.
 pub fn inspect(plan: &Restore) -> Result<Vec<PartitionReport>, CliError> {
+    let mut reports = inspect_once(plan)?;
+    plan.review(&mut reports).map_err(CliError::failed)?;
+    Ok(reports)
+}
+
+/// For a restore, which needs all partitions as of one backup. It moves on to a newer one if the cluster has outdated `plan`.
+pub fn inspect_to_apply(plan: &mut Restore) -> Result<Vec<PartitionReport>, CliError> {
+    for _ in 1..PLANS_MAX {
+        let mut reports = inspect_once(plan)?;
+        match plan.review(&mut reports).map_err(CliError::failed)? {
+            Some(newest) => *plan = newest,
+            None => return Ok(reports),
+        }
+    }
+    inspect_once(plan)
+}
+
+fn inspect_once(plan: &Restore) -> Result<Vec<PartitionReport>, CliError> {
     for_partitions("checked", &plan.partitions(), |partition| plan.inspect(*partition))
 }
 

@@ -139,8 +139,14 @@ impl Request {
         }
         let copy = || {
             let now = vltava_client::Timestamp(jiff::Timestamp::now().as_millisecond());
-            let copied =
-                for_partitions("copied", partitions, |it| plan.copy_partition(it, with_removed, (id, &name), now));
+            let copied = for_partitions("copied", partitions, |it| {
+                let copied = plan.copy(it, with_removed, (id, &name), now)?;
+                for Range { start, end } in copied.expired {
+                    let (last, index) = (end.plus(-1), it.partition.partition);
+                    eprintln!("note: offsets {start} to {last} of partition {index} left the bucket during the copy");
+                }
+                Ok((copied.uploaded.start..copied.uploaded.end, copied.damage))
+            });
             // If this fails too, `vltava bucket deleted` lists the remains.
             copied.and_then(|copied| self.accept(copied)).inspect_err(|_| drop(plan.discard_copy(id)))
         };

@@ -43,8 +43,7 @@ impl Verify {
             );
         }
         for it in reports.iter().filter(|it| it.may_lack_compacted_values()) {
-            let reason =
-                "it was compacted after the restore point, which an open transaction or a failing partition holds back";
+            let reason = "it was compacted after the restore point, which slow uploads, an open transaction or a failing partition hold back";
             lines.push(format!("{}-{}: {reason}", it.topic, it.partition.partition));
             entries
                 .push(json!({ "topic": it.topic.as_str(), "partition": it.partition.partition.0, "reason": reason }));
