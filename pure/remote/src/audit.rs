@@ -9,7 +9,7 @@ use types::Offset;
 /// How much of a segment is read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Depth {
-    /// Finds missing, empty and truncated objects.
+    /// Finds missing, empty, truncated and archived objects.
     Listing,
     Indexes,
     Records,
@@ -85,7 +85,8 @@ impl<'a> Objects<'a> {
 
     /// `Depth::Records` needs no `sizes`.
     pub(crate) fn check(self, segments: &[Extent], sizes: &Sizes, depth: Depth) -> Result<Vec<Finding>> {
-        let parallel = if depth == Depth::Listing { Parallel::SERIAL } else { self.parallel };
+        let reads = depth > Depth::Listing || sizes.keys().any(|key| self.bucket.may_be_archived(key));
+        let parallel = if reads { self.parallel } else { Parallel::SERIAL };
         let finding = |segment: &Extent| {
             let checked = or_damage(self.check_segment(segment, sizes, depth))?;
             Ok(checked.err().map(|reason| Finding { extent: *segment, reason }))
@@ -112,6 +113,7 @@ impl<'a> Objects<'a> {
                     return Err(Error { kind: ErrorKind::NotFound, message });
                 }
                 Some(0) => return Err(Error::corrupt(bucket, &key, "it is empty")),
+                Some(_) if bucket.may_be_archived(&key) => bucket.get_range(&key, 0..1, &mut |_| Ok(()))?,
                 Some(_) => {}
             }
         }

@@ -28,6 +28,10 @@ pub trait Bucket: Send + Sync + 'static {
     fn list_directories(&self, directory: &str) -> Result<Vec<String>>;
     /// A key that does not exist is no error.
     fn delete(&self, keys: &[String]) -> Result<()>;
+    /// Whether a listing has shown the object in a storage class in which it may not be readable.
+    fn may_be_archived(&self, _key: &str) -> bool {
+        false
+    }
     /// The URL of an object, for messages.
     fn describe(&self, key: &str) -> String;
 }

@@ -41,7 +41,7 @@ pub const THREADS: Parallel = Parallel(|count, task| {
 pub fn open(config: &Config, selection: Selection, options: Options) -> Result<Restore, String> {
     let location = Location::of(&config.settings)?
         .ok_or("no bucket is named: use --from URL, or set vltava.remote.storage.url")?;
-    let bucket = Arc::new(ObjectBucket::open(location)?);
+    let bucket = Arc::new(ObjectBucket::open(location.with_retries())?);
     Ok(Restore::plan_with(bucket, selection, Options { parallel: THREADS, ..options })?.with_paused_retention())
 }
 

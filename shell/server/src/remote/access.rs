@@ -1,7 +1,7 @@
 //! Checks at startup that the bucket exists, and that this node may list, write, read and delete its objects.
 
 use super::ObjectBucket;
-use super::errors::is_bucket_missing;
+use super::errors::{is_bucket_missing, is_request_rejected};
 use broker::remote::{Bucket, Error, ErrorKind, Result};
 use bytes::Bytes;
 use std::ops::ControlFlow;
@@ -19,7 +19,9 @@ pub(crate) fn check_access(
     is_read_only: bool,
 ) -> std::result::Result<(), String> {
     let (sender, results) = mpsc::channel();
-    let probed = Arc::clone(bucket);
+    // Throttling must not end a new node.
+    let probed =
+        if is_new { Arc::new(ObjectBucket::open(bucket.location.clone().with_retries())?) } else { Arc::clone(bucket) };
     std::thread::spawn(move || {
         let listed = probed.list(DIRECTORY, &mut |_, _| ControlFlow::Break(()));
         let _ = sender.send(listed.map(|()| if is_read_only { Ok(()) } else { write_and_delete(&probed) }));
@@ -34,6 +36,9 @@ pub(crate) fn check_access(
         Ok(Err(error)) => (error, is_new),
     };
     let advice = match error.kind {
+        _ if is_request_rejected(&error.message) => {
+            "The server rejects this kind of request; check the bucket's settings"
+        }
         ErrorKind::Denied => {
             "Check the bucket's name and region, and that the credentials may list, read, write and delete its objects. A node that only \
              reads needs vltava.remote.read.only=true"

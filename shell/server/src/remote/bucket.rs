@@ -2,7 +2,7 @@
 //! connections.
 
 use super::Location;
-use super::errors::{cause, classify, is_beyond_end, is_bucket_missing};
+use super::errors::{cause, classify, is_archived, is_beyond_end, is_bucket_missing};
 use broker::remote::{Bucket, Error, ErrorKind, Result};
 use bytes::Bytes;
 use futures_core::Stream;
@@ -105,6 +105,13 @@ impl ObjectBucket {
             self.totals(operation).errors.fetch_add(1, Relaxed);
             let (cause, url) = (cause(&error), self.describe(key));
             match classify(&error) {
+                _ if is_archived(&cause) => Error {
+                    // A command names each such object, and `--force` continues without it. A broker must give nothing up.
+                    kind: if self.location.retries.is_some() { ErrorKind::Corrupt } else { ErrorKind::Denied },
+                    message: format!(
+                        "{url} is archived, and cannot be read until it is restored to an online storage class"
+                    ),
+                },
                 ErrorKind::NotFound if operation == Operation::Get => {
                     Error { kind: ErrorKind::NotFound, message: format!("{url} does not exist") }
                 }
@@ -248,6 +255,13 @@ impl Bucket for ObjectBucket {
             }
             Ok(())
         })
+    }
+
+    fn may_be_archived(&self, key: &str) -> bool {
+        self.location
+            .retries
+            .as_ref()
+            .is_some_and(|it| self.path(key).is_ok_and(|path| it.cold.may_contain(path.as_ref())))
     }
 
     fn describe(&self, key: &str) -> String {

@@ -14,6 +14,23 @@ pub(super) fn is_bucket_missing(message: &str) -> bool {
     ["NoSuchBucket", "ContainerNotFound", "specified container does not exist"].iter().any(|it| message.contains(it))
 }
 
+pub(super) fn is_archived(message: &str) -> bool {
+    ["InvalidObjectState", "BlobArchived", "BlobBeingRehydrated"].iter().any(|it| message.contains(it))
+}
+
+/// An interrupted upload has the status 400, and a bulk delete reports its keys' errors in a successful response.
+pub(super) fn has_transient_code(document: &str) -> bool {
+    let codes = ["RequestTimeout", "IncompleteBody", "SlowDown", "InternalError", "ServerBusy"];
+    codes.iter().any(|code| document.contains(&format!("<Code>{code}<")))
+}
+
+/// The server objects to the request itself. Expired tokens and wrong regions have the same status.
+pub(super) fn is_request_rejected(message: &str) -> bool {
+    let has = |phrases: &[&str]| phrases.iter().any(|phrase| message.contains(phrase));
+    has(&["400 Bad Request", "501 Not Implemented"])
+        && !has(&["Token", "token", "Auth", "Region", "BucketName", "RequestTimeout"])
+}
+
 /// The library classifies the errors of single objects, but not those of listings, bulk deletes and credential providers.
 /// A 404 from those does not mean that an object is missing.
 pub(super) fn classify(error: &object_store::Error) -> ErrorKind {

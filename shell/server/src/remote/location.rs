@@ -1,8 +1,8 @@
 //! Parses `vltava.remote.storage.url` with its related settings, and builds the client of the object store.
 
-use super::timeouts::Timeouts;
+use super::retries::{Connector, RETRY_TIME, Retries};
 use broker::Settings;
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, AwsCredential};
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, AwsCredential, Checksum};
 use object_store::azure::{AzureConfigKey, MicrosoftAzureBuilder};
 use object_store::gcp::GoogleCloudStorageBuilder;
 use object_store::local::LocalFileSystem;
@@ -44,6 +44,7 @@ pub(crate) struct Location {
     pub endpoint: Option<String>,
     region: Option<String>,
     keys: Option<(String, String)>,
+    pub(super) retries: Option<Retries>,
 }
 
 impl Location {
@@ -76,7 +77,21 @@ impl Location {
             return Err(format!("{KEY_ID} and {REGION} must not contain spaces or characters outside ASCII"));
         }
         let url = url.trim_end_matches('/').to_owned();
-        Ok(Some(Location { service, prefix, url, endpoint, region: get(REGION), keys }))
+        Ok(Some(Location { service, prefix, url, endpoint, region: get(REGION), keys, retries: None }))
+    }
+
+    /// For a caller that fails at its first error, such as a command.
+    pub fn with_retries(self) -> Location {
+        Location { retries: Some(Retries { time: RETRY_TIME, cold: Arc::default() }), ..self }
+    }
+
+    fn connector(&self) -> Connector {
+        Connector(self.retries.clone())
+    }
+
+    /// The library resumes a broken download only within its own time limit, which includes the retries below it.
+    fn retry(&self) -> RetryConfig {
+        self.retries.as_ref().map_or(RETRY, |retries| RetryConfig { retry_timeout: retries.time, ..RETRY })
     }
 
     pub fn directory(&self) -> Option<&std::path::Path> {
@@ -107,8 +122,8 @@ impl Location {
         let built: object_store::Result<Box<dyn ObjectStore>> = match &self.service {
             Service::S3 { bucket } => self.s3(bucket).build().map(|store| Box::new(store) as _),
             Service::Google { bucket } => {
-                let builder = GoogleCloudStorageBuilder::from_env().with_bucket_name(bucket).with_retry(RETRY);
-                builder.with_http_connector(Timeouts::DEFAULT).build().map(|store| Box::new(store) as _)
+                let builder = GoogleCloudStorageBuilder::from_env().with_bucket_name(bucket).with_retry(self.retry());
+                builder.with_http_connector(self.connector()).build().map(|store| Box::new(store) as _)
             }
             Service::Azure { container } => self.azure(container).build().map(|store| Box::new(store) as _),
             Service::Directory(path) => LocalFileSystem::new_with_prefix(path)
@@ -120,6 +135,10 @@ impl Location {
     /// The library ranks several variables above the plain endpoint and keys, so those are overridden too.
     fn s3(&self, bucket: &str) -> AmazonS3Builder {
         let mut builder = AmazonS3Builder::from_env().with_bucket_name(bucket);
+        // Object Lock refuses an upload without a checksum. The signature needs this one anyway.
+        if builder.get_config_value(&AmazonS3ConfigKey::Checksum).is_none() {
+            builder = builder.with_checksum_algorithm(Checksum::SHA256);
+        }
         if !is_directory_bucket(bucket) {
             builder = builder.with_s3_express(false);
         }
@@ -137,7 +156,7 @@ impl Location {
             let credentials = StaticCredentialProvider::new(AwsCredential { key_id, secret_key, token: None });
             builder = builder.with_credentials(Arc::new(credentials)).with_skip_signature(false);
         }
-        builder.with_retry(RETRY).with_http_connector(Timeouts::DEFAULT)
+        builder.with_retry(self.retry()).with_http_connector(self.connector())
     }
 
     fn azure(&self, container: &str) -> MicrosoftAzureBuilder {
@@ -150,7 +169,7 @@ impl Location {
             builder = builder.with_account(account).with_access_key(key);
             builder = builder.with_config(AzureConfigKey::CredentialType, "access_key").with_skip_signature(false);
         }
-        builder.with_retry(RETRY).with_http_connector(Timeouts::DEFAULT)
+        builder.with_retry(self.retry()).with_http_connector(self.connector())
     }
 }
 

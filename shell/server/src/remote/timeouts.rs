@@ -1,14 +1,18 @@
 //! Replaces the library's total timeout, which no large transfer on a slow link can meet.
 //!
-//! A download fails when nothing arrives for a while. Socket buffers and proxies hide the progress of an upload, so its deadline
-//! grows with its size. The HTTP client's TCP keepalive and user timeout end a dead connection long before that.
+//! A download fails when nothing arrives for a while. Socket buffers and proxies hide the progress of an upload, so its timeout
+//! follows the earlier uploads of about its size: it doubles when one has timed out, and shrinks when one was fast.
 
 use object_store::ClientOptions;
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService, ReqwestConnector,
 };
 use std::pin::Pin;
-use std::time::Duration;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+/// An upload may take this many times as long as the last one of its size.
+const SLOWDOWN_MAX: u32 = 4;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Timeouts {
@@ -20,6 +24,7 @@ impl Timeouts {
     /// Six parallel uploads need 0.4 Mbit/s.
     pub const DEFAULT: Timeouts = Timeouts { idle: Duration::from_secs(30), upload_bytes_per_second_min: 8 << 10 };
 
+    /// The highest timeout for this size.
     pub fn of_upload(self, bytes: usize) -> Duration {
         self.idle + Duration::from_millis((bytes as u64).saturating_mul(1000) / self.upload_bytes_per_second_min)
     }
@@ -32,6 +37,7 @@ impl HttpConnector for Timeouts {
             downloads: connector.connect(&options.clone().with_read_timeout(self.idle))?,
             uploads: connector.connect(&options.with_read_timeout_disabled())?,
             timeouts: *self,
+            allowances: std::array::from_fn(|_| Mutex::new(self.idle)),
         }))
     }
 }
@@ -42,6 +48,8 @@ struct Clients {
     /// It has no read timeout, which would already run while the body is sent.
     uploads: HttpClient,
     timeouts: Timeouts,
+    /// The timeout of the next upload, by the binary logarithm of its size.
+    allowances: [Mutex<Duration>; usize::BITS as usize],
 }
 
 impl HttpService for Clients {
@@ -55,18 +63,29 @@ impl HttpService for Clients {
     {
         match request.body().content_length() {
             0 => Box::pin(self.downloads.execute(request)),
-            bytes => Box::pin(self.upload(request, self.timeouts.of_upload(bytes))),
+            bytes => Box::pin(self.upload(request, bytes)),
         }
     }
 }
 
 impl Clients {
-    async fn upload(&self, request: HttpRequest, timeout: Duration) -> Result<HttpResponse, HttpError> {
+    async fn upload(&self, request: HttpRequest, bytes: usize) -> Result<HttpResponse, HttpError> {
+        let (started, timeout) = (Instant::now(), self.timeouts.of_upload(bytes).min(*self.allowance(bytes)));
         let exchange = async {
             let (head, body) = self.uploads.execute(request).await?.into_parts();
-            Ok(HttpResponse::from_parts(head, body.bytes().await?.into()))
+            Ok::<_, HttpError>(HttpResponse::from_parts(head, body.bytes().await?.into()))
         };
-        let timed_out = |_| HttpError::new_boxed(HttpErrorKind::Timeout, "operation timed out".into());
-        tokio::time::timeout(timeout, exchange).await.map_err(timed_out)?
+        let Ok(response) = tokio::time::timeout(timeout, exchange).await else {
+            *self.allowance(bytes) = timeout * 2;
+            return Err(HttpError::new_boxed(HttpErrorKind::Timeout, "operation timed out".into()));
+        };
+        if response.as_ref().is_ok_and(|it| it.status().is_success()) {
+            *self.allowance(bytes) = self.timeouts.idle.max(started.elapsed() * SLOWDOWN_MAX);
+        }
+        response
+    }
+
+    fn allowance(&self, bytes: usize) -> MutexGuard<'_, Duration> {
+        self.allowances[bytes.ilog2() as usize].lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

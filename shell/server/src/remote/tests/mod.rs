@@ -1,6 +1,7 @@
 //! Requests to scripted servers on the loopback interface.
 
 mod azurite;
+mod commands;
 
 use super::timeouts::Timeouts;
 use super::{Location, ObjectBucket, check_access};
@@ -145,13 +146,20 @@ fn a_range_is_listed_from_its_start_to_its_end_unless_the_bucket_is_unordered() 
 
 /// Sends a body of `bytes`, each of which may take a millisecond, and returns the length of the response.
 fn exchange(idle_ms: u64, bytes: usize, respond: fn(&TcpStream)) -> Result<usize, HttpErrorKind> {
+    client(idle_ms)(bytes, respond)
+}
+
+/// Each call is an `exchange` with a new server.
+fn client(idle_ms: u64) -> impl Fn(usize, fn(&TcpStream)) -> Result<usize, HttpErrorKind> {
     let timeouts = Timeouts { idle: Duration::from_millis(idle_ms), upload_bytes_per_second_min: 1000 };
     let options = ClientOptions::new().with_allow_http(true).with_timeout(timeouts.idle);
     let client = timeouts.connect(&options).expect("the options are valid");
-    let request = axum::http::Request::put(serve(respond).0).body(vec![0; bytes].into()).expect("it is valid");
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("it has descriptors");
-    let body = runtime.block_on(async { client.execute(request).await?.into_body().bytes().await });
-    body.map(|body| body.len()).map_err(|error| error.kind())
+    move |bytes, respond| {
+        let request = axum::http::Request::put(serve(respond).0).body(vec![0; bytes].into()).expect("it is valid");
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("it has descriptors");
+        let body = runtime.block_on(async { client.execute(request).await?.into_body().bytes().await });
+        body.map(|body| body.len()).map_err(|error| error.kind())
+    }
 }
 
 const HEAD: &[u8] = b"HTTP/1.1 200 OK\r\ncontent-length: 25\r\n\r\n";
@@ -164,7 +172,12 @@ fn slow_transfers_outlast_the_idle_timeout() {
             let _ = stream.write_all(piece);
         }
     };
-    let upload = std::thread::spawn(move || exchange(10, 60_000, trickle));
+    let upload = std::thread::spawn(move || {
+        let send = client(1000);
+        // Once an upload has got through, the next one is not interrupted.
+        (0..6).find_map(|_| send(60_000, trickle).ok()).ok_or(HttpErrorKind::Timeout)?;
+        send(60_000, trickle)
+    });
     assert_eq!(exchange(2000, 0, trickle), Ok(25));
     assert_eq!(upload.join().ok(), Some(Ok(25)));
     let six_parts_at_one_megabit = Duration::from_micros(6 * (8 << 20) * 8);
