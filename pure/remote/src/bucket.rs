@@ -32,6 +32,10 @@ pub trait Bucket: Send + Sync + 'static {
     fn may_be_archived(&self, _key: &str) -> bool {
         false
     }
+    /// `None` if a deletion always erases the object.
+    fn versions(&self) -> Option<&dyn crate::versions::Versions> {
+        None
+    }
     /// The URL of an object, for messages.
     fn describe(&self, key: &str) -> String;
 }

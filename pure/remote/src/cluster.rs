@@ -115,7 +115,7 @@ pub fn created_at(key: &str) -> Timestamp {
     Timestamp(time.unwrap_or(0))
 }
 
-fn deleted_directory(cluster_id: &str) -> String {
+pub(crate) fn deleted_directory(cluster_id: &str) -> String {
     format!("{}/deleted", keys::root(cluster_id))
 }
 
@@ -240,7 +240,7 @@ pub fn partitions(bucket: &dyn Bucket, cluster_id: &str, topic: TopicId) -> Resu
         .collect())
 }
 
-fn topic_directory(cluster_id: &str, topic: TopicId) -> String {
+pub(crate) fn topic_directory(cluster_id: &str, topic: TopicId) -> String {
     format!("{}/{topic}", keys::topics(cluster_id))
 }
 

@@ -82,6 +82,7 @@ pub(crate) const CLAIM: &str = "claim";
 pub(crate) const CONFLICT: &str = "conflict";
 pub(crate) const MANIFEST: &str = "manifest";
 pub(crate) const PURGE: &str = "purge";
+pub(crate) const REBUILD: &str = "rebuild";
 
 /// The keys of one partition.
 #[derive(Clone, Debug)]
@@ -120,6 +121,11 @@ impl PartitionKeys {
     /// Says that the retired extents of that manifest were erased by intent.
     pub(crate) fn purge(&self, id: ManifestId) -> String {
         format!("{}/{id}.{PURGE}", self.manifests())
+    }
+
+    /// Asks the leader to upload a compacted log again, if its copy is as old as that manifest.
+    pub(crate) fn rebuild(&self, id: ManifestId) -> String {
+        format!("{}/{id}.{REBUILD}", self.manifests())
     }
 
     /// Says that a leader has found its log in conflict with that manifest.

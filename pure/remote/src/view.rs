@@ -4,7 +4,7 @@ use crate::audit::or_damage;
 use crate::backoff::Backoff;
 use crate::context::{Context, ProblemKind};
 use crate::job::{JobClass, Outcome};
-use crate::keys::{self, CLAIM, CONFLICT, MANIFEST, PURGE};
+use crate::keys::{self, CLAIM, CONFLICT, MANIFEST, PURGE, REBUILD};
 use crate::{Bucket, Error, ErrorKind, Manifest, ManifestId, PartitionKeys, Result, Retired, Term, document, manifest};
 use log::Disk;
 use std::ops::ControlFlow;
@@ -27,6 +27,8 @@ pub(crate) struct Listing {
     purges: Vec<ManifestId>,
     /// The manifests with which a leader was in conflict.
     conflicts: Vec<ManifestId>,
+    /// The manifests in which a purge has found superseded values.
+    rebuilds: Vec<ManifestId>,
 }
 
 impl Listing {
@@ -38,6 +40,7 @@ impl Listing {
                 Some((id, CLAIM)) => listing.claims.push(id.term),
                 Some((id, PURGE)) => listing.purges.push(id),
                 Some((id, CONFLICT)) => listing.conflicts.push(id),
+                Some((id, REBUILD)) => listing.rebuilds.push(id),
                 Some(_) | None => {}
             }
             ControlFlow::Continue(())
@@ -51,6 +54,12 @@ impl Listing {
 
     pub fn is_purged(&self, retired: &Retired) -> bool {
         self.purges.iter().any(|id| retired.manifest < *id)
+    }
+
+    /// Whether a purge waits for a new copy of this compacted log.
+    pub fn wants_rebuild(&self, manifest: &Manifest) -> bool {
+        // A page is newer than its segments, and so is a merge.
+        manifest.is_compacted && manifest.extents.iter().any(|it| self.rebuilds.iter().any(|id| it.id < *id))
     }
 
     /// Why a partition without a current manifest has segments. A restore claims every partition that it knows.
@@ -118,7 +127,8 @@ impl Listing {
         let purges = self.purges.iter().filter(is_obsolete).map(|id| keys.purge(*id));
         let conflicts = self.conflicts.iter().filter(is_superseded).map(|id| keys.conflict(*id));
         let manifests = self.manifests.iter().filter(is_superseded).map(|id| keys.manifest(*id));
-        manifests.chain(claims).chain(purges).chain(conflicts).collect()
+        let rebuilds = self.rebuilds.iter().filter(|id| **id < current && !self.wants_rebuild(manifest));
+        manifests.chain(claims).chain(purges).chain(conflicts).chain(rebuilds.map(|id| keys.rebuild(*id))).collect()
     }
 }
 

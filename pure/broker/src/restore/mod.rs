@@ -6,6 +6,7 @@
 mod group_offsets;
 mod partitions;
 mod races;
+mod remains;
 mod retention;
 mod snapshot;
 mod successors;
@@ -23,6 +24,7 @@ use metadata::names::{CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE};
 use metadata::{Image, Topic, wire_version};
 pub use partitions::PartitionReport;
 use quorum::{SnapshotId, Voter};
+pub use remains::Remains;
 use remote::cluster::{self, Backup};
 pub use remote::offline::{Copied, Damage, Depth};
 use remote::{Bucket, ErrorKind, Inventory, Parallel};

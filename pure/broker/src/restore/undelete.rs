@@ -83,6 +83,19 @@ impl StoredPartition {
 }
 
 impl StoredTopic {
+    pub(super) fn without_objects(id: TopicId, name: Text) -> StoredTopic {
+        let (configs, inventory) = Default::default();
+        StoredTopic {
+            id,
+            name,
+            state: TopicState::Unknown,
+            partition_count: 0,
+            replication_factor: None,
+            configs,
+            inventory,
+        }
+    }
+
     /// The configs of its copy, which must not lose the records again.
     #[must_use]
     pub fn copy_configs(&self, partitions: &[StoredPartition], with_removed: bool) -> Vec<(Text, Text)> {
@@ -126,10 +139,25 @@ impl Restore {
                 )
             }
         };
-        let mut topics = self.options.parallel.map(&ids, describe).into_iter().collect::<Result<Vec<_>, _>>()?;
+        let stored = |id: &TopicId| match describe(id)? {
+            topic if topic.name.is_empty() && !self.has_objects(*id)? => Ok(None),
+            topic => Ok::<_, String>(Some(topic)),
+        };
+        let mut topics = self
+            .options
+            .parallel
+            .map(&ids, stored)
+            .into_iter()
+            .filter_map(Result::transpose)
+            .collect::<Result<Vec<_>, _>>()?;
         topics.retain(|topic| !names::is_internal(&topic.name));
         topics.sort_by(|one, other| one.name.cmp(&other.name));
         Ok(topics)
+    }
+
+    /// MinIO also lists a directory that has only noncurrent versions.
+    pub(super) fn has_objects(&self, id: TopicId) -> Result<bool, String> {
+        cluster::has_metadata_offset(&*self.bucket, &self.cluster_id, id, &|_| true).map_err(|error| error.message)
     }
 
     fn describe(
@@ -270,7 +298,9 @@ impl Restore {
 
     /// Plans and applies a purge. Returns whether there were any objects.
     pub fn purge(&self, topic: &StoredTopic) -> Result<bool, String> {
-        self.plan_purge(topic)?.map_or(Ok(false), |purge| self.apply_purge(&purge).map(|()| true))
+        let purge = self.plan_purge(topic)?;
+        purge.iter().try_for_each(|it| self.apply_purge(it))?;
+        self.erase_remains(topic, false).map(|_| purge.is_some())
     }
 
     /// Checks that the objects of a topic that no longer exists, or those of a live topic's removed records, may be deleted. `None`

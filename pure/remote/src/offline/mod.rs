@@ -6,6 +6,7 @@ mod inspection;
 mod outcomes;
 mod plan;
 mod recovery;
+mod retained;
 mod rewrite;
 mod rollback;
 mod segments;
@@ -15,6 +16,7 @@ pub use crate::audit::{Depth, Objects};
 pub use copy::{Copied, CopySource, copy};
 pub use inspection::Inspection;
 pub use plan::{Plan, Target};
+pub use retained::Retained;
 pub use rollback::Point;
 pub use undelete::{Piece, Purge, STAGED, WithRemoved, plan_purge};
 

@@ -45,7 +45,7 @@ impl<F: log::DiskFile> Writer<F> {
         let grace_ms = if current.retired.is_empty() { 0 } else { context.tuning.grace_ms_of(log, current) };
         let overdue_ms = grace_ms.saturating_add(grace_ms.min(context.tuning.upload_interval_ms));
         let oldest = current.retired.iter().map(|retired| retired.at).min();
-        if self.garbage.take_lost_manifest() || oldest.is_some_and(|at| context.has_elapsed(at, overdue_ms)) {
+        if self.garbage.take_needs_commit() || oldest.is_some_and(|at| context.has_elapsed(at, overdue_ms)) {
             self.begin_commit(context, log, current.clone(), Some(leader));
             return;
         }
@@ -185,6 +185,10 @@ impl<F: log::DiskFile> Writer<F> {
             return reader.loader.invalidate();
         }
         self.backoff = Backoff::default();
+        if self.damaged.is_empty() && listing.wants_rebuild(&manifest) {
+            // The repair of a compacted log is a whole new copy.
+            self.damaged.extend(manifest.extents.first());
+        }
         let may_delete = context.tuning.may_delete();
         let superseded = listing.older_than((id, &manifest), &context.keys, context.tuning.unconfirmed_offset());
         self.garbage.add(garbage.into_iter().filter(|_| may_delete).chain(superseded));

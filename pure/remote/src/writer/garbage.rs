@@ -24,8 +24,8 @@ const RECHECK_INTERVALS: u64 = 10;
 
 pub(crate) struct Swept {
     manifest: ManifestId,
-    /// The manifest and its claim.
-    is_manifest_intact: bool,
+    /// The manifest or its claim is lost, or a purge waits for what the next commit starts.
+    needs_commit: bool,
     findings: Vec<Finding>,
     deletion: Result<()>,
     /// How many of the expired pages it was given.
@@ -44,7 +44,7 @@ pub(super) struct Garbage {
     last: (Instant, bool),
     /// The first damaged extent of the last sweep.
     suspect: Option<ObjectId>,
-    is_manifest_lost: bool,
+    needs_commit: bool,
     backoff: Backoff,
 }
 
@@ -83,8 +83,8 @@ impl Garbage {
     }
 
     /// Whether the manifest has to be written again.
-    pub fn take_lost_manifest(&mut self) -> bool {
-        std::mem::take(&mut self.is_manifest_lost)
+    pub fn take_needs_commit(&mut self) -> bool {
+        std::mem::take(&mut self.needs_commit)
     }
 
     /// `current` must refer to every object up to `last_id` that will ever be needed.
@@ -116,12 +116,12 @@ impl Garbage {
         current: Option<ManifestId>,
     ) -> Vec<Finding> {
         self.is_sweeping = false;
-        let Ok(Swept { manifest, is_manifest_intact, findings, deletion, pages }) = result else {
+        let Ok(Swept { manifest, needs_commit, findings, deletion, pages }) = result else {
             self.wants_sweep = true;
             context.delay(&mut self.backoff);
             return Vec::new();
         };
-        self.is_manifest_lost = !is_manifest_intact && current == Some(manifest);
+        self.needs_commit = needs_commit && current == Some(manifest);
         let suspect = std::mem::replace(&mut self.suspect, findings.first().map(|first| first.extent.id));
         // A later commit may have deleted the object during the sweep, but not during two.
         match findings.first().filter(|_| current == Some(manifest) || suspect == self.suspect) {
@@ -186,5 +186,6 @@ fn sweep(
         .filter(|_| is_manifest_intact);
     let garbage = Vec::from_iter(sizes.into_keys().filter(is_garbage).chain(superseded));
     let deletion = garbage.chunks(KEYS_MAX).try_for_each(|keys| bucket.delete(keys));
-    Ok(Swept { manifest: id, is_manifest_intact, findings, deletion, pages: expired_pages.len() })
+    let needs_commit = !is_manifest_intact || listing.wants_rebuild(manifest);
+    Ok(Swept { manifest: id, needs_commit, findings, deletion, pages: expired_pages.len() })
 }

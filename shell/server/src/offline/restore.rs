@@ -9,8 +9,8 @@ pub use broker::config::REMOTE_TOPIC_ID as TOPIC_ID;
 use broker::remote::Parallel;
 pub use broker::remote::rehearsal::source as rehearsal_source;
 pub use broker::restore::{
-    Damage, Depth, GroupChanges, Mode, Options, PartitionReport, Restore, Selection, StoredPartition, StoredTopic,
-    TopicState,
+    Damage, Depth, GroupChanges, Mode, Options, PartitionReport, Remains, Restore, Selection, StoredPartition,
+    StoredTopic, TopicState,
 };
 use broker::types::{NodeId, Rng, TopicId};
 use std::sync::Arc;

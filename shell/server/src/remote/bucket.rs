@@ -3,6 +3,7 @@
 
 use super::Location;
 use super::errors::{cause, classify, is_archived, is_beyond_end, is_bucket_missing};
+use super::versions::Versioning;
 use broker::remote::{Bucket, Error, ErrorKind, Result};
 use bytes::Bytes;
 use futures_core::Stream;
@@ -51,7 +52,8 @@ pub(crate) struct ObjectBucket {
     /// Built by the first request that can, so that an unreadable key file is an outage and does not prevent a start.
     store: OnceLock<Box<dyn ObjectStore>>,
     pub location: Location,
-    runtime: Handle,
+    pub(super) runtime: Handle,
+    pub(super) versioning: Versioning,
     totals: [Totals; 4],
     /// Dropping it ends the runtime's thread.
     _stop: oneshot::Sender<()>,
@@ -69,7 +71,14 @@ impl ObjectBucket {
         };
         std::thread::Builder::new().name("bucket".to_owned()).spawn(run).map_err(failed)?;
         let store = if location.directory().is_some() { location.connect()?.into() } else { OnceLock::new() };
-        Ok(ObjectBucket { store, location, runtime: handle, totals: Default::default(), _stop: stop })
+        Ok(ObjectBucket {
+            store,
+            location,
+            runtime: handle,
+            versioning: Versioning::default(),
+            totals: Default::default(),
+            _stop: stop,
+        })
     }
 
     fn store(&self) -> object_store::Result<&dyn ObjectStore> {
@@ -85,11 +94,11 @@ impl ObjectBucket {
         &self.totals[operation as usize]
     }
 
-    fn path(&self, key: &str) -> object_store::Result<Path> {
+    pub(super) fn path(&self, key: &str) -> object_store::Result<Path> {
         Ok(Path::parse(format!("{}/{key}", self.location.prefix))?)
     }
 
-    fn key<'a>(&self, path: &'a Path) -> &'a str {
+    pub(super) fn key<'a>(&self, path: &'a Path) -> &'a str {
         let path: &str = path.as_ref();
         path.strip_prefix(self.location.prefix.as_ref()).unwrap_or(path).trim_start_matches('/')
     }
@@ -177,6 +186,9 @@ impl Bucket for ObjectBucket {
     fn get(&self, key: &str, bytes_max: u64) -> Result<Bytes> {
         let bytes = self.request(Operation::Get, key, async {
             let object = self.store()?.get(&self.path(key)?).await?;
+            if self.location.implies_versioning(object.meta.version.as_deref()) {
+                self.versioning.is_enabled.store(true, Relaxed);
+            }
             if object.meta.size > bytes_max { Ok(None) } else { object.bytes().await.map(Some) }
         })?;
         let too_large = || Error {
@@ -262,6 +274,10 @@ impl Bucket for ObjectBucket {
             .retries
             .as_ref()
             .is_some_and(|it| self.path(key).is_ok_and(|path| it.cold.may_contain(path.as_ref())))
+    }
+
+    fn versions(&self) -> Option<&dyn broker::remote::versions::Versions> {
+        if self.location.may_have_versions() { Some(self) } else { None }
     }
 
     fn describe(&self, key: &str) -> String {

@@ -50,7 +50,7 @@ pub(super) fn classify(error: &object_store::Error) -> ErrorKind {
 }
 
 /// One line, which ends with the innermost cause, such as a refused connection.
-pub(super) fn cause(error: &object_store::Error) -> String {
+pub(super) fn cause(error: &dyn std::error::Error) -> String {
     let text = error.to_string();
     let innermost =
         std::iter::successors(std::error::Error::source(error), |error| error.source()).last().map(ToString::to_string);

@@ -2,12 +2,13 @@
 
 use super::retries::{Connector, RETRY_TIME, Retries};
 use broker::Settings;
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, AwsCredential, Checksum};
+use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey, AwsCredential, Checksum};
 use object_store::azure::{AzureConfigKey, MicrosoftAzureBuilder};
+use object_store::client::{HttpClient, HttpConnector};
 use object_store::gcp::GoogleCloudStorageBuilder;
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
-use object_store::{BackoffConfig, ObjectStore, RetryConfig, StaticCredentialProvider};
+use object_store::{BackoffConfig, ClientOptions, ObjectStore, RetryConfig, StaticCredentialProvider};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -115,6 +116,40 @@ impl Location {
             Service::Google { .. } | Service::Azure { .. } => true,
             Service::Directory(_) => false,
         }
+    }
+
+    pub(super) fn may_have_versions(&self) -> bool {
+        match &self.service {
+            Service::S3 { bucket } => !is_directory_bucket(bucket),
+            Service::Google { .. } | Service::Azure { .. } => true,
+            Service::Directory(_) => false,
+        }
+    }
+
+    /// Google gives every object a generation.
+    pub(super) fn implies_versioning(&self, version_id: Option<&str>) -> bool {
+        version_id.is_some_and(|id| id != "null") && !matches!(self.service, Service::Google { .. })
+    }
+
+    /// A signer, and an HTTP client with the same options as the library's own.
+    pub(super) fn connect_for_versions(&self) -> Result<(AmazonS3, HttpClient), String> {
+        let Service::S3 { bucket } = &self.service else { return Err("Vltava does that only for s3://".to_owned()) };
+        let (builder, mut options) = (self.s3(bucket), ClientOptions::new());
+        if builder.get_config_value(&AmazonS3ConfigKey::SkipSignature).is_some_and(|it| it != "false") {
+            return Err("that needs signed requests".to_owned());
+        }
+        let variables = std::env::vars_os().filter_map(|(name, _)| Some(name.to_str()?.to_ascii_lowercase()));
+        for name in variables.filter(|name| name.starts_with("aws_")).chain(["aws_allow_http".to_owned()]) {
+            if let Ok(key @ AmazonS3ConfigKey::Client(option)) = name.parse()
+                && let Some(value) = builder.get_config_value(&key)
+            {
+                options = options.with_config(option, value);
+            }
+        }
+        builder
+            .build()
+            .and_then(|signer| Ok((signer, self.connector().connect(&options)?)))
+            .map_err(|error| error.to_string())
     }
 
     /// Whatever is not set comes from the provider's usual environment variables.

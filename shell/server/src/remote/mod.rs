@@ -9,6 +9,7 @@ mod retries;
 #[cfg(test)]
 mod tests;
 mod timeouts;
+mod versions;
 
 pub(crate) use access::check_access;
 pub(crate) use bucket::{ObjectBucket, Operation, Totals};

@@ -1,6 +1,7 @@
 //! `vltava bucket`: verifies the bucket, and works with what it keeps after a deletion.
 
 mod deleted;
+mod purge;
 mod source;
 mod undelete;
 mod verify;
@@ -28,7 +29,7 @@ enum Command {
     Verify(verify::Verify),
     Deleted(deleted::Deleted),
     Undelete(undelete::Undelete),
-    Purge(deleted::Purge),
+    Purge(purge::Purge),
 }
 
 impl Bucket {

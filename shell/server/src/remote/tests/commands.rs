@@ -65,3 +65,27 @@ fn archived_objects_are_recognized() {
         assert!(error.kind == ErrorKind::Denied && error.message.contains("is archived"), "{error}");
     }
 }
+
+#[test]
+fn versions_are_listed_across_pages_without_the_current_ones() {
+    let (endpoint, heads) = script(&[
+        (
+            200,
+            "<R><IsTruncated>true</IsTruncated><NextKeyMarker>p/d/b</NextKeyMarker><NextVersionIdMarker>2</NextVersionIdMarker>\
+               <Version><Key>p/d/a</Key><VersionId>1</VersionId><IsLatest>true</IsLatest><Size>5</Size></Version>\
+               <DeleteMarker><Key>p/d/b</Key><VersionId>2</VersionId><IsLatest>true</IsLatest></DeleteMarker></R>",
+        ),
+        (
+            200,
+            "<R><Version><Key>p/d/b</Key><VersionId>null</VersionId><IsLatest>false</IsLatest><Size>7</Size></Version>\
+               <Version><Key>p/d2/c</Key><VersionId>3</VersionId><IsLatest>false</IsLatest><Size>7</Size></Version></R>",
+        ),
+    ]);
+    let (bucket, mut found) = (open_for_command("s3://data/p", &endpoint, 0), Vec::new());
+    let listed = bucket.versions().expect("S3 has them").list("d", &mut |page| {
+        found.extend(page.iter().map(|it| format!("{} {} {:?}", it.key, it.id, it.bytes)));
+        Ok(std::ops::ControlFlow::Continue(()))
+    });
+    assert_eq!((listed, found.join(", ").as_str()), (Ok(()), "d/b 2 None, d/b null Some(7)"));
+    assert!(heads.try_iter().last().is_some_and(|head| head.contains("key-marker=p%2fd%2fb&version-id-marker=2")));
+}
