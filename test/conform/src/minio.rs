@@ -46,6 +46,31 @@ impl Minio {
         self.settings().lines().map(|setting| format!("--set {setting}")).collect::<Vec<_>>().join(" ")
     }
 
+    #[must_use]
+    pub fn address(&self) -> &str {
+        &self.address
+    }
+
+    /// Replaces the empty bucket with one that has versions, and allows Object Lock.
+    pub fn enable_versioning(&self) -> Outcome {
+        self.request("DELETE", "", &[])?;
+        self.request("PUT", "", &["--header", "x-amz-bucket-object-lock-enabled: true"]).map(drop)
+    }
+
+    pub fn lock_new_objects(&self) -> Outcome {
+        let rule = "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule><DefaultRetention>\
+                    <Mode>GOVERNANCE</Mode><Days>1</Days></DefaultRetention></Rule></ObjectLockConfiguration>";
+        self.request("PUT", "?object-lock=", &["--header", "content-type: application/xml", "--data", rule]).map(drop)
+    }
+
+    /// The key of each version that is not a delete marker.
+    pub fn versions(&self) -> Outcome<Vec<String>> {
+        let listing = self.request("GET", "?versions=", &[])?;
+        ensure(listing.contains("<IsTruncated>false"), "the bucket holds more versions than one listing returns")?;
+        let key = |entry: &str| Some(entry.split_once("<Key>")?.1.split_once("</Key>")?.0.to_owned());
+        Ok(listing.split("<Version>").skip(1).filter_map(key).collect())
+    }
+
     /// From now on, requests get no response.
     pub fn pause(&mut self) -> Outcome {
         Ok(self.process.as_mut().ok_or("MinIO is not running")?.signal("STOP")?)
@@ -86,7 +111,12 @@ impl Minio {
 
     /// The keys of all objects, of which there may be at most 1,000.
     pub fn keys(&self) -> Outcome<Vec<String>> {
-        let listing = self.request("GET", "", &[])?;
+        self.keys_below("")
+    }
+
+    /// The same for the keys with a prefix.
+    pub fn keys_below(&self, prefix: &str) -> Outcome<Vec<String>> {
+        let listing = self.request("GET", &format!("?prefix={}", prefix.replace('/', "%2F")), &[])?;
         ensure(listing.contains("<IsTruncated>false"), "the bucket holds more objects than one listing returns")?;
         Ok(listing.split("<Key>").skip(1).filter_map(|rest| Some(rest.split_once("</Key>")?.0.to_owned())).collect())
     }

@@ -2,6 +2,7 @@
 //! need such software.
 
 mod avro;
+mod bucket;
 mod clients;
 mod kafka;
 mod mixed;

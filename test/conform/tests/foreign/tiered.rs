@@ -9,10 +9,10 @@ use conform_suite::drills::{Drill, Outcome, ensure};
 use conform_suite::minio::{BUCKET, Minio, SECRET_KEY};
 use std::rc::Rc;
 
-const SERVE: &str = "vltava serve --data-dir data/1 --node-id 1 --listen :9092";
+pub const SERVE: &str = "vltava serve --data-dir data/1 --node-id 1 --listen :9092";
 
 /// Runs `test` with an empty bucket, and with settings for it on every node that the test starts.
-fn check(name: &'static str, test: fn(&mut Cluster, &mut Minio) -> Outcome) {
+pub fn check(name: &'static str, test: fn(&mut Cluster, &mut Minio) -> Outcome) {
     let drill = Drill { name, covers: &[], is_quick: false, run: |_| Ok(()) };
     let site = Rc::new(Site::new(&drill, &Options::default()).expect("a directory and ports are available"));
     let mut cluster = Cluster::new(Rc::clone(&site));
