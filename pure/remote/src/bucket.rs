@@ -36,6 +36,10 @@ pub trait Bucket: Send + Sync + 'static {
     fn versions(&self) -> Option<&dyn crate::versions::Versions> {
         None
     }
+    /// The same bucket for a caller that has no later attempt, if its requests can wait out throttling.
+    fn with_retries(&self) -> Option<Box<dyn Bucket>> {
+        None
+    }
     /// The URL of an object, for messages.
     fn describe(&self, key: &str) -> String;
 }

@@ -106,7 +106,9 @@ pub(crate) fn boot(start: Start, storage: Option<Arc<remote::Storage>>) -> Resul
     if metadata::remote_storage::is_configured(&settings) != storage.is_some() {
         return Err(BootError(format!("this broker cannot use {}", metadata::remote_storage::URL)));
     }
-    let bucket = storage.as_ref().map(|storage| &*storage.bucket);
+    // Only the first start of a new or restored node reads the bucket here.
+    let retrying = storage.as_ref().and_then(|storage| storage.bucket.with_retries());
+    let bucket = retrying.as_deref().or(storage.as_ref().map(|storage| &*storage.bucket));
     let Opened { owner, directories, last_stop, mut notes } = Plan::new(&start, bucket, &mut rng)?.apply()?;
     let directories = Arc::new(directories);
     let inter_broker = inter_broker(&settings, &start.listeners, &mut notes);

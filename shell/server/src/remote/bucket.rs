@@ -280,6 +280,10 @@ impl Bucket for ObjectBucket {
         if self.location.may_have_versions() { Some(self) } else { None }
     }
 
+    fn with_retries(&self) -> Option<Box<dyn Bucket>> {
+        Some(Box::new(ObjectBucket::open(self.location.clone().with_retries()).ok()?))
+    }
+
     fn describe(&self, key: &str) -> String {
         format!("{}/{key}", self.location.url)
     }

@@ -148,7 +148,7 @@ impl Restored {
         if elsewhere.is_empty() {
             return Ok(());
         }
-        let source = origin::source_endpoints(bucket, &self.cluster_id)
+        let source = origin::source_endpoints(bucket.with_retries().as_deref().unwrap_or(bucket), &self.cluster_id)
             .map_err(|why| format!("cannot compare advertised.listeners with the original cluster's: {why}"))?;
         match source.into_iter().map(address).find(|it| elsewhere.contains(it)) {
             Some(taken) => Err(format!(
