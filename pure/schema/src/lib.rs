@@ -97,7 +97,7 @@ macro_rules! dispatch {
 
 impl Schema {
     /// `imports` has the direct and indirect references, each after those that it needs. Protobuf may be text or a
-    /// `FileDescriptorProto` in base64. It refuses every flaw but an invalid Avro default, as Confluent's clients do.
+    /// `FileDescriptorProto` in base64. It refuses every flaw. Like Confluent's registry, it accepts an Avro default of another type.
     pub fn parse(format: Format, text: &str, imports: &[Import<'_>]) -> Result<Schema, Error> {
         limits::check_sizes(text, imports)?;
         Schema::new(match format {

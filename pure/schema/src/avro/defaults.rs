@@ -1,47 +1,24 @@
 //! Whether a field's default is a value of its type. Java's reader fails on any other, once it needs it.
 
 use super::document::Json;
-use super::fault::Excerpt;
 use super::model::{Field, Kind, Primitive, Record, Schema, TypeId};
-use crate::Error;
-use crate::limits::{FLAWS_MAX, PAYLOAD_DEPTH_MAX};
+use crate::limits::PAYLOAD_DEPTH_MAX;
 use std::collections::BTreeMap;
 
 /// Defaults that have defaults, and unions of records, can take exponential time.
 const STEPS_MAX: usize = 1 << 22;
 
-/// The invalid defaults outside of its imports.
-pub fn flaws(schema: &Schema) -> Vec<Error> {
-    let (mut defaults, mut flaws) = (Defaults { branches_max: usize::MAX, ..Defaults::new(schema) }, Vec::new());
-    for own in &schema.types[schema.first_own.0..] {
-        let Kind::Record(record) = &own.kind else { continue };
-        for field in &record.fields {
-            if let Some(text) =
-                field.default.as_deref().filter(|_| flaws.len() < FLAWS_MAX && !defaults.is_valid(field))
-            {
-                let [name, record, text] = [&field.name, own.label(), text].map(Excerpt);
-                flaws.push(Error(format!(
-                    "field '{name}' of '{record}': its default {text} is not a value of its type"
-                )));
-            }
-        }
-    }
-    flaws
-}
-
 pub struct Defaults<'a> {
     schema: &'a Schema,
     /// By the address of the field.
     verdicts: BTreeMap<usize, bool>,
-    /// Since Avro 1.12, a union's default may be of any branch. Earlier readers try only the first.
-    branches_max: usize,
     steps_left: usize,
 }
 
 impl<'a> Defaults<'a> {
     /// Accepts what every reader can use.
     pub fn new(schema: &'a Schema) -> Defaults<'a> {
-        Defaults { schema, verdicts: BTreeMap::new(), branches_max: 1, steps_left: STEPS_MAX }
+        Defaults { schema, verdicts: BTreeMap::new(), steps_left: STEPS_MAX }
     }
 
     /// False if it has none.
@@ -79,9 +56,8 @@ impl<'a> Defaults<'a> {
             (Kind::Array(item), Json::Array(items)) => items.iter().all(|it| self.value(*item, it, depth + 1)),
             (Kind::Map(item), Json::Object(members)) => members.iter().all(|it| self.value(*item, &it.1, depth + 1)),
             (Kind::Record(record), Json::Object(_)) => self.record(record, json, depth + 1),
-            (Kind::Union(branches), _) => {
-                branches.iter().take(self.branches_max).any(|&branch| self.value(branch, json, depth))
-            }
+            // Readers before Avro 1.12 try only the first branch.
+            (Kind::Union(branches), _) => branches.first().is_some_and(|&branch| self.value(branch, json, depth)),
             _ => false,
         }
     }

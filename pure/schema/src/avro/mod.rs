@@ -38,7 +38,7 @@ impl Schema {
     }
 
     pub fn flaws(&self) -> Vec<Error> {
-        [self.flaws.clone(), defaults::flaws(self)].concat()
+        self.flaws.clone()
     }
 
     /// The same for schemas that are equal in Confluent's registry. `None` if its imports nest it too deeply.

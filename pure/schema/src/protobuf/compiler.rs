@@ -5,7 +5,7 @@ use super::dialect::{self, Dialect, Features, OPTION_DEPENDENCY_FIELD, Syntax};
 use super::model::{Label, Model, Type};
 use super::option_filter::{Filter, Omitted};
 use super::wire;
-use super::{builtins, excerpt, lowering, rules, structure, validator};
+use super::{builtins, excerpt, lowering, rules, structure, synthetic_oneofs, validator};
 use crate::{Error, Import};
 use base64ct::{Base64Unpadded, Encoding};
 use prost_reflect::prost::Message as _;
@@ -204,6 +204,7 @@ impl Source {
         let anchored = anchor_meta_options(text);
         let parsed = protox::file::File::from_source(name, anchored.as_deref().unwrap_or(text));
         let mut file = FileDescriptorProto::from(parsed.map_err(|error| describe(name, &error))?);
+        file.message_type.iter_mut().for_each(synthetic_oneofs::rename);
         let has_meta = file.package() == "confluent"
             || file.dependency.iter().any(|name| name.rsplit('/').next() == Some("meta.proto"));
         if anchored.is_some() && !has_meta {

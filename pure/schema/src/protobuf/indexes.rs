@@ -30,6 +30,13 @@ fn child<'a>(model: &'a Model, siblings: &[usize], index: usize) -> Result<&'a M
         .ok_or_else(|| Error(format!("the schema has no message type at the index {index}")))
 }
 
+/// The index and name of each type that a record can have, among these siblings and within them.
+pub fn list(model: &Model, siblings: &[usize]) -> String {
+    let messages = siblings.iter().map(|&sibling| &model.messages[sibling]).enumerate();
+    let declared = messages.filter(|(_, message)| !message.is_map_entry);
+    String::from_iter(declared.flat_map(|(index, it)| [format!("{index} {}\n", it.name), list(model, &it.nested)]))
+}
+
 /// The type with this name, with or without its package, and its indexes.
 pub fn write<'a>(model: &'a Model, name: Option<&str>) -> Result<(&'a Message, Vec<u8>), Error> {
     let Some(name) = name.map(|name| name.trim_start_matches('.')) else {

@@ -21,6 +21,7 @@ mod options;
 mod printer;
 mod rules;
 mod structure;
+mod synthetic_oneofs;
 #[cfg(test)]
 mod tests;
 mod validator;
@@ -88,17 +89,20 @@ impl Schema {
         self.verbatim.clone().unwrap_or_else(|| printer::print(&self.file, Style::Normalized))
     }
 
-    /// The same for schemas that Confluent's registry or Karapace stores as one text.
+    /// The same for schemas that Confluent's registry or Karapace stores as one text, if their messages have the same indexes.
     /// `None` if some of its options cannot be interpreted.
     pub fn identity(&self) -> Option<String> {
-        self.file.omitted.is_empty().then(|| printer::print(&self.file, Style::Grouped))
+        self.file.omitted.is_empty().then(|| self.with_indexes(Style::Grouped))
     }
 
     /// As `identity`, with the options as they are written in its `text`.
     pub fn written_identity(&self, text: &str) -> String {
-        compiler::written_options(text)
-            .iter()
-            .fold(printer::print(&self.file, Style::Bare), |all, it| all + &it.identity)
+        compiler::written_options(text).iter().fold(self.with_indexes(Style::Bare), |all, it| all + &it.identity)
+    }
+
+    /// For the styles that move maps and groups, which take up message indexes.
+    fn with_indexes(&self, style: Style) -> String {
+        printer::print(&self.file, style) + &indexes::list(&self.model, &self.model.roots)
     }
 
     pub fn outline(&self) -> String {

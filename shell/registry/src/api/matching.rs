@@ -62,6 +62,20 @@ impl<'a> Call<'a> {
         })
     }
 
+    /// Whether any subject has the proposed text and references, in any layout.
+    pub(super) fn is_stored(&self, proposal: &Proposal) -> bool {
+        let (wanted, references) = (&proposal.stored, self.references(&proposal.stored));
+        let versions = || {
+            let all = self.catalog.all_versions().map(|(place, version)| (place.1, version));
+            all.filter(|(_, it)| it.stored.format == wanted.format && self.references(&it.stored) == references)
+        };
+        let has_text = |text: &String| {
+            let form = Stored { text: text.clone(), ..wanted.clone() };
+            matches!(self.find_text(&form, versions().collect()), Ok(Some(_)))
+        };
+        self.twin(proposal, wanted).is_some() || has_text(&proposal.given_text) || has_text(&wanted.text)
+    }
+
     /// Their order has no meaning.
     fn references<'b>(&self, stored: &'b Stored) -> BTreeSet<(&'b str, Place)> {
         stored.references.iter().map(|reference| reference.name.as_str()).zip(self.catalog.targets(stored)).collect()

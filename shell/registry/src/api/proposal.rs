@@ -154,6 +154,7 @@ impl Call<'_> {
     }
 
     /// A new version may keep the flaws of the latest one, because renaming a field would break its applications.
+    /// They may also take a stored schema to another subject.
     pub(super) fn require_valid(&self, subject: &Subject, proposal: &Proposal) -> Result<(), ApiError> {
         let schema = proposal.schema()?;
         if schema.new_flaw(None).is_none() {
@@ -161,7 +162,8 @@ impl Call<'_> {
         }
         let latest = self.catalog.live_versions(subject).next_back();
         let latest = latest.map(|(_, version)| self.parse(&version.stored)).transpose()?.and_then(Result::ok);
-        schema.new_flaw(latest.as_ref()).map_or(Ok(()), |flaw| Err(ApiError::invalid_schema(flaw)))
+        let flaw = schema.new_flaw(latest.as_ref()).filter(|_| !self.is_stored(proposal));
+        flaw.map_or(Ok(()), |flaw| Err(ApiError::invalid_schema(flaw)))
     }
 
     /// The proposal with the metadata and rules that it inherits from the latest version and from the configuration.

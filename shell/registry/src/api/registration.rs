@@ -18,16 +18,25 @@ const CONTRACT_FIELDS: [&str; 4] = ["defaultMetadata", "overrideMetadata", "defa
 impl<'a> Call<'a> {
     /// A subject without a context is also looked up in the other contexts.
     pub(super) fn look_up(&self, subject: &Subject) -> Reply {
-        self.look_up_in(subject).or_else(|error| {
+        let (place, version) = self.look_up_in(subject).or_else(|error| {
             let is_open =
                 subject.context() == DEFAULT_CONTEXT && [SUBJECT_NOT_FOUND, SCHEMA_NOT_FOUND].contains(&error.code);
             let others =
                 self.catalog.contexts().iter().take_while(|_| is_open).map(|it| Subject::within(it, subject.name()));
-            others.filter(|it| self.may_read(it)).find_map(|it| self.look_up_in(&it).ok()).ok_or(error)
-        })
+            let mut found = others.filter(|it| self.may_read(it)).filter_map(|it| self.look_up_in(&it).ok());
+            found.find(|(_, version)| self.is_unambiguous(subject, version)).ok_or(error)
+        })?;
+        self.describe(&place, version)
     }
 
-    fn look_up_in(&self, subject: &Subject) -> Reply {
+    /// Whether a consumer of `subject` gets this schema for its id. Imports can give an id another one in each context.
+    fn is_unambiguous(&self, subject: &Subject, version: &Version) -> bool {
+        let uses = self.catalog.uses(SchemaId::Id(version.id));
+        uses.filter(|((other, _), _)| other.context() == subject.context() || other.name() == subject.name())
+            .all(|(_, other)| other.guid == version.guid && other.stored.targets().eq(version.stored.targets()))
+    }
+
+    fn look_up_in(&self, subject: &Subject) -> Result<(Place, &'a Version), ApiError> {
         let with_deleted = self.request.flag("deleted");
         self.select(subject, Selector::Latest, with_deleted)?;
         let proposal = self.proposal(subject)?;
@@ -37,7 +46,7 @@ impl<'a> Call<'a> {
             proposal.schema()?;
             return Err(ApiError::new(SCHEMA_NOT_FOUND, "Schema not found"));
         };
-        self.describe(&(subject.clone(), number), version)
+        Ok(((subject.clone(), number), version))
     }
 
     pub(super) fn register(&mut self, subject: &Subject) -> Reply {

@@ -87,25 +87,25 @@ fn imported_types_are_compared_by_content() {
     assert_eq!((wide.incompatibilities(&narrow).len(), narrow.incompatibilities(&wide).len()), (0, 1));
 }
 
-/// The verdicts are those of Java's parser and reader: 1.12 for validity, and 1.11 for use.
+/// The verdicts are those of Java's reader in Avro 1.11.
 #[test]
 fn a_default_counts_only_if_a_reader_can_use_it() {
     let inner = record("S", &[r#"a: "int""#, r#"b: "int", "default": 0"#]);
-    for (of, default, is_valid, is_usable) in [
-        (r#""string""#, "null", false, false),
-        (r#""int""#, "2147483648", false, false),
-        (r#""long""#, r#""1""#, false, false),
-        (r#""double""#, r#""NaN""#, true, true),
-        (r#"["double","null"]"#, r#""NaN""#, false, false),
-        (r#"["string","null"]"#, "null", true, false),
-        (r#"{"type":"enum","name":"E","symbols":["A"]}"#, r#""B""#, false, false),
-        (r#"{"type":"array","items":"int"}"#, "[1,null]", false, false),
-        (&inner, r#"{"a":1}"#, true, true),
-        (&inner, r#"{"b":1}"#, false, false),
-        (r#""R""#, "{}", false, false),
+    for (of, default, is_usable) in [
+        (r#""string""#, "null", false),
+        (r#""int""#, "2147483648", false),
+        (r#""long""#, r#""1""#, false),
+        (r#""double""#, r#""NaN""#, true),
+        (r#"["double","null"]"#, r#""NaN""#, false),
+        (r#"["string","null"]"#, "null", false),
+        (r#"{"type":"enum","name":"E","symbols":["A"]}"#, r#""B""#, false),
+        (r#"{"type":"array","items":"int"}"#, "[1,null]", false),
+        (&inner, r#"{"a":1}"#, true),
+        (&inner, r#"{"b":1}"#, false),
+        (r#""R""#, "{}", false),
     ] {
         let reader = parse(&record("R", &[format!(r#"n: {of}, "default": {default}"#)]));
         let reasons = reader.incompatibilities(&parse(&record("R", &[r#"old: "int""#])));
-        assert_eq!((reader.flaws().is_empty(), reasons.is_empty()), (is_valid, is_usable), "{of} {default}");
+        assert_eq!((reader.flaws().is_empty(), reasons.is_empty()), (true, is_usable), "{of} {default}");
     }
 }

@@ -119,14 +119,57 @@ fn a_lookup_continues_in_the_other_readable_contexts() {
 }
 
 #[test]
+fn a_lookup_skips_an_id_that_consumers_would_resolve_to_another_schema() {
+    let (wanted, other) = (avro(""), body("AVRO", "'int'"));
+    for (subject, stored, expected) in
+        [("s", &other, 9), ("t", &other, 9), (":.a:s", &other, 9), (":.a:t", &other, 7), ("t", &wanted, 7)]
+    {
+        let topic = Topic::default().holding(":.b:s", 7, &wanted).holding(":.c:s", 9, &wanted);
+        assert_eq!(topic.holding(subject, 7, stored).submit("s", &wanted)[0], expected, "{subject}");
+    }
+}
+
+#[test]
 fn protobuf_is_found_in_the_order_of_other_registries() {
     let (oneof, map) = ("oneof o { int32 a = 1; }", "map<string, int32> m = 2;");
     check(
         &proto(&format!("message M {{ {map} {oneof} message N {{}} }}")),
-        &proto(&format!("message M {{ message N {{}} {oneof} {map} }}")),
+        &proto(&format!("message M {{ {oneof} {map} message N {{}} }}")),
         FOUND,
     );
     check(&proto("message A {} message B {}"), &proto("message B {} message A {}"), NEW);
+}
+
+#[test]
+fn protobuf_is_found_only_if_every_message_keeps_its_index() {
+    let text = |option: &str, order: &str| {
+        let members = String::from_iter(order.chars().map(|member| match member {
+            'm' => "map<string, int32> m = 1;".to_owned(),
+            'f' => "optional int32 f = 2;".to_owned(),
+            'G' => "optional group G = 3 {}".to_owned(),
+            name => format!("message {name} {{}}"),
+        }));
+        format!("{option} message Outer {{ message O {{ {members} }} }}")
+    };
+    for (one, other, is_found) in [
+        ("ABm", "mAB", false),
+        ("AmB", "ABm", false),
+        ("AB", "BA", false),
+        ("AG", "GA", false),
+        ("Gm", "mG", false),
+        ("mAf", "mfA", true),
+    ] {
+        let schema = schema::Schema::parse(Format::Protobuf, &text("", other), &[]).expect("it is valid");
+        let descriptor = schema.formatted("serialized").expect("it has that form");
+        let flaw = "option (gone) = 1;";
+        for (option, submitted) in [("", text("", other)), ("", descriptor), (flaw, text(flaw, other))] {
+            let mut topic = Topic::default().holding("s", 7, &body("PROTOBUF", &text(option, one)));
+            for uri in ["/subjects/s", "/subjects/s?normalize=true"] {
+                let error = topic.call("POST", uri, &body("PROTOBUF", &submitted).to_string()).err();
+                assert_eq!(error.map(|it| it.code), (!is_found).then_some(40403), "{one} {uri} {submitted}");
+            }
+        }
+    }
 }
 
 #[test]
@@ -165,6 +208,10 @@ fn a_stored_flaw_can_be_used_and_kept_but_not_added() {
         check(&stored, &successor, NEW);
         check(&stored, &worse, INVALID);
         assert_eq!(Topic::default().submit("s", &stored), [40401, 42201]);
+        let spaced = with(stored.clone(), "schema", json!(stored["schema"].as_str().map(|it| it.replace('{', "{ "))));
+        for (held, submitted, expected) in [(&stored, &stored, 7), (&spaced, &stored, 8), (&stored, &worse, 42201)] {
+            assert_eq!(Topic::default().holding("s", 7, held).submit("other", submitted), [40401, expected]);
+        }
         let catalog = Topic::default().holding("s", 7, &stored).catalog;
         let schema = catalog.parse(&catalog.by_id(schema::frame::SchemaId::Id(7)).expect("it exists"));
         assert_eq!(schema.and_then(|it| it.validate(schema::frame::Payload::new(payload))), Ok(()));
@@ -184,7 +231,9 @@ fn a_stored_flaw_can_be_used_and_kept_but_not_added() {
 #[test]
 fn an_invalid_default_is_no_default() {
     let invalid = avro("{'name':'n','type':'string','default':null}");
-    check(&avro(""), &invalid, INVALID);
+    assert_eq!(Topic::default().submit("s", &invalid), [40401, 1]);
+    check(&avro("{'name':'n','type':'string'}"), &invalid, NEW);
+    check(&avro(""), &invalid, INCOMPATIBLE);
     check(&invalid, &invalid, FOUND);
     let mut topic = Topic::default().holding("s", 7, &invalid);
     topic.call("PUT", "/config", r#"{"compatibility":"FORWARD"}"#).expect("it is a level");
