@@ -1,16 +1,24 @@
-//! A backtracking matcher that counts its work, for ASCII text and the common part of ECMA 262: classes, groups, repetition,
+//! A backtracking matcher that counts its work, for ASCII patterns in the common part of ECMA 262: classes, groups, repetition,
 //! anchors and lookahead. It declines everything else.
+
+use std::borrow::Cow;
 
 const INSTRUCTIONS_MAX: usize = 512;
 const PENDING_MAX: usize = 1 << 16;
 const INSTRUCTIONS_PER_STEP: usize = 4;
 
-/// One bit for each ASCII character.
+/// One bit for each symbol.
 type Class = u128;
+
+/// The characters that a pattern may name. Each is its own symbol, and it can tell only three kinds of others apart.
+const LITERALS: std::ops::Range<u8> = b'\t'..128;
+const OTHER: u8 = 0;
+const OTHER_SPACE: u8 = 1;
+const OTHER_NEWLINE: u8 = 2;
 
 const DIGIT: Class = range(b'0', b'9');
 const WORD: Class = DIGIT | range(b'a', b'z') | range(b'A', b'Z') | 1 << b'_';
-const SPACE: Class = range(b'\t', b'\r') | 1 << b' ';
+const SPACE: Class = range(b'\t', b'\r') | 1 << b' ' | 1 << OTHER_SPACE | 1 << OTHER_NEWLINE;
 
 const fn range(first: u8, last: u8) -> Class {
     (Class::MAX << first) & (Class::MAX >> (127 - last))
@@ -53,11 +61,25 @@ impl Program {
 
     /// Whether it matches, and the steps that this took.
     pub fn run(&self, text: &str, steps: usize) -> Option<(bool, usize)> {
-        let fuel = steps.checked_sub(1 + text.len() / 64).filter(|_| text.is_ascii())? * INSTRUCTIONS_PER_STEP;
-        let mut machine = Machine { text: text.as_bytes(), fuel, pending: Vec::new() };
+        let fuel = steps.checked_sub(1 + text.len() / 16)? * INSTRUCTIONS_PER_STEP;
+        let text = match text.bytes().all(|byte| LITERALS.contains(&byte)) {
+            true => Cow::Borrowed(text.as_bytes()),
+            false => text.chars().map(symbol).collect(),
+        };
+        let mut machine = Machine { text: &text, fuel, pending: Vec::new() };
         let last_start = if matches!(self.0.first(), Some(Instruction::Start)) { 0 } else { text.len() };
         let is_match = machine.search(&self.0, Choice { index: 0, first: 0, last: last_start })?;
         Some((is_match, steps - machine.fuel / INSTRUCTIONS_PER_STEP))
+    }
+}
+
+fn symbol(character: char) -> u8 {
+    match character {
+        '\u{2028}' | '\u{2029}' => OTHER_NEWLINE,
+        '\u{a0}' | '\u{1680}' | '\u{2000}'..='\u{200a}' | '\u{202f}' | '\u{205f}' | '\u{3000}' | '\u{feff}' => {
+            OTHER_SPACE
+        }
+        _ => u8::try_from(character).ok().filter(|byte| LITERALS.contains(byte)).unwrap_or(OTHER),
     }
 }
 
@@ -138,7 +160,7 @@ impl Parser<'_> {
     fn byte(&mut self) -> Option<u8> {
         let first;
         (first, self.0) = self.0.split_at_checked(1)?;
-        first.bytes().next()
+        first.bytes().next().filter(|byte| LITERALS.contains(byte))
     }
 
     fn alternatives(&mut self) -> Option<Vec<Instruction>> {
@@ -164,7 +186,7 @@ impl Parser<'_> {
             b'$' => return Some(vec![Instruction::End]),
             b'(' => return self.group(),
             b'*' | b'+' | b'?' | b'{' | b'}' | b']' => return None,
-            b'.' => !(1 << b'\n' | 1 << b'\r'),
+            b'.' => !(1 << b'\n' | 1 << b'\r' | 1 << OTHER_NEWLINE),
             b'[' => self.class()?,
             b'\\' => self.escape()?,
             literal => 1 << literal,
@@ -255,6 +277,9 @@ mod tests {
     use super::super::Patterns;
     use types::Rng;
 
+    const CHARACTERS: &str =
+        "a a a b b 0 7 - . , _ ] & \n \r \x0b \x1c \x01 \x02 é ٣ 😀 \u{85} \u{a0} \u{2028} \u{feff}";
+
     fn pick<'a>(rng: &mut Rng, words: &'a str) -> &'a str {
         let count = words.split(' ').count() as u64;
         words.split(' ').nth(usize::try_from(rng.below(count)).unwrap()).unwrap()
@@ -274,6 +299,14 @@ mod tests {
     }
 
     #[test]
+    fn text_that_is_not_ascii_pays_only_for_its_work() {
+        let pattern = Patterns::default().compile("^((?!<script).)*$").unwrap();
+        for (end, expected) in [("é", true), ("é<script", false)] {
+            assert_eq!(pattern.is_match(&("a".repeat(1500) + end), &mut 10_000), Some(expected));
+        }
+    }
+
+    #[test]
     fn it_agrees_with_the_engine() {
         let mut counts = [0; 2];
         for seed in 0..600 {
@@ -282,8 +315,7 @@ mod tests {
             let Ok(part) = Patterns::default().part(&source, true) else { continue };
             let (Some(program), Some((engine, _))) = (&part.program, part.matchers.last()) else { continue };
             for _ in 0..40 {
-                let text =
-                    String::from_iter((0..rng.below(6)).map(|_| pick(rng, "a a b 0 7 - . , _ ] & \n \r \x0b \x1c")));
+                let text = String::from_iter((0..rng.below(6)).map(|_| pick(rng, CHARACTERS)));
                 let Some((is_match, _)) = program.run(&text, 200) else { continue };
                 assert_eq!(is_match, engine.is_valid(&text.as_str().into()), "{source} on {text:?}");
                 counts[usize::from(is_match)] += 1;
