@@ -26,6 +26,11 @@ pub trait Node: Send + Sync {
     fn history(&self) -> LocalFuture<'_, Result<History, String>> {
         Box::pin(async { Ok(History { restored_at_ms: self.restored_at_ms().await?, ..History::default() }) })
     }
+
+    /// The time that the cluster's nodes agree on, in milliseconds since 1970. Without it, the system clock applies.
+    fn cluster_time_ms(&self) -> LocalFuture<'_, Option<i64>> {
+        Box::pin(async { None })
+    }
 }
 
 /// The events after which the topic may lack ids that were issued.

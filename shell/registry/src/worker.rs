@@ -120,7 +120,8 @@ impl Task<'_> {
         let decide = async |snapshot: &Snapshot| {
             let history = self.worker.options.node.history().await.map_err(|why| ApiError::new(STORE_ERROR, why))?;
             let history = History { topic_id: snapshot.topic_id(), ..history };
-            self.decide(snapshot.catalog.clone(), Conditions { history, ..conditions.clone() }).await
+            let now_ms = store.now_ms().await;
+            self.decide(snapshot.catalog.clone(), Conditions { history, now_ms, ..conditions.clone() }).await
         };
         Ok(store.write(decide).await.unwrap_or_else(|error| first.not_stored(error)))
     }

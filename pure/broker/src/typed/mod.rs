@@ -101,6 +101,12 @@ impl<D: Disk> Shard<D> {
         })
     }
 
+    /// The time of the last input, corrected if the other nodes contradict this one's clock.
+    #[must_use]
+    pub fn cluster_time(&self) -> types::Timestamp {
+        self.inner.context.now.wall
+    }
+
     /// Whether a request quota applies to the last input, so that `spent` must be called.
     #[must_use]
     pub fn counts_time(&self) -> bool {

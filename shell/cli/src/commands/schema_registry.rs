@@ -156,6 +156,10 @@ impl registry::Node for Node {
             Ok(History::of(&state.ok_or("this broker has no current metadata")?.image))
         })
     }
+
+    fn cluster_time_ms(&self) -> LocalFuture<'_, Option<i64>> {
+        Box::pin(async { self.running.get()?.0.cluster_time_ms().await })
+    }
 }
 
 impl Host for Node {

@@ -91,6 +91,11 @@ impl Store {
         Ok(self.retry(describe).await?.map(|id| id.to_string()))
     }
 
+    /// The leader validates timestamps against the cluster's time, which this node's clock may contradict.
+    pub async fn now_ms(&self) -> i64 {
+        self.options.node.cluster_time_ms().await.unwrap_or_else(now_ms)
+    }
+
     async fn client(&self, connection: Connection) -> Result<Client, Error> {
         let slot = &self.clients[connection as usize];
         if let Some(client) = slot.borrow().clone() {

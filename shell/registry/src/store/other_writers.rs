@@ -1,7 +1,7 @@
 //! Decides whether this registry may write. Other registries do not respect its fencing, so it yields to them.
 
 use super::topic::Leader;
-use super::{Connection, Failure, Snapshot, Store, now_ms};
+use super::{Connection, Failure, Snapshot, Store};
 use crate::api::ApiError;
 
 /// How long after another program's record this registry stays read-only.
@@ -24,7 +24,7 @@ impl Store {
             )));
         }
         let Some(written_ms) = snapshot.foreign.last_timestamp_ms else { return self.retention_risk(leader).await };
-        if now_ms().abs_diff(written_ms) < QUIET_MS {
+        if self.now_ms().await.abs_diff(written_ms) < QUIET_MS {
             return Ok(Some(format!(
                 "another registry has written to the topic {topic} in the last {} s",
                 QUIET_MS / 1000

@@ -5,7 +5,7 @@
 //! since. Otherwise the node reads and decides again. A batch that loses never enters the log, where other registries would apply it.
 
 use super::topic::Leader;
-use super::{Connection, Failure, OWN_HEADER, REQUEST_TIMEOUT_MS, RETRY_TIME, Snapshot, Store, now_ms};
+use super::{Connection, Failure, OWN_HEADER, REQUEST_TIMEOUT_MS, RETRY_TIME, Snapshot, Store};
 use crate::api::error::{NOT_PERMITTED, STORE_ERROR, TOO_LARGE};
 use crate::api::{ApiError, Decision};
 use crate::records::NOOP_KEY;
@@ -68,12 +68,12 @@ impl Store {
         if decision.changes.is_empty() {
             return Ok(Some(decision));
         }
+        decision.checkpoint.nonce = random()?;
+        let batch = self.batch(Some(sequence), &decision.records(&snapshot.catalog)).await;
         // The leader forgets an idle producer after `producer.id.expiration.ms`, and then accepts any sequence.
         if snapshot.read_at.elapsed() > RETRY_TIME {
             return Err(Failure::Temporary("deciding the change took too long".to_owned()));
         }
-        decision.checkpoint.nonce = random()?;
-        let batch = batch(&snapshot, &decision, sequence);
         attempts.push(Attempt { decision, last_foreign_offset: snapshot.foreign.last_offset });
         // A success may be that of another node's batch with the same sequence, so only the log tells.
         self.append(&leader, batch).await?;
@@ -124,9 +124,18 @@ impl Store {
 
     /// Without a sequence, it does not compete with changes.
     pub(super) async fn append_noop(&self, leader: &Leader, sequence: Option<Sequence>) -> Result<(), Failure> {
-        let mut builder = builder(sequence);
-        add(&mut builder, NOOP_KEY, None);
-        self.append(leader, builder).await
+        self.append(leader, self.batch(sequence, &[(NOOP_KEY.to_vec(), None)]).await).await
+    }
+
+    async fn batch(&self, sequence: Option<Sequence>, records: &[(Vec<u8>, Option<String>)]) -> Builder {
+        let (now, mut builder) = (Timestamp(self.now_ms().await), Builder::new(Template::default()));
+        if let Some(sequence) = sequence {
+            builder.set_producer(PRODUCER_ID, ProducerEpoch(0), sequence);
+        }
+        for (key, value) in records {
+            builder.append(now, Some(key), value.as_deref().map(str::as_bytes), &[(OWN_HEADER, None)]);
+        }
+        builder
     }
 
     async fn append(&self, leader: &Leader, batch: Builder) -> Result<(), Failure> {
@@ -151,24 +160,41 @@ impl Store {
     }
 }
 
-fn batch(snapshot: &Snapshot, decision: &Decision, sequence: Sequence) -> Builder {
-    let mut builder = builder(Some(sequence));
-    decision.records(&snapshot.catalog).iter().for_each(|(key, value)| add(&mut builder, key, value.as_deref()));
-    builder
-}
-
-fn builder(sequence: Option<Sequence>) -> Builder {
-    let mut builder = Builder::new(Template::default());
-    if let Some(sequence) = sequence {
-        builder.set_producer(PRODUCER_ID, ProducerEpoch(0), sequence);
-    }
-    builder
-}
-
-fn add(builder: &mut Builder, key: &[u8], value: Option<&str>) {
-    builder.append(Timestamp(now_ms()), Some(key), value.map(str::as_bytes), &[(OWN_HEADER, None)]);
-}
-
 fn random() -> Result<u64, Failure> {
     getrandom::u64().map_err(|error| Failure::Temporary(format!("cannot get random numbers: {error}")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Compatibility, LocalFuture, Node, Options};
+    use std::sync::Arc;
+    use vltava_client::AdminConfig;
+    use vltava_client::batches::Header;
+
+    struct NodeAt(i64);
+
+    impl Node for NodeAt {
+        fn client_configs(&self) -> Result<Vec<AdminConfig>, Error> {
+            Ok(Vec::new())
+        }
+
+        fn restored_at_ms(&self) -> LocalFuture<'_, Result<Option<i64>, String>> {
+            Box::pin(async { Ok(None) })
+        }
+
+        fn cluster_time_ms(&self) -> LocalFuture<'_, Option<i64>> {
+            Box::pin(async { Some(self.0) })
+        }
+    }
+
+    #[test]
+    fn records_have_the_time_of_the_cluster() {
+        let default_compatibility = Compatibility::from_name("none").expect("it is a level");
+        let options = Options { topic: String::new(), default_compatibility, node: Arc::new(NodeAt(7)) };
+        let store = Store::new(Arc::new(options), tokio::sync::watch::channel(None).0);
+        let runtime = tokio::runtime::Builder::new_current_thread().build().expect("a runtime");
+        let batch = runtime.block_on(store.batch(None, &[(NOOP_KEY.to_vec(), None)])).finish();
+        assert_eq!(Header::parse(&batch).expect("it is valid").max_timestamp, Timestamp(7));
+    }
 }

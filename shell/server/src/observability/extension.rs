@@ -72,6 +72,13 @@ impl NodeView {
         timeout(RESPONSE_MAX, access).await.ok()?.ok()?
     }
 
+    /// The time that this node acts on, in milliseconds since 1970. `None` if its first shard does not respond.
+    pub async fn cluster_time_ms(&self) -> Option<i64> {
+        let (reply, time) = oneshot::channel();
+        self.shards.first()?.send(Mail::Time { reply }).ok()?;
+        timeout(RESPONSE_MAX, time).await.ok()?.ok()
+    }
+
     /// `None` if a shard does not respond.
     pub async fn traffic(&self) -> Option<Traffic> {
         let mut traffic = Traffic::default();

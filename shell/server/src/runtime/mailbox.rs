@@ -41,6 +41,9 @@ pub enum Mail {
         listener: String,
         reply: oneshot::Sender<Option<AccessState>>,
     },
+    Time {
+        reply: oneshot::Sender<i64>,
+    },
     Stop,
 }
 

@@ -222,6 +222,11 @@ impl ShardDriver {
             // The requester may have timed out.
             Mail::Acls { reply } => drop(reply.send(self.shard.borrow().current_acls().cloned())),
             Mail::Access { listener, reply } => drop(reply.send(self.shard.borrow().current_access(&listener))),
+            Mail::Time { reply } => {
+                // Only an input advances the shard's time.
+                self.input(Input::Wake);
+                let _ = reply.send(self.shard.borrow().cluster_time().0);
+            }
             Mail::ZooKeeper(event) => self.input(Input::ZooKeeper(event)),
             Mail::Stop => self.input(Input::Stop),
         }
