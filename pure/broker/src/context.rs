@@ -76,6 +76,8 @@ pub(crate) enum Deadline {
     Backpressure,
     /// Appends that wait for the schema registry.
     SchemaValidation,
+    /// The pause between two slices of schema validation begins or ends.
+    ValidationSlice,
     /// Checkpoint files of the log directory.
     Checkpoint,
     /// An early checkpoint.

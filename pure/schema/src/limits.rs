@@ -22,15 +22,14 @@ pub const INCOMPATIBILITIES_MAX: usize = 100;
 /// The flaws that are listed for one schema.
 pub const FLAWS_MAX: usize = 100;
 
-/// The steps that the JSON payloads of one batch have left. Many tiny records would otherwise multiply the cost of an
-/// expensive schema without bound. It limits the size of a batch, and never changes the verdict on a payload.
+/// The steps that JSON payloads have left before their thread turns to other work. Many tiny records multiply the cost of
+/// an expensive schema. It never changes the verdict on a payload.
 #[derive(Clone, Copy, Debug)]
 pub struct Allowance(pub(crate) usize);
 
 impl Default for Allowance {
-    /// A little more than the bytes of the largest batch, 64 MiB, give its payloads.
     fn default() -> Allowance {
-        Allowance(2_200_000_000)
+        Allowance(10_000_000)
     }
 }
 

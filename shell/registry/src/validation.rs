@@ -69,8 +69,8 @@ pub enum Violation {
     Unframed(String),
     /// Another catalog might accept it.
     Mismatch(String),
-    /// The earlier records have used up the work that one batch may take. This one was not checked.
-    BatchTooLarge,
+    /// The earlier records have used up the work that may be done at once. A new check must continue with this one.
+    SliceEnded,
 }
 
 impl Part {
@@ -114,7 +114,7 @@ impl Validator {
         let (id, payload) = frame::split(data, header).map_err(|why| Violation::Unframed(explain(why)))?;
         match &check.last {
             Some(Accepted { id: last, message: None, decoder: None }) if *last == id => Ok(()),
-            Some(_) | None if check.allowance.is_spent() => Err(Violation::BatchTooLarge),
+            Some(_) | None if check.allowance.is_spent() => Err(Violation::SliceEnded),
             Some(_) | None => self.check_fully(check, id, payload).map_err(|why| Violation::Mismatch(explain(why))),
         }
     }
@@ -244,13 +244,20 @@ mod tests {
             (json!({"items": decimal}), json!(vec!["123456.78"; 5000]), 1),
             (json!({"oneOf": codes}), json!(7), 10_000),
         ];
-        let rejected = cases.map(|(schema, value, count)| {
+        let slices = cases.map(|(schema, value, count)| {
             let (mut validator, value) = (Validator::default(), frame::join(1, value.to_string().as_bytes()));
             register(&mut validator.catalog, "t-value", 1, Format::Json, &schema.to_string());
             let mut check = Check::new("t", Part::Value, Strategy::Topic, true);
-            (0..count).filter(|_| validator.check(&mut check, &value, None).is_err()).count()
+            let mut slices = 1;
+            for _ in 0..count {
+                while let Err(violation) = validator.check(&mut check, &value, None) {
+                    assert_eq!(violation, Violation::SliceEnded);
+                    (check, slices) = (Check::new("t", Part::Value, Strategy::Topic, true), slices + 1);
+                }
+            }
+            slices
         });
-        assert_eq!(rejected, [0; 3]);
+        assert_eq!(slices, [1, 1, 2]);
     }
 
     #[test]

@@ -29,6 +29,6 @@ pub enum Violation {
     Unframed(String),
     /// It does not match the snapshot, but might match a newer one.
     Mismatch(String),
-    /// The earlier records have used up the work that one batch may take. This one was not checked.
-    BatchTooLarge,
+    /// The earlier records have used up the work that may be done at once. A new check must continue with this one.
+    SliceEnded,
 }

@@ -288,6 +288,7 @@ impl Shard {
                 Deadline::Maintenance => self.replicas.check_shard(&mut self.context),
                 Deadline::Backpressure => self.replicas.release_delayed(&mut self.context),
                 Deadline::SchemaValidation => self.replicas.expire_validations(&mut self.context),
+                Deadline::ValidationSlice => self.replicas.resume_validation(&mut self.context),
                 Deadline::Checkpoint => self.checkpoints.tick(&mut self.context),
                 Deadline::CheckpointOnce => self.checkpoints.request_now(),
                 Deadline::Groups => self.groups.host().tick(&mut self.context, &mut self.replicas),

@@ -42,10 +42,16 @@ impl FakeRegistry {
 
 impl Validator for FakeValidator {
     fn checker<'a>(&'a mut self, _: &'a str, _: Rules) -> Checker<'a> {
-        Box::new(|record| match record.value.map(|value| value[0]) {
+        // A `!` is valid, and uses up the slice.
+        let mut is_spent = false;
+        Box::new(move |record| match record.value.map(|value| value[0]) {
+            Some(_) if is_spent => Err(Violation::SliceEnded),
             Some(digit @ b'1'..=b'9') if digit - b'0' > self.newest => Err(Violation::Mismatch("unknown".to_owned())),
             Some(b'1'..=b'9') | None => Ok(()),
-            Some(b'!') => Err(Violation::BatchTooLarge),
+            Some(b'!') => {
+                is_spent = true;
+                Ok(())
+            }
             Some(_) => Err(Violation::Unframed("no id".to_owned())),
         })
     }
@@ -151,9 +157,35 @@ fn idempotent(producer: i64, sequence: i32) -> Template {
 #[test]
 fn a_batch_that_takes_too_much_work_is_too_large_and_has_no_invalid_record() {
     let f = &mut Fixture::start(&[]);
-    let connection = f.send(plain(), &["1", "!"]);
+    let connection = f.send(plain(), &["!"; 221]);
+    f.brokers.sleep_ms(1000);
     let response = f.response(connection).expect("a response");
     assert_eq!((response.error_code, response.record_errors.len()), (ErrorCode::MESSAGE_TOO_LARGE, 0));
+}
+
+#[test]
+fn expensive_batches_take_turns_and_delay_only_their_own_producers() {
+    let f = &mut Fixture::start(&[]);
+    f.brokers.holds_schema_refreshes = false;
+    let long = f.send(idempotent(1, 0), &["!a"; 4]);
+    let behind = f.send(idempotent(1, 4), &["1 behind"]);
+    let short = f.send(idempotent(2, 0), &["!b"; 2]);
+    assert_eq!(f.write(plain(), &["1 other"]), OK);
+    assert_eq!([long, behind, short].map(|it| f.code(it)), [HELD; 3]);
+    f.brokers.sleep_ms(100);
+    assert_eq!([long, behind, short].map(|it| f.code(it)), [OK; 3]);
+    assert_eq!(f.stored(), ["1", "1 other", "!b", "!b", "!a", "!a", "!a", "!a", "1 behind"]);
+}
+
+#[test]
+fn the_invalid_records_of_every_slice_are_listed_once() {
+    let f = &mut Fixture::start(&[]);
+    let connection = f.send(plain(), &["x", "!", "x", "!", "2"]);
+    f.brokers.sleep_ms(100);
+    f.finish_refresh();
+    f.brokers.sleep_ms(100);
+    let response = f.response(connection).expect("a response");
+    assert_eq!(Vec::from_iter(response.record_errors.iter().map(|it| it.batch_index)), [0, 2, 4]);
 }
 
 #[test]

@@ -12,20 +12,38 @@ const PLAIN_BYTES_MAX: usize = 64 << 20;
 const RECORD_ERRORS_MAX: usize = 1000;
 /// A reason may quote the record.
 const REASON_BYTES_MAX: usize = 500;
+/// A little more than the steps that the bytes of the largest batch give its payloads.
+const SLICES_MAX: u32 = 220;
+
+/// What the earlier slices of a batch have found.
+#[derive(Default)]
+pub(super) struct Progress {
+    slices: u32,
+    checked: i32,
+    record_errors: Vec<(i32, String)>,
+}
 
 pub(super) enum Finding {
     Valid(Inspected),
     Invalid(Rejected),
     /// A newer snapshot may accept it.
     Unconfirmed,
+    /// It needs another slice.
+    Unfinished(Progress),
 }
 
-/// `is_current`: the snapshot is newer than the batch, so that a mismatch is final.
-pub(super) fn check(batch: &Bytes, batch_bytes_max: usize, checker: Checker<'_>, is_current: bool) -> Finding {
+pub(super) struct Slice<'a> {
+    pub checker: Checker<'a>,
+    pub progress: Progress,
+    /// The snapshot is newer than the batch, so that a mismatch is final.
+    pub is_current: bool,
+}
+
+pub(super) fn check(batch: &Bytes, batch_bytes_max: usize, slice: Slice<'_>) -> Finding {
     let is_oversized = batch.len() > batch_bytes_max;
     let finding = match is_oversized {
         true => Finding::Invalid(Rejected::new(ErrorCode::MESSAGE_TOO_LARGE, "")),
-        false => scan(batch, checker, is_current).unwrap_or_else(|invalid| Finding::Invalid(invalid.into())),
+        false => scan(batch, slice).unwrap_or_else(|invalid| Finding::Invalid(invalid.into())),
     };
     let Finding::Invalid(rejected) = finding else { return finding };
     // A damaged batch gets the same error as in any topic, which may be retriable.
@@ -33,19 +51,28 @@ pub(super) fn check(batch: &Bytes, batch_bytes_max: usize, checker: Checker<'_>,
     Finding::Invalid(record::validate(batch.clone(), &rules).err().unwrap_or(rejected))
 }
 
-fn scan(batch: &Bytes, mut checker: Checker<'_>, is_current: bool) -> Result<Finding, Invalid> {
-    let (mut index, mut record_errors, mut interruption) = (0, Vec::new(), None);
+fn scan(batch: &Bytes, slice: Slice<'_>) -> Result<Finding, Invalid> {
+    let Slice { mut checker, progress: Progress { slices, checked, mut record_errors }, is_current } = slice;
+    if slices == SLICES_MAX {
+        let message = "validating the batch takes too many steps: send smaller batches";
+        return Ok(Finding::Invalid(Rejected::new(ErrorCode::MESSAGE_TOO_LARGE, message)));
+    }
+    let (mut index, mut interruption) = (0, None);
     let inspected = record::inspect(batch, PLAIN_BYTES_MAX, |record| {
         index += 1;
+        if index <= checked {
+            return ControlFlow::Continue(());
+        }
         let reason = match checker(record) {
             Ok(()) => return ControlFlow::Continue(()),
             Err(Violation::Mismatch(_)) if !is_current => {
                 interruption = Some(Finding::Unconfirmed);
                 return ControlFlow::Break(());
             }
-            Err(Violation::BatchTooLarge) => {
-                let message = "validating the batch takes too many steps: send smaller batches";
-                interruption = Some(Finding::Invalid(Rejected::new(ErrorCode::MESSAGE_TOO_LARGE, message)));
+            Err(Violation::SliceEnded) => {
+                let record_errors = std::mem::take(&mut record_errors);
+                interruption =
+                    Some(Finding::Unfinished(Progress { slices: slices + 1, checked: index - 1, record_errors }));
                 return ControlFlow::Break(());
             }
             Err(Violation::Unframed(reason) | Violation::Mismatch(reason)) => reason,

@@ -2,30 +2,34 @@
 //!
 //! This is the first stage of a produce operation, before backpressure and transaction verification. Each batch passes it
 //! once and in its producer's order. One that does not match the shard's snapshot waits for a refresh that starts after
-//! its arrival, and is rejected only by that result.
+//! its arrival, and is rejected only by that result. One that takes long is validated in slices.
 
 mod batch;
 mod refreshes;
 mod retries;
+mod slices;
 
 use crate::context::{Context, Deadline};
 use crate::interface::operation::{Acknowledge, Claim, Outcome, PartitionOp, ReplyTo};
 use crate::interface::schemas::{Rules, Snapshot, Validator};
 use crate::replicas::Replicas;
 use crate::replicas::held_memory::{Held, HeldMemory};
-use batch::Finding;
+use batch::{Finding, Progress, Slice};
 use bytes::Bytes;
 use metadata::config::{Resource, ResourceKind};
 use metadata::{Delta, Image, TopicChange};
 use record::{Header, Inspected, Rejected};
 use refreshes::{Evidence, Refreshes};
 use retries::Retries;
+use slices::Slices;
 use std::collections::{BTreeMap, VecDeque};
 use types::{ErrorCode, Instant, ProducerId, Text, TopicId, TopicPartition};
 
 const WAIT_MAX_MS: u64 = 5_000;
 /// For each shard, even if the request memory is unlimited.
 const HELD_BYTES_MAX: u64 = 64 << 20;
+
+type QueueKey = (TopicPartition, ProducerId);
 
 #[derive(Default)]
 pub(crate) struct SchemaValidation {
@@ -36,11 +40,12 @@ pub(crate) struct SchemaValidation {
     /// The validated topics.
     topics: BTreeMap<TopicId, (Text, Result<Rules, String>)>,
     /// No queue is empty. The producers without an id share one for each partition.
-    queues: BTreeMap<(TopicPartition, ProducerId), VecDeque<Append>>,
+    queues: BTreeMap<QueueKey, VecDeque<Append>>,
     /// No later than the first `Append::until`.
     expires_at: Option<Instant>,
     refreshes: Refreshes,
     retries: Retries,
+    slices: Slices,
 }
 
 struct Append {
@@ -54,6 +59,14 @@ struct Append {
     refresh: u64,
     /// Never later than that of the appends behind it.
     until: Instant,
+    /// Set while it waits for its next slice, and so not for a refresh.
+    progress: Option<Progress>,
+}
+
+impl Append {
+    fn key(&self) -> QueueKey {
+        (self.partition, self.header.producer_id)
+    }
 }
 
 enum Verdict {
@@ -123,9 +136,9 @@ impl Replicas {
         let left_ms = acknowledge.map_or(u64::MAX, |acknowledge| acknowledge.by.ms_since(context.now.at) / 2);
         let until = context.now.at.plus_ms(left_ms.min(WAIT_MAX_MS));
         let refresh = self.schemas.refreshes.next();
-        let append = Append { partition, header, records, acknowledge, claim, to, refresh, until };
-        let is_behind = self.schemas.queues.contains_key(&(partition, header.producer_id));
-        let verdict = if is_behind { None } else { self.judge(context, &append) };
+        let mut append = Append { partition, header, records, acknowledge, claim, to, refresh, until, progress: None };
+        let is_behind = self.schemas.queues.contains_key(&append.key());
+        let verdict = if is_behind { None } else { self.judge(context, &mut append) };
         if self.schemas.topics.contains_key(&partition.topic)
             && let Some(validator) = &self.schemas.validator
         {
@@ -137,9 +150,10 @@ impl Replicas {
         }
     }
 
-    /// `None` while the append must wait for a refresh.
-    fn judge(&mut self, context: &Context, append: &Append) -> Option<Verdict> {
-        let Append { partition, header, records, .. } = append;
+    /// `None` while the append must wait for a refresh, or for its next slice.
+    fn judge(&mut self, context: &Context, append: &mut Append) -> Option<Verdict> {
+        let progress = append.progress.take().unwrap_or_default();
+        let Append { partition, header, records, .. } = &*append;
         let SchemaValidation { validator, topics, refreshes, retries, .. } = &mut self.schemas;
         let Some((topic, rules)) = topics.get(&partition.topic) else { return Some(Verdict::Pass(None)) };
         let is_elected = context.image.partition(*partition).is_some_and(|it| it.leader == Some(context.node.id));
@@ -157,11 +171,12 @@ impl Replicas {
             (_, Err(problem)) => refuse(problem),
             (Some(validator), Ok(rules)) => {
                 let bytes_max = log.map_or(usize::MAX, |log| log.config().max_message_bytes as usize);
-                batch::check(records, bytes_max, validator.checker(topic, *rules), evidence == Evidence::Current)
+                let (checker, is_current) = (validator.checker(topic, *rules), evidence == Evidence::Current);
+                batch::check(records, bytes_max, Slice { checker, progress, is_current })
             }
         };
         match (finding, evidence, log) {
-            (Finding::Valid(_), Evidence::Outdated, _) => None,
+            (Finding::Valid(_) | Finding::Unfinished(_), Evidence::Outdated, _) => None,
             (Finding::Valid(inspected), ..) => Some(Verdict::Pass(Some(inspected))),
             (_, _, Some(log)) if retries::is_repeated(log, header) => Some(Verdict::Repeated),
             (Finding::Invalid(rejected), _, Some(_)) => Some(Verdict::Reject(rejected)),
@@ -169,6 +184,13 @@ impl Replicas {
             (Finding::Invalid(_), _, None) => Some(Verdict::Retry("the partition is not ready".to_owned())),
             (Finding::Unconfirmed, Evidence::Unavailable, _) => Some(Verdict::Retry(refreshes.problem())),
             (Finding::Unconfirmed, ..) => None,
+            (Finding::Unfinished(_), ..) if context.stopping => {
+                Some(Verdict::Retry("the broker is stopping".to_owned()))
+            }
+            (Finding::Unfinished(progress), ..) => {
+                append.progress = Some(progress);
+                None
+            }
         }
     }
 
@@ -179,7 +201,10 @@ impl Replicas {
         }
         self.held.add(append.to, Held::of(&append.records, append.acknowledge));
         self.schemas.plan_expiry(context, append.until);
-        let queue = self.schemas.queues.entry((append.partition, append.header.producer_id)).or_default();
+        if append.progress.is_some() {
+            self.schemas.slices.enqueue(context, append.key());
+        }
+        let queue = self.schemas.queues.entry(append.key()).or_default();
         for earlier in queue.iter_mut().rev().take_while(|earlier| earlier.until > append.until) {
             earlier.until = append.until;
         }
@@ -221,24 +246,33 @@ impl Replicas {
     pub(crate) fn schemas_refreshed(&mut self, context: &mut Context, result: Result<Snapshot, String>) {
         let Some(validator) = &mut self.schemas.validator else { return };
         self.schemas.refreshes.end(context, result.map(|snapshot| validator.replace(snapshot)));
-        self.release_validated(context, |_| true);
-        if let Some(validator) = self.schemas.validator.as_ref().filter(|_| !self.schemas.queues.is_empty()) {
+        self.release_validated(context, |first| first.progress.is_none());
+        let next = self.schemas.refreshes.next();
+        let is_awaited = self.schemas.queues.values().filter_map(VecDeque::back).any(|last| last.refresh >= next);
+        if let Some(validator) = self.schemas.validator.as_ref().filter(|_| is_awaited) {
             self.schemas.refreshes.note_use(context, &**validator, true);
         }
     }
 
     /// Decides on the appends that have waited too long, or on all at shutdown.
     pub(crate) fn expire_validations(&mut self, context: &mut Context) {
-        let now = if context.stopping { Instant(u64::MAX) } else { context.now.at };
+        let (now, is_stopping) = (context.now.at, context.stopping);
         self.schemas.expires_at = None;
-        self.release_validated(context, |first| first.until <= now);
+        self.release_validated(context, |first| is_stopping || first.progress.is_none() && first.until <= now);
+    }
+
+    pub(crate) fn resume_validation(&mut self, context: &mut Context) {
+        if let Some(key) = self.schemas.slices.on_timer(context) {
+            self.release_validated(context, |first| first.key() == key);
+        }
     }
 
     fn release_validated(&mut self, context: &mut Context, is_due: impl Fn(&Append) -> bool) {
         for (key, mut queue) in std::mem::take(&mut self.schemas.queues) {
             self.apply_now(context, key.0);
             let is_due = queue.front().is_some_and(&is_due);
-            while let Some(verdict) = queue.front().filter(|_| is_due).and_then(|first| self.judge(context, first)) {
+            while let Some(verdict) = queue.front_mut().filter(|_| is_due).and_then(|first| self.judge(context, first))
+            {
                 let append = queue.pop_front().expect("it was just judged");
                 let to = append.to;
                 self.held.remove(to);
@@ -246,7 +280,11 @@ impl Replicas {
                 context.done.extend(outcome.map(|outcome| (to, outcome)));
             }
             if let Some(first) = queue.front() {
-                self.schemas.plan_expiry(context, first.until);
+                if first.progress.is_none() {
+                    self.schemas.plan_expiry(context, first.until);
+                } else if is_due {
+                    self.schemas.slices.enqueue(context, key);
+                }
                 self.schemas.queues.insert(key, queue);
             }
         }
