@@ -86,6 +86,24 @@ fn no_id_is_issued_again_after_the_topic_is_deleted_or_undeleted() {
     assert_eq!(register("int"), ids[0]);
 }
 
+#[test]
+fn a_topic_that_was_created_again_is_undeleted_by_its_id() {
+    let bucket = Node::new();
+    let (node, client) = start(&[&backed_up_to(&bucket)]);
+    client.register("older", "int").ok();
+    wait_for_upload(&node);
+    let id = node.run("sed -n 's/^topic_id: //p' data/_schemas-0/partition.metadata").trim().to_owned();
+    node.run("vltava topic delete _schemas --timeout 60");
+    client.register("newer", "long").ok();
+    node.run("vltava topic delete _schemas --timeout 60");
+    wait("the deletion in the bucket", || {
+        node.attempt("vltava bucket deleted --config server.properties").is_ok_and(|listing| listing.contains(&id))
+    });
+    node.run(&format!("vltava bucket undelete {id} --config server.properties --timeout 60"));
+    assert_eq!(client.get("/subjects").ok().to_string(), r#"["older"]"#);
+    client.register("next", "float").ok();
+}
+
 fn backed_up_to(bucket: &Node) -> String {
     format!(
         "{PLAINTEXT}vltava.remote.storage.url=file://{}/bucket\nvltava.remote.upload.interval.ms=100\n\
