@@ -29,7 +29,7 @@ impl Validator for ShardValidator {
                 self.inner.check(check, data, header).map_err(|violation| match violation {
                     validation::Violation::Unframed(reason) => Violation::Unframed(reason),
                     validation::Violation::Mismatch(reason) => Violation::Mismatch(reason),
-                    validation::Violation::SliceEnded => Violation::BatchTooLarge,
+                    validation::Violation::SliceEnded => Violation::SliceEnded,
                 })?;
             }
             Ok(())
