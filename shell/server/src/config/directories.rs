@@ -9,7 +9,7 @@ use broker::config::Settings;
 use std::path::{Path, PathBuf};
 
 /// Set by an image. It replaces the platform's default, so every setting overrides it.
-const IMAGE_DEFAULT: &str = "VLTAVA_IMAGE_DATA_DIR";
+pub const IMAGE_DEFAULT: &str = "VLTAVA_IMAGE_DATA_DIR";
 
 /// The data directories, and whether the first one holds only the metadata log.
 pub fn data_dirs(settings: &Settings, environment: &[(String, String)]) -> Result<(Vec<PathBuf>, bool), String> {
@@ -63,21 +63,31 @@ fn outranks(singular: &RawSetting, plural: &RawSetting) -> bool {
         || plural.is_image_default() && !singular.is_image_default() && !singular.is_variable("KAFKA_")
 }
 
-/// Fails if a displaced directory holds a node's data, unless one of `used` is that directory or a copy of it.
+/// Fails if a displaced directory holds a node's data, unless one of `used` is that directory or a current copy of it.
 pub fn refuse_abandoning(displaced: &[PathBuf], used: &[PathBuf]) -> Result<(), String> {
     let identity = |path: &PathBuf| {
         let properties = MetaProperties::parse(&std::fs::read(path.join(MetaProperties::FILE)).ok()?);
         Some((properties.cluster_id().map(str::to_owned), properties.node_id(), properties.directory_id()))
     };
     let is_used = |path: &PathBuf| {
-        used.contains(path) || identity(path).is_some_and(|id| used.iter().filter_map(identity).any(|it| it == id))
+        let is_copy = |copy: &PathBuf| identity(copy) == identity(path) && last_write(copy) >= last_write(path);
+        used.contains(path) || identity(path).is_some() && used.iter().any(is_copy)
     };
     let has_data = |path: &PathBuf| path.join(MetaProperties::FILE).exists() || super::has_metadata(path);
     let Some(former) = displaced.iter().find(|path| has_data(path) && !is_used(path)) else { return Ok(()) };
     let (former, used) = (former.display(), Vec::from_iter(used.iter().map(|it| it.display().to_string())).join(","));
     Err(format!(
-        "{former} holds a node's data, but the settings name {used}, which does not have it; nothing was changed. Older \
-         releases used {former} with these settings. Copy its contents there, including hidden files, or set \
+        "{former} holds a node's data, but the settings name {used}, which does not have all of it; nothing was changed. Older \
+         releases used {former} with these settings. Stop the old node and copy its contents there, including hidden files, or set \
          VLTAVA_LOG_DIRS={former}. To start without that data, pass --data-dir {used}"
     ))
+}
+
+/// When a segment was last written, in whole seconds, because archives keep no more.
+fn last_write(directory: &Path) -> Option<u64> {
+    let entries = |path: PathBuf| std::fs::read_dir(path).into_iter().flatten().flatten().map(|entry| entry.path());
+    let segments =
+        entries(directory.to_owned()).flat_map(entries).filter(|it| it.extension().is_some_and(|it| it == "log"));
+    let newest = segments.filter_map(|path| path.metadata().ok()?.modified().ok()).max()?;
+    Some(newest.duration_since(std::time::UNIX_EPOCH).ok()?.as_secs())
 }

@@ -173,12 +173,12 @@ pub fn from_file(path: &Path) -> Result<Vec<RawSetting>, String> {
     Ok(given.collect())
 }
 
-/// `VLTAVA_LOG_RETENTION_MS` is `log.retention.ms`.
+/// `VLTAVA_LOG_RETENTION_MS` is `log.retention.ms`. Two underscores stand for one.
 fn from_environment(environment: &[(String, String)]) -> Vec<RawSetting> {
     let own =
         environment.iter().filter(|(variable, value)| variable.starts_with(PREFIX) && !is_foreign(variable, value));
     let given = own.map(|(variable, value)| {
-        let plain = variable[PREFIX.len()..].to_ascii_lowercase().replace('_', ".");
+        let plain = variable[PREFIX.len()..].to_ascii_lowercase().replace('_', ".").replace("..", "_");
         let ours = format!("{OWN}{plain}");
         let is_ours = find(ResourceKind::Broker, &plain).is_none() && find(ResourceKind::Broker, &ours).is_some();
         RawSetting {

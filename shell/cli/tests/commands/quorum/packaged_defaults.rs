@@ -48,4 +48,20 @@ fn a_variable_that_was_overridden_does_not_abandon_the_data() {
     check("--data-dir mine", "cluster.id=other");
     format("mine", "real");
     check("", "cluster.id=real");
+    // The old node has run again since the copy.
+    fs::create_dir(cluster.root.join("packaged/rivers-0")).unwrap();
+    fs::write(cluster.root.join("packaged/rivers-0/00000000000000000000.log"), "").unwrap();
+    check("", "packaged holds a node's data");
+}
+
+#[test]
+fn the_default_image_does_not_ignore_a_request_for_authentication() {
+    let cluster = Cluster::new();
+    let image = format!("VLTAVA_IMAGE_DATA_DIR={}/image KAFKA_LISTENERS=SASL_PLAINTEXT://:1", cluster.root.display());
+    let refused = plan(&cluster, "--data-dir mine", &image);
+    assert!(refused.contains("refusing to listen without authentication"), "{refused}");
+    let own = "VLTAVA_LISTENERS=SASL_PLAINTEXT://:1 VLTAVA_SASL_ENABLED_MECHANISMS=SCRAM-SHA-512 \
+               VLTAVA_LISTENER_NAME_SASL__PLAINTEXT_SASL_ENABLED_MECHANISMS=SCRAM-SHA-256";
+    let accepted = plan(&cluster, "--data-dir mine", &format!("{image} {own}"));
+    assert!(accepted.starts_with("mine"), "{accepted}");
 }

@@ -40,7 +40,7 @@ pub struct Translation {
 
 pub fn translate(options: &Options, environment: &[(String, String)]) -> Result<Translation, String> {
     let mut image = Translation { environment: environment.to_vec(), ..Translation::default() };
-    let Some(selected) = image.variable(SELECTOR) else { return Ok(image) };
+    let Some(selected) = image.variable(SELECTOR) else { return check_unread_variables(image, options) };
     image.environment.sort();
     image.file = options.config.as_deref().map_or(Ok(Vec::new()), from_file)?;
     match selected.as_str() {
@@ -58,6 +58,27 @@ pub fn translate(options: &Options, environment: &[(String, String)]) -> Result<
     }
     if !image.unused.is_empty() {
         image.warnings.push(format!("ignoring variables that match no broker setting: {}", image.unused.join(", ")));
+    }
+    Ok(image)
+}
+
+/// The default image reads no `KAFKA_*` variables, which must not leave a broker open or its volume empty unnoticed.
+fn check_unread_variables(mut image: Translation, options: &Options) -> Result<Translation, String> {
+    if image.variable(super::directories::IMAGE_DEFAULT).is_none() {
+        return Ok(image);
+    }
+    let has_listeners = image.variable("VLTAVA_LISTENERS").is_some()
+        || options.config.is_some()
+        || options.listen.is_some()
+        || options.set.iter().any(|it| it.starts_with("listeners="));
+    let settings = ["LISTENERS", "ADVERTISED_LISTENERS", "LISTENER_SECURITY_PROTOCOL_MAP", "LOG_DIRS"];
+    for name in settings.iter().flat_map(|it| [format!("KAFKA_{it}"), format!("KAFKA_CFG_{it}")]) {
+        let Some(value) = image.variable(&name) else { continue };
+        let message = format!("this image does not read {name}; use VLTAVA_* variables, or a drop-in image");
+        if !has_listeners && (value.contains("SASL") || value.contains("SSL")) {
+            return Err(format!("refusing to listen without authentication: {message}"));
+        }
+        image.warnings.push(message);
     }
     Ok(image)
 }
