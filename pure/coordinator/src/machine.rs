@@ -42,6 +42,12 @@ pub trait Machine: Sized {
     /// transactional record takes effect when its transaction commits.
     fn replay(&mut self, of: Option<ProducerId>, key: &Bytes, value: Option<&Bytes>) -> Result<(), Corrupt>;
 
+    /// Counts the replayed records that give a group its first position in a partition. A restore that lacks such a record
+    /// cannot tell that the group has read there.
+    fn first_positions(&self) -> u64 {
+        0
+    }
+
     /// Applies a transaction marker of this producer.
     fn end_transaction(&mut self, producer: ProducerId, commit: bool);
 

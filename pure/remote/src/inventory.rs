@@ -46,6 +46,17 @@ impl Uploaded {
 }
 
 impl Inventory {
+    /// The offsets of one topic.
+    #[must_use]
+    pub fn of_topic(&self, topic: TopicId) -> Inventory {
+        let [first, last] = [0, i32::MAX].map(|index| TopicPartition { topic, partition: PartitionIndex(index) });
+        Inventory {
+            partitions: self.partitions.range(first..=last).map(|(partition, it)| (*partition, *it)).collect(),
+            backlogs: self.backlogs.range(first..=last).map(|(partition, it)| (*partition, *it)).collect(),
+            ..Inventory::default()
+        }
+    }
+
     pub(crate) fn encode(&self, out: &mut Writer) {
         self.complete_at.iter().for_each(|at| out.line(format_args!("complete {}", at.0)));
         self.excluded.iter().for_each(|topic| out.line(format_args!("excluded {topic}")));

@@ -14,6 +14,8 @@ use types::{Instant, LeaderEpoch, Now, Offset, ShardId, Text, Timestamp, TopicPa
 const READ_PROBLEM_MS: u64 = 300_000;
 /// How long a transaction may hold the restore point back without a warning, unless the upload interval is longer.
 const OPEN_TRANSACTION_MIN_MS: u64 = 10_000;
+/// It bounds the requests that short-lived groups cause.
+const EARLY_UPLOAD_PAUSE_MS: u64 = 5000;
 
 pub struct Manager<D: Disk = log::DynDisk> {
     cluster_id: Text,
@@ -156,20 +158,38 @@ impl<D: Disk> Manager<D> {
         pending.for_each(|partition| self.wake(now, partition));
     }
 
+    /// Uploads a leader's records below `end` at once, or `EARLY_UPLOAD_PAUSE_MS` after the last such upload.
+    pub fn upload_soon(&mut self, now: Now, partition: TopicPartition, end: Offset) {
+        let (state, mut context) = self.open(now, partition);
+        let at = match state.early_upload {
+            Some((_, planned)) if planned >= now.at => planned,
+            Some((_, last)) => last.plus_ms(EARLY_UPLOAD_PAUSE_MS).max(now.at),
+            None => now.at,
+        };
+        state.early_upload = Some((end, at));
+        context.wake_at(at);
+    }
+
     /// As `expedite`, unless the partition's requests are failing.
     pub fn upload_before_deletion(&mut self, now: Now, partition: TopicPartition, log: &Log<D>, end: Offset) -> bool {
         !self.is_failing(partition) && self.expedite(now, partition, log, end)
     }
 
-    /// Uploads a leader's records below `end` at once, if their objects would outlive a deletion. Returns whether that is pending.
-    pub fn expedite(&mut self, now: Now, partition: TopicPartition, log: &Log<D>, end: Offset) -> bool {
+    /// The first offset below `end` that is not uploaded, if its object would outlive a deletion.
+    #[must_use]
+    pub fn first_pending(&self, partition: TopicPartition, log: &Log<D>, end: Offset) -> Option<Offset> {
         let tuning = &self.shared.tuning;
         let writer = self.partitions.get(&partition).and_then(|state| state.writer.as_ref());
         let grace_ms =
             writer.map_or_else(|| tuning.grace_ms_of(log, &Default::default()), |it| it.grace_ms(tuning, log));
         let is_wanted = log.config().remote.uploads && !tuning.is_read_only && grace_ms > 0;
         let uploaded = self.status(partition).map_or(Offset::ZERO, |status| status.end).max(log.start_offset());
-        if !is_wanted || end <= uploaded {
+        (is_wanted && uploaded < end).then_some(uploaded)
+    }
+
+    /// Uploads a leader's records from `first_pending` to `end` at once. Returns whether there are any.
+    pub fn expedite(&mut self, now: Now, partition: TopicPartition, log: &Log<D>, end: Offset) -> bool {
+        if self.first_pending(partition, log, end).is_none() {
             return false;
         }
         let (state, mut context) = self.open(now, partition);
@@ -277,8 +297,9 @@ impl<D: Disk> Manager<D> {
             return false;
         };
         let message = format!(
-            "that of producer {producer} has been open for at least {} s, so the {} records from offset {first} on are not \
-             uploaded; `vltava transaction list` shows it, and `vltava transaction abort` ends it",
+            "in {}, that of producer {producer} has been open for at least {} s, so the {} records from offset {first} on \
+             are not uploaded; `vltava transaction list` shows it, and `vltava transaction abort` ends it",
+            log.identity().folder,
             ms / 1000,
             log.end_offset().minus(first)
         );

@@ -11,7 +11,7 @@ use crate::writer::{Leader, Writer};
 use crate::{Index, Manifest, PartitionKeys, View, retention};
 use log::{Disk, Error, Log, Reason, Resume, Span};
 use std::sync::Arc;
-use types::{LeaderEpoch, Offset};
+use types::{Instant, LeaderEpoch, Offset};
 
 /// The shortest pause between a follower's checks for uploads. Each takes up to three requests, however many segments it finds.
 const POLL_MS: u64 = 1000;
@@ -80,6 +80,8 @@ pub(crate) struct Partition<D: Disk> {
     pub reader: Reader,
     pub writer: Option<Box<Writer<D::File>>>,
     pub restart: Option<Restart>,
+    /// The records below this offset are due at this time, whatever the upload interval.
+    pub early_upload: Option<(Offset, Instant)>,
     offload: Offload,
     recalling: Recalling<D>,
     /// The running recall has read from a manifest that was replaced, and must begin again.
@@ -96,6 +98,7 @@ impl<D: Disk> Partition<D> {
             reader: Reader::default(),
             writer: None,
             restart: None,
+            early_upload: None,
             offload: Offload::default(),
             recalling: Recalling::Idle,
             is_recall_outdated: false,
@@ -144,6 +147,9 @@ impl<D: Disk> Partition<D> {
                 }
                 self.reader.loader.view.iter().try_for_each(|view| retention::expire(context, log, &view.manifest))?;
                 let writer = self.writer.as_mut().expect("a leader has a writer");
+                if let Some((end, _)) = self.early_upload.filter(|(_, at)| context.is_due(*at)) {
+                    writer.expedite(end);
+                }
                 let leader = Leader { high_watermark, last_stable_offset };
                 needs.sync = writer.drive(context, &mut self.reader, log, Some(leader))?;
             }

@@ -96,7 +96,7 @@ fn run(command: Command) -> Result<(), error::CliError> {
         Command::Migrate(migrate) => migrate.run(),
         Command::Restore(restore) => restore.run(),
         Command::Bucket(bucket) => bucket.run(),
-        Command::Topic(topic) => topic.run(),
+        Command::Topic(topic) => topic.with_default_timeout().run(),
         Command::Produce(produce) => produce.run(),
         Command::Consume(consume) => consume.run(),
         Command::Schema(schema) => schema.run(),

@@ -42,7 +42,7 @@ pub struct Connection {
     /// A file of Kafka client properties
     #[arg(long, value_name = "FILE", global = true)]
     pub command_config: Option<PathBuf>,
-    /// The request and delivery timeout [default: 7 for requests, 30 for delivering records]
+    /// The request and delivery timeout [default: 7 for requests, 30 for records and deletions]
     #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=3600), global = true)]
     pub timeout: Option<u64>,
     /// Print machine-readable JSON

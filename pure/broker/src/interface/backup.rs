@@ -200,7 +200,7 @@ impl BackupJob {
                     offset,
                     created_at: now,
                     records: topic_records(previous, topic),
-                    inventory: topic_inventory(previous, topic),
+                    inventory: previous.inventory.of_topic(topic),
                 };
                 keys.insert(0, deletion.put_deletion(bucket, cluster_id, topic)?);
             }
@@ -241,9 +241,4 @@ fn topic_records(backup: &Backup, id: TopicId) -> Vec<bytes::Bytes> {
         _ => false,
     });
     own.map(|(bytes, _)| bytes.clone()).collect()
-}
-
-fn topic_inventory(backup: &Backup, id: TopicId) -> Inventory {
-    let own = backup.inventory.partitions.iter().filter(|(partition, _)| partition.topic == id);
-    Inventory { partitions: own.map(|(partition, uploaded)| (*partition, *uploaded)).collect(), ..Inventory::default() }
 }

@@ -41,6 +41,8 @@ pub struct StoredPartition {
     pub partition: TopicPartition,
     /// Those of the log at its last upload.
     pub offsets: Range<Offset>,
+    /// The records after those that the last metadata backup knew.
+    pub missing_records: i64,
     /// The first offset that can be brought back.
     pub first_offset: Offset,
     /// Removed offsets whose uploads the log has not continued. It may have had other records there since.
@@ -176,7 +178,6 @@ impl Restore {
             }
         }
         let configs = known.and_then(|_| image.overrides(&Resource::topic(name.clone()))).into_iter().flatten();
-        let uploaded = inventory.partitions.range(of(0)..=of(i32::MAX)).map(|(partition, it)| (*partition, *it));
         Ok(StoredTopic {
             id,
             state,
@@ -189,7 +190,7 @@ impl Restore {
                 .and_then(|it| it.partition(PartitionIndex(0)))
                 .map(|it| super::snapshot::target_replicas(it).count()),
             configs: configs.map(|(name, value)| (name.clone(), value.clone())).collect(),
-            inventory: Inventory { partitions: uploaded.collect(), ..Inventory::default() },
+            inventory: inventory.of_topic(id),
             name,
         })
     }
@@ -202,8 +203,10 @@ impl Restore {
                 (plan.with_removed(objects)?, plan.manifest.start..plan.manifest.next_offset());
             let first_offset = with_removed.first().map_or(offsets.start, |first| first.segment.base);
             let doubtful = first_offset..doubtful_end.max(first_offset);
+            let backlog = topic.inventory.backlogs.get(&partition).copied().unwrap_or_default();
             Ok(StoredPartition {
                 partition,
+                missing_records: backlog.high_watermark.max(plan.manifest.high_watermark).minus(offsets.end).max(0),
                 offsets,
                 first_offset,
                 doubtful,

@@ -39,6 +39,7 @@ use crate::log_dir::Directory;
 use crate::membership::Membership;
 use crate::replicas::Replicas;
 use crate::replication::Replication;
+use crate::requests::SlotId;
 use crate::requests::authorizer::AuthorizationCache;
 use crate::requests::calls::Calls;
 use crate::requests::client_metrics::PushedMetrics;
@@ -51,10 +52,12 @@ use crate::requests::quotas::Quotas;
 use crate::requests::sasl_authentication::SaslSessions;
 use crate::shard::requests::Api;
 use crate::share::Shares;
+use bytes::Bytes;
 use metadata::Image;
 use metadata::acl::Authorizer;
 use metadata::config::Settings;
 use metadata::names::{CONSUMER_OFFSETS, TRANSACTION_STATE};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use types::{ErrorCode, Instant, Now, PartitionIndex, Rng, ShardId, TopicPartition};
 
@@ -84,6 +87,8 @@ pub(crate) struct Shard {
     clock_check: ClockCheck,
     backups: Backups,
     reporter: uploads::Reporter,
+    /// DeleteTopics requests that wait for uploads.
+    held_deletions: BTreeMap<SlotId, Bytes>,
     /// Only on the active controller.
     balancer: Option<Box<Balancer>>,
     load_reporter: balancer::Reporter,
@@ -146,6 +151,7 @@ impl Shard {
             membership: parts.membership,
             health: Health::default(),
             clock_check: ClockCheck::default(),
+            held_deletions: BTreeMap::new(),
             unacknowledged_images: Vec::new(),
             is_slice_planned: false,
         }

@@ -157,6 +157,7 @@ impl Shard {
 
     /// Cleans up after a closed connection, and cancels its requests.
     pub(crate) fn closed(&mut self, connection: ConnId) {
+        self.release_deletions(connection);
         self.sasl_sessions.close(connection);
         self.policies.close(connection);
         self.close_share_sessions(connection);

@@ -2,9 +2,9 @@
 //!
 //! The broker that receives the request does this, because a dedicated controller has no connections to brokers.
 
-use crate::interface::Level;
 use crate::interface::operation::{Outcome, PartitionOp, ShardOp};
 use crate::interface::rpc::{Rpc, RpcChannel, UPLOAD_TAG};
+use crate::interface::{ConnId, Level};
 use crate::requests::SlotId;
 use crate::requests::calls::Until;
 use crate::shard::Shard;
@@ -33,7 +33,6 @@ pub(crate) struct FinalUploads {
 /// Each outstanding call holds a reference, and the last one releases the request.
 struct HeldRequest {
     slot: SlotId,
-    frame: Bytes,
     until: Instant,
 }
 
@@ -49,7 +48,19 @@ impl Shard {
     }
 
     pub(super) fn upload_and_forward(&mut self, slot: SlotId, frame: Bytes, uploads: FinalUploads) {
-        self.request_uploads(Arc::new(HeldRequest { slot, frame, until: uploads.until }), uploads.partitions);
+        self.held_deletions.insert(slot, frame);
+        self.request_uploads(Arc::new(HeldRequest { slot, until: uploads.until }), uploads.partitions);
+    }
+
+    /// Ends the wait for a client that has given up. Later, the request could delete a topic that the client has created again.
+    pub(super) fn release_deletions(&mut self, connection: ConnId) {
+        let own = SlotId { connection, number: 0 }..=SlotId { connection, number: u64::MAX };
+        for (slot, frame) in Vec::from_iter(self.held_deletions.extract_if(own, |_, _| true)) {
+            let text = "the client of a DeleteTopics request has disconnected during the last uploads, so the topics' newest \
+                        records cannot be undeleted";
+            self.context.log(Level::Warn, text.to_owned());
+            self.forward(slot, frame, None);
+        }
     }
 
     fn request_uploads(&mut self, held: Arc<HeldRequest>, partitions: Vec<TopicPartition>) {
@@ -115,9 +126,8 @@ impl Shard {
             );
             self.context.log(Level::Warn, text);
         }
-        // A client that has gone retries, and may then create the topic again.
-        if let Some(held) = Arc::into_inner(held).filter(|it| self.connections.is_open(it.slot.connection)) {
-            self.forward(held.slot, held.frame, None);
+        if let Some((slot, frame)) = Arc::into_inner(held).and_then(|it| self.held_deletions.remove_entry(&it.slot)) {
+            self.forward(slot, frame, None);
         }
     }
 }

@@ -90,6 +90,7 @@ pub struct Coordinator {
     is_loaded: bool,
     /// The number of records produced but not yet replayed.
     unreplayed: usize,
+    first_positions: u64,
     expiry: Expiry,
     /// Groups with offsets of open transactions, by producer.
     transactions: BTreeMap<ProducerId, BTreeSet<Text>>,
@@ -112,6 +113,7 @@ impl Coordinator {
             rng,
             is_loaded: false,
             unreplayed: 0,
+            first_positions: 0,
             expiry: Expiry::default(),
             transactions: BTreeMap::new(),
         }
@@ -327,6 +329,10 @@ impl Machine for Coordinator {
     type Undo = Undo;
     type Next = share::Next;
     type Wish = share::StateRequest;
+
+    fn first_positions(&self) -> u64 {
+        self.first_positions
+    }
 
     fn next_wake(&self) -> Option<Instant> {
         self.next_wake()

@@ -7,6 +7,7 @@ use super::modern::RecordType;
 use super::records::{self, Key};
 use super::state::Group;
 use super::{Coordinator, Corrupt, Note, Record, cancel_timers, on};
+use crate::generated::ShareGroupStatePartitionMetadataKey;
 use bytes::Bytes;
 use types::codec::Reader;
 use types::{ProducerId, Text};
@@ -57,7 +58,11 @@ impl Coordinator {
                 let group = self.groups.entry(group).or_insert_with_key(Group::new);
                 match transaction {
                     Some(producer) => group.hold_offset(producer, topic, partition, committed),
-                    None => group.set_offset(topic, partition, committed),
+                    None => {
+                        let is_first = group.offsets.get(&topic).is_none_or(|known| !known.contains_key(&partition));
+                        self.first_positions += u64::from(is_first);
+                        group.set_offset(topic, partition, committed);
+                    }
                 }
             }
             (Key::Offset { group, topic, partition }, None) => {
@@ -80,6 +85,8 @@ impl Coordinator {
                 Err(cause) if !self.is_loaded => {
                     self.unreadable.get_or_insert(Unreadable { group, cause, count: 0 }).count += 1;
                 }
+                // Without this record, a share group would initialize its partitions again.
+                Ok(()) if record_type.number == ShareGroupStatePartitionMetadataKey::KEY => self.first_positions += 1,
                 result => result?,
             },
             (Key::Other, _) => {}

@@ -58,6 +58,7 @@ pub struct Coordinator {
     entries: BTreeMap<Key, Entry>,
     /// The offset of the batch that was replayed last.
     batch_offset: Offset,
+    first_positions: u64,
     /// Present once the log is loaded.
     maintenance: Option<Maintenance>,
 }
@@ -65,7 +66,13 @@ pub struct Coordinator {
 impl Coordinator {
     #[must_use]
     pub fn new(config: Config) -> Coordinator {
-        Coordinator { config, entries: BTreeMap::new(), batch_offset: Offset::ZERO, maintenance: None }
+        Coordinator {
+            config,
+            entries: BTreeMap::new(),
+            batch_offset: Offset::ZERO,
+            first_positions: 0,
+            maintenance: None,
+        }
     }
 
     /// A new interval applies after the current one.
@@ -98,6 +105,10 @@ impl Machine for Coordinator {
     type Next = Prune;
     type Wish = Effect;
 
+    fn first_positions(&self) -> u64 {
+        self.first_positions
+    }
+
     fn next_wake(&self) -> Option<Instant> {
         self.maintenance.as_ref().map(Maintenance::next_wake)
     }
@@ -108,7 +119,10 @@ impl Machine for Coordinator {
 
     fn replay(&mut self, _of: Option<ProducerId>, key: &Bytes, value: Option<&Bytes>) -> Result<(), Corrupt> {
         let Some((key, change)) = records::decode(key, value)? else { return Ok(()) };
-        match (change, self.entries.get_mut(&key)) {
+        let entry = self.entries.get_mut(&key);
+        self.first_positions +=
+            u64::from(entry.as_ref().is_none_or(|it| it.state().start_offset == UNINITIALIZED_OFFSET));
+        match (change, entry) {
             (Change::Update { delta, .. }, Some(entry)) => entry.update(&delta),
             // The snapshot was pruned, so a later snapshot or a tombstone follows, unless retention removed it.
             (Change::Update { snapshot_epoch, delta }, None) => {

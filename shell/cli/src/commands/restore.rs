@@ -183,7 +183,8 @@ impl Report {
             ))
         } else if damaged > 0 {
             Some(format!(
-                "objects of {} are missing or corrupt; nothing was changed. Put them back, or add --force to restore the rest",
+                "objects of {} are missing or corrupt; nothing was changed. Put them back or, if they are archived, \
+                 restore their storage class. Otherwise add --force to restore the rest",
                 count(damaged, "partition")
             ))
         } else if let Some(titles) = titles(&self.partitions, PartitionReport::may_be_missing) {
@@ -239,7 +240,10 @@ impl Report {
         let changes = [(rewound, &self.groups.rewound), (restarted, &self.groups.restarted)];
         let changes = changes.into_iter().filter(|(_, groups)| !groups.is_empty());
         changes
-            .map(|(what, groups)| format!("{what}: {}", some(groups.iter().map(|it| printable(it).to_string()))))
+            .map(|(what, groups)| format!("{what}: {}", some(groups.iter().map(|it| printable(it)))))
+            .chain([format!(
+                "a group that began after {at} may have no offsets; reset it unless it starts at the earliest"
+            )])
             .collect()
     }
 
@@ -357,7 +361,7 @@ impl Report {
         }
         let others: Vec<NodeId> = self.plan.brokers().into_iter().filter(|id| *id != self.node).collect();
         let join = format!(
-            "Then start these brokers with the same bucket, empty directories, --join and no zookeeper.connect: {}.\n",
+            "Then start these brokers with the same bucket, empty directories and --join: {}.\n",
             list(&others)
         );
         format!(

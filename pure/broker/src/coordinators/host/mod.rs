@@ -222,8 +222,14 @@ impl<M: HostedCoordinator> Host<M> {
             match partition.and_then(|partition| append_batch(context, replicas, partition, decision.producer, rest)) {
                 Ok((base_offset, count)) => {
                     machine.begin_batch(base_offset);
+                    let first_positions = machine.first_positions();
                     for Record { key, value } in &rest[..count] {
                         machine.replay(of, key, value.as_ref()).expect("a record that was just encoded can be decoded");
+                    }
+                    if let Ok(partition) = partition
+                        && machine.first_positions() > first_positions
+                    {
+                        replicas.upload_soon(context, partition);
                     }
                     stored += count;
                 }

@@ -1,13 +1,22 @@
-//! Describes how far this shard's leaders have uploaded, and hurries them before a shutdown.
+//! Describes how far this shard's leaders have uploaded, and hurries them.
 
 use crate::context::Context;
 use crate::interface::backup::{PartitionUploads, ShardUploads};
 use crate::replicas::Replicas;
 use remote::Backlog;
 use std::collections::BTreeMap;
-use types::Offset;
+use types::{Offset, TopicPartition};
 
 impl Replicas {
+    /// The records that a leader has now do not wait for the upload interval.
+    pub(crate) fn upload_soon(&mut self, context: &Context, partition: TopicPartition) {
+        let log =
+            self.table.peek(partition).and_then(|replica| replica.log()).filter(|log| log.config().remote.uploads);
+        if let Some((remote, log)) = self.remote.as_mut().filter(|remote| remote.is_active).zip(log) {
+            remote.manager.upload_soon(context.now, partition, log.end_offset());
+        }
+    }
+
     pub(crate) fn uploads(&mut self, context: &mut Context, flushes: bool) -> ShardUploads {
         let Some(remote) = self.remote.as_mut().filter(|remote| remote.is_active) else {
             return ShardUploads::default();

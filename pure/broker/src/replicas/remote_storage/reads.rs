@@ -2,6 +2,7 @@
 //! after a timeout. Deletions wait for uploads in the same way.
 
 use crate::context::{Context, Deadline};
+use crate::interface::Level;
 use crate::interface::delayed::{Wait, Waiting};
 use crate::interface::operation::{Outcome, PartitionOp, ReplyTo};
 use crate::replicas::Replicas;
@@ -87,7 +88,16 @@ impl Replicas {
                 to,
             );
         }
+        let active = self.remote.as_ref().filter(|remote| remote.is_active).zip(replica.log());
+        let pending = active.and_then(|(remote, log)| remote.manager.first_pending(partition, log, before));
         let deleted = replica.delete_records(before);
+        if let Some(first) = pending.filter(|_| deleted.is_ok()) {
+            let (title, last) = (context.title(partition), before.plus(-1));
+            let text = format!(
+                "deleted offsets {first} to {last} of {title} before their upload, so they cannot be undeleted"
+            );
+            context.log_about(context.about(partition), Level::Warn, text);
+        }
         if let (Some(remote), Ok(start)) = (&mut self.remote, &deleted) {
             remote.manager.note_deletion(context.now, partition, *start);
         }

@@ -117,3 +117,16 @@ fn an_open_transaction_is_reported_with_the_records_that_it_holds_back() {
     queue.end_transaction(6, true);
     assert_eq!((queue.offload(0).health_issues(1), report(&queue).lost_records), (Vec::new(), 0));
 }
+
+#[test]
+fn a_new_group_is_restored_before_the_upload_interval_has_passed() {
+    let mut brokers = start(&[NO_GRACE], &[]);
+    commit(brokers.offload(6), "old", 1);
+    brokers.sleep_ms(400_000);
+    let mut queue = Queue::open(&mut brokers, 2);
+    queue.offload(0).offload(1);
+    ["first", "second"].into_iter().for_each(|group| commit(&mut queue, group, 6));
+    queue.sleep_ms(6000);
+    restore_at(&mut queue, None).reboot();
+    assert_eq!((["first", "second"].map(|group| committed(&mut queue, group)), queue.stored().0), ([0, 0], 2));
+}

@@ -146,6 +146,23 @@ fn a_topic_is_deleted_during_an_outage_with_a_warning() {
 }
 
 #[test]
+fn a_deletion_that_cannot_wait_for_its_uploads_proceeds_and_reports_the_missing_records() {
+    let mut brokers = start(FREQUENT_UPLOADS, &[]);
+    Queue::open(brokers.offload(1), 0).produce_in_transaction(6, 0);
+    delete_records(brokers.offload(5), "t", 2);
+    assert!(brokers.lines.iter().any(|line| line.contains("deleted offsets 1 to 1 of t-0 before their upload")));
+    let connection = brokers.connect_to_shard(1, 1);
+    brokers.send(connection, 5, &message!(DeleteTopicsRequest { topic_names: vec!["t".into()], timeout_ms: 60_000 }));
+    brokers.sleep_ms(1000);
+    assert!(brokers.is_waiting(connection));
+    brokers.disconnect(connection);
+    let (restore, _) = plan_at(brokers.offload(0), None);
+    let topic = restore.stored_topics().unwrap().remove(0);
+    assert!(matches!(topic.state, TopicState::Deleted { .. }));
+    assert_eq!(restore.stored_partitions(&topic).unwrap()[0].missing_records, 6);
+}
+
+#[test]
 fn a_purge_erases_the_values_that_compaction_has_removed() {
     for (settings, later_records) in [(&[FREQUENT_UPLOADS[0], FREQUENT_SWEEPS][..], 0), (FREQUENT_UPLOADS, 1)] {
         let mut brokers = start(settings, &[("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0")]);

@@ -61,8 +61,12 @@ impl Purge {
             ));
         }
         if !reports.iter().any(|it| it.has_deleted) {
+            let advice = match reports.is_empty() {
+                true => "A deletion takes up to 30 s to arrive, and a tombstone up to vltava.remote.upload.interval.ms",
+                false => "The report says what remains",
+            };
             return Err(CliError::failed(format!(
-                "nothing was erased: in the bucket, topic `{}` exists and has no removed segments. A deletion takes up to 30 s to arrive",
+                "nothing was erased: in the bucket, topic `{}` exists and has no removed segments. {advice}",
                 self.topic
             )));
         }
@@ -149,7 +153,7 @@ impl Report {
             if it.may_have_superseded() {
                 notes.push(format!(
                     "in partition {index}, {}{} overwritten or deleted values{}. After a purge, the leader replaces this copy with \
-                     its compacted log at its next upload or sweep; then purge again",
+                     its compacted log at its next sweep, or when it uploads a new record; then purge again",
                     if it.is_partial { "at least " } else { "" },
                     it.superseded,
                     it.superseded_offsets.as_ref().map(at).unwrap_or_default()

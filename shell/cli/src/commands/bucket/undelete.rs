@@ -124,6 +124,12 @@ impl Request {
             }
         }
         partitions.iter().flat_map(|it| it.skipped(&topic.name)).for_each(|note| eprintln!("note: {note}"));
+        for it in partitions.iter().filter(|it| it.missing_records > 0) {
+            let (count, index) = (it.missing_records, it.partition.partition);
+            eprintln!(
+                "note: the copy lacks at least {count} records at the end of partition {index}, which were not uploaded"
+            );
+        }
         if topic.replication_factor.is_none() {
             eprintln!(
                 "note: the bucket lacks this topic's metadata, so the copy has default configs, and no partitions after {}, the last \

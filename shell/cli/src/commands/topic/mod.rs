@@ -36,6 +36,18 @@ actions! {
     }
 }
 
+/// A deletion waits for the uploads to the bucket for half of its timeout.
+const DELETION_TIMEOUT_SECONDS: u64 = 30;
+
+impl Topic {
+    pub fn with_default_timeout(mut self) -> Topic {
+        if matches!(self.action, Action::Delete(_) | Action::DeleteRecords(_)) {
+            self.connection.timeout.get_or_insert(DELETION_TIMEOUT_SECONDS);
+        }
+        self
+    }
+}
+
 /// Create topics.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
