@@ -81,7 +81,7 @@ pub struct Schema(Parsed);
 
 enum Parsed {
     Avro(avro::Schema),
-    Protobuf(protobuf::Schema),
+    Protobuf(Box<protobuf::Schema>),
     Json(json::Schema),
 }
 
@@ -102,7 +102,7 @@ impl Schema {
         limits::check_sizes(text, imports)?;
         Schema::new(match format {
             Format::Avro => Parsed::Avro(avro::Schema::parse(text, imports)?),
-            Format::Protobuf => Parsed::Protobuf(protobuf::Schema::parse(text, imports)?),
+            Format::Protobuf => Parsed::Protobuf(Box::new(protobuf::Schema::parse(text, imports)?)),
             Format::Json => Parsed::Json(json::Schema::parse(text, imports)?),
         })
     }
@@ -113,7 +113,7 @@ impl Schema {
         limits::check_sizes(text, imports)?;
         Schema::new(match format {
             Format::Avro => Parsed::Avro(avro::Schema::parse_lenient(text, imports)?),
-            Format::Protobuf => Parsed::Protobuf(protobuf::Schema::parse_lenient(text, imports)?),
+            Format::Protobuf => Parsed::Protobuf(Box::new(protobuf::Schema::parse_lenient(text, imports)?)),
             Format::Json => Parsed::Json(json::Schema::parse_lenient(text, imports)?),
         })
     }

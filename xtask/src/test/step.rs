@@ -118,7 +118,8 @@ mod tests {
     fn what_is_skipped_does_not_count_as_passed() {
         let tests = "SKIPPED a::b: no Go\nSKIPPED a::b: no npm\ntest result: ok. 3 passed; 0 failed; 0 ignored";
         for (output, expected) in [("0 passed, 0 failed, 1 skipped", (0, 1)), (tests, (2, 1))] {
-            let tally = run(shell(&format!("echo '{output}'"), "0").unwrap(), &mut |_| {}).unwrap();
+            let tally =
+                run(shell(&format!("echo '{output}'"), "0").expect("it has a path"), &mut |_| {}).expect("sh runs");
             assert_eq!((tally.passed, tally.skipped), expected);
         }
     }

@@ -1,7 +1,5 @@
 //! A restore returns every group to the restore point, because the output of later commits may be lost.
 
-#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 use super::fixture::*;
 use super::restore::{FREQUENT_UPLOADS, commit, committed, confirm, damage, plan_at, restore_at};
 use super::restore_points::after_the_restore_point;
