@@ -7,6 +7,7 @@ use crate::platform;
 use broker::MetaProperties;
 use broker::config::Settings;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, UNIX_EPOCH};
 
 /// Set by an image. It replaces the platform's default, so every setting overrides it.
 pub const IMAGE_DEFAULT: &str = "VLTAVA_IMAGE_DATA_DIR";
@@ -70,7 +71,9 @@ pub fn refuse_abandoning(displaced: &[PathBuf], used: &[PathBuf]) -> Result<(), 
         Some((properties.cluster_id().map(str::to_owned), properties.node_id(), properties.directory_id()))
     };
     let is_used = |path: &PathBuf| {
-        let is_copy = |copy: &PathBuf| identity(copy) == identity(path) && last_write(copy) >= last_write(path);
+        let is_copy = |copy: &PathBuf| {
+            identity(copy) == identity(path) && last_write(copy).map(latest_possible) >= last_write(path)
+        };
         used.contains(path) || identity(path).is_some() && used.iter().any(is_copy)
     };
     let has_data = |path: &PathBuf| path.join(MetaProperties::FILE).exists() || super::has_metadata(path);
@@ -83,11 +86,18 @@ pub fn refuse_abandoning(displaced: &[PathBuf], used: &[PathBuf]) -> Result<(), 
     ))
 }
 
-/// When a segment was last written, in whole seconds, because archives keep no more.
-fn last_write(directory: &Path) -> Option<u64> {
+/// An archive or a file system may have cut a time to whole seconds, or to a smaller unit.
+fn latest_possible(time: Duration) -> Duration {
+    let unit_ns =
+        [1_000_000_000, 1_000_000, 1000, 100].into_iter().find(|unit| time.subsec_nanos().is_multiple_of(*unit));
+    time + Duration::new(0, unit_ns.map_or(0, |unit| unit - 1))
+}
+
+/// When a segment was last written, since 1970.
+fn last_write(directory: &Path) -> Option<Duration> {
     let entries = |path: PathBuf| std::fs::read_dir(path).into_iter().flatten().flatten().map(|entry| entry.path());
     let segments =
         entries(directory.to_owned()).flat_map(entries).filter(|it| it.extension().is_some_and(|it| it == "log"));
     let newest = segments.filter_map(|path| path.metadata().ok()?.modified().ok()).max()?;
-    Some(newest.duration_since(std::time::UNIX_EPOCH).ok()?.as_secs())
+    newest.duration_since(UNIX_EPOCH).ok()
 }

@@ -2,6 +2,7 @@
 
 use super::Cluster;
 use std::fs;
+use std::time::{Duration, UNIX_EPOCH};
 
 /// What `serve --dry-run` prints.
 fn plan(cluster: &Cluster, flags: &str, variables: &str) -> String {
@@ -48,10 +49,17 @@ fn a_variable_that_was_overridden_does_not_abandon_the_data() {
     check("--data-dir mine", "cluster.id=other");
     format("mine", "real");
     check("", "cluster.id=real");
-    // The old node has run again since the copy.
-    fs::create_dir(cluster.root.join("packaged/rivers-0")).unwrap();
-    fs::write(cluster.root.join("packaged/rivers-0/00000000000000000000.log"), "").unwrap();
-    check("", "packaged holds a node's data");
+    let write_segment = |name: &str, at_ms| {
+        fs::create_dir_all(cluster.root.join(name).join("rivers-0")).unwrap();
+        let segment = fs::File::create(cluster.root.join(name).join("rivers-0/00000000000000000000.log")).unwrap();
+        segment.set_modified(UNIX_EPOCH + Duration::from_millis(at_ms)).unwrap();
+    };
+    write_segment("packaged", 9500);
+    for (copy_ms, is_current) in [(9500, true), (9400, false), (9000, true), (8000, false)] {
+        write_segment("mine", copy_ms);
+        let plan = plan(&cluster, "--config file", "VLTAVA_LOG_DIR=mine");
+        assert_eq!(plan.contains("packaged holds a node's data"), !is_current, "{copy_ms}: {plan}");
+    }
 }
 
 #[test]
@@ -60,7 +68,7 @@ fn the_default_image_does_not_ignore_a_request_for_authentication() {
     let image = format!("VLTAVA_IMAGE_DATA_DIR={}/image KAFKA_LISTENERS=SASL_PLAINTEXT://:1", cluster.root.display());
     let refused = plan(&cluster, "--data-dir mine", &image);
     assert!(refused.contains("refusing to listen without authentication"), "{refused}");
-    let own = "VLTAVA_LISTENERS=SASL_PLAINTEXT://:1 VLTAVA_SASL_ENABLED_MECHANISMS=SCRAM-SHA-512 \
+    let own = "VLTAVA_LISTENERS=SASL_PLAINTEXT://:1,PLAINTEXT://127.0.0.1:2 VLTAVA_INTER_BROKER_LISTENER_NAME=PLAINTEXT \
                VLTAVA_LISTENER_NAME_SASL__PLAINTEXT_SASL_ENABLED_MECHANISMS=SCRAM-SHA-256";
     let accepted = plan(&cluster, "--data-dir mine", &format!("{image} {own}"));
     assert!(accepted.starts_with("mine"), "{accepted}");
