@@ -8,7 +8,7 @@ use crate::log_dir::{
     Startup, Step, has_metadata_log, replica_dirs,
 };
 use crate::takeover;
-use log::{Disk, DynDisk, Trust};
+use log::{Disk, DynDisk};
 use metadata::Image;
 use metadata::controller::LastStop;
 use std::cell::LazyCell;
@@ -86,11 +86,11 @@ impl Plan {
     pub fn describe(&self) -> Vec<String> {
         let mut lines = Vec::new();
         for Planned { directory, steps } in &self.directories {
-            let recovery = match directory.last_run.trust {
+            let recovery = match directory.last_run.stop {
                 _ if directory.is_new => "new",
-                Trust::Stopped => "shut down cleanly",
-                Trust::Killed => "not shut down cleanly; the end of each log is checked",
-                Trust::PowerLost => "may have lost unsynced data; each log is checked from its recovery point",
+                LastStop::Clean => "shut down cleanly",
+                LastStop::Killed => "not shut down cleanly; the end of each log is checked",
+                LastStop::PowerLost => "may have lost unsynced data; each log is checked from its recovery point",
             };
             match steps {
                 Ok(steps) => {
@@ -290,10 +290,5 @@ fn check_ids(planned: &[Planned]) -> Result<(), BootError> {
 
 /// Directories of different runs show that one of them is an older copy.
 fn last_stop(run: &LastRun, first: &LastRun) -> LastStop {
-    match run.trust {
-        _ if run.broker_epoch != first.broker_epoch => LastStop::PowerLost,
-        Trust::Stopped => LastStop::Clean,
-        Trust::Killed => LastStop::Killed,
-        Trust::PowerLost => LastStop::PowerLost,
-    }
+    if run.broker_epoch == first.broker_epoch { run.stop } else { LastStop::PowerLost }
 }

@@ -19,16 +19,16 @@ use crate::interface::loggers::Loggers;
 use crate::interface::node::{Listener, Node};
 use crate::interface::security::Security;
 use crate::interface::{ActiveController, Level};
-use crate::log_dir::{Directory, METADATA_DIR, Missing, has_metadata_log};
+use crate::log_dir::{Directory, LastRun, METADATA_DIR, Missing, has_metadata_log};
 use crate::membership::broker_lifecycle::Lifecycle;
 use crate::membership::controller::ControllerHost;
 use crate::membership::metadata_store::{MetadataStore, StoreResources};
 use crate::membership::{Membership, relocation};
 use crate::shard::{Parts, Shard};
 use crate::takeover;
-use log::{Disk, DynDisk, Trust};
+use log::{Disk, DynDisk};
 use metadata::config::{METADATA_HOME, Settings};
-use metadata::controller::SUPPORTED_FEATURES;
+use metadata::controller::{LastStop, SUPPORTED_FEATURES};
 use metadata::{Broker, Endpoint, Image};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -112,7 +112,7 @@ pub(crate) fn boot(start: Start, storage: Option<Arc<remote::Storage>>) -> Resul
     let Opened { owner, directories, last_stop, mut notes } = Plan::new(&start, bucket, &mut rng)?.apply()?;
     let directories = Arc::new(directories);
     let inter_broker = inter_broker(&settings, &start.listeners, &mut notes);
-    let trust = directories[METADATA_DIR].last_run.trust;
+    let LastRun { trust, stop, .. } = directories[METADATA_DIR].last_run;
     let disk = directories[METADATA_DIR].disk.clone().expect("the metadata directory is online");
     let node = Node {
         cleaner_schedule: Default::default(),
@@ -174,7 +174,7 @@ pub(crate) fn boot(start: Start, storage: Option<Arc<remote::Storage>>) -> Resul
         lifecycle.registered_alone(epoch);
     }
     notes.extend(messages.into_iter().map(|text| (Level::Info, text)));
-    if trust == Trust::PowerLost && !is_restored && controller_host.image().topic_count() > 0 {
+    if stop == LastStop::PowerLost && !is_restored && controller_host.image().topic_count() > 0 {
         notes.push((Level::Warn, "unclean shutdown detected: recovering logs from their recovery points".into()));
     }
     let image = Arc::new(if alone { controller_host.initial_image() } else { Image::default() });

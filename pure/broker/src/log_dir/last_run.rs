@@ -5,13 +5,17 @@ use super::scan::ReplicaDir;
 use super::state::{self, StateFile, Unreadable};
 use super::{CheckpointRow, Format, Freshness, MetaProperties, Recovery, Scan, State, replica_dirs};
 use log::Trust;
+use metadata::controller::LastStop;
 use std::collections::BTreeMap;
 use types::{Offset, PartitionIndex, Text, TopicPartition, Uuid};
 
 /// What the last run left behind in one directory.
 #[derive(Clone, Debug)]
 pub(crate) struct LastRun {
+    /// How far the files can be trusted without a scan.
     pub trust: Trust,
+    /// Whether records may be lost. A clean shutdown syncs them all, but not the indexes, so after a reboot this is better than `trust`.
+    pub stop: LastStop,
     /// Kafka wrote the logs last, and not all of them are recovered yet.
     pub is_takeover: bool,
     /// From the clean shutdown marker, whether Kafka or Vltava wrote it.
@@ -26,6 +30,7 @@ impl LastRun {
     pub fn none() -> LastRun {
         LastRun {
             trust: Trust::PowerLost,
+            stop: LastStop::PowerLost,
             is_takeover: false,
             broker_epoch: None,
             is_rebuilt: false,
@@ -42,6 +47,15 @@ impl LastRun {
             true => Trust::Killed,
             false => Trust::PowerLost,
         };
+        // Releases without a state file did not sync their logs at a shutdown.
+        let is_synced = shutdown.is_vltava()
+            && matches!((&scan.state_file, state.header.recovery), (Some(Ok(_)), Recovery::Done(_)));
+        let stop = match trust {
+            Trust::Stopped => LastStop::Clean,
+            Trust::Killed => LastStop::Killed,
+            Trust::PowerLost if is_synced => LastStop::Clean,
+            Trust::PowerLost => LastStop::PowerLost,
+        };
         let keyed = |mut row: CheckpointRow| {
             if row.freshness == Freshness::Closed && !shutdown.is_vltava() {
                 row.freshness = Freshness::Running;
@@ -50,6 +64,7 @@ impl LastRun {
         };
         LastRun {
             trust,
+            stop,
             is_takeover: state.header.recovery == Recovery::Takeover,
             broker_epoch: shutdown.broker_epoch(),
             is_rebuilt: !matches!(scan.state_file, Some(Ok(_))) && !has_markers(scan) && !has_kafka_run(scan),
