@@ -116,6 +116,10 @@ pub(crate) enum Deadline {
     Scrub,
     /// Removes lagging followers from the ISR.
     Isr,
+    /// Samples what this shard is waiting for.
+    Stalls,
+    /// Tries again to reserve this node's stop.
+    ReserveStop,
     /// The metadata store's timers.
     Quorum,
     /// Fences brokers whose sessions expired.

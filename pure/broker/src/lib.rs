@@ -11,6 +11,7 @@ mod boot;
 mod checkpoints;
 mod clock_check;
 mod compat;
+mod conditions;
 mod context;
 mod coordinators;
 mod health;
@@ -60,6 +61,7 @@ pub use interface::{
 };
 pub use log_dir::{CheckpointRow, MetaProperties, Missing, stored_topic_ids};
 pub use metadata::acl;
+pub use metadata::condition::MAINTENANCE_WAIT;
 pub use metadata::config;
 pub use metadata::config::Settings;
 pub use metadata::{names, remote_storage, zookeeper};

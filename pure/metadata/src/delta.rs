@@ -24,6 +24,7 @@ pub struct Delta {
     pub topics: BTreeMap<TopicId, TopicChange>,
     /// Resources whose configurations changed; not those of deleted topics.
     pub configs: BTreeSet<Resource>,
+    /// Brokers whose registration or condition changed.
     pub brokers: BTreeSet<NodeId>,
     /// Whether a controller registration changed.
     pub controllers: bool,
@@ -42,6 +43,14 @@ impl Delta {
     #[must_use]
     pub fn is_empty(&self) -> bool {
         *self == Delta::default()
+    }
+
+    /// Whether the dynamic settings of any broker may have changed.
+    #[must_use]
+    pub fn changes_broker_settings(&self) -> bool {
+        self.configs
+            .iter()
+            .any(|it| it.kind == ResourceKind::Broker && !crate::condition::is_stored_in(it.kind, &it.name))
     }
 
     /// Compares two images, for when the records between them are not available.
@@ -69,7 +78,8 @@ impl Delta {
         let changed = configured.filter(|resource| old.overrides(resource) != new.overrides(resource));
         delta.configs = changed.filter(|resource| !is_deleted(resource)).cloned().collect();
         let brokers = old.brokers().chain(new.brokers()).map(|broker| broker.id);
-        delta.brokers = brokers.filter(|id| old.broker(*id) != new.broker(*id)).collect();
+        let differs = |id: &NodeId| old.broker(*id) != new.broker(*id) || old.condition(*id) != new.condition(*id);
+        delta.brokers = brokers.filter(differs).collect();
         delta.controllers = !old.controllers().eq(new.controllers());
         delta.features = !old.features().eq(new.features());
         let only_in = |one: &Image, other: &Image| {

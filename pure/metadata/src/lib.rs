@@ -8,6 +8,7 @@ mod api_error;
 pub mod backup_history;
 pub mod balancer;
 mod cluster_state;
+pub mod condition;
 pub mod config;
 pub mod controller;
 pub mod cordon;

@@ -65,6 +65,15 @@ impl Objection {
         Objection { kind: "no_controller", text, is_temporary: true }
     }
 
+    /// Another operator has reserved a stop.
+    #[must_use]
+    pub fn maintenance(node: NodeId) -> Objection {
+        let text = format!(
+            "node {node} is in maintenance, until it has restarted and caught up or you run `vltava broker maintenance end {node}`"
+        );
+        Objection { kind: "maintenance", text, is_temporary: true }
+    }
+
     /// `None` if the node has no vote, or the other running voters are a majority.
     #[must_use]
     pub fn of_quorum(node: NodeId, voters: &[NodeId], is_running: &dyn Fn(NodeId) -> bool) -> Option<Objection> {
@@ -103,7 +112,7 @@ impl Replication<'_> {
     }
 }
 
-/// Empty for a broker that is down. `is_running` may know of a failure before the image does.
+/// Empty for a broker that is down. One that was demoted out of an ISR does not wait to rejoin it. `is_running` may know of a failure before the image does.
 #[must_use]
 pub fn risks(
     image: &Image,
@@ -115,7 +124,7 @@ pub fn risks(
     if image.broker(node).is_none_or(|broker| broker.fenced) {
         return found;
     }
-    let is_alive = |id| is_running(id) && image.broker(id).is_some_and(|it| it.is_alive());
+    let is_alive = |id| is_running(id) && !image.lags(id) && image.broker(id).is_some_and(|it| it.is_alive());
     for topic in image.topics_of(node) {
         let set = image.overrides(&Resource::topic(topic.name.clone())).unwrap_or(&empty);
         let min_isr = usize::try_from(TopicConfig::min_insync_replicas(settings, set)).unwrap_or(1);
@@ -123,7 +132,14 @@ pub fn risks(
             let (has_leader, is_reassigning) = (state.leader.is_some(), state.is_reassigning());
             let replication =
                 Replication { replicas: &state.replicas, isr: &state.isr, has_leader, is_reassigning, min_isr };
+            let is_spared = || {
+                image.lags(node)
+                    && !state.isr.contains(&node)
+                    && !image.needs_lagging_replicas(state, min_isr)
+                    && state.isr.iter().all(|id| is_alive(*id))
+            };
             if let Some(risk) = replication.risk(node, &is_alive)
+                && !is_spared()
                 && !image.offline_replicas(state).contains(&node)
             {
                 found.entry(risk).or_default().push(TopicPartition { topic: topic.id, partition });

@@ -7,12 +7,13 @@
 //! the first write. Metadata needs only an arm in `required_by`, which every decision of the controller passes through.
 
 use crate::api_error::refuse;
-use crate::config::{LISTENER_PREFIX, METADATA_HOME, Resource, Settings};
+use crate::config::{LISTENER_PREFIX, METADATA_HOME, Resource, ResourceKind, Settings};
 use crate::controller::{Command, SUPPORTED_FEATURES};
 use crate::names::{SHARE_GROUP_STATE, TRANSACTION_STATE};
 use crate::snapshot::METADATA_VERSION;
 use crate::{
-    Broker, GroupProtocol, Image, MetadataVersion, Record, Refused, cluster_state, remote_storage, schema_validation,
+    Broker, GroupProtocol, Image, MetadataVersion, Record, Refused, cluster_state, condition, remote_storage,
+    schema_validation,
 };
 use types::Text;
 
@@ -26,7 +27,7 @@ pub const FIRST_RELEASE: i16 = 1;
 /// Build 9a06232, the last that does not register its level.
 pub const SECOND_RELEASE: i16 = 2;
 /// The highest level of this build. From level 3 on, every node enforces the gate.
-pub const LATEST: i16 = 4;
+pub const LATEST: i16 = 5;
 /// The first level that runs beside Kafka, and covers everything that Kafka 4.4 may have enabled.
 const LIVE_MIGRATION: i16 = 3;
 
@@ -72,6 +73,10 @@ pub const REPLICA_REPAIR: Capability = Capability { name: "the comparison and re
 pub const RESTORE_POINTS: Capability = Capability { name: "restore points and undeleting", level: 4 };
 /// Older releases neither report their load nor throttle the controller's moves.
 pub const BALANCER: Capability = Capability { name: "healing, balancing and decommissioning", level: 4 };
+/// Older releases would neither report delays nor keep a degraded replica out of the ISR.
+pub const CONDITIONS: Capability = Capability { name: "demotion and maintenance", level: 5 };
+/// Older leaders would commit alone while another replica is still listed as eligible.
+pub(crate) const CONFIRMED_SOLE_LEADERS: Capability = Capability { name: "the confirmation of sole leaders", level: 5 };
 /// Kafka before 4.4 can neither serve the request nor read its record.
 pub const CONTROLLER_UNREGISTRATION: Capability = Capability { name: "controller unregistration", level: 3 };
 const KAFKA_4_4_METADATA: Capability = Capability { name: "a metadata.version above 30", level: 3 };
@@ -125,6 +130,9 @@ const CONFIGS: &[Capability] = &[
     Capability { name: schema_validation::VALUE, level: 4 },
     Capability { name: schema_validation::VALUE_PAYLOAD, level: 4 },
     Capability { name: schema_validation::VALUE_STRATEGY, level: 4 },
+    Capability { name: condition::ENABLE, level: 5 },
+    Capability { name: condition::QUIET, level: 5 },
+    Capability { name: condition::TIMEOUT, level: 5 },
 ];
 
 /// Capabilities whose records also need a `metadata.version`.
@@ -308,6 +316,7 @@ pub fn check_command(image: &Image, command: &Command) -> Result<(), Refused> {
         Command::SetToken(_) | Command::RemoveTokens { .. } => image.require(DELEGATION_TOKENS),
         Command::AlterQuotas { .. } => image.require(QUOTAS),
         Command::ReportLogs { .. } | Command::PlanElections { .. } => image.require(REPLICA_REPAIR),
+        Command::BeginMaintenance(_) | Command::EndMaintenance { .. } => image.require(CONDITIONS),
         Command::MoveReplicas(_) => image.require(BALANCER),
         Command::UnregisterController { .. } => image.require(CONTROLLER_UNREGISTRATION),
         _ => Ok(()),
@@ -359,6 +368,12 @@ fn required_by(record: &Record) -> Option<Capability> {
             if config.value.as_ref().is_some_and(|value| uses_remote_storage(&config.name, value)) =>
         {
             Some(REMOTE_STORAGE)
+        }
+        Record::Config(config)
+            if ResourceKind::from_code(config.resource_type)
+                .is_some_and(|kind| condition::is_stored_in(kind, &config.resource_name)) =>
+        {
+            config.value.is_some().then_some(CONDITIONS)
         }
         Record::Config(config) => CONFIGS.iter().copied().find(|new| config.value.is_some() && config.name == new.name),
         Record::FeatureLevel(feature) => required_by_feature(&feature.name, feature.feature_level),

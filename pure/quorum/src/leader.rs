@@ -373,21 +373,41 @@ impl<D: Disk> Quorum<D> {
 
     /// Resigns, and names the voters with the longest logs as preferred successors.
     pub fn resign(&mut self, now: Now) {
-        if self.leading().is_some() {
-            self.resign_as(now, true);
+        self.resign_for(now, &|_| true);
+    }
+
+    /// Resigns if the other voters can elect one that `is_fit` at once, and returns whether it did. It does not touch the disk,
+    /// which may be why it resigns.
+    pub fn hand_over(&mut self, now: Now, is_fit: &dyn Fn(NodeId) -> bool) -> bool {
+        let Role::Leader(leading) = &self.role else { return false };
+        let (voters, silence_max_ms) = (self.storage.voters(), 2 * self.config.fetch_wait_ms());
+        let others = voters.iter().filter(|voter| voter.id != self.config.node);
+        let running: Vec<(ReplicaKey, &Progress)> = others
+            .filter_map(|voter| leading.progress_of(voter))
+            .filter(|(_, progress)| now.at.ms_since(progress.fetched_at) <= silence_max_ms)
+            .collect();
+        let has_successor = running.len() >= voters.majority()
+            && running.iter().any(|(key, progress)| is_fit(key.id) && progress.offset >= self.high_watermark);
+        if has_successor {
+            self.resign_for(now, is_fit);
+        }
+        has_successor
+    }
+
+    fn resign_for(&mut self, now: Now, is_fit: &dyn Fn(NodeId) -> bool) {
+        if let Some(leading) = self.step_down(now) {
+            self.send_end_quorum_epoch(now, &leading, is_fit);
             self.announce();
         }
     }
 
-    pub(crate) fn resign_as(&mut self, now: Now, notify_voters: bool) {
+    /// Ends the leadership, if any, without notifying the voters.
+    pub(crate) fn step_down(&mut self, now: Now) -> Option<Box<LeaderState>> {
+        self.leading()?;
         let wait_ms = self.election_wait_ms();
         let deadline = now.at.plus_ms(wait_ms);
         let next = Role::Resigned(Waiting { deadline, probe_at: deadline });
-        let before = std::mem::replace(&mut self.role, next);
-        let Role::Leader(leading) = before else {
-            self.role = before;
-            return;
-        };
+        let Role::Leader(leading) = std::mem::replace(&mut self.role, next) else { return None };
         self.leader = None;
         if leading.confirmed {
             let epoch = self.epoch;
@@ -405,18 +425,16 @@ impl<D: Disk> Quorum<D> {
                 "the quorum leader changed; the voter change may still be committed",
             );
         }
-        if notify_voters {
-            self.send_end_quorum_epoch(now, &leading);
-        }
+        Some(leading)
     }
 
-    fn send_end_quorum_epoch(&mut self, now: Now, leading: &LeaderState) {
+    fn send_end_quorum_epoch(&mut self, now: Now, leading: &LeaderState, is_fit: &dyn Fn(NodeId) -> bool) {
         let me = self.config.node;
         let others: Vec<Voter> = self.storage.voters().iter().filter(|voter| voter.id != me).cloned().collect();
         let held = |voter: &Voter| leading.progress_of(voter).map_or(Offset::NONE, |(_, progress)| progress.offset);
         let key = |voter: &Voter| leading.progress_of(voter).map_or(voter.key(), |(key, _)| key);
         let mut best: Vec<&Voter> = others.iter().collect();
-        best.sort_by_key(|voter| std::cmp::Reverse(held(voter)));
+        best.sort_by_key(|voter| std::cmp::Reverse((is_fit(voter.id), held(voter))));
         let end = EndQuorumEpoch {
             leader: me,
             epoch: self.epoch,

@@ -554,9 +554,7 @@ impl<D: Disk> Quorum<D> {
 
     /// Gives up leadership, if any, before a role change.
     pub(crate) fn leave(&mut self, now: Now) {
-        if matches!(self.role, Role::Leader(_)) {
-            self.resign_as(now, false);
-        }
+        self.step_down(now);
     }
 
     /// Shuts down cleanly; a leader resigns. Send the outputs of `take_outputs` before exiting.

@@ -269,7 +269,7 @@ impl<D: Disk> Replica<D> {
             // electable replicas lack.
             Ok(state) if !leading.isr.iter().all(|id| state.isr.contains(id)) => proposal.stage = Stage::Superseded,
             Ok(state) if state.leader_epoch == leader_epoch && state.partition_epoch >= partition_epoch => {
-                leading.isr = state.isr;
+                (leading.isr, leading.has_eligible) = (state.isr, false);
                 if proposal.confirms_leadership {
                     leading.confirm_leadership(now);
                 }

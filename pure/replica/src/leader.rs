@@ -29,6 +29,8 @@ pub(crate) struct LeaderState {
     pub sequence_grace_until: Instant,
     /// The leadership check that a fetch beyond the log end or a sequence gap triggers.
     pub leadership_check: LeadershipCheck,
+    /// The controller lists eligible replicas outside an ISR that is large enough to commit.
+    pub has_eligible: bool,
 }
 
 /// Confirms leadership when a client knows of records beyond the log end. A deposed leader that is cut off from the controller
@@ -139,6 +141,7 @@ impl LeaderState {
             lag_max_ms: LAG_MAX_MS,
             sequence_grace_until,
             leadership_check: LeadershipCheck::None,
+            has_eligible: false,
         };
         leading.update(me, now, leadership);
         leading
@@ -246,12 +249,12 @@ impl<D: Disk> Replica<D> {
     }
 
     /// Advances the high watermark to the lowest log end offset in the ISR; it never decreases. Nothing is committed
-    /// while the ISR is below `min.insync.replicas`.
+    /// while the ISR is below `min.insync.replicas`, or other replicas are eligible.
     pub(crate) fn advance(&mut self) {
         let (Ok(log), Role::Leader(leading)) = (&self.log, &self.role) else { return };
         let own = own_end(log);
         self.waiters.store(own);
-        if !leading.is_under_min_isr(log.config()) {
+        if !leading.is_under_min_isr(log.config()) && !leading.has_eligible {
             self.raise_high_watermark(leading.min_log_end(own));
         }
     }

@@ -54,6 +54,12 @@ pub(crate) enum Role {
 impl<D: Disk> Replica<D> {
     /// Becomes the leader, or applies a new ISR or replica set as the leader. Returns false if the state is not newer.
     pub fn become_leader(&mut self, now: Instant, leadership: &Leadership) -> bool {
+        self.become_leader_with_elr(now, leadership, &[])
+    }
+
+    /// As `become_leader`. While the ELR has members, they must have every committed record. So nothing is committed until the
+    /// controller has accepted an ISR proposal, which clears the ELR unless the ISR is below `min.insync.replicas`.
+    pub fn become_leader_with_elr(&mut self, now: Instant, leadership: &Leadership, elr: &[NodeId]) -> bool {
         if !self.is_newer(leadership.leader_epoch, leadership.partition_epoch) {
             return false;
         }
@@ -75,6 +81,13 @@ impl<D: Disk> Replica<D> {
                 }
                 self.waiters.change();
             }
+        }
+        let has_eligible = !elr.is_empty() && !self.has_too_few_in_sync();
+        if let Role::Leader(leading) = &mut self.role {
+            leading.has_eligible = has_eligible;
+        }
+        if has_eligible {
+            self.propose_unchanged_isr();
         }
         self.advance();
         true

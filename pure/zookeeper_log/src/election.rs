@@ -17,8 +17,10 @@ impl ZooKeeperLog {
         match controller {
             None => {
                 self.resign(None);
-                if !self.has_ended && self.continuity.gap.is_none() {
-                    self.send(Purpose::Epoch);
+                match self.election.yields {
+                    _ if self.has_ended || self.continuity.gap.is_some() => {}
+                    true => self.send_later(Purpose::Epoch, RETRY_MS),
+                    false => self.send(Purpose::Epoch),
                 }
             }
             Some(None) => {
@@ -40,6 +42,7 @@ impl ZooKeeperLog {
                 // A znode with this node's id is left from its previous run, which other brokers may not know has
                 // ended.
                 let (is_own, epoch) = (controller.view.leader == Some(self.config.node), controller.view.epoch);
+                self.election.yields = false;
                 self.resign((!is_own).then_some(controller.view));
                 if is_own {
                     self.send(Purpose::Clear(epoch));
@@ -64,6 +67,7 @@ impl ZooKeeperLog {
         // A KRaft quorum may have used higher epochs meanwhile.
         let epoch = epoch.max(self.last_epoch).max(self.election.epoch_floor);
         self.election.attempts += 1;
+        self.election.yields = false;
         let attempt = format!("{}-{}", self.config.run, self.election.attempts);
         let endpoint = Some(self.config.endpoint.clone());
         let view = LeaderView { leader: Some(self.config.node), epoch: LeaderEpoch(epoch.0 + 1), endpoint };
@@ -137,6 +141,14 @@ impl ZooKeeperLog {
             return false;
         };
         self.election.deposed = Some(epoch);
+        self.send(Purpose::Clear(epoch));
+        true
+    }
+
+    /// Releases `/controller`, and lets the other nodes go first in the election. Returns false unless this node is the controller.
+    pub fn hand_over(&mut self) -> bool {
+        let Some(epoch) = self.writer.as_ref().map(|writer| writer.epoch) else { return false };
+        self.election.yields = true;
         self.send(Purpose::Clear(epoch));
         true
     }

@@ -159,6 +159,8 @@ pub(crate) struct Election {
     pub reported: Option<LeaderView>,
     /// The last epoch whose failed controller this node deposed.
     pub deposed: Option<LeaderEpoch>,
+    /// The other nodes go first in the next election.
+    pub yields: bool,
     /// The latest epoch of the KRaft quorum that had the metadata before. Not every epoch has a record in the log.
     pub epoch_floor: LeaderEpoch,
     /// Whether `MARK` exists. Brokers of an older release did not create it.

@@ -5,6 +5,7 @@ mod allocations;
 mod bucket_objects;
 mod cidr;
 mod client_metrics;
+mod conditions;
 mod console;
 mod consumer_groups;
 mod coordinator_records;
@@ -50,6 +51,7 @@ impl Tally {
             scram_users::run(&mut Rng::new(case));
             legacy_messages::run(&mut Rng::new(case));
             cidr::run(&mut Rng::new(case));
+            conditions::run(&mut Rng::new(case));
             client_metrics::run(&mut Rng::new(case));
             console::run(&mut Rng::new(case));
             consumer_groups::run(&mut Rng::new(case));

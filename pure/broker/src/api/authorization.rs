@@ -131,6 +131,7 @@ const NEEDS: &[(ApiKey, Needs)] = &[
     (ApiKey::DescribePlan, Cluster(Describe)),
     (ApiKey::DescribeHealth, Cluster(Describe)),
     (ApiKey::CheckStop, Cluster(Describe)),
+    (ApiKey::AlterMaintenance, Each(&[(Alter, TheCluster), (ClusterAction, TheCluster)])),
     // Requests between nodes.
     (ApiKey::Vote, Cluster(ClusterAction)),
     (ApiKey::BeginQuorumEpoch, Cluster(ClusterAction)),
@@ -147,6 +148,7 @@ const NEEDS: &[(ApiKey, Needs)] = &[
     (ApiKey::ReportLogs, Cluster(ClusterAction)),
     (ApiKey::ReportUploads, Cluster(ClusterAction)),
     (ApiKey::ReportLoad, Cluster(ClusterAction)),
+    (ApiKey::ReportCondition, Cluster(ClusterAction)),
     (ApiKey::ReadReplica, Cluster(ClusterAction)),
 ];
 
@@ -398,6 +400,7 @@ pub(super) fn refuse(shard: &mut Shard, request: &Request) -> Option<Step> {
         ReadReplica => ReadReplicaResponse,
         PlanElections => PlanElectionsResponse,
         ReportLoad => ReportLoadResponse,
+        ReportCondition => ReportConditionResponse,
         DescribePlan => DescribePlanResponse,
         DescribeHealth => DescribeHealthResponse,
         CheckStop => CheckStopResponse,

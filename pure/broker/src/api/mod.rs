@@ -8,6 +8,7 @@ mod add_offsets_to_txn;
 mod add_partitions_to_txn;
 mod allocate_producer_ids;
 mod alter_configs;
+mod alter_maintenance;
 mod alter_partition;
 mod alter_partition_reassignments;
 mod alter_replica_log_dirs;
@@ -65,6 +66,7 @@ mod produce;
 mod produce_in_transaction;
 mod quorum;
 mod read_replica;
+mod report_condition;
 mod report_load;
 mod report_logs;
 mod report_uploads;
@@ -229,6 +231,7 @@ serve! {
         (ReportLogs, 0, 0) => decoded(report_logs::start),
         (ReadReplica, 0, 0) => decoded(read_replica::start),
         (ReportLoad, 0, 0) => decoded(report_load::start),
+        (ReportCondition, 0, 0) => decoded(report_condition::start),
     ];
 
     /// Vltava's own administration APIs. Its client infers them from `vltava.version`.
@@ -239,6 +242,7 @@ serve! {
         (DescribePlan, 0, 0) => decoded(describe_plan::start),
         (DescribeHealth, 0, 0) => decoded(describe_health::start),
         (CheckStop, 0, 0) => decoded(check_stop::start),
+        (AlterMaintenance, 0, 0) => decoded(alter_maintenance::start),
     ];
 }
 

@@ -112,6 +112,12 @@ impl ClockCheck {
         self.skews_ms.iter().filter(|(_, ms)| ms.unsigned_abs() > TOLERANCE_MS)
     }
 
+    /// Whether a majority of the clocks contradicts this node's.
+    pub fn is_outvoted(&self, context: &Context) -> bool {
+        let is_agreed = context.time.estimate().is_some_and(|it| it.is_confirmed && it.uncertainty_ms == 0);
+        is_agreed && self.skewed().any(|(node, _)| *node == context.node.id)
+    }
+
     pub fn health_issue(&self, context: &Context) -> Option<HealthIssue> {
         let estimate = context.time.estimate().filter(|_| !self.is_settled(context))?;
         let is_agreed = estimate.is_confirmed && estimate.uncertainty_ms == 0;

@@ -23,6 +23,8 @@ const LOGGED_KINDS: &[(&str, &str)] = &[
     ("fenced", "this broker is unfenced again"),
     ("under_min_isr", "no partition led by this broker is below min.insync.replicas any more"),
     ("brokers_away", "all other brokers are unfenced again"),
+    ("degraded", "no broker is degraded any more"),
+    ("slow_replication", "replication no longer waits for a broker or a disk"),
     ("quorum_degraded", "the metadata quorum has its full fault tolerance again"),
     ("zookeeper_behind", "ZooKeeper has the complete metadata log again"),
     ("duplicate_node_id", "this broker is registered in ZooKeeper"),

@@ -7,6 +7,7 @@ pub(crate) mod audit;
 pub(crate) mod backup;
 pub(crate) mod balancer;
 pub(crate) mod clock;
+pub(crate) mod condition;
 pub(crate) mod delayed;
 pub(crate) mod job;
 pub(crate) mod log_swap;
@@ -338,6 +339,8 @@ pub enum Message<D: Disk = DynDisk> {
     /// The control shard checks that the receiver is not stuck.
     Ping,
     Pong,
+    /// For shard 0, which reports them to the controller.
+    Findings(Box<condition::Findings>),
     /// A start offset has moved: write checkpoints soon.
     CheckpointSoon,
     /// The sender's partitions may have changed since the last checkpoint.

@@ -89,6 +89,10 @@ pub enum ShardOp {
     Health {
         shard: ShardId,
     },
+    /// What a stop would interrupt on a shard, as health issues.
+    Unfinished {
+        shard: ShardId,
+    },
     /// Describes the balancer's plan.
     DescribePlan,
     /// Completes after the changes that a shard has already sent. A follower's session also shows that the follower is alive.
@@ -124,6 +128,8 @@ pub enum ControllerOp {
     CreateInternal(Vec<controller::NewTopic>),
     ReportUploads(super::backup::UploadReport),
     ReportLoad(super::balancer::LoadReport),
+    ReportCondition(super::condition::ConditionReport),
+    AlterMaintenance(super::condition::MaintenanceRequest),
     /// Describes the metadata quorum, on whichever node leads it.
     DescribeQuorum,
 }

@@ -63,6 +63,10 @@ pub(crate) enum RpcChannel {
     Probe,
     /// Load reports, which may be large, and descriptions of the quorum.
     Reports,
+    /// Reports of delays, which a failover waits for.
+    Conditions,
+    /// The stop check's probes of other brokers.
+    StopCheck,
     /// Clock readings, which any delay would distort.
     Clock,
     /// Waits for the uploads before a topic's deletion.

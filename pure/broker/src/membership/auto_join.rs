@@ -190,13 +190,23 @@ impl Membership {
         self.events.push_back(Event::Joining(Joining::Settled));
     }
 
+    /// Whether this node has lost its vote, and regains it without an operator.
+    pub(crate) fn awaits_vote(&mut self, context: &Context) -> bool {
+        let is_replacing = self.auto_join.is_replacing;
+        self.quorum().is_some_and(|quorum| {
+            let is_replaced = !quorum.is_voter() && (is_replacing || quorum.voters().get(context.node.id).is_some());
+            quorum.is_repairing() || is_replaced && may_join(context) && may_change_voters(context, quorum)
+        })
+    }
+
     /// Why the quorum tolerates fewer failures than the operator expects, as far as this node knows.
     pub(crate) fn quorum_warning(&mut self, context: &Context) -> Option<HealthIssue> {
         let AutoJoin { is_newcomer, is_replacing, is_unlisted, .. } = self.auto_join;
         let is_controller_only = self.lifecycle.is_none() && self.image_known;
         let (outdated, me) = (self.outdated_voter.clone(), context.node.id);
         let quorum = self.quorum()?;
-        let (voters, silent) = (quorum.voters().len(), quorum.silent_voters(context.now));
+        let (voters, mut silent) = (quorum.voters().len(), quorum.silent_voters(context.now));
+        silent.retain(|node| context.image.maintenance(*node).is_none());
         let is_replaced = is_replacing || quorum.voters().get(me).is_some();
         let joins_itself = may_join(context) && may_change_voters(context, quorum);
         let is_needed = is_newcomer

@@ -198,6 +198,7 @@ impl Membership {
                         format!("this broker's registration is no longer valid ({code}); registering again"),
                     );
                 }
+                self.suspect_controller(context);
                 self.tick_lifecycle_in(context, RETRY_MS);
             }
         }

@@ -8,6 +8,7 @@ use crate::interface::operation::{ControllerOp, Outcome, ReplyTo};
 use crate::interface::rpc::{Rpc, RpcChannel, RpcError};
 use crate::membership::Membership;
 use crate::membership::broker_lifecycle::previous_epoch;
+use crate::membership::condition_requests::{maintenance_request, reported_condition, reserved};
 use crate::probe;
 use crate::raft::describe_request;
 use metadata::controller::{
@@ -38,6 +39,8 @@ use wire::{DescribeQuorumResponse, ReportLoadRequest};
 const TIMEOUT_MS: u64 = 10_000;
 /// Shorter than a session, so that a heartbeat to an unresponsive controller is retried in time.
 const HEARTBEAT_TIMEOUT_MS: u64 = 3_000;
+/// The next report is more useful than a late one, and its new connection may reach another shard than a stuck one.
+const CONDITION_TIMEOUT_MS: u64 = 1_000;
 
 impl Membership {
     pub(super) fn send_to_controller(
@@ -77,6 +80,8 @@ impl Membership {
             ControllerOp::Decide(Command::ReportLogs { .. })
             | ControllerOp::ReportUploads(_)
             | ControllerOp::ReportLoad(_)
+            | ControllerOp::ReportCondition(_)
+            | ControllerOp::AlterMaintenance(_)
                 if self.controller().is_some_and(|id| context.image.is_kafka_controller(id)) =>
             {
                 return Some(refusal(ErrorCode::UNSUPPORTED_VERSION));
@@ -113,6 +118,17 @@ impl Membership {
                 self.call_controller(context, RpcChannel::Reports, 0, &reported_load(&report), to, |response| {
                     if response.error_code.is_ok() { Outcome::Changed } else { refusal(response.error_code) }
                 });
+            }
+            ControllerOp::ReportCondition(report) if report.broker != context.node.id => {
+                return Some(refusal(ErrorCode::NOT_CONTROLLER));
+            }
+            ControllerOp::ReportCondition(report) => {
+                self.call_controller(context, RpcChannel::Conditions, 0, &reported_condition(report), to, |response| {
+                    if response.error_code.is_ok() { Outcome::Changed } else { refusal(response.error_code) }
+                });
+            }
+            ControllerOp::AlterMaintenance(request) => {
+                self.call_controller(context, RpcChannel::Reports, 0, &maintenance_request(request), to, reserved);
             }
             ControllerOp::DescribeQuorum if self.quorum().is_none() => return Some(self.describe_quorum(context)),
             ControllerOp::DescribeQuorum => {
@@ -344,7 +360,11 @@ impl Membership {
         let Some(at) = self.controller_address() else {
             return context.done.push((to, refusal(ErrorCode::NOT_CONTROLLER)));
         };
-        let timeout_ms = if channel == RpcChannel::Heartbeat { HEARTBEAT_TIMEOUT_MS } else { TIMEOUT_MS };
+        let timeout_ms = match channel {
+            RpcChannel::Heartbeat => HEARTBEAT_TIMEOUT_MS,
+            RpcChannel::Conditions => CONDITION_TIMEOUT_MS,
+            _ => TIMEOUT_MS,
+        };
         let rpc = Rpc { to: &at, channel, version, request, timeout_ms };
         self.send_rpc(context, &rpc, move |_, context, result: Result<C::Response, RpcError>| {
             let outcome = match result {

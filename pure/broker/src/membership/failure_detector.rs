@@ -12,6 +12,7 @@ use crate::interface::rpc::{Address, Rpc, RpcChannel, RpcError};
 use crate::interface::security::PeerListener;
 use crate::interface::{Level, LogFields};
 use crate::membership::{Event, Membership};
+use metadata::condition::{self, Condition};
 use types::NodeId;
 use wire::ApiVersionsRequest;
 
@@ -27,43 +28,69 @@ impl Membership {
         self.suspect(context, broker, epoch);
     }
 
-    /// With ZooKeeper, a killed controller stays elected until its session expires, so a node that cannot reach it
-    /// forces an election. A false positive costs only that election.
     pub(crate) fn link_closed(&mut self, context: &mut Context, to: &Address) {
-        let Some(holder) =
-            self.active_controller.as_ref().filter(|active_controller| active_controller.address.as_ref() == Some(to))
-        else {
-            return;
-        };
-        let holder = holder.holder;
+        if self.controller_address().as_ref() == Some(to) {
+            self.suspect_controller(context);
+        }
+    }
+
+    /// With ZooKeeper, a killed or hung controller stays elected until its session expires, so a node that cannot reach it
+    /// forces an election. A false positive costs only that election.
+    pub(crate) fn suspect_controller(&mut self, context: &mut Context) {
+        let Some((holder, to)) = self.controller().zip(self.controller_address()) else { return };
         // The connection of the request closes, too.
         if self.zookeeper_log().is_none() || std::mem::replace(&mut self.is_probing_controller, true) {
             return;
         }
-        let request = ApiVersionsRequest::default();
-        let rpc = Rpc { to, channel: RpcChannel::Probe, version: 0, request: &request, timeout_ms: PROBE_TIMEOUT_MS };
-        let to = to.clone();
+        self.probe(context, to, move |membership, context, result| match result {
+            Err(RpcError::Closed(error)) => membership.depose(context, holder, Some(&error)),
+            Err(RpcError::TimedOut) => membership.confirm_silence(context, holder),
+            Ok(()) | Err(RpcError::Malformed(_) | RpcError::Unsupported(_)) => membership.depose(context, holder, None),
+        });
+    }
+
+    /// Perhaps this node is cut off, and the others are not. So it deposes a silent controller only if another broker responds.
+    fn confirm_silence(&mut self, context: &mut Context, holder: NodeId) {
+        let (image, settings, me) = (&context.image, &context.settings.values, context.node.id);
+        let is_chosen = settings.is_set("zookeeper.session.timeout.ms") && !settings.is_set(condition::TIMEOUT);
+        let may_depose = settings.boolean(condition::ENABLE) && !is_chosen && !image.lags(me) && self.image_known;
+        let others = image.brokers().filter(|broker| ![me, holder].contains(&broker.id));
+        let witness = others.min_by_key(|broker| image.condition(broker.id) != Condition::Sound);
+        let Some(to) = witness.filter(|_| may_depose).and_then(|broker| context.broker_address(broker.id)) else {
+            return self.depose(context, holder, None);
+        };
+        self.probe(context, to, move |membership, context, result| {
+            membership.depose(context, holder, result.is_ok().then_some("it does not respond, unlike another broker"));
+        });
+    }
+
+    /// Ends the probes of the controller, and forces an election if they found a reason.
+    fn depose(&mut self, context: &mut Context, holder: NodeId, reason: Option<&str>) {
+        self.is_probing_controller = false;
+        if let Some(reason) = reason
+            && self.zookeeper_log().is_some_and(|zookeeper_log| zookeeper_log.depose(holder))
+        {
+            let text = format!("the active controller, node {holder}, is unreachable; forcing an election: {reason}");
+            context.log_about(LogFields::broker(holder), Level::Warn, text);
+            self.drive_quorum(context);
+        }
+    }
+
+    /// Checks that a node responds, on a connection of its own.
+    fn probe(
+        &mut self,
+        context: &mut Context,
+        to: Address,
+        then: impl FnOnce(&mut Membership, &mut Context, Result<(), RpcError>) + Send + 'static,
+    ) {
+        let (at, request) = (to.clone(), ApiVersionsRequest::default());
+        let rpc =
+            Rpc { to: &at, channel: RpcChannel::Probe, version: 0, request: &request, timeout_ms: PROBE_TIMEOUT_MS };
         self.send_rpc(context, &rpc, move |membership, context, result| {
-            membership.is_probing_controller = false;
-            match result {
-                Ok(_) => membership.events.push_back(Event::HangUp { channel: RpcChannel::Probe, to }),
-                Err(RpcError::Closed(error)) => {
-                    if let Some(zookeeper_log) = membership.zookeeper_log()
-                        && zookeeper_log.depose(holder)
-                    {
-                        context.log_about(
-                            LogFields::broker(holder),
-                            Level::Warn,
-                            format!(
-                                "the active controller, node {holder}, is unreachable; forcing an election: {error}"
-                            ),
-                        );
-                        membership.drive_quorum(context);
-                    }
-                }
-                // Perhaps this node is cut off, and the others are not.
-                Err(RpcError::TimedOut | RpcError::Malformed(_) | RpcError::Unsupported(_)) => {}
+            if result.is_ok() {
+                membership.events.push_back(Event::HangUp { channel: RpcChannel::Probe, to });
             }
+            then(membership, context, result.map(drop));
         });
     }
 
@@ -98,14 +125,8 @@ impl Membership {
             return;
         };
         let to = Address { host: endpoint.host.clone(), port: endpoint.port, side: PeerListener::Brokers };
-        let request = ApiVersionsRequest::default();
-        let at = to.clone();
-        let rpc =
-            Rpc { to: &at, channel: RpcChannel::Probe, version: 0, request: &request, timeout_ms: PROBE_TIMEOUT_MS };
-        self.send_rpc(context, &rpc, move |membership, context, result| {
-            let Err(error) = result else {
-                return membership.events.push_back(Event::HangUp { channel: RpcChannel::Probe, to });
-            };
+        self.probe(context, to, move |membership, context, result| {
+            let Err(error) = result else { return };
             let last_heartbeat = membership
                 .controller_host
                 .as_ref()

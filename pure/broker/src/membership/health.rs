@@ -67,6 +67,7 @@ impl Membership {
             found.push(HealthIssue::hinders("fenced", text));
         }
         let fenced_ids = context.image.brokers().filter(|broker| broker.fenced && broker.id != context.node.id);
+        let fenced_ids = fenced_ids.filter(|broker| context.image.maintenance(broker.id).is_none());
         let fenced_ids: Vec<String> = fenced_ids.map(|broker| broker.id.to_string()).collect();
         if !fenced_ids.is_empty() {
             let text = format!(
@@ -84,7 +85,8 @@ impl Membership {
         let leaderless: Vec<TopicPartition> = leaderless.take(context.image.leaderless_count()).collect();
         if !leaderless.is_empty() {
             let what = "offline partitions, which have no leader because no in-sync replica is available";
-            found.push(HealthIssue::note("leaderless", format!("{what}: {}", context.titles(&leaderless))));
+            let remedy = "Start the brokers of their replicas; `vltava broker list` shows which are down";
+            found.push(HealthIssue::note("leaderless", format!("{what}: {}. {remedy}", context.titles(&leaderless))));
         }
         found
     }

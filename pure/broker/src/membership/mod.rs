@@ -6,6 +6,7 @@
 mod active_controller;
 pub(crate) mod auto_join;
 pub(crate) mod broker_lifecycle;
+mod condition_requests;
 pub(crate) mod controller;
 mod controller_client;
 mod controller_registration;
@@ -155,7 +156,7 @@ impl Membership {
     }
 
     /// Whether this node has current metadata and, if it is a broker, is unfenced.
-    fn is_serving(&self) -> bool {
+    pub fn is_serving(&self) -> bool {
         self.image_known && self.lifecycle.as_ref().is_none_or(|lifecycle| !lifecycle.fenced)
     }
 

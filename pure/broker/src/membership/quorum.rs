@@ -45,6 +45,11 @@ impl Membership {
         }
     }
 
+    /// Empty with ZooKeeper.
+    pub(crate) fn voter_ids(&self) -> Vec<types::NodeId> {
+        self.controller_host.as_ref().map(|controller_host| controller_host.store.voter_ids()).unwrap_or_default()
+    }
+
     /// The voters that have stopped fetching, if this node leads the quorum.
     pub(crate) fn silent_voters(&mut self, context: &Context) -> Vec<types::NodeId> {
         self.quorum().map(|quorum| quorum.silent_voters(context.now)).unwrap_or_default()

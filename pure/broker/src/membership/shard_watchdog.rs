@@ -6,7 +6,7 @@ use crate::context::{Context, Deadline};
 use crate::interface::{Level, Message};
 use crate::membership::Membership;
 use std::collections::BTreeMap;
-use types::ShardId;
+use types::{Instant, ShardId};
 
 /// A shard is stuck after this many silent intervals, which add up to `broker.session.timeout.ms`. Counting intervals rather than
 /// time ignores a pause of the whole process.
@@ -14,8 +14,8 @@ const INTERVALS_MAX: u64 = 9;
 
 #[derive(Default)]
 pub(crate) struct ShardWatchdog {
-    /// The shards with an unanswered ping, and the intervals since they last sent any message.
-    silent: BTreeMap<ShardId, u64>,
+    /// The shards with an unanswered ping: the intervals since they last sent any message, and when those began.
+    silent: BTreeMap<ShardId, (u64, Instant)>,
     wants_fence: bool,
     /// The probes until the data shards count as responsive again.
     lag_probes: u8,
@@ -23,9 +23,9 @@ pub(crate) struct ShardWatchdog {
 
 impl ShardWatchdog {
     /// A shard that works through a backlog is not stuck, although the ping waits behind it.
-    pub fn note_progress(&mut self, shard: ShardId) {
-        if let Some(intervals) = self.silent.get_mut(&shard) {
-            *intervals = 0;
+    pub fn note_progress(&mut self, now: Instant, shard: ShardId) {
+        if let Some(silence) = self.silent.get_mut(&shard) {
+            *silence = (0, now);
         }
     }
 
@@ -34,7 +34,12 @@ impl ShardWatchdog {
     }
 
     pub fn is_stuck(&self, shard: ShardId) -> bool {
-        self.silent.get(&shard).is_some_and(|intervals| *intervals >= INTERVALS_MAX)
+        self.silent.get(&shard).is_some_and(|(intervals, _)| *intervals >= INTERVALS_MAX)
+    }
+
+    /// Since when a data shard that has missed a ping has been silent.
+    pub fn silent_since(&self) -> Option<Instant> {
+        self.silent.values().filter(|(intervals, _)| *intervals > 0).map(|(_, since)| *since).min()
     }
 
     /// Whether a data shard missed a ping recently, so that requests may still wait for it.
@@ -53,12 +58,12 @@ impl Membership {
             return;
         }
         let watchdog = &mut self.shard_watchdog;
-        watchdog.silent.values_mut().for_each(|intervals| *intervals += 1);
+        watchdog.silent.values_mut().for_each(|(intervals, _)| *intervals += 1);
         watchdog.lag_probes = if watchdog.silent.is_empty() { watchdog.lag_probes.saturating_sub(1) } else { 2 };
         for shard in context.node.data_shards() {
             watchdog.silent.entry(shard).or_insert_with(|| {
                 context.send_to_shard(shard, Message::Ping);
-                0
+                (0, context.now.at)
             });
         }
         // Without another broker, fencing would only take the other shards' partitions offline too.

@@ -30,6 +30,8 @@ pub(crate) struct Backpressure {
     has_stale: bool,
     poll_at: Option<Instant>,
     delayed_at: BTreeMap<usize, Instant>,
+    /// The directories that have been congested without a break since they delayed an append.
+    blocked: BTreeMap<usize, Instant>,
 }
 
 struct Delayed {
@@ -45,6 +47,11 @@ impl Backpressure {
         self.has_stale = !self.producing.is_empty() || !self.following.is_empty();
     }
 
+    /// Since when a disk has let no append through. One that is merely busy does so many times a second.
+    pub fn blocked_since(&self) -> Option<Instant> {
+        self.blocked.values().copied().min()
+    }
+
     fn push(&mut self, context: &mut Context, directory: usize, delayed: Delayed) {
         let queue = self.queues.entry(directory).or_default();
         for earlier in queue.iter_mut().rev().take_while(|earlier| earlier.until > delayed.until) {
@@ -52,6 +59,7 @@ impl Backpressure {
         }
         queue.push_back(delayed);
         self.delayed_at.insert(directory, context.now.at);
+        self.blocked.entry(directory).or_insert(context.now.at);
         self.plan_poll(context);
     }
 
@@ -133,6 +141,7 @@ impl Replicas {
     /// Lets the appends proceed whose turn has come, or all at shutdown.
     pub(crate) fn release_delayed(&mut self, context: &mut Context) {
         self.backpressure.poll_at = None;
+        self.forget_unblocked();
         let bytes_max = HeldMemory::bytes_max(context);
         let has_stale = std::mem::take(&mut self.backpressure.has_stale);
         for (directory, mut queue) in std::mem::take(&mut self.backpressure.queues) {
@@ -154,6 +163,10 @@ impl Replicas {
             }
         }
         self.backpressure.plan_poll(context);
+    }
+
+    pub(super) fn forget_unblocked(&mut self) {
+        self.backpressure.blocked.retain(|directory, _| self.directories.is_congested(*directory));
     }
 
     fn waits_for(&self, directory: usize, delayed: &Delayed) -> bool {

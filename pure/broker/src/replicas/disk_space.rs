@@ -3,11 +3,13 @@
 
 use crate::context::Context;
 use crate::interface::Level;
+use crate::interface::metrics::HealthIssue;
 use crate::replicas::directories::Directories;
 use crate::replicas::table::Table;
 use log::Disk;
+use metadata::names;
 use std::collections::BTreeMap;
-use types::{Instant, Text, TopicPartition, Uuid};
+use types::{Instant, PartitionIndex, Text, TopicPartition, Uuid};
 
 /// The interval between checks.
 const CHECK_INTERVAL_MS: u64 = 1000;
@@ -60,6 +62,45 @@ impl DiskSpace {
         let at = state.replicas.iter().position(|replica| *replica == context.node.id)?;
         let path = self.low_space.get(state.directories.get(at)?)?;
         Some(format!("log directory {path} is nearly full: delete data, add disk space, or lower {SETTING}"))
+    }
+
+    /// The first data shard polls the free space, and another only once it has noticed a shortage itself.
+    pub(super) fn full_directories(
+        &mut self,
+        context: &mut Context,
+        directories: &Directories,
+        has_full_followers: bool,
+    ) -> Vec<Uuid> {
+        if context.me == context.node.first_data_shard() || !self.low_space.is_empty() {
+            self.check_min_free_bytes(context, directories);
+        }
+        let is_full = self.is_refusing_writes || has_full_followers;
+        let full = if is_full { low_space_directories(directories, FREE_BYTES_MIN) } else { BTreeMap::new() };
+        self.low_space.keys().copied().chain(full.into_keys()).collect()
+    }
+
+    /// It fails the health check while this broker leads a partition that rejects writes.
+    pub(super) fn health_issue(&self, context: &Context) -> Option<HealthIssue> {
+        if self.low_space.is_empty() {
+            return None;
+        }
+        let topics = context.image.topics().filter(|topic| !names::is_internal(&topic.name));
+        let led = topics.flat_map(|topic| {
+            let all = (0..).map(PartitionIndex).zip(&topic.partitions);
+            let led = all.filter(|(_, state)| state.leader == Some(context.node.id));
+            led.map(|(partition, _)| TopicPartition { topic: topic.id, partition })
+        });
+        let rejecting: Vec<TopicPartition> = led.filter(|it| self.lacks_space(context, *it).is_some()).collect();
+        let paths = Vec::from_iter(self.low_space.values().map(|path| &**path)).join(", ");
+        let effect = match rejecting.is_empty() {
+            true => String::new(),
+            false => format!(", so these partitions reject writes: {}", context.titles(&rejecting)),
+        };
+        let text = format!(
+            "the free space of {paths} is below {SETTING}{effect}. Free some space, or move replicas; `vltava broker log-dirs` \
+             shows the usage"
+        );
+        Some(HealthIssue { kind: "low_space", text, hinders: !rejecting.is_empty() })
     }
 
     pub(super) fn is_refusing_writes(&self) -> bool {

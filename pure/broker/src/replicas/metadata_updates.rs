@@ -38,7 +38,7 @@ impl Replicas {
         }
         self.configure_remote(context);
         self.schemas.apply(&context.image, delta);
-        if delta.configs.iter().any(|resource| resource.kind == ResourceKind::Broker) {
+        if delta.changes_broker_settings() {
             self.configs.topics().into_iter().for_each(|topic| self.configure_topic(context, topic));
         }
         // Before the roles: a smaller ISR was decided under the `min.insync.replicas` of its time, and must not commit
@@ -216,7 +216,7 @@ impl Replicas {
             replica.set_unclean_epoch(state.unclean_epoch);
             replica.await_leadership();
         } else if leads {
-            replica.become_leader(
+            replica.become_leader_with_elr(
                 now,
                 &Leadership {
                     leader_epoch: state.leader_epoch,
@@ -224,7 +224,11 @@ impl Replicas {
                     isr: state.isr.clone(),
                     replicas: state.replicas.clone(),
                 },
+                &state.eligible_leader_replicas,
             );
+            if replica.is_checking_leadership() {
+                self.work.followed.insert(partition);
+            }
             // Until an ISR proposal ends the recovery, every restart waits for the bucket, and a reassignment that has added this
             // replica does not complete. There may be no follower whose fetch would cause one.
             let is_added = state.adding_replicas.contains(&context.node.id);

@@ -29,6 +29,7 @@ mod repair;
 mod retention_pause;
 mod schema_validation;
 mod scrubber;
+mod stalls;
 mod state;
 mod strays;
 mod subscriptions;
@@ -60,6 +61,7 @@ use repair::Repairs;
 use replica::Replica;
 use schema_validation::SchemaValidation;
 use scrubber::Scrubber;
+use stalls::StallSamples;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use strays::Strays;
@@ -89,6 +91,7 @@ pub(crate) struct Replicas {
     pub subscriptions: Subscriptions,
     pub follower_sessions: FollowerSessions,
     degraded: Degraded,
+    stalls: StallSamples,
     pub throttles: Throttles,
     pub schemas: SchemaValidation,
     backpressure: Backpressure,
@@ -142,6 +145,7 @@ impl Replicas {
             subscriptions: Subscriptions::default(),
             follower_sessions: FollowerSessions::default(),
             degraded: Degraded::default(),
+            stalls: StallSamples::default(),
             throttles: Throttles::default(),
             schemas: SchemaValidation::default(),
             backpressure: Backpressure::default(),
@@ -238,12 +242,18 @@ impl Replicas {
         let mut found = Vec::from_iter((self.phase < Phase::Loaded).then(starting));
         found.extend(self.directories.health_issues().filter(|_| context.me == ShardId(0)));
         found.extend(self.degraded.issues(context, self.space.is_refusing_writes(), self.table.offline()));
+        found.extend(self.space.health_issue(context).filter(|_| context.me == context.node.first_data_shard()));
         found.extend(self.repairs.health_issue(context));
         found.extend(self.reports.health_issue(context));
         found.extend(self.congestion_warnings(context.now.at));
         found.extend(self.strays.warning(&self.directories));
         found.extend(self.remote_warnings(context));
         found
+    }
+
+    /// The log directories that are full, or below `vltava.log.free.bytes.min`.
+    pub fn full_directories(&mut self, context: &mut Context) -> Vec<types::Uuid> {
+        self.space.full_directories(context, &self.directories, self.degraded.has_full_followers())
     }
 
     pub fn has_events(&self) -> bool {

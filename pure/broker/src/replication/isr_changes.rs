@@ -34,12 +34,15 @@ impl Replication {
         let Some(state) = image.partition(partition) else {
             return;
         };
-        let epoch_of = |id: NodeId| {
-            let eligible = image.broker(id).filter(|broker| broker.is_alive() && broker.has_directory(state));
-            eligible.map(|broker| BrokerEpoch(broker.epoch))
-        };
         let Some(replica) = replicas.for_isr_check(partition) else {
             return;
+        };
+        let min_isr = replica.log().map_or(1, |log| log.config().min_insync_replicas as usize);
+        let is_kept_out =
+            |id: NodeId| image.lags(id) && !state.isr.contains(&id) && !image.needs_lagging_replicas(state, min_isr);
+        let epoch_of = |id: NodeId| {
+            let eligible = image.broker(id).filter(|broker| broker.is_alive() && broker.has_directory(state));
+            eligible.filter(|_| !is_kept_out(id)).map(|broker| BrokerEpoch(broker.epoch))
         };
         let committed_before = replica.high_watermark();
         if let Some(proposal) = replica.isr_proposal(now, lag_max_ms, epoch_of) {

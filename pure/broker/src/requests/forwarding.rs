@@ -75,6 +75,7 @@ pub(crate) fn is_for_controller(key: ApiKey) -> bool {
             | ApiKey::ElectLeaders
             | ApiKey::PlanElections
             | ApiKey::DescribePlan
+            | ApiKey::AlterMaintenance
             | ApiKey::AlterPartitionReassignments
             | ApiKey::ListPartitionReassignments
             | ApiKey::UpdateFeatures
@@ -109,6 +110,7 @@ pub(crate) fn required_by(frame: &[u8]) -> Option<Capability> {
         ApiKey::AlterUserScramCredentials => Some(upgrade::SCRAM_USERS),
         ApiKey::PlanElections => Some(upgrade::REPLICA_REPAIR),
         ApiKey::DescribePlan => Some(upgrade::BALANCER),
+        ApiKey::AlterMaintenance => Some(upgrade::CONDITIONS),
         ApiKey::UnregisterController => Some(upgrade::CONTROLLER_UNREGISTRATION),
         ApiKey::AlterClientQuotas => Some(upgrade::QUOTAS),
         ApiKey::CreateDelegationToken | ApiKey::RenewDelegationToken | ApiKey::ExpireDelegationToken => {

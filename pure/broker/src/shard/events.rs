@@ -103,11 +103,16 @@ impl Shard {
                 membership::Event::ActiveController { last } => {
                     // A machine that lost power did not close its connections, so requests would wait seconds for their
                     // timeouts.
-                    for channel in [RpcChannel::Heartbeat, RpcChannel::Controller, RpcChannel::Forward] {
+                    for channel in
+                        [RpcChannel::Heartbeat, RpcChannel::Controller, RpcChannel::Conditions, RpcChannel::Forward]
+                    {
                         let completions = last.as_ref().map(|to| self.peers.give_up_on(&mut self.context, channel, to));
                         self.complete_rpcs(completions.unwrap_or_default());
                     }
                     self.retry_forwarding();
+                    if self.context.me == ShardId(0) {
+                        self.report_condition();
+                    }
                     self.membership.producer_ids.allow_retry();
                 }
                 membership::Event::Decide(shard_op) => {

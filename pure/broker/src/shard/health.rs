@@ -27,7 +27,9 @@ impl Shard {
         all.extend(self.membership.quorum_warning(&self.context));
         all.extend(self.balancer.iter().flat_map(|balancer| balancer.health_issues()));
         all.extend(self.policies.warning());
+        all.extend(self.conditions.sampler.health_issues(&self.context));
         if self.context.me == ShardId(0) {
+            all.extend(crate::conditions::health_issues(&self.context));
             all.extend(self.backups.health_issues(&self.context));
             all.extend(health::paused_retention(&self.context));
             all.extend(self.clock_check.health_issue(&self.context));

@@ -4,7 +4,6 @@ use crate::health;
 use crate::interface::rpc::RpcChannel;
 use crate::interface::{Message, Output};
 use crate::shard::Shard;
-use metadata::config::ResourceKind;
 use metadata::{Delta, Image, TopicChange};
 use std::sync::Arc;
 use types::ShardId;
@@ -39,7 +38,7 @@ impl Shard {
             self.connections.resume_early_requests();
             return self.open();
         }
-        if delta.configs.iter().any(|resource| resource.kind == ResourceKind::Broker) {
+        if delta.changes_broker_settings() {
             self.take_settings();
         } else if delta.features {
             self.transactions.configure(&self.context);

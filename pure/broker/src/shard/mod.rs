@@ -5,6 +5,7 @@
 
 mod balancing;
 mod clock;
+mod conditions;
 mod events;
 mod fetch_sessions;
 mod forwarding;
@@ -13,6 +14,7 @@ mod health;
 mod image;
 mod internal_requests;
 mod jobs;
+mod maintenance;
 mod repair;
 pub(crate) mod requests;
 pub(crate) mod share;
@@ -56,10 +58,11 @@ use bytes::Bytes;
 use metadata::Image;
 use metadata::acl::Authorizer;
 use metadata::config::Settings;
+use metadata::controller::Command;
 use metadata::names::{CONSUMER_OFFSETS, TRANSACTION_STATE};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use types::{ErrorCode, Instant, Now, PartitionIndex, Rng, ShardId, TopicPartition};
+use types::{ErrorCode, Instant, NodeId, Now, PartitionIndex, Rng, ShardId, TopicPartition};
 
 pub(crate) struct Shard {
     pub(crate) context: Context,
@@ -85,6 +88,10 @@ pub(crate) struct Shard {
     pub(crate) membership: Membership,
     pub(crate) health: Health,
     clock_check: ClockCheck,
+    conditions: conditions::Conditions,
+    own_stop: maintenance::OwnStop,
+    /// When each broker last responded to a probe of the stop check.
+    probed_at: BTreeMap<NodeId, Instant>,
     backups: Backups,
     reporter: uploads::Reporter,
     /// DeleteTopics requests that wait for uploads.
@@ -151,6 +158,9 @@ impl Shard {
             membership: parts.membership,
             health: Health::default(),
             clock_check: ClockCheck::default(),
+            conditions: Default::default(),
+            own_stop: Default::default(),
+            probed_at: BTreeMap::new(),
             held_deletions: BTreeMap::new(),
             unacknowledged_images: Vec::new(),
             is_slice_planned: false,
@@ -226,12 +236,15 @@ impl Shard {
                 });
                 self.run(internal_requests::INTERNAL, step);
             }
-            Input::Stop => self.request_stop(),
+            Input::Stop => self.on_stop_signal(),
         }
         self.settle();
         self.replicas.flush_remote(&mut self.context);
         self.replicas.close_files(&mut self.context);
         self.replicas.schedule_maintenance(&mut self.context);
+        if self.replicas.is_active() {
+            self.conditions.sampler.note_activity(&mut self.context);
+        }
         self.replicas.report_outdated_checkpoints(&mut self.context);
         if self.context.stopping {
             self.finish_stopping();
@@ -326,7 +339,14 @@ impl Shard {
                 Deadline::LogReports => self.replicas.repeat_log_reports(),
                 Deadline::Repairs => self.replicas.retry_repairs(),
                 Deadline::Scrub => self.replicas.scrub(&mut self.context),
-                Deadline::Isr => self.replication.consider_all_isrs(&mut self.context, &mut self.replicas),
+                Deadline::Isr => {
+                    self.replication.consider_all_isrs(&mut self.context, &mut self.replicas);
+                    if !self.conditions.sampler.is_busy() {
+                        self.sample_stalls();
+                    }
+                }
+                Deadline::Stalls => self.sample_stalls(),
+                Deadline::ReserveStop => self.reserve_own_stop(),
                 Deadline::Quorum => self.membership.wake_quorum(&mut self.context),
                 Deadline::Sessions => self.membership.end_sessions(&mut self.context),
                 Deadline::Balance => self.membership.balance(&mut self.context),
@@ -368,10 +388,11 @@ impl Shard {
     }
 
     fn take_message(&mut self, from: ShardId, message: Message) {
-        self.membership.shard_watchdog.note_progress(from);
+        self.membership.shard_watchdog.note_progress(self.context.now.at, from);
         match message {
             Message::Ping => self.context.send_to_shard(from, Message::Pong),
             Message::Pong => self.membership.shard_watchdog.note_pong(from),
+            Message::Findings(findings) => self.take_findings(*findings),
             Message::Call { call, works: shard_ops } => self.serve(from, call, shard_ops),
             Message::Return { call, outcomes } => self.returned(call, outcomes),
             Message::Cancel { call } => self.replicas.forget_waits_of(&mut self.context, from, call),
@@ -415,6 +436,7 @@ impl Shard {
             ShardOp::Sizes { shard }
             | ShardOp::Load { shard }
             | ShardOp::Health { shard }
+            | ShardOp::Unfinished { shard }
             | ShardOp::Checkpoint { shard }
             | ShardOp::Uploads { shard, .. }
             | ShardOp::PollSession { shard, .. } => *shard,
@@ -442,21 +464,11 @@ impl Shard {
             }
             ShardOp::ShareState(op) => self.perform_share_state(*op, to),
             ShardOp::Share(op) => self.shares.perform(&mut self.context, &mut self.replicas, *op, to),
-            ShardOp::Controller(shard_op) => match (*shard_op, &mut self.balancer) {
-                (ControllerOp::ReportLoad(report), Some(balancer)) => {
-                    balancer.receive(&self.context, report);
-                    Some(Outcome::Changed)
-                }
-                (shard_op, _) => {
-                    if let ControllerOp::ReportUploads(report) = &shard_op {
-                        self.backups.receive(&self.context, report);
-                    }
-                    self.membership.perform_controller(&mut self.context, shard_op, to)
-                }
-            },
+            ShardOp::Controller(shard_op) => self.perform_controller(*shard_op, to),
             ShardOp::DescribePlan => Some(self.describe_plan()),
             ShardOp::Load { .. } => Some(self.replicas.sample_load(&self.context)),
             ShardOp::Health { .. } => Some(Outcome::Health(self.health_issues())),
+            ShardOp::Unfinished { .. } => Some(Outcome::Health(self.unfinished_work())),
             ShardOp::Uploads { flushes, .. } => {
                 Some(Outcome::Uploads(self.replicas.uploads(&mut self.context, flushes)))
             }
@@ -480,6 +492,31 @@ impl Shard {
             ShardOp::AwaitChange { session } => (!self.fetch_sessions.wait(session, to)).then_some(Outcome::Changed),
             ShardOp::Refused { code, message } => Some(Outcome::Refused { code, message }),
         }
+    }
+
+    /// Gives reports to the modules that collect them, and the rest to the controller.
+    fn perform_controller(&mut self, shard_op: ControllerOp, to: ReplyTo) -> Option<Outcome> {
+        let is_active = self.membership.active_epoch().is_some();
+        let shard_op = match (shard_op, &mut self.balancer) {
+            (ControllerOp::ReportLoad(report), Some(balancer)) => {
+                balancer.receive(&self.context, report);
+                return Some(Outcome::Changed);
+            }
+            (ControllerOp::ReportCondition(report), _) if is_active => {
+                self.receive_condition(report);
+                return Some(Outcome::Changed);
+            }
+            (ControllerOp::AlterMaintenance(request), _) if is_active => {
+                ControllerOp::Decide(self.maintenance_command(request))
+            }
+            (shard_op, _) => shard_op,
+        };
+        match &shard_op {
+            ControllerOp::ReportUploads(report) => self.backups.receive(&self.context, report),
+            ControllerOp::Decide(Command::Heartbeat(heartbeat)) => self.note_heartbeat(heartbeat),
+            _ => {}
+        }
+        self.membership.perform_controller(&mut self.context, shard_op, to)
     }
 
     /// Sends ISR changes, directory assignments, the requests of repairs, and replica fetches.

@@ -5,13 +5,15 @@
 use crate::context::Context;
 use crate::interface::metrics::HealthIssue;
 use crate::interface::operation::{ControllerOp, Outcome, ShardOp};
+use crate::interface::rpc::{Rpc, RpcChannel};
 use crate::requests::calls::Until;
 use crate::shard::Shard;
 use crate::shard::requests::{Call, Step};
 use metadata::stop_check::{Objection, risks};
 use quorum::{Description, ReplicaView};
 use std::collections::BTreeSet;
-use types::{ErrorCode, NodeId};
+use types::{ErrorCode, Instant, NodeId};
+use wire::ApiVersionsRequest;
 
 /// Every running node fetches the metadata log within this time.
 const OBSERVATION_MS: u64 = 1_500;
@@ -27,12 +29,16 @@ impl Shard {
     ) -> Step {
         let describe_quorum = || ShardOp::Controller(Box::new(ControllerOp::DescribeQuorum));
         Step::one(describe_quorum(), move |shard: &mut Shard, before| {
+            let began = shard.context.now.at;
+            if is_zookeeper(&before) {
+                shard.probe_brokers();
+            }
             let finish = move |shard: &mut Shard, _| {
                 let own = &shard.context.node;
                 let shards = (0..own.shards).map(types::ShardId).filter(|_| nodes.contains(&own.id));
-                let local = shards.flat_map(|shard| [ShardOp::Health { shard }, ShardOp::Load { shard }]);
+                let local = shards.flat_map(|shard| [ShardOp::Unfinished { shard }, ShardOp::Load { shard }]);
                 Step::all(local.chain([describe_quorum()]).collect(), move |shard: &mut Shard, mut outcomes| {
-                    let observed = shard.observed(before, outcomes.pop());
+                    let observed = shard.observed(began, before, outcomes.pop());
                     let mut reasons = Vec::new();
                     for node in nodes {
                         reasons
@@ -41,6 +47,8 @@ impl Shard {
                     reasons.extend(
                         local_reasons(&shard.context, outcomes).into_iter().map(|it| (shard.context.node.id, it)),
                     );
+                    let mut seen = BTreeSet::new();
+                    reasons.retain(|(node, reason)| seen.insert((*node, reason.text.clone())));
                     then(shard, reasons)
                 })
             };
@@ -49,7 +57,30 @@ impl Shard {
         })
     }
 
-    fn observed(&self, before: Outcome, after: Option<Outcome>) -> Observed {
+    /// ZooKeeper shows a hung broker only when its session expires.
+    fn probe_brokers(&mut self) {
+        let (image, request) = (self.context.image.clone(), &ApiVersionsRequest::default());
+        self.probed_at.retain(|node, _| image.broker(*node).is_some());
+        for node in image.alive_brokers().map(|broker| broker.id) {
+            let Some(to) = &self.context.broker_address(node).filter(|_| node != self.context.node.id) else {
+                continue;
+            };
+            let rpc = Rpc { to, channel: RpcChannel::StopCheck, version: 0, request, timeout_ms: OBSERVATION_MS };
+            self.send_rpc(&rpc, move |shard, result| {
+                shard.probed_at.extend(result.is_ok().then_some((node, shard.context.now.at)));
+                shard.peers.close_idle(&mut shard.context, RpcChannel::StopCheck);
+            });
+        }
+    }
+
+    pub(super) fn unfinished_work(&mut self) -> Vec<HealthIssue> {
+        let mut issues = self.health_issues();
+        issues.retain(|issue| UNFINISHED.contains(&issue.kind));
+        issues.extend(self.membership.awaits_vote(&self.context).then(awaits_vote));
+        issues
+    }
+
+    fn observed(&self, began: Instant, before: Outcome, after: Option<Outcome>) -> Observed {
         match (before, after) {
             _ if !self.membership.knows_image() || self.membership.controller().is_none() => Observed::Nothing,
             (Outcome::QuorumView(Some(before)), Some(Outcome::QuorumView(Some(after))))
@@ -63,16 +94,29 @@ impl Shard {
                     running_observers: running(&before, &after.observers),
                 }
             }
-            (Outcome::Refused { code: ErrorCode::UNSUPPORTED_VERSION, .. }, _) => Observed::ZooKeeper,
+            (before, _) if is_zookeeper(&before) => {
+                let responded = self.probed_at.iter().filter(|(_, at)| **at >= began).map(|(node, _)| *node);
+                Observed::ZooKeeper { running: responded.chain([self.context.node.id]).collect() }
+            }
             _ => Observed::Nothing,
         }
     }
 }
 
-/// What two descriptions of the quorum show.
+fn is_zookeeper(description: &Outcome) -> bool {
+    matches!(description, Outcome::Refused { code: ErrorCode::UNSUPPORTED_VERSION, .. })
+}
+
+fn awaits_vote() -> HealthIssue {
+    HealthIssue::hinders("quorum_degraded", "it has not regained its vote in the metadata quorum yet")
+}
+
+/// What two descriptions of the quorum show, or the probes of the brokers.
 enum Observed {
     Nothing,
-    ZooKeeper,
+    ZooKeeper {
+        running: BTreeSet<NodeId>,
+    },
     /// A voter that has returned on a new disk runs only as an observer, until it has its vote again.
     Quorum {
         voters: Vec<NodeId>,
@@ -98,7 +142,8 @@ fn cluster_reasons(context: &Context, node: NodeId, observed: &Observed) -> Vec<
         Observed::Quorum { running_voters, running_observers, .. } => {
             running_voters.contains(&other) || running_observers.contains(&other)
         }
-        Observed::Nothing | Observed::ZooKeeper => true,
+        Observed::ZooKeeper { running } => running.contains(&other),
+        Observed::Nothing => true,
     };
     let of_quorum = match observed {
         Observed::Nothing => Some(issue(Objection::no_controller())),
@@ -114,18 +159,26 @@ fn cluster_reasons(context: &Context, node: NodeId, observed: &Observed) -> Vec<
                 format!("the metadata of node {} is out of date", context.node.id),
             ))
         }
+        Observed::Quorum { voters, running_voters, running_observers, .. }
+            if voters.contains(&node) && !running_voters.contains(&node) && running_observers.contains(&node) =>
+        {
+            Some(awaits_vote())
+        }
         Observed::Quorum { voters, running_voters, .. } => {
             Objection::of_quorum(node, voters, &|other| running_voters.contains(&other) && is_running(other)).map(issue)
         }
-        Observed::ZooKeeper => None,
+        Observed::ZooKeeper { .. } => None,
     };
     // A fenced broker has no risks in the image, and only its own health shows what it is recovering.
     let is_fenced = context.image.broker(node).is_some_and(|broker| broker.fenced);
     let is_starting = is_fenced && matches!(observed, Observed::Quorum { .. }) && is_running(node);
     let starting = is_starting.then(|| HealthIssue::hinders("starting", "it is running, but still fenced"));
     let risks = risks(&context.image, &context.settings.values, node, &is_running).into_iter();
+    let reserved =
+        context.image.nodes_in_maintenance().filter(|(other, it)| *other != node && it.until > context.now.wall);
     of_quorum
         .into_iter()
+        .chain(reserved.map(|(other, _)| issue(Objection::maintenance(other))))
         .chain(starting)
         .chain(risks.map(|(risk, partitions)| issue(risk.objection(&context.titles(&partitions)))))
         .collect()
@@ -135,10 +188,7 @@ fn local_reasons(context: &Context, outcomes: Vec<Outcome>) -> Vec<HealthIssue> 
     let (mut unfinished, mut moving) = (BTreeSet::new(), Vec::new());
     for outcome in outcomes {
         match outcome {
-            Outcome::Health(issues) => {
-                unfinished
-                    .extend(issues.into_iter().filter(|it| UNFINISHED.contains(&it.kind)).map(|it| (it.kind, it.text)));
-            }
+            Outcome::Health(issues) => unfinished.extend(issues.into_iter().map(|it| (it.kind, it.text))),
             Outcome::Load(_, samples) => moving.extend(samples.iter().filter(|it| it.is_moving).map(|it| it.partition)),
             _ => {}
         }

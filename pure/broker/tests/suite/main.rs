@@ -7,6 +7,7 @@ mod batches;
 mod brokers;
 mod checkpoints;
 mod clocks;
+mod conditions;
 mod congestion;
 mod consumer_groups;
 mod control_shard;

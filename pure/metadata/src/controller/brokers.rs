@@ -156,8 +156,8 @@ fn restart(image: &Image, settings: &Settings, broker: &Broker, last_stop: LastS
         |partition| partition.counts_on(id) || partition.leader == Some(id) || partition.last_known_elr.contains(&id),
         |change| {
             note_losses(image, change, broker, last_stop);
-            if !was_fenced {
-                change.leave_isr(id);
+            if !was_fenced || change.before().eligible_leader_replicas.contains(&id) {
+                change.leave_on_failure(id);
             }
         },
     )
@@ -228,7 +228,7 @@ pub(super) fn fence_all(image: &Image, settings: &Settings) -> Vec<Record> {
 fn leave(image: &Image, settings: &Settings, id: NodeId) -> Vec<Record> {
     let rules = Rules::new(image, settings).without(id);
     let affects = |partition: &Partition| partition.isr.contains(&id) || partition.leader == Some(id);
-    walk_broker(&rules, id, affects, |change| change.leave_isr(id))
+    walk_broker(&rules, id, affects, |change| change.leave_on_failure(id))
 }
 
 /// Controlled shutdown: moves the leaderships that another replica can take, and leaves the ISRs that have other
@@ -238,8 +238,19 @@ pub(super) fn hand_over(image: &Image, settings: &Settings, id: NodeId) -> Vec<R
     let affects = |partition: &Partition| partition.isr.contains(&id) && partition.isr.len() > 1;
     walk_broker(&rules, id, affects, |change| {
         change.stays_led = true;
-        change.leave_isr(id);
+        change.leave_on_failure(id);
     })
+}
+
+/// Whether the broker's departure leaves a sole leader that has yet to confirm itself. It cannot once the quorum is gone.
+pub(super) fn awaits_sole_leader(image: &Image, settings: &Settings, id: NodeId) -> bool {
+    let rules = Rules::new(image, settings);
+    let is_awaited = |partition: &Partition| {
+        partition.counts_on(id)
+            && rules.confirms_sole_leader(partition)
+            && partition.isr.iter().filter(|node| **node != id && rules.is_alive(**node)).count() == 1
+    };
+    image.topics_of(id).any(|topic| topic.partitions.iter().any(|it| is_awaited(it)) && rules.topic(topic).min_isr == 1)
 }
 
 /// `fenced` and `leaving` are 1 to set, -1 to clear and 0 for no change.

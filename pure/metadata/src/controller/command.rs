@@ -3,11 +3,15 @@
 use super::{ElectionPlan, LogReport, PasswordChange, QuotaChange, Waiting};
 use crate::acl::{Acl, Filter};
 use crate::api_error::Refused;
+use crate::condition::Demotion;
 use crate::config::{ConfigEntry, Operation, Resource};
 use crate::generated::{DelegationTokenRecord, RegisterControllerRecord};
 use crate::image::Broker;
+use crate::stop_check::Objection;
+use std::collections::BTreeSet;
 use types::{
-    ErrorCode, Instant, LeaderEpoch, NodeId, Offset, PartitionIndex, ProducerId, Text, TopicId, TopicPartition, Uuid,
+    ErrorCode, Instant, LeaderEpoch, NodeId, Offset, PartitionIndex, ProducerId, Text, Timestamp, TopicId,
+    TopicPartition, Uuid,
 };
 
 /// A request to the controller.
@@ -39,6 +43,15 @@ pub enum Command {
     FenceBroker {
         broker: NodeId,
         epoch: i64,
+    },
+    /// Marks a broker as degraded, or with `None` as sound again.
+    SetDemotion {
+        broker: NodeId,
+        demotion: Option<Demotion>,
+    },
+    BeginMaintenance(Reservation),
+    EndMaintenance {
+        node: NodeId,
     },
     /// No broker can be assumed to run at its registered address.
     FenceAll,
@@ -255,6 +268,29 @@ pub struct HeartbeatReply {
     pub should_shut_down: bool,
 }
 
+/// A request to put a node into maintenance.
+#[derive(Clone, Debug)]
+pub struct Reservation {
+    pub node: NodeId,
+    /// A repeated request has the same holder.
+    pub holder: i64,
+    pub until: Timestamp,
+    /// Replaces another holder's reservation of this node.
+    pub takes_over: bool,
+    /// Accepts the objections that no waiting removes.
+    pub allows_downtime: bool,
+    /// The nodes that the controller has lost contact with, although the image may not show it yet.
+    pub unresponsive: BTreeSet<NodeId>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Reserved {
+    /// Empty if the node is in maintenance.
+    pub objections: Vec<Objection>,
+    /// The partitions that it still leads, although they have another in-sync replica.
+    pub leaderships: usize,
+}
+
 /// A leader's proposal for a new ISR.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IsrChange {
@@ -348,6 +384,7 @@ pub enum Reply {
     RegisterController(Result<(), Refused>),
     Heartbeat(Result<HeartbeatReply, Refused>),
     FenceBroker,
+    Maintenance(Result<Reserved, Refused>),
     UnregisterBroker(Result<(), Refused>),
     UnregisterController(Result<(), Refused>),
     AlterPartition(Result<AlteredIsrs, Refused>),
@@ -386,6 +423,7 @@ impl Reply {
             Reply::AlterPartition(result) => result.err(),
             Reply::AssignReplicasToDirs(result) => result.err(),
             Reply::ReportLogs(result) => result.err(),
+            Reply::Maintenance(result) => result.err(),
             Reply::RegisterController(result)
             | Reply::UnregisterBroker(result)
             | Reply::UnregisterController(result)

@@ -5,6 +5,7 @@ use super::log_comparison::ElectionPlan;
 use super::log_reports::LogReports;
 use super::partition_change::{Change, Election, Rules, walk, walk_topics};
 use crate::api_error::refuse;
+use crate::condition::Fitness;
 use crate::config::Settings;
 use crate::generated::Record;
 use crate::image::{Image, Partition, Topic};
@@ -123,6 +124,7 @@ pub(super) fn balance(image: &Image, settings: &Settings) -> (Vec<Record>, bool)
             partition.leader != Some(*preferred)
                 && partition.isr.contains(preferred)
                 && rules.may_lead(partition, *preferred)
+                && image.fitness(partition, *preferred) == Fitness::Fit
         })
     };
     let prefer = |change: &mut Change<'_>| change.election = Election::Preferred;

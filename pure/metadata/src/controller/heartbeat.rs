@@ -2,7 +2,7 @@
 //!
 //! Most heartbeats change nothing. Those read one registration and no partitions.
 
-use super::brokers::{fence, hand_over, registered, registration_change, unfence};
+use super::brokers::{awaits_sole_leader, fence, hand_over, registered, registration_change, unfence};
 use super::partition_change::{Rules, walk_broker};
 use super::{Heartbeat, HeartbeatReply};
 use crate::config::Settings;
@@ -37,7 +37,8 @@ pub(super) fn heartbeat(
 
 /// Returns the records, whether they fence the broker, and whether it may shut down.
 fn shut_down(image: &Image, settings: &Settings, broker: &Broker, request: &Heartbeat) -> (Vec<Record>, bool, bool) {
-    if request.want_fence || (!broker.in_controlled_shutdown && image.leaderships(broker.id) == 0) {
+    let is_needed = || awaits_sole_leader(image, settings, broker.id);
+    if request.want_fence || (!broker.in_controlled_shutdown && image.leaderships(broker.id) == 0 && !is_needed()) {
         return (fence(image, settings, broker), true, true);
     }
     let mut records = Vec::new();
@@ -48,7 +49,7 @@ fn shut_down(image: &Image, settings: &Settings, broker: &Broker, request: &Hear
         // Repeated after each change, to mark the offset that the other brokers must have applied.
         records.push(registration_change(broker, 0, 1));
     }
-    if records.is_empty() && request.others_know {
+    if records.is_empty() && request.others_know && !is_needed() {
         return (fence(image, settings, broker), true, true);
     }
     (records, false, false)

@@ -50,6 +50,11 @@ fn alter_one(
     check(image, leader, partition, request)?;
     let rules = Rules::new(image, settings);
     let topic_rules = rules.topic(topic);
+    // A leader that stops as well must not become the only eligible replica.
+    let is_confirmation = request.isr.len() == 1 && !partition.eligible_leader_replicas.is_empty();
+    if is_confirmation && !rules.is_alive(leader) && rules.confirms_sole_leader(partition) {
+        return Err(ErrorCode::INELIGIBLE_REPLICA);
+    }
     let mut change = Change::new(&rules, &topic_rules, partition);
     let wanted: BTreeSet<NodeId> = request.isr.iter().map(|(node, _)| *node).collect();
     if wanted != partition.isr.iter().copied().collect() {

@@ -9,6 +9,7 @@ mod adoption;
 mod balancing;
 mod brokers;
 mod command;
+mod conditions;
 mod configs;
 mod controllers;
 mod delete;
@@ -31,7 +32,7 @@ mod topics;
 mod users;
 
 use crate::api_error::Refused;
-use crate::config::{Overrides, Resource, ResourceKind, Settings};
+use crate::config::{Overrides, Resource, Settings};
 use crate::delta::Delta;
 use crate::generated::{AbortTransactionRecord, NoOpRecord, Record, UserScramCredentialRecord};
 use crate::image::Image;
@@ -44,7 +45,7 @@ pub use brokers::PRODUCER_IDS_PER_BLOCK;
 pub use command::{
     AlteredIsrs, Command, ConfigChange, CreatedTopic, ElectionKind, FeatureUpdate, Heartbeat, HeartbeatReply,
     IsrChange, LastStop, NewPartitions, NewTopic, PartitionState, ProducerIds, Reassignment, Registration, Reply,
-    TopicName, UpgradeType,
+    Reservation, Reserved, TopicName, UpgradeType,
 };
 pub use features::SUPPORTED_FEATURES;
 pub use liveness::Liveness;
@@ -173,6 +174,15 @@ impl Controller {
                 let records = current.map(|broker| brokers::fence(image, settings, broker));
                 (records.unwrap_or_default(), Reply::FenceBroker)
             }
+            Command::SetDemotion { broker, demotion } => {
+                (conditions::set_demotion(image, settings, *broker, demotion.as_ref()), Reply::FenceBroker)
+            }
+            Command::BeginMaintenance(request) => {
+                split(conditions::begin_maintenance((image, settings), &self.voters, request), Reply::Maintenance)
+            }
+            Command::EndMaintenance { node } => {
+                (conditions::end_maintenance(image, settings, *node), Reply::Maintenance(Ok(Reserved::default())))
+            }
             Command::FenceAll => (brokers::fence_all(image, settings), Reply::FenceBroker),
             Command::ProtectBucket => (Vec::from_iter(remote_storage::protect(image, settings)), Reply::FenceBroker),
             Command::EndBackupWriter { offset } => {
@@ -286,7 +296,7 @@ impl Controller {
         for record in records {
             self.image.apply(record, &mut delta).expect("a decision fits the image that it was made on");
         }
-        if delta.configs.iter().any(|resource| resource.kind == ResourceKind::Broker) {
+        if delta.changes_broker_settings() {
             self.settings = self.given.with_dynamic(&self.image);
         }
     }

@@ -6,6 +6,9 @@
 //!
 //! Where logs are compared, only an in-sync replica that has run all along succeeds a leader. Any other election leaves the
 //! partition leaderless, until `log_comparison` has a winner.
+//!
+//! Every change also applies the nodes' conditions: the fittest in-sync replica leads, and those that lag leave an ISR that can
+//! spare them.
 
 use crate::config::{Overrides, Resource, Settings, TopicConfig};
 use crate::generated::{PartitionChangeRecord, Record};
@@ -27,6 +30,7 @@ pub(super) struct Rules<'a> {
     settings: &'a Settings,
     keeps_eligible: bool,
     has_comparisons: bool,
+    confirms_sole_leaders: bool,
     /// Treated as fenced, regardless of the image.
     excluded: Option<NodeId>,
     /// Replaces this broker's registration in the image.
@@ -36,19 +40,34 @@ pub(super) struct Rules<'a> {
 /// The topic configs that affect elections.
 pub(super) struct TopicRules {
     pub id: TopicId,
-    min_isr: usize,
+    pub min_isr: usize,
     pub unclean: bool,
 }
 
 impl<'a> Rules<'a> {
     pub fn new(image: &'a Image, settings: &'a Settings) -> Rules<'a> {
         let (keeps_eligible, has_comparisons) = (keeps_eligible(image), image.require(upgrade::REPLICA_REPAIR).is_ok());
-        Rules { image, settings, keeps_eligible, has_comparisons, excluded: None, replacement: None }
+        let confirms_sole_leaders = keeps_eligible && image.require(upgrade::CONFIRMED_SOLE_LEADERS).is_ok();
+        Rules {
+            image,
+            settings,
+            keeps_eligible,
+            has_comparisons,
+            confirms_sole_leaders,
+            excluded: None,
+            replacement: None,
+        }
     }
 
     /// See [`Image::compares_logs`].
     pub fn compares_logs(&self, partition: &Partition) -> bool {
         self.has_comparisons && self.image.can_compare(partition)
+    }
+
+    /// Whether the last follower of this partition stays eligible until the leader confirms that it runs; see
+    /// [`Change::leave_on_failure`].
+    pub fn confirms_sole_leader(&self, partition: &Partition) -> bool {
+        self.confirms_sole_leaders && self.compares_logs(partition)
     }
 
     /// Treats `node` as fenced.
@@ -117,6 +136,8 @@ pub(super) struct Change<'a> {
     pub scrubbed: Option<NodeId>,
     /// A replica that may have lost records.
     damaged: Option<NodeId>,
+    /// Replicas stay eligible while the ISR is smaller than this, or than `min.insync.replicas`.
+    eligible_below: usize,
 }
 
 impl<'a> Change<'a> {
@@ -133,6 +154,7 @@ impl<'a> Change<'a> {
             stays_led: false,
             scrubbed: None,
             damaged: None,
+            eligible_below: 0,
         }
     }
 
@@ -143,6 +165,19 @@ impl<'a> Change<'a> {
 
     pub fn leave_isr(&mut self, node: NodeId) {
         self.after.isr.retain(|member| *member != node);
+    }
+
+    /// Removes a replica whose broker has stopped. The controller cannot tell whether the rest of the ISR has stopped too.
+    ///
+    /// With `min.insync.replicas=1`, a sole leader could commit alone, and so would become the only eligible replica even if it is
+    /// already dead. The last follower therefore stays eligible, and the leader commits nothing until its next AlterPartition,
+    /// which proves that it runs, has cleared the ELR. After three brokers die together, the ISR goes from {1, 2, 3} to {2, 3}, to
+    /// {3} with the ELR {2}, and to {} with the ELR {2, 3}. Any two brokers that return then include an eligible one.
+    pub fn leave_on_failure(&mut self, node: NodeId) {
+        self.leave_isr(node);
+        if self.rules.confirms_sole_leader(self.before) {
+            self.eligible_below = 2;
+        }
     }
 
     /// The replica may have lost its log tail. It leaves the ISR and ELR unless it is their only member and no
@@ -190,6 +225,7 @@ impl<'a> Change<'a> {
         if !compares || self.before.leader.is_some() {
             self.remove_fenced();
         }
+        self.remove_lagging();
         self.compute_elr();
         self.elect(compares);
         self.remember_leader(compares);
@@ -229,9 +265,19 @@ impl<'a> Change<'a> {
         }
     }
 
+    fn remove_lagging(&mut self) {
+        let image = self.rules.image;
+        if self.before.leader.is_some()
+            && self.after.isr.iter().any(|node| image.lags(*node))
+            && !image.needs_lagging_replicas(&self.after, self.topic.min_isr)
+        {
+            self.after.isr.retain(|node| !image.lags(*node));
+        }
+    }
+
     /// Computes the ELR: the replicas outside the ISR that have all committed records.
     fn compute_elr(&mut self) {
-        let min_isr = self.topic.min_isr.min(self.after.replicas.len());
+        let min_isr = self.topic.min_isr.max(self.eligible_below).min(self.after.replicas.len());
         let (before, after) = (self.before, &mut self.after);
         after.eligible_leader_replicas.clear();
         if !self.rules.keeps_eligible || after.isr.len() >= min_isr {
@@ -251,7 +297,8 @@ impl<'a> Change<'a> {
         let isr = &self.after.isr;
         let preferred = self.after.replicas.first().filter(|_| self.election == Election::Preferred);
         let in_sync = [preferred, self.before.leader.as_ref()].into_iter().flatten().copied();
-        let in_sync = in_sync.into_iter().find(|node| wins(node, isr)).or_else(|| first(isr));
+        let in_sync = in_sync.chain(self.after.replicas.iter().copied()).filter(|node| wins(node, isr));
+        let in_sync = in_sync.min_by_key(|node| self.rules.image.fitness(&self.after, *node));
         let in_sync = in_sync.or_else(|| self.shutting_down_leader());
         if let Election::Winner { node, recovers } = self.election {
             self.lead_alone(node, recovers);

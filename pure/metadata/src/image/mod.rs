@@ -15,6 +15,7 @@ pub(crate) use topic::LEADER_STAYS;
 pub use topic::{GIVEN_UP, LOST, MISSING, Partition, Topic};
 
 use crate::acl::AclIndex;
+use crate::condition::Conditions;
 use crate::config::{Overrides, Resource, ResourceKind};
 use crate::generated::{Record, RegisterControllerRecord};
 use crate::names::collision_key;
@@ -60,6 +61,8 @@ pub struct Image {
     leaderships: OrdMap<NodeId, usize>,
     partition_count: usize,
     by_broker: BrokerIndex,
+    /// Derived from the configs.
+    conditions: Conditions,
 }
 
 impl Image {
@@ -235,6 +238,10 @@ impl Image {
     #[must_use]
     pub fn quotas(&self) -> &Quotas {
         &self.quotas
+    }
+
+    pub(crate) fn conditions(&self) -> &Conditions {
+        &self.conditions
     }
 
     /// The records that are preserved for Kafka.

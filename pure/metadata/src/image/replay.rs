@@ -286,6 +286,10 @@ impl Image {
         if overrides.is_empty() {
             self.configs.remove(&resource);
         }
+        if crate::condition::is_stored_in(kind, &resource.name) {
+            let node = self.conditions.apply(&record.name, record.value.as_deref());
+            delta.brokers.extend(node.filter(|node| self.brokers.contains_key(node)));
+        }
         delta.configs.insert(resource);
         Ok(())
     }

@@ -6,6 +6,7 @@ use super::prelude::*;
 pub struct DescribeHealthResponse {
     pub error_code: ErrorCode,
     pub issues: Vec<DescribedIssue>,
+    pub conditions: Vec<NodeCondition>,
     pub unknown_tagged_fields: TaggedFields,
 }
 
@@ -18,18 +19,36 @@ impl DescribeHealthResponse {
         if !(Self::MIN..=Self::MAX).contains(&version) {
             return Err(DecodeError::UnknownVersion { version });
         }
-        Ok(Self {
+        let mut it = Self {
             error_code: ErrorCode(r.i16()?),
             issues: r.list(true, |r| DescribedIssue::decode(r, version))?,
-            unknown_tagged_fields: TaggedFields::decode(r)?,
-        })
+            conditions: Vec::new(),
+            unknown_tagged_fields: TaggedFields::default(),
+        };
+        let mut tags = Tags::open(r)?;
+        while let Some(tag) = tags.next(r)? {
+            match tag {
+                0 => it.conditions = r.list(true, |r| NodeCondition::decode(r, version))?,
+                _ => it.unknown_tagged_fields.push(tag, tags.take(r)?),
+            }
+        }
+        Ok(it)
     }
 
     pub fn size(&self, version: i16) -> usize {
         let mut n = 2;
         n += size::length(true, Some(self.issues.len()))
             + self.issues.iter().map(|item| item.size(version)).sum::<usize>();
-        n += self.unknown_tagged_fields.size(0);
+        let mut known = 0;
+        if !self.conditions.is_empty() {
+            known += 1;
+            n += size::tagged(
+                0,
+                size::length(true, Some(self.conditions.len()))
+                    + self.conditions.iter().map(|item| item.size(version)).sum::<usize>(),
+            );
+        }
+        n += self.unknown_tagged_fields.size(known);
         n
     }
 
@@ -39,7 +58,20 @@ impl DescribeHealthResponse {
         for item in &self.issues {
             item.encode(w, version);
         }
-        self.unknown_tagged_fields.encode(w);
+        let has_0 = !self.conditions.is_empty();
+        self.unknown_tagged_fields.encode_count(w, u32::from(has_0));
+        if has_0 {
+            w.tag(
+                0,
+                size::length(true, Some(self.conditions.len()))
+                    + self.conditions.iter().map(|item| item.size(version)).sum::<usize>(),
+            );
+            w.length(true, Some(self.conditions.len()));
+            for item in &self.conditions {
+                item.encode(w, version);
+            }
+        }
+        self.unknown_tagged_fields.encode_range(w, 0..=u32::MAX);
     }
 }
 
@@ -73,6 +105,40 @@ impl DescribedIssue {
         w.put_text(true, Some(&self.kind));
         w.put_text(true, Some(&self.message));
         w.bool(self.is_failure);
+        self.unknown_tagged_fields.encode(w);
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Default)]
+pub struct NodeCondition {
+    pub node_id: i32,
+    pub condition: Text,
+    pub detail: Text,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+impl NodeCondition {
+    pub fn decode(r: &mut Reader, version: i16) -> Result<Self, DecodeError> {
+        Ok(Self {
+            node_id: r.i32()?,
+            condition: r.text(true)?,
+            detail: r.text(true)?,
+            unknown_tagged_fields: TaggedFields::decode(r)?,
+        })
+    }
+
+    pub fn size(&self, version: i16) -> usize {
+        let mut n = 4;
+        n += size::put_text(true, Some(&self.condition));
+        n += size::put_text(true, Some(&self.detail));
+        n += self.unknown_tagged_fields.size(0);
+        n
+    }
+
+    pub fn encode(&self, w: &mut Writer, version: i16) {
+        w.i32(self.node_id);
+        w.put_text(true, Some(&self.condition));
+        w.put_text(true, Some(&self.detail));
         self.unknown_tagged_fields.encode(w);
     }
 }

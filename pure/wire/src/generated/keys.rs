@@ -102,5 +102,7 @@ ReportLoad ReportLoadRequest ReportLoadResponse = 10005, 0..=0, 0, false;
 DescribePlan DescribePlanRequest DescribePlanResponse = 10006, 0..=0, 0, false;
 DescribeHealth DescribeHealthRequest DescribeHealthResponse = 10007, 0..=0, 0, false;
 CheckStop CheckStopRequest CheckStopResponse = 10008, 0..=0, 0, false;
+ReportCondition ReportConditionRequest ReportConditionResponse = 10009, 0..=0, 0, false;
+AlterMaintenance AlterMaintenanceRequest AlterMaintenanceResponse = 10010, 0..=0, 0, false;
 } } }
 pub(crate) use for_each_key;

@@ -2968,8 +2968,9 @@ pub static MESSAGES: &[Message] = &[
         versions: 0..=0,
         flexible: 0,
         structs: &[
-            &[field(Fixed(2), 0, 0), field(Struct(1), 0, 0).list()],
+            &[field(Fixed(2), 0, 0), field(Struct(1), 0, 0).list(), field(Struct(2), 0, 0).list().tag(0)],
             &[field(Text, 0, 0), field(Text, 0, 0), field(Bool, 0, 0)],
+            &[field(Fixed(4), 0, 0), field(Text, 0, 0), field(Text, 0, 0)],
         ],
     },
     Message { name: "CheckStopRequest", versions: 0..=0, flexible: 0, structs: &[&[field(Fixed(4), 0, 0).list()]] },
@@ -2980,6 +2981,54 @@ pub static MESSAGES: &[Message] = &[
         structs: &[
             &[field(Fixed(2), 0, 0), field(Struct(1), 0, 0).list()],
             &[field(Fixed(4), 0, 0), field(Text, 0, 0), field(Text, 0, 0), field(Bool, 0, 0)],
+        ],
+    },
+    Message {
+        name: "ReportConditionRequest",
+        versions: 0..=0,
+        flexible: 0,
+        structs: &[
+            &[
+                field(Fixed(4), 0, 0),
+                field(Fixed(8), 0, 0),
+                field(Struct(1), 0, 0).list(),
+                field(Fixed(16), 0, 0).list(),
+                field(Bool, 0, 0),
+            ],
+            &[
+                field(Fixed(4), 0, 0),
+                field(Fixed(4), 0, 0),
+                field(Fixed(4), 0, 0),
+                field(Bool, 0, 0),
+                field(Bool, 0, 0),
+            ],
+        ],
+    },
+    Message { name: "ReportConditionResponse", versions: 0..=0, flexible: 0, structs: &[&[field(Fixed(2), 0, 0)]] },
+    Message {
+        name: "AlterMaintenanceRequest",
+        versions: 0..=0,
+        flexible: 0,
+        structs: &[&[
+            field(Fixed(4), 0, 0),
+            field(Fixed(8), 0, 0),
+            field(Fixed(8), 0, 0),
+            field(Bool, 0, 0),
+            field(Bool, 0, 0),
+        ]],
+    },
+    Message {
+        name: "AlterMaintenanceResponse",
+        versions: 0..=0,
+        flexible: 0,
+        structs: &[
+            &[
+                field(Fixed(2), 0, 0),
+                field(Text, 0, 0).null(0, 0).null_default(),
+                field(Struct(1), 0, 0).list(),
+                field(Fixed(4), 0, 0),
+            ],
+            &[field(Text, 0, 0), field(Text, 0, 0), field(Bool, 0, 0)],
         ],
     },
 ];

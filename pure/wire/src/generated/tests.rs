@@ -253,4 +253,8 @@ const CASES: &[(&str, Rewrite)] = &[
     case!(describe_health_response::DescribeHealthResponse),
     case!(check_stop_request::CheckStopRequest),
     case!(check_stop_response::CheckStopResponse),
+    case!(report_condition_request::ReportConditionRequest),
+    case!(report_condition_response::ReportConditionResponse),
+    case!(alter_maintenance_request::AlterMaintenanceRequest),
+    case!(alter_maintenance_response::AlterMaintenanceResponse),
 ];

@@ -42,6 +42,8 @@ pub struct Server {
     events: threads::Receiver<Event>,
     view: NodeView,
     tasks: mpsc::UnboundedSender<Task>,
+    /// How long the node may try to reserve its stop before the shutdown begins.
+    reservation_max: Duration,
 }
 
 impl Server {
@@ -76,6 +78,7 @@ impl Server {
         let startup::Prepared { listeners, addresses, peer, data_dirs, metadata_dir, locks, clock, shards, watchdog } =
             prepared;
         let has_control_shard = startup::has_control_shard(&config);
+        let reservation_max = Duration::from_millis(config.settings.i64(broker::MAINTENANCE_WAIT).unsigned_abs());
         let placement = Placement { has_control_shard, controller_listener: peer.is_some().then_some(addresses.len()) };
         let tls_listeners = background::tls_listeners(&config);
         let mut http = http::bind(&config)?;
@@ -133,6 +136,7 @@ impl Server {
             shards: mailboxes,
             background,
             events,
+            reservation_max,
             view,
             tasks,
         })
@@ -232,7 +236,7 @@ impl Server {
             // The shard may have exited already.
             let _ = mailbox.send(Mail::Stop);
         }
-        let end = Instant::now() + STOP_MAX;
+        let end = Instant::now() + self.reservation_max + STOP_MAX;
         let mut waiting = self.shards.len();
         while waiting > 0 {
             match self.events.recv_timeout(end.saturating_duration_since(Instant::now())) {

@@ -222,6 +222,9 @@ fn cluster(request: &Request, changes: &mut Changes) {
         }
         Request::UnregisterBroker(request) => changes.cluster(fields![node: request.broker_id]),
         Request::UnregisterController(request) => changes.cluster(fields![node: request.controller_id]),
+        Request::AlterMaintenance(request) => {
+            changes.cluster(fields![node: request.node_id, duration_ms: request.duration_ms]);
+        }
         Request::AddRaftVoter(request) => changes.cluster(fields![node: request.voter_id]),
         Request::RemoveRaftVoter(request) => changes.cluster(fields![node: request.voter_id]),
         _ => {}

@@ -42,6 +42,7 @@ pub(super) fn is_change(key: ApiKey) -> bool {
                 | ApiKey::UpdateFeatures
                 | ApiKey::UnregisterBroker
                 | ApiKey::UnregisterController
+                | ApiKey::AlterMaintenance
                 | ApiKey::AddRaftVoter
                 | ApiKey::RemoveRaftVoter
         )

@@ -53,6 +53,8 @@ pub(super) fn describe(request: &Request, frame: &Bytes) -> Vec<Fields> {
         Response::UpdateFeatures(response) => each!(response.results, feature),
         Response::UnregisterController(response) => whole(response.error_code),
         Response::UnregisterBroker(response) => whole(response.error_code),
+        Response::AlterMaintenance(response) if response.reasons.is_empty() => whole(response.error_code),
+        Response::AlterMaintenance(_) => whole(types::ErrorCode::OPERATION_NOT_ATTEMPTED),
         Response::AddRaftVoter(response) => whole(response.error_code),
         Response::RemoveRaftVoter(response) => whole(response.error_code),
         Response::CreateAcls(response) => response.results.iter().flat_map(|acl| whole(acl.error_code)).collect(),

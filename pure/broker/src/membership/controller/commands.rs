@@ -68,7 +68,8 @@ impl Membership {
                 Command::RegisterBroker(Box::new(Registration { broker, last_stop, replaces_living }))
             }
             ControllerOp::AlterPartition(proposals) => self.alter_partition(context, &image, proposals),
-            ControllerOp::ReportUploads(_) => return Some(Outcome::Changed),
+            ControllerOp::ReportUploads(_) | ControllerOp::ReportCondition(_) => return Some(Outcome::Changed),
+            ControllerOp::AlterMaintenance(_) => unreachable!("the active controller's shard makes a command of it"),
             // The shard gives it to the balancer, once that runs.
             ControllerOp::ReportLoad(_) => return Some(Outcome::refused(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, "")),
             ControllerOp::DescribeQuorum => return Some(self.describe_quorum(context)),
@@ -105,6 +106,9 @@ impl Membership {
             Ok(false) => None,
             Err((code, message)) => {
                 controller_host.rebuild(&context.given);
+                if code == ErrorCode::KAFKA_STORAGE_ERROR {
+                    self.hand_over_if_full(context);
+                }
                 Some(Outcome::refused(code, message))
             }
         }

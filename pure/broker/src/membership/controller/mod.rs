@@ -5,6 +5,7 @@
 //! moved.
 
 mod commands;
+mod handover;
 mod periodic_tasks;
 mod publisher;
 mod scrubs;
@@ -58,6 +59,7 @@ pub(crate) struct ControllerHost {
     /// The callers that wait for a quorum response, by token.
     pub quorum_requests: BTreeMap<u64, ReplyTo>,
     sessions_at: Option<Instant>,
+    handed_over_at: Option<Instant>,
     pub woken_at: Option<Instant>,
     pub metrics: MetadataLogMetrics,
 }
@@ -110,6 +112,7 @@ impl ControllerHost {
             active: None,
             quorum_requests: BTreeMap::new(),
             sessions_at: None,
+            handed_over_at: None,
             woken_at: None,
             metrics: MetadataLogMetrics::default(),
         }

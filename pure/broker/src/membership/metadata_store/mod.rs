@@ -6,7 +6,7 @@ use bytes::Bytes;
 use local_copy::CopyWriter;
 use log::{Disk, DynDisk, Trust};
 use quorum::{AppendError, Description, Output, Quorum, SnapshotId, Voter};
-use types::{ErrorCode, Instant, LeaderEpoch, Now, Offset, Rng};
+use types::{ErrorCode, Instant, LeaderEpoch, NodeId, Now, Offset, Rng};
 use zookeeper_log::{MirrorChange, Operation, ZooKeeperLog};
 
 pub(crate) struct MetadataStore {
@@ -302,6 +302,13 @@ impl MetadataStore {
         match &self.backend {
             Backend::Quorum(quorum) => quorum.wants_snapshot(),
             Backend::ZooKeeper(zookeeper_log) => zookeeper_log.wants_snapshot(),
+        }
+    }
+
+    pub fn voter_ids(&self) -> Vec<NodeId> {
+        match &self.backend {
+            Backend::Quorum(quorum) => quorum.voters().iter().map(|voter| voter.id).collect(),
+            Backend::ZooKeeper(_) => Vec::new(),
         }
     }
 

@@ -10,6 +10,7 @@ mod responses;
 pub(crate) use out_of_range::Range;
 
 use crate::context::{Context, Deadline};
+use crate::interface::condition::{Awaited, Stall};
 use crate::interface::metrics::FetcherMetrics;
 use crate::interface::rpc::{Address, FULL_TAG, Rpc, RpcChannel};
 use crate::replicas::Replicas;
@@ -56,6 +57,8 @@ pub(crate) struct Fetcher {
     retry_at: Option<Instant>,
     /// The last request got no response.
     has_failed: bool,
+    /// When the response to the oldest unanswered request was due at the latest.
+    due_at: Option<Instant>,
     /// Completed requests.
     requests: u64,
 }
@@ -111,6 +114,16 @@ impl Replication {
             Some((*leader, FetcherMetrics { requests: fetcher.requests, lag_max }))
         };
         self.fetchers.iter().filter_map(metrics).collect()
+    }
+
+    /// The running leaders whose response is overdue.
+    pub(crate) fn leader_stalls(&self, context: &Context) -> impl Iterator<Item = Stall> {
+        let awaited = self.fetchers.iter().filter(|(leader, fetcher)| {
+            !fetcher.parts.is_empty() && context.image.broker(**leader).is_some_and(metadata::Broker::is_alive)
+        });
+        let stalls =
+            awaited.filter_map(|(node, it)| Some(Stall { node: *node, since: it.due_at?, on: Awaited::Leader }));
+        stalls.filter(|stall| stall.since < context.now.at)
     }
 
     /// Makes a partition follow `leader`, or updates its fetch position.
@@ -170,6 +183,7 @@ impl Replication {
             fetcher.forget_session();
         }
         fetcher.retry_at = None;
+        fetcher.due_at = fetcher.due_at.filter(|_| fetcher.busy && !has_restarted);
         self.wake_fetchers.insert(leader);
         context.broker_address(leader).filter(|_| has_stale_request)
     }
@@ -188,8 +202,12 @@ impl Replication {
             self.pause_fetcher(context, leader);
             return None;
         };
-        let request = self.fetch_request(context, replicas, leader)?;
-        self.fetchers.get_mut(&leader).expect("it was just looked up").busy = true;
+        let request = self.fetch_request(context, replicas, leader);
+        let fetcher = self.fetchers.get_mut(&leader).expect("it was just looked up");
+        let due_at = |request: &FetchRequest| now.plus_ms(request.max_wait_ms.unsigned_abs().into());
+        fetcher.due_at = request.as_ref().map(|request| fetcher.due_at.unwrap_or_else(|| due_at(request)));
+        let request = request?;
+        fetcher.busy = true;
         let timeout_ms = context.settings.unsigned("replica.fetch.wait.max.ms") + TIMEOUT_MARGIN_MS;
         Some(Fetch { leader, to, request, timeout_ms })
     }

@@ -43,6 +43,7 @@ impl Replication {
                 return self.pause_fetcher(context, leader);
             }
         };
+        fetcher.due_at = None;
         self.suspected.remove(&leader);
         if !response.error_code.is_ok() {
             // A new session fixes an unknown session or a wrong epoch. Any other error backs off.

@@ -57,6 +57,11 @@ const ELSEWHERE: &[(&str, &str)] = &[
         "vltava.balancing.bytes.per.second vltava.balancing.disk.percent.max vltava.balancing.interval.ms vltava.balancing.mode \
          vltava.balancing.tolerance.bytes vltava.decommissioned.brokers vltava.healing.delay.ms vltava.healing.mode",
     ),
+    (
+        source!("pure/broker/tests/suite/conditions/demotion.rs"),
+        "vltava.demotion.enable vltava.demotion.quiet.ms vltava.demotion.timeout.ms",
+    ),
+    (source!("pure/broker/tests/suite/conditions/maintenance.rs"), "vltava.maintenance.wait.ms"),
     (source!("shell/cli/tests/commands/cluster/cordons.rs"), "cordoned.log.dirs"),
     (source!("pure/broker/tests/suite/listeners.rs"), "advertised.listeners inter.broker.listener.name"),
     (source!("pure/broker/tests/suite/authentication/mod.rs"), "vltava.audit.events vltava.audit.log"),

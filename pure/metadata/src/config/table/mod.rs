@@ -4,6 +4,7 @@
 mod balancer;
 mod client_metrics;
 mod cluster;
+mod conditions;
 mod group;
 mod groups;
 mod log;
@@ -25,6 +26,7 @@ pub const BROKER: &[&[Definition]] = &[
     groups::TABLE,
     cluster::TABLE,
     balancer::TABLE,
+    conditions::TABLE,
     security::TABLE,
     tiering::TABLE,
     schema_registry::TABLE,

@@ -1,0 +1,29 @@
+//! ReportCondition 0, Vltava's own: a broker reports which brokers delay it, its full disks and its wrong clock.
+
+use super::{ControllerOp, Outcome, Request, Shard, ShardOp, Step};
+use crate::interface::condition::{ConditionReport, Delay};
+use types::{ErrorCode, NodeId};
+use wire::{ReportConditionRequest, ReportConditionResponse};
+
+pub(crate) fn start(_: &mut Shard, request: Request, body: ReportConditionRequest) -> Step {
+    let unsigned = |ms: i32| u64::try_from(ms).unwrap_or(0);
+    let delays = body.delays.iter().map(|it| Delay {
+        node: NodeId(it.node_id),
+        wait_ms: unsigned(it.wait_ms),
+        delayed_ms: unsigned(it.delayed_ms),
+        is_recent: it.is_recent,
+        is_disk: it.is_disk,
+    });
+    let report = ConditionReport {
+        broker: NodeId(body.broker_id),
+        epoch: body.broker_epoch,
+        delays: delays.collect(),
+        full_directories: body.full_directories,
+        has_wrong_clock: body.has_wrong_clock,
+    };
+    Step::one(ShardOp::Controller(Box::new(ControllerOp::ReportCondition(report))), move |shard, outcome| {
+        let error_code = if matches!(outcome, Outcome::Changed) { ErrorCode::NONE } else { outcome.into_failure().0 };
+        shard.context.metrics.error(request.key, error_code);
+        request.reply(&ReportConditionResponse { error_code, ..Default::default() })
+    })
+}

@@ -1,0 +1,203 @@
+//! The active controller's decisions: when a broker is demoted and returns, and when maintenance is complete.
+//!
+//! Nothing here outlives a controller epoch. A new controller starts every quiet period again.
+
+use super::WINDOW_MS;
+use super::judgement::{Observation, Severity, Suspect, suspects};
+use crate::interface::condition::{ConditionReport, Delay};
+use metadata::condition::{Cause, Demotion, Maintenance, Policy};
+use metadata::config::Settings;
+use metadata::controller::Heartbeat;
+use metadata::stop_check::{Risk, risks};
+use metadata::{Broker, Image};
+use std::collections::{BTreeMap, BTreeSet};
+use types::{Instant, LeaderEpoch, NodeId, Offset, Uuid};
+
+/// A broker repeats its report every second, and with every sample while it waits.
+const REPORT_MS: u64 = 2_500;
+const WAIT_REPORT_MS: u64 = 750;
+/// After a pause of all nodes, the first to report it would look slower than the others.
+const CONFIRMATION_MS: u64 = 1_000;
+/// A broker may lag this many timeouts behind the metadata log, whose fsyncs can queue behind those of busy partitions.
+const METADATA_TIMEOUTS: u64 = 3;
+/// A broker flaps if it is demoted again within this many of its quiet periods.
+const FLAP_PERIODS: u64 = 10;
+const QUIET_FACTOR_MAX: u64 = 64;
+
+pub(crate) struct Supervisor {
+    pub epoch: LeaderEpoch,
+    started_at: Instant,
+    brokers: BTreeMap<NodeId, Watched>,
+}
+
+/// What is known about one run of a broker.
+#[derive(Default)]
+struct Watched {
+    epoch: i64,
+    report: Option<(Instant, ConditionReport)>,
+    heartbeat_at: Instant,
+    /// A metadata offset that it is yet to reach, and when that was committed at the latest.
+    metadata_target: Option<(Offset, Instant)>,
+    slow_since: Option<Instant>,
+    /// When the cause of its demotion was last observed.
+    sick_at: Instant,
+    /// When its last demotion ended, and the quiet period of that one.
+    returned: Option<(Instant, u64)>,
+}
+
+/// A cause and its directories.
+type Fault = (Cause, Vec<Uuid>);
+
+impl Supervisor {
+    pub fn new(epoch: LeaderEpoch, now: Instant) -> Supervisor {
+        Supervisor { epoch, started_at: now, brokers: BTreeMap::new() }
+    }
+
+    pub fn receive(&mut self, image: &Image, now: Instant, report: ConditionReport) {
+        if let Some(watched) = self.watched(image, report.broker).filter(|it| it.epoch == report.epoch) {
+            watched.report = Some((now, report));
+        }
+    }
+
+    /// `image` is the committed one.
+    pub fn note_heartbeat(&mut self, image: &Image, now: Instant, heartbeat: &Heartbeat) {
+        if let Some(watched) = self.watched(image, heartbeat.broker).filter(|it| it.epoch == heartbeat.epoch) {
+            let is_serving = image.broker(heartbeat.broker).is_some_and(Broker::is_alive);
+            let missed = watched.metadata_target.filter(|(offset, _)| heartbeat.metadata_offset < *offset);
+            watched.metadata_target = missed.or(Some((Offset(image.offset), now))).filter(|_| is_serving);
+            watched.heartbeat_at = now;
+        }
+    }
+
+    fn watched(&mut self, image: &Image, node: NodeId) -> Option<&mut Watched> {
+        let fresh = Watched { epoch: image.broker(node)?.epoch, sick_at: self.started_at, ..Watched::default() };
+        if self.brokers.get(&node).is_none_or(|known| known.epoch != fresh.epoch) {
+            self.brokers.insert(node, fresh);
+        }
+        self.brokers.get_mut(&node)
+    }
+
+    /// The demotions to store or remove. `image` includes the uncommitted decisions.
+    pub fn changes(&mut self, image: &Image, now: Instant, policy: &Policy) -> Vec<(NodeId, Option<Demotion>)> {
+        self.brokers.retain(|node, _| image.broker(*node).is_some());
+        let is_obsolete = |node: &NodeId| !policy.is_enabled || image.demotion(*node).is_none();
+        let mut changes = Vec::from_iter(image.demoted_nodes().filter(is_obsolete).map(|node| (node, None)));
+        if !policy.is_enabled {
+            return changes;
+        }
+        let running = image.alive_brokers().count();
+        let suspects = suspects(self.observations(image, now), running, policy, &|node| image.lags(node));
+        for broker in image.brokers() {
+            let suspect = suspects.iter().find(|suspect| suspect.node == broker.id);
+            let Some(watched) = self.watched(image, broker.id) else { continue };
+            let current = image.demotion(broker.id);
+            let next = watched.next_demotion(now, policy, (broker, current), suspect);
+            // A single broker has nobody to hand over to.
+            if next.as_ref() != current && (running > 1 || current.is_some()) {
+                changes.push((broker.id, next));
+            }
+        }
+        changes
+    }
+
+    /// The brokers that another has been waiting for longer than the timeout.
+    pub fn stalled(&self, image: &Image, now: Instant, policy: &Policy) -> BTreeSet<NodeId> {
+        let stalled = self.observations(image, now).into_iter().filter(|it| it.delay.wait_ms >= policy.timeout_ms);
+        stalled.filter(|it| !image.lags(it.observer)).map(|it| it.delay.node).collect()
+    }
+
+    /// Only those among running brokers.
+    fn observations(&self, image: &Image, now: Instant) -> Vec<Observation> {
+        let is_running = |node: NodeId| image.broker(node).is_some_and(Broker::is_alive);
+        let all = self.brokers.iter().flat_map(|(node, watched)| watched.observations(*node, now));
+        all.filter(|it| is_running(it.observer) && is_running(it.delay.node)).collect()
+    }
+}
+
+impl Watched {
+    fn current_report(&self, now: Instant) -> Option<(u64, &ConditionReport)> {
+        let (at, report) = self.report.as_ref()?;
+        Some((now.ms_since(*at), report)).filter(|(age_ms, _)| *age_ms < REPORT_MS)
+    }
+
+    fn observations(&self, observer: NodeId, now: Instant) -> impl Iterator<Item = Observation> {
+        let reported = self.current_report(now).into_iter().flat_map(move |(age_ms, report)| {
+            report.delays.iter().map(move |delay| Observation {
+                observer,
+                delay: Delay { wait_ms: if age_ms < WAIT_REPORT_MS { delay.wait_ms } else { 0 }, ..*delay },
+                cause: delay.is_disk.then_some(Cause::SlowDisk),
+            })
+        });
+        let behind_ms = self.metadata_target.map_or(0, |(_, at)| self.heartbeat_at.ms_since(at) / METADATA_TIMEOUTS);
+        let delayed_ms = behind_ms.min(WINDOW_MS);
+        let delay = Delay { node: observer, wait_ms: behind_ms, delayed_ms, is_recent: true, is_disk: false };
+        reported.chain((behind_ms > 0).then_some(Observation { observer, delay, cause: Some(Cause::StaleMetadata) }))
+    }
+
+    fn next_demotion(
+        &mut self,
+        now: Instant,
+        policy: &Policy,
+        (broker, current): (&Broker, Option<&Demotion>),
+        suspect: Option<&Suspect>,
+    ) -> Option<Demotion> {
+        let lag = self.lag(now, current, suspect).map(|cause| (cause, Vec::new()));
+        let fault = lag.or_else(|| self.own_fault(now, broker)).filter(|_| broker.is_alive());
+        let demotion =
+            |(cause, directories): Fault, quiet_ms| Demotion { epoch: broker.epoch, cause, directories, quiet_ms };
+        let Some(current) = current else {
+            self.sick_at = now;
+            return fault.map(|fault| demotion(fault, self.quiet_ms(now, policy)));
+        };
+        let is_as_bad = fault.as_ref().is_some_and(|(cause, _)| cause.fitness() >= current.cause.fitness());
+        if is_as_bad || !broker.is_alive() {
+            self.sick_at = now;
+        }
+        // The heartbeat shows that it runs, even if no traffic does.
+        if self.heartbeat_at > self.sick_at.plus_ms(current.quiet_ms) {
+            (self.returned, self.sick_at) = (Some((now, current.quiet_ms)), now);
+            return fault.map(|fault| demotion(fault, current.quiet_ms));
+        }
+        let differs = |(cause, directories): &Fault| {
+            is_as_bad && (cause.fitness(), directories) != (current.cause.fitness(), &current.directories)
+        };
+        Some(fault.filter(differs).map_or_else(|| current.clone(), |fault| demotion(fault, current.quiet_ms)))
+    }
+
+    fn lag(&mut self, now: Instant, current: Option<&Demotion>, suspect: Option<&Suspect>) -> Option<Cause> {
+        let is_slow = suspect.is_some_and(|suspect| suspect.severity == Severity::Slow);
+        self.slow_since = self.slow_since.or(Some(now)).filter(|_| is_slow);
+        let suspect = suspect?;
+        let is_demoted = current.is_some_and(|it| it.cause.fitness() == suspect.cause.fitness());
+        let is_confirmed = self.slow_since.is_some_and(|since| now.ms_since(since) >= CONFIRMATION_MS);
+        (is_demoted || is_confirmed || suspect.severity == Severity::Stalled).then_some(suspect.cause)
+    }
+
+    /// What the broker reports about itself, other than delays.
+    fn own_fault(&self, now: Instant, broker: &Broker) -> Option<Fault> {
+        let (_, report) = self.current_report(now)?;
+        if report.full_directories.is_empty() {
+            return report.has_wrong_clock.then(|| (Cause::WrongClock, Vec::new()));
+        }
+        let full = broker.directories.iter().copied().filter(|id| report.full_directories.contains(id));
+        let full: Vec<Uuid> = full.collect();
+        // Below `metadata.version` 3.7-IV2 no directory is registered, so the whole broker counts.
+        match full.len() == broker.directories.len() {
+            true => Some((Cause::LowSpace, Vec::new())),
+            false => (!full.is_empty()).then_some((Cause::LowSpace, full)),
+        }
+    }
+
+    fn quiet_ms(&self, now: Instant, policy: &Policy) -> u64 {
+        let flapped = self.returned.filter(|(at, quiet_ms)| now.ms_since(*at) < quiet_ms.saturating_mul(FLAP_PERIODS));
+        let doubled = flapped.map_or(0, |(_, quiet_ms)| quiet_ms.saturating_mul(2));
+        doubled.clamp(policy.quiet_ms, policy.quiet_ms.saturating_mul(QUIET_FACTOR_MAX))
+    }
+}
+
+/// Whether the node has restarted since its maintenance began and is back in its ISRs, or is no longer registered.
+pub(crate) fn has_completed_maintenance(image: &Image, settings: &Settings, node: NodeId, it: &Maintenance) -> bool {
+    image.incarnation(node) != Some(it.incarnation)
+        && image.broker(node).is_none_or(Broker::is_alive)
+        && !risks(image, settings, node, &|_| true).contains_key(&Risk::CatchingUp)
+}

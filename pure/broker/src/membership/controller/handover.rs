@@ -1,0 +1,48 @@
+//! Gives the controller role to another node, when this one is degraded or in maintenance.
+
+use crate::context::Context;
+use crate::interface::Level;
+use crate::membership::Membership;
+use log::Disk;
+use metadata::Image;
+use metadata::condition::Condition;
+
+/// The time between two handovers of one node. It may be elected again, and must not keep the cluster without a controller.
+const INTERVAL_MS: u64 = 5_000;
+/// Below this, a failed append means a full disk.
+const FREE_BYTES_MIN: u64 = 1 << 20;
+
+impl Membership {
+    /// The active controller's image, which includes its uncommitted decisions.
+    pub(crate) fn controller_image(&self) -> Option<&Image> {
+        Some(self.controller_host.as_ref()?.active.as_ref()?.machine.image())
+    }
+
+    /// Resigns if a sound node can take over, and returns whether it did. Call `drive_quorum` afterwards.
+    pub(crate) fn hand_over_controller(&mut self, context: &mut Context, reason: &str) -> bool {
+        let (now, me) = (context.now, context.node.id);
+        let Some(host) = self.controller_host.as_mut().filter(|host| host.active.is_some()) else { return false };
+        if host.handed_over_at.is_some_and(|at| now.at.ms_since(at) < INTERVAL_MS) {
+            return false;
+        }
+        let is_sound = |node| node != me && context.image.condition(node) == Condition::Sound;
+        let has_resigned = match host.store.is_zookeeper() {
+            true if !context.image.brokers().any(|broker| is_sound(broker.id)) => false,
+            true => host.store.zookeeper_log().is_some_and(zookeeper_log::ZooKeeperLog::hand_over),
+            false => host.store.quorum().is_some_and(|quorum| quorum.hand_over(now, &is_sound)),
+        };
+        if has_resigned {
+            host.handed_over_at = Some(now.at);
+            context.log(Level::Info, format!("handing over the controller role, because {reason}"));
+        }
+        has_resigned
+    }
+
+    /// A controller that cannot append can decide nothing, not even its own demotion.
+    pub(super) fn hand_over_if_full(&mut self, context: &mut Context) {
+        let store = self.controller_host.as_ref().map(|host| &host.store).filter(|store| !store.is_zookeeper());
+        if store.and_then(|store| store.disk().space().ok()).is_some_and(|space| space.usable_bytes < FREE_BYTES_MIN) {
+            self.hand_over_controller(context, "the disk of the metadata log is full");
+        }
+    }
+}

@@ -1,0 +1,80 @@
+//! Finds the followers and disks that this shard's leaders are waiting for.
+//!
+//! Nothing is recorded on the data path. Each sample reads a few of the active partitions in turn, and again those that had the
+//! oldest waits. A broker that hangs delays all of its partitions, so it is soon among them.
+
+use crate::context::Context;
+use crate::interface::condition::{Awaited, Stall};
+use crate::replicas::Replicas;
+use std::collections::{BTreeMap, BTreeSet};
+use types::{Instant, NodeId, Offset, TopicPartition};
+
+const SAMPLED_MAX: usize = 64;
+/// Kafka's default `replica.fetch.wait.max.ms`, which the demotion timeout allows for.
+const USUAL_FETCH_WAIT_MS: u64 = 500;
+
+#[derive(Default)]
+pub(super) struct StallSamples {
+    /// The position in the active partitions.
+    next: usize,
+    oldest: BTreeSet<TopicPartition>,
+    /// The leader that has waited longest for an fsync, its synced offset, and since when it has had that.
+    sync: Option<(TopicPartition, Offset, Instant)>,
+}
+
+impl Replicas {
+    pub(crate) fn is_active(&self) -> bool {
+        !self.table.schedule.active().is_empty()
+    }
+
+    pub(crate) fn sample_stalls(&mut self, context: &Context) -> Vec<Stall> {
+        self.forget_unblocked();
+        let active = self.table.schedule.active();
+        let mut sampled = std::mem::take(&mut self.stalls.oldest);
+        let start = self.stalls.next % active.len().max(1);
+        sampled.extend(active.range(start..).chain(active.range(..start)).take(SAMPLED_MAX));
+        self.stalls.next = start + SAMPLED_MAX;
+        let mut oldest: BTreeMap<(NodeId, Awaited), (Instant, TopicPartition)> = BTreeMap::new();
+        for partition in &sampled {
+            for Stall { node, since, on } in self.follower_stalls(context, *partition) {
+                let known = oldest.entry((node, on)).or_insert((since, *partition));
+                *known = (since, *partition).min(*known);
+            }
+        }
+        self.stalls.oldest = oldest.values().map(|(_, partition)| *partition).collect();
+        let held_ms = if oldest.is_empty() { 0 } else { held_fetch_ms(context) };
+        let followers =
+            oldest.into_iter().map(|((node, on), (since, _))| Stall { node, since: since.plus_ms(held_ms), on });
+        let disks = self.sample_syncs(context.now.at, &sampled).into_iter().chain(self.backpressure.blocked_since());
+        followers.chain(disks.map(|since| Stall { node: context.node.id, since, on: Awaited::Disk })).collect()
+    }
+
+    fn follower_stalls<'a>(&'a self, context: &'a Context, partition: TopicPartition) -> impl Iterator<Item = Stall> {
+        let lags = self.table.peek(partition).into_iter().flat_map(replica::Replica::lags);
+        lags.filter_map(move |lag| {
+            let (node, state) = (lag.follower, context.image.partition(partition)?);
+            context.image.broker(node).filter(|broker| broker.is_alive() && broker.has_directory(state))?;
+            let is_demoted = || context.image.lags(node) && !state.adding_replicas.contains(&node);
+            let on = match lag.delays_commits {
+                true => Awaited::Follower,
+                false => is_demoted().then_some(Awaited::DemotedFollower)?,
+            };
+            Some(Stall { node, since: lag.since, on })
+        })
+    }
+
+    fn sample_syncs(&mut self, now: Instant, sampled: &BTreeSet<TopicPartition>) -> Option<Instant> {
+        let synced = |partition: TopicPartition| self.table.peek(partition)?.awaited_sync();
+        let waiting = self.stalls.sync.filter(|(partition, offset, _)| synced(*partition) == Some(*offset));
+        let next = waiting.or_else(|| sampled.iter().find_map(|it| Some((*it, synced(*it)?, now))));
+        self.stalls.sync = next;
+        next.map(|(.., since)| since)
+    }
+}
+
+/// How much longer than usual the settings let a leader hold a follower's fetch, which is no fault of the follower.
+fn held_fetch_ms(context: &Context) -> u64 {
+    let wait_ms = context.settings.unsigned("replica.fetch.wait.max.ms");
+    let waits_for_more = context.settings.unsigned("replica.fetch.min.bytes") > 1;
+    if waits_for_more { wait_ms } else { wait_ms.saturating_sub(USUAL_FETCH_WAIT_MS) }
+}

@@ -1,0 +1,176 @@
+//! Connects the steps of `conditions`: samples go to shard 0, its reports to the controller, and the supervisor's decisions into
+//! the metadata log.
+
+use crate::conditions::{Reporter, Sampler, Supervisor, has_completed_maintenance};
+use crate::interface::condition::{Awaited, ConditionReport, Findings, Stall};
+use crate::interface::operation::{ControllerOp, ShardOp};
+use crate::interface::{Level, LogFields, Message};
+use crate::shard::Shard;
+use crate::shard::internal_requests::INTERNAL;
+use crate::shard::requests::Step;
+use metadata::condition::{Condition, Demotion, Fitness, Policy};
+use metadata::controller::{Command, Heartbeat};
+use metadata::upgrade;
+use types::{NodeId, ShardId};
+
+#[derive(Default)]
+pub(super) struct Conditions {
+    pub sampler: Sampler,
+    reporter: Reporter,
+    /// Only on the active controller.
+    pub supervisor: Option<Box<Supervisor>>,
+}
+
+impl Shard {
+    pub(super) fn sample_stalls(&mut self) {
+        let (me, context) = (self.context.node.id, &mut self.context);
+        let mut stalls = self.replicas.sample_stalls(context);
+        stalls.extend(self.replication.leader_stalls(context));
+        let silent_since = self.membership.shard_watchdog.silent_since();
+        stalls.extend(silent_since.map(|since| Stall { node: me, since, on: Awaited::Shard }));
+        let findings = self.conditions.sampler.sample(context, stalls);
+        let findings = Findings { full_directories: self.replicas.full_directories(context), ..findings };
+        if context.me == ShardId(0) {
+            self.take_findings(findings);
+            self.supervise();
+        } else if findings != Findings::default() {
+            context.send_to_shard(ShardId(0), Message::Findings(Box::new(findings)));
+        }
+    }
+
+    pub(super) fn take_findings(&mut self, findings: Findings) {
+        if findings != Findings::default() {
+            let (policy, reporter) = (self.demotion_policy(), &mut self.conditions.reporter);
+            reporter.receive(&self.context, &policy, findings);
+            let now = self.context.now.at;
+            if self.membership.controller().is_some_and(|node| reporter.wait_ms(now, node) >= policy.timeout_ms) {
+                self.membership.suspect_controller(&mut self.context);
+            }
+        }
+        self.report_condition();
+    }
+
+    /// Off until the upgrade is finalized, and beside Kafka nodes.
+    pub(super) fn demotion_policy(&self) -> Policy {
+        let (image, policy) = (&self.context.image, Policy::of(&self.context.settings.values));
+        let voters = self.membership.voter_ids().into_iter().chain(self.membership.controller());
+        let is_supported = image.require(upgrade::CONDITIONS).is_ok() && image.kafka_nodes(voters).is_empty();
+        Policy { is_enabled: policy.is_enabled && is_supported, ..policy }
+    }
+
+    pub(super) fn report_condition(&mut self) {
+        let has_wrong_clock = self.clock_check.is_outvoted(&self.context);
+        let Some(report) = self.conditions.reporter.next_report(&self.context, has_wrong_clock) else { return };
+        if self.context.stopping || !self.demotion_policy().is_enabled {
+            self.conditions.reporter.sent();
+            return;
+        }
+        let shard_op = ShardOp::Controller(Box::new(ControllerOp::ReportCondition(report)));
+        let step = Step::one(shard_op, |shard: &mut Shard, _| {
+            if shard.conditions.reporter.sent() {
+                shard.report_condition();
+            }
+            Step::Silent
+        });
+        self.run(INTERNAL, step);
+    }
+
+    pub(super) fn receive_condition(&mut self, report: ConditionReport) {
+        self.start_supervisor();
+        if let Some((supervisor, image)) = self.conditions.supervisor.as_mut().zip(self.membership.controller_image()) {
+            supervisor.receive(image, self.context.now.at, report);
+            self.supervise();
+        }
+    }
+
+    pub(super) fn note_heartbeat(&mut self, heartbeat: &Heartbeat) {
+        if let Some(supervisor) = &mut self.conditions.supervisor {
+            supervisor.note_heartbeat(&self.context.image, self.context.now.at, heartbeat);
+        }
+    }
+
+    fn start_supervisor(&mut self) {
+        let epoch = self.membership.active_epoch().filter(|_| self.membership.knows_image() && !self.context.stopping);
+        if self.conditions.supervisor.as_ref().map(|it| it.epoch) != epoch {
+            self.conditions.supervisor = epoch.map(|epoch| Box::new(Supervisor::new(epoch, self.context.now.at)));
+        }
+    }
+
+    fn supervise(&mut self) {
+        self.start_supervisor();
+        if self.conditions.supervisor.is_none() {
+            return;
+        }
+        let policy = self.demotion_policy();
+        let Some((supervisor, image)) = self.conditions.supervisor.as_mut().zip(self.membership.controller_image())
+        else {
+            return;
+        };
+        for (broker, demotion) in supervisor.changes(image, self.context.now.at, &policy) {
+            self.change_demotion(broker, demotion);
+        }
+        self.end_completed_maintenance();
+        match self.context.image.condition(self.context.node.id) {
+            Condition::Sound | Condition::Down => {}
+            Condition::Degraded(demotion) => {
+                let reason = demotion.cause.explanation();
+                self.membership.hand_over_controller(&mut self.context, reason);
+            }
+            Condition::Maintenance(_) => {
+                self.membership.hand_over_controller(&mut self.context, "this node is in maintenance");
+            }
+        }
+        self.membership.drive_quorum(&mut self.context);
+    }
+
+    fn change_demotion(&mut self, broker: NodeId, demotion: Option<Demotion>) {
+        let context = &mut self.context;
+        let Some(image) = self.membership.controller_image() else { return };
+        let was_demoted = image.demotion(broker).is_some();
+        match demotion.as_ref().map(|demotion| demotion.cause) {
+            // Its disk may be frozen, so it leaves the record to its successor, which gets the same reports.
+            Some(cause)
+                if broker == context.node.id
+                    && cause.fitness() == Fitness::Lags
+                    && self.membership.hand_over_controller(context, cause.explanation()) =>
+            {
+                self.membership.drive_quorum(context);
+                return;
+            }
+            Some(cause) => {
+                let text = format!("demoting broker {broker}, because {}", cause.explanation());
+                context.log_about(LogFields::broker(broker), Level::Warn, text);
+            }
+            None if was_demoted => {
+                context.log_about(
+                    LogFields::broker(broker),
+                    Level::Info,
+                    format!("broker {broker} is no longer demoted"),
+                );
+            }
+            None => {}
+        }
+        self.membership.decide(context, &Command::SetDemotion { broker, demotion }, None);
+    }
+
+    fn end_completed_maintenance(&mut self) {
+        let Some(image) = self.membership.controller_image().filter(|it| it.nodes_in_maintenance().next().is_some())
+        else {
+            return;
+        };
+        let (image, silent) = (image.clone(), self.membership.silent_voters(&self.context));
+        for (node, maintenance) in image.nodes_in_maintenance() {
+            let settings = &self.context.settings.values;
+            let (level, outcome) =
+                if !silent.contains(&node) && has_completed_maintenance(&image, settings, node, maintenance) {
+                    (Level::Info, "is complete")
+                } else if self.context.now.wall >= maintenance.until {
+                    (Level::Warn, "has expired")
+                } else {
+                    continue;
+                };
+            self.context.log_about(LogFields::broker(node), level, format!("the maintenance of node {node} {outcome}"));
+            self.membership.decide(&mut self.context, &Command::EndMaintenance { node }, None);
+        }
+    }
+}

@@ -1,0 +1,150 @@
+//! A broker that hangs, is slow, lacks space or has a wrong clock is demoted, and returns.
+
+use super::{controller, health, layout, logged, start, start_with, stop_reasons, write_all};
+use crate::brokers::Brokers;
+use crate::directories::{partitions, produce};
+use log::Disk;
+use types::ErrorCode;
+use wire::ReportConditionRequest;
+
+const WHOLE: &str = "1:123 2:123 3:123";
+
+/// How long a write to broker 2 takes while `victim` hangs for `hang_ms`.
+fn pause_ms(brokers: &mut Brokers, victim: i32, hang_ms: u64) -> u64 {
+    let began = brokers.now.at;
+    brokers.hold(victim, hang_ms);
+    assert_eq!(produce(brokers, 2, "t", 1, "v"), ErrorCode::NONE);
+    brokers.now.at.ms_since(began)
+}
+
+fn set_free_bytes(brokers: &Brokers, node: usize, bytes: u64) {
+    let disk = &brokers.disks[node - 1][0];
+    let space = disk.space().expect("it is online");
+    disk.set_capacity_bytes(space.total_bytes - space.usable_bytes + bytes);
+}
+
+#[test]
+fn a_hung_broker_is_bypassed_within_three_seconds_and_returns() {
+    for (victim, without) in [(3, "1:12 2:12 1:12"), (1, "2:23 2:23 3:23")] {
+        let mut brokers = start(&[("min.insync.replicas", "2")]);
+        assert_eq!(controller(&mut brokers, 2), 1);
+        assert!(pause_ms(&mut brokers, victim, 6000) < 3000);
+        assert_eq!(layout(&mut brokers, 2), without);
+        write_all(&mut brokers, 2);
+        brokers.sleep_ms(8000);
+        assert_eq!(layout(&mut brokers, 2), without, "it has caught up, but has not been quiet for long enough");
+        assert!(health(&mut brokers, 2).contains(&"degraded") && health(&mut brokers, victim).contains(&"degraded"));
+        assert_eq!(stop_reasons(&mut brokers, victim, victim), [""; 0]);
+        assert_eq!(stop_reasons(&mut brokers, 2, 2), ["under_replicated"]);
+        brokers.sleep_ms(10_000);
+        assert!(partitions(&mut brokers, 2, "t").iter().all(|partition| partition.isr_nodes.len() == 3));
+        assert!((1..=3).all(|node| health(&mut brokers, node).is_empty()));
+    }
+}
+
+#[test]
+fn the_quiet_period_doubles_when_a_broker_flaps() {
+    let mut brokers = start(&[("vltava.demotion.quiet.ms", "4000")]);
+    for quiet in [4, 8, 16] {
+        pause_ms(&mut brokers, 3, 2500);
+        let issues = brokers.health_issues(2);
+        assert!(issues.iter().any(|issue| issue.text.contains(&format!("sound for {quiet} s"))), "{issues:?}");
+        brokers.sleep_ms(quiet * 1000 + 6000);
+        assert_eq!(health(&mut brokers, 2), [""; 0]);
+    }
+}
+
+#[test]
+fn a_broker_with_many_short_pauses_is_slow() {
+    let mut brokers = start(&[]);
+    for _ in 0..12 {
+        pause_ms(&mut brokers, 3, 900);
+        brokers.sleep_ms(if logged(&brokers, "demoting") == 0 { 100 } else { 1000 });
+    }
+    assert_eq!(
+        (logged(&brokers, "demoting broker 3, because it is much slower"), logged(&brokers, "demoting")),
+        (1, 1)
+    );
+    assert!(pause_ms(&mut brokers, 3, 900) < 100);
+}
+
+#[test]
+fn a_partition_keeps_its_second_copy() {
+    let mut brokers = start_with(&[], &[&[3, 2], &[2, 3]]);
+    assert!(pause_ms(&mut brokers, 3, 4000) >= 4000);
+    assert_eq!(layout(&mut brokers, 2), "2:23 2:23");
+}
+
+#[test]
+fn a_demoted_broker_rejoins_the_isrs_that_need_it() {
+    let mut brokers = start(&[("min.insync.replicas", "2"), ("vltava.demotion.quiet.ms", "60000")]);
+    pause_ms(&mut brokers, 3, 3000);
+    brokers.sleep_ms(3000);
+    brokers.kill(2);
+    brokers.sleep_ms(2000);
+    assert_eq!(layout(&mut brokers, 1), "1:13 1:13 1:13");
+    write_all(&mut brokers, 1);
+    brokers.restart(2, &[0]);
+    brokers.sleep_ms(5000);
+    assert_eq!(layout(&mut brokers, 1), "1:12 1:12 1:12");
+    brokers.restart(3, &[0]);
+    brokers.sleep_ms(5000);
+    assert_eq!(layout(&mut brokers, 1), "1:123 1:123 1:123", "a restart ends a demotion");
+}
+
+#[test]
+fn the_operator_decides_how_long_a_hang_is_tolerated() {
+    for (settings, is_demoted) in [
+        (&[("vltava.demotion.enable", "false")][..], false),
+        (&[("vltava.version.max", "4")], false),
+        (&[("broker.session.timeout.ms", "9000")], false),
+        (&[("replica.lag.time.max.ms", "10000")], false),
+        (&[("vltava.demotion.timeout.ms", "8000")], false),
+        (&[("replica.lag.time.max.ms", "10000"), ("vltava.demotion.timeout.ms", "1000")], true),
+    ] {
+        let mut brokers = start(settings);
+        assert_eq!(pause_ms(&mut brokers, 3, 4000) < 2000, is_demoted, "{settings:?}");
+        assert_eq!(layout(&mut brokers, 2) != WHOLE, is_demoted, "{settings:?}");
+        assert_eq!(health(&mut brokers, 2).contains(&"slow_replication"), !is_demoted, "{settings:?}");
+    }
+}
+
+#[test]
+fn a_broker_below_its_free_space_limit_stops_leading() {
+    let mut brokers = start(&[("vltava.log.free.bytes.min", "50000000")]);
+    set_free_bytes(&brokers, 1, 40_000_000);
+    brokers.sleep_ms(3000);
+    assert_eq!(layout(&mut brokers, 2), "2:123 2:123 3:123");
+    assert_ne!(controller(&mut brokers, 2), 1);
+    write_all(&mut brokers, 2);
+    assert_eq!(health(&mut brokers, 1), ["degraded", "low_space"]);
+    assert!(brokers.health_issues(1).iter().all(|issue| !issue.hinders));
+    (2..=3).for_each(|node| set_free_bytes(&brokers, node, 40_000_000));
+    brokers.sleep_ms(3000);
+    let leader = partitions(&mut brokers, 2, "t")[0].leader_id;
+    assert_eq!(produce(&mut brokers, leader, "t", 0, "v"), ErrorCode::KAFKA_STORAGE_ERROR);
+    assert!(brokers.health_issues(leader).iter().any(|issue| issue.kind == "low_space" && issue.hinders));
+    set_free_bytes(&brokers, 1, 60_000_000);
+    brokers.sleep_ms(17_000);
+    assert_eq!(layout(&mut brokers, 2), "1:123 1:123 1:123");
+}
+
+#[test]
+fn a_broker_with_a_wrong_clock_only_follows() {
+    let mut brokers = start(&[]);
+    brokers.skew_ms = Some((3, 60_000));
+    brokers.sleep_ms(5000);
+    assert_eq!(layout(&mut brokers, 1), "1:123 2:123 1:123");
+}
+
+#[test]
+fn a_sound_cluster_reports_nothing() {
+    let mut brokers = start(&[]);
+    brokers.requests = Some(Vec::new());
+    for _ in 0..30 {
+        write_all(&mut brokers, 1);
+        brokers.sleep_ms(330);
+    }
+    brokers.sleep_ms(10_000);
+    assert_eq!(brokers.take_requests::<ReportConditionRequest>(), []);
+}

@@ -1,0 +1,44 @@
+//! Tells which replicas a leader is waiting for.
+
+use crate::Replica;
+use crate::leader::Progress;
+use crate::replica::own_end;
+use crate::role::Role;
+use log::Disk;
+use types::{Instant, NodeId, Offset};
+
+/// A follower that lacks some of its leader's records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Lag {
+    pub follower: NodeId,
+    /// When it last had them all.
+    pub since: Instant,
+    /// The high watermark waits for it.
+    pub delays_commits: bool,
+}
+
+impl<D: Disk> Replica<D> {
+    /// Empty unless this replica leads. A follower that has yet to fetch in a new epoch counts only once a record waits for it.
+    pub fn lags(&self) -> impl Iterator<Item = Lag> {
+        let leading = match (&self.log, &self.role) {
+            (Ok(log), Role::Leader(leading)) => Some((log.end_offset(), leading)),
+            (Ok(_), Role::Follower(_)) | (Err(_), _) => None,
+        };
+        leading.into_iter().flat_map(|(end, leading)| {
+            let is_behind =
+                move |it: &&Progress| it.log_end < end && (it.log_end != Offset::NONE || end > leading.epoch_start);
+            leading.followers.iter().filter(is_behind).map(|it| Lag {
+                follower: it.id,
+                since: it.caught_up_at.unwrap_or(leading.since),
+                delays_commits: it.joining || leading.may_be_in_sync(it.id),
+            })
+        })
+    }
+
+    /// How far this leader's log is synced, if commits wait for its next fsync.
+    #[must_use]
+    pub fn awaited_sync(&self) -> Option<Offset> {
+        let log = self.log.as_ref().ok().filter(|_| self.is_leader())?;
+        Some(own_end(log)).filter(|synced| *synced < log.end_offset())
+    }
+}
