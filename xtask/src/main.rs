@@ -27,6 +27,7 @@ End-to-end suites; see test/conform/README.md:
   crash [--rounds N]      kill and restart a broker under load
   chain [--minutes N]     test exactly-once processing through kills
   chaos [--minutes N]     inject process and network faults; needs root
+  pauses [OPTIONS]        measure write pauses with one sick node; needs root
   takeover [OPTIONS]      migrate a Kafka cluster in place, then roll back
   ensemble [OPTIONS]      migrate Kafka 3.9, then inject ZooKeeper failures
   shared SUITE [OPTIONS]  run an external conformance suite";
@@ -46,9 +47,8 @@ fn main() -> ExitCode {
         "fuzz" => suites::fuzz(options),
         "compare" => suites::compare(options),
         "bench" => suites::bench(options),
-        "roundtrip" | "crash" | "chain" | "chaos" | "takeover" | "ensemble" | "drills" | "tiered" | "shared" => {
-            suites::conform(command, options)
-        }
+        "roundtrip" | "crash" | "chain" | "chaos" | "pauses" | "takeover" | "ensemble" | "drills" | "tiered"
+        | "shared" => suites::conform(command, options),
         "" | "help" | "--help" => {
             println!("{USAGE}");
             Ok(())

@@ -1,5 +1,6 @@
 //! The command line for installing the clients and running drills, soak tests and external suites.
 
+use conform_suite::chaos::pauses;
 use conform_suite::history::History;
 use conform_suite::{chain, chaos, crash, drills, ensemble, foreign, nodes, roundtrip, shared, takeover};
 use std::path::{Path, PathBuf};
@@ -24,6 +25,10 @@ const USAGE: &str = "usage: vltava-conform COMMAND
         [--kafka CLASSPATH] [--migrated N] [--rate N]
       Inject process and network faults into a cluster; needs root. With
       --migrated, N nodes of a Kafka cluster run Vltava
+  pauses [--systems vltava,kafka] [--faults kill,hang,drop,freeze,full,slow]
+         [--seconds N] [--bin PATH] [--kafka CLASSPATH]
+      Measure how long writes pause while one of three nodes is sick,
+      observing each fault for at most N seconds (50); needs root
   takeover [--minutes N | --seconds N] [--nodes N] [--records N]
            [--kafka CLASSPATH]
       Migrate a Kafka cluster in place, then roll back
@@ -38,7 +43,7 @@ const USAGE: &str = "usage: vltava-conform COMMAND
       Control a node of the cluster that `shared` started";
 
 /// The options of our own commands.
-const OPTIONS: [&str; 11] = [
+const OPTIONS: [&str; 13] = [
     "--lines",
     "--records",
     "--seed",
@@ -50,6 +55,8 @@ const OPTIONS: [&str; 11] = [
     "--kafka",
     "--migrated",
     "--rate",
+    "--systems",
+    "--faults",
 ];
 
 fn main() -> ExitCode {
@@ -92,6 +99,8 @@ fn run(arguments: &[String]) -> Result<(), String> {
         "chaos" => chaos::run(&chaos_options(options)?, options),
         // `chaos` runs this inside its own namespaces.
         "chaos-inside" => chaos::run_inside(&chaos_options(options)?),
+        "pauses" => pauses::run(&pause_options(options)?, options),
+        "pauses-inside" => pauses::run_inside(&pause_options(options)?),
         "takeover" => {
             let minutes = option(options, "--minutes", 20)?;
             takeover::migrate_and_roll_back(&takeover::Options {
@@ -147,6 +156,15 @@ fn chaos_options(options: &[String]) -> Result<chaos::Options, String> {
         binary: word(options, "--bin")?.map(PathBuf::from),
         kafka: word(options, "--kafka")?,
     })
+}
+
+fn pause_options(options: &[String]) -> Result<pauses::Options, String> {
+    let (systems, faults) = (word(options, "--systems")?, word(options, "--faults")?);
+    let mut selected = pauses::Options::select(systems.as_deref(), faults.as_deref())?;
+    selected.limit = Duration::from_secs(option(options, "--seconds", selected.limit.as_secs())?);
+    selected.binary = word(options, "--bin")?.map(PathBuf::from);
+    selected.kafka = word(options, "--kafka")?;
+    Ok(selected)
 }
 
 fn nodes(options: &[String], default: u64) -> Result<usize, String> {

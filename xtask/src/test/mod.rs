@@ -63,6 +63,7 @@ const FOREIGN: Tier = Tier {
         "cargo test --quiet --workspace --test suite -- matrices::",
         r#""$BIN"/vltava-sim --kind calm,kill,power,full,bad,kafka,sasl,schemas --count 15 ${VLTAVA_SIM_FROM:+--from $VLTAVA_SIM_FROM}"#,
         r#""$BIN"/vltava-sim --kind tiered --count 150 ${VLTAVA_SIM_FROM:+--from $VLTAVA_SIM_FROM}"#,
+        r#""$BIN"/vltava-sim --kind liveness --count 100 ${VLTAVA_SIM_FROM:+--from $VLTAVA_SIM_FROM}"#,
         r#""$BIN"/vltava-sim --kind combined --count 100 --threads 2 ${VLTAVA_SIM_FROM:+--from $VLTAVA_SIM_FROM}"#,
     ],
 };
@@ -84,6 +85,7 @@ const LONG: Tier = Tier {
         "cargo xtask roundtrip",
         "cargo xtask crash",
         "cargo xtask chain",
+        "cargo xtask pauses --bin target/release/vltava",
         "cargo xtask chaos",
         "cargo xtask chaos --migrated 1 --minutes 30 --rate 60",
         "cargo xtask chaos --migrated 2 --minutes 30 --rate 60",
@@ -100,6 +102,7 @@ const LONG: Tier = Tier {
         r#""$BIN"/../release/vltava-sim --seeds 0..1000"#,
         r#""$BIN"/../release/vltava-sim --kind all --seconds 400"#,
         r#""$BIN"/../release/vltava-sim --kind combined --count 2000"#,
+        r#""$BIN"/../release/vltava-sim --kind liveness --count 2000"#,
     ],
 };
 

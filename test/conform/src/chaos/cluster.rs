@@ -18,7 +18,11 @@ impl Cluster {
 
     /// Starts `nodes` nodes on empty directories and waits for them.
     pub fn start(nodes: usize, product: &Product, directory: &Path) -> Result<Cluster, String> {
-        let net = Net::new(nodes)?;
+        Cluster::start_in(Net::new(nodes)?, nodes, product, directory)
+    }
+
+    /// As `start`, in a network that exists already.
+    pub fn start_in(net: Net, nodes: usize, product: &Product, directory: &Path) -> Result<Cluster, String> {
         let nodes = (1..=nodes).map(|number| Node::new(number, nodes, product, directory)).collect::<Result<_, _>>()?;
         let mut cluster = Cluster { net, nodes };
         cluster.nodes.iter_mut().try_for_each(Node::wait_until_open)?;
@@ -43,7 +47,7 @@ impl Cluster {
         (1..=self.nodes.len()).map(address).collect()
     }
 
-    fn node(&mut self, number: usize) -> &mut Node {
+    pub fn node(&mut self, number: usize) -> &mut Node {
         &mut self.nodes[number - 1]
     }
 

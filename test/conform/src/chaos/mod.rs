@@ -9,6 +9,7 @@ mod fault;
 pub(crate) mod load;
 mod net;
 mod node;
+pub mod pauses;
 pub(crate) mod replicas;
 pub(crate) mod timing;
 
@@ -73,34 +74,47 @@ impl Options {
 
 /// The outer process: re-executes this binary in private namespaces.
 pub fn run(options: &Options, arguments: &[String]) -> Result<(), String> {
-    let is_root = fs::metadata("/proc/self").is_ok_and(|own| own.uid() == 0);
-    if !is_root {
-        return Err("the chaos test creates network namespaces; run it as root".to_owned());
-    }
-    for (program, package) in [("ip", "iproute2"), ("tc", "iproute2"), ("nft", "nftables"), ("unshare", "util-linux")] {
-        let found = Command::new(program).arg("--version").stdout(Stdio::null()).stderr(Stdio::null()).status();
-        found.map_err(|_| format!("{program} is not installed: apt-get install {package}"))?;
-    }
+    require_tools(&[])?;
     // The namespaces have no route to a package registry.
     foreign::install_python_clients()?;
     options.product()?;
+    let arguments = [arguments, &["--seed".to_owned(), options.seed.to_string()]].concat();
+    if isolate("chaos-inside", &arguments)? { Ok(()) } else { Err(format!("chaos failed (seed {})", options.seed)) }
+}
+
+/// Requires root, the tools for the network, and these further programs, each with its Debian package.
+fn require_tools(further: &[(&str, &str)]) -> Result<(), String> {
+    let is_root = fs::metadata("/proc/self").is_ok_and(|own| own.uid() == 0);
+    if !is_root {
+        return Err("this test creates network namespaces; run it as root".to_owned());
+    }
+    let network = [("ip", "iproute2"), ("tc", "iproute2"), ("nft", "nftables"), ("unshare", "util-linux")];
+    for (program, package) in network.iter().chain(further) {
+        let found = Command::new(program).arg("--version").stdout(Stdio::null()).stderr(Stdio::null()).status();
+        found.map_err(|_| format!("{program} is not installed: apt-get install {package}"))?;
+    }
+    Ok(())
+}
+
+/// Runs a command of this binary in private namespaces, and returns whether it succeeded.
+fn isolate(command: &str, arguments: &[String]) -> Result<bool, String> {
     let own = std::env::current_exe().map_err(|error| format!("cannot locate this executable: {error}"))?;
     let mut inner = Command::new("unshare");
     inner.args(["--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]).arg(own);
-    inner.arg("chaos-inside").args(arguments).args(["--seed", &options.seed.to_string()]).stdin(Stdio::piped());
+    inner.arg(command).args(arguments).stdin(Stdio::piped());
     let mut inner = inner.spawn().map_err(|error| format!("cannot start unshare: {error}"))?;
     // Held until the inner process exits. Closing it signals that this process has exited.
     let pipe = inner.stdin.take();
     let status = inner.wait().map_err(|error| format!("cannot wait for the run: {error}"))?;
     drop(pipe);
-    if status.success() { Ok(()) } else { Err(format!("chaos failed (seed {})", options.seed)) }
+    Ok(status.success())
 }
 
 /// The inner process, which runs the test.
 pub fn run_inside(options: &Options) -> Result<(), String> {
     let directory = std::env::temp_dir().join(format!("vltava-chaos-{}-{}", options.seed, now()));
     fs::create_dir_all(&directory).map_err(|error| format!("{}: {error}", directory.display()))?;
-    watch_outer(&directory);
+    watch_outer(&directory, || {});
     println!(
         "seed {}, {} nodes, {} s of faults, in {}",
         options.seed,
@@ -119,10 +133,11 @@ pub fn run_inside(options: &Options) -> Result<(), String> {
 }
 
 /// Ends the run when the outer process exits. This is the namespace's init, so all other processes end with it.
-fn watch_outer(directory: &Path) {
+fn watch_outer(directory: &Path, clean_up: fn()) {
     let directory = directory.to_path_buf();
     thread::spawn(move || {
         let _ = stdin().read_to_end(&mut Vec::new());
+        clean_up();
         eprintln!("interrupted");
         // A process that is still writing may recreate a file once.
         while fs::remove_dir_all(&directory).is_err() && directory.exists() {}

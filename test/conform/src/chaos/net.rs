@@ -42,6 +42,7 @@ impl fmt::Display for End {
     }
 }
 
+#[derive(Clone)]
 pub struct Net {
     nodes: usize,
     /// The percentage of packets dropped from one end to another.

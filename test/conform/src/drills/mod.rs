@@ -22,7 +22,7 @@ mod restarts;
 mod scaling;
 mod security;
 pub mod site;
-mod snapshot;
+pub(crate) mod snapshot;
 pub mod tiering;
 mod topics;
 mod tutorial;
