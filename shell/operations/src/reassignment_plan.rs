@@ -241,7 +241,7 @@ pub async fn check_drained(session: &dyn AdminSession, leaving: NodeId) -> Resul
     Err(OperationError::failed(format!("broker {leaving} still has {count} replicas: {names}; {why}")))
 }
 
-/// Cancels these reassignments, and removes all replication throttles.
+/// Cancels these reassignments, and removes the throttles of reassignments. The operator's standing throttles remain.
 pub async fn cancel_moves(
     session: &dyn AdminSession,
     moving: &BTreeMap<TopicPartition, Reassignment>,
@@ -253,10 +253,11 @@ pub async fn cancel_moves(
         // A reassignment that has completed meanwhile needs no cancelling.
         refused.retain(|(_, why)| why.code != vltava_client::ErrorCode::NO_REASSIGNMENT_IN_PROGRESS);
     }
-    // It is unknown which topics and brokers were throttled, and clearing the others has no effect.
-    let snapshot = ClusterSnapshot::take(session).await?;
-    let topics = snapshot.overview.topics.iter().map(|topic| topic.name.to_string()).collect();
-    let kept = throttle::clear(session, &snapshot.live_brokers(), &topics).await;
+    let live = ClusterSnapshot::take(session).await?.live_brokers();
+    let kept = match throttle::Temporary::begin(session, &live).await {
+        Ok(throttle) => throttle.end().await,
+        Err(error) => vec![error.message],
+    };
     for why in &kept {
         session.warn(&format!("failed to remove a throttle: {why}"));
     }

@@ -46,6 +46,8 @@ export function balance(page) {
               ["Target", (row) => row.replicas.join(", ")],
               ["Adding", (row) => row.adding.join(", ")],
               ["Removing", (row) => row.removing.join(", ")],
+              ["Left to copy", (row) => bytes(row.bytes_left), "number"],
+              ["Time left", (row) => duration(row.seconds_left), "number"],
             ]),
         pages,
       ],
@@ -139,7 +141,7 @@ function confirmPlan(plan, options, started) {
 function cancel(done, hasMoves) {
   formDialog({
     title: hasMoves ? "Cancel all reassignments" : "Remove throttles",
-    text: "All replication throttles are removed. Any partition that is moving returns to its previous replicas, whoever started the move.",
+    text: "The throttles of reassignments are removed, and standing ones remain. Any partition that is moving returns to its previous replicas, whoever started the move.",
     label: hasMoves ? "Cancel reassignments" : "Remove",
     isDestructive: true,
     access: clusterAccess("ALTER"),

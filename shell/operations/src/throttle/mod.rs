@@ -108,12 +108,6 @@ pub(crate) fn not_set(error: OperationError) -> OperationError {
     }
 }
 
-/// Removes the replication throttles of these topics and brokers, as far as it can. Returns the distinct errors.
-pub async fn clear(session: &dyn AdminSession, brokers: &BTreeSet<NodeId>, topics: &BTreeSet<String>) -> Vec<String> {
-    let errors = clear_topics(session, topics).await.into_iter().chain(clear_rates(session, brokers, &RATES).await);
-    errors.map(|error| error.message).collect::<BTreeSet<_>>().into_iter().collect()
-}
-
 /// Continues after an error, and returns them all.
 pub async fn clear_topics(session: &dyn AdminSession, topics: &BTreeSet<String>) -> Vec<OperationError> {
     let mut errors = Vec::new();

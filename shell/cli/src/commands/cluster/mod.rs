@@ -58,7 +58,7 @@ struct Balance {
 /// List or cancel ongoing partition reassignments.
 #[derive(Debug, Args)]
 struct Moves {
-    /// Cancel all reassignments and remove replication throttles
+    /// Cancel all reassignments and remove their throttles
     #[arg(long)]
     cancel: bool,
 }
@@ -77,10 +77,13 @@ impl Moves {
             return self.cancel(session, &moving).await;
         }
         let ids = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect::<Vec<_>>();
-        let mut table = Table::new("topic, >partition, replicas, adding, removing");
-        for ((topic, partition), known) in &moving {
-            let (adding, removing) = (ids(&known.adding), ids(&known.removing));
-            table.row(json!([topic.as_str(), partition.0, ids(&known.target()), adding, removing]));
+        let mut table =
+            Table::new("topic, >partition, replicas, adding, removing, #bytes_left=LEFT, -seconds_left, +time_left");
+        let remaining = operations::move_progress::measure(session, &Vec::from_iter(&moving)).await;
+        for (((topic, partition), known), left) in moving.iter().zip(remaining) {
+            let (target, adding, removing) = (ids(&known.target()), ids(&known.adding), ids(&known.removing));
+            let time = left.seconds.map(reassignment::duration);
+            table.row(json!([topic.as_str(), partition.0, target, adding, removing, left.bytes, left.seconds, time]));
         }
         session.show(&table, "no reassignments in progress")
     }
