@@ -174,6 +174,8 @@ export function administration(world) {
     await admin.press("Start");
     await admin.sees(/^Moved \d+ partitions?$/, "is still a voter");
     assert.equal((await replicas())[2], 0);
+    assert.equal((await cluster.json("broker list"))[2].cordoned, true);
+    await cluster.run("broker uncordon 3");
     await admin.submit("Balance cluster", {}, "Preview");
     await admin.press("Start");
     await admin.page

@@ -5,7 +5,7 @@ use crate::call::Call;
 use crate::error::{ApiError, Doing};
 use crate::reply::{Outcome, Reply};
 use operations::cluster_snapshot::ClusterSnapshot;
-use operations::reassignment_plan::{Plan, cancel_moves, check_drained};
+use operations::reassignment_plan::{Plan, begin_drain, cancel_moves, check_drained};
 use operations::session::Frontend;
 use operations::text::count;
 use operations::throttle::{self, Rate};
@@ -17,8 +17,11 @@ const SUBJECT: &str = "reassignment";
 
 pub async fn list(call: &Call) -> Outcome {
     let moving = Vec::from_iter(call.client().reassignments().await.doing("listing reassignments")?);
-    let rows = call.params.page(&moving)?.iter().map(|((topic, partition), known)| {
-        json!({ "topic": topic.as_str(), "partition": partition.0, "replicas": ids(&known.target()), "adding": ids(&known.adding), "removing": ids(&known.removing) })
+    let page = Vec::from_iter(call.params.page(&moving)?.iter().map(|(partition, known)| (partition, known)));
+    let remaining = operations::move_progress::measure(call, &page).await;
+    let rows = page.iter().zip(remaining).map(|(((topic, partition), known), left)| {
+        json!({ "topic": topic.as_str(), "partition": partition.0, "replicas": ids(&known.target()), "adding": ids(&known.adding), "removing": ids(&known.removing),
+            "bytes_left": left.bytes, "seconds_left": left.seconds })
     });
     Ok(Reply::Json(json!({ "total": moving.len(), "reassignments": rows.collect::<Value>() })))
 }
@@ -65,6 +68,9 @@ pub async fn start(call: &Call) -> Outcome {
     call.params.confirm(&plan.title)?;
     let job = call.console.jobs.start(call, SUBJECT.to_owned(), plan.title.clone(), |call| {
         Box::pin(async move {
+            if let Some(broker) = drain {
+                begin_drain(&call, &snapshot, broker).await;
+            }
             let outcome = plan.execute(&call, &snapshot, throttle).await?;
             outcome.warnings.iter().for_each(|warning| call.warn(warning));
             if let Some(broker) = drain {
