@@ -7,13 +7,15 @@ use crate::node::{self, Crash, InputOf, Node, OutputOf, Program};
 use crate::schemas::FakeRegistry;
 use crate::tiered::FaultyBucket;
 use broker::remote::{Layout, Storage};
-use broker::{ConnectionSecurity, Job, JobDone, Message, Missing, Outbox, Settings, Shard, Start, in_memory};
+use broker::{
+    ConnectionSecurity, Job, JobDone, JobTarget, Message, Missing, Outbox, Settings, Shard, Start, in_memory,
+};
 use bytes::Bytes;
 use log::{Disk, MemoryDisk, MemoryFile};
 use record::Batches;
 use std::fmt::{self, Write};
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
 use types::codec::Reader;
 use types::{Instant, NodeId, Now, Rng, Text};
 use wire::{Records, Request, RequestHeader};
@@ -170,6 +172,7 @@ pub struct BrokerProgram {
     pub disks: Vec<MemoryDisk>,
     /// A directory that is missing when the broker starts.
     pub unmounted: Option<usize>,
+    pub frozen: Option<FrozenDisks>,
     pub settings: Settings,
     pub shards: u16,
     pub host: String,
@@ -180,6 +183,29 @@ pub struct BrokerProgram {
     pub kerberos: FakeKerberos,
     pub registry: Arc<FakeRegistry>,
     pub bucket: Option<(Arc<FaultyBucket>, Layout)>,
+}
+
+/// Log directories whose I/O does not complete.
+pub struct FrozenDisks {
+    roots: Vec<String>,
+    /// Receives every change of these disks, if that blocks its shard.
+    changes: Option<mpsc::Receiver<(String, MemoryDisk)>>,
+}
+
+impl FrozenDisks {
+    /// Only jobs wait.
+    #[must_use]
+    pub fn for_jobs(disks: &[MemoryDisk]) -> FrozenDisks {
+        FrozenDisks { roots: disks.iter().map(|disk| disk.describe("")).collect(), changes: None }
+    }
+
+    /// Shards also block when they change a file.
+    #[must_use]
+    pub fn blocking(disks: &[MemoryDisk]) -> FrozenDisks {
+        let (sender, changes) = mpsc::channel();
+        disks.iter().for_each(|disk| disk.record(sender.clone()));
+        FrozenDisks { changes: Some(changes), ..FrozenDisks::for_jobs(disks) }
+    }
 }
 
 /// The port of every simulated broker.
@@ -240,5 +266,19 @@ impl Program for BrokerProgram {
         if crash == Crash::PowerLoss {
             self.disks.iter().for_each(MemoryDisk::lose_power);
         }
+    }
+
+    fn is_frozen_for(&self, job: &Work) -> bool {
+        self.frozen.as_ref().is_some_and(|frozen| match job.0.target() {
+            Some(JobTarget::Disk(disk)) => frozen.roots.contains(&disk.describe("")),
+            // A file does not name its directory.
+            Some(JobTarget::File(_)) => frozen.roots.len() == self.disks.len(),
+            None => false,
+        })
+    }
+
+    fn has_blocked(&mut self) -> bool {
+        let changes = self.frozen.as_ref().and_then(|frozen| frozen.changes.as_ref());
+        changes.is_some_and(|changes| changes.try_iter().count() > 0)
     }
 }

@@ -151,4 +151,12 @@ pub trait Program {
     fn boot(&mut self, now: Now, seed: u64) -> Result<Vec<Self::Shard>, String>;
     /// Applies the effect of this kind of exit to the disk, after the shards are dropped.
     fn ended(&mut self, crash: Crash, rng: &mut Rng);
+    /// Whether a job waits for a frozen disk.
+    fn is_frozen_for(&self, _: &<Self::Shard as Node>::Job) -> bool {
+        false
+    }
+    /// Whether a shard has made a call that blocks on a frozen disk, since this was last checked.
+    fn has_blocked(&mut self) -> bool {
+        false
+    }
 }

@@ -33,6 +33,7 @@ mod copier;
 mod finalizer;
 pub mod groups;
 mod inspector;
+pub mod liveness;
 mod member;
 mod metadata_migrator;
 mod mover;

@@ -51,6 +51,11 @@ impl Directories {
         Directories { rng, congestion, counts, victim, is_lost, failed: None }
     }
 
+    /// Directories without faults. `counts` has their number for each process.
+    pub fn sound(seed: u64, counts: Vec<usize>) -> Directories {
+        Directories { rng: Rng::new(seed ^ SALT), congestion: None, counts, victim: None, is_lost: false, failed: None }
+    }
+
     pub fn add_to(&self, mix: Mix) -> Mix {
         mix.with(Part::Moves, self.are_several())
             .with(Part::FailedDirectory, self.victim.is_some())

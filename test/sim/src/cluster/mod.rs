@@ -14,6 +14,7 @@ mod exactly_once;
 mod failover;
 mod groups;
 mod idle;
+pub mod liveness;
 #[cfg(test)]
 mod metadata_rollback;
 mod outage;
@@ -334,6 +335,11 @@ impl Cluster {
         if !mix.has(Part::ZooKeeper) && side.one_in(2) {
             common.push(("metadata.log.max.record.bytes.between.snapshots", (500 + side.below(5000)).to_string()));
         }
+        if !matches!(self.scenario.kind, Kind::Groups | Kind::Tiered) && side.one_in(3) {
+            // Short enough for the transient faults to cause demotions and returns.
+            common.push(("vltava.demotion.timeout.ms", (500 + side.below(700)).to_string()));
+            common.push(("vltava.demotion.quiet.ms", (200 + side.below(1500)).to_string()));
+        }
         let voter = |process| (node(process), Text::from(Sim::host(process)), crate::broker::PORT);
         let in_zookeeper =
             mix.has(Part::ZooKeeper).then(|| [200, 2_000, 400_000][usize::try_from(rng.below(3)).expect("few")]);
@@ -355,6 +361,7 @@ impl Cluster {
                 registry: Default::default(),
                 disks: self.directories.of(process, first_disk),
                 unmounted: None,
+                frozen: None,
                 settings: settings.unwrap_or_else(|problems| panic!("the settings are refused: {problems:?}")),
                 shards: 1 + u16::try_from(rng.below(3)).expect("small"),
                 host: Sim::host(process),

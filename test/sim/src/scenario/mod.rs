@@ -66,11 +66,13 @@ pub enum Kind {
     Combined,
     /// As `Cluster`, on five brokers that heal and balance themselves.
     Balancer,
+    /// One node of a cluster has a permanent fault, during which clients must be served and health must be true.
+    Liveness,
 }
 
 impl Kind {
     /// Every kind, with its name on the command line.
-    pub const ALL: [(Kind, &str); 16] = [
+    pub const ALL: [(Kind, &str); 17] = [
         (Kind::Calm, "calm"),
         (Kind::Kills, "kill"),
         (Kind::PowerLosses, "power"),
@@ -87,6 +89,7 @@ impl Kind {
         (Kind::Tiered, "tiered"),
         (Kind::Combined, "combined"),
         (Kind::Balancer, "balancer"),
+        (Kind::Liveness, "liveness"),
     ];
 
     #[must_use]
@@ -113,6 +116,7 @@ impl Kind {
             Kind::Tiered => Mix::of(&[Part::Tiering]),
             Kind::Combined => Mix::draw(rng),
             Kind::Balancer => Mix::of(&[Part::Records, Part::Balancing]).with(Part::Transactions, rng.one_in(3)),
+            Kind::Liveness => Mix::of(&[Part::Records]).with(Part::ZooKeeper, rng.one_in(7)),
         }
     }
 
@@ -170,6 +174,9 @@ pub fn run(seed: u64, kind: Option<Kind>, print: bool) -> Outcome {
     let mut scenario = Scenario { kind, mix, rng, oracle, topics: Vec::new(), fleeting: Vec::new(), hosts };
     if kind == Kind::Tiered {
         return cluster::tiered::run(scenario, seed, print);
+    }
+    if kind == Kind::Liveness {
+        return cluster::liveness::run(scenario, seed, print);
     }
     if alone || mix.has(Part::Records) {
         scenario.plan_topics();
@@ -275,6 +282,7 @@ impl Scenario {
         let program = BrokerProgram {
             disks: vec![MemoryDisk::new(rng.next_u64())],
             unmounted: None,
+            frozen: None,
             settings,
             shards: 1 + u16::try_from(rng.below(4)).expect("small"),
             host: Sim::host(0),
@@ -514,7 +522,8 @@ impl Scenario {
             | Kind::Groups
             | Kind::Tiered
             | Kind::Combined
-            | Kind::Balancer => None,
+            | Kind::Balancer
+            | Kind::Liveness => None,
         };
         if let Some(crash) = last.filter(|_| self.rng.one_in(2)) {
             world.crash(0, crash);

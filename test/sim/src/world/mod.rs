@@ -16,6 +16,7 @@ use crate::trace::Trace;
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use types::{Instant, Now, Rng, ShardId, Timestamp};
+pub(crate) use zookeeper::SESSION_US;
 use zookeeper::{Keepers, Knock};
 
 /// The initial wall clock time: a Monday in 2026.
@@ -123,6 +124,8 @@ struct ShardRoom<N: Node> {
     /// The events that queue up while the shard's thread is stalled.
     stalled: Option<VecDeque<Happening<N>>>,
     stalled_until: Instant,
+    /// While its thread blocks on a frozen disk: the outputs of the input that it is handling.
+    blocked: Option<Vec<OutputOf<N>>>,
     stopped: bool,
 }
 
@@ -138,6 +141,8 @@ pub struct Process<P: Program> {
     /// Its machine is powered off, so connection attempts time out instead of being refused.
     is_dark: bool,
     shards: Vec<ShardRoom<P::Shard>>,
+    /// The jobs that wait for a frozen disk.
+    frozen_jobs: Vec<(ShardId, Happening<P::Shard>)>,
     /// When the last message between two shards arrives, to keep messages in order.
     lanes: BTreeMap<(ShardId, ShardId), Instant>,
 }
@@ -201,6 +206,7 @@ impl<P: Program, A: Actor> World<P, A> {
             is_stopping: false,
             is_dark: false,
             shards: Vec::new(),
+            frozen_jobs: Vec::new(),
             lanes: BTreeMap::new(),
         };
         World {

@@ -25,7 +25,14 @@ impl<P: Program, A: Actor> World<P, A> {
         };
         server.shards = nodes
             .into_iter()
-            .map(|node| ShardRoom { node, wake: None, stalled: None, stalled_until: Instant(0), stopped: false })
+            .map(|node| ShardRoom {
+                node,
+                wake: None,
+                stalled: None,
+                stalled_until: Instant(0),
+                blocked: None,
+                stopped: false,
+            })
             .collect();
         let (run, count) = (server.run, server.shards.len());
         for shard in 0..count {
@@ -52,6 +59,7 @@ impl<P: Program, A: Actor> World<P, A> {
         server.run += 1;
         server.shards.clear();
         server.lanes.clear();
+        server.frozen_jobs.clear();
         server.paused_until = Instant(0);
         server.is_stopping = false;
         server.program.ended(crash, &mut self.rng);
@@ -103,6 +111,23 @@ impl<P: Program, A: Actor> World<P, A> {
             slot.stalled.get_or_insert_default();
             slot.stalled_until = slot.stalled_until.max(until);
             self.schedule.plan(until, Event::Go { process, run: server.run, shard: shard_id(shard) });
+        }
+    }
+
+    /// Ends a pause at once, and continues the shards and jobs that have waited for a frozen disk.
+    pub fn resume(&mut self, process: usize) {
+        let server = &mut self.processes[process];
+        server.paused_until = Instant(0);
+        let (run, count) = (server.run, server.shards.len());
+        for (shard, job) in std::mem::take(&mut server.frozen_jobs) {
+            self.plan_shard((process, run, shard), self.at, job);
+        }
+        for shard in 0..count {
+            let Some(slot) = self.processes[process].shards.get_mut(shard) else { return };
+            slot.stalled_until = Instant(0);
+            let mut outputs = slot.blocked.take().unwrap_or_default();
+            self.shard_outputs(process, shard_id(shard), &mut outputs);
+            self.schedule.plan(self.at, Event::Go { process, run, shard: shard_id(shard) });
         }
     }
 
@@ -158,6 +183,9 @@ impl<P: Program, A: Actor> World<P, A> {
 
     pub(super) fn shard_happens(&mut self, process: usize, shard: ShardId, happening: Happening<P::Shard>) {
         let server = &mut self.processes[process];
+        if matches!(&happening, Happening::Run(_, job) if server.program.is_frozen_for(job)) {
+            return server.frozen_jobs.push((shard, happening));
+        }
         let slot = &mut server.shards[usize::from(shard.0)];
         // A job runs on its own thread, even while the shard's thread is stalled.
         if self.at >= server.paused_until
@@ -192,18 +220,33 @@ impl<P: Program, A: Actor> World<P, A> {
     }
 
     pub(super) fn shard_input(&mut self, process: usize, shard: ShardId, input: InputOf<P::Shard>) {
+        let slot = &mut self.processes[process].shards[usize::from(shard.0)];
+        // The rest of the frames that arrived together.
+        if slot.blocked.is_some() {
+            return slot.stalled.get_or_insert_default().push_back(Happening::Input(input));
+        }
         self.note_input(process, shard, &input);
         let now = self.now_of(process);
-        let run = self.processes[process].run;
-        let slot = &mut self.processes[process].shards[usize::from(shard.0)];
+        let server = &mut self.processes[process];
+        let slot = &mut server.shards[usize::from(shard.0)];
         let mut outputs = std::mem::take(&mut self.outputs);
         slot.node.handle(now, input, &mut outputs);
+        if server.program.has_blocked() {
+            (slot.blocked, slot.stalled_until) = (Some(outputs), Instant(u64::MAX));
+            slot.stalled.get_or_insert_default();
+            return self.trace.say(self.at, format_args!("{process}/{shard} blocks on a frozen disk"));
+        }
+        self.shard_outputs(process, shard, &mut outputs);
+        self.outputs = outputs;
+    }
+
+    fn shard_outputs(&mut self, process: usize, shard: ShardId, outputs: &mut Vec<OutputOf<P::Shard>>) {
+        let run = self.processes[process].run;
         for output in outputs.drain(..) {
             if self.processes[process].run == run {
                 self.shard_output(process, shard, output);
             }
         }
-        self.outputs = outputs;
         self.plan_shard_wake(process, shard);
     }
 

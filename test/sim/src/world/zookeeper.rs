@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use types::{Instant, ShardId};
 
 /// The session timeout.
-const SESSION_US: u64 = 3_000_000;
+pub(crate) const SESSION_US: u64 = 3_000_000;
 /// How late a process may learn that its session has expired.
 const LATE_US: (u64, u64) = (100, 2_000_000);
 /// One in this many responses is lost.
