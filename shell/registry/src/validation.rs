@@ -148,6 +148,10 @@ impl Validator {
         let stored = self.catalog.in_subject(&subject, id);
         let stored = stored.ok_or_else(|| Error(format!("schema {id} is not registered under subject '{subject}'")))?;
         let decoder = check.checks_payload.then(|| self.parsed(id, stored)).transpose()?;
+        // JSON Schema skips a keyword that it cannot read, and would accept records that the author meant to refuse.
+        if let Some(flaw) = decoder.iter().filter(|it| it.format() == Format::Json).find_map(|it| it.new_flaw(None)) {
+            return Err(Error(format!("schema {id} cannot be enforced, so register a corrected version: {flaw}")));
+        }
         Ok(Accepted { id, message, decoder })
     }
 
@@ -201,6 +205,7 @@ mod tests {
         }
         register(&mut validator.catalog, "t-shop.A", 2, Format::Protobuf, MESSAGES);
         register(&mut validator.catalog, "t-value", 3, Format::Json, r#"{"type":"integer"}"#);
+        register(&mut validator.catalog, "t-value", 4, Format::Json, r#"{"type":"string","pattern":"("}"#);
         let mut check = Check::new("t", Part::Value, strategy, checks_payload);
         for (id, body, expected) in values {
             match validator.check(&mut check, &frame::join(*id, body), None) {
@@ -225,6 +230,12 @@ mod tests {
     #[test]
     fn each_protobuf_message_type_has_its_own_subject() {
         check(Strategy::TopicRecord, false, &[(2, b"\0", ""), (2, b"\x02\x02", "subject 't-shop.B'"), (2, b"\0", "")]);
+    }
+
+    #[test]
+    fn a_json_schema_with_an_unreadable_keyword_validates_no_payload() {
+        check(Strategy::Topic, true, &[(4, b"\"a\"", "schema 4 cannot be enforced")]);
+        check(Strategy::Topic, false, &[(4, b"\"a\"", "")]);
     }
 
     #[test]

@@ -1,8 +1,9 @@
 //! Finds the version that already has a proposed schema, by the rules of Confluent's registry and of Karapace.
 
-use super::Call;
 use super::error::ApiError;
 use super::proposal::Proposal;
+use super::{Call, resource};
+use crate::Action;
 use crate::catalog::{Metadata, Place, RuleSet, Stored, VERSION_PROPERTY, Version};
 use schema::Matcher;
 use schema::frame::SchemaId;
@@ -62,18 +63,22 @@ impl<'a> Call<'a> {
         })
     }
 
-    /// Whether any subject has the proposed text and references, in any layout.
-    pub(super) fn is_stored(&self, proposal: &Proposal) -> bool {
+    /// Whether a subject that the caller may read has the proposed text and references, in any layout.
+    pub(super) fn is_stored(&self, proposal: &Proposal) -> Result<bool, ApiError> {
         let (wanted, references) = (&proposal.stored, self.references(&proposal.stored));
-        let versions = || {
-            let all = self.catalog.all_versions().map(|(place, version)| (place.1, version));
-            all.filter(|(_, it)| it.stored.format == wanted.format && self.references(&it.stored) == references)
-        };
-        let has_text = |text: &String| {
-            let form = Stored { text: text.clone(), ..wanted.clone() };
-            matches!(self.find_text(&form, versions().collect()), Ok(Some(_)))
-        };
-        self.twin(proposal, wanted).is_some() || has_text(&proposal.given_text) || has_text(&wanted.text)
+        let is_readable = |place: &Place| self.caller.is_allowed(Action::Read, resource(&place.0));
+        let all = self.catalog.all_versions().filter(|(_, it)| it.stored.format == wanted.format);
+        let all = all.filter(|(place, it)| self.references(&it.stored) == references && is_readable(place));
+        let versions: Vec<(i32, &Version)> = all.map(|(place, version)| (place.1, version)).collect();
+        if self.twin(proposal, wanted).is_some_and(|twin| versions.iter().any(|(_, it)| it.stored == twin.stored)) {
+            return Ok(true);
+        }
+        for text in [&proposal.given_text, &wanted.text] {
+            if self.find_text(&Stored { text: text.clone(), ..wanted.clone() }, versions.clone())?.is_some() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Their order has no meaning.

@@ -162,8 +162,10 @@ impl Call<'_> {
         }
         let latest = self.catalog.live_versions(subject).next_back();
         let latest = latest.map(|(_, version)| self.parse(&version.stored)).transpose()?.and_then(Result::ok);
-        let flaw = schema.new_flaw(latest.as_ref()).filter(|_| !self.is_stored(proposal));
-        flaw.map_or(Ok(()), |flaw| Err(ApiError::invalid_schema(flaw)))
+        match schema.new_flaw(latest.as_ref()) {
+            Some(flaw) if !self.is_stored(proposal)? => Err(ApiError::invalid_schema(flaw)),
+            Some(_) | None => Ok(()),
+        }
     }
 
     /// The proposal with the metadata and rules that it inherits from the latest version and from the configuration.

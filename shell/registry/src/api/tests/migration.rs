@@ -212,6 +212,7 @@ fn a_stored_flaw_can_be_used_and_kept_but_not_added() {
         for (held, submitted, expected) in [(&stored, &stored, 7), (&spaced, &stored, 8), (&stored, &worse, 42201)] {
             assert_eq!(Topic::default().holding("s", 7, held).submit("other", submitted), [40401, expected]);
         }
+        assert_eq!(Topic::default().holding("secret", 7, &stored).submit("other", &stored), [40401, 42201]);
         let catalog = Topic::default().holding("s", 7, &stored).catalog;
         let schema = catalog.parse(&catalog.by_id(schema::frame::SchemaId::Id(7)).expect("it exists"));
         assert_eq!(schema.and_then(|it| it.validate(schema::frame::Payload::new(payload))), Ok(()));
