@@ -112,6 +112,8 @@ pub(crate) enum Deadline {
     LogReports,
     /// Damaged replicas that wait for another one.
     Repairs,
+    /// The next step in checking whether a stray replica is obsolete.
+    Strays,
     /// The next piece of a scrub.
     Scrub,
     /// Removes lagging followers from the ISR.

@@ -142,6 +142,8 @@ pub(crate) enum JobFor {
         id: u64,
     },
     Salvage(ReplyTo),
+    /// For the stray replica that is being checked.
+    Stray,
     /// For the balancer of this controller epoch.
     Plan(types::LeaderEpoch),
     Schemas,

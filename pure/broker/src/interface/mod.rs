@@ -22,6 +22,7 @@ pub(crate) mod security;
 pub(crate) mod share;
 pub(crate) mod share_state;
 pub(crate) mod snapshot_load;
+pub(crate) mod strays;
 
 use crate::interface::audit::AuditEvent;
 pub use crate::interface::job::{Job, JobDone};

@@ -1,6 +1,7 @@
 //! The jobs, operations and requests with which replicas are scrubbed and repaired.
 
 use crate::interface::job::JobClass;
+use crate::interface::strays::{LogEnd, ReadEnd};
 use log::repair::{Salvage, Salvaged, Scrub, Scrubbed, Step, Stepped, Wanted};
 use log::{DynDisk, Error};
 use types::{NodeId, Offset, TopicPartition};
@@ -13,6 +14,7 @@ pub enum RepairJob {
     /// Reads records for another broker.
     Salvage(Salvage),
     Download(remote::Salvage),
+    ReadEnd(ReadEnd),
 }
 
 pub enum RepairDone {
@@ -21,6 +23,7 @@ pub enum RepairDone {
     Stepped(Result<Stepped, Error>),
     Salvaged(Result<Salvaged, Error>),
     Downloaded(remote::Result<Salvaged>),
+    EndRead(Result<LogEnd, String>),
 }
 
 impl RepairJob {
@@ -31,6 +34,7 @@ impl RepairJob {
             RepairJob::Step(job) => RepairDone::Stepped(job.run()),
             RepairJob::Salvage(job) => RepairDone::Salvaged(job.run()),
             RepairJob::Download(job) => RepairDone::Downloaded(job.run()),
+            RepairJob::ReadEnd(job) => RepairDone::EndRead(job.run()),
         }
     }
 
@@ -40,13 +44,16 @@ impl RepairJob {
             RepairJob::ScrubMetadata(job) => Some(job.disk()),
             RepairJob::Step(job) => Some(&job.recovery.disk),
             RepairJob::Salvage(job) => Some(&job.disk),
+            RepairJob::ReadEnd(job) => Some(&job.disk),
             RepairJob::Download(_) => None,
         }
     }
 
     pub(crate) fn class(&self) -> JobClass {
         match self {
-            RepairJob::Scrub(_) | RepairJob::ScrubMetadata(_) | RepairJob::Step(_) => JobClass::Background,
+            RepairJob::Scrub(_) | RepairJob::ScrubMetadata(_) | RepairJob::Step(_) | RepairJob::ReadEnd(_) => {
+                JobClass::Background
+            }
             RepairJob::Salvage(_) => JobClass::Foreground,
             RepairJob::Download(_) => JobClass::Remote(remote::JobClass::Download),
         }

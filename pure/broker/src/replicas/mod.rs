@@ -20,6 +20,7 @@ pub(crate) mod log_config;
 mod log_reports;
 mod metadata_updates;
 mod metrics;
+mod obsolete_strays;
 mod partition_map;
 mod partitions;
 mod phases;

@@ -1,22 +1,31 @@
 //! Stray replicas: partition directories that the cluster metadata does not assign to this broker, usually because the topic
-//! was deleted or reassigned while the broker was down. They are renamed as Kafka renames them and reported, never deleted.
+//! was deleted or reassigned while the broker was down. They are renamed as Kafka renames them and reported.
+//! `obsolete_strays` deletes those whose records the partition is known to have.
 
-use crate::context::Context;
+use crate::context::{Context, Deadline};
 use crate::interface::Level;
 use crate::interface::metrics::HealthIssue;
 use crate::log_dir::replica_dirs;
 use crate::replicas::directories::Directories;
+use crate::replicas::obsolete_strays::{PASS_MS, Pass};
 use log::Disk;
 use metadata::names::CLUSTER_METADATA;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use types::{PartitionIndex, ShardId, TopicPartition};
 
 /// How many directories the health warning names.
 const NAMED_MAX: usize = 3;
 
-/// By log directory and name.
+/// A log directory, and a name in it.
+pub(super) type Place = (usize, String);
+
 #[derive(Default)]
-pub(super) struct Strays(BTreeSet<(usize, String)>);
+pub(super) struct Strays {
+    /// Each with its partition, unless only the operator may delete it.
+    pub found: BTreeMap<Place, Option<TopicPartition>>,
+    /// `None` while no stray may become obsolete.
+    pub pass: Option<Pass>,
+}
 
 impl Strays {
     /// Renames this shard's strays and lists those of earlier runs. Called with the first image, which is up to date.
@@ -39,7 +48,7 @@ impl Strays {
                 if stray.is_some() {
                     let path = directories.disk(directory).describe(&name);
                     context.log(Level::Warn, format!("found the stray replica {path}; delete it if it is not needed"));
-                    self.0.insert((directory, name));
+                    self.insert(context, directories, (directory, name));
                 } else {
                     self.set_aside(context, directories, directory, &name);
                 }
@@ -57,12 +66,23 @@ impl Strays {
             "{name} holds no replica that is assigned here; renamed it to {path}. Delete it if it is not needed"
         );
         context.log(Level::Warn, text);
-        self.0.insert((directory, stray));
+        self.insert(context, directories, (directory, stray));
+    }
+
+    fn insert(&mut self, context: &mut Context, directories: &Directories, place: Place) {
+        let topic = directories.topic_id(place.0, &place.1).ok().flatten();
+        let known = topic.zip(replica_dirs::parse_stray(&place.1));
+        let partition = known.map(|(topic, (_, partition))| TopicPartition { topic, partition });
+        self.found.insert(place, partition);
+        if partition.is_some() && self.pass.is_none() {
+            self.pass = Some(Pass::default());
+            context.set_timer(context.now.at.plus_ms(PASS_MS), Deadline::Strays);
+        }
     }
 
     /// The directories that the operator has not removed yet.
     pub fn paths(&self, directories: &Directories) -> impl Iterator<Item = String> {
-        let online = self.0.iter().filter(|(directory, _)| directories.is_online(*directory));
+        let online = self.found.keys().filter(|(directory, _)| directories.is_online(*directory));
         let left = online.filter(|(directory, name)| directories.disk(*directory).exists(name));
         left.map(|(directory, name)| directories.disk(*directory).describe(name))
     }

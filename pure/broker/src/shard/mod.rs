@@ -20,6 +20,7 @@ pub(crate) mod requests;
 pub(crate) mod share;
 pub(crate) mod share_state;
 mod stop_check;
+mod strays;
 pub(crate) mod topic_deletion;
 mod uploads;
 
@@ -338,6 +339,7 @@ impl Shard {
                 Deadline::Assignments => self.replicas.assignments.end_backoff(),
                 Deadline::LogReports => self.replicas.repeat_log_reports(),
                 Deadline::Repairs => self.replicas.retry_repairs(),
+                Deadline::Strays => self.check_strays(),
                 Deadline::Scrub => self.replicas.scrub(&mut self.context),
                 Deadline::Isr => {
                     self.replication.consider_all_isrs(&mut self.context, &mut self.replicas);

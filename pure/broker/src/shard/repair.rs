@@ -12,7 +12,7 @@ use types::{ErrorCode, LeaderEpoch, Offset, Text, TopicPartition};
 use wire::scrub_replicas_request::ScrubbedTopic;
 use wire::{Call, ReadReplicaRequest, ReadReplicaResponse, ScrubReplicasRequest, ScrubReplicasResponse};
 
-const TIMEOUT_MS: u64 = 10_000;
+pub(super) const TIMEOUT_MS: u64 = 10_000;
 
 impl Shard {
     pub(super) fn drive_repairs(&mut self) {
@@ -83,6 +83,7 @@ impl Shard {
                     .done
                     .push((*to, result.map_or_else(failed, |salvaged| Outcome::Salvaged(Box::new(salvaged)))));
             }
+            (JobFor::Stray, RepairDone::EndRead(end)) => self.replicas.stray_was_read(&mut self.context, end),
             (target, _) => unreachable!("a job for {target:?} ended as another kind"),
         }
     }
@@ -116,7 +117,7 @@ fn salvaged(response: ReadReplicaResponse, offset: Offset) -> PeerResponse {
     })
 }
 
-fn scrub(name: Text, partition: TopicPartition, request: ScrubRequest) -> ScrubReplicasRequest {
+pub(super) fn scrub(name: Text, partition: TopicPartition, request: ScrubRequest) -> ScrubReplicasRequest {
     ScrubReplicasRequest {
         max_age_ms: i64::try_from(request.max_age_ms).unwrap_or(i64::MAX),
         start_offset: request.from.0,
@@ -125,7 +126,7 @@ fn scrub(name: Text, partition: TopicPartition, request: ScrubRequest) -> ScrubR
     }
 }
 
-fn scrubbed(response: &ScrubReplicasResponse) -> PeerResponse {
+pub(super) fn scrubbed(response: &ScrubReplicasResponse) -> PeerResponse {
     let result = response.topics.first().and_then(|topic| topic.partitions.first()).filter(|it| it.error_code.is_ok());
     let states = [ScrubState::Running, ScrubState::Intact, ScrubState::Repaired];
     let state = result.and_then(|result| states.into_iter().find(|state| *state as i8 == result.state));

@@ -104,7 +104,7 @@ fn reassign(cluster: &mut Cluster) -> Outcome {
         if from == 4 {
             cluster.start(from)?;
             cluster.wait_unhealthy(from, "stray_replicas")?;
-            cluster.run("rm -r data/4/rivers-0*-stray")?;
+            cluster.run("rm -rf data/4/rivers-0*-stray")?;
         }
         cluster.wait_healthy()?;
         let moved = format!("test -d data/{to}/rivers-0 && test ! -e data/{from}/rivers-0");

@@ -1,0 +1,179 @@
+//! Deletes a stray replica once its partition is known to have all its records. In any doubt, it stays.
+//!
+//! The metadata must show a partition that is assigned elsewhere, fully in sync, and has never had an unclean election. Because
+//! metadata can be outdated, the leader's log must also continue the stray's, and then every replica must pass a scrub. Any
+//! change of the partition in between ends the check. A shard checks one stray at a time.
+
+use crate::context::{Context, Deadline};
+use crate::interface::Level;
+use crate::interface::job::{Job, JobFor};
+use crate::interface::repair::{RepairJob, ScrubRequest, ScrubState};
+use crate::interface::strays::{LogEnd, ReadEnd, StrayRequest};
+use crate::replicas::Replicas;
+use crate::replicas::deletion::remove_replica_dir;
+use crate::replicas::strays::Place;
+use log::Disk;
+use metadata::balancer::{Mode, Policy};
+use metadata::{Partition, upgrade};
+use types::{Instant, LeaderEpoch, NodeId, Offset, TopicPartition};
+
+/// The time before each pass over the strays.
+pub(super) const PASS_MS: u64 = 60_000;
+const POLL_MS_MIN: u64 = 50;
+const POLL_MS_MAX: u64 = 5_000;
+/// A request that is slower than the one before it must not start the scrub again.
+const SCRUB_SLACK_MS: u64 = 10_000;
+
+/// It always waits for exactly one timer, job or response.
+#[derive(Default)]
+pub(super) struct Pass {
+    /// The last stray that it has considered.
+    cursor: Option<Place>,
+    check: Option<Check>,
+}
+
+struct Check {
+    place: Place,
+    partition: TopicPartition,
+    /// As it was when the check began.
+    state: Partition,
+    since: Instant,
+    /// The stray's last batch, until the leader has confirmed it.
+    unconfirmed: Option<(LeaderEpoch, Offset)>,
+    unscrubbed: Vec<NodeId>,
+    bytes: u64,
+}
+
+impl Replicas {
+    /// Continues after `Deadline::Strays`. Pass the response to `stray_epoch_ended` or `stray_scrubbed`.
+    pub(crate) fn check_strays(&mut self, context: &mut Context) -> Option<StrayRequest> {
+        let Some(check) = &self.strays.pass.as_ref().filter(|_| !context.stopping)?.check else {
+            self.begin_stray_check(context);
+            return None;
+        };
+        let (partition, state) = (check.partition, &check.state);
+        let Some(leader) = state.leader.filter(|_| replaced(context, partition) == Some(state)) else {
+            self.end_stray_check(context, 0);
+            return None;
+        };
+        if let Some((epoch, _)) = check.unconfirmed {
+            return Some(StrayRequest::EpochEnd { leader, partition, epoch, current_epoch: state.leader_epoch });
+        }
+        if let Some(node) = check.unscrubbed.last() {
+            let max_age_ms = context.now.at.ms_since(check.since) + SCRUB_SLACK_MS;
+            let request = ScrubRequest { max_age_ms, from: Offset::ZERO };
+            return Some(StrayRequest::Scrub { node: *node, partition, request });
+        }
+        let ((directory, name), bytes) = (check.place.clone(), check.bytes);
+        let path = self.directories.disk(directory).describe(&name);
+        context
+            .log(Level::Info, format!("deleting the stray replica {path}: the partition's replicas have its records"));
+        remove_replica_dir(context, &self.directories, (directory, &name), partition);
+        self.strays.found.insert((directory, name), None);
+        // Requested scrubs are not throttled, so this limits what they read on average.
+        let rate = context.settings.unsigned(metadata::balancer::RATE);
+        self.end_stray_check(context, bytes.saturating_mul(1000) / rate.max(1));
+        None
+    }
+
+    fn begin_stray_check(&mut self, context: &mut Context) {
+        let (strays, directories) = (&mut self.strays, &self.directories);
+        let cursor = strays.pass.take().and_then(|pass| pass.cursor);
+        let mut rest = strays.found.iter().filter(|(place, _)| Some(*place) > cursor.as_ref());
+        let next = rest.find_map(|(place, partition)| {
+            let state = replaced(context, (*partition)?)?;
+            let exists = directories.is_online(place.0) && directories.disk(place.0).exists(&place.1);
+            exists.then_some((place, (*partition)?, state))
+        });
+        let Some((place, partition, state)) = next else {
+            if strays.found.values().any(Option::is_some) {
+                strays.pass = Some(Pass::default());
+                context.set_timer(context.now.at.plus_ms(PASS_MS), Deadline::Strays);
+            }
+            return;
+        };
+        let job = ReadEnd { disk: directories.disk(place.0).clone(), name: place.1.clone() };
+        let (place, unscrubbed, state) = (place.clone(), state.replicas.clone(), state.clone());
+        let (cursor, since) = (Some(place.clone()), context.now.at);
+        let check = Check { place, partition, state, since, unconfirmed: None, unscrubbed, bytes: 0 };
+        strays.pass = Some(Pass { cursor, check: Some(check) });
+        context.start_job(JobFor::Stray, Job::Repair(Box::new(RepairJob::ReadEnd(job))));
+    }
+
+    pub(crate) fn stray_was_read(&mut self, context: &mut Context, end: Result<LogEnd, String>) {
+        let Some(check) = self.stray_check() else { return };
+        match end {
+            Err(error) => self.keep_stray(context, &format!("it cannot be read: {error}")),
+            // Removing a replica starts a new epoch.
+            Ok(end) if end.last.is_some_and(|(epoch, _)| epoch >= check.state.leader_epoch) => {
+                self.keep_stray(context, "it is newer than the cluster's metadata");
+            }
+            Ok(end) => {
+                (check.unconfirmed, check.bytes) = (end.last, end.bytes);
+                context.set_timer(context.now.at, Deadline::Strays);
+            }
+        }
+    }
+
+    /// `None` if the request has failed.
+    pub(crate) fn stray_epoch_ended(&mut self, context: &mut Context, leaders: Option<(LeaderEpoch, Offset)>) {
+        let Some(check) = self.stray_check() else { return };
+        match leaders.zip(check.unconfirmed.take()) {
+            None => self.end_stray_check(context, 0),
+            Some(((epoch, end), own)) if epoch == own.0 && end >= own.1 => {
+                context.set_timer(context.now.at, Deadline::Strays)
+            }
+            Some(_) => self.keep_stray(context, "it ends with records that the partition does not have"),
+        }
+    }
+
+    /// `None` if the request has failed, or the replica is damaged.
+    pub(crate) fn stray_scrubbed(&mut self, context: &mut Context, state: Option<ScrubState>) {
+        let Some(check) = self.stray_check() else { return };
+        let pause_ms = match state {
+            None => return self.end_stray_check(context, 0),
+            Some(ScrubState::Running) => (context.now.at.ms_since(check.since) / 4).clamp(POLL_MS_MIN, POLL_MS_MAX),
+            Some(ScrubState::Intact | ScrubState::Repaired) => {
+                check.unscrubbed.pop();
+                0
+            }
+        };
+        context.set_timer(context.now.at.plus_ms(pause_ms), Deadline::Strays);
+    }
+
+    fn stray_check(&mut self) -> Option<&mut Check> {
+        self.strays.pass.as_mut()?.check.as_mut()
+    }
+
+    /// Leaves it to the operator.
+    fn keep_stray(&mut self, context: &mut Context, reason: &str) {
+        if let Some(place) = self.stray_check().map(|check| check.place.clone()) {
+            let path = self.directories.disk(place.0).describe(&place.1);
+            context.log(Level::Warn, format!("keeping the stray replica {path}, because {reason}"));
+            self.strays.found.insert(place, None);
+        }
+        self.end_stray_check(context, 0);
+    }
+
+    fn end_stray_check(&mut self, context: &mut Context, pause_ms: u64) {
+        self.strays.pass.iter_mut().for_each(|pass| pass.check = None);
+        context.set_timer(context.now.at.plus_ms(pause_ms), Deadline::Strays);
+    }
+}
+
+/// The partition, if by the metadata its replicas have replaced this broker's.
+fn replaced(context: &Context, partition: TopicPartition) -> Option<&Partition> {
+    let (image, settings, me) = (&context.image, &context.settings.values, context.node.id);
+    let state = image.partition(partition)?;
+    let is_whole = state.leader.is_some()
+        && !state.is_reassigning()
+        && state.replicas.iter().all(|node| *node != me && state.isr.contains(node) && !image.is_kafka_broker(*node))
+        && image.offline_replicas(state).is_empty();
+    let may_delete = || {
+        image.require(upgrade::BALANCER).is_ok()
+            && image.broker(me).is_some_and(|broker| broker.is_alive())
+            && !settings.pauses_retention()
+            && Policy::of(image, settings).healing == Mode::On
+    };
+    (is_whole && !state.recovering && state.unclean_epoch == LeaderEpoch::NONE && may_delete()).then_some(state)
+}
