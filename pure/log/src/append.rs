@@ -194,6 +194,7 @@ impl<D: Disk> Log<D> {
         let interval = self.config.index_interval_bytes;
         self.active().note(header, interval, now);
         self.tail.push(header.last_offset(), position);
+        self.appended_bytes += header.size_bytes() as u64;
         self.producer_schedule.appended(header.size_bytes() as u64);
         self.end = header.next_offset();
         match marker {

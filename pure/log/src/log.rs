@@ -29,6 +29,7 @@ pub struct Log<D: Disk = crate::DynDisk> {
     pub(crate) start: Offset,
     pub(crate) end: Offset,
     pub(crate) high_watermark: Offset,
+    pub(crate) appended_bytes: u64,
     pub(crate) tail: TailCache,
     pub(crate) epochs: Epochs,
     /// From here on, `epochs` was built from the batches. Before, it may be from a checkpoint that nothing has verified.
@@ -58,6 +59,7 @@ impl<D: Disk> Log<D> {
             start: Offset::ZERO,
             end: Offset::ZERO,
             high_watermark: Offset::ZERO,
+            appended_bytes: 0,
             tail: TailCache::default(),
             epochs: Epochs::default(),
             own_epochs_from: Offset::ZERO,
@@ -120,6 +122,12 @@ impl<D: Disk> Log<D> {
     #[must_use]
     pub fn size_bytes(&self) -> u64 {
         self.segments.iter().map(|segment| u64::from(segment.bytes)).sum()
+    }
+
+    /// The bytes that were appended or recovered since the log was opened. Retention and compaction do not lower it.
+    #[must_use]
+    pub fn appended_bytes(&self) -> u64 {
+        self.appended_bytes
     }
 
     /// The full path of the partition directory, for messages.

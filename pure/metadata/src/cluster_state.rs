@@ -16,6 +16,12 @@ pub(crate) fn get(image: &Image, key: &str) -> Option<i16> {
     get_long(image, key)?.try_into().ok()
 }
 
+/// The rest of each key that begins with `prefix`.
+pub(crate) fn keys_after<'a>(image: &'a Image, prefix: &'a str) -> impl Iterator<Item = &'a str> {
+    let all = image.overrides(&Resource::new(ResourceKind::Broker, BROKER_ID));
+    all.into_iter().flat_map(|all| all.keys()).filter_map(move |key| key.strip_prefix(prefix))
+}
+
 pub(crate) fn get_long(image: &Image, key: &str) -> Option<i64> {
     get_text(image, key)?.parse().ok()
 }

@@ -2,6 +2,7 @@
 
 use crate::Refused;
 use crate::api_error::refuse;
+use crate::condition::Condition;
 use crate::cordon::is_cordoned;
 use crate::image::{Broker, Image, Partition};
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,27 +11,34 @@ use types::{LeaderEpoch, NodeId, Rng, Text, Uuid};
 /// Places the new partitions of one request, so that each topic accounts for those before it.
 pub(crate) struct Placer<'a> {
     image: &'a Image,
-    /// The brokers that can take replicas, each list with alternating racks.
-    unfenced: Vec<NodeId>,
+    /// The sound brokers, or without any, the other running ones. Each list alternates racks.
+    preferred: Vec<NodeId>,
+    /// Used only if those are too few: first the brokers that are degraded or in maintenance, then the fenced ones.
+    unsound: Vec<NodeId>,
     fenced: Vec<NodeId>,
-    /// The number of racks among `unfenced`.
+    /// The number of racks among `preferred`.
     racks: usize,
-    /// How many partitions each of `unfenced` leads.
+    /// Of how many partitions each of `preferred` is the preferred leader. A broker that has just restarted leads none.
     leaderships: Vec<usize>,
 }
 
 impl<'a> Placer<'a> {
     pub fn new(image: &'a Image) -> Placer<'a> {
-        let unfenced = alternate_racks(image.brokers().filter(|broker| is_usable(image, broker) && !broker.fenced));
-        let fenced = alternate_racks(image.brokers().filter(|broker| is_usable(image, broker) && broker.fenced));
-        let racks = unfenced.iter().map(|node| rack(image, *node)).collect::<BTreeSet<_>>().len();
-        let leaderships = unfenced.iter().map(|node| image.leaderships(*node)).collect();
-        Placer { image, unfenced, fenced, racks, leaderships }
+        let usable = || image.brokers().filter(|broker| is_usable(image, broker));
+        let mut preferred = alternate_racks(usable().filter(|broker| takes_replicas(image, broker)));
+        let mut unsound = alternate_racks(usable().filter(|broker| !broker.fenced && !takes_replicas(image, broker)));
+        if preferred.is_empty() {
+            std::mem::swap(&mut preferred, &mut unsound);
+        }
+        let fenced = alternate_racks(usable().filter(|broker| broker.fenced));
+        let racks = preferred.iter().map(|node| rack(image, *node)).collect::<BTreeSet<_>>().len();
+        let leaderships = preferred.iter().map(|node| image.preferred_leaderships(*node)).collect();
+        Placer { image, preferred, unsound, fenced, racks, leaderships }
     }
 
-    /// Assigns the replicas of `count` partitions. Leaders are assigned round-robin over the unfenced brokers, starting
-    /// at one with the fewest leaderships, and a partition's replicas span as many racks as possible. If there are too
-    /// few unfenced brokers, fenced ones are used, unless `living_only` is set.
+    /// Assigns the replicas of `count` partitions. Leaders are assigned round-robin over the sound brokers, starting
+    /// at one with the fewest preferred leaderships, and a partition's replicas span as many racks as possible. If there
+    /// are too few sound brokers, others are used, but no fenced ones if `living_only` is set.
     pub fn place(
         &mut self,
         count: i32,
@@ -49,7 +57,8 @@ impl<'a> Placer<'a> {
                 "Unable to replicate the partition {replication_factor} time(s): {reason}"
             )
         };
-        let (wanted, unfenced) = (usize::try_from(replication_factor).unwrap_or(0), self.unfenced.len());
+        let (wanted, unfenced) =
+            (usize::try_from(replication_factor).unwrap_or(0), self.preferred.len() + self.unsound.len());
         if unfenced == 0 {
             return refuse("All brokers are currently fenced.".to_owned());
         }
@@ -62,7 +71,7 @@ impl<'a> Placer<'a> {
         }
         let start = start(&self.leaderships, rng);
         let leaders = start..start + usize::try_from(count).unwrap_or(0);
-        leaders.clone().for_each(|leader| self.leaderships[leader % unfenced] += 1);
+        leaders.clone().for_each(|leader| self.leaderships[leader % self.preferred.len()] += 1);
         Ok(leaders.map(|leader| replicas(self, leader, wanted)).collect())
     }
 }
@@ -70,6 +79,11 @@ impl<'a> Placer<'a> {
 /// Whether a broker may be given replicas, regardless of fencing.
 pub(crate) fn is_usable(image: &Image, broker: &Broker) -> bool {
     !broker.in_controlled_shutdown && !is_cordoned(image, broker)
+}
+
+/// Whether a broker may be the target of a move now.
+pub(crate) fn takes_replicas(image: &Image, broker: &Broker) -> bool {
+    image.condition(broker.id) == Condition::Sound && is_usable(image, broker)
 }
 
 /// The index of a random broker among those with the fewest leaderships.
@@ -83,23 +97,24 @@ fn start(leaderships: &[usize], rng: &mut Rng) -> usize {
 /// The replicas of one partition: its leader, then the brokers after it, least used racks first. Each round of leaders
 /// rotates the followers by one, so that a failed broker's leaderships spread over all others.
 fn replicas(placer: &Placer<'_>, leader: usize, wanted: usize) -> Vec<NodeId> {
-    let Placer { image, unfenced, fenced, racks, .. } = placer;
-    let first = leader % unfenced.len();
-    let mut chosen = vec![unfenced[first]];
-    let mut used: BTreeMap<Option<&Text>, usize> = BTreeMap::from([(rack(image, unfenced[first]), 1)]);
+    let Placer { image, preferred, unsound, fenced, racks, .. } = placer;
+    let first = leader % preferred.len();
+    let mut chosen = vec![preferred[first]];
+    let mut used: BTreeMap<Option<&Text>, usize> = BTreeMap::from([(rack(image, preferred[first]), 1)]);
     while chosen.len() < wanted {
         let is_free = |node: &NodeId| !chosen.contains(node);
         let load = |node: &NodeId| used.get(&rack(image, *node)).copied().unwrap_or(0);
-        let others = unfenced[first..].iter().chain(&unfenced[..first]).copied().filter(is_free);
+        let others = preferred[first..].iter().chain(&preferred[..first]).copied().filter(is_free);
         // Stopping at the first broker in a least used rack keeps the cost independent of the cluster's size.
         let least = if used.len() < *racks { 0 } else { used.values().copied().min().unwrap_or(0) };
         let best = others.clone().find(|node| load(node) == least).or_else(|| others.min_by_key(load));
-        let Some(best) = best.or_else(|| fenced.iter().copied().filter(is_free).min_by_key(load)) else { break };
+        let spare = |among: &[NodeId]| among.iter().copied().filter(is_free).min_by_key(load);
+        let Some(best) = best.or_else(|| spare(unsound)).or_else(|| spare(fenced)) else { break };
         *used.entry(rack(image, best)).or_insert(0) += 1;
         chosen.push(best);
     }
     if let Some(followers) = chosen.get_mut(1..).filter(|followers| !followers.is_empty()) {
-        let turn = (leader / unfenced.len()) % followers.len();
+        let turn = (leader / preferred.len()) % followers.len();
         followers.rotate_left(turn);
     }
     chosen
@@ -118,12 +133,12 @@ fn alternate_racks<'a>(brokers: impl Iterator<Item = &'a Broker>) -> Vec<NodeId>
     (0..rounds).flat_map(|round| racks.values().filter_map(move |rack| rack.get(round).copied())).collect()
 }
 
-/// A new partition whose ISR is its active replicas, led by the first of them. `None` if none is active.
+/// A new partition whose ISR is its active replicas, except those that lag if it can spare them. The first of the fittest
+/// leads. `None` if none is active.
 pub(crate) fn new_partition(image: &Image, replicas: Vec<NodeId>) -> Option<Partition> {
     let is_alive = |id: &NodeId| image.broker(*id).is_some_and(Broker::is_alive);
     let isr: Vec<NodeId> = replicas.iter().copied().filter(is_alive).collect();
-    let leader = Some(*isr.first()?);
-    Some(Partition {
+    let mut partition = Partition {
         directories: replicas.iter().map(|id| only_directory(image.broker(*id))).collect(),
         replicas,
         isr,
@@ -131,12 +146,18 @@ pub(crate) fn new_partition(image: &Image, replicas: Vec<NodeId>) -> Option<Part
         adding_replicas: Vec::new(),
         eligible_leader_replicas: Vec::new(),
         last_known_elr: Vec::new(),
-        leader,
+        leader: None,
         recovering: false,
         unclean_epoch: LeaderEpoch::NONE,
         leader_epoch: LeaderEpoch(0),
         partition_epoch: 0,
-    })
+    };
+    if !image.needs_lagging_replicas(&partition, 0) {
+        partition.isr.retain(|node| !image.lags(*node));
+    }
+    let rank = |node: &NodeId| (image.fitness(&partition, *node), image.condition(*node) != Condition::Sound);
+    let leader = partition.isr.iter().copied().min_by_key(rank)?;
+    Some(Partition { leader: Some(leader), ..partition })
 }
 
 /// The directory of a new replica, which is known in advance only if its broker has a single one.
@@ -144,5 +165,28 @@ pub(crate) fn only_directory(broker: Option<&Broker>) -> Uuid {
     match broker.map(|broker| broker.directories.as_slice()) {
         Some([only]) => *only,
         _ => Uuid::ZERO,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::balancer::tests::Cluster;
+
+    #[test]
+    fn unsound_brokers_get_new_replicas_only_if_others_are_too_few() {
+        let mut cluster = Cluster::new(&[""; 4]);
+        cluster.degrade(1);
+        cluster.maintain(2);
+        let (image, rng) = (&cluster.image, &mut Rng::new(0));
+        let mut place = |factor| Placer::new(image).place(8, factor, true, rng).expect("all four run");
+        assert!(place(2).iter().flatten().all(|node| node.0 > 2));
+        assert!(place(4).iter().all(|replicas| replicas.len() == 4 && replicas[0].0 > 2));
+        let created = |ids: &[i32]| {
+            let partition = new_partition(image, ids.iter().copied().map(NodeId).collect()).expect("they run");
+            (partition.leader.map(|node| node.0), Vec::from_iter(partition.isr.iter().map(|node| node.0)))
+        };
+        assert_eq!(created(&[1, 2, 3]), (Some(3), vec![2, 3]));
+        assert_eq!(created(&[1, 2]), (Some(2), vec![1, 2]));
     }
 }

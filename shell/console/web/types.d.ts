@@ -257,7 +257,15 @@ type Acl = Record<
   string
 >;
 type Quota = { entity: Record<string, string | null>; limits: Record<string, number> };
-type Reassignment = { topic: string; partition: number; replicas: number[]; adding: number[]; removing: number[] };
+interface Reassignment {
+  topic: string;
+  partition: number;
+  replicas: number[];
+  adding: number[];
+  removing: number[];
+  bytes_left: number | null;
+  seconds_left: number | null;
+}
 
 interface StopCheck {
   can_stop: boolean;

@@ -10,6 +10,7 @@ pub mod error;
 pub mod group_offsets;
 pub mod health;
 pub mod json_field;
+pub mod move_progress;
 pub mod names;
 pub mod offset_reset;
 pub mod plan;

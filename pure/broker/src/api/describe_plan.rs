@@ -1,7 +1,7 @@
 //! DescribePlan 0, Vltava's own: the moves of healing, balancing and decommissioning, and what they wait for.
 
 use super::{Outcome, Request, Shard, ShardOp, Step};
-use crate::interface::balancer::PlanView;
+use crate::interface::balancer::{PlanView, Remaining};
 use ::metadata::Image;
 use ::metadata::balancer::Move;
 use types::Text;
@@ -21,15 +21,18 @@ pub(crate) fn start(_: &mut Shard, request: Request, _: DescribePlanRequest) -> 
 
 fn response(
     image: &Image,
-    PlanView { policy, drained, notes, obstacles, count, moves }: PlanView,
+    PlanView { policy, drained, notes, obstacles, count, moves, remaining }: PlanView,
 ) -> DescribePlanResponse {
-    let described = |(step, state): (Move, &'static str)| {
+    let signed = |value: u64| i64::try_from(value).unwrap_or(i64::MAX);
+    let described = |(step, state, remaining): (Move, &'static str, Remaining)| {
         Some(DescribedMove {
             topic_name: image.topic(step.partition.topic)?.name.clone(),
             partition_index: step.partition.partition.0,
             source_id: step.from.0,
             target_id: step.to.0,
-            size_bytes: i64::try_from(step.bytes).unwrap_or(i64::MAX),
+            size_bytes: signed(step.bytes),
+            bytes_left: signed(remaining.bytes),
+            seconds_left: remaining.seconds.map_or(-1, signed),
             reason: Text::from_static(step.reason.name()),
             state: Text::from_static(state),
             ..Default::default()
@@ -43,6 +46,8 @@ fn response(
         notes: notes.into_iter().map(Text::from).collect(),
         obstacles: obstacles.into_iter().map(Text::from).collect(),
         move_count: i32::try_from(count).unwrap_or(i32::MAX),
+        bytes_left: signed(remaining.bytes),
+        seconds_left: remaining.seconds.map_or(-1, signed),
         moves: moves.into_iter().filter_map(described).collect(),
         ..Default::default()
     }

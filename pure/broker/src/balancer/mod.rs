@@ -12,13 +12,14 @@ pub(crate) use voters::Voters;
 
 use crate::context::Context;
 use crate::interface::Level;
-use crate::interface::balancer::{LoadReport, PlanView};
+use crate::interface::balancer::{LoadReport, PlanView, Remaining};
 use crate::interface::job::{Job, JobFor};
 use crate::interface::metrics::HealthIssue;
-use metadata::balancer::{Absent, Load, Mode, Move, Orders, Plan, Policy, Reason, Situation, started};
+use metadata::balancer::{Absent, Load, Mode, Move, Orders, Plan, Policy, Reason, ReplicaLoad, Situation, started};
+use metadata::condition::Condition;
 use metadata::cordon::is_cordoned;
 use metadata::{Image, upgrade};
-use progress::Progress;
+use progress::{Pace, Progress};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use types::{Instant, LeaderEpoch, NodeId, Uuid};
@@ -77,6 +78,8 @@ struct Preconditions {
     brokers: Vec<(NodeId, i64, bool)>,
     /// Their online log directories.
     directories: Vec<Uuid>,
+    /// The running brokers that are not sound, and the nodes in maintenance.
+    unsound: BTreeSet<NodeId>,
     gone: BTreeSet<Absent>,
 }
 
@@ -101,6 +104,12 @@ pub(crate) fn pause(image: &Image, voters: impl IntoIterator<Item = NodeId>) -> 
     let is_upgrading =
         image.require(upgrade::BALANCER).is_err() || image.brokers().any(|it| it.supported_level() > level);
     is_upgrading.then_some("nothing moves until the upgrade is finalized; see `vltava cluster upgrade`")
+}
+
+/// The degraded brokers, and the nodes in maintenance.
+fn unsound(image: &Image) -> impl Iterator<Item = NodeId> {
+    let degraded = image.demoted_nodes().filter(|node| matches!(image.condition(*node), Condition::Degraded(_)));
+    degraded.chain(image.nodes_in_maintenance().map(|(node, _)| node))
 }
 
 /// How long sizes and free space take to show a change.
@@ -220,11 +229,16 @@ impl Balancer {
 
     fn check_preconditions(&mut self, image: &Image, now: Instant, policy: &Policy) {
         let gone = self.absent_since.iter().filter(|(_, since)| now.ms_since(**since) >= policy.healing_delay_ms);
+        let gone = gone.map(|(absent, _)| *absent).filter(|absent| {
+            let (Absent::Broker(node) | Absent::Directory(node, _) | Absent::Voter(node)) = absent;
+            image.maintenance(*node).is_none()
+        });
         let preconditions = Preconditions {
             policy: policy.clone(),
             brokers: image.alive_brokers().map(|it| (it.id, it.epoch, is_cordoned(image, it))).collect(),
             directories: image.alive_brokers().flat_map(|it| it.directories.iter().copied()).collect(),
-            gone: gone.map(|(absent, _)| *absent).collect(),
+            unsound: unsound(image).collect(),
+            gone: gone.collect(),
         };
         if self.preconditions.as_ref() == Some(&preconditions) {
             return;
@@ -233,7 +247,8 @@ impl Balancer {
             self.restarted_at = now;
         }
         self.preconditions = Some(preconditions);
-        self.plan = Plan { absent: std::mem::take(&mut self.plan.absent), ..Plan::default() };
+        let Plan { absent, crowded, .. } = std::mem::take(&mut self.plan);
+        self.plan = Plan { absent, crowded, ..Plan::default() };
         self.planning = match self.planning {
             Planning::Running { .. } => Planning::Running { is_stale: true },
             Planning::Needed | Planning::Done { .. } => Planning::Needed,
@@ -246,9 +261,12 @@ impl Balancer {
 
     /// Whether every broker has sent a recent report, and sent it when its sizes and rates had settled.
     fn is_settled(&self, context: &Context, policy: &Policy) -> bool {
+        self.has_settled(context, policy, restart_settle_ms(context, policy))
+    }
+
+    fn has_settled(&self, context: &Context, policy: &Policy, after_restart_ms: u64) -> bool {
         let sizes_at = self.moved_at.plus_ms(settle_ms(context, policy));
-        let rates_at = self.restarted_at.plus_ms(restart_settle_ms(context, policy));
-        let (settled_at, now) = (sizes_at.max(rates_at), context.now.at);
+        let (settled_at, now) = (sizes_at.max(self.restarted_at.plus_ms(after_restart_ms)), context.now.at);
         let is_usable = |at: Instant| at >= settled_at && now.ms_since(at) <= policy.interval_ms.saturating_mul(3);
         context.image.alive_brokers().all(|it| self.reports.get(&it.id).is_some_and(|report| is_usable(report.at)))
     }
@@ -259,6 +277,7 @@ impl Balancer {
             policy: policy.clone(),
             loads: self.reports.iter().map(|(node, report)| (*node, report.load.clone())).collect(),
             gone: self.preconditions.as_ref().map(|preconditions| preconditions.gone.clone()).unwrap_or_default(),
+            has_settled_sizes: self.has_settled(context, policy, settle_ms(context, policy)),
             is_settled: self.is_settled(context, policy),
         };
         self.planning = Planning::Running { is_stale: false };
@@ -288,7 +307,9 @@ impl Balancer {
         // Once its successor votes, a voter leaves even if it has returned.
         let stored = started::leaving_voter(image);
         let succeeded = stored.filter(|node| voters.contains(*node) && ids().count().is_multiple_of(2));
-        let is_calm = now >= self.restarted_at.plus_ms(restart_settle_ms(context, policy)) && !ids().any(must_leave);
+        let is_calm = now >= self.restarted_at.plus_ms(restart_settle_ms(context, policy))
+            && !ids().any(must_leave)
+            && unsound(image).next().is_none();
         let crowded = (heals && is_calm).then(|| voters.crowded(image, endpoint)).flatten();
         let change =
             voters.next_change(image, |node| must_leave(node) || succeeded.or(crowded) == Some(node), endpoint);
@@ -346,7 +367,12 @@ impl Balancer {
         let rates = running.iter().filter_map(|step| Some((step.partition, self.risen_rate(&image, step)?))).collect();
         let unregister = self.plan.drained.iter().copied().filter(has_stopped).collect();
         let start = started::admit(&image, policy, &running, &mut self.plan.moves);
-        let orders = Orders { start, cancel, rates, unregister, leaving_voter: self.leaving_voter };
+        let reorder = if policy.balancing == Mode::On { std::mem::take(&mut self.plan.reorders) } else { Vec::new() };
+        if !reorder.is_empty() {
+            let titles = context.titles(&Vec::from_iter(reorder.iter().map(|it| it.partition)));
+            context.log(Level::Info, format!("changing the preferred leaders of {titles}, to even them out"));
+        }
+        let orders = Orders { start, reorder, cancel, rates, unregister, leaving_voter: self.leaving_voter };
         for Move { partition, from, to, reason, bytes, .. } in orders.start.iter().map(|planned| planned.step) {
             let (title, reason) = (context.title(partition), reason.name());
             let text = format!("moving {title} ({bytes} bytes) from broker {from} to {to}; reason: {reason}");
@@ -366,21 +392,39 @@ impl Balancer {
 
     /// The partition's rate of appends, if it has outgrown the one that the move's throttle allows for.
     fn risen_rate(&self, image: &Image, step: &Move) -> Option<u64> {
-        let leader = self.reports.get(&image.partition(step.partition)?.leader?)?;
-        let rate = leader.load.replicas.get(&step.partition)?.bytes_per_second;
+        let rate = self.at_leader(image, step)?.bytes_per_second;
         (rate / 5 > step.bytes_per_second / 4).then_some(rate)
     }
 
+    fn at_leader(&self, image: &Image, step: &Move) -> Option<&ReplicaLoad> {
+        self.reports.get(&image.partition(step.partition)?.leader?)?.load.replicas.get(&step.partition)
+    }
+
     pub fn view(&self, context: &Context, policy: Policy, voters: Option<&Voters>) -> PlanView {
-        let state = |step: Move| (step, if policy.mode(step.reason) == Mode::On { "queued" } else { "advised" });
-        let running = started::running(&context.image);
+        let planned = |&step: &Move| {
+            let state = if policy.mode(step.reason) == Mode::On { "queued" } else { "advised" };
+            (step, state, Remaining { bytes: step.bytes, seconds: None })
+        };
+        let sized = |step: Move| (step, self.at_leader(&context.image, &step).map_or(step.bytes, |it| it.bytes));
+        let running: Vec<(Move, u64)> = started::running(&context.image).into_iter().map(sized).collect();
+        let pace =
+            Pace { now: context.now.at, interval_ms: policy.interval_ms, bytes_per_second: policy.bytes_per_second };
+        let (each, remaining) = self.progress.estimate(&pace, &running, self.queue(&policy));
         let count = running.len() + self.plan.moves.len();
-        let moves = running.into_iter().map(|step| (step, "running"));
-        let moves = moves.chain(self.plan.moves.iter().map(|it| state(it.step))).take(SHOWN_MOVES_MAX).collect();
+        let moves = running.into_iter().zip(each).map(|((step, _), remaining)| (step, "running", remaining));
+        let moves = moves.chain(self.plan.moves.iter().map(|it| planned(&it.step))).take(SHOWN_MOVES_MAX).collect();
         let is_done =
             |node: &NodeId| policy.decommissioned.contains(node) && !voters.is_some_and(|it| it.contains(*node));
         let drained = self.plan.drained.iter().copied().filter(is_done).collect();
-        PlanView { drained, notes: self.notes(context, &policy), obstacles: self.obstacles(), count, moves, policy }
+        PlanView {
+            drained,
+            notes: self.notes(context, &policy),
+            obstacles: self.obstacles(),
+            count,
+            moves,
+            remaining,
+            policy,
+        }
     }
 
     fn notes(&self, context: &Context, policy: &Policy) -> Vec<String> {
@@ -389,6 +433,10 @@ impl Balancer {
             let left_ms = policy.healing_delay_ms.saturating_sub(context.now.at.ms_since(*since));
             let what = match absent {
                 Absent::Broker(node) | Absent::Voter(node) if policy.decommissioned.contains(node) => continue,
+                Absent::Broker(node) if context.image.maintenance(*node).is_some() => {
+                    notes.push(format!("broker {node} is down for maintenance, and is not healed until that ends"));
+                    continue;
+                }
                 Absent::Broker(node) | Absent::Voter(node) => format!("broker {node} is down"),
                 Absent::Directory(node, _) => format!("a log directory of broker {node} has failed"),
             };
@@ -397,6 +445,13 @@ impl Balancer {
         }
         if policy.balancing != Mode::Off && self.plan.moves.is_empty() && !self.is_settled(context, policy) {
             notes.push("balancing waits for load reports from after the last restart or move".to_owned());
+        }
+        if let Some(node) = unsound(&context.image).next().filter(|_| policy.balancing != Mode::Off) {
+            notes.push(format!("balancing waits until node {node} is sound again"));
+        }
+        notes.extend(self.crowding(context));
+        if policy.balancing == Mode::Advise && !self.plan.reorders.is_empty() {
+            notes.push(format!("balancing would change {} preferred leaders", self.plan.reorders.len()));
         }
         let is_open = |node| context.image.broker(node).is_some_and(|it| !is_cordoned(&context.image, it));
         let full = self.reports.iter().filter(|(node, it)| is_open(**node) && it.load.room(policy.fill_percent()) <= 0);
@@ -414,14 +469,22 @@ impl Balancer {
         self.plan.obstacles.iter().chain(&self.move_obstacle).chain(&self.voter_obstacle).cloned().collect()
     }
 
-    pub fn health_issues(&self) -> Vec<HealthIssue> {
+    fn crowding(&self, context: &Context) -> Option<String> {
+        let crowded = Some(&self.plan.crowded).filter(|it| !it.is_empty())?;
+        Some(format!("replicas share a rack although another has room: {}", context.titles(crowded)))
+    }
+
+    pub fn health_issues(&self, context: &Context) -> Vec<HealthIssue> {
         let obstacles = self.obstacles();
         let stalled = obstacles.first().map(|first| format!("{first}; see `vltava cluster plan`"));
         let is_advised = self.preconditions.as_ref().is_some_and(|it| it.policy.healing == Mode::Advise)
             && self.plan.moves.iter().any(|it| it.step.reason == Reason::Healing);
         let advice = "replicas have been offline for vltava.healing.delay.ms, and could be restored elsewhere. See `vltava \
                       cluster plan`, and set vltava.healing.mode=on to do so";
+        let remedy =
+            "Healing restores a rack that was down, see `vltava cluster plan`; `vltava cluster balance` spreads all";
         let issues = [
+            self.crowding(context).map(|text| HealthIssue::note("shared_racks", format!("{text}. {remedy}"))),
             stalled.map(|text| HealthIssue::note("moves_blocked", text)),
             is_advised.then(|| HealthIssue::note("healing_advised", advice)),
         ];

@@ -4,7 +4,7 @@ use crate::context::Context;
 use crate::interface::balancer::ReplicaSample;
 use metadata::balancer::{DirectoryLoad, Load, Policy, ReplicaLoad};
 use std::collections::BTreeMap;
-use types::{Instant, NodeId, Offset, TopicPartition};
+use types::{Instant, NodeId, TopicPartition};
 
 /// A rate is averaged over this many intervals, so that a burst moves no replica.
 pub(super) const RATE_INTERVALS: u64 = 10;
@@ -17,8 +17,8 @@ pub(crate) struct Reporter {
     due_at: Instant,
     /// The receiver of the last report.
     controller: Option<NodeId>,
-    /// Of the in-sync replicas: the end offset at the last sample, and the rate until then.
-    history: BTreeMap<TopicPartition, (Offset, Average)>,
+    /// Of the in-sync replicas: the appended bytes at the last sample, and the rate until then.
+    history: BTreeMap<TopicPartition, (u64, Average)>,
     /// No replica moves between log directories until then.
     pub directories_settle_at: Option<Instant>,
 }
@@ -56,16 +56,14 @@ impl Reporter {
         let (now, earlier) = (context.now.at, std::mem::take(&mut self.history));
         let elapsed_ms = self.sampled_at.replace(now).map_or(1, |at| now.ms_since(at).max(1));
         let mut replicas = BTreeMap::new();
-        for &ReplicaSample { partition, directory, bytes, records, end_offset, .. } in samples {
+        for &ReplicaSample { partition, directory, bytes, appended_bytes, .. } in samples {
             // One that catches up grows faster than its partition.
             let is_in_sync = context.image.partition(partition).is_some_and(|it| it.isr.contains(&context.node.id));
-            let rate = earlier.get(&partition).filter(|_| is_in_sync).map(|(end, average)| {
-                let appended = u128::try_from(end_offset.minus(*end)).unwrap_or(0) * u128::from(bytes);
-                let per_second = appended / u128::from(records.max(1)) * 1000 / u128::from(elapsed_ms);
-                average.with(u64::try_from(per_second).unwrap_or(u64::MAX))
+            let rate = earlier.get(&partition).filter(|_| is_in_sync).map(|(before, average)| {
+                average.with(appended_bytes.saturating_sub(*before).saturating_mul(1000) / elapsed_ms)
             });
             let rate = rate.unwrap_or_default();
-            self.history.extend(is_in_sync.then_some((partition, (end_offset, rate))));
+            self.history.extend(is_in_sync.then_some((partition, (appended_bytes, rate))));
             replicas.insert(partition, ReplicaLoad { directory, bytes, bytes_per_second: rate.value });
         }
         Load { directories, replicas }

@@ -4,6 +4,7 @@
 //! remove the stored one.
 
 use metadata::Image;
+use metadata::condition::Condition;
 use quorum::{AddVoter, Call, Description, Endpoint, RemoveVoter, ReplicaKey, ReplicaView};
 use types::{NodeId, Timestamp};
 
@@ -81,9 +82,7 @@ impl Voters {
             None if voters.len() > 3 && metadata::balancer::is_decommissioned(image, leaving.id) => {
                 Ok(Some((remove, leaving.id)))
             }
-            None => {
-                stuck("no other running node has the controller role. Add one, or see `vltava cluster remove-voter`")
-            }
+            None => stuck("no other sound node has the controller role. Add one, or see `vltava cluster remove-voter`"),
         }
     }
 
@@ -108,9 +107,8 @@ impl Voters {
             let is_fit = self.is_recent(observer.last_caught_up)
                 && !self.contains(observer.id)
                 && !is_leaving(observer.id)
-                && image
-                    .broker(observer.id)
-                    .is_none_or(|it| it.is_alive() && !metadata::cordon::is_cordoned(image, it));
+                && image.condition(observer.id) == Condition::Sound
+                && image.broker(observer.id).is_none_or(|it| !metadata::cordon::is_cordoned(image, it));
             is_fit.then_some((observer, endpoint))
         });
         let (observer, endpoint) = candidates.min_by_key(|(observer, _)| {

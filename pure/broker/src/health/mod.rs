@@ -36,6 +36,7 @@ const LOGGED_KINDS: &[(&str, &str)] = &[
     ("under_replicated", "no partition led by this broker is under-replicated any more"),
     ("moves_blocked", "healing and decommissioning are no longer blocked"),
     ("healing_advised", "no replica waits for healing any more"),
+    ("shared_racks", "no partition could span more racks any more"),
     ("clock_skew", "the clocks of the nodes agree again"),
     ("congested_disk", "appends no longer wait for a disk"),
     ("open_transactions", "no long-running transaction blocks read_committed consumers any more"),

@@ -18,8 +18,8 @@ pub struct ReplicaSample {
     pub partition: TopicPartition,
     pub directory: usize,
     pub bytes: u64,
-    pub records: u64,
-    pub end_offset: types::Offset,
+    /// Since its log was opened. The size and the offsets of a compacted log do not tell that.
+    pub appended_bytes: u64,
     /// It is moving to another log directory.
     pub is_moving: bool,
 }
@@ -36,5 +36,15 @@ pub struct PlanView {
     /// Including those that `moves` omits.
     pub count: usize,
     /// Each with its state: `running`, `queued` or `advised`.
-    pub moves: Vec<(Move, &'static str)>,
+    pub moves: Vec<(Move, &'static str, Remaining)>,
+    /// Of all running and queued moves.
+    pub remaining: Remaining,
+}
+
+/// What is left to copy.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Remaining {
+    pub bytes: u64,
+    /// `None` if there is no estimate.
+    pub seconds: Option<u64>,
 }

@@ -74,8 +74,7 @@ impl Replicas {
                 partition,
                 directory: entry.directory(),
                 bytes: log.size_bytes(),
-                records: u64::try_from(log.end_offset().minus(log.local_start_offset())).unwrap_or(0),
-                end_offset: log.end_offset(),
+                appended_bytes: log.appended_bytes(),
                 is_moving: self.table.peek_move(partition).is_some(),
             })
         };

@@ -72,6 +72,7 @@ impl Shard {
                     obstacles: Vec::from_iter(pause.map(str::to_owned)),
                     count: 0,
                     moves: Vec::new(),
+                    remaining: Default::default(),
                 }
             }
         }))
@@ -111,7 +112,8 @@ impl Shard {
         // After a start, it waits as long as the controller does.
         let first = || now.plus_ms(balancer::restart_settle_ms(&self.context, &policy));
         let settle_at = *self.load_reporter.directories_settle_at.get_or_insert_with(first);
-        let may_start = policy.balancing == Mode::On && !is_moving && now >= settle_at;
+        let is_maintained = self.context.image.nodes_in_maintenance().next().is_some();
+        let may_start = policy.balancing == Mode::On && !is_maintained && !is_moving && now >= settle_at;
         let next = may_start.then(|| next_directory_move(&self.context.image, &policy, load)).flatten();
         if is_moving || next.is_some() {
             self.load_reporter.directories_settle_at = Some(now.plus_ms(balancer::settle_ms(&self.context, &policy)));

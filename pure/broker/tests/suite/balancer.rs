@@ -1,10 +1,10 @@
 //! The controller heals, balances and decommissions by itself, and a node knows whether it may stop.
 
 use crate::brokers::Brokers;
-use crate::directories::{create, fetch, partitions, produce};
+use crate::directories::{create, fetch, partitions, produce, produce_record};
 use crate::share_partitions::queue::message;
 use crate::share_partitions::queue::{alter_configs, create_topic};
-use log::{ErrorKind, Fault, Operation};
+use log::{Disk, ErrorKind, Fault, Operation};
 use metadata::config::ResourceKind::{Broker, Topic};
 use std::collections::BTreeSet;
 use types::ErrorCode;
@@ -296,6 +296,193 @@ fn a_rack_that_returns_gets_its_vote_back() {
         let voters = quorum(&mut brokers).1;
         assert!(voters.len() == 3 && voters.is_superset(&BTreeSet::from([2, 3])), "{voters:?}");
     }
+}
+
+fn has_issue(brokers: &mut Brokers, kind: &str) -> bool {
+    let controller = quorum(brokers).0;
+    brokers.health_issues(controller).iter().any(|issue| issue.kind == kind)
+}
+
+#[test]
+fn a_rack_that_returns_gets_its_replicas_back_without_balancing() {
+    let racks = [(1, "broker.rack", "a"), (2, "broker.rack", "b"), (3, "broker.rack", "c"), (4, "broker.rack", "a")];
+    let mut brokers = Brokers::start_with(3, 1, 2, &FAST, &racks);
+    brokers.sleep_ms(5000);
+    brokers.add(1);
+    brokers.sleep_ms(3000);
+    create(&mut brokers, "t", PARTITIONS, 3);
+    brokers.kill(3);
+    brokers.sleep_ms(45_000);
+    create(&mut brokers, "during", 2, 3);
+    assert_eq!((counts(&mut brokers), has_issue(&mut brokers, "shared_racks")), ([20, 20, 0, 20, 0], false));
+    brokers.restart(3, &[0]);
+    brokers.sleep_ms(12_000);
+    assert!(has_issue(&mut brokers, "shared_racks"));
+    brokers.sleep_ms(45_000);
+    assert_eq!((counts(&mut brokers)[1..3].to_vec(), has_issue(&mut brokers, "shared_racks")), (vec![20, 20], false));
+    assert!(partitions(&mut brokers, 1, "during").iter().all(|it| it.replica_nodes.contains(&3)));
+
+    create_topic(&mut brokers, "chosen", &[&[1, 4]], &[]);
+    brokers.sleep_ms(30_000);
+    assert!(
+        partitions(&mut brokers, 1, "chosen")[0].replica_nodes == [1, 4] && has_issue(&mut brokers, "shared_racks")
+    );
+    alter_configs(&mut brokers, 1, (Topic, "chosen"), &[("vltava.balancing.enable", "false")]).expect("it is valid");
+    brokers.sleep_ms(6000);
+    assert!(!has_issue(&mut brokers, "shared_racks"));
+}
+
+#[test]
+fn a_disk_that_is_too_full_to_stay_in_sync_sheds_replicas() {
+    let settings = [BALANCES, ("vltava.log.free.bytes.min", "0"), ("replica.lag.time.max.ms", "3000")];
+    let mut brokers = start(1, 0, &settings);
+    brokers.sleep_ms(30_000);
+    let full = (1..=3).find(|node| *node != quorum(&mut brokers).0).expect("two follow");
+    let disk = brokers.disks[usize::try_from(full - 1).expect("few")][0].clone();
+    disk.set_capacity_bytes(disk.files().iter().map(|(_, bytes)| bytes.len() as u64).sum());
+    for _ in 0..4 {
+        for it in partitions(&mut brokers, full % 3 + 1, "t") {
+            produce(&mut brokers, it.leader_id, "t", it.partition_index, &value(0).repeat(5));
+        }
+        brokers.sleep_ms(5000);
+    }
+    assert!(partitions(&mut brokers, full % 3 + 1, "t").iter().all(|it| !it.isr_nodes.contains(&full)));
+    brokers.add(1);
+    brokers.sleep_ms(30_000);
+    assert!(brokers.lines.iter().any(|line| line.contains(&format!("from broker {full} to 4; reason: full-disk"))));
+    assert!(partitions(&mut brokers, 4, "t").iter().any(|it| !it.replica_nodes.contains(&full)));
+}
+
+#[test]
+fn hundreds_of_empty_replicas_are_decommissioned_in_seconds() {
+    let mut brokers = start(1, 0, &[]);
+    create(&mut brokers, "many", 356, 3);
+    brokers.add(1);
+    brokers.sleep_ms(5000);
+    configure(&mut brokers, DECOMMISSIONED, "3");
+    brokers.sleep_ms(12_000);
+    assert!(partitions(&mut brokers, 1, "many").iter().all(|it| !it.replica_nodes.contains(&3)));
+    assert_whole(&mut brokers);
+}
+
+#[test]
+fn a_busy_compacted_partition_finishes_a_throttled_move() {
+    let cleaner = [("log.cleaner.backoff.ms", "500"), ("log.initial.task.delay.ms", "0")];
+    let mut brokers = start(1, 2, &[&cleaner[..], &[("vltava.balancing.bytes.per.second", "1000")]].concat());
+    let configs = [("min.insync.replicas", "1"), ("cleanup.policy", "compact"), ("segment.ms", "20000")];
+    create_topic(&mut brokers, "u", &[&[4]], &configs);
+    // Once these are compacted, the log has far more offsets than records.
+    (0..3000).for_each(|_| assert!(produce_record(&mut brokers, 4, "u", 0, (Some("key"), Some("old"))).is_ok()));
+    let write = |brokers: &mut Brokers| {
+        brokers.sleep_ms(1000);
+        produce_record(brokers, 4, "u", 0, (Some("key"), Some(&value(0))))
+    };
+    (0..60).for_each(|_| assert!(write(&mut brokers).is_ok()));
+    configure(&mut brokers, DECOMMISSIONED, "4");
+    assert!((0..120).any(|_| write(&mut brokers) == ErrorCode::NOT_LEADER_OR_FOLLOWER));
+}
+
+#[test]
+fn the_plan_tells_what_is_left_of_a_move() {
+    let mut brokers = start(1, 2, &[("vltava.balancing.bytes.per.second", "20000")]);
+    create_topic(&mut brokers, "u", &[&[4]], &[("min.insync.replicas", "1")]);
+    (0..60).for_each(|at| assert!(produce(&mut brokers, 4, "u", 0, &value(at)).is_ok()));
+    brokers.sleep_ms(200_000);
+    configure(&mut brokers, DECOMMISSIONED, "4");
+    brokers.sleep_ms(30_000);
+    let DescribePlanResponse { moves, bytes_left, seconds_left, .. } = plan(&mut brokers);
+    assert_eq!((moves[0].bytes_left, moves[0].seconds_left), (bytes_left, seconds_left));
+    assert!((500_000..800_000).contains(&bytes_left) && (20..70).contains(&seconds_left), "{moves:?}");
+}
+
+#[test]
+fn balancing_evens_out_preferred_leaders() {
+    let mut brokers = start(1, 2, &[BALANCES]);
+    brokers.sleep_ms(90_000);
+    let all = partitions(&mut brokers, 1, "t");
+    assert_eq!([1, 2, 3, 4, 5].map(|node| all.iter().filter(|it| it.replica_nodes[0] == node).count()), [4; 5]);
+    assert_eq!(counts(&mut brokers), [12; 5]);
+    assert_whole(&mut brokers);
+}
+
+/// The topics of which a broker has strays.
+fn strays(brokers: &Brokers, node: usize) -> BTreeSet<String> {
+    let names = brokers.disks[node - 1][0].list("").expect("the disk works");
+    names
+        .iter()
+        .filter(|name| name.ends_with("-stray"))
+        .filter_map(|name| Some(name.split_once('-')?.0.to_owned()))
+        .collect()
+}
+
+#[test]
+fn strays_are_deleted_once_their_partitions_are_verified() {
+    let mut brokers = start(1, 1, &[]);
+    brokers.kill(3);
+    brokers.sleep_ms(45_000);
+    let is_kept = |brokers: &mut Brokers| {
+        brokers.sleep_ms(130_000);
+        !strays(brokers, 3).is_empty()
+    };
+    configure(&mut brokers, "vltava.healing.mode", "advise");
+    brokers.restart(3, &[0]);
+    assert!(is_kept(&mut brokers), "healing is not on");
+    brokers.dropped = Some(wire::ApiKey::ScrubReplicas);
+    configure(&mut brokers, "vltava.healing.mode", "on");
+    assert!(is_kept(&mut brokers), "no scrub has passed");
+    configure(&mut brokers, "vltava.healing.delay.ms", "900000");
+    brokers.kill(4);
+    brokers.dropped = None;
+    assert!(is_kept(&mut brokers), "the ISRs are incomplete");
+    brokers.restart(4, &[0]);
+    assert!(!is_kept(&mut brokers));
+    assert!(brokers.health_issues(3).iter().all(|issue| issue.kind != "stray_replicas"));
+    assert_whole(&mut brokers);
+}
+
+#[test]
+fn strays_that_may_have_the_only_copy_of_a_record_are_kept() {
+    let mut brokers = start(1, 2, &[("replica.lag.time.max.ms", "3000")]);
+    for topic in ["whole", "unclean", "ahead"] {
+        create_topic(
+            &mut brokers,
+            topic,
+            &[&[4, 5]],
+            &[("min.insync.replicas", "1"), ("unclean.leader.election.enable", "true")],
+        );
+        assert!(produce(&mut brokers, 4, topic, 0, "replicated").is_ok());
+    }
+    let before = brokers.disks[3][0].files();
+    brokers.kill(4);
+    brokers.sleep_ms(45_000);
+    // The stray gets a record after the last that was replicated, as if it had been acknowledged with acks=1.
+    let (path, batch) =
+        before.iter().find(|(path, _)| path.contains("ahead-0/") && path.ends_with(".log")).expect("it exists");
+    let longer = [&batch[..], &1_i64.to_be_bytes(), &batch[8..]].concat();
+    brokers.disks[3][0].write_small(path, &longer, true).expect("the disk works");
+    let second = partitions(&mut brokers, 1, "unclean")[0]
+        .replica_nodes
+        .iter()
+        .copied()
+        .find(|node| *node != 5)
+        .expect("it was healed");
+    configure(&mut brokers, "vltava.healing.delay.ms", "900000");
+    brokers.kill(second);
+    brokers.sleep_ms(15_000);
+    assert!(produce(&mut brokers, 5, "unclean", 0, "lost").is_ok());
+    let others = ["whole", "ahead"];
+    for topic in others {
+        alter_configs(&mut brokers, 5, (Topic, topic), &[("unclean.leader.election.enable", "false")])
+            .expect("it is valid");
+    }
+    brokers.kill(5);
+    brokers.restart(second, &[0]);
+    brokers.sleep_ms(90_000);
+    assert_eq!(partitions(&mut brokers, 1, "unclean")[0].leader_id, second);
+    brokers.restart(5, &[0]);
+    brokers.restart(4, &[0]);
+    brokers.sleep_ms(150_000);
+    assert_eq!(Vec::from_iter(strays(&brokers, 4)), ["ahead", "unclean"]);
 }
 
 fn with_a_successor_for_the_third_voter() -> Brokers {

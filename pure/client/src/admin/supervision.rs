@@ -102,6 +102,10 @@ pub struct ClusterPlan {
     pub move_count: usize,
     /// The running ones first.
     pub moves: Vec<PlannedMove>,
+    /// What the running and queued moves have yet to copy. `None` if the controller is too old to tell.
+    pub bytes_left: Option<u64>,
+    /// The estimated time until those have ended. `None` also if a move is not catching up.
+    pub seconds_left: Option<u64>,
 }
 
 /// The replacement of one replica.
@@ -116,10 +120,14 @@ pub struct PlannedMove {
     pub target: NodeId,
     /// The partition's size.
     pub size_bytes: u64,
-    /// `healing`, `decommission`, `full-disk`, `racks`, `bytes` or `traffic`.
+    /// `healing`, `decommission`, `rack-healing`, `full-disk`, `racks`, `replica-count`, `bytes` or `traffic`.
     pub reason: String,
     /// `running`, `queued` or `advised`.
     pub state: String,
+    /// What it has yet to copy, as of the last load reports. `None` if the controller is too old to tell.
+    pub bytes_left: Option<u64>,
+    /// The estimated time until it has ended. `None` unless it is running and catching up.
+    pub seconds_left: Option<u64>,
 }
 
 impl AdminRequest for DescribePlan {
@@ -139,6 +147,8 @@ impl AdminRequest for DescribePlan {
             size_bytes: u64::try_from(it.size_bytes).unwrap_or(0),
             reason: it.reason.to_string(),
             state: it.state.to_string(),
+            bytes_left: it.bytes_left.try_into().ok(),
+            seconds_left: it.seconds_left.try_into().ok(),
         });
         Ok(ClusterPlan {
             healing_mode: response.healing_mode.to_string(),
@@ -149,6 +159,8 @@ impl AdminRequest for DescribePlan {
             obstacles: response.obstacles.iter().map(ToString::to_string).collect(),
             move_count: usize::try_from(response.move_count).unwrap_or(0),
             moves: moves.collect(),
+            bytes_left: response.bytes_left.try_into().ok(),
+            seconds_left: response.seconds_left.try_into().ok(),
         })
     }
 }

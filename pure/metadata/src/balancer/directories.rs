@@ -24,7 +24,9 @@ pub fn next_directory_move(image: &Image, policy: &Policy, load: &Load) -> Optio
     let bytes_max = target.room(policy.fill_percent()).min(bytes_max);
     let is_movable = |partition: &TopicPartition| {
         image.topic(partition.topic).is_some_and(|topic| !is_pinned(image, topic))
-            && image.partition(*partition).is_some_and(|it| !it.is_reassigning() && it.isr.len() == it.replicas.len())
+            && image
+                .partition(*partition)
+                .is_some_and(|it| !it.is_reassigning() && (is_full || it.isr.len() == it.replicas.len()))
     };
     let fitting = load.replicas.iter().filter(|(_, it)| it.directory == from && i128::from(it.bytes) <= bytes_max);
     let (partition, _) = fitting.filter(|(partition, _)| is_movable(partition)).max_by_key(|(_, it)| it.bytes)?;

@@ -1,9 +1,9 @@
 //! The assignment as it will be after the running and the planned moves.
 
 use super::policy::is_pinned;
-use super::{Reason, Situation};
+use super::{Reason, Situation, lost_racks};
 use crate::Partition;
-use crate::placement::is_usable;
+use crate::placement::takes_replicas;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use types::{NodeId, PartitionIndex, Text, TopicPartition};
@@ -20,8 +20,11 @@ pub(super) const TRAFFIC: usize = 1;
 pub(super) type Origin<'a> = (TopicPartition, &'a Partition);
 
 pub(super) struct Item<'a> {
+    pub topic: &'a Text,
     pub replicas: Cow<'a, [NodeId]>,
     pub weight: Weight,
+    /// See [`lost_racks::wanted`].
+    pub wanted_racks: usize,
     pub is_pinned: bool,
     pub is_in_sync: bool,
     /// It is being reassigned, or this plan moves it.
@@ -64,11 +67,11 @@ impl<'a> Layout<'a> {
             let (room, healing_room) = (room(situation.policy.fill_percent()), room(HEALING_PERCENT_MAX));
             (id, Member { room, healing_room, ..Member::default() })
         };
-        let members = image.alive_brokers().filter(|it| is_usable(image, it)).map(|it| member(it.id)).collect();
+        let members = image.brokers().filter(|it| takes_replicas(image, it)).map(|it| member(it.id)).collect();
         let racks = image.brokers().filter_map(|it| Some((it.id, it.rack.as_ref()?))).collect();
         let (mut layout, mut origins) = (Layout { racks, items: Vec::new(), members, moves: Vec::new() }, Vec::new());
         for topic in image.topics() {
-            let is_pinned = is_pinned(image, topic);
+            let (is_pinned, wanted_racks) = (is_pinned(image, topic), lost_racks::wanted(image, topic.id));
             for (index, state) in (0..).map(PartitionIndex).zip(&topic.partitions) {
                 let partition = TopicPartition { topic: topic.id, partition: index };
                 let reported = |node: &NodeId| loads.get(node)?.replicas.get(&partition);
@@ -78,7 +81,15 @@ impl<'a> Layout<'a> {
                 let traffic = median(state.isr.iter().filter_map(reported).map(|it| it.bytes_per_second).collect());
                 let weight = [bytes, traffic].map(|it| it.unwrap_or(0).into());
                 let (replicas, is_in_sync) = (Cow::from(&state.replicas), state.isr.len() == state.replicas.len());
-                let item = Item { replicas, weight, is_pinned, is_in_sync, is_moving: state.is_reassigning() };
+                let item = Item {
+                    topic: &topic.name,
+                    replicas,
+                    weight,
+                    wanted_racks,
+                    is_pinned,
+                    is_in_sync,
+                    is_moving: state.is_reassigning(),
+                };
                 layout.add(item, &state.adding_replicas, &state.removing_replicas);
                 origins.push((partition, &**state));
             }
@@ -131,20 +142,27 @@ impl<'a> Layout<'a> {
         self.items[at].replicas.iter().filter(|node| **node != from).filter_map(|node| self.rack(*node)).collect()
     }
 
-    /// Whether balancing may make this move: it fits, and the partition spans as many racks afterwards.
-    pub fn may_balance(&self, at: usize, (from, to): (NodeId, NodeId)) -> bool {
+    /// Whether healing owes the partition a rack.
+    pub fn has_lost_rack(&self, at: usize) -> bool {
+        let Item { replicas, wanted_racks, .. } = &self.items[at];
+        *wanted_racks > 0
+            && BTreeSet::from_iter(replicas.iter().filter_map(|node| self.rack(*node))).len() < *wanted_racks
+    }
+
+    pub fn may_balance(&self, at: usize, pair: (NodeId, NodeId)) -> bool {
+        let item = &self.items[at];
+        !item.is_pinned && item.is_in_sync && self.fits(at, pair)
+    }
+
+    /// Whether the target has room, and the partition spans as many racks afterwards.
+    pub fn fits(&self, at: usize, (from, to): (NodeId, NodeId)) -> bool {
         let item = &self.items[at];
         let keeps_racks = || {
             let others = self.other_racks(at, from);
             let is_shared = |node| self.rack(node).is_some_and(|rack| others.contains(rack));
             is_shared(from) || !is_shared(to)
         };
-        !item.is_moving
-            && !item.is_pinned
-            && item.is_in_sync
-            && !item.replicas.contains(&to)
-            && item.weight[BYTES] <= self.members[&to].room
-            && keeps_racks()
+        !item.is_moving && !item.replicas.contains(&to) && item.weight[BYTES] <= self.members[&to].room && keeps_racks()
     }
 }
 

@@ -5,14 +5,18 @@
 
 mod directories;
 mod layout;
+mod leaders;
+pub(crate) mod lost_racks;
 mod planner;
 mod policy;
 mod requested;
 pub mod started;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
+mod topics;
 
 pub use directories::next_directory_move;
+pub use leaders::Leaders;
 pub use planner::{Plan, Situation, titles};
 pub use policy::{DECOMMISSIONED, Mode, Policy, RATE, TOPIC_SETTING, is_decommissioned};
 pub(crate) use policy::{advise_record, decommissioned, is_pinned, pin_record};
@@ -96,15 +100,27 @@ pub enum Absent {
 pub enum Reason {
     Healing,
     Decommission,
+    /// Restores a rack that the partition had to do without.
+    RackHealing,
     FullDisk,
     Racks,
+    /// Evens out the replicas of one topic.
+    ReplicaCount,
     Bytes,
     Traffic,
 }
 
 impl Reason {
-    const ALL: [Reason; 6] =
-        [Reason::Healing, Reason::Decommission, Reason::FullDisk, Reason::Racks, Reason::Bytes, Reason::Traffic];
+    const ALL: [Reason; 8] = [
+        Reason::Healing,
+        Reason::Decommission,
+        Reason::RackHealing,
+        Reason::FullDisk,
+        Reason::Racks,
+        Reason::ReplicaCount,
+        Reason::Bytes,
+        Reason::Traffic,
+    ];
 
     /// The others restore a replica or empty a broker.
     #[must_use]
@@ -117,8 +133,10 @@ impl Reason {
         match self {
             Reason::Healing => "healing",
             Reason::Decommission => "decommission",
+            Reason::RackHealing => "rack-healing",
             Reason::FullDisk => "full-disk",
             Reason::Racks => "racks",
+            Reason::ReplicaCount => "replica-count",
             Reason::Bytes => "bytes",
             Reason::Traffic => "traffic",
         }
@@ -144,10 +162,19 @@ pub struct Planned {
     pub replicas: Vec<NodeId>,
 }
 
+/// A new preferred leader, which holds only while its partition has these replicas. It copies nothing.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Reorder {
+    pub partition: TopicPartition,
+    pub replicas: Vec<NodeId>,
+    pub first: NodeId,
+}
+
 /// What the controller is to do now. It skips whatever no longer fits its image.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Orders {
     pub start: Vec<Planned>,
+    pub reorder: Vec<Reorder>,
     /// Moves that it has started.
     pub cancel: Vec<TopicPartition>,
     /// The new rates of appends of such moves.

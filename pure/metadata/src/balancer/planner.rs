@@ -1,16 +1,19 @@
 //! Plans moves. A plan changes one replica of a partition at most, and the next plan continues.
 //!
-//! Under constant load the moves end: each one restores a replica, adds a rack, relieves a disk that no move refills, or lowers
-//! the sum of the brokers' squared deviations from the mean.
+//! Under constant load the moves end: each one restores a replica, adds a rack, relieves a disk that no move refills, lowers
+//! the sum of the brokers' squared deviations from the mean, or evens out a topic without giving cause for another move.
 
 use super::layout::{BYTES, Layout, Origin, Step, TRAFFIC, Weight};
-use super::{Absent, Load, Mode, Move, Planned, Policy, Reason, next_directory_move, started};
+use super::{
+    Absent, Leaders, Load, Mode, Move, Planned, Policy, Reason, Reorder, next_directory_move, started, topics,
+};
+use crate::condition::Condition;
 use crate::cordon::is_cordoned;
-use crate::{Image, Partition};
+use crate::{Image, Partition, names};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use types::{NodeId, Text, TopicPartition};
+use types::{NodeId, TopicPartition};
 
 /// More brokers than this, or a larger share of them, suggest an outage that copying would make worse.
 const FAILED_MAX: usize = 10;
@@ -19,7 +22,8 @@ const FAILED_PERCENT_MAX: usize = 40;
 const DEVIATION_PERCENT_MAX: i128 = 10;
 /// The tolerance for traffic is that for bytes, spread over this many seconds.
 const TOLERANCE_SECONDS: i128 = 1024;
-const PLANNED_MAX: usize = 20_000;
+pub(super) const PLANNED_MAX: usize = 20_000;
+const REORDERED_MAX: usize = 1_000;
 /// How many replicas are tried on each side of the ideal size.
 const TRIED_MAX: usize = 64;
 const NAMED_MAX: usize = 3;
@@ -33,12 +37,18 @@ pub struct Situation {
     /// What has been absent for `Policy::healing_delay_ms`.
     pub gone: BTreeSet<Absent>,
     /// Every running broker has reported its load, well after the last restart and the last move.
+    pub has_settled_sizes: bool,
+    /// Also its rates, which take longer after a restart.
     pub is_settled: bool,
 }
 
 #[derive(Clone, Debug, Default)]
 pub struct Plan {
+    /// The most urgent first.
     pub moves: Vec<Planned>,
+    pub reorders: Vec<Reorder>,
+    /// The partitions with two replicas in one rack, although a rack without any has room.
+    pub crowded: Vec<TopicPartition>,
     /// The brokers and directories that have replicas and are down.
     pub absent: BTreeSet<Absent>,
     /// The decommissioned brokers that have no replicas.
@@ -64,12 +74,28 @@ impl Situation {
     pub fn plan(&self) -> Plan {
         let (mut layout, origins) = Layout::new(self);
         let mut plan = self.survey(&origins);
+        let is_crowded = |at: &usize| {
+            (!layout.items[*at].is_pinned || layout.has_lost_rack(*at)) && rack_move(&layout, *at).is_some()
+        };
+        plan.crowded = (0..origins.len()).filter(is_crowded).map(|at| origins[at].0).collect();
         self.evacuate(&mut layout, &origins, &mut plan);
-        let is_calm = plan.absent.is_empty() && layout.items.iter().all(|item| !item.is_moving);
-        if is_calm && self.is_settled && self.policy.balancing != Mode::Off {
+        let Policy { healing, balancing, .. } = self.policy;
+        // An advised move must not take the place of one that would start.
+        let heals_racks = healing == Mode::On || healing == Mode::Advise && balancing != Mode::On;
+        let may_copy = !plan.is_mass_failure && self.image.nodes_in_maintenance().next().is_none();
+        if heals_racks && self.is_settled && may_copy {
+            spread_racks(&mut layout, Reason::RackHealing);
+        }
+        let is_sound = self.image.alive_brokers().all(|it| self.image.condition(it.id) == Condition::Sound);
+        let is_calm = may_copy && is_sound && plan.absent.is_empty() && layout.items.iter().all(|item| !item.is_moving);
+        if balancing != Mode::Off && self.has_settled_sizes && may_copy {
             self.shed(&mut layout, &origins, &mut plan);
-            spread_racks(&mut layout);
-            even_out(&mut layout, self.policy.tolerance_bytes);
+        }
+        if balancing != Mode::Off && self.is_settled && is_calm {
+            balance(&mut layout, self.policy.tolerance_bytes);
+            if layout.moves.is_empty() {
+                plan.reorders = reorders(&layout, &origins);
+            }
         }
         let planned = |&Step { at, from, to, reason }: &Step| {
             let (partition, state) = origins[at];
@@ -101,11 +127,13 @@ impl Situation {
         plan
     }
 
-    /// Moves the replicas of decommissioned brokers and of those that are gone, the largest first.
+    /// Moves the replicas of decommissioned brokers and of those that are gone. The partitions with the fewest copies come
+    /// first, and among those the internal topics.
     fn evacuate(&self, layout: &mut Layout<'_>, origins: &[Origin<'_>], plan: &mut Plan) {
         let heals = self.policy.healing != Mode::Off && !plan.is_mass_failure;
         let reason = |state: &Partition, node: NodeId| match absence(&self.image, state, node) {
             _ if self.policy.decommissioned.contains(&node) => Some(Reason::Decommission),
+            _ if self.image.maintenance(node).is_some() => None,
             absent => absent.filter(|it| heals && self.gone.contains(it)).map(|_| Reason::Healing),
         };
         let own_moves: BTreeSet<_> = started::running(&self.image).iter().map(|step| step.partition).collect();
@@ -116,13 +144,8 @@ impl Situation {
                 let Some(reason) = reason(state, *node) else { continue };
                 if !item.is_moving {
                     // An advised move must not take the place of one that would start.
-                    leaving.push((
-                        self.policy.mode(reason) != Mode::On,
-                        reason,
-                        Reverse(item.weight[BYTES]),
-                        at,
-                        *node,
-                    ));
+                    let urgency = (self.policy.mode(reason) != Mode::On, self.urgency(item.topic, state, reason));
+                    leaving.push((urgency, Reverse(item.weight[BYTES]), at, *node, reason));
                 } else if !own_moves.contains(&partition)
                     && !state.removing_replicas.contains(node)
                     && absence(&self.image, state, *node).is_some()
@@ -131,8 +154,9 @@ impl Situation {
                 }
             }
         }
+        // The largest choose their brokers first, which packs the disks best.
         leaving.sort_unstable();
-        for (_, reason, _, at, from) in leaving {
+        for (_, _, at, from, reason) in leaving {
             if layout.items[at].is_moving || layout.moves.len() >= PLANNED_MAX {
                 continue;
             }
@@ -143,7 +167,18 @@ impl Situation {
                 Err(obstacle) => stuck.entry((from, obstacle)).or_default().push(partition),
             }
         }
+        // The smallest start first, which restores the most partitions in a given time.
+        let Layout { items, moves, .. } = layout;
+        moves.sort_by_cached_key(|it| {
+            (self.urgency(items[it.at].topic, origins[it.at].1, it.reason), items[it.at].weight)
+        });
         plan.obstacles.extend(stuck.into_iter().map(|(why, partitions)| self.describe(why, &partitions)));
+    }
+
+    /// Lower is more urgent. Moving a replica that is in sync adds no copy, so it comes last.
+    fn urgency(&self, topic: &str, state: &Partition, reason: Reason) -> (usize, bool, Reason) {
+        let copies = state.isr.iter().filter(|node| absence(&self.image, state, **node).is_none()).count();
+        (if copies < state.replicas.len() { copies } else { usize::MAX }, !names::is_internal(topic), reason)
     }
 
     fn check_source(&self, state: &Partition, from: NodeId, reason: Reason) -> Result<(), Obstacle> {
@@ -166,35 +201,45 @@ impl Situation {
             Obstacle::Reassigned => {
                 "your reassignment is in progress. If it waits for that broker, replace it, or run `vltava cluster moves --cancel`"
             }
-            Obstacle::NoBroker => "every other running broker has a replica or is cordoned. Add a broker",
+            Obstacle::NoBroker => {
+                "every other running broker has a replica, or is cordoned, degraded or in maintenance. Add a broker"
+            }
             Obstacle::NoSpace => "no other broker has enough disk space. Add a broker or free some",
         };
         format!("cannot move {names} off broker {node}: {why}")
     }
 
-    /// Relieves the disks above the limit, unless their broker moves a replica to another of its own.
+    /// Relieves the disks above the limit, unless their broker moves a replica to another of its own. A full disk takes its
+    /// replicas out of sync, so a partition only needs a leader to copy from.
     fn shed(&self, layout: &mut Layout<'_>, origins: &[Origin<'_>], plan: &mut Plan) {
         let policy = &self.policy;
         for (from, load) in &self.loads {
-            let Some(own) = layout.members.get(from).map(|member| member.items.clone()) else { continue };
             let local_move = next_directory_move(&self.image, policy, load);
             let relieved = local_move.and_then(|(partition, _)| load.replicas.get(&partition)).map(|it| it.directory);
             for (index, directory) in load.directories.iter().enumerate() {
-                let mut excess = -directory.room(policy.shed_percent());
+                let excess = -directory.room(policy.shed_percent());
                 if directory.room(policy.disk_percent_max) >= 0 || relieved == Some(index) {
                     continue;
                 }
-                let planned = layout.moves.len();
-                let is_there = |at: &usize| load.replicas.get(&origins[*at].0).is_some_and(|it| it.directory == index);
-                let mut left = by_weight(layout, own.iter().copied().filter(is_there), BYTES);
-                while excess > 0 {
-                    let Some(next) = nearest(&left, excess).next() else { break };
-                    left.remove(&next);
-                    if move_to_lightest(layout, next.1, *from, Reason::FullDisk, |_| true) {
-                        excess -= next.0;
+                // A replica that could not be opened is not reported.
+                let is_there = |at: &usize| match load.replicas.get(&origins[*at].0) {
+                    Some(replica) => replica.directory == index,
+                    None => load.directories.len() == 1 && origins[*at].1.replicas.contains(from),
+                };
+                let own: Vec<usize> = (0..origins.len()).filter(is_there).collect();
+                let planned = layout.moves.iter().filter(|it| it.from == *from).map(|it| it.at).filter(is_there);
+                let running = own.iter().copied().filter(|at| origins[*at].1.removing_replicas.contains(from));
+                let mut shed: i128 = planned.chain(running).map(|at| layout.items[at].weight[BYTES]).sum();
+                let mut left = by_weight(layout, own.into_iter().filter(|at| origins[*at].1.leader.is_some()), BYTES);
+                while shed < excess && layout.moves.len() < PLANNED_MAX {
+                    let Some((bytes, at)) = nearest(&left, excess - shed).next() else { break };
+                    left.remove(&(bytes, at));
+                    if let Some(to) = lightest(layout, at, *from, |_| true) {
+                        layout.apply(at, (*from, to), Reason::FullDisk);
+                        shed += bytes;
                     }
                 }
-                if layout.moves.len() == planned && policy.balancing == Mode::On {
+                if shed == 0 && policy.balancing == Mode::On {
                     plan.obstacles.push(format!(
                         "a disk of broker {from} is over {} % full, and none of its replicas can move. Add a broker or free some space",
                         policy.disk_percent_max
@@ -243,10 +288,31 @@ pub(super) fn replacement(
     best.map(|(id, _)| *id).ok_or(Obstacle::NoSpace)
 }
 
-pub(super) fn even_out(layout: &mut Layout<'_>, tolerance_bytes: u64) {
+/// Each goal waits until the moves of those before it are done, because a partition moves only once in a plan.
+pub(super) fn balance(layout: &mut Layout<'_>, tolerance_bytes: u64) {
+    spread_racks(layout, Reason::Racks);
+    if layout.moves.is_empty() {
+        topics::spread(layout, tolerance_bytes);
+    }
+    if layout.moves.is_empty() {
+        even_out(layout, tolerance_bytes);
+    }
+}
+
+fn reorders(layout: &Layout<'_>, origins: &[Origin<'_>]) -> Vec<Reorder> {
+    let mut leaders = Leaders::new(layout.members.keys().copied());
+    layout.items.iter().for_each(|it| leaders.add(it.topic, &it.replicas, it.is_in_sync && !it.is_pinned));
+    let reorder = |(at, first): (usize, NodeId)| {
+        let (partition, state) = origins[at];
+        Reorder { partition, replicas: state.replicas.clone(), first }
+    };
+    leaders.even_out(None, REORDERED_MAX).into_iter().map(reorder).collect()
+}
+
+fn even_out(layout: &mut Layout<'_>, tolerance_bytes: u64) {
     let Some((nodes, bytes)) = Goal::of_bytes(layout, tolerance_bytes) else { return };
-    for goal in [bytes, Goal { dimension: TRAFFIC, reason: Reason::Traffic, ..bytes }] {
-        if nodes.iter().any(|node| goal.deviation(layout, *node).abs() > goal.band[goal.dimension]) {
+    for goal in bytes.with_traffic() {
+        if goal.is_missed(layout, &nodes) {
             goal.pursue(layout, nodes.clone());
         }
     }
@@ -259,38 +325,37 @@ fn absence(image: &Image, state: &Partition, node: NodeId) -> Option<Absent> {
     failed.map(|id| Absent::Directory(node, id))
 }
 
-/// Moves a replica that shares its rack with another into a rack that has none.
-pub(super) fn spread_racks(layout: &mut Layout<'_>) {
+/// Healing takes the partitions that have lost a rack, and balancing all that are not pinned.
+fn spread_racks(layout: &mut Layout<'_>, reason: Reason) {
     for at in 0..layout.items.len() {
-        let replicas = &layout.items[at].replicas;
-        let shares_rack = |node: &&NodeId| {
-            layout
-                .rack(**node)
-                .is_some_and(|rack| replicas.iter().filter(|it| layout.rack(**it) == Some(rack)).count() > 1)
-        };
-        let Some(&from) = replicas.iter().rev().find(shares_rack) else { continue };
-        let racks = layout.other_racks(at, from);
-        let is_elsewhere = |rack: Option<&Text>| rack.is_some_and(|it| !racks.contains(it));
-        move_to_lightest(layout, at, from, Reason::Racks, is_elsewhere);
+        let item = &layout.items[at];
+        let is_wanted = if reason == Reason::RackHealing { layout.has_lost_rack(at) } else { !item.is_pinned };
+        if is_wanted
+            && item.is_in_sync
+            && layout.moves.len() < PLANNED_MAX
+            && let Some(pair) = rack_move(layout, at)
+        {
+            layout.apply(at, pair, reason);
+        }
     }
 }
 
-/// Returns false if no broker in a wanted rack can take it.
-fn move_to_lightest(
-    layout: &mut Layout<'_>,
-    at: usize,
-    from: NodeId,
-    reason: Reason,
-    is_wanted: impl Fn(Option<&Text>) -> bool,
-) -> bool {
-    if layout.moves.len() >= PLANNED_MAX {
-        return false;
-    }
-    let fitting =
-        layout.members.iter().filter(|(to, _)| is_wanted(layout.rack(**to)) && layout.may_balance(at, (from, **to)));
-    let to = fitting.min_by_key(|(_, it)| (it.weight[BYTES], it.count)).map(|(to, _)| *to);
-    to.into_iter().for_each(|to| layout.apply(at, (from, to), reason));
-    to.is_some()
+/// From the fullest broker whose replica shares its rack with another, into a rack that has none.
+fn rack_move(layout: &Layout<'_>, at: usize) -> Option<(NodeId, NodeId)> {
+    let replicas = &layout.items[at].replicas;
+    let shares_rack = |node: &NodeId| {
+        layout.rack(*node).is_some_and(|rack| replicas.iter().filter(|it| layout.rack(**it) == Some(rack)).count() > 1)
+    };
+    let count = |node: &NodeId| layout.members.get(node).map_or(i128::MAX, |member| member.count);
+    let from = replicas.iter().copied().filter(shares_rack).max_by_key(count)?;
+    let racks = layout.other_racks(at, from);
+    Some((from, lightest(layout, at, from, |to| layout.rack(to).is_some_and(|it| !racks.contains(it)))?))
+}
+
+/// The least loaded of the wanted brokers that can take the replica.
+fn lightest(layout: &Layout<'_>, at: usize, from: NodeId, is_wanted: impl Fn(NodeId) -> bool) -> Option<NodeId> {
+    let fitting = layout.members.iter().filter(|(to, _)| is_wanted(**to) && layout.fits(at, (from, **to)));
+    fitting.min_by_key(|(_, it)| (it.weight[BYTES], it.count)).map(|(to, _)| *to)
 }
 
 fn mean<'a>(layout: &Layout<'_>, nodes: impl Iterator<Item = &'a NodeId> + Clone) -> Option<Weight> {
@@ -341,6 +406,27 @@ impl Goal {
         moved == 0 || self.deviation(layout, from) - moved >= -limit && self.deviation(layout, to) + moved <= limit
     }
 
+    /// The first dimension in which a broker is too far from the mean, if any.
+    pub fn imbalance(&self, layout: &Layout<'_>, nodes: &[NodeId]) -> Option<Reason> {
+        self.with_traffic().into_iter().find(|goal| goal.is_missed(layout, nodes)).map(|goal| goal.reason)
+    }
+
+    /// Whether in each dimension the move is tolerated, or leaves the two brokers no further apart.
+    pub fn keeps_balance(&self, layout: &Layout<'_>, at: usize, pair: (NodeId, NodeId)) -> bool {
+        self.with_traffic().iter().all(|goal| {
+            let gap = goal.deviation(layout, pair.0) - goal.deviation(layout, pair.1);
+            layout.items[at].weight[goal.dimension] <= gap || goal.tolerates(layout, at, pair)
+        })
+    }
+
+    fn with_traffic(self) -> [Goal; 2] {
+        [self, Goal { dimension: TRAFFIC, reason: Reason::Traffic, ..self }]
+    }
+
+    fn is_missed(&self, layout: &Layout<'_>, nodes: &[NodeId]) -> bool {
+        nodes.iter().any(|node| self.deviation(layout, *node).abs() > self.band[self.dimension])
+    }
+
     fn deviation(&self, layout: &Layout<'_>, node: NodeId) -> i128 {
         layout.members[&node].weight[self.dimension] - self.mean[self.dimension]
     }
@@ -376,7 +462,7 @@ impl Goal {
     }
 
     /// Whether the move lowers the sum of the squared deviations in both dimensions, each measured in its band.
-    fn improves(&self, layout: &Layout<'_>, at: usize, (from, to): (NodeId, NodeId)) -> bool {
+    pub fn improves(&self, layout: &Layout<'_>, at: usize, (from, to): (NodeId, NodeId)) -> bool {
         let gain = |it: usize| {
             let (moved, band) = (layout.items[at].weight[it] as f64, self.band[it] as f64);
             let gap = (layout.members[&from].weight[it] - layout.members[&to].weight[it]) as f64;

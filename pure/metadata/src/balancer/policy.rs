@@ -53,6 +53,8 @@ pub struct Policy {
     /// A smaller deviation from the mean is no imbalance.
     pub tolerance_bytes: u64,
     pub disk_percent_max: u64,
+    /// The rate at which a broker copies, beyond the appends.
+    pub bytes_per_second: u64,
     pub decommissioned: BTreeSet<NodeId>,
 }
 
@@ -69,6 +71,7 @@ impl Policy {
             interval_ms: unsigned("vltava.balancing.interval.ms"),
             tolerance_bytes: unsigned("vltava.balancing.tolerance.bytes"),
             disk_percent_max: unsigned("vltava.balancing.disk.percent.max"),
+            bytes_per_second: unsigned(RATE),
             decommissioned: decommissioned(image).collect(),
         }
     }
@@ -76,9 +79,9 @@ impl Policy {
     #[must_use]
     pub fn mode(&self, reason: Reason) -> Mode {
         match reason {
-            Reason::Healing => self.healing,
+            Reason::Healing | Reason::RackHealing => self.healing,
             Reason::Decommission => Mode::On,
-            Reason::FullDisk | Reason::Racks | Reason::Bytes | Reason::Traffic => self.balancing,
+            Reason::FullDisk | Reason::Racks | Reason::ReplicaCount | Reason::Bytes | Reason::Traffic => self.balancing,
         }
     }
 

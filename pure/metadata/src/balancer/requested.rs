@@ -1,10 +1,10 @@
 //! Plans the drain or the balance that an operator requests, from what a client can describe of any cluster.
 //!
-//! Unlike the controller's plans, these are complete, ignore `vltava.balancing.enable`, and also even out replica counts.
+//! Unlike the controller's plans, these are complete, ignore `vltava.balancing.enable`, and also even out the brokers' total replica counts.
 
 use super::Load;
 use super::layout::{HEALING_PERCENT_MAX, Item, Layout, Member, Step};
-use super::planner::{Goal, even_out, replacement, replica_bytes, spread_racks};
+use super::planner::{Goal, balance, replacement, replica_bytes};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use types::{NodeId, Text};
@@ -57,16 +57,14 @@ impl Assignment {
         own.into_iter().filter_map(step).collect()
     }
 
-    /// Spreads replicas over racks, then evens out the brokers' sizes, and then their replica counts as far as that keeps both.
+    /// Spreads replicas over racks and each topic over the brokers, then evens out the brokers' sizes, and then their replica counts
+    /// as far as that keeps the rest.
     #[must_use]
     pub fn balance(&self) -> Vec<Replacement> {
         let (mut layout, mut steps) = (self.layout(), Vec::new());
         for _ in 0..ROUNDS_MAX {
             let before = steps.len();
-            spread_racks(&mut layout);
-            if layout.moves.is_empty() {
-                even_out(&mut layout, TOLERANCE_BYTES);
-            }
+            balance(&mut layout, TOLERANCE_BYTES);
             for Step { at, from, to, reason } in std::mem::take(&mut layout.moves) {
                 layout.complete(at, (from, to));
                 steps.push(Replacement { partition: at, from, to, reason: reason.name() });
@@ -90,11 +88,15 @@ impl Assignment {
         let members = self.brokers.iter().map(|(id, load)| (*id, member(load.as_ref()))).collect();
         let racks = self.racks.iter().map(|(id, rack)| (*id, rack)).collect();
         let mut layout = Layout { racks, items: Vec::new(), members, moves: Vec::new() };
-        for Assigned { replicas, bytes, .. } in &self.partitions {
+        for Assigned { topic, replicas, bytes } in &self.partitions {
             // Tiny replicas weigh nothing, so that only their number decides where they go.
             let bytes = Some(i128::from(*bytes)).filter(|bytes| *bytes >= replica_bytes(TOLERANCE_BYTES)).unwrap_or(0);
             let (replicas, weight) = (replicas.into(), [bytes, 0]);
-            layout.add(Item { replicas, weight, is_pinned: false, is_in_sync: true, is_moving: false }, &[], &[]);
+            layout.add(
+                Item { topic, replicas, weight, wanted_racks: 0, is_pinned: false, is_in_sync: true, is_moving: false },
+                &[],
+                &[],
+            );
         }
         layout
     }
@@ -118,7 +120,7 @@ impl Assignment {
         }
     }
 
-    /// Prefers a topic of which the source has more replicas than the target, then a small partition.
+    /// The source must have more replicas of the topic than the target. Prefers the most uneven topic, then a small partition.
     fn choose(
         &self,
         layout: &Layout<'_>,
@@ -127,11 +129,12 @@ impl Assignment {
         pair: (NodeId, NodeId),
     ) -> Option<usize> {
         let own = layout.members[&pair.0].items.iter().copied();
-        own.filter(|at| goal.tolerates(layout, *at, pair) && layout.may_balance(*at, pair)).min_by_key(|at| {
-            let Assigned { topic, bytes, .. } = &self.partitions[*at];
-            let count = |node| counts.get(&(topic, node)).copied().unwrap_or(0);
-            (count(pair.1) - count(pair.0), *bytes, *at)
-        })
+        let surplus = |at: &usize| {
+            let count = |node| counts.get(&(&self.partitions[*at].topic, node)).copied().unwrap_or(0);
+            count(pair.0) - count(pair.1)
+        };
+        own.filter(|at| goal.tolerates(layout, *at, pair) && layout.may_balance(*at, pair) && surplus(at) > 0)
+            .min_by_key(|at| (Reverse(surplus(at)), self.partitions[*at].bytes, *at))
     }
 }
 

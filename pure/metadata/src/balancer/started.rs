@@ -9,8 +9,38 @@ use types::{NodeId, PartitionIndex, Text, TopicPartition, Uuid};
 const KEY: &str = "vltava.balancer.moves";
 const VOTER_KEY: &str = "vltava.balancer.leaving.voter";
 /// The most at a time, in the cluster and with one broker as their source, target or leader.
-const MOVES_MAX: usize = 50;
-const MOVES_PER_BROKER_MAX: usize = 5;
+const LARGE_MOVES: Limits = Limits { total: 50, per_broker: 5 };
+/// Their time goes to metadata changes, not to copying. Together with the large ones, they fit into one config value.
+const SMALL_MOVES: Limits = Limits { total: 200, per_broker: 100 };
+/// A move is small if a broker copies this many of them in a second.
+const SMALL_PER_SECOND: u64 = 10;
+
+struct Limits {
+    total: usize,
+    per_broker: usize,
+}
+
+/// The running moves of one size: their number, and each broker's number and bytes.
+#[derive(Default)]
+struct Lane {
+    total: usize,
+    brokers: BTreeMap<NodeId, (usize, u64)>,
+}
+
+impl Lane {
+    fn has_room(&self, limits: &Limits, brokers: &BTreeSet<NodeId>, bytes_max: u64) -> bool {
+        let mut used = brokers.iter().filter_map(|node| self.brokers.get(node));
+        self.total < limits.total && used.all(|(count, bytes)| *count < limits.per_broker && *bytes <= bytes_max)
+    }
+
+    fn add(&mut self, brokers: BTreeSet<NodeId>, bytes: u64) {
+        self.total += 1;
+        for node in brokers {
+            let used = self.brokers.entry(node).or_default();
+            *used = (used.0 + 1, used.1.saturating_add(bytes));
+        }
+    }
+}
 
 /// Those that are still in progress.
 #[must_use]
@@ -29,7 +59,8 @@ pub(crate) fn voter_record(image: &Image, leaving: Option<NodeId>) -> Option<Rec
     (leaving_voter(image) != leaving).then(|| cluster_state::long_record(VOTER_KEY, leaving.map(|node| node.0.into())))
 }
 
-/// Takes the moves that may start beside the `running` ones out of the queue.
+/// Takes the moves that may start beside the `running` ones out of the queue. Small ones do not wait for large ones: a broker
+/// runs as many as it copies in a second.
 pub fn admit(image: &Image, policy: &Policy, running: &[Move], queue: &mut Vec<Planned>) -> Vec<Planned> {
     // The leader sends the records.
     let leader = |step: &Move| image.partition(step.partition)?.leader;
@@ -37,15 +68,19 @@ pub fn admit(image: &Image, policy: &Policy, running: &[Move], queue: &mut Vec<P
         let source = image.broker(step.from).filter(|it| !it.fenced).map(|it| it.id);
         BTreeSet::from_iter([Some(step.to), source, leader(step)].into_iter().flatten())
     };
-    let (mut total, mut counts) = (running.len(), BTreeMap::<NodeId, usize>::new());
-    running.iter().flat_map(brokers).for_each(|node| *counts.entry(node).or_default() += 1);
+    let bytes = |step: &Move| step.bytes.saturating_add(step.bytes_per_second);
+    let is_small = |step: &Move| bytes(step) <= policy.bytes_per_second / SMALL_PER_SECOND;
+    let mut lanes = <[Lane; 2]>::default();
+    running.iter().for_each(|step| lanes[usize::from(is_small(step))].add(brokers(step), bytes(step)));
     let admitted = queue.extract_if(.., |Planned { step, .. }| {
-        let may_start = total < MOVES_MAX
-            && policy.mode(step.reason) == Mode::On
-            && brokers(step).iter().all(|node| counts.get(node).is_none_or(|count| *count < MOVES_PER_BROKER_MAX));
+        let (lane, brokers) = (&mut lanes[usize::from(is_small(step))], brokers(step));
+        let may_start = policy.mode(step.reason) == Mode::On
+            && match is_small(step) {
+                true => lane.has_room(&SMALL_MOVES, &brokers, policy.bytes_per_second - bytes(step)),
+                false => lane.has_room(&LARGE_MOVES, &brokers, u64::MAX),
+            };
         if may_start {
-            total += 1;
-            brokers(step).into_iter().for_each(|node| *counts.entry(node).or_default() += 1);
+            lane.add(brokers, bytes(step));
         }
         may_start
     });
@@ -81,20 +116,36 @@ pub(crate) fn record(image: &Image, moves: &[Move]) -> Option<Record> {
     (cluster_state::get_text(image, KEY) != text.as_ref()).then(|| cluster_state::text_record(KEY, text))
 }
 
+/// The first release with moves drops one whose reason it does not know. A newer reason therefore has a field of its own.
 pub(super) fn encode(&Move { partition, from, to, reason, bytes, bytes_per_second }: &Move) -> String {
-    format!("{}:{}:{from}:{to}:{}:{bytes}:{bytes_per_second}", partition.topic, partition.partition, reason.name())
+    let known = match reason {
+        Reason::RackHealing => Reason::Racks,
+        Reason::ReplicaCount => Reason::Bytes,
+        Reason::Healing | Reason::Decommission | Reason::FullDisk | Reason::Racks | Reason::Bytes | Reason::Traffic => {
+            reason
+        }
+    };
+    let newer = if known == reason { String::new() } else { format!(":{}", reason.name()) };
+    format!(
+        "{}:{}:{from}:{to}:{}:{bytes}:{bytes_per_second}{newer}",
+        partition.topic,
+        partition.partition,
+        known.name()
+    )
 }
 
 /// Ignores further fields, which a later release may add.
 pub(super) fn decode(text: &str) -> Option<Move> {
     let mut fields = text.split(':');
     let topic = Uuid::parse(fields.next()?)?;
-    Some(Move {
+    let named = |name: &str| Reason::ALL.into_iter().find(|reason| reason.name() == name);
+    let step = Move {
         partition: TopicPartition { topic, partition: PartitionIndex(fields.next()?.parse().ok()?) },
         from: NodeId(fields.next()?.parse().ok()?),
         to: NodeId(fields.next()?.parse().ok()?),
-        reason: fields.next().and_then(|name| Reason::ALL.into_iter().find(|reason| reason.name() == name))?,
+        reason: named(fields.next()?)?,
         bytes: fields.next()?.parse().ok()?,
         bytes_per_second: fields.next()?.parse().ok()?,
-    })
+    };
+    Some(Move { reason: fields.next().and_then(named).unwrap_or(step.reason), ..step })
 }

@@ -1,6 +1,7 @@
 //! Plans on made-up clusters. The numbers in the comments are those of other balancers' bug reports.
 
 use super::*;
+use crate::condition::{Cause, Demotion, Maintenance, demotion_record, maintenance_record};
 use crate::config::Settings;
 use crate::generated::{PartitionChangeRecord, PartitionRecord, Record, TopicRecord};
 use crate::snapshot::broker_record;
@@ -13,8 +14,8 @@ const TOPIC: Uuid = Uuid([7; 16]);
 const MB: u64 = 1 << 20;
 
 #[derive(Clone)]
-struct Cluster {
-    image: Image,
+pub(crate) struct Cluster {
+    pub image: Image,
     policy: Policy,
     /// The size and the rate of each partition.
     weights: Vec<(u64, u64)>,
@@ -26,7 +27,7 @@ struct Cluster {
 
 impl Cluster {
     /// Broker `n` is in `racks[n - 1]`.
-    fn new(racks: &[&str]) -> Cluster {
+    pub fn new(racks: &[&str]) -> Cluster {
         let mut image = Image::default();
         image
             .apply_all(&[Record::Topic(TopicRecord { name: "t".into(), topic_id: TOPIC, ..Default::default() })])
@@ -77,6 +78,16 @@ impl Cluster {
         self.gone.insert(Absent::Broker(NodeId(id)));
     }
 
+    pub fn degrade(&mut self, id: i32) {
+        let demotion = Demotion { epoch: 1, cause: Cause::Slow, directories: Vec::new(), quiet_ms: 0 };
+        self.apply(demotion_record(NodeId(id), Some(&demotion)));
+    }
+
+    pub fn maintain(&mut self, id: i32) {
+        let maintenance = Maintenance { holder: 0, incarnation: TOPIC, until: types::Timestamp(1) };
+        self.apply(maintenance_record(NodeId(id), Some(&maintenance)));
+    }
+
     fn replicas(&self, at: usize) -> Vec<i32> {
         self.image.topic(TOPIC).expect("it exists").partitions[at].replicas.iter().map(|node| node.0).collect()
     }
@@ -104,17 +115,19 @@ impl Cluster {
             policy: self.policy.clone(),
             loads,
             gone: self.gone.clone(),
+            has_settled_sizes: true,
             is_settled: true,
         }
     }
 
     /// Completes plan after plan, until one has no moves. Returns that one.
     fn settle(&mut self) -> Plan {
-        for _ in 0..12 {
+        for _ in 0..25 {
             let plan = self.situation().plan();
             if plan.moves.is_empty() {
                 return plan;
             }
+            lost_racks::on_moves(&self.image, plan.moves.iter()).into_iter().for_each(|record| self.apply(record));
             for Planned { step, replicas } in plan.moves {
                 assert!(!replicas.contains(&step.to));
                 let replicas: Vec<i32> =
@@ -225,7 +238,7 @@ fn a_full_disk_sheds_what_does_not_fit_on_the_next_or_says_that_it_cannot() {
 #[test]
 fn a_leader_serves_few_moves_at_a_time() {
     let mut cluster = Cluster::new(&["", "", "", "", "", ""]);
-    (0..20).for_each(|_| cluster.add(&[1, 2], MB, 0));
+    (0..20).for_each(|_| cluster.add(&[1, 2], 100 * MB, 0));
     cluster.lose(2);
     let mut queue = cluster.situation().plan().moves;
     assert_eq!((started::admit(&cluster.image, &cluster.policy, &[], &mut queue).len(), queue.len()), (5, 15));
@@ -262,15 +275,95 @@ fn healing_needs_no_load_reports_and_keeps_racks_apart() {
 }
 
 #[test]
-fn racks_are_restored_when_one_returns() {
+fn healing_restores_the_racks_that_it_gave_up_and_no_others() {
     let mut cluster = Cluster::new(&["a", "b", "c", "a"]);
+    cluster.policy.balancing = Mode::Off;
+    cluster.add(&[1, 2, 4], 0, 0);
+    assert_eq!((cluster.settle().crowded.len(), cluster.replicas(0)), (1, vec![1, 2, 4]));
+
+    let mut cluster = Cluster { policy: cluster.policy, ..Cluster::new(&["a", "b", "c", "a"]) };
     (0..4).for_each(|_| cluster.add(&[1, 2, 3], 0, 0));
     cluster.lose(3);
-    cluster.settle();
-    assert_eq!(cluster.replicas(0), [1, 2, 4]);
+    assert_eq!((cluster.settle().crowded.len(), cluster.replicas(0)), (0, vec![1, 2, 4]));
     cluster.register(3, "c", false);
-    cluster.settle();
-    assert_eq!(cluster.replicas(0), [1, 2, 3]);
+    let early = Situation { is_settled: false, ..cluster.situation() }.plan();
+    assert_eq!((early.crowded.len(), early.moves.len(), lost_racks::sweep(&cluster.image).len()), (4, 0, 0));
+    assert!(cluster.settle().crowded.is_empty() && (0..4).all(|at| cluster.rack_count(at) == 3));
+    assert_eq!(lost_racks::sweep(&cluster.image).len(), 1);
+}
+
+#[test]
+fn healing_goes_by_copies_then_by_internal_topics_then_by_size() {
+    let mut cluster = Cluster::new(&[""; 5]);
+    [(&[1, 2, 3][..], 100), (&[1, 2, 3], 10), (&[1, 3], 1000)]
+        .into_iter()
+        .for_each(|(it, mb)| cluster.add(it, mb * MB, 0));
+    let topic_id = Uuid([8; 16]);
+    cluster.apply(Record::Topic(TopicRecord { name: "__consumer_offsets".into(), topic_id, ..Default::default() }));
+    for (partition_id, replicas) in [(0, vec![1, 2, 3]), (1, vec![1, 3])] {
+        let isr = replicas.clone();
+        let record = PartitionRecord { partition_id, topic_id, replicas, isr, leader: 1, ..Default::default() };
+        cluster.apply(Record::Partition(record));
+    }
+    cluster.lose(3);
+    let order = Vec::from_iter(cluster.situation().plan().moves.iter().map(|it| it.step.partition));
+    assert_eq!(titles(&cluster.image, &order, 5), "__consumer_offsets-1, t-2, __consumer_offsets-0, t-1, t-0");
+}
+
+#[test]
+fn a_full_disk_sheds_replicas_that_are_out_of_sync_while_another_broker_is_down() {
+    let mut cluster = Cluster::new(&[""; 5]);
+    for partition_id in 0..10 {
+        cluster.add(&[1, 2, 3], 10 * MB, 0);
+        let change = PartitionChangeRecord { partition_id, topic_id: TOPIC, isr: Some(vec![1]), ..Default::default() };
+        cluster.apply(Record::PartitionChange(change));
+    }
+    cluster.register(3, "", true);
+    cluster.disks.insert(2, (100 * MB, 0));
+    cluster.degrade(2);
+    let moves = Situation { is_settled: false, ..cluster.situation() }.plan().moves;
+    assert_eq!(Vec::from_iter(moves.iter().map(|it| (it.step.from.0, it.step.reason))), [(2, Reason::FullDisk); 2]);
+}
+
+#[test]
+fn small_moves_are_limited_by_their_bytes_and_do_not_wait_for_large_ones() {
+    for (bytes, admitted) in [(100, 100), (2 * MB, 25)] {
+        let mut cluster = Cluster::new(&["", "", ""]);
+        (0..400).for_each(|at| cluster.add(&[1, 2], if at < 10 { 1000 * MB } else { bytes }, 0));
+        cluster.lose(2);
+        let mut queue = cluster.situation().plan().moves;
+        let running = started::admit(&cluster.image, &cluster.policy, &[], &mut queue);
+        let running = Vec::from_iter(running.iter().map(|it| it.step));
+        assert_eq!(
+            (running.len(), started::admit(&cluster.image, &cluster.policy, &running, &mut queue)),
+            (admitted + 5, vec![])
+        );
+    }
+}
+
+#[test]
+fn balancing_spreads_an_empty_topic_and_its_preferred_leaders() {
+    let mut cluster = Cluster::new(&[""; 5]);
+    (0..30).for_each(|_| cluster.add(&[1, 2, 3], 0, 0));
+    let reorders = cluster.settle().reorders;
+    assert_eq!(cluster.totals(|_| 1), [18; 5]);
+    let mut leaders = Vec::from_iter((0..30).map(|at| cluster.replicas(at)[0]));
+    reorders.iter().for_each(|it| leaders[usize::try_from(it.partition.partition.0).expect("few")] = it.first.0);
+    assert_eq!([1, 2, 3, 4, 5].map(|id| leaders.iter().filter(|it| **it == id).count()), [6; 5]);
+}
+
+#[test]
+fn maintenance_holds_back_healing_and_balancing_and_no_move_goes_to_an_unsound_broker() {
+    let mut cluster = grown(6, &mut Rng::new(0));
+    cluster.maintain(3);
+    assert!(cluster.situation().plan().moves.is_empty());
+    cluster.lose(3);
+    let plan = cluster.situation().plan();
+    assert!(plan.moves.is_empty() && plan.obstacles.is_empty());
+    cluster.apply(maintenance_record(NodeId(3), None));
+    cluster.degrade(4);
+    cluster.maintain(5);
+    assert_eq!(Vec::from_iter(cluster.situation().plan().moves.iter().map(|it| it.step.to.0)), [6; 90]);
 }
 
 /// Redpanda 25841.
@@ -322,7 +415,7 @@ fn a_replica_that_cannot_move_is_explained_and_does_not_block_others() {
     cluster.lose(1);
     expect_test::expect![[r#"
         cannot move t-0 off broker 1: there is no leader to copy from. Start a broker that has a replica, or see `vltava broker decommission --accept-loss`
-        cannot move t-1 off broker 1: every other running broker has a replica or is cordoned. Add a broker
+        cannot move t-1 off broker 1: every other running broker has a replica, or is cordoned, degraded or in maintenance. Add a broker
         cannot move t-3 off broker 1: no other broker has enough disk space. Add a broker or free some"#]]
     .assert_eq(&cluster.settle().obstacles.join("\n"));
     assert_eq!(cluster.replicas(2), [2, 3]);
@@ -387,7 +480,10 @@ fn stored_moves_round_trip_and_other_text_is_ignored() {
         let text = started::encode(&step);
         assert_eq!(started::decode(&text), Some(step));
         assert_eq!(started::decode(&format!("{text}:later")), Some(step));
-        let cut = usize::try_from(rng.below(text.rfind(':').expect("it has fields") as u64)).expect("short");
+        let first_fields = Vec::from_iter(text.split(':').take(7)).join(":");
+        let known = started::decode(&first_fields).expect("it has all fields of the first release").reason;
+        assert!(![Reason::RackHealing, Reason::ReplicaCount].contains(&known));
+        let cut = usize::try_from(rng.below(first_fields.rfind(':').expect("it has fields") as u64)).expect("short");
         assert_eq!(started::decode(&text[..cut]), None);
     }
 }
@@ -430,6 +526,21 @@ fn a_requested_balance_evens_out_sizes_and_then_counts() {
     // Equal counts would need unequal sizes.
     assert_eq!(assignment(&["", ""], (0..8).map(|_| (vec![2], 5_000)).chain([(vec![1], 40_000)])).balance(), []);
     assert_eq!(Policy::of(&Image::default(), &Settings::default()).tolerance_bytes, requested::TOLERANCE_BYTES);
+}
+
+#[test]
+fn a_requested_balance_spreads_each_topic() {
+    for sizes in [[0, 0], [5_000, 5_000], [5_000, 0], [5_000, 100]] {
+        let partitions = (0..40).map(|at| (vec![1, 2, 3], sizes[at / 20]));
+        let mut cluster = assignment(&[""; 5], partitions);
+        cluster.partitions[20..].iter_mut().for_each(|it| it.topic = "u".into());
+        let steps = cluster.balance();
+        perform(&mut cluster, &steps);
+        for topic in cluster.partitions.chunks(20) {
+            let count = |id| topic.iter().filter(|it| it.replicas.contains(&NodeId(id))).count();
+            assert_eq!([1, 2, 3, 4, 5].map(count), [12; 5], "{sizes:?}");
+        }
+    }
 }
 
 #[test]

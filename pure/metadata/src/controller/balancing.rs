@@ -1,11 +1,11 @@
 //! Carries out the balancer's orders, and keeps it away from the replicas that an operator has placed.
 
 use super::{Command, Reassignment, after, brokers, reassignments};
-use crate::balancer::{self, Mode, Orders, Planned, Reason, started};
+use crate::balancer::{self, Mode, Orders, Planned, Reason, Reorder, lost_racks, started};
 use crate::config::{ResourceKind, Settings};
-use crate::placement::is_usable;
+use crate::placement::{is_usable, takes_replicas};
 use crate::snapshot::config_record;
-use crate::{Image, Record};
+use crate::{Broker, Image, Record};
 use std::collections::BTreeSet;
 use types::{NodeId, Text, TopicPartition};
 
@@ -17,7 +17,9 @@ pub(super) fn carry_out(image: &Image, settings: &Settings, voters: &[NodeId], o
     let cancelled =
         moves.iter().filter(|step| orders.cancel.contains(&step.partition) && started::may_cancel(image, step));
     let mut requests: Vec<Reassignment> = cancelled.filter_map(|step| request(image, step.partition, None)).collect();
-    for Planned { step, replicas } in orders.start.iter().filter(|planned| is_current(image, planned)) {
+    requests.extend(orders.reorder.iter().filter_map(|it| reordered(image, it)));
+    let starting: Vec<&Planned> = orders.start.iter().filter(|planned| is_current(image, planned)).collect();
+    for Planned { step, replicas } in &starting {
         let target = replicas.iter().map(|node| if *node == step.from { step.to } else { *node });
         requests.extend(request(image, step.partition, Some(target.collect())));
         moves.push(*step);
@@ -25,6 +27,8 @@ pub(super) fn carry_out(image: &Image, settings: &Settings, voters: &[NodeId], o
     let (mut records, _) = reassignments::alter(image, settings, &requests, false);
     let mut next = after(image, &records);
     moves.retain(|step| next.partition(step.partition).is_some_and(|state| state.adding_replicas.contains(&step.to)));
+    records.extend(lost_racks::sweep(&next));
+    records.extend(lost_racks::on_moves(image, starting.into_iter()));
     records.extend(started::record(image, &moves));
     records.extend(started::voter_record(image, orders.leaving_voter));
     for node in orders.unregister.iter().filter(|node| !voters.contains(node)) {
@@ -39,14 +43,23 @@ fn request(image: &Image, of: TopicPartition, replicas: Option<Vec<NodeId>>) -> 
     Some(Reassignment { topic: image.topic(of.topic)?.name.clone(), partition: of.partition, replicas })
 }
 
+fn reordered(image: &Image, Reorder { partition, replicas, first }: &Reorder) -> Option<Reassignment> {
+    let (topic, state) = image.topic(partition.topic).zip(image.partition(*partition))?;
+    let is_current = state.replicas == *replicas && !state.is_reassigning() && state.isr.contains(first);
+    let order = [*first].into_iter().chain(replicas.iter().copied().filter(|node| node != first));
+    request(image, *partition, Some(order.collect())).filter(|_| is_current && !balancer::is_pinned(image, topic))
+}
+
 fn is_current(image: &Image, Planned { step, replicas }: &Planned) -> bool {
     let Some((topic, state)) = image.topic(step.partition.topic).zip(image.partition(step.partition)) else {
         return false;
     };
     let is_needed = match step.reason {
-        Reason::Healing => image.offline_replicas(state).contains(&step.from),
+        Reason::Healing => image.offline_replicas(state).contains(&step.from) && image.maintenance(step.from).is_none(),
         Reason::Decommission => balancer::is_decommissioned(image, step.from),
-        Reason::FullDisk | Reason::Racks | Reason::Bytes | Reason::Traffic => {
+        Reason::RackHealing => state.isr.len() == state.replicas.len(),
+        Reason::FullDisk => !balancer::is_pinned(image, topic),
+        Reason::Racks | Reason::ReplicaCount | Reason::Bytes | Reason::Traffic => {
             !balancer::is_pinned(image, topic) && state.isr.len() == state.replicas.len()
         }
     };
@@ -54,7 +67,7 @@ fn is_current(image: &Image, Planned { step, replicas }: &Planned) -> bool {
         && state.replicas == *replicas
         && !state.is_reassigning()
         && state.leader.is_some()
-        && image.broker(step.to).is_some_and(|broker| broker.is_alive() && is_usable(image, broker))
+        && image.broker(step.to).is_some_and(|broker| takes_replicas(image, broker))
 }
 
 fn finish_decommission(image: &Image, settings: &Settings, node: NodeId) -> Vec<Record> {
@@ -70,8 +83,49 @@ fn finish_decommission(image: &Image, settings: &Settings, node: NodeId) -> Vec<
     records
 }
 
+/// Tells the balancer who has placed the replicas of a command.
+pub(super) fn note_placements(
+    image: &Image,
+    settings: &Settings,
+    command: &Command,
+    records: &[Record],
+) -> Vec<Record> {
+    let mut notes = pin(image, settings, command, records);
+    notes.extend(note_racks(image, command, records));
+    notes
+}
+
+fn note_racks(image: &Image, command: &Command, records: &[Record]) -> Vec<Record> {
+    let placed: BTreeSet<&Text> = match command {
+        _ if records.is_empty() => return Vec::new(),
+        Command::CreateTopics { topics, .. } => {
+            topics.iter().filter(|topic| topic.assignments.is_empty()).map(|topic| &topic.name).collect()
+        }
+        Command::CreatePartitions { topics, .. } => {
+            topics.iter().filter(|topic| topic.assignments.is_none()).map(|topic| &topic.topic).collect()
+        }
+        Command::AlterPartitionReassignments { partitions, .. } => {
+            let forget = |it: &Reassignment| {
+                lost_racks::on_reassignment(image, image.topic_by_name(&it.topic)?.id, it.replicas.as_ref()?)
+            };
+            return partitions.iter().filter(|it| is_placement(image, it)).filter_map(forget).collect();
+        }
+        _ => return Vec::new(),
+    };
+    let is_skipped = |it: &Broker| it.rack.is_some() && !takes_replicas(image, it);
+    if !image.brokers().any(is_skipped) || image.require(crate::upgrade::BALANCER).is_err() {
+        return Vec::new();
+    }
+    let next = after(image, records);
+    let note = |name: &Text| {
+        let first = image.topic_by_name(name).map_or(0, |topic| topic.partitions.len());
+        lost_racks::on_placement(&next, next.topic_by_name(name)?, first)
+    };
+    placed.into_iter().filter_map(note).collect()
+}
+
 /// Excludes the topics whose replicas a command has placed from balancing, which would move them away again.
-pub(super) fn pin(image: &Image, settings: &Settings, command: &Command, records: &[Record]) -> Vec<Record> {
+fn pin(image: &Image, settings: &Settings, command: &Command, records: &[Record]) -> Vec<Record> {
     let named: BTreeSet<&Text> = match command {
         Command::CreateTopics { topics, .. } => {
             topics.iter().filter(|topic| !topic.assignments.is_empty()).map(|topic| &topic.name).collect()

@@ -5,7 +5,7 @@
 use super::Reassignment;
 use crate::config::Settings;
 use crate::names::{CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE};
-use crate::placement::is_usable;
+use crate::placement::takes_replicas;
 use crate::{Broker, Image, Record, Topic, cluster_state};
 use std::collections::BTreeMap;
 use types::{NodeId, PartitionIndex, TopicId};
@@ -26,7 +26,7 @@ pub(super) fn plan(image: &Image, settings: &Settings) -> Vec<Reassignment> {
     if !image.alive_brokers().all(Broker::declares_level) {
         return Vec::new();
     }
-    let brokers: Vec<&Broker> = image.alive_brokers().filter(|broker| is_usable(image, broker)).collect();
+    let brokers: Vec<&Broker> = image.brokers().filter(|broker| takes_replicas(image, broker)).collect();
     let mut planned = Vec::new();
     for (name, setting) in TOPICS {
         let Some(topic) = image.topic_by_name(name) else { continue };

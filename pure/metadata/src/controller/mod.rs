@@ -114,7 +114,7 @@ impl Controller {
     /// Handles a command, and applies its records to the controller's image before they are committed.
     pub fn decide(&mut self, command: &Command, rng: &mut Rng) -> Decision {
         let (mut records, reply) = self.dispatch(command, rng);
-        records.extend(balancing::pin(&self.image, &self.settings, command, &records));
+        records.extend(balancing::note_placements(&self.image, &self.settings, command, &records));
         records.extend(crate::backup_history::acceptance_record(&self.image, &records));
         let (level, had_vltava) = (self.image.finalized_level(), self.image.has_run_vltava());
         let has_past = self.image.topic_count() > 0 || self.image.brokers().next().is_some();

@@ -1,12 +1,16 @@
-//! Finds the topics that a broker has replicas of, so that fencing it does not visit the whole cluster.
+//! Finds the topics that a broker has replicas of, so that fencing it does not visit the whole cluster, and counts its
+//! preferred leaderships.
 
-use super::Partition;
+use super::{Image, Partition};
 use imbl::{OrdMap, OrdSet};
 use types::{NodeId, TopicId};
 
-/// A topic stays listed after its replicas have moved to other brokers.
 #[derive(Clone, Debug, Default)]
-pub(super) struct BrokerIndex(OrdMap<NodeId, OrdSet<TopicId>>);
+pub(super) struct BrokerIndex {
+    /// A topic stays listed after its replicas have moved to other brokers.
+    topics: OrdMap<NodeId, OrdSet<TopicId>>,
+    preferred: OrdMap<NodeId, usize>,
+}
 
 /// It depends on an image's history, and does not make two images differ.
 impl PartialEq for BrokerIndex {
@@ -15,27 +19,48 @@ impl PartialEq for BrokerIndex {
     }
 }
 
+impl Image {
+    /// How many partitions have this node as their first replica. Unlike its leaderships, a restart does not change that.
+    #[must_use]
+    pub fn preferred_leaderships(&self, node: NodeId) -> usize {
+        self.by_broker.preferred.get(&node).copied().unwrap_or(0)
+    }
+}
+
 impl BrokerIndex {
+    /// Counts a change of a partition's first replica.
+    pub fn count_preferred(&mut self, before: Option<NodeId>, after: Option<NodeId>) {
+        if before == after {
+            return;
+        }
+        if let Some(count) = before.and_then(|node| self.preferred.get_mut(&node)) {
+            *count = count.saturating_sub(1);
+        }
+        if let Some(node) = after {
+            *self.preferred.entry(node).or_default() += 1;
+        }
+    }
+
     pub fn add(&mut self, topic: TopicId, partition: &Partition) {
         for broker in partition.replicas.iter().chain(&partition.last_known_elr) {
             if !self.contains(*broker, topic) {
-                self.0.entry(*broker).or_default().insert(topic);
+                self.topics.entry(*broker).or_default().insert(topic);
             }
         }
     }
 
     pub fn remove(&mut self, topic: TopicId) {
-        let brokers: Vec<NodeId> = self.0.keys().copied().filter(|broker| self.contains(*broker, topic)).collect();
+        let brokers: Vec<NodeId> = self.topics.keys().copied().filter(|broker| self.contains(*broker, topic)).collect();
         for broker in brokers {
-            self.0.entry(broker).or_default().remove(&topic);
+            self.topics.entry(broker).or_default().remove(&topic);
         }
     }
 
     pub fn topics_of(&self, broker: NodeId) -> impl Iterator<Item = TopicId> {
-        self.0.get(&broker).into_iter().flatten().copied()
+        self.topics.get(&broker).into_iter().flatten().copied()
     }
 
     fn contains(&self, broker: NodeId, topic: TopicId) -> bool {
-        self.0.get(&broker).is_some_and(|topics| topics.contains(&topic))
+        self.topics.get(&broker).is_some_and(|topics| topics.contains(&topic))
     }
 }

@@ -189,6 +189,9 @@ impl Image {
     fn set_partition(&mut self, record: &PartitionRecord, delta: &mut Delta) -> Result<(), Inconsistent> {
         let mut partition = Partition::from(record);
         self.by_broker.add(record.topic_id, &partition);
+        let known = self.topic(record.topic_id).and_then(|topic| topic.partition(PartitionIndex(record.partition_id)));
+        let preferred = known.and_then(|known| known.replicas.first().copied());
+        self.by_broker.count_preferred(preferred, partition.replicas.first().copied());
         let topic = self.topic_mut(record.topic_id)?;
         let (after, count) = (partition.leader, topic.partitions.len());
         let index = usize::try_from(record.partition_id).unwrap_or(usize::MAX);
@@ -221,12 +224,13 @@ impl Image {
         let Some(partition) = topic.partitions.get_mut(index) else {
             return inconsistent(format!("topic {} has no partition {}", topic.name, record.partition_id));
         };
-        let before = partition.leader;
+        let (before, preferred) = (partition.leader, partition.replicas.first().copied());
         let partition = Arc::make_mut(partition);
         partition.merge(record);
         let after = partition.leader;
         if let Some(moved) = record.replicas.is_some().then(|| partition.clone()) {
             self.by_broker.add(record.topic_id, &moved);
+            self.by_broker.count_preferred(preferred, moved.replicas.first().copied());
         }
         self.count_leader(before, after);
         delta.changed(record.topic_id, PartitionIndex(record.partition_id));
@@ -256,6 +260,7 @@ impl Image {
         for partition in &topic.partitions {
             self.partition_count -= 1;
             self.count_leader(partition.leader, None);
+            self.by_broker.count_preferred(partition.replicas.first().copied(), None);
         }
         self.by_broker.remove(id);
         self.names.remove(&topic.name);

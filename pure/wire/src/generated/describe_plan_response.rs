@@ -2,7 +2,7 @@
 
 use super::prelude::*;
 
-#[derive(Clone, Debug, PartialEq, Default)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct DescribePlanResponse {
     pub error_code: ErrorCode,
     pub healing_mode: Text,
@@ -13,7 +13,28 @@ pub struct DescribePlanResponse {
     pub obstacles: Vec<Text>,
     pub move_count: i32,
     pub moves: Vec<DescribedMove>,
+    pub bytes_left: i64,
+    pub seconds_left: i64,
     pub unknown_tagged_fields: TaggedFields,
+}
+
+impl Default for DescribePlanResponse {
+    fn default() -> Self {
+        Self {
+            error_code: ErrorCode::NONE,
+            healing_mode: Text::default(),
+            balancing_mode: Text::default(),
+            decommissioned: Vec::new(),
+            drained: Vec::new(),
+            notes: Vec::new(),
+            obstacles: Vec::new(),
+            move_count: 0,
+            moves: Vec::new(),
+            bytes_left: -1,
+            seconds_left: -1,
+            unknown_tagged_fields: TaggedFields::default(),
+        }
+    }
 }
 
 impl DescribePlanResponse {
@@ -25,7 +46,7 @@ impl DescribePlanResponse {
         if !(Self::MIN..=Self::MAX).contains(&version) {
             return Err(DecodeError::UnknownVersion { version });
         }
-        Ok(Self {
+        let mut it = Self {
             error_code: ErrorCode(r.i16()?),
             healing_mode: r.text(true)?,
             balancing_mode: r.text(true)?,
@@ -35,8 +56,19 @@ impl DescribePlanResponse {
             obstacles: r.list(true, |r| r.text(true))?,
             move_count: r.i32()?,
             moves: r.list(true, |r| DescribedMove::decode(r, version))?,
-            unknown_tagged_fields: TaggedFields::decode(r)?,
-        })
+            bytes_left: -1,
+            seconds_left: -1,
+            unknown_tagged_fields: TaggedFields::default(),
+        };
+        let mut tags = Tags::open(r)?;
+        while let Some(tag) = tags.next(r)? {
+            match tag {
+                0 => it.bytes_left = r.i64()?,
+                1 => it.seconds_left = r.i64()?,
+                _ => it.unknown_tagged_fields.push(tag, tags.take(r)?),
+            }
+        }
+        Ok(it)
     }
 
     pub fn size(&self, version: i16) -> usize {
@@ -51,7 +83,16 @@ impl DescribePlanResponse {
             + self.obstacles.iter().map(|item| size::put_text(true, Some(item))).sum::<usize>();
         n += size::length(true, Some(self.moves.len()))
             + self.moves.iter().map(|item| item.size(version)).sum::<usize>();
-        n += self.unknown_tagged_fields.size(0);
+        let mut known = 0;
+        if self.bytes_left != -1 {
+            known += 1;
+            n += size::tagged(0, 8);
+        }
+        if self.seconds_left != -1 {
+            known += 1;
+            n += size::tagged(1, 8);
+        }
+        n += self.unknown_tagged_fields.size(known);
         n
     }
 
@@ -80,11 +121,23 @@ impl DescribePlanResponse {
         for item in &self.moves {
             item.encode(w, version);
         }
-        self.unknown_tagged_fields.encode(w);
+        let has_0 = self.bytes_left != -1;
+        let has_1 = self.seconds_left != -1;
+        self.unknown_tagged_fields.encode_count(w, u32::from(has_0) + u32::from(has_1));
+        if has_0 {
+            w.tag(0, 8);
+            w.i64(self.bytes_left);
+        }
+        self.unknown_tagged_fields.encode_range(w, 0..=0);
+        if has_1 {
+            w.tag(1, 8);
+            w.i64(self.seconds_left);
+        }
+        self.unknown_tagged_fields.encode_range(w, 1..=u32::MAX);
     }
 }
 
-#[derive(Clone, Debug, PartialEq, Default)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct DescribedMove {
     pub topic_name: Text,
     pub partition_index: i32,
@@ -93,12 +146,31 @@ pub struct DescribedMove {
     pub size_bytes: i64,
     pub reason: Text,
     pub state: Text,
+    pub bytes_left: i64,
+    pub seconds_left: i64,
     pub unknown_tagged_fields: TaggedFields,
+}
+
+impl Default for DescribedMove {
+    fn default() -> Self {
+        Self {
+            topic_name: Text::default(),
+            partition_index: 0,
+            source_id: 0,
+            target_id: 0,
+            size_bytes: 0,
+            reason: Text::default(),
+            state: Text::default(),
+            bytes_left: -1,
+            seconds_left: -1,
+            unknown_tagged_fields: TaggedFields::default(),
+        }
+    }
 }
 
 impl DescribedMove {
     pub fn decode(r: &mut Reader, version: i16) -> Result<Self, DecodeError> {
-        Ok(Self {
+        let mut it = Self {
             topic_name: r.text(true)?,
             partition_index: r.i32()?,
             source_id: r.i32()?,
@@ -106,8 +178,19 @@ impl DescribedMove {
             size_bytes: r.i64()?,
             reason: r.text(true)?,
             state: r.text(true)?,
-            unknown_tagged_fields: TaggedFields::decode(r)?,
-        })
+            bytes_left: -1,
+            seconds_left: -1,
+            unknown_tagged_fields: TaggedFields::default(),
+        };
+        let mut tags = Tags::open(r)?;
+        while let Some(tag) = tags.next(r)? {
+            match tag {
+                0 => it.bytes_left = r.i64()?,
+                1 => it.seconds_left = r.i64()?,
+                _ => it.unknown_tagged_fields.push(tag, tags.take(r)?),
+            }
+        }
+        Ok(it)
     }
 
     pub fn size(&self, version: i16) -> usize {
@@ -115,7 +198,16 @@ impl DescribedMove {
         n += size::put_text(true, Some(&self.topic_name));
         n += size::put_text(true, Some(&self.reason));
         n += size::put_text(true, Some(&self.state));
-        n += self.unknown_tagged_fields.size(0);
+        let mut known = 0;
+        if self.bytes_left != -1 {
+            known += 1;
+            n += size::tagged(0, 8);
+        }
+        if self.seconds_left != -1 {
+            known += 1;
+            n += size::tagged(1, 8);
+        }
+        n += self.unknown_tagged_fields.size(known);
         n
     }
 
@@ -127,6 +219,18 @@ impl DescribedMove {
         w.i64(self.size_bytes);
         w.put_text(true, Some(&self.reason));
         w.put_text(true, Some(&self.state));
-        self.unknown_tagged_fields.encode(w);
+        let has_0 = self.bytes_left != -1;
+        let has_1 = self.seconds_left != -1;
+        self.unknown_tagged_fields.encode_count(w, u32::from(has_0) + u32::from(has_1));
+        if has_0 {
+            w.tag(0, 8);
+            w.i64(self.bytes_left);
+        }
+        self.unknown_tagged_fields.encode_range(w, 0..=0);
+        if has_1 {
+            w.tag(1, 8);
+            w.i64(self.seconds_left);
+        }
+        self.unknown_tagged_fields.encode_range(w, 1..=u32::MAX);
     }
 }

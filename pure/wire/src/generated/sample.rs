@@ -2950,6 +2950,8 @@ pub static MESSAGES: &[Message] = &[
                 field(Text, 0, 0).list(),
                 field(Fixed(4), 0, 0),
                 field(Struct(1), 0, 0).list(),
+                field(Fixed(8), 0, 0).tag(0),
+                field(Fixed(8), 0, 0).tag(1),
             ],
             &[
                 field(Text, 0, 0),
@@ -2959,6 +2961,8 @@ pub static MESSAGES: &[Message] = &[
                 field(Fixed(8), 0, 0),
                 field(Text, 0, 0),
                 field(Text, 0, 0),
+                field(Fixed(8), 0, 0).tag(0),
+                field(Fixed(8), 0, 0).tag(1),
             ],
         ],
     },

@@ -118,7 +118,7 @@ fn done(outcome: &Outcome) -> String {
     format!("{text}done: {} partitions moved{awaited}\n", outcome.moved)
 }
 
-fn duration(seconds: u64) -> String {
+pub fn duration(seconds: u64) -> String {
     match seconds {
         0..=119 => format!("{seconds} s"),
         120..=7199 => format!("{} min", seconds.div_ceil(60)),

@@ -72,6 +72,7 @@ fn remedy(kind: &str) -> &'static str {
         "starting" | "stopping" => "Wait for it to finish.",
         "unlisted_node" => "Add the node's user to `super.users`.",
         "retention_paused" => "Remove `vltava.log.retention.paused` once the restored records are safe.",
+        "shared_racks" => "Wait for healing if a rack was down, or balance the cluster.",
         "stray_replicas" => "Delete their directories if their records are not needed.",
         "advertised_address" => "Set `advertised.listeners` to an address that clients can reach.",
         "certificate" => "Replace the file at `ssl.keystore.location`. No restart is needed.",

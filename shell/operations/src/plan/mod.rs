@@ -1,7 +1,7 @@
 //! Plans replica and leader assignments, deterministically and without I/O. `reassign` executes the plans.
 //!
-//! `metadata::balancer` chooses which replicas move where. This module adds what the controller never does: it orders the
-//! preferred leaders, and changes replication factors.
+//! `metadata::balancer` chooses which replicas move where, and the preferred leaders. This module combines those into one plan,
+//! and changes replication factors.
 
 mod leaders;
 mod replicas;

@@ -855,6 +855,18 @@ fn internal_topics_wait_for_the_brokers_of_the_quorum() {
 }
 
 #[test]
+fn new_topics_do_not_all_land_on_a_broker_that_has_just_restarted() {
+    let mut scenario = Scenario::of(3);
+    scenario.cluster.create(vec![topic("t", 90, 3)]);
+    scenario.play("fence 1; beat 1");
+    assert_eq!(scenario.cluster.committed.leaderships(NodeId(1)), 0);
+    for name in ["a", "b", "c", "d", "e", "f"] {
+        scenario.cluster.create(vec![topic(name, 1, 1)]);
+    }
+    assert_eq!([1, 2, 3].map(|id| scenario.cluster.committed.preferred_leaderships(NodeId(id))), [32; 3]);
+}
+
+#[test]
 fn leaderships_are_balanced_also_after_a_broker_fails() {
     let mut scenario = Scenario::of(3);
     for name in ["a", "b", "c", "d", "e", "f"] {

@@ -22,6 +22,8 @@ pub(super) fn check(before: &Image, after: &Image, command: &Command) {
     }
     for id in (0..12).map(NodeId) {
         assert_eq!(after.leaderships(id), leads.get(&id).copied().unwrap_or(0), "leaderships of {id}");
+        let preferred = after.topics().flat_map(|it| &it.partitions).filter(|it| it.replicas.first() == Some(&id));
+        assert_eq!(after.preferred_leaderships(id), preferred.count(), "preferred leaderships of {id}");
     }
     let mut replayed = Image::default();
     replayed.apply_all(&after.snapshot()).expect("a snapshot is consistent");

@@ -8,7 +8,7 @@ mod scale;
 mod upgrades;
 
 use super::*;
-use crate::config::Operation;
+use crate::config::{Operation, ResourceKind};
 use crate::names::CONSUMER_OFFSETS;
 use crate::record_version::wire_version;
 use crate::telemetry::{Client, Subscriptions};

@@ -133,7 +133,8 @@ impl Simulation {
     fn plan(&mut self, gone: Option<NodeId>) {
         let (image, gone) = (Arc::new(self.committed.clone()), gone.map(Absent::Broker).into_iter().collect());
         let policy = Policy { balancing: Mode::On, ..Policy::of(&image, &Settings::default()) };
-        let situation = Situation { image, policy, loads: self.loads(), gone, is_settled: true };
+        let situation =
+            Situation { image, policy, loads: self.loads(), gone, has_settled_sizes: true, is_settled: true };
         let start = Instant::now();
         let mut queue = situation.plan().moves;
         println!("plan {} moves in a job: {:.1?}", queue.len(), start.elapsed());

@@ -1,9 +1,10 @@
 //! `vltava cluster plan`: what the controller moves by itself, or advises to move.
 
+use crate::commands::reassignment::duration;
 use crate::error::CliError;
 use crate::output::name;
 use crate::session::Session;
-use crate::table::{Table, count};
+use crate::table::{Table, count, size};
 use clap::Args;
 use serde_json::json;
 use vltava_client::{ClusterPlan, Error, NodeId};
@@ -21,15 +22,30 @@ pub struct ShowPlan;
 impl ShowPlan {
     pub async fn run(&self, session: &Session) -> Result<(), CliError> {
         let plan = fetch(session).await?;
-        let mut table = Table::new("partition, >from, >to, #size_bytes, reason, state");
+        let mut table = Table::new(
+            "partition, >from, >to, #size_bytes, reason, state, #bytes_left=LEFT, -seconds_left, +time_left",
+        );
         for it in &plan.moves {
-            table.row(json!([name(&it.partition), it.source.0, it.target.0, it.size_bytes, it.reason, it.state]));
+            let (partition, time) = (name(&it.partition), it.seconds_left.map(duration));
+            let (from, to) = (it.source.0, it.target.0);
+            table.row(json!([
+                partition,
+                from,
+                to,
+                it.size_bytes,
+                it.reason,
+                it.state,
+                it.bytes_left,
+                it.seconds_left,
+                time
+            ]));
         }
         let ids = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect::<Vec<_>>();
         let json = || {
             json!({ "healing": plan.healing_mode, "balancing": plan.balancing_mode, "decommissioned": ids(&plan.decommissioned),
                 "drained": ids(&plan.drained),
-                "notes": plan.notes, "obstacles": plan.obstacles, "move_count": plan.move_count, "moves": table.json() })
+                "notes": plan.notes, "obstacles": plan.obstacles, "move_count": plan.move_count, "moves": table.json(),
+                "bytes_left": plan.bytes_left, "seconds_left": plan.seconds_left })
         };
         session.print(json, || text(&plan, &table))
     }
@@ -41,6 +57,11 @@ fn text(plan: &ClusterPlan, table: &Table) -> String {
     lines.extend(plan.drained.iter().map(|node| format!("note: node {node} has no replicas and no vote; stop it")));
     lines.extend(plan.obstacles.iter().map(|obstacle| format!("blocked: {obstacle}")));
     lines.extend(plan.notes.iter().map(|note| format!("note: {note}")));
+    if let Some(bytes) = plan.bytes_left.filter(|bytes| *bytes > 0) {
+        let time =
+            plan.seconds_left.map_or("a move is not catching up".to_owned(), |it| format!("about {}", duration(it)));
+        lines.push(format!("left to copy: {}, {time}", size(bytes)));
+    }
     let moves = match plan.move_count.saturating_sub(plan.moves.len()) {
         0 if table.is_empty() => "no moves\n".to_owned(),
         0 => table.to_string(),
