@@ -27,6 +27,8 @@ pub type SharedObservations = Rc<RefCell<Observations>>;
 pub struct Observations {
     /// The interval of the monitors and probers. The scenario shortens it while it measures a pause.
     pub pace_ms: u64,
+    /// When a prober writes next.
+    pub next_probe: Instant,
     /// Each node's latest response, and when it was requested.
     pub health: BTreeMap<NodeId, (Instant, Vec<DescribedIssue>)>,
     pub metadata: BTreeMap<NodeId, (Instant, MetadataResponse)>,

@@ -53,6 +53,7 @@ impl Prober {
 
     fn act(&mut self, now: Now) {
         self.next_act = now.at.plus_ms(self.observations.borrow().pace_ms);
+        self.observations.borrow_mut().next_probe = self.next_act;
         if self.oracle.borrow().is_probing {
             let count = self.oracle.borrow().partitions[&self.topic];
             (0..count).for_each(|index| self.write(now, (self.topic.clone(), PartitionIndex(index))));

@@ -61,7 +61,7 @@ impl Liveness {
         }
     }
 
-    fn is_fresh(&self, requested_at: Instant) -> bool {
+    pub(super) fn is_fresh(&self, requested_at: Instant) -> bool {
         self.world.now().at <= requested_at.plus_ms(FRESH_MS)
     }
 

@@ -32,6 +32,7 @@ use wire::{Request, Response};
 const STEP_MS: u64 = 50;
 /// The intervals of the monitors and probers.
 const PACE_MS: u64 = 500;
+const IDLE_PACE_MS: u64 = 1000;
 const FAST_PACE_MS: u64 = 50;
 const PLANNED_PACE_MS: u64 = 150;
 /// How long a cluster without faults may take to be fully replicated and healthy. It covers the quiet period of a node
@@ -137,9 +138,15 @@ impl Liveness {
 
     /// Requires service from the start of the fault, and again once the cluster has adapted to it.
     fn serve_beside(&mut self, sickness: Sickness) {
-        let (process, since) = (self.choose_process(), self.world.now().at);
+        let process = self.choose_process();
+        // A pause counts from the fault, but brokers may notice that only once a write waits. So one follows at once.
+        let since = Instant(self.observations.borrow().next_probe.0 - 1).max(self.world.now().at);
+        self.world.run(since);
         self.measures_pauses = true;
         self.fall_sick(process, sickness);
+        if !self.plan.demotes && sickness.needs_demotion() {
+            return self.run_for(2 * SICK_MS);
+        }
         if sickness == Sickness::Stutter {
             self.require_bypass(process, since);
         } else if self.cluster.scenario.rng.one_in(2) {
@@ -282,7 +289,8 @@ impl Liveness {
                     .trace
                     .say(self.world.now().at, format_args!("after {waited_ms} ms, no longer true: {failure}"));
             }
-            assert!(waited_ms < bound_ms, "{}: {failure} after {bound_ms} ms: {missing:?}", self.situation());
+            let (situation, hints) = (|| self.situation(), || self.metadata_hints());
+            assert!(waited_ms < bound_ms, "{}: {failure} after {bound_ms} ms: {missing:?}{}", situation(), hints());
         }
     }
 
@@ -291,12 +299,36 @@ impl Liveness {
     }
 
     fn step(&mut self) {
-        let is_planned = matches!(self.tolerance, Tolerance::Planned { .. });
-        self.observations.borrow_mut().pace_ms = if is_planned { PLANNED_PACE_MS } else { PACE_MS };
+        self.observations.borrow_mut().pace_ms = match self.tolerance {
+            Tolerance::Planned { .. } => PLANNED_PACE_MS,
+            Tolerance::Anything if self.sick.is_empty() => IDLE_PACE_MS,
+            Tolerance::Anything | Tolerance::Nothing | Tolerance::Slowness => PACE_MS,
+        };
         self.check_pause();
         self.check_health();
         self.world.run(self.world.now().at.plus_ms(STEP_MS));
         self.sick.iter_mut().for_each(|sick| sick.sustain(&mut self.world));
+    }
+
+    /// The usual reasons why a client waits: a partition without a leader, or a node that serves outdated metadata.
+    fn metadata_hints(&self) -> String {
+        let (observations, oracle) = (self.observations.borrow(), self.cluster.scenario.oracle.borrow());
+        let mut hints = String::new();
+        for (node, (_, metadata)) in observations.metadata.iter().filter(|(_, (at, _))| self.is_fresh(*at)) {
+            let listed = |(name, index): &TopicPartition| {
+                let topic = metadata.topics.iter().find(|topic| topic.name.as_ref() == Some(name))?;
+                topic.partitions.iter().find(|partition| partition.partition_index == index.0)
+            };
+            let hint = oracle.led_by.iter().find_map(|(partition, (epoch, _))| match listed(partition) {
+                Some(it) if it.leader_id < 0 => {
+                    Some(format!("; node {node} lists no leader of {}-{}", partition.0, partition.1))
+                }
+                Some(it) if it.leader_epoch >= epoch.0 => None,
+                Some(_) | None => Some(format!("; node {node} serves outdated metadata")),
+            });
+            hints.extend(hint);
+        }
+        hints
     }
 
     fn situation(&self) -> String {

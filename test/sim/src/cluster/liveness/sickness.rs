@@ -65,6 +65,11 @@ impl Sickness {
         }
     }
 
+    /// Whether only a demotion takes its leaderships away. Without that, the outage is legitimate.
+    pub fn needs_demotion(self) -> bool {
+        matches!(self, Sickness::LowSpace | Sickness::FrozenWriteBack)
+    }
+
     /// Whether the controller may keep receiving its heartbeats, so that only its lag removes it from an ISR.
     pub fn may_heartbeat(self) -> bool {
         !matches!(self, Sickness::Killed | Sickness::PowerLoss | Sickness::Hang)
