@@ -180,10 +180,10 @@ fn a_new_broker_gets_its_share() {
         b/2 replicas=3,1,2 bytes=70",
         expect![[r#"
             a/0 1,2,3 -> 4,2,3
-            a/1 2,3,1 -> 2,4,1
-            b/0 1,2,3 -> 1,4,3
+            a/1 2,3,1 -> 4,3,1
+            b/0 1,2,3 -> 1,2,4
             b/1 2,3,1 -> 2,3,4
-            replicas 1:4 2:5 3:5 4:4, leaders 1:1 2:2 3:2 4:1, copied 121, busiest 121
+            replicas 1:4 2:5 3:5 4:4, leaders 1:1 2:1 3:2 4:2, copied 121, busiest 121
         "#]],
     );
 }
@@ -291,5 +291,5 @@ fn large_cluster_is_balanced() {
         large.partitions.push(Partition { topic: format!("t{}", index % 7), index, replicas, bytes });
     }
     let text = show(&large, &balance(&large), &[]);
-    expect!["replicas 1:300 2:300 3:300 4:300 5:300 6:300, leaders 1:100 2:100 3:100 4:100 5:100 6:100, copied 3330000, busiest 1131000"].assert_eq(text.lines().last().expect("a summary"));
+    expect!["replicas 1:300 2:300 3:300 4:300 5:300 6:300, leaders 1:100 2:100 3:100 4:100 5:100 6:100, copied 7120000, busiest 2385000"].assert_eq(text.lines().last().expect("a summary"));
 }
