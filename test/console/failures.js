@@ -5,6 +5,16 @@ import { it } from "node:test";
 import { stop, until } from "./processes.js";
 
 export function failures(world) {
+  it("shows a broker in maintenance", async () => {
+    const { admin, cluster } = world;
+    await cluster.run("broker maintenance start 3 --wait --allow-downtime");
+    await admin.go("overview");
+    await admin.sees("Node 3 is in maintenance");
+    await admin.row("Brokers", "maintenance");
+    await cluster.run("broker maintenance end 3");
+    await admin.sees("The cluster is healthy");
+  });
+
   it("names a broker that is down, its effects and the remedies", async () => {
     const { admin, cluster } = world;
     await cluster.run("topic create single --partitions 3 --replication-factor 1");

@@ -294,6 +294,10 @@ impl Connection {
         if is_supported {
             self.versions.extend([ApiKey::DescribeHealth, ApiKey::CheckStop].map(|key| (key, (0, 0))));
         }
+        // The broker checks the finalized level.
+        if response.supported_features.iter().any(|it| it.name == *"vltava.version" && it.max_version >= 5) {
+            self.versions.extend([(ApiKey::AlterMaintenance, (0, 0))]);
+        }
         match self.sasl {
             None => self.ready(results),
             Some(_) if self.version(ApiKey::SaslHandshake, (1, 1)).is_some() => self.identify(),

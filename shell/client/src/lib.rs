@@ -66,6 +66,7 @@ pub use client::admin::{
     Reassignment, Refused, Registered, ReplicaSize, Resource, TransactionState, VoterListener,
 };
 pub use client::admin::{ClusterPlan, ElectionPlan, HealthIssue, PlannedMove, ScrubState, StopReason};
+pub use client::admin::{AlterMaintenance, MaintenanceDecision, NodeCondition};
 pub use client::admin::{GroupDescription, GroupType, MemberDescription, ShareOffset, Subtopology, Tasks, Topology};
 pub use client::{
     AcknowledgeType, AcknowledgementMode, AcquireMode, ShareConsumerMetrics, ShareConsumerOptions, ShareRecord,

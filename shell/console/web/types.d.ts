@@ -67,6 +67,8 @@ interface Config {
 interface Broker {
   id: number;
   state: string;
+  condition: string | null;
+  condition_detail: string | null;
   software: string | null;
   address: string | null;
   rack: string | null;

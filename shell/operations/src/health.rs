@@ -4,8 +4,8 @@ use crate::error::OperationError;
 use crate::session::AdminSession;
 use crate::text::name;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
-use vltava_client::{ErrorCode, Overview, PartitionIndex, Quorum, QuorumReplica, Text, TopicPartition};
+use std::collections::{BTreeMap, BTreeSet};
+use vltava_client::{ErrorCode, NodeId, Overview, PartitionIndex, Quorum, QuorumReplica, Text, TopicPartition};
 
 const MIN_ISR: &str = "min.insync.replicas";
 /// A disk is nearly full below 1/20 free space, or below `FREE_MIN_BYTES` if that is less. Retention may then be too
@@ -105,6 +105,16 @@ impl Health {
     #[deprecated(note = "renamed to `best_effort`")]
     pub async fn as_far_as_known(session: &dyn AdminSession, overview: &Overview) -> (Health, Option<OperationError>) {
         Self::best_effort(session, overview).await
+    }
+
+    /// Drops the under-replication that is only due to these nodes, whose absence is planned.
+    pub fn excuse(&mut self, overview: &Overview, planned: &BTreeSet<NodeId>) {
+        let partitions = overview.topics.iter().flat_map(|topic| topic.partitions.iter().map(move |it| (topic, it)));
+        let unplanned: BTreeSet<TopicPartition> = partitions
+            .filter(|(_, it)| it.replicas.iter().any(|node| !it.isr.contains(node) && !planned.contains(node)))
+            .map(|(topic, it)| (topic.name.clone(), it.index))
+            .collect();
+        self.under_replicated.retain(|partition| unplanned.contains(partition));
     }
 
     pub fn json(&self) -> Value {

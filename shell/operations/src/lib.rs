@@ -3,6 +3,7 @@
 
 pub mod acl;
 pub mod cluster_snapshot;
+pub mod conditions;
 pub mod cordon;
 pub mod dead_letters;
 pub mod decommission;
@@ -10,6 +11,7 @@ pub mod error;
 pub mod group_offsets;
 pub mod health;
 pub mod json_field;
+pub mod maintenance;
 pub mod move_progress;
 pub mod names;
 pub mod offset_reset;

@@ -7,6 +7,7 @@ mod configs;
 mod descriptions;
 mod fetch;
 mod groups;
+mod maintenance;
 mod offsets;
 mod produce;
 mod quorum;
@@ -44,6 +45,7 @@ pub use groups::{
     DeleteGroup, DescribeConsumerGroup, DescribeGroup, FindCoordinator, Group, GroupMember, ListGroups, ListedGroup,
     RemoveMembers,
 };
+pub use maintenance::{AlterMaintenance, DescribeConditions, MaintenanceDecision, NodeCondition};
 pub use offsets::{AlterOffsets, CommittedOffsets, CommittedOffsetsOfGroups, DeleteOffsets, ListOffsets, OffsetAt};
 #[doc(hidden)]
 pub use produce::ProduceBatch;

@@ -6,7 +6,8 @@ use std::io::{BufRead, BufReader};
 use std::process::{Command, Output, Stdio};
 
 /// These need other hosts, other disks or more brokers, so only their arguments are checked.
-const ELSEWHERE: [&str; 15] = [
+const ELSEWHERE: [&str; 16] = [
+    "broker maintenance start 3",
     "broker can-stop 3",
     "broker decommission 3",
     "/mnt/first",

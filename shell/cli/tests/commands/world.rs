@@ -108,6 +108,11 @@ impl World {
         self.nodes[node].stop(TIMEOUT_MAX).expect("the node stops cleanly");
     }
 
+    /// Sends a node of `of_files` a signal, such as STOP and CONT.
+    pub fn signal_node(&mut self, node: usize, name: &str) {
+        self.nodes[node].signal(name).expect("the node runs");
+    }
+
     /// Starts a stopped node of `of_files` again.
     pub fn start_node(&mut self, node: usize) {
         self.nodes[node] = self.serve(node, &self.file(&format!("{node}.properties")));

@@ -215,6 +215,22 @@ impl Client {
         self.call(Target::Any, client::admin::DescribePlan).await
     }
 
+    /// The nodes that are degraded or in maintenance, as the broker `via` knows them. There are none below `vltava.version` 5.
+    ///
+    /// Fails with [`Error::Unsupported`] where [`Client::health_issues`] does.
+    pub async fn node_conditions(&self, via: NodeId) -> Result<Vec<NodeCondition>, Error> {
+        self.call(Target::Node(via), DescribeConditions).await
+    }
+
+    /// Reserves the stop of a node and moves its leaderships away, or ends that. The controller checks the ISRs and the quorum;
+    /// ask the node for [its own reasons](Client::stop_reasons) first.
+    ///
+    /// # Errors
+    /// [`Error::Unsupported`] on Apache Kafka and older releases, and `UNSUPPORTED_VERSION` below `vltava.version` 5.
+    pub async fn alter_maintenance(&self, request: AlterMaintenance) -> Result<MaintenanceDecision, Error> {
+        self.call(Target::Any, request).await
+    }
+
     /// Checks that the broker at the bootstrap address is `node`. The inner error describes a mismatch.
     ///
     /// Call this on a new client with one bootstrap address, before any request that opens a connection to another

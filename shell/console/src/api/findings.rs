@@ -2,14 +2,17 @@
 
 use super::overview::Node;
 use crate::call::Call;
+use operations::conditions::{Conditions, MAINTENANCE};
 use operations::health::{Health, is_nearly_full, is_silent};
 use operations::text::{count, name, size, some};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
-use vltava_client::{Error, LogDir, NodeId, Overview, Quorum, TopicPartition};
+use vltava_client::{Error, LogDir, NodeCondition, NodeId, Overview, Quorum, TopicPartition};
 
 /// The local broker's health issues that the findings from the protocol already cover for the whole cluster.
-const COVERED: [&str; 7] = [
+const COVERED: [&str; 9] = [
+    "degraded",
+    "maintenance",
     "no_controller",
     "brokers_away",
     "leaderless",
@@ -22,6 +25,7 @@ const COVERED: [&str; 7] = [
 pub struct Evidence<'a> {
     pub metadata: &'a Overview,
     pub nodes: &'a BTreeMap<NodeId, Node<'a>>,
+    pub conditions: &'a Conditions,
     pub health: &'a Health,
     pub quorum: &'a Result<Quorum, Error>,
     pub dirs: &'a BTreeMap<NodeId, Vec<LogDir>>,
@@ -40,6 +44,7 @@ struct Findings(Vec<(Severity, Value)>);
 pub async fn collect(call: &Call, evidence: &Evidence<'_>) -> Value {
     let mut findings = Findings::default();
     findings.quorum(evidence);
+    findings.conditions(evidence);
     findings.brokers(evidence);
     findings.partitions(evidence);
     findings.disks(evidence);
@@ -63,7 +68,8 @@ fn remedy(kind: &str) -> &'static str {
         "fenced" => "Check the network between this broker and the controller.",
         "clock_skew" => "Check the time service of the named node.",
         "foreign_cluster" => "Join this node to its cluster again, or correct the other cluster's addresses.",
-        "refused_writes" => "Free disk space: lower the retention of large topics, or delete records.",
+        "slow_replication" => "Check the broker or the disk that it names.",
+        "refused_writes" | "low_space" => "Free disk space: lower the retention of large topics, or delete records.",
         "offline_replicas" => "The broker's log names the cause; see the manual's page on disks.",
         "damaged_replicas" => "Start the brokers of the other replicas, and wait for the repair.",
         "election_waiting" => "Start the broker that it waits for, or accept a loss with an unclean election.",
@@ -111,7 +117,9 @@ impl Findings {
             );
         }
         let Ok(quorum) = evidence.quorum else { return };
-        for voter in quorum.voters.iter().filter(|voter| is_silent(quorum, voter)) {
+        for voter in
+            quorum.voters.iter().filter(|it| is_silent(quorum, it) && evidence.conditions.get(it.node).is_none())
+        {
             let cause = "It does not fetch the metadata log, so the quorum tolerates one failure fewer.".to_owned();
             self.add(
                 Severity::Warning,
@@ -122,8 +130,22 @@ impl Findings {
         }
     }
 
+    fn conditions(&mut self, evidence: &Evidence<'_>) {
+        for NodeCondition { node, condition, detail, message, .. } in evidence.conditions.iter() {
+            if condition == MAINTENANCE {
+                let cause = format!("No other node may stop meanwhile. It {detail}.");
+                let remedy = format!("Restart it, or run `vltava broker maintenance end {node}`.");
+                self.add(Severity::Warning, format!("Node {node} is in maintenance"), cause, &remedy);
+            } else {
+                let remedy = "Remove the cause. The node then returns by itself, or at once after a restart.";
+                self.add(Severity::Problem, format!("Node {node} is {condition}"), message.clone(), remedy);
+            }
+        }
+    }
+
+    /// A node's condition, if it has one, explains why it is down or does not respond.
     fn brokers(&mut self, evidence: &Evidence<'_>) {
-        for (id, node) in evidence.nodes {
+        for (id, node) in evidence.nodes.iter().filter(|(id, _)| evidence.conditions.get(**id).is_none()) {
             if node.is_fenced {
                 let cause = format!(
                     "It is fenced: it sends no heartbeats, or has not caught up with the metadata log. It holds {}.",

@@ -6,6 +6,7 @@ use crate::call::Call;
 use crate::error::Doing;
 use crate::reply::{Outcome, Reply};
 use crate::sessions::Denial;
+use operations::conditions::Conditions;
 use operations::health::Health;
 use operations::session::all;
 use operations::upgrade::{Status, is_vltava};
@@ -43,7 +44,16 @@ pub async fn describe(call: &Call) -> Outcome {
     let metadata = metadata?;
     let nodes = nodes(&roster, &metadata, &software);
     let (health, _) = Health::best_effort(call, &metadata).await;
-    let evidence = Evidence { metadata: &metadata, nodes: &nodes, health: &health, quorum: &quorum, dirs: &dirs };
+    // A broker lists its directories only for those who may describe the cluster, as it does the conditions.
+    let conditions = Conditions::read(call, &dirs.keys().copied().collect()).await;
+    let evidence = Evidence {
+        metadata: &metadata,
+        conditions: &conditions,
+        nodes: &nodes,
+        health: &health,
+        quorum: &quorum,
+        dirs: &dirs,
+    };
     let running = |name| software.values().filter(|software| **software == name).count();
     let (vltava, kafka) = (running("Vltava"), running("Kafka"));
     let is_complete = software.len() == live.len();
@@ -61,7 +71,7 @@ pub async fn describe(call: &Call) -> Outcome {
         "topics": metadata.topics.iter().filter(|topic| !topic.is_internal).count(),
         "partitions": { "total": health.partitions, "under_replicated": health.under_replicated.len(), "under_min_isr": health.under_min_isr.len(), "offline": health.leaderless.len() },
         "findings": findings::collect(call, &evidence).await,
-        "brokers": nodes.iter().map(|(id, node)| broker(*id, node, dirs.get(id))).collect::<Value>(),
+        "brokers": nodes.iter().map(|(id, node)| broker(*id, node, dirs.get(id), &conditions)).collect::<Value>(),
         "quorum": quorum.as_ref().ok().map(quorum_json),
         "placement": placement(&metadata),
         "upgrade": if kafka == 0 && is_complete { upgrade(call).await } else { None },
@@ -106,7 +116,7 @@ fn nodes<'a>(
     nodes
 }
 
-fn broker(id: NodeId, node: &Node<'_>, dirs: Option<&Vec<LogDir>>) -> Value {
+fn broker(id: NodeId, node: &Node<'_>, dirs: Option<&Vec<LogDir>>, conditions: &Conditions) -> Value {
     let disk = |dir: &LogDir| {
         let size: u64 = dir.replicas.iter().map(|replica| replica.size_bytes).fold(0, u64::saturating_add);
         json!({ "path": dir.path, "online": dir.error.is_ok(), "size_bytes": size, "total_bytes": dir.total_bytes, "free_bytes": dir.usable_bytes })
@@ -119,6 +129,7 @@ fn broker(id: NodeId, node: &Node<'_>, dirs: Option<&Vec<LogDir>>) -> Value {
     let broker = node.broker.filter(|broker| !broker.host.is_empty());
     json!({
         "id": id.0, "state": state, "software": node.software,
+        "condition": conditions.name(id, node.is_fenced), "condition_detail": conditions.get(id).map(|it| &it.detail),
         "address": broker.map(|broker| if broker.host.contains(':') { format!("[{}]:{}", broker.host, broker.port) } else { format!("{}:{}", broker.host, broker.port) }),
         "rack": broker.and_then(|broker| broker.rack.as_deref()),
         "replicas": node.replicas, "leaders": node.leaders, "out_of_sync": node.out_of_sync,

@@ -155,6 +155,12 @@ function summary({ brokers, partitions, topics, controller, quorum, cluster }) {
   ]);
 }
 
+/** @param {Broker} broker */
+function condition({ condition }) {
+  if (!condition) return UNKNOWN;
+  return badge(condition, { sound: "good", maintenance: "warn" }[condition] ?? "bad");
+}
+
 /** @param {Broker[]} all @param {Overview} data @param {(broker: Broker) => Child} [actions] */
 export function brokers(all, data, actions) {
   const most = Math.max(...all.map((broker) => broker.replicas));
@@ -176,6 +182,7 @@ export function brokers(all, data, actions) {
         ],
       ],
       ["State", (broker) => badge(broker.state, broker.state === "alive" ? "good" : "bad")],
+      all.some((broker) => broker.condition) && ["Condition", condition],
       ["Address", (broker) => broker.address ?? UNKNOWN, "mono"],
       all.some((broker) => broker.rack) && ["Rack", (broker) => broker.rack ?? UNKNOWN],
       ["Software", (broker) => broker.software ?? UNKNOWN],

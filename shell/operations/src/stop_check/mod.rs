@@ -6,12 +6,13 @@ mod fallback;
 #[cfg(test)]
 mod tests;
 
+use crate::conditions::{Conditions, DEGRADED};
 use crate::error::OperationError;
 use crate::health::is_silent;
 use crate::session::{AdminSession, all};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
-use vltava_client::{Error, NodeId};
+use vltava_client::{Error, NodeId, StopReason};
 
 /// Why a node should not stop.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,40 +35,85 @@ impl Reason {
     }
 }
 
+impl From<StopReason> for Reason {
+    fn from(it: StopReason) -> Reason {
+        Reason { node: it.node, kind: it.kind, message: it.message, is_temporary: it.is_temporary }
+    }
+}
+
+/// The brokers and controllers of a cluster.
+pub(crate) struct Nodes {
+    known: BTreeSet<NodeId>,
+    /// False if the quorum did not respond, so that `known` lacks the dedicated controllers.
+    is_complete: bool,
+    /// The unfenced brokers.
+    live: BTreeSet<NodeId>,
+    down: BTreeSet<NodeId>,
+}
+
+impl Nodes {
+    pub(crate) async fn read(session: &dyn AdminSession) -> Result<Nodes, OperationError> {
+        let roster = session.request("describing the cluster", session.client().describe_cluster()).await?;
+        let live = roster.brokers.iter().filter(|it| !it.is_fenced).map(|it| it.broker.node).collect();
+        let mut known: BTreeSet<NodeId> = roster.brokers.iter().map(|it| it.broker.node).collect();
+        let mut down = &known - &live;
+        // The brokers report it if there is no quorum to describe.
+        let quorum = session.with_short_timeout(session.client().quorum()).await;
+        if let Ok(quorum) = &quorum {
+            known.extend(quorum.voters.iter().chain(&quorum.observers).map(|it| it.node));
+            down.extend(quorum.voters.iter().filter(|voter| is_silent(quorum, voter)).map(|voter| voter.node));
+        }
+        Ok(Nodes { known, is_complete: !matches!(quorum, Err(Error::TimedOut { .. })), live, down })
+    }
+
+    pub(crate) fn live(&self) -> &BTreeSet<NodeId> {
+        &self.live
+    }
+
+    pub(crate) fn is_down(&self, node: NodeId) -> bool {
+        self.down.contains(&node)
+    }
+
+    /// Fails if the node certainly does not exist.
+    pub(crate) fn require(&self, node: NodeId) -> Result<(), OperationError> {
+        if self.known.contains(&node) || !self.is_complete {
+            return Ok(());
+        }
+        Err(OperationError::missing(format!("node {node} is neither a broker nor in the metadata quorum")))
+    }
+
+    pub(crate) async fn check(
+        &self,
+        session: &dyn AdminSession,
+        node: Option<NodeId>,
+    ) -> Result<Vec<Reason>, OperationError> {
+        if let Some(node) = node {
+            self.require(node)?;
+            return reasons(session, vec![node], &self.live).await;
+        }
+        let mut found = reasons(session, self.known.iter().copied().collect(), &self.live).await?;
+        found.extend(self.down.iter().map(|node| Reason::temporary(*node, "down", "it is not running")));
+        found.sort_by_key(|reason| reason.node);
+        Ok(found)
+    }
+}
+
 /// The reasons against stopping a node. Without one, those against any node, and the nodes that are down.
 pub async fn check(session: &dyn AdminSession, node: Option<NodeId>) -> Result<Vec<Reason>, OperationError> {
-    let roster = session.request("describing the cluster", session.client().describe_cluster()).await?;
-    let live = roster.brokers.iter().filter(|it| !it.is_fenced).map(|it| it.broker.node).collect();
-    let mut known: BTreeSet<NodeId> = roster.brokers.iter().map(|it| it.broker.node).collect();
-    let mut down = &known - &live;
-    // The brokers report it if there is no quorum to describe.
-    let quorum = session.with_short_timeout(session.client().quorum()).await;
-    if let Ok(quorum) = &quorum {
-        known.extend(quorum.voters.iter().chain(&quorum.observers).map(|it| it.node));
-        down.extend(quorum.voters.iter().filter(|voter| is_silent(quorum, voter)).map(|voter| voter.node));
-    }
-    match node {
-        Some(node) if !known.contains(&node) && !matches!(quorum, Err(Error::TimedOut { .. })) => {
-            Err(OperationError::missing(format!("node {node} is neither a broker nor in the metadata quorum")))
-        }
-        Some(node) => reasons(session, vec![node], &live).await,
-        None => {
-            let mut found = reasons(session, known.into_iter().collect(), &live).await?;
-            found.extend(down.into_iter().map(|node| Reason::temporary(node, "down", "it is not running")));
-            found.sort_by_key(|reason| reason.node);
-            Ok(found)
-        }
-    }
+    Nodes::read(session).await?.check(session, node).await
 }
 
 /// The reasons against stopping each of `nodes` alone. `live` are the unfenced brokers.
 ///
-/// Each broker is sent its own request, because only it knows its repairs and uploads. One request covers all other nodes.
+/// Each broker is sent its own request, because only it knows its repairs and uploads. One request covers all other nodes, and
+/// the degraded brokers, which may not respond and are often cured by a restart.
 pub async fn reasons(
     session: &dyn AdminSession,
     nodes: Vec<NodeId>,
     live: &BTreeSet<NodeId>,
 ) -> Result<Vec<Reason>, OperationError> {
+    let sound = live - &Conditions::read(session, live).await.nodes(DEGRADED);
+    let live = if sound.is_empty() { live } else { &sound };
     let (brokers, mut others): (Vec<NodeId>, Vec<NodeId>) = nodes.into_iter().partition(|node| live.contains(node));
     let responses = all(brokers.iter().map(|node| request(session, vec![*node], *node))).await;
     let mut found = Vec::new();
@@ -118,8 +164,5 @@ async fn request(session: &dyn AdminSession, nodes: Vec<NodeId>, broker: NodeId)
         Err(error) if error.code().is_none() => return Ok(Response::Unreachable(error)),
         found => found.map_err(session.context("checking whether a node may stop"))?,
     };
-    let reasons = found.into_iter();
-    let reasons =
-        reasons.map(|it| Reason { node: it.node, kind: it.kind, message: it.message, is_temporary: it.is_temporary });
-    Ok(Response::Reasons(reasons.collect()))
+    Ok(Response::Reasons(found.into_iter().map(Reason::from).collect()))
 }

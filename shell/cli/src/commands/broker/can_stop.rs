@@ -38,40 +38,62 @@ pub(super) struct CanStop {
 
 impl CanStop {
     pub(super) async fn run(&self, session: &Session) -> Result<(), CliError> {
-        let (mut shown, mut final_answers) = (BTreeSet::new(), 0);
-        let reasons = loop {
+        let mut waiting = Waiting::default();
+        loop {
             let reasons = check(session, self.node.map(NodeId)).await?;
-            let is_final = reasons.iter().all(|reason| !reason.is_temporary);
-            final_answers = if is_final { final_answers + 1 } else { 0 };
-            if !self.wait || is_final && (reasons.is_empty() || final_answers >= CONFIRMATIONS) {
-                break reasons;
+            if reasons.is_empty() || !self.wait || !waiting.wait(&reasons).await {
+                return self.report(session, &reasons);
             }
-            for reason in reasons.iter().filter(|it| it.is_temporary && shown.insert((it.node, it.kind.clone()))) {
-                eprintln!("waiting for node {}: {}", reason.node, reason.message);
-            }
-            tokio::time::sleep(POLL).await;
-        };
-        self.report(session, &reasons)
+        }
     }
 
     fn report(&self, session: &Session, reasons: &[Reason]) -> Result<(), CliError> {
-        let is_hopeless = !self.allow_downtime && reasons.iter().any(|reason| !reason.is_temporary);
         let who = self.node.map_or("any one node".to_owned(), |node| format!("node {node}"));
-        let may_stop = !is_hopeless && reasons.iter().all(|reason| !reason.is_temporary);
-        let mut table = Table::new(">node, kind, reason, -temporary");
-        reasons.iter().for_each(|it| table.row(json!([it.node.0, it.kind, it.message, it.is_temporary])));
+        let may_stop = reasons.iter().all(|reason| self.allow_downtime && !reason.is_temporary);
+        let table = table(reasons);
         let listed = if table.is_empty() { String::new() } else { table.to_string() };
         session.print(
             || json!({ "can_stop": may_stop, "reasons": table.json() }),
             || if may_stop { format!("{listed}{who} may be stopped\n") } else { listed.clone() },
         )?;
         let who = self.node.map_or("a node".to_owned(), |node| format!("node {node}"));
-        match (may_stop, is_hopeless) {
-            (true, _) => Ok(()),
-            (false, true) => {
-                Err(CliError::failed(format!("stopping {who} causes downtime; use --allow-downtime to accept that")))
-            }
-            (false, false) => Err(CliError::failed(format!("do not stop {who} now; use --wait to wait"))),
-        }
+        if may_stop { Ok(()) } else { Err(refusal(&who, reasons, self.allow_downtime)) }
     }
+}
+
+/// The state of `--wait`.
+#[derive(Default)]
+pub(super) struct Waiting {
+    shown: BTreeSet<(NodeId, String)>,
+    final_answers: u32,
+}
+
+impl Waiting {
+    /// Prints the new reasons and sleeps until the next check. Returns false if waiting cannot help.
+    pub(super) async fn wait(&mut self, reasons: &[Reason]) -> bool {
+        let is_final = reasons.iter().all(|reason| !reason.is_temporary);
+        self.final_answers = if is_final { self.final_answers + 1 } else { 0 };
+        if self.final_answers >= CONFIRMATIONS {
+            return false;
+        }
+        for reason in reasons.iter().filter(|it| it.is_temporary && self.shown.insert((it.node, it.kind.clone()))) {
+            eprintln!("waiting for node {}: {}", reason.node, reason.message);
+        }
+        tokio::time::sleep(POLL).await;
+        true
+    }
+}
+
+pub(super) fn table(reasons: &[Reason]) -> Table {
+    let mut table = Table::new(">node, kind, reason, -temporary");
+    reasons.iter().for_each(|it| table.row(json!([it.node.0, it.kind, it.message, it.is_temporary])));
+    table
+}
+
+pub(super) fn refusal(who: &str, reasons: &[Reason], allows_downtime: bool) -> CliError {
+    CliError::failed(if !allows_downtime && reasons.iter().any(|reason| !reason.is_temporary) {
+        format!("stopping {who} causes downtime; use --allow-downtime to accept that")
+    } else {
+        format!("do not stop {who} now; use --wait to wait")
+    })
 }

@@ -4,6 +4,7 @@ mod can_stop;
 mod cordon;
 mod decommission;
 mod log_dirs;
+mod maintenance;
 mod scrub;
 mod set_aside;
 mod verify_replica;
@@ -14,6 +15,7 @@ use crate::error::CliError;
 use crate::session::{DryRun, Session};
 use crate::table::Table;
 use clap::Args;
+use operations::conditions::Conditions;
 use operations::plan::Move;
 use operations::reassignment_plan::{self, Plan, check_known};
 use operations::session::Frontend;
@@ -30,6 +32,7 @@ actions! {
         Scrub(scrub::Scrub),
         VerifyReplica(verify_replica::VerifyReplica),
         CanStop(can_stop::CanStop),
+        Maintenance(maintenance::Maintenance),
         Decommission(decommission::Decommission),
         Cordon(cordon::Cordon),
         Uncordon(cordon::Uncordon),
@@ -83,7 +86,7 @@ struct Unregister {
 impl List {
     async fn run(&self, session: &Session) -> Result<(), CliError> {
         let snapshot = ClusterSnapshot::take(session).await?;
-        session.show(&table(&snapshot), "no brokers found")
+        session.show(&table(&snapshot, &conditions(session, &snapshot).await), "no brokers found")
     }
 }
 
@@ -94,9 +97,17 @@ async fn check_drained(session: &Session, broker: NodeId) -> Result<(), CliError
     Ok(())
 }
 
+/// Asks only the brokers that have just responded.
+pub async fn conditions(session: &Session, snapshot: &ClusterSnapshot) -> Conditions {
+    let mut brokers = snapshot.live_brokers();
+    brokers.retain(|node| !snapshot.unresponsive.contains(node));
+    Conditions::read(session, &brokers).await
+}
+
 /// The table of brokers.
-pub fn table(snapshot: &ClusterSnapshot) -> Table {
-    let columns = ">broker, +ADDRESS, -host, -port, rack, +STATE, -state, -cordoned, >replicas, >leaders, #size_bytes";
+pub fn table(snapshot: &ClusterSnapshot, conditions: &Conditions) -> Table {
+    let columns = ">broker, +ADDRESS, -host, -port, rack, +STATE, -state, -cordoned, condition, -condition_detail, \
+                   >replicas, >leaders, #size_bytes";
     let mut table = Table::new(columns);
     for registered in &snapshot.roster.brokers {
         let broker = &registered.broker;
@@ -116,6 +127,8 @@ pub fn table(snapshot: &ClusterSnapshot) -> Table {
             shown,
             state,
             is_cordoned,
+            conditions.name(broker.node, state == "fenced"),
+            conditions.get(broker.node).map(|it| &it.detail),
             replicas,
             leaders,
             bytes

@@ -8,6 +8,7 @@ use crate::output::{name, some};
 use crate::session::Session;
 use crate::table::Table;
 use clap::Args;
+use operations::conditions::Conditions;
 use serde_json::{Value, json};
 use vltava_client::{Error, Quorum, QuorumReplica, Timestamp, TopicPartition};
 
@@ -32,7 +33,13 @@ impl Describe {
             Err(Error::TimedOut { .. }) => Err(QuorumTimeout),
             done => Ok(Some(done.map_err(session.context("describing the metadata quorum"))?)),
         };
-        let view = View { snapshot: &snapshot, health: &health, quorum: quorum.as_ref().map(Option::as_ref) };
+        let conditions = broker::conditions(session, &snapshot).await;
+        let view = View {
+            snapshot: &snapshot,
+            conditions: &conditions,
+            health: &health,
+            quorum: quorum.as_ref().map(Option::as_ref),
+        };
         session.print(|| view.json(), || view.text())
     }
 }
@@ -42,6 +49,7 @@ struct QuorumTimeout;
 
 struct View<'a> {
     snapshot: &'a ClusterSnapshot,
+    conditions: &'a Conditions,
     health: &'a Health,
     /// `Ok(None)` if the cluster has no quorum.
     quorum: Result<Option<&'a Quorum>, &'a QuorumTimeout>,
@@ -71,7 +79,7 @@ impl View<'_> {
         json!({
             "cluster": self.snapshot.roster.cluster_id.to_string(),
             "controller": self.controller(),
-            "brokers": broker::table(self.snapshot).json(),
+            "brokers": broker::table(self.snapshot, self.conditions).json(),
             "quorum": quorum,
             "health": self.health.json(),
             "moving": self.snapshot.moving.len(),
@@ -116,7 +124,7 @@ impl View<'_> {
                 self.snapshot.moving.len()
             ));
         }
-        text.push_str(&format!("\n{}", broker::table(self.snapshot)));
+        text.push_str(&format!("\n{}", broker::table(self.snapshot, self.conditions)));
         if let Some(quorum) = known {
             text.push_str(&format!("\n{}", voters(quorum)));
         }

@@ -2,9 +2,10 @@
 
 use super::probe::{Failure, Probe};
 use crate::table::printable;
+use operations::conditions::MAINTENANCE;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
-use vltava_client::NodeId;
+use vltava_client::{NodeCondition, NodeId};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Severity {
@@ -133,6 +134,12 @@ pub fn of_broker(node: NodeId, probe: &Probe, bootstrap: Option<&Probe>, cluster
     findings
 }
 
+/// Maintenance is planned, so it is no problem.
+pub fn of_condition(NodeCondition { node, condition, message, .. }: &NodeCondition) -> Finding {
+    let about = format!("node {node}");
+    if condition == MAINTENANCE { Finding::note(about, message) } else { Finding::problem(about, message) }
+}
+
 /// Reports non-loopback addresses that accepted this client without authentication.
 pub fn of_unauthenticated(open: &BTreeSet<String>) -> Option<Finding> {
     let about = open.iter().cloned().collect::<Vec<_>>().join(", ");
@@ -173,7 +180,8 @@ fn of_failure(node: NodeId, about: &str, probe: &Probe, failure: &Failure) -> Fi
             let what = format!("the port is open, but the ApiVersions request failed ({cause})");
             let fix = format!(
                 "check that advertised.listeners of broker {node} points to a listener with the client's \
-                 security protocol; if it worked before, the broker may be unresponsive: check its log"
+                 security protocol; if it worked before, the broker may hang: check its log, and restart it once \
+                 `vltava broker can-stop {node}` agrees"
             );
             Finding::problem(about, what).setting("advertised.listeners, listener.security.protocol.map").fix(fix)
         }

@@ -1,25 +1,28 @@
 //! Reads each broker's health issues over the Kafka protocol, and from `/health` those that only it has.
 
 use super::advice::Finding;
-use crate::session::Session;
+use crate::session::{Session, all};
 use http_body_util::{BodyExt, Empty, Limited};
 use hyper::body::Bytes;
 use hyper::header::HOST;
 use hyper::{Request, StatusCode};
 use hyper_util::rt::TokioIo;
+use operations::conditions::Conditions;
 use server::inspect::RETENTION_PAUSED;
 use std::error::Error;
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
-use vltava_client::{Broker, Config, ConfigSource, Overview, Quorum, Resource};
+use vltava_client::{Broker, ClusterPlan, Config, ConfigSource, Quorum, Resource};
 
 const SETTING: &str = "vltava.http.listen";
 /// The default HTTP port is the first listener's port plus this.
 const PORT_STEP: u16 = 10_000;
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
 /// The health issues that other checks already report for the whole cluster.
-const KNOWN: [&str; 10] = [
+const KNOWN: [&str; 12] = [
+    "degraded",
+    "maintenance",
     "catching_up",
     "no_controller",
     "fenced",
@@ -45,60 +48,83 @@ const SEVERE: [&str; 9] = [
 ];
 /// The health issues that the server finds outside its shards.
 const HTTP_ONLY: [&str; 4] = ["slow_disk:", "certificate:", "advertised_address:", "stuck:"];
+/// The start of the obstacles that only mean that a migration or an upgrade is not finished.
+const PLAN_PAUSED: &str = "nothing moves ";
 
-/// Checks each Vltava broker, and names the nodes whose warnings it cannot read.
+/// Checks each Vltava broker of those that respond, and names the nodes whose warnings it cannot read.
 pub async fn examine(
     session: &Session,
-    overview: &Overview,
+    brokers: &[Broker],
     quorum: Option<&Quorum>,
+    conditions: &Conditions,
     time_limit: Duration,
 ) -> Vec<Finding> {
     let (mut findings, mut runs_vltava) = (Vec::new(), false);
-    for broker in &overview.brokers {
-        let about = format!("broker {}", broker.node);
-        let result =
-            session.with_short_timeout(session.client.configs(Resource::Broker(broker.node.to_string().into()))).await;
-        if let Err(error) = &result {
-            let what = format!("skipped the broker's health checks: cannot read its configs ({error})");
-            findings.push(Finding::note(about, what));
-            continue;
-        }
-        findings.extend(result.iter().flatten().find_map(|config| paused_retention(&about, config)));
-        // Only Vltava brokers have this setting.
-        let Some(setting) = result.iter().flatten().find(|config| &*config.name == SETTING) else { continue };
-        runs_vltava = true;
-        let issues = session.with_short_timeout(session.client.health_issues(broker.node)).await;
-        let page = read_page(broker, setting.value.as_deref(), time_limit).await;
-        let mut found = Vec::from_iter(
-            issues.iter().flatten().filter_map(|it| finding(&about, &it.kind, &it.message, it.is_failure)),
-        );
-        match (page, issues) {
-            (Ok((status, text)), Ok(_)) => {
-                let lines: Vec<&str> =
-                    text.lines().filter(|line| HTTP_ONLY.iter().any(|it| line.starts_with(it))).collect();
-                let new: Vec<Finding> = read(&about, status, &lines.join("\n"));
-                found.extend(new.into_iter().filter(|it| !found.contains(it)).collect::<Vec<_>>());
-            }
-            (Ok((status, text)), Err(_)) => found = read(&about, status, &text),
-            (Err(why), Ok(_)) => {
-                found.push(Finding::note(
-                    about,
-                    format!("did not check for slow disks or expiring certificates: {why}"),
-                ));
-            }
-            (Err(why), Err(_)) => {
-                found.push(Finding::note(about, format!("skipped the broker's health checks: {why}")))
-            }
-        }
+    for (found, is_vltava) in all(brokers.iter().map(|broker| examine_broker(session, broker, time_limit))).await {
         findings.extend(found);
+        runs_vltava |= is_vltava;
     }
-    for voter in quorum.iter().filter(|_| runs_vltava).flat_map(|quorum| &quorum.voters) {
-        if !overview.brokers.iter().any(|broker| broker.node == voter.node) {
-            let what = "skipped the node's health checks: this command asks only running brokers";
+    let Some(quorum) = quorum.filter(|_| runs_vltava) else { return findings };
+    for voter in quorum.voters.iter().filter(|voter| !brokers.iter().any(|broker| broker.node == voter.node)) {
+        if quorum.leader == Some(voter.node)
+            && let Ok(plan) = session.with_short_timeout(session.client.cluster_plan()).await
+        {
+            findings.extend(of_plan(&format!("controller {}", voter.node), &plan));
+        }
+        if conditions.get(voter.node).is_none() {
+            let what = "skipped the node's own health checks: this command asks only running brokers";
             findings.push(Finding::note(format!("node {}", voter.node), what));
         }
     }
     findings
+}
+
+/// Also returns whether the broker is Vltava.
+async fn examine_broker(session: &Session, broker: &Broker, time_limit: Duration) -> (Vec<Finding>, bool) {
+    let about = format!("broker {}", broker.node);
+    let resource = Resource::Broker(broker.node.to_string().into());
+    let configs = match session.with_short_timeout(session.client.configs(resource)).await {
+        Ok(configs) => configs,
+        Err(error) => {
+            let what = format!("skipped the broker's health checks: cannot read its configs ({error})");
+            return (vec![Finding::note(about, what)], false);
+        }
+    };
+    let mut found = Vec::from_iter(configs.iter().find_map(|config| paused_retention(&about, config)));
+    // Only Vltava brokers have this setting.
+    let Some(setting) = configs.iter().find(|config| &*config.name == SETTING) else { return (found, false) };
+    let (issues, page) = tokio::join!(
+        session.with_short_timeout(session.client.health_issues(broker.node)),
+        read_page(broker, setting.value.as_deref(), time_limit)
+    );
+    found.extend(issues.iter().flatten().filter_map(|it| finding(&about, &it.kind, &it.message, it.is_failure)));
+    match (page, issues) {
+        (Ok((status, text)), Ok(_)) => {
+            let lines: Vec<&str> =
+                text.lines().filter(|line| HTTP_ONLY.iter().any(|it| line.starts_with(it))).collect();
+            let new: Vec<Finding> = read(&about, status, &lines.join("\n"));
+            found.extend(new.into_iter().filter(|it| !found.contains(it)).collect::<Vec<_>>());
+        }
+        (Ok((status, text)), Err(_)) => found.extend(read(&about, status, &text)),
+        (Err(why), Ok(_)) => {
+            found.push(Finding::note(about, format!("did not check for slow disks or expiring certificates: {why}")));
+        }
+        (Err(why), Err(_)) => found.push(Finding::note(about, format!("skipped the broker's health checks: {why}"))),
+    }
+    (found, true)
+}
+
+/// The active controller's `moves_blocked` and `healing_advised`. Clients cannot reach a dedicated controller, but brokers forward
+/// the request for its plan.
+fn of_plan(about: &str, plan: &ClusterPlan) -> Vec<Finding> {
+    let obstacle = plan.obstacles.iter().find(|obstacle| !obstacle.starts_with(PLAN_PAUSED));
+    let blocked = obstacle.map(|first| Finding::problem(about, format!("{first}; see `vltava cluster plan`")));
+    let is_advised = plan.moves.iter().any(|it| it.reason == "healing" && it.state == "advised");
+    let advised = is_advised.then(|| {
+        Finding::note(about, "replicas have been offline for vltava.healing.delay.ms, and could be restored elsewhere")
+            .fix("see `vltava cluster plan`, and set vltava.healing.mode=on to do so")
+    });
+    blocked.into_iter().chain(advised).collect()
 }
 
 /// A broker's `/health`, or why it cannot be read.

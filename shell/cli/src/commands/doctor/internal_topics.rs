@@ -3,7 +3,7 @@
 use super::advice::Finding;
 use crate::session::Session;
 use operations::names::{CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE};
-use vltava_client::{Config, Overview, Resource, Text};
+use vltava_client::{Config, NodeId, Overview, Resource, Text};
 
 /// Each topic, what it holds, and the broker setting for its replication factor.
 const TOPICS: [(&str, &str, &str); 3] = [
@@ -14,11 +14,11 @@ const TOPICS: [(&str, &str, &str); 3] = [
 /// Kafka's default, and the smallest cluster that survives the loss of any node.
 const DEFAULT_FACTOR: usize = 3;
 
-pub async fn examine(session: &Session, overview: &Overview) -> Vec<Finding> {
+/// Compares the topics with the settings of `broker`.
+pub async fn examine(session: &Session, overview: &Overview, broker: NodeId) -> Vec<Finding> {
     let describe =
         async |resource| session.with_short_timeout(session.client.configs(resource)).await.unwrap_or_default();
     let mut findings = Vec::new();
-    let Some(broker) = overview.brokers.first() else { return findings };
     for (name, content, setting) in TOPICS {
         let Some(topic) = overview.topics.iter().find(|topic| topic.name == name) else { continue };
         let about = format!("topic {name}");
@@ -33,7 +33,7 @@ pub async fn examine(session: &Session, overview: &Overview) -> Vec<Finding> {
             );
             findings.push(Finding::problem(&about, what).fix(fix));
         }
-        let settings = describe(Resource::Broker(Text::from(broker.node.to_string()))).await;
+        let settings = describe(Resource::Broker(Text::from(broker.to_string()))).await;
         let configured = value(&settings, setting).and_then(|factor| factor.parse().ok()).unwrap_or(DEFAULT_FACTOR);
         let wanted = configured.min(overview.brokers.len());
         let factor = topic.partitions.iter().map(|partition| partition.replicas.len()).min();

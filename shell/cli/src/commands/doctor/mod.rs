@@ -13,11 +13,12 @@ use crate::session::{Connection, Session, all};
 use crate::table::{Table, size};
 use advice::{Finding, Severity};
 use clap::Args;
+use operations::conditions::{Conditions, MAINTENANCE};
 use probe::{Probe, probe};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use vltava_client::{Error, NodeId, Overview, Quorum, Timestamp, TopicPartition};
+use vltava_client::{Broker, Error, NodeId, Overview, Quorum, Timestamp, TopicPartition};
 
 /// The maximum timeout of a probe.
 const PROBE_SECONDS_MAX: u64 = 5;
@@ -47,6 +48,9 @@ struct Report {
     overview: Option<Overview>,
     quorum: Option<Quorum>,
     brokers: BTreeMap<NodeId, Probe>,
+    conditions: Conditions,
+    /// The addresses of the brokers that are degraded or in maintenance.
+    excused_addresses: BTreeSet<(String, u16)>,
     findings: Vec<Finding>,
 }
 
@@ -65,16 +69,19 @@ impl Doctor {
             self.connection.timeout.map_or(PROBE_SECONDS_MAX, |seconds| seconds.min(PROBE_SECONDS_MAX)),
         );
         let mut report = Report::default();
-        for (host, port) in addresses {
-            report.bootstrap_probes.push(probe(&self.connection, (&host, port), None, time_limit).await);
-        }
-        report.findings.extend(report.bootstrap_probes.iter().filter_map(advice::of_bootstrap));
+        let probes = addresses.iter().map(|(host, port)| probe(&self.connection, (host, *port), None, time_limit));
+        report.bootstrap_probes = all(probes).await;
         report.findings.extend(advice::of_split(&report.bootstrap_probes));
-        let client = report.bootstrap_probes.iter_mut().find_map(|probe| probe.client.take());
-        if let Some(client) = client {
+        // A slow broker would delay every further request.
+        let reached = report.bootstrap_probes.iter_mut().filter(|probe| probe.client.is_some());
+        if let Some(client) = reached.min_by_key(|probe| probe.response_seconds()).and_then(|probe| probe.client.take())
+        {
             let session = Session { client, connection: self.connection.clone() };
             report.check_cluster(&session, time_limit).await?;
         }
+        let unexcused =
+            report.bootstrap_probes.iter().filter(|it| !report.excused_addresses.contains(&(it.host.clone(), it.port)));
+        report.findings.splice(..0, Vec::from_iter(unexcused.filter_map(advice::of_bootstrap)));
         let is_secured =
             |(name, value): &(String, String)| name == "security.protocol" && !value.eq_ignore_ascii_case("PLAINTEXT");
         if !self.connection.options.iter().any(is_secured) {
@@ -95,42 +102,70 @@ impl Doctor {
 impl Report {
     async fn check_cluster(&mut self, session: &Session, time_limit: Duration) -> Result<(), CliError> {
         let doing = || session.context("describing the cluster");
-        let overview = session.client.overview().await.map_err(doing())?;
-        let roster = session.client.describe_cluster().await.map_err(doing())?;
-        for broker in &overview.brokers {
-            let probe = probe(&session.connection, (&broker.host, broker.port), Some(broker.node), time_limit).await;
-            let first = self.bootstrap_probes.iter().find(|candidate| candidate.failure().is_none());
-            self.findings.extend(advice::of_broker(broker.node, &probe, first, overview.cluster_id.as_deref()));
-            self.brokers.insert(broker.node, probe);
+        let mut overview = session.client.overview().await.map_err(doing())?;
+        self.probe_brokers(session, &overview, time_limit).await;
+        let is_reached = |broker: &&Broker| self.brokers[&broker.node].failure().is_none();
+        let reached = Vec::from_iter(overview.brokers.iter().filter(is_reached).cloned());
+        let is_complete = reached.len() == overview.brokers.len();
+        if !is_complete && !reached.is_empty() {
+            // The cluster may have reacted to a hanging broker while its probe waited.
+            overview = session.with_short_timeout(session.client.overview()).await.unwrap_or(overview);
         }
-        for registered in &roster.brokers {
+        let roster = session.client.describe_cluster().await.map_err(doing())?;
+        self.conditions = Conditions::read(session, &reached.iter().map(|broker| broker.node).collect()).await;
+        self.findings.extend(self.conditions.iter().map(advice::of_condition));
+        // A node's condition explains why it is fenced or does not respond.
+        let is_excused = |node| self.conditions.get(node).is_some();
+        let excused = roster.brokers.iter().map(|it| &it.broker).filter(|broker| is_excused(broker.node));
+        self.excused_addresses = excused.map(|broker| (broker.host.to_string(), broker.port)).collect();
+        let first = self.bootstrap_probes.iter().find(|candidate| candidate.failure().is_none());
+        for (node, probe) in
+            self.brokers.iter().filter(|(node, probe)| probe.failure().is_none() || !is_excused(**node))
+        {
+            self.findings.extend(advice::of_broker(*node, probe, first, overview.cluster_id.as_deref()));
+        }
+        for registered in roster.brokers.iter().filter(|it| !is_excused(it.broker.node)) {
             let node = registered.broker.node;
             if registered.is_fenced || !overview.brokers.iter().any(|broker| broker.node == node) {
                 let what =
                     "the broker is fenced: it is not sending heartbeats, or has not caught up with the metadata log";
-                let fix = "start it or check its log; if it is gone for good, run `vltava broker decommission`";
+                let fix = "start it, or restart it if it hangs, and check its log; if it is gone for good, run `vltava \
+                           broker decommission`";
                 self.findings.push(Finding::problem(format!("broker {node}"), what).fix(fix));
             }
         }
-        let reached = self.brokers.values().filter(|probe| probe.failure().is_none()).count();
         // Every further request would go to one of these addresses.
-        if reached == 0 {
+        if reached.is_empty() {
             self.overview = Some(overview);
             return Ok(());
         }
         self.quorum(session, &overview).await;
-        self.disks(session, &overview).await;
-        self.findings.extend(health::examine(session, &overview, self.quorum.as_ref(), time_limit).await);
-        self.findings.extend(internal_topics::examine(session, &overview).await);
+        self.disks(session, &reached).await;
+        self.findings
+            .extend(health::examine(session, &reached, self.quorum.as_ref(), &self.conditions, time_limit).await);
+        self.findings.extend(internal_topics::examine(session, &overview, reached[0].node).await);
         // A request that fails while brokers are down is not a separate finding.
-        if let Ok(health) = Health::of(session, &overview).await {
+        if let Ok(mut health) = Health::of(session, &overview).await {
+            health.excuse(&overview, &self.conditions.nodes(MAINTENANCE));
             self.health(&health);
-            if reached == overview.brokers.len() {
+            if is_complete {
                 self.findings.extend(consumers::examine(session, &overview.topics).await.unwrap_or_default());
             }
         }
         self.overview = Some(overview);
         Ok(())
+    }
+
+    async fn probe_brokers(&mut self, session: &Session, overview: &Overview, time_limit: Duration) {
+        let probes = overview.brokers.iter().map(async |Broker { node, host, port, .. }| {
+            let mut known = self.bootstrap_probes.iter().filter(|it| it.host == **host && it.port == *port);
+            // An address that has failed is not waited for again.
+            match known.find_map(Probe::clone_if_failed) {
+                Some(failed) => (*node, failed),
+                None => (*node, probe(&session.connection, (host, *port), Some(*node), time_limit).await),
+            }
+        });
+        self.brokers = all(probes).await.into_iter().collect();
     }
 
     async fn quorum(&mut self, session: &Session, overview: &Overview) {
@@ -159,13 +194,11 @@ impl Report {
     }
 
     /// Reports offline and nearly full log directories of the brokers that respond.
-    async fn disks(&mut self, session: &Session, overview: &Overview) {
-        let requests = overview
-            .brokers
-            .iter()
-            .map(|broker| session.with_short_timeout(session.client.log_dirs(broker.node, Some(vec![]))));
+    async fn disks(&mut self, session: &Session, brokers: &[Broker]) {
+        let requests =
+            brokers.iter().map(|broker| session.with_short_timeout(session.client.log_dirs(broker.node, Some(vec![]))));
         let responses = all(requests).await;
-        for (broker, directories) in overview.brokers.iter().zip(responses) {
+        for (broker, directories) in brokers.iter().zip(responses) {
             for directory in directories.unwrap_or_default() {
                 let about = format!("broker {}", broker.node);
                 if !directory.error.is_ok() {
@@ -200,7 +233,7 @@ impl Report {
             let fix = "synchronize both clocks with NTP; record timestamps and retention depend on them";
             self.findings.push(Finding::problem(format!("controller {leader}"), what).fix(fix));
         }
-        for voter in quorum.voters.iter().filter(|voter| is_silent(quorum, voter)) {
+        for voter in quorum.voters.iter().filter(|it| is_silent(quorum, it) && self.conditions.get(it.node).is_none()) {
             let since = voter.last_fetch.map(|at| format!("for {} s", now.0.saturating_sub(at.0) / 1000));
             let what = format!("this voter has not fetched the metadata log {}", since.as_deref().unwrap_or("at all"));
             let fix = "start it, or remove it with `vltava cluster remove-voter`";

@@ -9,7 +9,7 @@ use tokio::net::{TcpStream, lookup_host};
 use vltava_client::{Client, Error, NodeId};
 
 /// The result of probing one address.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Probe {
     pub host: String,
     pub port: u16,
@@ -159,6 +159,15 @@ impl Probe {
 
     pub fn failure(&self) -> Option<&Failure> {
         self.failure.as_ref()
+    }
+
+    pub fn clone_if_failed(&self) -> Option<Probe> {
+        self.failure.is_some().then(|| self.clone())
+    }
+
+    /// In whole seconds, so that healthy brokers are equal.
+    pub fn response_seconds(&self) -> u64 {
+        self.took.iter().flatten().sum::<Duration>().as_secs()
     }
 
     pub fn address(&self) -> String {

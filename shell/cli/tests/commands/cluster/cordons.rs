@@ -5,7 +5,7 @@ use crate::world::World;
 use serde_json::Value;
 
 /// Broker 0 is the only voter. Broker 2 has the additional settings.
-fn three_brokers(more: &str) -> World {
+pub(super) fn three_brokers(more: &str) -> World {
     start(["", "", more])
 }
 
@@ -19,7 +19,7 @@ fn start(settings: [&str; 3]) -> World {
     world
 }
 
-fn brokers(world: &World) -> Vec<Value> {
+pub(super) fn brokers(world: &World) -> Vec<Value> {
     serde_json::from_slice(&world.feed("broker list --json", b"").stdout).unwrap_or_default()
 }
 
@@ -209,6 +209,28 @@ fn a_throttle_is_removed_when_its_killed_command_is_resumed() {
 }
 
 #[test]
+fn cancelling_removes_only_the_throttle_of_the_moves() {
+    let world = three_brokers("");
+    assert_output(&world, "topic create a --replica-assignment 0", "created");
+    assert!(world.feed("produce a", ("x".repeat(999) + "\n").repeat(3000).as_bytes()).status.success());
+    let interrupt_and_cancel = || {
+        let mut command = world.spawn("topic set-replicas a 1 --throttle 1kB/s");
+        await_output(&world, "cluster moves --json", "\"a\"");
+        command.kill().and_then(|()| command.wait()).expect("it is running");
+        assert_output(&world, "cluster moves --cancel", "cancelled 1 reassignments");
+    };
+    assert!(world.feed("config alter --broker 2 leader.replication.throttled.rate=7000000", b"").status.success());
+    let standing = await_throttles(&world, |found| found.len() == 6 + 1);
+    interrupt_and_cancel();
+    await_throttles(&world, |found| found == standing);
+
+    assert_output(&world, "topic create b --config leader.replication.throttled.replicas=*", "created");
+    let standing = await_throttles(&world, |found| found.len() == 6 + 2);
+    assert_output(&world, "cluster moves --cancel", "cancelled 0 reassignments");
+    assert_eq!(throttles(&world), standing);
+}
+
+#[test]
 fn replicas_move_to_the_brokers_that_are_named() {
     let mut world = three_brokers("");
     assert_output(&world, "topic create a --replica-assignment 0,0,0", "created");
@@ -269,6 +291,29 @@ fn doctor_reports_a_warning_without_the_http_port() {
         "vltava.decommissioned.brokers",
     );
     await_output(&world, "doctor", "cannot move a-0 off broker 2");
+}
+
+#[test]
+fn doctor_reports_the_obstacles_of_a_dedicated_controller() {
+    let roles = ["broker", "broker", "controller"];
+    let nodes = [0, 1, 2].map(|id| node(id, roles[id], "2@127.0.0.1:PORT2", ""));
+    let world = World::of_files(&nodes.each_ref().map(String::as_str));
+    await_output(&world, "topic create a --replication-factor 2", "created");
+    assert!(world.feed("config alter --broker default vltava.decommissioned.brokers=1", b"").status.success());
+    await_output(&world, "doctor", "PROBLEM  controller 2: cannot move a-0 off broker 1");
+}
+
+#[test]
+fn doctor_waits_for_a_hanging_broker_only_once() {
+    let mut world = three_brokers("");
+    assert_output(&world, "topic create a --partitions 3 --replication-factor 3", "created");
+    let addresses = Vec::from_iter(brokers(&world).iter().rev().map(|it| format!("127.0.0.1:{}", it["port"])));
+    world.signal_node(2, "STOP");
+    let start = std::time::Instant::now();
+    let report = world.run(&format!("doctor --bootstrap {}", addresses.join(",")));
+    // One probe takes five seconds.
+    assert!(start.elapsed().as_secs() < 10, "it took {:?}: {report}", start.elapsed());
+    assert!(report.contains("broker 2") && report.contains("restart") && report.ends_with("exit 1\n"), "{report}");
 }
 
 /// Otherwise it would be the first choice for the next vote.

@@ -1,6 +1,7 @@
 //! Tests of `vltava cluster`, `broker` and `doctor`, on healthy and misconfigured clusters.
 
 mod cordons;
+mod maintenance;
 mod upgrade;
 
 use crate::check;
@@ -29,10 +30,10 @@ fn one_broker_is_a_cluster() {
             $ topic create rivers --partitions 2
             created topic rivers, 2 partitions, 1 replica
             $ broker list
-            BROKER  ADDRESS          RACK  STATE  REPLICAS  LEADERS  SIZE
-                 1  BROKER  -     alive         2        2   0 B
+            BROKER  ADDRESS          RACK  STATE  CONDITION  REPLICAS  LEADERS  SIZE
+                 1  BROKER  -     alive  sound             2        2   0 B
             $ broker list --json
-            [{"broker":1,"cordoned":false,"host":"127.0.0.1","leaders":2,"port":PORT,"rack":null,"replicas":2,"size_bytes":SIZE,"state":"alive"}]
+            [{"broker":1,"condition":"sound","condition_detail":null,"cordoned":false,"host":"127.0.0.1","leaders":2,"port":PORT,"rack":null,"replicas":2,"size_bytes":SIZE,"state":"alive"}]
             $ broker drain 1 --dry-run
             vltava: cannot drain broker 1: there is no other live broker; start one first
             exit 1

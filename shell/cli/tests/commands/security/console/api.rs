@@ -117,6 +117,16 @@ fn lists_are_paged_and_a_topic_knows_its_groups() {
 }
 
 #[test]
+fn the_overview_reports_maintenance() {
+    let (node, browser) = start(&[PLAINTEXT]);
+    let overview = || browser.get("overview").json();
+    assert_eq!(overview()["brokers"][0]["condition"], "sound");
+    node.run("vltava broker maintenance start 1 --allow-downtime --wait");
+    wait("the condition", || overview()["brokers"][0]["condition"] == "maintenance");
+    assert_eq!(overview()["findings"].to_string().matches("Node 1 is in maintenance").count(), 1);
+}
+
+#[test]
 fn the_overview_reports_an_upgrade_until_it_is_finalized() {
     let (mut node, _) = start(&[PLAINTEXT, "vltava.version.max=2\n"]);
     node.start(&[PLAINTEXT, HTTP]);

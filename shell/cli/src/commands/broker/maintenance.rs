@@ -1,0 +1,105 @@
+//! `vltava broker maintenance`: reserves the stop of a node and moves its leaderships away.
+
+use super::can_stop::{Waiting, refusal, table};
+use crate::error::CliError;
+use crate::selectors::span;
+use crate::session::Session;
+use clap::{Args, Subcommand};
+use operations::maintenance::{self, Attempt, Reservation, Terms};
+use serde_json::json;
+use vltava_client::NodeId;
+
+/// Reserve the stop of a node, and move its leaderships away.
+#[derive(Debug, Args)]
+pub(super) struct Maintenance {
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    Start(Start),
+    End(End),
+}
+
+/// Put a node into maintenance, if it may be stopped now.
+#[derive(Debug, Args)]
+#[command(
+    after_help = "It runs the check of `can-stop`, and exits with 0 only if the node may be stopped. No other node \
+may stop until the maintenance ends: when the node has restarted and caught up, or when it expires.
+
+Examples:
+  vltava broker maintenance start 3 --wait
+  vltava broker maintenance start 3 --extend --duration 4h"
+)]
+struct Start {
+    /// The id of a broker or a controller
+    #[arg(value_name = "ID")]
+    node: i32,
+    /// When the maintenance expires
+    #[arg(long, value_name = "SPAN", default_value = "1h", value_parser = duration_ms)]
+    duration: i64,
+    /// Wait until it may be stopped, unless waiting cannot help
+    #[arg(long)]
+    wait: bool,
+    /// Accept that there are too few replicas or voters to stay available
+    #[arg(long)]
+    allow_downtime: bool,
+    /// If the node is in maintenance already, renew that, whoever started it
+    #[arg(long)]
+    extend: bool,
+}
+
+/// End the maintenance of a node without a restart.
+#[derive(Debug, Args)]
+struct End {
+    /// The id of a broker or a controller
+    #[arg(value_name = "ID")]
+    node: i32,
+}
+
+impl Maintenance {
+    pub(super) async fn run(&self, session: &Session) -> Result<(), CliError> {
+        match &self.action {
+            Action::Start(start) => start.run(session).await,
+            Action::End(End { node }) => {
+                maintenance::end(session, NodeId(*node)).await?;
+                session.print(
+                    || json!({ "node": node, "maintenance": false }),
+                    || format!("node {node} is not in maintenance\n"),
+                )
+            }
+        }
+    }
+}
+
+impl Start {
+    async fn run(&self, session: &Session) -> Result<(), CliError> {
+        let terms = Terms { duration_ms: self.duration, extends: self.extend, allows_downtime: self.allow_downtime };
+        let (reservation, mut waiting) = (Reservation::new(NodeId(self.node), terms), Waiting::default());
+        loop {
+            let attempt = reservation.attempt(session).await?;
+            if attempt.is_granted || !self.wait || !waiting.wait(&attempt.reasons).await {
+                return self.report(session, &attempt);
+            }
+        }
+    }
+
+    fn report(&self, session: &Session, Attempt { is_granted, reasons }: &Attempt) -> Result<(), CliError> {
+        let (node, table) = (self.node, table(reasons));
+        let mut text = if table.is_empty() { String::new() } else { table.to_string() };
+        if *is_granted {
+            let duration = jiff::SignedDuration::from_millis(self.duration);
+            text += &format!("node {node} is in maintenance for up to {duration:#}, and may be stopped\n");
+        }
+        let duration_ms = is_granted.then_some(self.duration);
+        let json =
+            || json!({ "node": node, "can_stop": is_granted, "duration_ms": duration_ms, "reasons": table.json() });
+        session.print(json, || text)?;
+        if *is_granted { Ok(()) } else { Err(refusal(&format!("node {node}"), reasons, self.allow_downtime)) }
+    }
+}
+
+fn duration_ms(text: &str) -> Result<i64, String> {
+    Some(span(text)?).filter(|ms| *ms >= 1000).ok_or_else(|| "expected at least 1s".to_owned())
+}
