@@ -94,6 +94,9 @@ def from_chart(values):
         assert selector.items() <= spec["template"]["metadata"]["labels"].items()
     # The sandbox starts and resolves all pods at once, which Kubernetes does only with these.
     assert headless["publishNotReadyAddresses"] and spec["podManagementPolicy"] == "Parallel"
+    template = spec["template"]["spec"]
+    for wait_ms in re.findall(r"maintenance\.wait\.ms=(\d+)", " ".join(template["containers"][0]["args"])):
+        assert int(wait_ms) < template["terminationGracePeriodSeconds"] * 1000
     return [pod(index, spec, objects) for index in range(spec["replicas"])]
 
 

@@ -30,6 +30,7 @@ INVALID_VALUES = [
     ({"extraEnv": [{"name": "VLTAVA_NODE_ID", "value": "7"}]}, "the index of its pod"),
     ({"rack": {"names": ["a", "b", "c"]}, "config": {"broker.rack": "d"}}, "excludes rack.names"),
     ({"config": {"log.dir": "/data"}}, "use log.dirs"),
+    ({"config": {"vltava.maintenance.wait.ms": 1}}, "use maintenanceWaitSeconds"),
 ]
 
 

@@ -42,6 +42,8 @@ networkPolicy: true
 updateStrategy: RollingUpdate
 # A pod that starts becomes ready only once /health/can-stop passes. Turn this off for an image that lacks that route.
 waitUntilSafe: true
+# How long a stopping pod waits to reserve its stop (vltava.maintenance.wait.ms). Use 0 for an image that lacks that setting.
+maintenanceWaitSeconds: 60
 # The time that an update waits after a pod has become ready.
 minReadySeconds: 30
 podAnnotations: {}

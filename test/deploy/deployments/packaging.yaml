@@ -71,7 +71,7 @@ helm-manual:
     wrong password: {at: "kafka:9092", tls: true, sasl: SCRAM-SHA-512 admin node-s3cret}
     anonymous: {at: "kafka:9092", tls: true}
     only a certificate on the inter-broker port: {at: "kafka:9094", certificate: alice}
-  observe: [log.retention.ms]
+  observe: [log.retention.ms, vltava.maintenance.wait.ms]
   steps: [stop: 2, {client: admin, expect: writes}, start: 2, stop: 1, start: 1, stop: 0, start: 0, {client: admin, expect: writes}]
   expect:
     start: started
@@ -82,6 +82,7 @@ helm-manual:
     brokers: 0@kafka-0.kafka-nodes.default.svc.cluster.local:9092/zone-0 1@kafka-1.kafka-nodes.default.svc.cluster.local:9092/zone-1
       2@kafka-2.kafka-nodes.default.svc.cluster.local:9092/zone-2
     log.retention.ms: "259200000"
+    vltava.maintenance.wait.ms: "60000"
     data: /var/lib/vltava/data
 
 helm-one-controller:

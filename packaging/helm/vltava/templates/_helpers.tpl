@@ -32,6 +32,9 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- if and (hasKey (.Values.config | default dict) "log.dir") (not (include "vltava.sets" (list . "log.dirs"))) }}
 {{- fail "log.dir in config has no effect, and the data is in /var/lib/vltava/data; remove it, or use log.dirs" }}
 {{- end }}
+{{- if include "vltava.sets" (list . "vltava.maintenance.wait.ms") }}
+{{- fail "use maintenanceWaitSeconds instead of vltava.maintenance.wait.ms; it also sets the termination grace period" }}
+{{- end }}
 {{- if lt (int .Values.replicas) (int .Values.controllers) }}
 {{- fail "replicas must be at least controllers; for a single node, set both to 1" }}
 {{- end }}

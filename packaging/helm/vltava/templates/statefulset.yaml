@@ -30,6 +30,8 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
+      # The wait for maintenance, and then the controlled shutdown.
+      terminationGracePeriodSeconds: {{ add .Values.maintenanceWaitSeconds 60 }}
       imagePullSecrets: {{ toJson .Values.image.pullSecrets }}
       nodeSelector: {{ toJson .Values.nodeSelector }}
       tolerations: {{ toJson .Values.tolerations }}
@@ -70,6 +72,10 @@ spec:
             - --node-id=$(POD_INDEX)
             {{- if and (eq (int .Values.controllers) 1) (not (include "vltava.sets" (list . "process.roles"))) }}
             - --set=process.roles=${file:/etc/vltava/config/roles.properties:$(POD_INDEX)}
+            {{- end }}
+            {{- if .Values.maintenanceWaitSeconds }}
+            {{- /* Not in the ConfigMap, which a pod with the previous image also reads during an update. */}}
+            - --set=vltava.maintenance.wait.ms={{ mul .Values.maintenanceWaitSeconds 1000 }}
             {{- end }}
             {{- if .Values.rack.names }}
             - --set=broker.rack=${file:/etc/vltava/config/racks.properties:$(POD_INDEX)}
