@@ -158,7 +158,8 @@ function summary({ brokers, partitions, topics, controller, quorum, cluster }) {
 /** @param {Broker} broker */
 function condition({ condition }) {
   if (!condition) return UNKNOWN;
-  return badge(condition, { sound: "good", maintenance: "warn" }[condition] ?? "bad");
+  if (condition === "sound") return badge(condition, "good");
+  return badge(condition, condition === "maintenance" ? "warn" : "bad");
 }
 
 /** @param {Broker[]} all @param {Overview} data @param {(broker: Broker) => Child} [actions] */
