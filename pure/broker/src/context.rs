@@ -4,6 +4,7 @@
 //! Makes no decisions, and must not depend on the modules that receive it.
 
 use crate::interface::clock::{Clock, ClusterTime, Reading};
+use crate::interface::condition::Staleness;
 use crate::interface::delayed::Waits;
 use crate::interface::job::{Job, JobFor};
 use crate::interface::metrics::Counters;
@@ -35,6 +36,8 @@ pub(crate) struct Context {
     /// The static settings with the image's dynamic configs applied.
     pub settings: EffectiveSettings,
     pub image: Arc<Image>,
+    /// Set while `image` may be outdated.
+    pub staleness: Option<Staleness>,
     pub rng: Rng,
     /// Unpredictable values for authentication.
     pub nonces: Nonces,
@@ -163,6 +166,7 @@ impl Context {
             me,
             now,
             time: ClusterTime::Starting,
+            staleness: None,
             system_time: now.wall,
             opened_at: now.at,
             node,

@@ -3,6 +3,7 @@
 use crate::Refused;
 use crate::api_error::refuse;
 use crate::condition::Condition;
+use crate::controller::confirms_sole_leader;
 use crate::cordon::is_cordoned;
 use crate::image::{Broker, Image, Partition};
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,7 +31,8 @@ impl<'a> Placer<'a> {
         if preferred.is_empty() {
             std::mem::swap(&mut preferred, &mut unsound);
         }
-        let fenced = alternate_racks(usable().filter(|broker| broker.fenced));
+        // A broker that has stopped stays in controlled shutdown until it registers again.
+        let fenced = alternate_racks(image.brokers().filter(|broker| broker.fenced && !is_cordoned(image, broker)));
         let racks = preferred.iter().map(|node| rack(image, *node)).collect::<BTreeSet<_>>().len();
         let leaderships = preferred.iter().map(|node| image.preferred_leaderships(*node)).collect();
         Placer { image, preferred, unsound, fenced, racks, leaderships }
@@ -154,6 +156,11 @@ pub(crate) fn new_partition(image: &Image, replicas: Vec<NodeId>) -> Option<Part
     };
     if !image.needs_lagging_replicas(&partition, 0) {
         partition.isr.retain(|node| !image.lags(*node));
+    }
+    if partition.isr.len() == 1 && confirms_sole_leader(image, &partition) {
+        // All replicas are empty, so any may lead if the sole leader turns out to be dead.
+        let others = partition.replicas.iter().copied().filter(|node| !partition.isr.contains(node));
+        partition.eligible_leader_replicas = others.collect();
     }
     let rank = |node: &NodeId| (image.fitness(&partition, *node), image.condition(*node) != Condition::Sound);
     let leader = partition.isr.iter().copied().min_by_key(rank)?;

@@ -119,13 +119,21 @@ impl<D: Disk> Quorum<D> {
         self.leader = None;
         self.leader_endpoint = None;
         self.persist();
-        let ballot = self.ballot(now);
+        let ballot = Ballot { unreachable: self.silent_in_pre_vote(), ..self.ballot(now) };
         let won = ballot.is_won(self.storage.voters().majority());
         self.role = Role::Candidate(ballot);
         self.announce();
         if won {
             self.lead(now);
         }
+    }
+
+    /// The followers of a hung leader time out together, and often split the vote. They must not then wait for that leader's.
+    fn silent_in_pre_vote(&self) -> BTreeSet<NodeId> {
+        let Role::Prospective(ballot) = &self.role else { return BTreeSet::new() };
+        let is_silent =
+            |id: &NodeId| *id != self.config.node && !ballot.granted.contains(id) && !ballot.rejected.contains(id);
+        self.storage.voters().iter().map(|voter| voter.id).filter(is_silent).collect()
     }
 
     fn ballot(&mut self, now: Now) -> Ballot {

@@ -11,7 +11,7 @@ use types::{Instant, NodeId, Offset};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Lag {
     pub follower: NodeId,
-    /// When it last had them all.
+    /// When it last had them all, or began to join the ISR.
     pub since: Instant,
     /// The high watermark waits for it.
     pub delays_commits: bool,
@@ -29,10 +29,22 @@ impl<D: Disk> Replica<D> {
                 move |it: &&Progress| it.log_end < end && (it.log_end != Offset::NONE || end > leading.epoch_start);
             leading.followers.iter().filter(is_behind).map(|it| Lag {
                 follower: it.id,
-                since: it.caught_up_at.unwrap_or(leading.since),
+                since: it.caught_up_at.unwrap_or(leading.since).max(it.joining_since),
                 delays_commits: it.joining || leading.may_be_in_sync(it.id),
             })
         })
+    }
+
+    /// Whether this replica leads, and no other can have replaced it by `since`: an in-sync follower has fetched since then, or
+    /// it needs none.
+    #[must_use]
+    pub fn was_leader_at(&self, since: Instant) -> bool {
+        let (Ok(log), Role::Leader(leading)) = (&self.log, &self.role) else { return false };
+        let mut in_sync = leading.followers.iter().filter(|it| leading.may_be_in_sync(it.id)).peekable();
+        match in_sync.peek() {
+            Some(_) => in_sync.any(|it| it.fetched_at.max(it.polled_at).unwrap_or(leading.since) >= since),
+            None => !leading.is_under_min_isr(log.config()),
+        }
     }
 
     /// How far this leader's log is synced, if commits wait for its next fsync.

@@ -71,6 +71,8 @@ pub(crate) struct Progress {
     pub eligible: bool,
     /// It is about to join the ISR. The high watermark waits for it, or it might never catch up.
     pub joining: bool,
+    /// When it last began to join. The time that it was away before delayed nobody.
+    pub joining_since: Instant,
 }
 
 impl Progress {
@@ -87,6 +89,7 @@ impl Progress {
             caught_up_at,
             eligible: false,
             joining: false,
+            joining_since: Instant(0),
         }
     }
 
@@ -209,7 +212,10 @@ impl LeaderState {
             let lag_max_ms = self.lag_max_ms;
             let follower = &mut self.followers[at];
             // A follower that is at the log end now was also caught up when it fetched.
-            follower.joining = follower.eligible && !inside && follower.is_caught_up(now, Offset(i64::MAX), lag_max_ms);
+            let joins = follower.eligible && !inside && follower.is_caught_up(now, Offset(i64::MAX), lag_max_ms);
+            if !std::mem::replace(&mut follower.joining, joins) && joins {
+                follower.joining_since = now;
+            }
         }
     }
 

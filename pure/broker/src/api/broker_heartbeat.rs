@@ -3,7 +3,10 @@
 //! 1 names directories that failed (KIP-858), 2 those that get no new replicas.
 
 use super::{Outcome, Request, Shard, ShardOp, Step};
+use crate::interface::rpc::METADATA_OFFSET_TAG;
 use ::metadata::controller::{Command, Heartbeat, Reply};
+use bytes::Bytes;
+use types::codec::TaggedFields;
 use types::{NodeId, Offset};
 use wire::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
 
@@ -24,11 +27,17 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: BrokerHeartbeatRe
     };
     let shard_op = ShardOp::controller(Command::Heartbeat(heartbeat));
     Step::one(shard_op, move |shard, outcome| {
+        let mut unknown_tagged_fields = TaggedFields::default();
+        let image = &shard.context.image;
+        if image.broker(NodeId(body.broker_id)).is_some_and(::metadata::Broker::is_vltava) {
+            unknown_tagged_fields.push(METADATA_OFFSET_TAG, Bytes::copy_from_slice(&image.offset.to_be_bytes()));
+        }
         let response = match outcome {
             Outcome::Controller(Reply::Heartbeat(Ok(reply))) => BrokerHeartbeatResponse {
                 is_caught_up: reply.is_caught_up,
                 is_fenced: reply.is_fenced,
                 should_shut_down: reply.should_shut_down,
+                unknown_tagged_fields,
                 ..Default::default()
             },
             other => BrokerHeartbeatResponse { error_code: other.into_failure().0, ..Default::default() },

@@ -35,7 +35,8 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: MetadataRequest) 
         missing.iter().for_each(|name| caller.changes_topic(shard, Operation::Create, name));
     }
     if missing.is_empty() {
-        return respond(shard, &request, &body, &refused);
+        let response = respond(shard, &request, &body, &refused);
+        return shard.close_if_stale(response);
     }
     let names = missing.iter().map(Text::detached).collect();
     let create = ShardOp::Controller(Box::new(ControllerOp::AutoCreate(names)));
@@ -50,7 +51,8 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: MetadataRequest) 
             }
         };
         failed.extend(refused);
-        respond(shard, &request, &body, &failed)
+        let response = respond(shard, &request, &body, &failed);
+        shard.close_if_stale(response)
     })
 }
 

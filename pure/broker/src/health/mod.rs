@@ -21,6 +21,7 @@ const INTERVAL_MS: u64 = 2_000;
 const LOGGED_KINDS: &[(&str, &str)] = &[
     ("no_controller", "the cluster has an active controller again"),
     ("fenced", "this broker is unfenced again"),
+    ("outdated_metadata", "this broker's metadata is current again"),
     ("under_min_isr", "no partition led by this broker is below min.insync.replicas any more"),
     ("brokers_away", "all other brokers are unfenced again"),
     ("degraded", "no broker is degraded any more"),

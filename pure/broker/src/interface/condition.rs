@@ -66,3 +66,14 @@ pub struct MaintenanceRequest {
     pub takes_over: bool,
     pub allows_downtime: bool,
 }
+
+/// Why this broker's metadata may be outdated.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Staleness {
+    /// Another node has applied more of the metadata log.
+    Behind,
+    /// Neither the controller nor another broker responds.
+    Isolated,
+    /// Shard 0 no longer runs.
+    Blocked,
+}

@@ -338,7 +338,7 @@ pub enum Message<D: Disk = DynDisk> {
     PartitionsChanged(Vec<PartitionChange>),
     CloseFetchSession(i32),
     /// The control shard checks that the receiver is not stuck.
-    Ping,
+    Ping(Option<condition::Staleness>),
     Pong,
     /// For shard 0, which reports them to the controller.
     Findings(Box<condition::Findings>),

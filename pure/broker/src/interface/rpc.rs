@@ -29,6 +29,8 @@ pub(crate) const PURGED_TAG: u32 = 10_001;
 pub(crate) const DECIDED_AT_TAG: u32 = 10_002;
 /// The tagged field of ApiVersions with the sender's clocks. Apache Kafka ignores it.
 pub(crate) const CLOCK_TAG: u32 = 10_003;
+/// The tagged field of a BrokerHeartbeat response with the sender's metadata offset. Apache Kafka ignores it.
+pub(crate) const METADATA_OFFSET_TAG: u32 = 10_004;
 /// The empty tagged field of ListOffsets with which a broker asks a leader to upload its records first. Older releases ignore it.
 pub(crate) const UPLOAD_TAG: u32 = 10_010;
 
@@ -67,6 +69,8 @@ pub(crate) enum RpcChannel {
     Conditions,
     /// The stop check's probes of other brokers.
     StopCheck,
+    /// Probes of the other brokers' metadata offsets.
+    Staleness,
     /// Clock readings, which any delay would distort.
     Clock,
     /// Waits for the uploads before a topic's deletion.

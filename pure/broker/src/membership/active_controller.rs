@@ -13,11 +13,12 @@ impl Membership {
             return;
         }
         context.broadcast(|| Message::ActiveController(active_controller.clone()));
-        self.set_active_controller(active_controller);
+        self.set_active_controller(context, active_controller);
     }
 
-    pub fn set_active_controller(&mut self, active_controller: Option<ActiveController>) {
+    pub fn set_active_controller(&mut self, context: &Context, active_controller: Option<ActiveController>) {
         let last = std::mem::replace(&mut self.active_controller, active_controller);
+        self.had_controller_at = last.as_ref().map(|_| context.now.at).or(self.had_controller_at);
         self.events.push_back(Event::ActiveController { last: last.and_then(|last| last.address) });
     }
 

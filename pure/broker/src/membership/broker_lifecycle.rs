@@ -112,6 +112,7 @@ impl Membership {
         if lifecycle.leaving_until.is_some_and(|until| until <= context.now.at) {
             return self.leave_now();
         }
+        self.staleness.note_heartbeat_due(context.now.at);
         if self.active_controller.is_none() {
             return self.tick_lifecycle_in(context, RETRY_MS);
         }
@@ -205,6 +206,7 @@ impl Membership {
     }
 
     fn on_heartbeat_response(&mut self, context: &mut Context, reply: HeartbeatReply) {
+        self.staleness.note_controller_response();
         let interval_ms = context.settings.unsigned("broker.heartbeat.interval.ms").max(1);
         let Some(lifecycle) = &mut self.lifecycle else {
             return;

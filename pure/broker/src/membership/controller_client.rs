@@ -5,7 +5,7 @@ use crate::context::Context;
 use crate::interface::backup::{PartitionUploads, UploadReport};
 use crate::interface::balancer::LoadReport;
 use crate::interface::operation::{ControllerOp, Outcome, ReplyTo};
-use crate::interface::rpc::{Rpc, RpcChannel, RpcError};
+use crate::interface::rpc::{METADATA_OFFSET_TAG, Rpc, RpcChannel, RpcError};
 use crate::membership::Membership;
 use crate::membership::broker_lifecycle::previous_epoch;
 use crate::membership::condition_requests::{maintenance_request, reported_condition, reserved};
@@ -250,7 +250,12 @@ impl Membership {
         };
         // Controllers that support cordons have version 2.
         let version = if request.cordoned_log_dirs.is_some() { 2 } else { 1 };
-        self.call_controller(context, RpcChannel::Heartbeat, version, &request, to, |response| {
+        let call = (RpcChannel::Heartbeat, version, &request);
+        self.call_controller_then(context, call, to, |membership, now, response| {
+            let field = response.unknown_tagged_fields.iter().find(|(tag, _)| *tag == METADATA_OFFSET_TAG);
+            if let Some(bytes) = field.and_then(|(_, bytes)| bytes.first_chunk()) {
+                membership.staleness.note_offset(now, types::Offset(i64::from_be_bytes(*bytes)));
+            }
             match response.error_code {
                 ErrorCode::NONE => Outcome::Controller(Reply::Heartbeat(Ok(HeartbeatReply {
                     is_caught_up: response.is_caught_up,
@@ -357,6 +362,16 @@ impl Membership {
         to: ReplyTo,
         read: impl FnOnce(C::Response) -> Outcome + Send + 'static,
     ) {
+        self.call_controller_then(context, (channel, version, request), to, |_, _, response| read(response));
+    }
+
+    fn call_controller_then<C: wire::Call>(
+        &mut self,
+        context: &mut Context,
+        (channel, version, request): (RpcChannel, i16, &C),
+        to: ReplyTo,
+        read: impl FnOnce(&mut Membership, types::Instant, C::Response) -> Outcome + Send + 'static,
+    ) {
         let Some(at) = self.controller_address() else {
             return context.done.push((to, refusal(ErrorCode::NOT_CONTROLLER)));
         };
@@ -366,9 +381,9 @@ impl Membership {
             _ => TIMEOUT_MS,
         };
         let rpc = Rpc { to: &at, channel, version, request, timeout_ms };
-        self.send_rpc(context, &rpc, move |_, context, result: Result<C::Response, RpcError>| {
+        self.send_rpc(context, &rpc, move |membership, context, result: Result<C::Response, RpcError>| {
             let outcome = match result {
-                Ok(response) => read(response),
+                Ok(response) => read(membership, context.now.at, response),
                 Err(error) => failed(&error),
             };
             context.done.push((to, outcome));

@@ -13,6 +13,9 @@ const INTERNAL_TOPICS: [(&str, &str, &str); 3] = [
     (SHARE_GROUP_STATE, "share groups", "share.coordinator.state.topic.replication.factor"),
 ];
 
+/// A handover or an election is no health issue for this long.
+const ELECTION_MS: u64 = 1_000;
+
 impl Membership {
     pub fn cluster_metrics(&mut self, context: &Context) -> ClusterMetrics {
         let image = &context.image;
@@ -48,7 +51,9 @@ impl Membership {
     /// The health issues of the cluster and of this broker's membership.
     pub fn health_issues(&self, context: &Context) -> Vec<HealthIssue> {
         let mut found = self.zookeeper_issues(context);
-        if self.active_controller.is_none() {
+        found.extend(super::staleness::health_issue(context));
+        let may_be_election = self.had_controller_at.is_some_and(|at| context.now.at.ms_since(at) < ELECTION_MS);
+        if self.active_controller.is_none() && !may_be_election {
             let in_zookeeper =
                 self.controller_host.as_ref().is_some_and(|controller_host| controller_host.store.is_zookeeper());
             let has_acls = context.settings.values.text("authorizer.class.name").is_some_and(|class| !class.is_empty());

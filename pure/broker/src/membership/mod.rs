@@ -19,6 +19,7 @@ mod quorum;
 mod rejected_registration;
 pub(crate) mod relocation;
 mod shard_watchdog;
+mod staleness;
 mod store_migration;
 pub(crate) mod zookeeper_mirror;
 
@@ -40,6 +41,8 @@ const SETTLED_AGAIN_MS: u64 = 10;
 
 pub(crate) struct Membership {
     active_controller: Option<ActiveController>,
+    /// When this node last had an active controller.
+    had_controller_at: Option<Instant>,
     /// An image has been received.
     image_known: bool,
     /// Only on shard 0, like `lifecycle`.
@@ -52,6 +55,7 @@ pub(crate) struct Membership {
     /// When the controller first refused this broker's id as a duplicate.
     duplicate_since: Option<Instant>,
     pub shard_watchdog: shard_watchdog::ShardWatchdog,
+    pub staleness: staleness::StalenessCheck,
     auto_join: auto_join::AutoJoin,
     controller_registration: controller_registration::ControllerRegistration,
     /// The metadata log has a voter set, which is how Kafka records `kraft.version` 1.
@@ -98,6 +102,7 @@ impl Membership {
         let lifecycle = lifecycle.flatten();
         Membership {
             active_controller,
+            had_controller_at: None,
             image_known,
             controller_host,
             lifecycle,
@@ -105,6 +110,7 @@ impl Membership {
             producer_ids: producer_ids::ProducerIdPool::default(),
             duplicate_since: None,
             shard_watchdog: shard_watchdog::ShardWatchdog::default(),
+            staleness: staleness::StalenessCheck::default(),
             auto_join: auto_join::AutoJoin::default(),
             controller_registration: controller_registration::ControllerRegistration::default(),
             has_dynamic_quorum: false,

@@ -282,7 +282,7 @@ impl Sessions {
         self.sessions.get(&id).is_some_and(|session| !session.parts.is_empty())
     }
 
-    /// Makes every session read all its partitions again, because the ACLs have changed.
+    /// Makes every session read all its partitions again.
     pub fn invalidate(&mut self) {
         self.sessions.values_mut().for_each(|session| session.reader = None);
     }

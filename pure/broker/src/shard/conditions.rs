@@ -23,6 +23,7 @@ pub(super) struct Conditions {
 
 impl Shard {
     pub(super) fn sample_stalls(&mut self) {
+        self.check_staleness();
         let (me, context) = (self.context.node.id, &mut self.context);
         let mut stalls = self.replicas.sample_stalls(context);
         stalls.extend(self.replication.leader_stalls(context));
@@ -35,6 +36,24 @@ impl Shard {
             self.supervise();
         } else if findings != Findings::default() {
             context.send_to_shard(ShardId(0), Message::Findings(Box::new(findings)));
+        }
+    }
+
+    pub(super) fn check_staleness(&mut self) {
+        self.membership.check_staleness(&mut self.context);
+        if self.context.staleness.is_some() {
+            // A session does not read its idle partitions, which other brokers may lead by now.
+            self.fetch_sessions.invalidate();
+        }
+    }
+
+    /// Closes the connection after a response from outdated metadata, so that the client asks another broker next.
+    pub(crate) fn close_if_stale(&self, step: Step) -> Step {
+        match step {
+            Step::Reply(frame) if self.context.staleness.is_some() => {
+                Step::Last(frame, "this broker's metadata is outdated".to_owned())
+            }
+            other => other,
         }
     }
 

@@ -392,7 +392,11 @@ impl Shard {
     fn take_message(&mut self, from: ShardId, message: Message) {
         self.membership.shard_watchdog.note_progress(self.context.now.at, from);
         match message {
-            Message::Ping => self.context.send_to_shard(from, Message::Pong),
+            Message::Ping(staleness) => {
+                self.membership.staleness.note_ping(self.context.now.at, staleness);
+                self.check_staleness();
+                self.context.send_to_shard(from, Message::Pong);
+            }
             Message::Pong => self.membership.shard_watchdog.note_pong(from),
             Message::Findings(findings) => self.take_findings(*findings),
             Message::Call { call, works: shard_ops } => self.serve(from, call, shard_ops),
@@ -414,7 +418,9 @@ impl Shard {
             Message::Time(time) => self.set_time(time),
             Message::CompareClocks => self.clock_check.request(),
             Message::DynamicQuorum => self.membership.has_dynamic_quorum = true,
-            Message::ActiveController(active_controller) => self.membership.set_active_controller(active_controller),
+            Message::ActiveController(active_controller) => {
+                self.membership.set_active_controller(&self.context, active_controller)
+            }
             Message::Suspect { broker, epoch } => self.heartbeats_lost(broker, epoch),
             Message::Doubt { broker } => self.replication.mark_suspected(&mut self.context, broker),
             Message::DirectoryFailed { directory, .. } => self.replicas.directory_failed(&mut self.context, directory),

@@ -99,7 +99,7 @@ fn a_clean_shutdown_appends_what_waits() {
 }
 
 fn replicated() -> Brokers {
-    let mut brokers = Brokers::start(3, 1, 1, &[]);
+    let mut brokers = Brokers::start(3, 1, 1, &[("vltava.demotion.enable", "false")]);
     idle_partitions::create(&mut brokers, &[]);
     write(&mut brokers, 2, -1);
     brokers

@@ -7,9 +7,10 @@ use wire::create_topics_request::CreatableTopic;
 use wire::metadata_request::MetadataRequestTopic;
 use wire::{CreateTopicsRequest, MetadataRequest};
 
-/// Brokers with one control shard and one data shard each. Broker 1 is the active controller.
+/// Brokers with one control shard and one data shard each. Broker 1 is the active controller. Demotion would act
+/// before the watchdog does.
 pub fn start(count: usize) -> Brokers {
-    let mut brokers = Brokers::start(0, 1, 1, &[]);
+    let mut brokers = Brokers::start(0, 1, 1, &[("vltava.demotion.enable", "false")]);
     brokers.has_control_shard = true;
     (0..count).for_each(|_| brokers.add(1));
     brokers.sleep_ms(5000);

@@ -16,7 +16,8 @@ fn metadata(brokers: &mut Brokers) -> MetadataResponse {
 
 /// Three brokers, the second of which leads the only partition.
 fn led_by_the_second(configs: &[(&str, &str)]) -> Brokers {
-    let mut brokers = Brokers::start(3, 1, 1, &[("metadata.log.max.record.bytes.between.snapshots", "2000")]);
+    let settings = [("metadata.log.max.record.bytes.between.snapshots", "2000"), ("vltava.demotion.enable", "false")];
+    let mut brokers = Brokers::start(3, 1, 1, &settings);
     let assignment = create_topics_request::CreatableReplicaAssignment {
         partition_index: 0,
         broker_ids: vec![2, 3, 1],

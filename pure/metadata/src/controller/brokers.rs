@@ -247,7 +247,7 @@ pub(super) fn awaits_sole_leader(image: &Image, settings: &Settings, id: NodeId)
     let rules = Rules::new(image, settings);
     let is_awaited = |partition: &Partition| {
         partition.counts_on(id)
-            && rules.confirms_sole_leader(partition)
+            && super::confirms_sole_leader(rules.image, partition)
             && partition.isr.iter().filter(|node| **node != id && rules.is_alive(**node)).count() == 1
     };
     image.topics_of(id).any(|topic| topic.partitions.iter().any(|it| is_awaited(it)) && rules.topic(topic).min_isr == 1)

@@ -52,7 +52,7 @@ fn alter_one(
     let topic_rules = rules.topic(topic);
     // A leader that stops as well must not become the only eligible replica.
     let is_confirmation = request.isr.len() == 1 && !partition.eligible_leader_replicas.is_empty();
-    if is_confirmation && !rules.is_alive(leader) && rules.confirms_sole_leader(partition) {
+    if is_confirmation && !rules.is_alive(leader) && super::confirms_sole_leader(rules.image, partition) {
         return Err(ErrorCode::INELIGIBLE_REPLICA);
     }
     let mut change = Change::new(&rules, &topic_rules, partition);

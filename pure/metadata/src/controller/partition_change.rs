@@ -20,6 +20,12 @@ use types::{NodeId, PartitionIndex, TopicId};
 /// The feature that keeps replicas eligible outside the ISR.
 pub(super) const ELIGIBLE_REPLICAS: &str = "eligible.leader.replicas.version";
 
+/// Whether the last follower of this partition stays eligible until the leader confirms that it runs; see
+/// [`Change::leave_on_failure`].
+pub(crate) fn confirms_sole_leader(image: &Image, partition: &Partition) -> bool {
+    keeps_eligible(image) && image.require(upgrade::CONFIRMED_SOLE_LEADERS).is_ok() && image.can_compare(partition)
+}
+
 pub(super) fn keeps_eligible(image: &Image) -> bool {
     image.feature(ELIGIBLE_REPLICAS).is_some_and(|level| level > 0)
 }
@@ -30,7 +36,6 @@ pub(super) struct Rules<'a> {
     settings: &'a Settings,
     keeps_eligible: bool,
     has_comparisons: bool,
-    confirms_sole_leaders: bool,
     /// Treated as fenced, regardless of the image.
     excluded: Option<NodeId>,
     /// Replaces this broker's registration in the image.
@@ -47,27 +52,12 @@ pub(super) struct TopicRules {
 impl<'a> Rules<'a> {
     pub fn new(image: &'a Image, settings: &'a Settings) -> Rules<'a> {
         let (keeps_eligible, has_comparisons) = (keeps_eligible(image), image.require(upgrade::REPLICA_REPAIR).is_ok());
-        let confirms_sole_leaders = keeps_eligible && image.require(upgrade::CONFIRMED_SOLE_LEADERS).is_ok();
-        Rules {
-            image,
-            settings,
-            keeps_eligible,
-            has_comparisons,
-            confirms_sole_leaders,
-            excluded: None,
-            replacement: None,
-        }
+        Rules { image, settings, keeps_eligible, has_comparisons, excluded: None, replacement: None }
     }
 
     /// See [`Image::compares_logs`].
     pub fn compares_logs(&self, partition: &Partition) -> bool {
         self.has_comparisons && self.image.can_compare(partition)
-    }
-
-    /// Whether the last follower of this partition stays eligible until the leader confirms that it runs; see
-    /// [`Change::leave_on_failure`].
-    pub fn confirms_sole_leader(&self, partition: &Partition) -> bool {
-        self.confirms_sole_leaders && self.compares_logs(partition)
     }
 
     /// Treats `node` as fenced.
@@ -175,7 +165,7 @@ impl<'a> Change<'a> {
     /// {3} with the ELR {2}, and to {} with the ELR {2, 3}. Any two brokers that return then include an eligible one.
     pub fn leave_on_failure(&mut self, node: NodeId) {
         self.leave_isr(node);
-        if self.rules.confirms_sole_leader(self.before) {
+        if confirms_sole_leader(self.rules.image, self.before) {
             self.eligible_below = 2;
         }
     }

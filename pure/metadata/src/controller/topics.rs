@@ -49,7 +49,7 @@ pub(super) fn create(
 
 /// An internal topic gets its configured replication factor, capped at the number of registered or expected brokers: a
 /// single node must work without configuration, and three nodes that are still starting must not create it with one
-/// replica.
+/// replica. As in Kafka, fenced brokers get replicas too, or one dead node would keep groups and transactions from starting.
 #[must_use]
 pub fn auto(image: &Image, settings: &Settings, name: &Text, voters: usize) -> NewTopic {
     let defaults = NewTopic { name: name.clone(), partitions: -1, replication_factor: -1, ..NewTopic::default() };
@@ -68,7 +68,6 @@ pub fn auto(image: &Image, settings: &Settings, name: &Text, voters: usize) -> N
         partitions: i32::try_from(settings.i64(spec.partitions)).expect("an INT configuration"),
         replication_factor: i16::try_from(replicas).expect("a SHORT configuration"),
         configs: spec.configs.into_iter().map(|(name, value)| (Text::from_static(name), Some(value))).collect(),
-        living_only: true,
         ..defaults
     }
 }

@@ -12,11 +12,13 @@ use std::rc::Rc;
 use types::Text;
 
 const LEVEL_MAX: &str = "vltava.version.max";
-const LATEST: i16 = 4;
+const LATEST: i16 = 5;
 
 impl Cluster {
     pub(super) fn upgrade_settings(&self) -> Option<(String, String)> {
-        self.has(Part::Upgrade).then(|| (LEVEL_MAX.to_owned(), (LATEST - 1).to_string()))
+        // Derived without a draw, so that the other settings of a seed stay the same.
+        let skipped = i16::from(self.scenario.rng.clone().one_in(2));
+        self.has(Part::Upgrade).then(|| (LEVEL_MAX.to_owned(), (LATEST - 1 - skipped).to_string()))
     }
 
     pub(super) fn upgrade_one(&mut self, world: &mut Sim) {

@@ -11,9 +11,12 @@ use crate::interface::operation::{Claim, Outcome, PartitionOp, ReplyTo, SessionI
 use crate::replicas::Replicas;
 use log::Log;
 use record::Header;
-use replica::{Failure, Fired, OffsetSpec};
+use replica::{Failure, Fired, Isolation, OffsetSpec};
 use std::collections::BTreeSet;
 use types::{ErrorCode, Instant, TopicPartition};
+
+/// A follower whose next fetch is this late may follow another leader.
+const SILENCE_MS: u64 = 1_000;
 
 /// What operations have left to do.
 #[derive(Default)]
@@ -78,11 +81,35 @@ impl Replicas {
             PartitionOp::Deny { producer, .. } => Some(*producer),
             _ => None,
         };
-        let outcome = self.perform_in_turn(context, partition, op, to);
+        let outcome = match context.staleness.is_some() && self.may_mislead(context, partition, &op) {
+            true => Some(Outcome::refused(ErrorCode::NOT_LEADER_OR_FOLLOWER, "this broker's metadata is outdated")),
+            false => self.perform_in_turn(context, partition, op, to),
+        };
         if let Some(producer) = verified {
             self.end_verification(context, partition, producer);
         }
         outcome
+    }
+
+    /// Whether a broker with outdated metadata must refuse a client's operation, because another broker may lead by now. The
+    /// write would be truncated, and the reader would wait for ever. Committed records can still be read.
+    fn may_mislead(&mut self, context: &Context, partition: TopicPartition, op: &PartitionOp) -> bool {
+        let Some(Ok(replica)) = self.table.admit(partition) else { return false };
+        let needs_leader = match op {
+            PartitionOp::Produce { .. } => true,
+            PartitionOp::Fetch(read) | PartitionOp::FetchInSession { read, .. } => {
+                let end = match read.isolation {
+                    Isolation::Committed => replica.last_stable_offset(),
+                    Isolation::HighWatermark | Isolation::LogEnd => replica.high_watermark(),
+                };
+                read.fetcher.is_none() && read.offset >= end
+            }
+            _ => false,
+        };
+        replica.note_sessions(|session| self.follower_sessions.polled_at(session));
+        let silence_us =
+            context.settings.unsigned("replica.fetch.wait.max.ms").saturating_add(SILENCE_MS).saturating_mul(1000);
+        needs_leader && !replica.was_leader_at(Instant(context.now.at.0.saturating_sub(silence_us)))
     }
 
     fn perform_in_turn(

@@ -28,7 +28,8 @@ fn a_hung_broker_is_bypassed_within_three_seconds_and_returns() {
     for (victim, without) in [(3, "1:12 2:12 1:12"), (1, "2:23 2:23 3:23")] {
         let mut brokers = start(&[("min.insync.replicas", "2")]);
         assert_eq!(controller(&mut brokers, 2), 1);
-        assert!(pause_ms(&mut brokers, victim, 6000) < 3000);
+        let paused_ms = pause_ms(&mut brokers, victim, 6000);
+        assert!(paused_ms < 2500, "{paused_ms} ms without broker {victim}");
         assert_eq!(layout(&mut brokers, 2), without);
         write_all(&mut brokers, 2);
         brokers.sleep_ms(8000);
@@ -39,6 +40,21 @@ fn a_hung_broker_is_bypassed_within_three_seconds_and_returns() {
         brokers.sleep_ms(10_000);
         assert!(partitions(&mut brokers, 2, "t").iter().all(|partition| partition.isr_nodes.len() == 3));
         assert!((1..=3).all(|node| health(&mut brokers, node).is_empty()));
+    }
+}
+
+#[test]
+fn a_broker_whose_disk_takes_no_appends_is_bypassed_as_a_follower_and_as_a_leader() {
+    for (victim, outcome, without) in
+        [(3, ErrorCode::NONE, "1:12 2:12 1:12"), (2, ErrorCode::NOT_LEADER_OR_FOLLOWER, "1:13 3:13 3:13")]
+    {
+        let mut brokers = start(&[]);
+        brokers.disks[victim - 1][0].set_congested(true);
+        let began = brokers.now.at;
+        assert_eq!(produce(&mut brokers, 2, "t", 1, "v"), outcome);
+        assert!(brokers.now.at.ms_since(began) < 2500);
+        assert_eq!(layout(&mut brokers, 1), without);
+        assert_eq!(logged(&brokers, &format!("demoting broker {victim}, because its disk is hung")), 1);
     }
 }
 

@@ -846,11 +846,10 @@ fn internal_topics_wait_for_the_brokers_of_the_quorum() {
         let topic = scenario.cluster.controller.auto_topic(&name, voters);
         scenario.cluster.create(vec![topic])
     };
-    let refused = "__consumer_offsets: INVALID_REPLICATION_FACTOR: Unable to replicate the partition 3 time(s): Only";
-    assert_eq!(make(&mut scenario, 3), format!("{refused} 1 broker(s) are alive."));
+    let refused = "__consumer_offsets: INVALID_REPLICATION_FACTOR: Unable to replicate the partition 3 time(s): The";
+    assert_eq!(make(&mut scenario, 3), format!("{refused} replication factor exceeds the 1 registered broker(s)."));
+    // Broker 3 is fenced.
     scenario.play("register 2; beat 2; register 3");
-    assert_eq!(make(&mut scenario, 1), format!("{refused} 2 broker(s) are alive."));
-    scenario.play("beat 3");
     assert_eq!(make(&mut scenario, 1), "__consumer_offsets: 50 partitions, 3 replicas");
 }
 
