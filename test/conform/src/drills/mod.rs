@@ -3,6 +3,7 @@
 //! A drill names the sections that it covers and takes its commands from their text. It runs the procedure twice, interrupts
 //! it, and makes the likely mistakes. The runner then restarts the cluster, kills one more node and compares the contents.
 
+mod availability;
 pub mod cluster;
 mod copying;
 mod damage;
@@ -70,6 +71,7 @@ fn all() -> impl Iterator<Item = &'static Drill> {
         groups::DRILLS,
         racks::DRILLS,
         restarts::DRILLS,
+        availability::DRILLS,
         disks::DRILLS,
         damage::DRILLS,
         scaling::DRILLS,

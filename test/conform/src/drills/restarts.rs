@@ -8,7 +8,11 @@ pub const DRILLS: &[Drill] = &[
     Drill { name: "restart-node", covers: &[("restarts.md", "Restart a failed node")], is_quick: false, run: node },
     Drill {
         name: "rolling-restart",
-        covers: &[("restarts.md", "Rolling restart"), ("restarts.md", "Check whether a node may stop")],
+        covers: &[
+            ("restarts.md", "Maintenance"),
+            ("restarts.md", "Rolling restart"),
+            ("restarts.md", "Check whether a node may stop"),
+        ],
         is_quick: true,
         run: rolling,
     },
@@ -42,11 +46,22 @@ fn node(cluster: &mut Cluster) -> Outcome {
 
 fn rolling(cluster: &mut Cluster) -> Outcome {
     cluster.start_three()?;
+    let (start, end) = (cluster.documented("start 2 --wait")?, cluster.documented("maintenance end 2")?);
+    // The operator changes their mind.
+    cluster.run(&start)?;
+    cluster.run(&end)?;
     for id in [1, 2, 3, 3, 2, 1] {
-        cluster.step("can-stop --wait")?;
+        let other = id % 3 + 1;
+        cluster.run(&swap_nodes(&start, [2, id]))?;
+        // Mistake: a second operator starts on another node.
+        cluster.refuse(&format!("vltava broker maintenance start {other}"), "maintenance")?;
         cluster.wait_output(&swap_nodes(&cluster.documented("/health/can-stop")?, [1, id]), "yes")?;
         cluster.stop(&[id])?;
-        cluster.refuse(&swap_nodes(&cluster.documented("can-stop 2")?, [2, id % 3 + 1]), "do not stop")?;
+        cluster.refuse(&swap_nodes(&cluster.documented("can-stop 2")?, [2, other]), "do not stop")?;
+        if id == 2 {
+            cluster.wait("a longer maintenance", |cluster| cluster.step("--extend"))?;
+            cluster.wait("a report without problems", |cluster| cluster.run("vltava doctor"))?;
+        }
         cluster.start(id)?;
     }
     cluster.step("can-stop --wait")?;

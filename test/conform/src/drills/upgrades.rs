@@ -5,14 +5,18 @@ use super::{Drill, Outcome, ensure, releases, tiering};
 use std::path::{Path, PathBuf};
 
 const PAGE: &str = "upgrade.md";
-const UPGRADE: &[(&str, &str)] =
-    &[(PAGE, "Rolling upgrade"), (PAGE, "Finalize"), (PAGE, "Rollback"), ("restarts.md", "Rolling restart")];
+const UPGRADE: &[(&str, &str)] = &[
+    (PAGE, "Rolling upgrade"),
+    (PAGE, "Finalize"),
+    (PAGE, "Rollback"),
+    ("restarts.md", "Rolling restart without maintenance"),
+];
 
 pub const DRILLS: &[Drill] = &[
     Drill { name: "upgrade-6bb0077", covers: UPGRADE, is_quick: false, run: from_level_1 },
     Drill { name: "upgrade-9a06232", covers: UPGRADE, is_quick: false, run: |cluster| upgrade(cluster, "9a06232") },
     Drill { name: "upgrade-f2c0cdb", covers: UPGRADE, is_quick: false, run: |cluster| upgrade(cluster, "f2c0cdb") },
-    Drill { name: "upgrade-574ba19a", covers: UPGRADE, is_quick: true, run: within_level },
+    Drill { name: "upgrade-574ba19a", covers: UPGRADE, is_quick: true, run: from_last_release },
     Drill { name: "internal-topics", covers: &[(PAGE, "Repair an internal topic")], is_quick: false, run: repair },
 ];
 
@@ -28,13 +32,14 @@ fn from_level_1(cluster: &mut Cluster) -> Outcome {
     cluster.verify()
 }
 
-/// The last release has this build's level, so there is nothing to finalize, and each must read what the other has written.
-fn within_level(cluster: &mut Cluster) -> Outcome {
+/// Until the upgrade is finalized, each release must read what the other has written, also in the bucket.
+fn from_last_release(cluster: &mut Cluster) -> Outcome {
     cluster.settings += &format!("vltava.remote.storage.url=file://bucket\n{}", tiering::SETTINGS);
     let (old, new) = start_release(cluster, "574ba19a")?;
     (1..=3).try_for_each(|id| switch(cluster, id, &new))?;
-    cluster.step("--finalize")?;
-    cluster.wait_output(&cluster.documented("cluster upgrade$")?, "\nfinalized")?;
+    let status = cluster.documented("cluster upgrade$")?;
+    cluster.wait_output(&status, "\nready")?;
+    cluster.refuse("vltava broker maintenance start 1 --wait", "needs vltava.version 5")?;
     cluster.change_metadata()?;
 
     // Interruption: all nodes crash, and two come back rolled back.
@@ -44,10 +49,14 @@ fn within_level(cluster: &mut Cluster) -> Outcome {
     }
     cluster.start_all()?;
     cluster.wait("a clean report", |cluster| cluster.step("doctor"))?;
-    for binary in [old, new] {
+    for binary in [&old, &new] {
         cluster.wait_output(&format!("'{}' bucket verify --from file://bucket", binary.display()), "restorable")?;
     }
-    Ok(())
+
+    (1..=2).try_for_each(|id| switch(cluster, id, &new))?;
+    cluster.wait_output(&status, "\nready")?;
+    cluster.step("--finalize")?;
+    cluster.wait_output(&status, "\nfinalized")
 }
 
 /// Starts and populates three nodes of a release. Returns its binary and the current one.
