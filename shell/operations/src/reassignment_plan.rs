@@ -254,10 +254,7 @@ pub async fn cancel_moves(
         refused.retain(|(_, why)| why.code != vltava_client::ErrorCode::NO_REASSIGNMENT_IN_PROGRESS);
     }
     let live = ClusterSnapshot::take(session).await?.live_brokers();
-    let kept = match throttle::Temporary::begin(session, &live).await {
-        Ok(throttle) => throttle.end().await,
-        Err(error) => vec![error.message],
-    };
+    let kept = throttle::clear_temporary(session, &live).await;
     for why in &kept {
         session.warn(&format!("failed to remove a throttle: {why}"));
     }

@@ -108,6 +108,23 @@ pub(crate) fn not_set(error: OperationError) -> OperationError {
     }
 }
 
+/// Removes the throttles of reassignments, as far as it can, and keeps the operator's. Returns the distinct errors.
+pub async fn clear_temporary(session: &dyn AdminSession, live: &BTreeSet<NodeId>) -> Vec<String> {
+    let mut errors = BTreeSet::new();
+    // A principal that may not change throttles often cannot see them either, and must not be told that they are gone.
+    if let Some(node) = live.first() {
+        let changes = vec![(Text::from_static(RATES[0]), ConfigChange::Delete)];
+        let validated =
+            session.request("changing throttles", session.client().alter_configs(broker(*node), changes, true));
+        errors.extend(validated.await.err().map(|error| error.message));
+    }
+    match Temporary::begin(session, live).await {
+        Ok(throttle) => errors.extend(throttle.end().await),
+        Err(error) => errors.extend([error.message]),
+    }
+    errors.into_iter().collect()
+}
+
 /// Continues after an error, and returns them all.
 pub async fn clear_topics(session: &dyn AdminSession, topics: &BTreeSet<String>) -> Vec<OperationError> {
     let mut errors = Vec::new();
