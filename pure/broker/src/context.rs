@@ -139,6 +139,8 @@ pub(crate) enum Deadline {
     Lifecycle,
     /// The control shard checks that the data shards respond.
     ShardProbe,
+    /// A new controller retries the commands that wait for the brokers' heartbeats.
+    HeldCommands,
     /// Retries a shutdown that is waiting.
     Leave,
     /// Whether this node should vote.

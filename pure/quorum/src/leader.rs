@@ -377,10 +377,10 @@ impl<D: Disk> Quorum<D> {
     }
 
     /// Resigns if the other voters can elect one that `is_fit` at once, and returns whether it did. It does not touch the disk,
-    /// which may be why it resigns.
-    pub fn hand_over(&mut self, now: Now, is_fit: &dyn Fn(NodeId) -> bool) -> bool {
+    /// which may be why it resigns. For the last `blocked_ms`, this node may have kept their fetches from arriving.
+    pub fn hand_over(&mut self, now: Now, blocked_ms: u64, is_fit: &dyn Fn(NodeId) -> bool) -> bool {
         let Role::Leader(leading) = &self.role else { return false };
-        let (voters, silence_max_ms) = (self.storage.voters(), 2 * self.config.fetch_wait_ms());
+        let (voters, silence_max_ms) = (self.storage.voters(), 2 * self.config.fetch_wait_ms() + blocked_ms);
         let others = voters.iter().filter(|voter| voter.id != self.config.node);
         let running: Vec<(ReplicaKey, &Progress)> = others
             .filter_map(|voter| leading.progress_of(voter))

@@ -338,7 +338,7 @@ pub enum Message<D: Disk = DynDisk> {
     PartitionsChanged(Vec<PartitionChange>),
     CloseFetchSession(i32),
     /// The control shard checks that the receiver is not stuck.
-    Ping(Option<condition::Staleness>),
+    Ping,
     Pong,
     /// For shard 0, which reports them to the controller.
     Findings(Box<condition::Findings>),
@@ -371,6 +371,8 @@ pub enum Message<D: Disk = DynDisk> {
     DynamicQuorum,
     /// The result of a comparison of the nodes' clocks.
     Time(clock::ClusterTime),
+    /// Shard 0 has found the metadata outdated, or current again.
+    Staleness(Option<condition::Staleness>),
     /// Another node may disagree about the time.
     CompareClocks,
     /// The connection that carried a broker's heartbeats is closed.

@@ -62,7 +62,7 @@ impl Membership {
         watchdog.lag_probes = if watchdog.silent.is_empty() { watchdog.lag_probes.saturating_sub(1) } else { 2 };
         for shard in context.node.data_shards() {
             watchdog.silent.entry(shard).or_insert_with(|| {
-                context.send_to_shard(shard, Message::Ping(context.staleness));
+                context.send_to_shard(shard, Message::Ping);
                 (0, context.now.at)
             });
         }

@@ -5,9 +5,10 @@
 //! - The controller's metadata offset, in each heartbeat response.
 //! - The other nodes, which it probes while its heartbeats fail. If they know no more than it does, or refuse the connection, the
 //!   whole cluster lacks a controller and every broker goes on serving.
-//! - The pings of shard 0, which applies the metadata log.
+//! - The pings of the control shard, which applies the metadata log.
 
 use crate::context::Context;
+use crate::interface::Message;
 use crate::interface::condition::Staleness;
 use crate::interface::metrics::HealthIssue;
 use crate::interface::rpc::{Rpc, RpcChannel, RpcError};
@@ -33,8 +34,10 @@ pub(crate) struct StalenessCheck {
     round: Option<Round>,
     /// All probes of the last round timed out.
     is_isolated: bool,
-    /// The last ping from shard 0, on a data shard.
-    ping: Option<(Instant, Option<Staleness>)>,
+    /// What shard 0 has found.
+    pub verdict: Option<Staleness>,
+    /// When the control shard last pinged this data shard.
+    pub pinged_at: Option<Instant>,
 }
 
 /// The probes in flight.
@@ -57,23 +60,21 @@ impl StalenessCheck {
     pub fn note_offset(&mut self, now: Instant, offset: Offset) {
         self.target = Some(self.target.map_or((offset, now), |(target, since)| (target.min(offset), since)));
     }
-
-    pub fn note_ping(&mut self, now: Instant, verdict: Option<Staleness>) {
-        self.ping = Some((now, verdict));
-    }
 }
 
 impl Membership {
     /// Updates `context.staleness`. Call it about every second.
     pub(crate) fn check_staleness(&mut self, context: &mut Context) {
         let has_others = context.image.alive_brokers().any(|broker| broker.id != context.node.id);
-        let verdict = match context.me {
-            ShardId(0) => self.judge_metadata(context),
-            _ => self.staleness.ping.and_then(|(at, verdict)| {
-                let silence_ms_max = (context.settings.unsigned("broker.session.timeout.ms") / 2).max(BEHIND_MS_MAX);
-                verdict.or((context.now.at.ms_since(at) > silence_ms_max).then_some(Staleness::Blocked))
-            }),
-        };
+        if context.me == ShardId(0) {
+            let verdict = self.judge_metadata(context);
+            if std::mem::replace(&mut self.staleness.verdict, verdict) != verdict {
+                context.broadcast(|| Message::Staleness(verdict));
+            }
+        }
+        let silence_ms_max = (context.settings.unsigned("broker.session.timeout.ms") / 2).max(BEHIND_MS_MAX);
+        let is_blocked = self.staleness.pinged_at.is_some_and(|at| context.now.at.ms_since(at) > silence_ms_max);
+        let verdict = self.staleness.verdict.or(is_blocked.then_some(Staleness::Blocked));
         context.staleness = verdict.filter(|_| has_others && !context.stopping);
     }
 

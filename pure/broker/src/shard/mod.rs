@@ -355,7 +355,13 @@ impl Shard {
                 Deadline::Balancer => self.drive_balancer(),
                 Deadline::Tokens => self.membership.end_tokens(&mut self.context),
                 Deadline::Lifecycle => self.membership.tick_lifecycle(&mut self.context),
-                Deadline::ShardProbe => self.membership.probe_shards(&mut self.context),
+                Deadline::ShardProbe => {
+                    self.membership.probe_shards(&mut self.context);
+                    if self.membership.shard_watchdog.silent_since().is_some() {
+                        self.conditions.sampler.note_activity(&mut self.context);
+                    }
+                }
+                Deadline::HeldCommands => self.membership.release_commands(&mut self.context),
                 Deadline::Leave => self.leave(),
                 Deadline::AutoJoin => self.membership.consider_voting(&mut self.context),
             }
@@ -392,10 +398,14 @@ impl Shard {
     fn take_message(&mut self, from: ShardId, message: Message) {
         self.membership.shard_watchdog.note_progress(self.context.now.at, from);
         match message {
-            Message::Ping(staleness) => {
-                self.membership.staleness.note_ping(self.context.now.at, staleness);
+            Message::Ping => {
+                self.membership.staleness.pinged_at = Some(self.context.now.at);
                 self.check_staleness();
                 self.context.send_to_shard(from, Message::Pong);
+            }
+            Message::Staleness(verdict) => {
+                self.membership.staleness.verdict = verdict;
+                self.check_staleness();
             }
             Message::Pong => self.membership.shard_watchdog.note_pong(from),
             Message::Findings(findings) => self.take_findings(*findings),

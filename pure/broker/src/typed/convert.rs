@@ -138,7 +138,7 @@ fn job_done<A: Disk, B: Disk>(done: JobDone<A>) -> JobDone<B> {
 fn message<A: Disk, B: Disk>(message: Message<A>) -> Message<B> {
     convert!(message, Message [
         Call { call, works }, Return { call, outcomes }, Cancel { call }, PartitionsChanged(changes), CloseFetchSession(session),
-        Ping(staleness), Pong, Findings(findings), CheckpointSoon, CheckpointOutdated,
+        Ping, Pong, Staleness(staleness), Findings(findings), CheckpointSoon, CheckpointOutdated,
         ApplySlice, Recovered, Closed { rows, recovered }, Image { image, delta, number }, ImageSeen { number },
         ActiveController(controller), DynamicQuorum, Suspect { broker, epoch }, Doubt { broker },
         DirectoryFailed { directory, reason }, Stop, Time(time), CompareClocks,

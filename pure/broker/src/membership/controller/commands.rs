@@ -1,6 +1,6 @@
 //! Runs controller operations on the active controller, or sends them to it from another node.
 
-use crate::context::Context;
+use crate::context::{Context, Deadline};
 use crate::interface::Level;
 use crate::interface::operation::{ControllerOp, Outcome, ReplyTo};
 use crate::membership::Membership;
@@ -10,11 +10,14 @@ use metadata::controller::{Command, Decision, NewTopic, Registration, Reply};
 use metadata::names::is_internal;
 use metadata::{Broker, upgrade};
 use std::collections::BTreeSet;
-use types::{ErrorCode, LeaderEpoch};
+use types::{ErrorCode, Instant, LeaderEpoch};
 
 const REFUSAL_LOG_INTERVAL_MS: u64 = 10_000;
 /// A heartbeat that finds the log idle for this long advances it. Kafka's default `metadata.max.idle.interval.ms`.
 const IDLE_MAX_MS: u64 = 500;
+/// By then, the probes of a new controller have fenced the brokers that do not respond.
+const HOLD_MS_MAX: u64 = 1_000;
+const HOLD_POLL_MS: u64 = 5;
 
 impl Membership {
     pub(crate) fn perform_controller(
@@ -35,6 +38,13 @@ impl Membership {
         let Some(active) = &mut controller_host.active else {
             return self.send_to_controller(context, shard_op, to);
         };
+        if active.must_hold(now.at, &shard_op) {
+            if active.held.is_empty() {
+                context.set_timer(now.at.plus_ms(HOLD_POLL_MS), Deadline::HeldCommands);
+            }
+            active.held.push((shard_op, to));
+            return None;
+        }
         let is_idle = now.at.ms_since(active.appended_at) >= IDLE_MAX_MS;
         let command = match shard_op {
             ControllerOp::Decide(Command::Heartbeat(mut heartbeat)) => {
@@ -93,6 +103,14 @@ impl Membership {
         outcome
     }
 
+    pub(crate) fn release_commands(&mut self, context: &mut Context) {
+        let Some(active) = self.controller_host.as_mut().and_then(|host| host.active.as_mut()) else { return };
+        for (shard_op, to) in std::mem::take(&mut active.held) {
+            let outcome = self.perform_controller(context, shard_op, to);
+            context.done.extend(outcome.map(|outcome| (to, outcome)));
+        }
+    }
+
     /// Runs a command on the active controller. Call `drive_quorum` afterwards.
     pub(crate) fn decide(&mut self, context: &mut Context, command: &Command, to: Option<ReplyTo>) -> Option<Outcome> {
         let now = context.now;
@@ -123,16 +141,33 @@ impl Membership {
         if controller_host.active.as_ref().is_some_and(|active| active.epoch <= epoch)
             && let Some(active) = controller_host.active.take()
         {
-            for decided in active.waiting {
+            let decided = active.waiting.iter().filter_map(|decided| decided.to);
+            for to in decided.chain(active.held.iter().map(|(_, to)| *to)) {
                 let refused =
-                    || Outcome::refused(ErrorCode::NOT_CONTROLLER, "this node is no longer the active controller");
-                context.done.extend(decided.to.map(|to| (to, refused())));
+                    Outcome::refused(ErrorCode::NOT_CONTROLLER, "this node is no longer the active controller");
+                context.done.push((to, refused));
             }
         }
     }
 }
 
 impl Active {
+    /// Whether an operation creates partitions before this new controller knows which brokers run. A broker that has restarted
+    /// meanwhile would enter their ISRs, and could not tell later whether it has lost their logs or never had them.
+    fn must_hold(&self, now: Instant, shard_op: &ControllerOp) -> bool {
+        let creates = matches!(
+            shard_op,
+            ControllerOp::Decide(Command::CreateTopics { .. } | Command::CreatePartitions { .. })
+                | ControllerOp::CreateInternal(_)
+                | ControllerOp::AutoCreate(_)
+        );
+        let brokers = || self.machine.image().alive_brokers();
+        creates
+            && now.ms_since(self.activated_at) < HOLD_MS_MAX
+            && brokers().nth(1).is_some()
+            && brokers().any(|broker| broker.is_vltava() && !self.last_heartbeat.contains_key(&broker.id))
+    }
+
     /// Logs the decisions that no response explains to the operator.
     fn log_decision(&mut self, context: &mut Context, command: &Command, decision: &Decision) {
         if let Reply::RegisterBroker(Err(refused)) = &decision.reply

@@ -15,7 +15,7 @@ mod snapshots;
 mod voter_features;
 
 use crate::interface::metrics::MetadataLogMetrics;
-use crate::interface::operation::ReplyTo;
+use crate::interface::operation::{ControllerOp, ReplyTo};
 use crate::membership::controller::publisher::Unseen;
 use crate::membership::controller::snapshot_loading::Loading;
 use crate::membership::metadata_store::MetadataStore;
@@ -77,6 +77,9 @@ pub(crate) struct Active {
     /// When a registration was last logged as too old. Such a broker retries twice a second.
     refusal_logged_at: Option<Instant>,
     appended_at: Instant,
+    activated_at: Instant,
+    /// See `Active::must_hold`.
+    held: Vec<(ControllerOp, ReplyTo)>,
 }
 
 /// A decision that is not committed yet.
@@ -186,6 +189,8 @@ impl ControllerHost {
             lost: BTreeSet::new(),
             refusal_logged_at: None,
             appended_at: now.at,
+            activated_at: now.at,
+            held: Vec::new(),
         }));
         if self.image.backup_writer().is_some() {
             // First of all: after a rollback, this controller's own records would soon pass the offset of the newest backup.

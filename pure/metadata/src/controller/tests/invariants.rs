@@ -56,8 +56,10 @@ fn check_partition(image: &Image, topic: &Topic, partition: &Partition, of: &str
     assert_eq!(partition.leader.is_none(), partition.isr.is_empty(), "a leader and in-sync replicas go together: {of}");
     let fenced = |node: &NodeId| image.broker(*node).is_none_or(|broker| broker.fenced);
     assert!(!partition.isr.iter().any(fenced), "a dead broker is in sync: {of}");
+    // A sole leader commits nothing until it has cleared the ELR.
+    let confirmed_from = if crate::controller::confirms_sole_leader(image, partition) { 2 } else { 0 };
     assert!(
-        eligible.is_empty() || partition.isr.len() < effective_min_isr(image, topic, partition),
+        eligible.is_empty() || partition.isr.len() < effective_min_isr(image, topic, partition).max(confirmed_from),
         "too many eligible: {of}"
     );
 }
