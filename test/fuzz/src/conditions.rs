@@ -9,7 +9,7 @@ const WORDS: &[&str] = &["1", "-1", "99999999999999999999", "slow", "low-space",
 
 pub fn run(rng: &mut Rng) {
     let (mut image, broker) = (Image::default(), Text::from_static("-2"));
-    let name = Text::from_static(crate::pick(rng, NAMES));
+    let name = Text::from_static(crate::pick::<&str>(rng, NAMES));
     let value = Text::from((0..rng.below(6)).map(|_| *crate::pick(rng, WORDS)).collect::<Vec<_>>().join(" "));
     let mut set = |value| {
         image.apply_all(&[config_record(ResourceKind::Broker, &broker, &name, value)]).expect("any config applies");
