@@ -345,6 +345,11 @@ impl Context {
         }
     }
 
+    /// Whether only a demotion for delays may keep this replica out of the ISR. No throttle applies to it, as in the ISR.
+    pub fn is_demoted_replica(&self, partition: TopicPartition, node: NodeId) -> bool {
+        self.image.lags(node) && self.image.partition(partition).is_some_and(|it| !it.adding_replicas.contains(&node))
+    }
+
     /// The outcome of an operation that completed while it was being started.
     pub fn take_done(&mut self, to: ReplyTo) -> Option<Outcome> {
         let at = self.done.iter().position(|(other, _)| *other == to)?;

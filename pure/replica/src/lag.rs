@@ -43,7 +43,7 @@ impl<D: Disk> Replica<D> {
         let mut in_sync = leading.followers.iter().filter(|it| leading.may_be_in_sync(it.id)).peekable();
         match in_sync.peek() {
             Some(_) => in_sync.any(|it| it.fetched_at.max(it.polled_at).unwrap_or(leading.since) >= since),
-            None => !leading.is_under_min_isr(log.config()),
+            None => !leading.is_under_min_isr(log.config()) && !leading.has_eligible,
         }
     }
 

@@ -189,10 +189,10 @@ impl LeaderState {
         self.isr.contains(&id) || self.proposal.as_ref().is_some_and(|proposal| proposal.added.contains(&id))
     }
 
-    /// Whether offsets beyond this log's end certainly do not exist. Only an in-sync replica can have replaced this
-    /// leader.
+    /// Whether offsets beyond this log's end certainly do not exist. Only an in-sync or eligible replica can have
+    /// replaced this leader.
     pub(crate) fn is_log_end_authoritative(&mut self, now: Instant) -> bool {
-        let is_alone = !self.followers.iter().any(|follower| self.may_be_in_sync(follower.id));
+        let is_alone = !self.has_eligible && !self.followers.iter().any(|follower| self.may_be_in_sync(follower.id));
         if is_alone || matches!(self.leadership_check, LeadershipCheck::Settled { until } if now < until) {
             return true;
         }

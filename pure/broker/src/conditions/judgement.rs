@@ -48,6 +48,11 @@ pub(super) enum Severity {
     Stalled,
 }
 
+/// How many of the running brokers may be demoted for delays.
+pub(super) fn minority(brokers: usize) -> usize {
+    (brokers.saturating_sub(1) / 2).max(1)
+}
+
 /// `brokers` is the number of running brokers.
 pub(super) fn suspects(
     mut left: Vec<Observation>,
@@ -56,20 +61,22 @@ pub(super) fn suspects(
     is_demoted: &dyn Fn(NodeId) -> bool,
 ) -> Vec<Suspect> {
     let mut picked = Vec::new();
-    while picked.len() < (brokers.saturating_sub(1) / 2).max(1)
+    while picked.len() < minority(brokers)
         && let Some(node) = most_involved(&left, policy, is_demoted)
     {
-        let own: Vec<Observation> = left.extract_if(.., |it| it.involves(node)).collect();
+        // Without a third broker, the delays that the other one causes are all there is to compare with.
+        let is_own = |it: &mut Observation| it.delay.node == node || it.observer == node && brokers > 2;
+        let own: Vec<Observation> = left.extract_if(.., is_own).collect();
         picked.push((node, own));
     }
-    picked.into_iter().filter_map(|(node, own)| judge(node, &own, worst(&left), policy)).collect()
+    picked.into_iter().filter_map(|(node, own)| judge(node, &own, &left, policy)).collect()
 }
 
 /// An observer that nobody waits for is suspected only if it is demoted already: the brokers that it waits for may be dead.
 fn most_involved(all: &[Observation], policy: &Policy, is_demoted: &dyn Fn(NodeId) -> bool) -> Option<NodeId> {
     let is_significant =
         |it: &&Observation| it.delay.delayed_ms >= SUSPECTED_MS_MIN || it.delay.wait_ms >= policy.timeout_ms;
-    let significant = || all.iter().filter(is_significant);
+    let significant = || all.iter().filter(|it| it.delay.is_recent).filter(is_significant);
     let demoted = significant().map(|it| it.observer).filter(|node| is_demoted(*node));
     let candidates: BTreeSet<NodeId> = significant().map(|it| it.delay.node).chain(demoted).collect();
     candidates.into_iter().max_by_key(|node| {
@@ -81,14 +88,17 @@ fn most_involved(all: &[Observation], policy: &Policy, is_demoted: &dyn Fn(NodeI
 }
 
 /// The longest current wait, and the largest total.
-fn worst(observations: &[Observation]) -> (u64, u64) {
-    observations.iter().fold((0, 0), |(wait, total), it| (it.delay.wait_ms.max(wait), it.delay.delayed_ms.max(total)))
+fn worst<'a>(observations: impl IntoIterator<Item = &'a Observation>) -> (u64, u64) {
+    observations
+        .into_iter()
+        .fold((0, 0), |(wait, total), it| (it.delay.wait_ms.max(wait), it.delay.delayed_ms.max(total)))
 }
 
-fn judge(node: NodeId, own: &[Observation], (usual_wait_ms, usual_ms): (u64, u64), policy: &Policy) -> Option<Suspect> {
-    let (wait_ms, delayed_ms) = worst(own);
+fn judge(node: NodeId, own: &[Observation], others: &[Observation], policy: &Policy) -> Option<Suspect> {
+    let ((wait_ms, delayed_ms), (usual_wait_ms, usual_ms)) = (worst(own), worst(others));
+    let (_, recent_ms) = worst(others.iter().filter(|it| it.delay.is_recent));
     let is_stalled =
-        wait_ms >= policy.timeout_ms && wait_ms >= usual_wait_ms.saturating_mul(FACTOR) && delayed_ms >= usual_ms;
+        wait_ms >= policy.timeout_ms && wait_ms >= usual_wait_ms.saturating_mul(FACTOR) && delayed_ms >= recent_ms;
     let stands_out = delayed_ms >= usual_ms.saturating_mul(FACTOR) && own.iter().any(|it| it.delay.is_recent);
     let (severity, cause) = match (is_stalled, stands_out) {
         (true, _) => (Severity::Stalled, Cause::Unresponsive),
@@ -109,12 +119,12 @@ impl Observation {
 mod tests {
     use super::*;
 
-    /// Each report is `(observer, node, wait_ms, delayed_ms)`. Broker 9 is demoted.
+    /// Each report is `(observer, node, wait_ms, delayed_ms)`. Broker 9 is demoted, and the delays of broker 8 are over.
     fn check(brokers: usize, reports: &[(i32, i32, u64, u64)], expected: &[(i32, Severity)]) {
         let policy = Policy { is_enabled: true, timeout_ms: 1500, demotes_slow: true, quiet_ms: 0 };
         let observation = |&(observer, node, wait_ms, delayed_ms): &(i32, i32, u64, u64)| Observation {
             observer: NodeId(observer),
-            delay: Delay { node: NodeId(node), wait_ms, delayed_ms, is_recent: true, is_disk: false },
+            delay: Delay { node: NodeId(node), wait_ms, delayed_ms, is_recent: node != 8, is_disk: false },
             cause: None,
         };
         let found = suspects(reports.iter().map(observation).collect(), brokers, &policy, &|node| node.0 == 9);
@@ -130,6 +140,8 @@ mod tests {
         check(3, &[(1, 1, 0, 9000), (2, 2, 0, 9000), (3, 3, 0, 4000)], &[]);
         check(3, &[(1, 3, 2500, 2100), (1, 2, 200, 2000)], &[(3, Severity::Stalled)]);
         check(3, &[(1, 3, 2000, 1600), (1, 2, 2000, 1600)], &[]);
+        check(2, &[(1, 2, 400, 4000), (2, 1, 300, 3000)], &[]);
+        check(2, &[(1, 2, 400, 4000)], &[(2, Severity::Slow)]);
     }
 
     #[test]
@@ -137,6 +149,7 @@ mod tests {
         check(3, &[(3, 1, 9000, 9000), (1, 3, 2000, 1600), (2, 3, 2000, 1600)], &[(3, Severity::Stalled)]);
         check(3, &[(9, 1, 9000, 9000), (1, 9, 2000, 1600)], &[(9, Severity::Stalled)]);
         check(3, &[(9, 1, 9000, 9000)], &[(9, Severity::Stalled)]);
+        check(3, &[(8, 8, 0, 2000), (8, 2, 1500, 1100)], &[(2, Severity::Stalled)]);
         let two = [(1, 4, 2000, 1600), (2, 4, 2000, 1600), (1, 5, 2000, 1600)];
         check(5, &two, &[(4, Severity::Stalled), (5, Severity::Stalled)]);
     }

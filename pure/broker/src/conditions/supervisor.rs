@@ -3,9 +3,9 @@
 //! Nothing here outlives a controller epoch. A new controller starts every quiet period again.
 
 use super::WINDOW_MS;
-use super::judgement::{Observation, Severity, Suspect, suspects};
+use super::judgement::{Observation, Severity, Suspect, minority, suspects};
 use crate::interface::condition::{ConditionReport, Delay};
-use metadata::condition::{Cause, Demotion, Maintenance, Policy};
+use metadata::condition::{Cause, Demotion, Fitness, Maintenance, Policy};
 use metadata::config::Settings;
 use metadata::controller::Heartbeat;
 use metadata::stop_check::{Risk, risks};
@@ -95,6 +95,22 @@ impl Supervisor {
             // A single broker has nobody to hand over to.
             if next.as_ref() != current && (running > 1 || current.is_some()) {
                 changes.push((broker.id, next));
+            }
+        }
+        // A broker that only waits out its quiet period makes room for one that is sick now, and takes its place in the ISRs.
+        let lags = |demotion: &Demotion| demotion.cause.fitness() == Fitness::Lags;
+        let next_lags = |node: NodeId| match changes.iter().find(|(changed, _)| *changed == node) {
+            Some((_, next)) => next.as_ref().is_some_and(lags),
+            None => image.lags(node),
+        };
+        let mut lagging = Vec::from_iter(image.alive_brokers().map(|broker| broker.id).filter(|node| next_lags(*node)));
+        let excess = lagging.len().saturating_sub(minority(running));
+        lagging.retain(|node| suspects.iter().all(|suspect| suspect.node != *node));
+        lagging.sort_by_key(|node| self.brokers.get(node).map(|watched| watched.sick_at));
+        for node in lagging.into_iter().take(excess) {
+            if let Some((watched, demotion)) = self.brokers.get_mut(&node).zip(image.demotion(node)) {
+                watched.returned = Some((now, demotion.quiet_ms));
+                changes.insert(0, (node, None));
             }
         }
         changes

@@ -40,6 +40,9 @@ pub struct LogEnd {
 impl ReadEnd {
     pub(crate) fn run(self) -> Result<LogEnd, String> {
         let (mut end, files) = (LogEnd::default(), self.disk.list(&self.name).map_err(|error| error.message)?);
+        if let Some(name) = files.iter().find(|name| name.ends_with(".quarantined")) {
+            return Err(format!("{name} may have records that no log has"));
+        }
         for name in files.iter().rev().filter(|name| name.rsplit('.').next() == Some("log")) {
             let file = self.disk.open(&format!("{}/{name}", self.name), Open::Read).map_err(|error| error.message)?;
             let length = file.length().map_err(|error| error.message)?;
@@ -64,7 +67,8 @@ fn last_batch(file: &DynFile, length: u64) -> Result<Option<(LeaderEpoch, Offset
                 return is_zero_from(file, start)?.then_some(last).ok_or(format!("no batch at position {start}"));
             };
             if start + header.size_bytes() as u64 > length {
-                return Ok(last);
+                // Its length may be damaged instead, so a segment never counts as empty because of it.
+                return Ok(last.or(Some((header.leader_epoch, header.next_offset()))));
             }
             last = Some((header.leader_epoch, header.next_offset()));
             at += header.size_bytes();

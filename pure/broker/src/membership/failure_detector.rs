@@ -12,7 +12,8 @@ use crate::interface::rpc::{Address, Rpc, RpcChannel, RpcError};
 use crate::interface::security::PeerListener;
 use crate::interface::{Level, LogFields};
 use crate::membership::{Event, Membership};
-use metadata::condition::{self, Condition};
+use metadata::condition::{self, Condition, Policy};
+use metadata::upgrade;
 use types::NodeId;
 use wire::ApiVersionsRequest;
 
@@ -30,13 +31,13 @@ impl Membership {
 
     pub(crate) fn link_closed(&mut self, context: &mut Context, to: &Address) {
         if self.controller_address().as_ref() == Some(to) {
-            self.suspect_controller(context);
+            self.suspect_controller(context, 0);
         }
     }
 
     /// With ZooKeeper, a killed or hung controller stays elected until its session expires, so a node that cannot reach it
-    /// forces an election. A false positive costs only that election.
-    pub(crate) fn suspect_controller(&mut self, context: &mut Context) {
+    /// forces an election. A false positive costs only that election. `silent_ms` is how long this node has waited for it.
+    pub(crate) fn suspect_controller(&mut self, context: &mut Context, silent_ms: u64) {
         let Some((holder, to)) = self.controller().zip(self.controller_address()) else { return };
         // The connection of the request closes, too.
         if self.zookeeper_log().is_none() || std::mem::replace(&mut self.is_probing_controller, true) {
@@ -44,16 +45,19 @@ impl Membership {
         }
         self.probe(context, to, move |membership, context, result| match result {
             Err(RpcError::Closed(error)) => membership.depose(context, holder, Some(&error)),
-            Err(RpcError::TimedOut) => membership.confirm_silence(context, holder),
+            Err(RpcError::TimedOut) => membership.confirm_silence(context, holder, silent_ms + PROBE_TIMEOUT_MS),
             Ok(()) | Err(RpcError::Malformed(_) | RpcError::Unsupported(_)) => membership.depose(context, holder, None),
         });
     }
 
     /// Perhaps this node is cut off, and the others are not. So it deposes a silent controller only if another broker responds.
-    fn confirm_silence(&mut self, context: &mut Context, holder: NodeId) {
+    fn confirm_silence(&mut self, context: &mut Context, holder: NodeId, silent_ms: u64) {
         let (image, settings, me) = (&context.image, &context.settings.values, context.node.id);
         let is_chosen = settings.is_set("zookeeper.session.timeout.ms") && !settings.is_set(condition::TIMEOUT);
-        let may_depose = settings.boolean(condition::ENABLE) && !is_chosen && !image.lags(me) && self.image_known;
+        let policy = Policy::of(settings);
+        let is_overdue =
+            policy.is_enabled && image.require(upgrade::CONDITIONS).is_ok() && silent_ms >= policy.timeout_ms;
+        let may_depose = is_overdue && !is_chosen && !image.lags(me) && self.image_known;
         let others = image.brokers().filter(|broker| ![me, holder].contains(&broker.id));
         let witness = others.min_by_key(|broker| image.condition(broker.id) != Condition::Sound);
         let Some(to) = witness.filter(|_| may_depose).and_then(|broker| context.broker_address(broker.id)) else {

@@ -42,6 +42,12 @@ impl ShardWatchdog {
         self.silent.values().filter(|(intervals, _)| *intervals > 0).map(|(_, since)| *since).min()
     }
 
+    /// For how long a data shard may have been blocked: since just after the last ping that it answered.
+    pub fn blocked_ms_max(&self, context: &Context) -> u64 {
+        let since = self.silent.values().map(|(_, since)| *since).min();
+        since.map_or(0, |since| context.now.at.ms_since(since) + interval_ms(context))
+    }
+
     /// Whether a data shard missed a ping recently, so that requests may still wait for it.
     pub fn is_lagging(&self) -> bool {
         self.lag_probes > 0
@@ -85,7 +91,10 @@ impl Membership {
             self.tick_lifecycle_in(context, 0);
         }
         self.send_ready_replies(context);
-        let interval_ms = context.settings.unsigned("broker.session.timeout.ms").div_ceil(INTERVALS_MAX).max(1);
-        context.set_timer(context.now.at.plus_ms(interval_ms), Deadline::ShardProbe);
+        context.set_timer(context.now.at.plus_ms(interval_ms(context)), Deadline::ShardProbe);
     }
+}
+
+fn interval_ms(context: &Context) -> u64 {
+    context.settings.unsigned("broker.session.timeout.ms").div_ceil(INTERVALS_MAX).max(1)
 }

@@ -52,6 +52,10 @@ impl StalenessCheck {
         self.unanswered_since.get_or_insert(now);
     }
 
+    pub fn unanswered_ms(&self, now: Instant) -> u64 {
+        self.unanswered_since.map_or(0, |since| now.ms_since(since))
+    }
+
     pub fn note_controller_response(&mut self) {
         (self.unanswered_since, self.is_isolated) = (None, false);
     }
@@ -86,7 +90,7 @@ impl Membership {
         self.lifecycle.as_ref().filter(|lifecycle| lifecycle.was_unfenced)?;
         let is_behind = check.target.is_some_and(|(_, since)| now.ms_since(since) >= BEHIND_MS_MAX);
         let verdict = is_behind.then_some(Staleness::Behind).or(check.is_isolated.then_some(Staleness::Isolated));
-        if check.round.is_none() && check.unanswered_since.is_some_and(|at| now.ms_since(at) >= UNANSWERED_MS) {
+        if check.round.is_none() && check.unanswered_ms(now) >= UNANSWERED_MS {
             self.probe_peers(context);
         }
         verdict

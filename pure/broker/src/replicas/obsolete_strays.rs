@@ -103,7 +103,7 @@ impl Replicas {
     pub(crate) fn stray_was_read(&mut self, context: &mut Context, end: Result<LogEnd, String>) {
         let Some(check) = self.stray_check() else { return };
         match end {
-            Err(error) => self.keep_stray(context, &format!("it cannot be read: {error}")),
+            Err(error) => self.keep_stray(context, &format!("it cannot be checked: {error}")),
             // Removing a replica starts a new epoch.
             Ok(end) if end.last.is_some_and(|(epoch, _)| epoch >= check.state.leader_epoch) => {
                 self.keep_stray(context, "it is newer than the cluster's metadata");
@@ -170,7 +170,8 @@ fn replaced(context: &Context, partition: TopicPartition) -> Option<&Partition> 
         && state.replicas.iter().all(|node| *node != me && state.isr.contains(node) && !image.is_kafka_broker(*node))
         && image.offline_replicas(state).is_empty();
     let may_delete = || {
-        image.require(upgrade::BALANCER).is_ok()
+        // The releases of earlier levels promise never to delete a stray.
+        image.require(upgrade::CONDITIONS).is_ok()
             && image.broker(me).is_some_and(|broker| broker.is_alive())
             && !settings.pauses_retention()
             && Policy::of(image, settings).healing == Mode::On

@@ -54,7 +54,9 @@ impl Replicas {
         lags.filter_map(move |lag| {
             let (node, state) = (lag.follower, context.image.partition(partition)?);
             context.image.broker(node).filter(|broker| broker.is_alive() && broker.has_directory(state))?;
-            let is_demoted = || context.image.lags(node) && !state.adding_replicas.contains(&node);
+            // The lag of a throttled replica may be older than the demotion, and must not suspend the throttle for good.
+            let is_throttled = || self.throttles.leader.left(context.now.at, partition).is_some();
+            let is_demoted = || context.is_demoted_replica(partition, node) && !is_throttled();
             let on = match lag.delays_commits {
                 true => Awaited::Follower,
                 false => is_demoted().then_some(Awaited::DemotedFollower)?,

@@ -63,7 +63,7 @@ impl Shard {
             reporter.receive(&self.context, &policy, findings);
             let now = self.context.now.at;
             if self.membership.controller().is_some_and(|node| reporter.wait_ms(now, node) >= policy.timeout_ms) {
-                self.membership.suspect_controller(&mut self.context);
+                self.membership.suspect_controller(&mut self.context, policy.timeout_ms);
             }
         }
         self.report_condition();

@@ -21,8 +21,7 @@ impl Membership {
     /// Resigns if a sound node can take over, and returns whether it did. Call `drive_quorum` afterwards.
     pub(crate) fn hand_over_controller(&mut self, context: &mut Context, reason: &str) -> bool {
         let (now, me) = (context.now, context.node.id);
-        // The shard may have blocked for up to one ping interval before, which is about as long again.
-        let blocked_ms = self.shard_watchdog.silent_since().map_or(0, |since| 2 * now.at.ms_since(since));
+        let blocked_ms = self.shard_watchdog.blocked_ms_max(context);
         let Some(host) = self.controller_host.as_mut().filter(|host| host.active.is_some()) else { return false };
         if host.handed_over_at.is_some_and(|at| now.at.ms_since(at) < INTERVAL_MS) {
             return false;

@@ -31,6 +31,7 @@ impl Replicas {
         if let Some(fetcher) = read.fetcher
             && let Some(left) = self.throttles.leader.left(now.at, partition)
             && !replica.waits_for(fetcher.id)
+            && !context.is_demoted_replica(partition, fetcher.id)
         {
             read.max_bytes = read.max_bytes.min(u32::try_from(left).unwrap_or(u32::MAX));
             read.min_one_batch = left > 0;

@@ -245,6 +245,7 @@ impl Replication {
             });
             let in_sync = || context.image.partition(partition).is_some_and(|state| state.isr.contains(&me));
             let left = replicas.throttles.left_to_fetch(now, partition).filter(|_| !part.caught_up && !in_sync());
+            let left = left.filter(|_| !context.is_demoted_replica(partition, me));
             let is_delayed = replicas.is_follower_delayed(partition);
             let paused = part.pause_until.is_some_and(|until| until > now) || left == Some(0) || is_delayed;
             let max_bytes =

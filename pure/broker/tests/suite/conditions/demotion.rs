@@ -3,6 +3,7 @@
 use super::{controller, health, layout, logged, start, start_with, stop_reasons, write_all};
 use crate::brokers::Brokers;
 use crate::directories::{partitions, produce};
+use crate::share_partitions::queue::{create_topic, message};
 use log::Disk;
 use types::ErrorCode;
 use wire::ReportConditionRequest;
@@ -163,4 +164,49 @@ fn a_sound_cluster_reports_nothing() {
     }
     brokers.sleep_ms(10_000);
     assert_eq!(brokers.take_requests::<ReportConditionRequest>(), []);
+}
+
+#[test]
+fn a_broker_in_its_quiet_period_makes_room_for_one_that_hangs() {
+    let mut brokers = start(&[("vltava.demotion.quiet.ms", "60000")]);
+    pause_ms(&mut brokers, 3, 3000);
+    brokers.sleep_ms(15_000);
+    assert_eq!(layout(&mut brokers, 2), "1:12 2:12 1:12");
+    let paused_ms = pause_ms(&mut brokers, 1, 8000);
+    assert!(paused_ms < 3000, "{paused_ms} ms");
+    brokers.sleep_ms(1000);
+    assert_eq!(layout(&mut brokers, 2), "2:23 2:23 2:23");
+}
+
+#[test]
+fn a_throttle_does_not_keep_a_demoted_broker_out_of_the_isr() {
+    let mut brokers = start(&[]);
+    let throttled = [("leader.replication.throttled.replicas", "*"), ("follower.replication.throttled.replicas", "*")];
+    create_topic(&mut brokers, "busy", &[&[2, 3, 1]], &throttled);
+    for node in 1..=3 {
+        for side in ["leader", "follower"] {
+            set_broker_config(&mut brokers, node, &format!("{side}.replication.throttled.rate"), "100");
+        }
+    }
+    brokers.hold(3, 2500);
+    for _ in 0..40 {
+        assert_eq!(produce(&mut brokers, 2, "busy", 0, &"v".repeat(1000)), ErrorCode::NONE);
+        brokers.sleep_ms(500);
+    }
+    assert_eq!((logged(&brokers, "demoting broker 3"), logged(&brokers, "broker 3 is no longer demoted")), (1, 1));
+    assert_eq!(partitions(&mut brokers, 2, "busy")[0].isr_nodes.len(), 3);
+}
+
+fn set_broker_config(brokers: &mut Brokers, node: i32, name: &str, value: &str) {
+    let configs = vec![message!(incremental_alter_configs_request::AlterableConfig {
+        name: name.into(),
+        value: Some(value.into())
+    })];
+    let resources = vec![message!(incremental_alter_configs_request::AlterConfigsResource {
+        resource_type: 4,
+        resource_name: node.to_string().into(),
+        configs
+    })];
+    let response = brokers.exchange(node, 1, &message!(IncrementalAlterConfigsRequest { resources }));
+    assert_eq!(response.responses[0].error_code, ErrorCode::NONE);
 }
