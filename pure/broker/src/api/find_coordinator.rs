@@ -37,7 +37,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: FindCoordinatorRe
         let is_temporary = matches!(code, ErrorCode::NONE | ErrorCode::NOT_CONTROLLER | ErrorCode::REQUEST_TIMED_OUT);
         let failure = if is_temporary { ErrorCode::COORDINATOR_NOT_AVAILABLE } else { code };
         let response = respond(shard, &request, key_type, keys, failure);
-        shard.close_if_stale(response)
+        shard.close_if_stale(request.slot.connection, response)
     })
 }
 

@@ -36,7 +36,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: MetadataRequest) 
     }
     if missing.is_empty() {
         let response = respond(shard, &request, &body, &refused);
-        return shard.close_if_stale(response);
+        return shard.close_if_stale(request.slot.connection, response);
     }
     let names = missing.iter().map(Text::detached).collect();
     let create = ShardOp::Controller(Box::new(ControllerOp::AutoCreate(names)));
@@ -52,7 +52,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: MetadataRequest) 
         };
         failed.extend(refused);
         let response = respond(shard, &request, &body, &failed);
-        shard.close_if_stale(response)
+        shard.close_if_stale(request.slot.connection, response)
     })
 }
 

@@ -16,6 +16,8 @@ use types::{Instant, LeaderEpoch, NodeId, Offset, Uuid};
 /// A broker repeats its report every second, and with every sample while it waits.
 const REPORT_MS: u64 = 2_500;
 const WAIT_REPORT_MS: u64 = 750;
+/// A new controller has every broker's report by then.
+const RECOVERED_MS: u64 = 1_500;
 /// After a pause of all nodes, the first to report it would look slower than the others.
 const CONFIRMATION_MS: u64 = 1_000;
 /// A broker may lag this many timeouts behind the metadata log, whose fsyncs can queue behind those of busy partitions.
@@ -86,7 +88,9 @@ impl Supervisor {
             return changes;
         }
         let running = image.alive_brokers().count();
-        let suspects = suspects(self.observations(image, now), running, policy, &|node| image.lags(node));
+        let observations = self.observations(image, now);
+        let late = BTreeSet::from_iter(observations.iter().filter(|it| it.delay.is_recent).map(|it| it.delay.node));
+        let suspects = suspects(observations, running, policy, &|node| image.lags(node));
         for broker in image.brokers() {
             let suspect = suspects.iter().find(|suspect| suspect.node == broker.id);
             let Some(watched) = self.watched(image, broker.id) else { continue };
@@ -97,23 +101,40 @@ impl Supervisor {
                 changes.push((broker.id, next));
             }
         }
-        // A broker that only waits out its quiet period makes room for one that is sick now, and takes its place in the ISRs.
-        let lags = |demotion: &Demotion| demotion.cause.fitness() == Fitness::Lags;
-        let next_lags = |node: NodeId| match changes.iter().find(|(changed, _)| *changed == node) {
-            Some((_, next)) => next.as_ref().is_some_and(lags),
-            None => image.lags(node),
-        };
-        let mut lagging = Vec::from_iter(image.alive_brokers().map(|broker| broker.id).filter(|node| next_lags(*node)));
-        let excess = lagging.len().saturating_sub(minority(running));
-        lagging.retain(|node| suspects.iter().all(|suspect| suspect.node != *node));
-        lagging.sort_by_key(|node| self.brokers.get(node).map(|watched| watched.sick_at));
-        for node in lagging.into_iter().take(excess) {
+        let is_fast =
+            |node: NodeId, _: &Watched| !late.contains(&node) && suspects.iter().all(|suspect| suspect.node != node);
+        self.make_room(image, now, Fitness::Lags, is_fast, &mut changes);
+        let has_space = |_: NodeId, watched: &Watched| now.ms_since(watched.sick_at) >= RECOVERED_MS;
+        self.make_room(image, now, Fitness::RejectsWrites, has_space, &mut changes);
+        changes
+    }
+
+    /// While more than a minority is demoted to one fitness, ends the quiet periods of those that have recovered, so that they
+    /// replace the ones that are sick now.
+    fn make_room(
+        &mut self,
+        image: &Image,
+        now: Instant,
+        fitness: Fitness,
+        has_recovered: impl Fn(NodeId, &Watched) -> bool,
+        changes: &mut Vec<(NodeId, Option<Demotion>)>,
+    ) {
+        let change = |node: NodeId| changes.iter().find(|(changed, _)| *changed == node);
+        let next = |node: NodeId| change(node).map_or(image.demotion(node), |(_, next)| next.as_ref());
+        let running = || image.alive_brokers().map(|broker| broker.id);
+        let mut demoted =
+            Vec::from_iter(running().filter(|it| next(*it).is_some_and(|it| it.cause.fitness() == fitness)));
+        let excess = demoted.len().saturating_sub(minority(running().count()));
+        demoted.retain(|node| {
+            change(*node).is_none() && self.brokers.get(node).is_some_and(|it| has_recovered(*node, it))
+        });
+        demoted.sort_by_key(|node| self.brokers[node].sick_at);
+        for node in demoted.into_iter().take(excess) {
             if let Some((watched, demotion)) = self.brokers.get_mut(&node).zip(image.demotion(node)) {
                 watched.returned = Some((now, demotion.quiet_ms));
                 changes.insert(0, (node, None));
             }
         }
-        changes
     }
 
     /// The brokers that another has been waiting for longer than the timeout.

@@ -61,6 +61,8 @@ struct Session {
     next_number: u64,
     paused: bool,
     muted: Option<Mute>,
+    /// When it first got outdated metadata.
+    misled_at: Option<Instant>,
 }
 
 /// A period in which no requests are read from a connection.
@@ -136,6 +138,7 @@ impl Connections {
             next_number: 0,
             paused: false,
             muted: None,
+            misled_at: None,
         };
         self.sessions.insert(connection, session);
         let principal = certified.map(|name| Text::from(format!("User:{name}")));
@@ -217,6 +220,11 @@ impl Connections {
         if let Some(session) = self.sessions.get_mut(&connection) {
             session.heartbeats.insert(broker, epoch);
         }
+    }
+
+    /// The connection gets outdated metadata. Returns how long ago it first did.
+    pub fn note_misled(&mut self, now: Instant, connection: ConnId) -> u64 {
+        self.sessions.get_mut(&connection).map_or(0, |session| now.ms_since(*session.misled_at.get_or_insert(now)))
     }
 
     /// Queues a request.

@@ -4,7 +4,7 @@
 use crate::conditions::{Reporter, Sampler, Supervisor, has_completed_maintenance};
 use crate::interface::condition::{Awaited, ConditionReport, Findings, Stall};
 use crate::interface::operation::{ControllerOp, ShardOp};
-use crate::interface::{Level, LogFields, Message};
+use crate::interface::{ConnId, Level, LogFields, Message};
 use crate::shard::Shard;
 use crate::shard::internal_requests::INTERNAL;
 use crate::shard::requests::Step;
@@ -12,6 +12,9 @@ use metadata::condition::{Condition, Demotion, Fitness, Policy};
 use metadata::controller::{Command, Heartbeat};
 use metadata::upgrade;
 use types::{NodeId, ShardId};
+
+/// A client that starts asks for metadata several times within this time.
+const MISLED_MS_MAX: u64 = 2_000;
 
 #[derive(Default)]
 pub(super) struct Conditions {
@@ -47,10 +50,12 @@ impl Shard {
         }
     }
 
-    /// Closes the connection after a response from outdated metadata, so that the client asks another broker next.
-    pub(crate) fn close_if_stale(&self, step: Step) -> Step {
+    /// Closes a connection that keeps asking for outdated metadata, so that the client asks another broker next. A client that is
+    /// content with it may have no other.
+    pub(crate) fn close_if_stale(&mut self, connection: ConnId, step: Step) -> Step {
+        let (now, is_stale) = (self.context.now.at, self.context.staleness.is_some());
         match step {
-            Step::Reply(frame) if self.context.staleness.is_some() => {
+            Step::Reply(frame) if is_stale && self.connections.note_misled(now, connection) >= MISLED_MS_MAX => {
                 Step::Last(frame, "this broker's metadata is outdated".to_owned())
             }
             other => other,

@@ -97,7 +97,8 @@ fn update_mode(known: &Definition, of: ResourceKind) -> &'static str {
         UpdateMode::PerBroker => "per-broker",
         // All nodes must agree on these.
         UpdateMode::ClusterWide
-            if ["min.insync.replicas", super::METADATA_HOME].contains(&known.name) && of == ResourceKind::Broker =>
+            if ["min.insync.replicas", super::METADATA_HOME].contains(&known.name) && of == ResourceKind::Broker
+                || known.name.starts_with(super::validate::DEMOTION_PREFIX) =>
         {
             "cluster-wide only"
         }

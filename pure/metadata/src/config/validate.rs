@@ -205,6 +205,8 @@ fn known(resource: &Resource, name: &str) -> Result<&'static Definition, Refused
     })
 }
 
+pub(super) const DEMOTION_PREFIX: &str = "vltava.demotion.";
+
 /// Rejects broker configs whose update mode does not allow this dynamic change.
 fn check_dynamic<'a>(resource: &Resource, names: impl Iterator<Item = &'a Text>) -> Result<(), Refused> {
     if resource.kind != ResourceKind::Broker {
@@ -220,6 +222,9 @@ fn check_dynamic<'a>(resource: &Resource, names: impl Iterator<Item = &'a Text>)
             UpdateMode::ReadOnly => "Cannot update these configs dynamically",
             UpdateMode::PerBroker if resource.name.is_empty() => {
                 "These settings can be changed only for one broker, not as a cluster default"
+            }
+            UpdateMode::ClusterWide if name.starts_with(DEMOTION_PREFIX) && !resource.name.is_empty() => {
+                "These settings can be changed only as a cluster default, because the controller applies them"
             }
             UpdateMode::PerBroker | UpdateMode::ClusterWide => continue,
         };

@@ -169,8 +169,8 @@ fn a_sound_cluster_reports_nothing() {
 #[test]
 fn a_broker_in_its_quiet_period_makes_room_for_one_that_hangs() {
     let mut brokers = start(&[("vltava.demotion.quiet.ms", "60000")]);
-    pause_ms(&mut brokers, 3, 3000);
-    brokers.sleep_ms(15_000);
+    pause_ms(&mut brokers, 3, 2500);
+    brokers.sleep_ms(3000);
     assert_eq!(layout(&mut brokers, 2), "1:12 2:12 1:12");
     let paused_ms = pause_ms(&mut brokers, 1, 8000);
     assert!(paused_ms < 3000, "{paused_ms} ms");
@@ -185,7 +185,8 @@ fn a_throttle_does_not_keep_a_demoted_broker_out_of_the_isr() {
     create_topic(&mut brokers, "busy", &[&[2, 3, 1]], &throttled);
     for node in 1..=3 {
         for side in ["leader", "follower"] {
-            set_broker_config(&mut brokers, node, &format!("{side}.replication.throttled.rate"), "100");
+            let name = format!("{side}.replication.throttled.rate");
+            assert_eq!(set_broker_config(&mut brokers, node, &name, "100"), ErrorCode::NONE);
         }
     }
     brokers.hold(3, 2500);
@@ -197,7 +198,26 @@ fn a_throttle_does_not_keep_a_demoted_broker_out_of_the_isr() {
     assert_eq!(partitions(&mut brokers, 2, "busy")[0].isr_nodes.len(), 3);
 }
 
-fn set_broker_config(brokers: &mut Brokers, node: i32, name: &str, value: &str) {
+#[test]
+fn a_broker_that_has_space_again_takes_over_from_one_that_has_none() {
+    let mut brokers = start(&[("vltava.log.free.bytes.min", "1000000"), ("vltava.demotion.quiet.ms", "60000")]);
+    for node in [3, 1, 2] {
+        set_free_bytes(&brokers, node, 900_000);
+        brokers.sleep_ms(3000);
+    }
+    set_free_bytes(&brokers, 3, 1 << 30);
+    brokers.sleep_ms(9000);
+    assert_eq!(layout(&mut brokers, 3), "3:123 3:123 3:123");
+    write_all(&mut brokers, 3);
+}
+
+#[test]
+fn demotion_is_not_configured_for_one_broker() {
+    let mut brokers = start(&[]);
+    assert_eq!(set_broker_config(&mut brokers, 1, "vltava.demotion.enable", "false"), ErrorCode::INVALID_REQUEST);
+}
+
+fn set_broker_config(brokers: &mut Brokers, node: i32, name: &str, value: &str) -> ErrorCode {
     let configs = vec![message!(incremental_alter_configs_request::AlterableConfig {
         name: name.into(),
         value: Some(value.into())
@@ -208,5 +228,5 @@ fn set_broker_config(brokers: &mut Brokers, node: i32, name: &str, value: &str) 
         configs
     })];
     let response = brokers.exchange(node, 1, &message!(IncrementalAlterConfigsRequest { resources }));
-    assert_eq!(response.responses[0].error_code, ErrorCode::NONE);
+    response.responses[0].error_code
 }

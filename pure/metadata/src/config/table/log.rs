@@ -128,8 +128,8 @@ pub const TABLE: &[Definition] = &[
          the speed of the disk.",
     ),
     long("vltava.log.free.bytes.min", "0").at_least(0).cluster_wide().doc(
-        "Produce requests are rejected while a log directory has less free space than this, so that reads \
-         and deletions keep working. 0 disables the check.",
+        "A log directory with less free space than this gives up its leaderships, and rejects produce requests for \
+         those that no other replica takes, so that reads and deletions keep working. 0 disables the check.",
     ),
     boolean("vltava.log.retention.paused", "false").cluster_wide().doc(
         "Pauses retention, compaction and the expiry of group offsets. `vltava restore` sets it. A dynamic false \
