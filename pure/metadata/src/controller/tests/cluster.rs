@@ -437,7 +437,7 @@ fn controlled_shutdown_moves_leaderships_first() {
     check(
         Scenario::of(3),
         "create t 1,2,3 2,1,3; create alone 1; beat 1 shutdown; show t; show alone; create u 1,2; show u; beat 1 shutdown;
-         beat 1 shutdown known; show t; show alone; beat 1; register 1; beat 1; show alone; isr t-0 1,2,3; show t",
+         beat 1 shutdown known; isr u-0 2; beat 1 shutdown known; show t; show alone; beat 1; register 1; beat 1; show alone; isr t-0 1,2,3; show t",
         expect![[r#"
             2@1 [1,2,3] isr [2,3]; 2@0 [2,1,3] isr [2,3]
             1@0 [1] isr [1]
@@ -932,6 +932,7 @@ fn controlled_shutdown_waits_for_other_brokers_to_catch_up() {
         scenario.cluster.controller.clone().decide(&Command::Heartbeat(first.clone()), &mut Rng::new(1)).records;
     scenario.decide(Command::Heartbeat(first));
     liveness.decided(&records, Offset(scenario.offset), at);
+    scenario.play("isr t-0 2");
     beat(&scenario, &mut liveness, 2, start - 1);
     assert!(!beat(&scenario, &mut liveness, 1, scenario.offset - 1).others_know);
     beat(&scenario, &mut liveness, 2, scenario.offset - 1);

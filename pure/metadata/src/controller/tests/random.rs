@@ -38,7 +38,7 @@ impl Logs {
         self.logs.entry((of, node)).or_default()
     }
 
-    /// Leaders append, followers fetch, and records on a large enough ISR are committed.
+    /// Leaders append, followers fetch, and records on a large enough ISR are committed once the ELR is empty.
     fn run(&mut self, image: &Image, rng: &mut Rng) {
         for (topic, of, partition) in partitions(image) {
             let Some(leader) = partition.leader else { continue };
@@ -57,7 +57,8 @@ impl Logs {
                     *log = leading[..leading.len().min(same + fetched)].to_vec();
                 }
             }
-            if partition.isr.len() < effective_min_isr(image, &topic, &partition) {
+            let has_eligible = !partition.eligible_leader_replicas.is_empty();
+            if has_eligible || partition.isr.len() < effective_min_isr(image, &topic, &partition) {
                 continue;
             }
             let shared = partition.isr.iter().map(|node| {
