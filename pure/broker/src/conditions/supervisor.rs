@@ -18,8 +18,9 @@ const REPORT_MS: u64 = 2_500;
 const WAIT_REPORT_MS: u64 = 750;
 /// A new controller has every broker's report by then.
 const RECOVERED_MS: u64 = 1_500;
-/// After a pause of all nodes, the first to report it would look slower than the others.
-const CONFIRMATION_MS: u64 = 1_000;
+/// After a pause of all nodes or an election, the first to report would look slower than the others. A longer pause of the
+/// controller itself starts this time again.
+const CONFIRMATION_MS: u64 = 1_500;
 /// A broker may lag this many timeouts behind the metadata log, whose fsyncs can queue behind those of busy partitions.
 const METADATA_TIMEOUTS: u64 = 3;
 /// A broker flaps if it is demoted again within this many of its quiet periods.
@@ -29,6 +30,7 @@ const QUIET_FACTOR_MAX: u64 = 64;
 pub(crate) struct Supervisor {
     pub epoch: LeaderEpoch,
     started_at: Instant,
+    judged_at: Instant,
     brokers: BTreeMap<NodeId, Watched>,
 }
 
@@ -52,7 +54,7 @@ type Fault = (Cause, Vec<Uuid>);
 
 impl Supervisor {
     pub fn new(epoch: LeaderEpoch, now: Instant) -> Supervisor {
-        Supervisor { epoch, started_at: now, brokers: BTreeMap::new() }
+        Supervisor { epoch, started_at: now, judged_at: now, brokers: BTreeMap::new() }
     }
 
     pub fn receive(&mut self, image: &Image, now: Instant, report: ConditionReport) {
@@ -86,6 +88,9 @@ impl Supervisor {
         let mut changes = Vec::from_iter(image.demoted_nodes().filter(is_obsolete).map(|node| (node, None)));
         if !policy.is_enabled {
             return changes;
+        }
+        if now.ms_since(std::mem::replace(&mut self.judged_at, now)) >= CONFIRMATION_MS {
+            self.brokers.values_mut().for_each(|watched| watched.slow_since = None);
         }
         let running = image.alive_brokers().count();
         let observations = self.observations(image, now);

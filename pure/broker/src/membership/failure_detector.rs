@@ -55,8 +55,9 @@ impl Membership {
         let (image, settings, me) = (&context.image, &context.settings.values, context.node.id);
         let is_chosen = settings.is_set("zookeeper.session.timeout.ms") && !settings.is_set(condition::TIMEOUT);
         let policy = Policy::of(settings);
-        let is_overdue =
-            policy.is_enabled && image.require(upgrade::CONDITIONS).is_ok() && silent_ms >= policy.timeout_ms;
+        // Without demotions it still must go, or a controller that reaches only ZooKeeper would keep all others fenced.
+        let session_ms = if policy.is_enabled { 0 } else { context.settings.unsigned("broker.session.timeout.ms") };
+        let is_overdue = image.require(upgrade::CONDITIONS).is_ok() && silent_ms >= policy.timeout_ms.max(session_ms);
         let may_depose = is_overdue && !is_chosen && !image.lags(me) && self.image_known;
         let others = image.brokers().filter(|broker| ![me, holder].contains(&broker.id));
         let witness = others.min_by_key(|broker| image.condition(broker.id) != Condition::Sound);

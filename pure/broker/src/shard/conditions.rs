@@ -10,8 +10,9 @@ use crate::shard::internal_requests::INTERNAL;
 use crate::shard::requests::Step;
 use metadata::condition::{Condition, Demotion, Fitness, Policy};
 use metadata::controller::{Command, Heartbeat};
+use metadata::names::{CONSUMER_OFFSETS, TRANSACTION_STATE};
 use metadata::upgrade;
-use types::{NodeId, ShardId};
+use types::{NodeId, ShardId, TopicPartition};
 
 /// A client that starts asks for metadata several times within this time.
 const MISLED_MS_MAX: u64 = 2_000;
@@ -60,6 +61,17 @@ impl Shard {
             }
             other => other,
         }
+    }
+
+    /// Whether the operation is for a coordinator that another broker may have taken over. Its clients would retry here for ever.
+    pub(super) fn may_have_lost_coordinator(&mut self, shard_op: &ShardOp) -> bool {
+        let (topic, partition) = match *shard_op {
+            ShardOp::Group { partition, .. } => (CONSUMER_OFFSETS, partition),
+            ShardOp::Transaction { partition, .. } => (TRANSACTION_STATE, partition),
+            _ => return false,
+        };
+        let partition = self.context.image.topic_by_name(topic).map(|it| TopicPartition { topic: it.id, partition });
+        partition.is_some_and(|partition| self.replicas.may_be_replaced(&self.context, partition))
     }
 
     pub(super) fn take_findings(&mut self, findings: Findings) {

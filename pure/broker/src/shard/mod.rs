@@ -474,6 +474,9 @@ impl Shard {
     pub(crate) fn perform(&mut self, shard_op: ShardOp, to: ReplyTo) -> Option<Outcome> {
         match shard_op {
             ShardOp::Partition { partition, op } => self.replicas.submit(&mut self.context, partition, op, to),
+            _ if self.context.staleness.is_some() && self.may_have_lost_coordinator(&shard_op) => {
+                Some(Outcome::refused(ErrorCode::COORDINATOR_NOT_AVAILABLE, "this broker's metadata is outdated"))
+            }
             ShardOp::Group { partition, command, verified } => {
                 self.groups.perform(&mut self.context, &mut self.replicas, partition, *command, verified, to)
             }

@@ -133,6 +133,10 @@ fn settings(image: &Image, resource: &Resource, znodes: &mut Vec<MirrorChange>) 
         // Kafka does not store these in ZooKeeper.
         ResourceKind::BrokerLogger | ResourceKind::ClientMetrics | ResourceKind::Group => return,
     };
+    // The controller's own state has a negative broker id, and leaves nothing behind.
+    if resource.kind == ResourceKind::Broker && name.starts_with('-') && image.overrides(resource).is_none() {
+        return znodes.push(MirrorChange::Remove { path: format!("{parent}/{name}") });
+    }
     let set: Map<String, Value> = image
         .overrides(resource)
         .into_iter()

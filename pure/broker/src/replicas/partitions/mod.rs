@@ -106,10 +106,16 @@ impl Replicas {
             }
             _ => false,
         };
+        needs_leader && self.may_be_replaced(context, partition)
+    }
+
+    /// Whether this broker's metadata is outdated, and nothing else shows that it still leads the partition.
+    pub(crate) fn may_be_replaced(&mut self, context: &Context, partition: TopicPartition) -> bool {
+        let Some(replica) = self.table.replica(partition).filter(|_| context.staleness.is_some()) else { return false };
         replica.note_sessions(|session| self.follower_sessions.polled_at(session));
         let silence_us =
             context.settings.unsigned("replica.fetch.wait.max.ms").saturating_add(SILENCE_MS).saturating_mul(1000);
-        needs_leader && !replica.was_leader_at(Instant(context.now.at.0.saturating_sub(silence_us)))
+        !replica.was_leader_at(Instant(context.now.at.0.saturating_sub(silence_us)))
     }
 
     fn perform_in_turn(
