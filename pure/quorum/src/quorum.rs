@@ -524,7 +524,13 @@ impl<D: Disk> Quorum<D> {
                 | Role::Unattached(_)
                 | Role::Prospective(_)
                 | Role::Candidate(_) => {
+                    let is_retry = matches!(self.role, Role::Unattached(_)) && !self.is_voter();
                     self.follow(now, leader, view.endpoint.clone());
+                    // The voters may be about to replace the leader that this observer has given up on, and will not tell it.
+                    if let (true, Role::Follower(following)) = (is_retry, &mut self.role) {
+                        following.deadline =
+                            following.deadline.min(now.at.plus_ms(self.config.fetch_wait_ms() * 3 / 2));
+                    }
                     self.persist();
                 }
             }

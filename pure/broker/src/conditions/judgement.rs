@@ -20,6 +20,8 @@ use types::NodeId;
 const SUSPECTED_MS_MIN: u64 = WINDOW_MS / 20;
 /// One that has caused this much is slow.
 const SLOW_MS_MIN: u64 = WINDOW_MS * 3 / 10;
+/// A wait for another broker must show in several samples, because the first may misjudge when it began.
+const OBSERVED_MS_MIN: u64 = 600;
 /// A suspect stands out with this multiple of the remaining delays.
 const FACTOR: u64 = 3;
 
@@ -97,8 +99,12 @@ fn worst<'a>(observations: impl IntoIterator<Item = &'a Observation>) -> (u64, u
 fn judge(node: NodeId, own: &[Observation], others: &[Observation], policy: &Policy) -> Option<Suspect> {
     let ((wait_ms, delayed_ms), (usual_wait_ms, usual_ms)) = (worst(own), worst(others));
     let (_, recent_ms) = worst(others.iter().filter(|it| it.delay.is_recent));
-    let is_stalled =
-        wait_ms >= policy.timeout_ms && wait_ms >= usual_wait_ms.saturating_mul(FACTOR) && delayed_ms >= recent_ms;
+    let is_confirmed =
+        |it: &Observation| it.observer == it.delay.node || it.delay.delayed_ms >= OBSERVED_MS_MIN.min(wait_ms / 2);
+    let is_stalled = own.iter().any(is_confirmed)
+        && wait_ms >= policy.timeout_ms
+        && wait_ms >= usual_wait_ms.saturating_mul(FACTOR)
+        && delayed_ms >= recent_ms;
     let stands_out = delayed_ms >= usual_ms.saturating_mul(FACTOR) && own.iter().any(|it| it.delay.is_recent);
     let (severity, cause) = match (is_stalled, stands_out) {
         (true, _) => (Severity::Stalled, Cause::Unresponsive),
@@ -141,6 +147,7 @@ mod tests {
         check(3, &[(1, 3, 2500, 2100), (1, 2, 200, 2000)], &[(3, Severity::Stalled)]);
         check(3, &[(1, 3, 2000, 1600), (1, 2, 2000, 1600)], &[]);
         check(2, &[(1, 2, 400, 4000), (2, 1, 300, 3000)], &[]);
+        check(3, &[(1, 3, 1890, 500)], &[(3, Severity::Noticeable)]);
         check(2, &[(1, 2, 400, 4000)], &[(2, Severity::Slow)]);
     }
 

@@ -18,9 +18,10 @@ const REPORT_MS: u64 = 2_500;
 const WAIT_REPORT_MS: u64 = 750;
 /// A new controller has every broker's report by then.
 const RECOVERED_MS: u64 = 1_500;
-/// After a pause of all nodes or an election, the first to report would look slower than the others. A longer pause of the
-/// controller itself starts this time again.
-const CONFIRMATION_MS: u64 = 1_500;
+/// After a pause of all nodes or an election, the first to report would look slower than the others.
+const CONFIRMATION_MS: u64 = 1_000;
+/// The controller judges every second. After a longer gap it was paused itself, and the confirmation starts again.
+const PAUSED_MS: u64 = 1_400;
 /// A broker may lag this many timeouts behind the metadata log, whose fsyncs can queue behind those of busy partitions.
 const METADATA_TIMEOUTS: u64 = 3;
 /// A broker flaps if it is demoted again within this many of its quiet periods.
@@ -89,7 +90,7 @@ impl Supervisor {
         if !policy.is_enabled {
             return changes;
         }
-        if now.ms_since(std::mem::replace(&mut self.judged_at, now)) >= CONFIRMATION_MS {
+        if now.ms_since(std::mem::replace(&mut self.judged_at, now)) >= PAUSED_MS {
             self.brokers.values_mut().for_each(|watched| watched.slow_since = None);
         }
         let running = image.alive_brokers().count();

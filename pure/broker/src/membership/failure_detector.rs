@@ -55,9 +55,10 @@ impl Membership {
         let (image, settings, me) = (&context.image, &context.settings.values, context.node.id);
         let is_chosen = settings.is_set("zookeeper.session.timeout.ms") && !settings.is_set(condition::TIMEOUT);
         let policy = Policy::of(settings);
-        // Without demotions it still must go, or a controller that reaches only ZooKeeper would keep all others fenced.
-        let session_ms = if policy.is_enabled { 0 } else { context.settings.unsigned("broker.session.timeout.ms") };
-        let is_overdue = image.require(upgrade::CONDITIONS).is_ok() && silent_ms >= policy.timeout_ms.max(session_ms);
+        // A controller that reaches only ZooKeeper must go well before it fences all others, also without demotions.
+        let latest_ms = context.settings.unsigned("broker.session.timeout.ms") / 3;
+        let tolerated_ms = if policy.is_enabled { policy.timeout_ms.min(latest_ms) } else { latest_ms };
+        let is_overdue = image.require(upgrade::CONDITIONS).is_ok() && silent_ms >= tolerated_ms;
         let may_depose = is_overdue && !is_chosen && !image.lags(me) && self.image_known;
         let others = image.brokers().filter(|broker| ![me, holder].contains(&broker.id));
         let witness = others.min_by_key(|broker| image.condition(broker.id) != Condition::Sound);

@@ -147,6 +147,10 @@ impl Shard {
         }
         self.end_completed_maintenance();
         match self.context.image.condition(self.context.node.id) {
+            // The other nodes reach the controller through its data shards.
+            _ if self.membership.shard_watchdog.wants_fence() && !self.context.node.has_controller_listener => {
+                self.membership.hand_over_controller(&mut self.context, "one of its shards is stuck");
+            }
             Condition::Sound | Condition::Down => {}
             Condition::Degraded(demotion) => {
                 let reason = demotion.cause.explanation();

@@ -130,6 +130,8 @@ impl Replication {
     pub(crate) fn follow(&mut self, replicas: &mut Replicas, partition: TopicPartition, leader: NodeId) {
         self.stop_following_but(partition, Some(leader));
         let fetcher = self.fetchers.entry(leader).or_default();
+        // A fetcher without partitions was waiting for nothing.
+        fetcher.due_at.take_if(|_| fetcher.parts.is_empty() && !fetcher.busy);
         let part = fetcher.parts.entry(partition).or_default();
         let position = replicas.get(partition).and_then(|replica| replica.fetch_position());
         // Only the ISR has changed, and the session already has this position.

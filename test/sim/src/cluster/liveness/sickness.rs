@@ -67,7 +67,7 @@ impl Sickness {
 
     /// Whether only a demotion takes its leaderships away. Without that, the outage is legitimate.
     pub fn needs_demotion(self) -> bool {
-        matches!(self, Sickness::LowSpace | Sickness::FrozenWriteBack)
+        matches!(self, Sickness::LowSpace | Sickness::FrozenWriteBack | Sickness::Cut { from_all: false, .. })
     }
 
     /// Whether the controller may keep receiving its heartbeats, so that only its lag removes it from an ISR.
