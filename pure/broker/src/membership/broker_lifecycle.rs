@@ -199,7 +199,7 @@ impl Membership {
                         format!("this broker's registration is no longer valid ({code}); registering again"),
                     );
                 }
-                self.suspect_controller(context, self.staleness.unanswered_ms(context.now.at));
+                self.suspect_controller(context, 0);
                 self.tick_lifecycle_in(context, RETRY_MS);
             }
         }

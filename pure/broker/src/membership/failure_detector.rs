@@ -36,7 +36,7 @@ impl Membership {
     }
 
     /// With ZooKeeper, a killed or hung controller stays elected until its session expires, so a node that cannot reach it
-    /// forces an election. A false positive costs only that election. `silent_ms` is how long this node has waited for it.
+    /// forces an election. A false positive costs only that election. `silent_ms` is how long replication has waited for it.
     pub(crate) fn suspect_controller(&mut self, context: &mut Context, silent_ms: u64) {
         let Some((holder, to)) = self.controller().zip(self.controller_address()) else { return };
         // The connection of the request closes, too.
@@ -54,7 +54,7 @@ impl Membership {
     fn confirm_silence(&mut self, context: &mut Context, holder: NodeId, silent_ms: u64) {
         let (image, settings, me) = (&context.image, &context.settings.values, context.node.id);
         let is_chosen = settings.is_set("zookeeper.session.timeout.ms") && !settings.is_set(condition::TIMEOUT);
-        let policy = Policy::of(settings);
+        let (policy, silent_ms) = (Policy::of(settings), silent_ms.max(self.staleness.unanswered_ms(context.now.at)));
         // A controller that reaches only ZooKeeper must go well before it fences all others, also without demotions.
         let latest_ms = context.settings.unsigned("broker.session.timeout.ms") / 3;
         let tolerated_ms = if policy.is_enabled { policy.timeout_ms.min(latest_ms) } else { latest_ms };

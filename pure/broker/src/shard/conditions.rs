@@ -151,6 +151,9 @@ impl Shard {
             _ if self.membership.shard_watchdog.wants_fence() && !self.context.node.has_controller_listener => {
                 self.membership.hand_over_controller(&mut self.context, "one of its shards is stuck");
             }
+            _ if self.membership.may_be_cut_off(&self.context) => {
+                self.membership.hand_over_controller(&mut self.context, "no heartbeat of another broker arrives");
+            }
             Condition::Sound | Condition::Down => {}
             Condition::Degraded(demotion) => {
                 let reason = demotion.cause.explanation();

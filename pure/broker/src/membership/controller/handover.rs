@@ -4,11 +4,13 @@ use crate::context::Context;
 use crate::interface::Level;
 use crate::membership::Membership;
 use log::Disk;
-use metadata::Image;
 use metadata::condition::Condition;
+use metadata::{Broker, Image, upgrade};
 
 /// The time between two handovers of one node. It may be elected again, and must not keep the cluster without a controller.
 const INTERVAL_MS: u64 = 5_000;
+/// With the default interval, this passes before the brokers' heartbeats time out and their connections close.
+const HEARTBEAT_DELAY_MS_MAX: u64 = 700;
 /// Below this, a failed append means a full disk.
 const FREE_BYTES_MIN: u64 = 1 << 20;
 
@@ -37,6 +39,21 @@ impl Membership {
             context.log(Level::Info, format!("handing over the controller role, because {reason}"));
         }
         has_resigned
+    }
+
+    /// Whether this controller reaches ZooKeeper, but has missed the heartbeats of all other brokers, and of several. More likely
+    /// it is cut off than they all are, and it would make itself the only in-sync replica everywhere. If they are dead, it is
+    /// elected again and fences them.
+    pub(crate) fn may_be_cut_off(&self, context: &Context) -> bool {
+        let host = self.controller_host.as_ref().filter(|host| host.store.is_zookeeper());
+        let Some(active) = host.and_then(|host| host.active.as_ref()) else { return false };
+        let silence_ms_max = context.settings.unsigned("broker.heartbeat.interval.ms") + HEARTBEAT_DELAY_MS_MAX;
+        let is_silent = |broker: &Broker| {
+            let heard_at = active.last_heartbeat.get(&broker.id).unwrap_or(&active.activated_at);
+            broker.is_vltava() && context.now.at.ms_since(*heard_at) > silence_ms_max
+        };
+        let others = || context.image.alive_brokers().filter(|broker| broker.id != context.node.id);
+        others().nth(1).is_some() && others().all(is_silent) && context.image.require(upgrade::CONDITIONS).is_ok()
     }
 
     /// A controller that cannot append can decide nothing, not even its own demotion.
