@@ -66,7 +66,8 @@ impl Plan {
             directories: if rng.one_in(4) { 2 } else { 1 },
             min_isr: if rng.one_in(2) || is_outage { 2 } else { 1 },
             has_pair: rng.one_in(3) || trial == Trial::Restarts(History::RebootInTurn),
-            flushes: rng.one_in(4),
+            // Both replicas of a pair may lose power, which only an fsync survives (F1 in docs/durability.md).
+            flushes: rng.one_in(4) || matches!(trial, Trial::Outage(Sickness::PowerLoss)),
             has_prelude: rng.one_in(5),
             is_visited: rng.below(3) > 0,
             timeouts: if rng.below(5) < 3 { Vec::new() } else { draw_timeouts(rng) },
