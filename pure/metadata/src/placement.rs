@@ -85,7 +85,7 @@ pub(crate) fn is_usable(image: &Image, broker: &Broker) -> bool {
 
 /// Whether a broker may be the target of a move now.
 pub(crate) fn takes_replicas(image: &Image, broker: &Broker) -> bool {
-    image.condition(broker.id) == Condition::Sound && is_usable(image, broker)
+    image.replicates_well(broker.id) && is_usable(image, broker)
 }
 
 /// The index of a random broker among those with the fewest leaderships.

@@ -106,10 +106,10 @@ pub(crate) fn pause(image: &Image, voters: impl IntoIterator<Item = NodeId>) -> 
     is_upgrading.then_some("nothing moves until the upgrade is finalized; see `vltava cluster upgrade`")
 }
 
-/// The degraded brokers, and the nodes in maintenance.
+/// The degraded brokers that take no replicas, and the nodes in maintenance.
 fn unsound(image: &Image) -> impl Iterator<Item = NodeId> {
     let degraded = image.demoted_nodes().filter(|node| matches!(image.condition(*node), Condition::Degraded(_)));
-    degraded.chain(image.nodes_in_maintenance().map(|(node, _)| node))
+    degraded.filter(|node| !image.replicates_well(*node)).chain(image.nodes_in_maintenance().map(|(node, _)| node))
 }
 
 /// How long sizes and free space take to show a change.

@@ -11,6 +11,8 @@ use types::{Instant, NodeId, Uuid};
 
 /// A shard repeats a full directory every second.
 const FULL_MS: u64 = 2_500;
+/// One pause that is over does not make a broker slow, however long it was.
+const PAUSE_MS_MAX: u64 = 2_500;
 /// A delay counts as recent for this many ticks, which covers the interval between the samples of an idle shard.
 const RECENT_TICKS: u64 = 5;
 
@@ -52,7 +54,7 @@ impl Reporter {
             let delayed_ms = TICK_MS * wait_ms.min(full_ms) / full_ms;
             self.add(context, node, tick_of(now), Sample { wait_ms, delayed_ms, is_disk: on == Awaited::Disk });
         }
-        let mut left_ms = if findings.paused_ms >= counted_ms_min { findings.paused_ms.min(WINDOW_MS) } else { 0 };
+        let mut left_ms = if findings.paused_ms >= counted_ms_min { findings.paused_ms.min(PAUSE_MS_MAX) } else { 0 };
         for tick in (0..=tick_of(now)).rev() {
             let delayed_ms = left_ms.min(TICK_MS);
             if delayed_ms == 0 {
@@ -80,7 +82,7 @@ impl Reporter {
         self.full_directories.retain(|_, at| now.ms_since(*at) < FULL_MS);
         self.windows.retain(|(node, epoch), window| {
             window.retain(|at, _| at + WINDOW_MS / TICK_MS > tick);
-            !window.is_empty() && image.broker(*node).is_some_and(|broker| broker.epoch == *epoch)
+            !window.is_empty() && image.broker(*node).is_some_and(|broker| broker.epoch == *epoch && broker.is_alive())
         });
         if let Progress::Sending { is_outdated } = &mut self.progress {
             *is_outdated = true;

@@ -74,6 +74,8 @@ pub enum Staleness {
     Behind,
     /// Neither the controller nor another broker responds.
     Isolated,
+    /// It reads the metadata from ZooKeeper, but cannot reach the controller to change any.
+    Fenced,
     /// Shard 0 no longer runs.
     Blocked,
 }

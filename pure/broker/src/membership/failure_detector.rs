@@ -66,7 +66,9 @@ impl Membership {
             return self.depose(context, holder, None);
         };
         self.probe(context, to, move |membership, context, result| {
-            membership.depose(context, holder, result.is_ok().then_some("it does not respond, unlike another broker"));
+            // If the controller has fenced this node first, a successor would fence the controller too.
+            let is_due = result.is_ok() && context.image.broker(me).is_some_and(metadata::Broker::is_alive);
+            membership.depose(context, holder, is_due.then_some("it does not respond, unlike another broker"));
         });
     }
 

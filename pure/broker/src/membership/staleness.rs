@@ -90,10 +90,12 @@ impl Membership {
         self.lifecycle.as_ref().filter(|lifecycle| lifecycle.was_unfenced)?;
         let is_behind = check.target.is_some_and(|(_, since)| now.ms_since(since) >= BEHIND_MS_MAX);
         let verdict = is_behind.then_some(Staleness::Behind).or(check.is_isolated.then_some(Staleness::Isolated));
-        if check.round.is_none() && check.unanswered_ms(now) >= UNANSWERED_MS {
+        let is_unanswered = check.unanswered_ms(now) >= UNANSWERED_MS;
+        if check.round.is_none() && is_unanswered {
             self.probe_peers(context);
         }
-        verdict
+        let is_fenced = context.image.broker(context.node.id).is_some_and(|broker| broker.fenced);
+        verdict.or((is_fenced && is_unanswered).then_some(Staleness::Fenced))
     }
 
     fn probe_peers(&mut self, context: &mut Context) {
@@ -138,6 +140,7 @@ pub(super) fn health_issue(context: &Context) -> Option<HealthIssue> {
         Staleness::Behind | Staleness::Blocked => {
             "other nodes have newer metadata. Check its connection to the controller, and the disk of its metadata log"
         }
+        Staleness::Fenced => "the controller has fenced it, and does not respond. Check its network",
         Staleness::Isolated => "neither the controller nor another broker responds. Check its network",
     };
     let text = format!("this broker sends clients to the others where it can, because {cause}");

@@ -7,7 +7,6 @@ use super::layout::{BYTES, Layout, Origin, Step, TRAFFIC, Weight};
 use super::{
     Absent, Leaders, Load, Mode, Move, Planned, Policy, Reason, Reorder, next_directory_move, started, topics,
 };
-use crate::condition::Condition;
 use crate::cordon::is_cordoned;
 use crate::{Image, Partition, names};
 use std::cmp::Reverse;
@@ -86,7 +85,7 @@ impl Situation {
         if heals_racks && self.is_settled && may_copy {
             spread_racks(&mut layout, Reason::RackHealing);
         }
-        let is_sound = self.image.alive_brokers().all(|it| self.image.condition(it.id) == Condition::Sound);
+        let is_sound = self.image.alive_brokers().all(|it| self.image.replicates_well(it.id));
         let is_calm = may_copy && is_sound && plan.absent.is_empty() && layout.items.iter().all(|item| !item.is_moving);
         if balancing != Mode::Off && self.has_settled_sizes && may_copy {
             self.shed(&mut layout, &origins, &mut plan);

@@ -169,6 +169,16 @@ impl Image {
         self.broker(node).map(|broker| broker.incarnation).or_else(of_controller)
     }
 
+    /// Whether the node's condition lets it receive replicas. A wrong clock does, or it would keep partitions from healing.
+    #[must_use]
+    pub fn replicates_well(&self, node: NodeId) -> bool {
+        match self.condition(node) {
+            Condition::Sound => true,
+            Condition::Degraded(demotion) => demotion.cause.fitness() == Fitness::PrefersToFollow,
+            Condition::Maintenance(_) | Condition::Down => false,
+        }
+    }
+
     /// Whether the node is demoted for delaying commits.
     #[must_use]
     pub fn lags(&self, node: NodeId) -> bool {
