@@ -65,8 +65,8 @@ pub use client::admin::{
     ListedTransaction, LogDir, NewTopic, OffsetAt, Overview, PartitionResults, PatternFilter, Quorum, QuorumReplica,
     Reassignment, Refused, Registered, ReplicaSize, Resource, TransactionState, VoterListener,
 };
-pub use client::admin::{ClusterPlan, ElectionPlan, HealthIssue, PlannedMove, ScrubState, StopReason};
 pub use client::admin::{AlterMaintenance, MaintenanceDecision, NodeCondition};
+pub use client::admin::{ClusterPlan, ElectionPlan, HealthIssue, PlannedMove, ScrubState, StopReason};
 pub use client::admin::{GroupDescription, GroupType, MemberDescription, ShareOffset, Subtopology, Tasks, Topology};
 pub use client::{
     AcknowledgeType, AcknowledgementMode, AcquireMode, ShareConsumerMetrics, ShareConsumerOptions, ShareRecord,

@@ -21,6 +21,8 @@ const BEHIND_MS_MAX: u64 = 2_500;
 /// How long heartbeats fail before the other nodes are probed.
 const UNANSWERED_MS: u64 = 1_000;
 const PROBE_TIMEOUT_MS: u64 = 1_500;
+/// After this gap between two checks, the whole process may have been paused, so missing pings mean nothing.
+const PAUSED_MS: u64 = 1_500;
 const PROBES_MAX: usize = 4;
 /// The first version of ApiVersions with the metadata offset.
 const VERSION: i16 = 3;
@@ -38,6 +40,7 @@ pub(crate) struct StalenessCheck {
     pub verdict: Option<Staleness>,
     /// When the control shard last pinged this data shard.
     pub pinged_at: Option<Instant>,
+    checked_at: Instant,
 }
 
 /// The probes in flight.
@@ -75,6 +78,9 @@ impl Membership {
             if std::mem::replace(&mut self.staleness.verdict, verdict) != verdict {
                 context.broadcast(|| Message::Staleness(verdict));
             }
+        }
+        if context.now.at.ms_since(std::mem::replace(&mut self.staleness.checked_at, context.now.at)) >= PAUSED_MS {
+            self.staleness.pinged_at = self.staleness.pinged_at.and(Some(context.now.at));
         }
         let silence_ms_max = (context.settings.unsigned("broker.session.timeout.ms") / 2).max(BEHIND_MS_MAX);
         let is_blocked = self.staleness.pinged_at.is_some_and(|at| context.now.at.ms_since(at) > silence_ms_max);

@@ -441,7 +441,8 @@ fn controlled_shutdown_moves_leaderships_first() {
         expect![[r#"
             2@1 [1,2,3] isr [2,3]; 2@0 [2,1,3] isr [2,3]
             1@0 [1] isr [1]
-            2@0 [1,2] isr [2]
+            2@0 [1,2] isr [2] elr [1]
+            ok
             fenced stop
             2@1 [1,2,3] isr [2,3]; 2@0 [2,1,3] isr [2,3]
             none@1 [1] isr [] elr [1] last [1]
@@ -450,13 +451,14 @@ fn controlled_shutdown_moves_leaderships_first() {
             ok
             2@1 [1,2,3] isr [1,2,3]; 2@0 [2,1,3] isr [2,3]"#]],
     );
-    // A broker without leaderships may shut down immediately.
+    // A broker without leaderships may shut down immediately, unless it leaves a sole leader that has yet to confirm itself.
     check(
         Scenario::of(3),
-        "create t 1,2; beat 2 shutdown; show t",
+        "create t 1,2,3; beat 2 shutdown; show t; beat 3 shutdown; show t",
         expect![[r#"
-        fenced stop
-        1@0 [1,2] isr [1]"#]],
+            fenced stop
+            1@0 [1,2,3] isr [1,3]
+            1@0 [1,2,3] isr [1] elr [3]"#]],
     );
     // A leader in controlled shutdown that is alone in its ISR may still add a follower, which then takes over.
     check(
@@ -582,9 +584,9 @@ fn leadership_returns_to_preferred_replicas() {
         "create t 1,2 2,1 1,2; fence 1; register 1; beat 1; isr t-0 1,2; show t; balance; show t; balance",
         expect![[r#"
             ok
-            2@1 [1,2] isr [1,2]; 2@0 [2,1] isr [2]; 2@1 [1,2] isr [2]
+            2@1 [1,2] isr [1,2]; 2@0 [2,1] isr [2] elr [1]; 2@1 [1,2] isr [2] elr [1]
             moved 1
-            1@2 [1,2] isr [1,2]; 2@0 [2,1] isr [2]; 2@1 [1,2] isr [2]
+            1@2 [1,2] isr [1,2]; 2@0 [2,1] isr [2] elr [1]; 2@1 [1,2] isr [2] elr [1]
             moved 0"#]],
     );
 }
@@ -660,7 +662,7 @@ fn lowering_the_replication_factor_waits_for_all_target_replicas() {
         expect![[r#"
             t-0 ok
             1@0 [1,3,2] isr [1,2] removing [2]
-            2@1 [1,3,2] isr [2] removing [2]
+            2@1 [1,3,2] isr [2] elr [1] removing [2]
             ok
             2@1 [1,3,2] isr [2,3] removing [2]
             ok
@@ -770,10 +772,10 @@ fn feature_updates_are_limited_to_supported_levels() {
          show t; register 1; beat 1; show t; fence 1; show t; feature eligible.leader.replicas.version 1 1; show t; feature eligible.leader.replicas.version 2 1;
          feature kraft.version 0 3; feature metadata.version 29 2; feature nope 1 1; feature kraft.version 1 1; feature metadata.version 30 2",
         expect![[r#"
-            none@1 [1,2] isr [] elr [1] last [1]
+            none@1 [1,2] isr [] elr [2,1] last [1]
             INVALID_UPDATE_VERSION: No feature was updated. Invalid update version 0 for feature eligible.leader.replicas.version. Lowering the level requires a safe or unsafe downgrade, not an upgrade.
             ok
-            none@1 [1,2] isr [1] last [1]
+            none@1 [1,2] isr [2,1] last [1]
             1@2 [1,2] isr [1]
             none@3 [1,2] isr [1]
             ok
@@ -806,7 +808,7 @@ fn a_broker_is_unregistered() {
         Scenario::of(2),
         "create t 1,2; unregister 1; show t; unregister 1; beat 1; create u 1",
         expect![[r#"
-            2@1 [1,2] isr [2]
+            2@1 [1,2] isr [2] elr [1]
             BROKER_ID_NOT_REGISTERED: Broker ID 1 is not currently registered
             BROKER_ID_NOT_REGISTERED: Broker 1 is not registered.
             INVALID_REPLICA_ASSIGNMENT: The assignment names broker 1, which is not registered."#]],
