@@ -75,4 +75,4 @@ pub use takeover::{
     Found, LastUser, begin_from, begin_in_zookeeper, catch_up, give_back, has_metadata, inspect, inspect_with,
     read_zookeeper,
 };
-pub use typed::{Booted, Shard, Swap, boot, boot_with_bucket, describe_startup};
+pub use typed::{Booted, Shard, Swap, boot, boot_with_bucket, boot_with_budget, describe_startup};

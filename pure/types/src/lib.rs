@@ -7,6 +7,7 @@ mod error;
 mod hashers;
 mod ids;
 pub mod limits;
+pub mod memory;
 mod protocol;
 mod rng;
 mod text;

@@ -33,6 +33,7 @@ use metadata::{Broker, Endpoint, Image};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
+use types::memory::{self, Budget};
 use types::{NodeId, Now, Rng, ShardId, Text, Uuid};
 
 /// The inputs of a broker's startup.
@@ -94,7 +95,17 @@ pub(crate) fn describe_plan(start: &Start) -> Result<Vec<String>, BootError> {
     Ok(Plan::new(start, None, &mut Rng::new(start.seed))?.describe())
 }
 
-pub(crate) fn boot(start: Start, storage: Option<Arc<remote::Storage>>) -> Result<Booted, BootError> {
+/// The budget of a broker whose caller does not know the machine's memory.
+pub(crate) fn embedded_budget(settings: &Settings) -> Arc<Budget> {
+    let configured = usize::try_from(settings.i64(memory::SETTING)).ok().filter(|bytes| *bytes > 0);
+    Budget::new(configured.unwrap_or(memory::EMBEDDED_BUDGET_BYTES))
+}
+
+pub(crate) fn boot(
+    start: Start,
+    storage: Option<Arc<remote::Storage>>,
+    memory: Arc<Budget>,
+) -> Result<Booted, BootError> {
     let mut rng = Rng::new(start.seed);
     let (settings, now) = (start.settings.clone(), start.now);
     if settings.is_set(METADATA_HOME) {
@@ -115,6 +126,7 @@ pub(crate) fn boot(start: Start, storage: Option<Arc<remote::Storage>>) -> Resul
     let LastRun { trust, stop, .. } = directories[METADATA_DIR].last_run;
     let disk = directories[METADATA_DIR].disk.clone().expect("the metadata directory is online");
     let node = Node {
+        memory,
         cleaner_schedule: Default::default(),
         id: owner.node_id,
         cluster_id: owner.cluster_id.clone(),

@@ -59,6 +59,8 @@ pub struct Node {
     /// The client id in requests to other nodes.
     pub peer_name: Text,
     pub loggers: Arc<Loggers>,
+    /// The process's memory budget.
+    pub memory: Arc<types::memory::Budget>,
     pub(crate) cleaner_schedule: Arc<CleanerSchedule>,
     pub security: Security,
     /// The SCRAM credentials accepted from other nodes, even before the metadata is loaded.

@@ -39,8 +39,18 @@ pub fn boot_with_bucket<D: Disk>(
     start: Start<D>,
     storage: Option<Arc<remote::Storage>>,
 ) -> Result<Booted<D>, BootError> {
+    let memory = crate::boot::embedded_budget(&start.settings);
+    boot_with_budget(start, storage, memory)
+}
+
+/// As `boot_with_bucket`, for a process whose other parts draw on the same memory budget.
+pub fn boot_with_budget<D: Disk>(
+    start: Start<D>,
+    storage: Option<Arc<remote::Storage>>,
+    memory: Arc<types::memory::Budget>,
+) -> Result<Booted<D>, BootError> {
     let crate::boot::Booted { shards, node_id, cluster_id, advertised, notes } =
-        crate::boot::boot(start.erase(), storage)?;
+        crate::boot::boot(start.erase(), storage, memory)?;
     let shards = shards.into_iter().map(|inner| Shard { inner, out: Outbox::default(), disk: PhantomData }).collect();
     Ok(Booted { shards, node_id, cluster_id, advertised, notes })
 }

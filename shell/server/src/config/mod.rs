@@ -247,7 +247,7 @@ impl Config {
             request_bytes_max: bytes(&settings, "socket.request.max.bytes").unwrap_or(usize::MAX),
             queued_bytes_max: bytes(&settings, "queued.max.request.bytes").unwrap_or(usize::MAX),
             idle_max: u64::try_from(settings.i64("connections.max.idle.ms")).ok().map(Duration::from_millis),
-            shards: None,
+            shards: u16::try_from(settings.i64("vltava.shards")).ok().filter(|shards| *shards > 0),
             signals: false,
             awaits_zookeeper: false,
             log_format: log_format(&settings).map_err(|problem| vec![problem])?,

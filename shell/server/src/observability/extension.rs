@@ -9,6 +9,7 @@ use crate::security::tls;
 use axum::Router;
 use axum::serve::ListenerExt;
 use broker::acl::AclIndex;
+use broker::types::memory::Budget;
 use broker::{AccessState, HealthIssue, bucket_bound_us};
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
@@ -25,6 +26,7 @@ pub struct NodeView {
     pub(crate) shards: Vec<Mailbox>,
     pub(crate) watchdog: Arc<Watchdog>,
     pub(crate) audit: Audit,
+    pub(crate) budget: Arc<Budget>,
 }
 
 impl fmt::Debug for NodeView {
@@ -43,6 +45,12 @@ pub struct Traffic {
 }
 
 impl NodeView {
+    /// The process's memory budget.
+    #[must_use]
+    pub fn budget(&self) -> &Arc<Budget> {
+        &self.budget
+    }
+
     /// Adds a JSON object to the audit log, with the time.
     pub fn audit(&self, event: serde_json::Value) {
         self.audit.note_object(event);

@@ -23,6 +23,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use base64ct::{Base64, Encoding};
 use broker::sasl::Digest;
+use broker::types::memory::Budget;
 use broker::{HealthIssue, MetricsSnapshot};
 use std::collections::BTreeSet;
 use std::net::{SocketAddr, TcpListener};
@@ -41,12 +42,19 @@ const PROMETHEUS_TEXT: &str = "application/openmetrics-text; version=1.0.0; char
 /// The sources of metrics and health checks.
 pub struct Sources {
     pub shards: Vec<Mailbox>,
+    pub budget: Arc<Budget>,
     pub memory: Arc<RequestMemory>,
     pub connections: Arc<ConnectionLimiter>,
     pub zookeeper: SharedMetrics,
     pub watchdog: Arc<Watchdog>,
     pub started: Instant,
     pub history: Mutex<History>,
+}
+
+impl Sources {
+    fn view(&self, audit: Audit) -> NodeView {
+        NodeView { shards: self.shards.clone(), watchdog: self.watchdog.clone(), audit, budget: self.budget.clone() }
+    }
 }
 
 /// The bound HTTP socket and its security settings.
@@ -79,8 +87,7 @@ pub fn bind(config: &Config) -> Result<Option<Endpoint>, String> {
 /// Serves for as long as the process runs.
 pub async fn serve(at: Endpoint, sources: Sources) {
     let Endpoint { listener, tls, password, extension } = at;
-    let node = |audit| NodeView { shards: sources.shards.clone(), watchdog: sources.watchdog.clone(), audit };
-    let more = extension.map_or_else(Router::new, |(build, addresses, audit)| build(&addresses, node(audit)));
+    let more = extension.map_or_else(Router::new, |(build, addresses, audit)| build(&addresses, sources.view(audit)));
     let router = Router::new()
         .route("/metrics", get(metrics_page))
         .route("/health", get(health_page))
@@ -164,8 +171,7 @@ async fn directory_bytes(paths: Vec<String>) -> Option<u64> {
 
 /// Readiness: lists the failed checks, then the warnings.
 async fn health_page(State(sources): State<Arc<Sources>>) -> impl IntoResponse {
-    let node = NodeView { shards: sources.shards.clone(), watchdog: sources.watchdog.clone(), audit: Audit::default() };
-    let known = node.health_issues().await.into_iter();
+    let known = sources.view(Audit::default()).health_issues().await.into_iter();
     let (failures, warnings): (Vec<HealthIssue>, Vec<HealthIssue>) = known.partition(|issue| issue.hinders);
     let (status, title) = match (failures.is_empty(), warnings.is_empty()) {
         (true, true) => (StatusCode::OK, "healthy\n"),

@@ -83,11 +83,8 @@ pub fn dirty_bytes_max() -> Option<u64> {
     let pages =
         (field(&statistics, "nr_dirty_background_threshold ")? + field(&statistics, "nr_dirty_threshold ")?) / 3;
     // A cgroup's thresholds are proportional to its memory limit.
-    let groups = read("/proc/self/cgroup").unwrap_or_default();
-    let group = Path::new(groups.lines().find_map(|line| line.strip_prefix("0::")).unwrap_or("/"));
-    let limit = |group: &Path| read(&format!("/sys/fs/cgroup{}/memory.max", group.display()))?.trim().parse().ok();
     let machine = field(&read("/proc/meminfo")?, "MemTotal:")? << 10;
-    let memory = group.ancestors().filter_map(limit).fold(machine, u64::min);
+    let memory = super::memory_limit()?.bytes();
     Some(pages.saturating_mul(memory >> 20).checked_div(machine >> 20)? * rustix::param::page_size() as u64)
 }
 

@@ -6,10 +6,12 @@ pub(crate) mod descriptors;
 mod ktls;
 #[cfg(target_os = "linux")]
 mod linux;
+mod memory;
 #[cfg(target_os = "linux")]
 pub use ktls::*;
 #[cfg(target_os = "linux")]
 pub use linux::*;
+pub use memory::*;
 
 #[cfg(not(target_os = "linux"))]
 mod portable;

@@ -11,6 +11,7 @@ use crate::runtime::shard::ZooKeeperHandle;
 use crate::security::tls;
 use crate::storage::disk::Root;
 use crate::zookeeper::metadata_store;
+use broker::types::memory::Budget;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -27,6 +28,7 @@ pub(super) struct BackgroundThread {
     pub http: Option<http::Endpoint>,
     pub zookeeper_task: Option<ZooKeeperTask>,
     pub shards: Vec<Mailbox>,
+    pub budget: Arc<Budget>,
     pub memory: Arc<RequestMemory>,
     pub connections: Arc<ConnectionLimiter>,
     pub tls_listeners: tls::Listeners,
@@ -57,6 +59,7 @@ impl BackgroundThread {
                 if let Some(open) = self.http {
                     let sources = http::Sources {
                         shards: self.shards,
+                        budget: self.budget,
                         memory: self.memory,
                         connections: self.connections,
                         zookeeper,

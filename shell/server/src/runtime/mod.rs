@@ -1,6 +1,7 @@
 //! The threads of one broker, from startup to shutdown.
 
 mod background;
+mod budget;
 pub(crate) mod clock;
 pub(crate) mod executor;
 pub(crate) mod mailbox;

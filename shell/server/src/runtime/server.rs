@@ -75,8 +75,18 @@ impl Server {
         extension: Option<Extension>,
         prepared: startup::Prepared,
     ) -> Result<Server, String> {
-        let startup::Prepared { listeners, addresses, peer, data_dirs, metadata_dir, locks, clock, shards, watchdog } =
-            prepared;
+        let startup::Prepared {
+            listeners,
+            addresses,
+            peer,
+            data_dirs,
+            metadata_dir,
+            locks,
+            clock,
+            shards,
+            watchdog,
+            budget,
+        } = prepared;
         let has_control_shard = startup::has_control_shard(&config);
         let reservation_max = Duration::from_millis(config.settings.i64(broker::MAINTENANCE_WAIT).unsigned_abs());
         let placement = Placement { has_control_shard, controller_listener: peer.is_some().then_some(addresses.len()) };
@@ -91,7 +101,12 @@ impl Server {
         let (mailboxes, mails): (Vec<_>, Vec<_>) = shards.iter().map(|_| mpsc::unbounded_channel()).unzip();
         let (zookeeper_task, mut zookeeper) = config.zookeeper.map(ZooKeeperTask::new).unzip();
         let watchdog = Arc::new(watchdog);
-        let view = NodeView { shards: mailboxes.clone(), watchdog: watchdog.clone(), audit: audit.clone() };
+        let view = NodeView {
+            shards: mailboxes.clone(),
+            watchdog: watchdog.clone(),
+            audit: audit.clone(),
+            budget: budget.clone(),
+        };
         let (tasks, spawned_tasks) = mpsc::unbounded_channel();
         let resources = Resources {
             zookeeper: None,
@@ -113,6 +128,7 @@ impl Server {
             http,
             zookeeper_task,
             shards: mailboxes.clone(),
+            budget,
             memory: resources.memory.clone(),
             connections: resources.connections.clone(),
             tls_listeners,

@@ -10,12 +10,14 @@ use crate::observability::watchdog::Watchdog;
 use crate::offline::inspect::reimport;
 use crate::platform::descriptors;
 use crate::remote::{self, Location, ObjectBucket};
+use crate::runtime::budget;
 use crate::runtime::clock::Clock;
 use crate::runtime::restored::Restored;
 use crate::storage::disk::{DirectoryLock, LOCK, LocalDisk, Root, Unclaimed};
 use crate::storage::write_back;
 use crate::zookeeper::metadata_store;
 use broker::remote::rehearsal;
+use broker::types::memory::Budget;
 use broker::types::{NodeId, SecurityProtocol, Text};
 use broker::{LogFields, Shard};
 use std::hash::{BuildHasher, RandomState};
@@ -38,10 +40,12 @@ pub(super) struct Prepared {
     pub clock: Clock,
     pub shards: Vec<Shard<LocalDisk>>,
     pub watchdog: Watchdog,
+    pub budget: Arc<Budget>,
 }
 
 pub(super) fn prepare(config: &mut Config) -> Result<Prepared, String> {
     descriptors::raise_limit();
+    let budget = budget::create(&config.settings)?;
     let location = Location::of(&config.settings)?;
     let mut restored = Restored::find(config)?;
     if let Some(restored) = &restored {
@@ -117,7 +121,7 @@ pub(super) fn prepare(config: &mut Config) -> Result<Prepared, String> {
         },
     };
     let storage = bucket.clone().map(|bucket| broker::remote::Storage::new(bucket, Default::default()));
-    let booted = broker::boot_with_bucket(start, storage).map_err(|error| error.to_string())?;
+    let booted = broker::boot_with_budget(start, storage, Arc::clone(&budget)).map_err(|error| error.to_string())?;
     let exposed =
         config.listeners.iter().zip(&addresses).filter_map(|(listener, at)| unauthenticated_warning(listener, *at));
     for note in config.notes.iter().cloned().chain(exposed) {
@@ -132,7 +136,18 @@ pub(super) fn prepare(config: &mut Config) -> Result<Prepared, String> {
     let locks = present.iter().map(LocalDisk::lock).collect();
     let with_metadata = present.iter().find(|disk| broker::has_metadata(std::slice::from_ref(*disk)));
     let metadata_dir = with_metadata.or(present.first()).map(LocalDisk::identity);
-    Ok(Prepared { listeners, addresses, peer, data_dirs, metadata_dir, locks, clock, shards: booted.shards, watchdog })
+    Ok(Prepared {
+        listeners,
+        addresses,
+        peer,
+        data_dirs,
+        metadata_dir,
+        locks,
+        clock,
+        shards: booted.shards,
+        watchdog,
+        budget,
+    })
 }
 
 fn open_bucket(

@@ -175,6 +175,13 @@ pub const TABLE: &[Definition] = &[
     string("vltava.log.format", "text")
         .valid(Valid::OneOf(&["text", "json"]))
         .doc("Format of the broker log: text or json."),
+    long("vltava.memory.bytes", "0").at_least(0).doc(
+        "The memory budget of the process, at least 128 MiB. With 0, it is the memory limit of the container or cgroup, \
+         or else half of the machine's memory.",
+    ),
+    int("vltava.shards", "0")
+        .between(0, 1024)
+        .doc("Number of threads that serve partitions and clients. With 0, there is one for each available core."),
     password("vltava.zookeeper.sasl.jaas.config", NULL)
         .doc("JAAS entry for SASL authentication to ZooKeeper, as in the Client section of Kafka's JAAS file."),
 ];

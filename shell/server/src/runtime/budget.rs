@@ -1,0 +1,53 @@
+//! Chooses the size of the process's memory budget.
+
+use crate::platform::{self, MemoryLimit};
+use broker::Settings;
+use broker::types::memory::{BUDGET_BYTES_MIN, Budget, EMBEDDED_BUDGET_BYTES, SETTING};
+use std::sync::Arc;
+
+pub(super) fn create(settings: &Settings) -> Result<Arc<Budget>, String> {
+    let configured = usize::try_from(settings.i64(SETTING)).ok().filter(|bytes| *bytes > 0);
+    let (bytes, source) = choose(configured, platform::memory_limit())?;
+    tracing::info!("the memory budget is {} MiB, {source}", bytes >> 20);
+    Ok(Budget::new(bytes))
+}
+
+/// The size, and where it comes from.
+fn choose(configured: Option<usize>, limit: Option<MemoryLimit>) -> Result<(usize, &'static str), String> {
+    let size = |bytes: u64| usize::try_from(bytes).unwrap_or(usize::MAX);
+    match (configured, limit) {
+        (Some(bytes), _) if bytes < BUDGET_BYTES_MIN => Err(format!(
+            "{SETTING} ({bytes}) must be at least {BUDGET_BYTES_MIN} (128 MiB), or 0 to choose it automatically"
+        )),
+        (Some(bytes), Some(MemoryLimit::Cgroup(limit))) if bytes > size(limit).max(BUDGET_BYTES_MIN) => Err(format!(
+            "{SETTING} ({bytes}) is more than the memory limit of this container or cgroup ({limit}), so the kernel could \
+             kill the process; lower it or remove it"
+        )),
+        (Some(bytes), _) => Ok((bytes, "from vltava.memory.bytes")),
+        (None, Some(MemoryLimit::Cgroup(limit))) if size(limit) < BUDGET_BYTES_MIN => {
+            Ok((BUDGET_BYTES_MIN, "the minimum, although the cgroup's memory limit is lower"))
+        }
+        (None, Some(MemoryLimit::Cgroup(limit))) => Ok((size(limit), "the cgroup's memory limit")),
+        // The other half is for the page cache, from which consumers and followers are served.
+        (None, Some(MemoryLimit::Machine(all))) => {
+            Ok((size(all / 2).max(BUDGET_BYTES_MIN), "half of the machine's memory"))
+        }
+        (None, None) => Ok((EMBEDDED_BUDGET_BYTES, "because the machine's memory is unknown")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_budget_is_the_setting_or_the_cgroups_limit_or_half_of_the_machine() {
+        let mib = |configured: Option<usize>, limit| choose(configured.map(|it| it << 20), limit).map(|it| it.0 >> 20);
+        assert_eq!(mib(None, Some(MemoryLimit::Cgroup(512 << 20))), Ok(512));
+        assert_eq!(mib(None, Some(MemoryLimit::Cgroup(64 << 20))), Ok(128));
+        assert_eq!(mib(None, Some(MemoryLimit::Machine(2 << 30))), Ok(1024));
+        assert_eq!(mib(Some(300), Some(MemoryLimit::Cgroup(512 << 20))), Ok(300));
+        assert!(mib(Some(600), Some(MemoryLimit::Cgroup(512 << 20))).is_err_and(|why| why.contains("could kill")));
+        assert!(mib(Some(1), None).is_err_and(|why| why.contains("at least")));
+    }
+}
