@@ -1,8 +1,8 @@
 //! The memory budget of a process, divided into pools.
 //!
 //! Each pool has a fixed part of the budget, so that no kind of work can take the memory of another, and the parts add up
-//! to less than the whole. The rest is for the program itself, the metadata, the fixed state of partitions and
-//! connections, and the allocator's overhead.
+//! to less than the whole. The rest is for the program itself, the metadata, the fixed state of partitions,
+//! and the allocator's overhead.
 //!
 //! All shards and jobs of a process share one [`Budget`]. The counters are atomic, and a simulation runs in one thread,
 //! so a seed still gives the same run.
@@ -22,6 +22,8 @@ pub const NEARLY_FULL_PERCENT: usize = 75;
 /// A user of memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Pool {
+    /// The fixed state of inbound connections.
+    Connections,
     /// The frames of clients' requests, except small ones.
     Requests,
     /// The frames of small requests, such as heartbeats, fetches and single records.
@@ -30,7 +32,7 @@ pub enum Pool {
     Responses,
     /// Frames from and to other nodes: replication, the quorum and heartbeats.
     Replication,
-    /// Fetch sessions and share sessions.
+    /// Fetch sessions, share sessions, and fetches that wait for records.
     Sessions,
     /// The key maps and buffers of compactions.
     Compaction,
@@ -51,7 +53,8 @@ pub enum Pool {
 }
 
 impl Pool {
-    pub const ALL: [Pool; 13] = [
+    pub const ALL: [Pool; 14] = [
+        Pool::Connections,
         Pool::Requests,
         Pool::SmallRequests,
         Pool::Responses,
@@ -71,6 +74,7 @@ impl Pool {
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
+            Pool::Connections => "connections",
             Pool::Requests => "requests",
             Pool::SmallRequests => "small_requests",
             Pool::Responses => "responses",
@@ -91,10 +95,11 @@ impl Pool {
     #[must_use]
     pub const fn percent(self) -> usize {
         match self {
-            Pool::Requests => 16,
-            Pool::Responses | Pool::Compaction | Pool::Producers => 8,
-            Pool::Replication | Pool::Bucket => 6,
-            Pool::Sessions | Pool::Groups => 5,
+            Pool::Requests => 14,
+            Pool::Compaction | Pool::Producers => 8,
+            Pool::Responses => 7,
+            Pool::Bucket => 6,
+            Pool::Connections | Pool::Replication | Pool::Sessions | Pool::Groups => 5,
             Pool::Registry | Pool::Http => 3,
             Pool::SmallRequests | Pool::Storage | Pool::Transactions => 2,
         }
@@ -158,6 +163,16 @@ impl Budget {
 
     pub fn count_refusal(&self, pool: Pool) {
         self.account(pool).refusals.fetch_add(1, Relaxed);
+    }
+
+    /// Counts bytes without a [`Lease`], for a user that releases them itself. Returns the pool's use before.
+    pub fn add(&self, pool: Pool, bytes: usize) -> usize {
+        self.account(pool).used.fetch_add(bytes, Relaxed)
+    }
+
+    /// Reverses [`Budget::add`].
+    pub fn subtract(&self, pool: Pool, bytes: usize) {
+        self.account(pool).used.fetch_sub(bytes, Relaxed);
     }
 
     /// A lease of no bytes, which can grow.
@@ -258,7 +273,7 @@ mod tests {
         let first = budget.try_lease(Pool::Compaction, 500).unwrap();
         let mut second = budget.try_lease(Pool::Compaction, 300).unwrap();
         assert!(budget.try_lease(Pool::Compaction, 1).is_none() && !second.try_resize(301));
-        assert!(budget.try_lease(Pool::Requests, 1_600).is_some());
+        assert!(budget.try_lease(Pool::Requests, 1_400).is_some());
         drop(first);
         assert!(second.try_resize(800));
         assert_eq!((budget.used(Pool::Compaction), budget.used(Pool::Requests)), (800, 0));
