@@ -4,6 +4,7 @@
 
 pub mod codec;
 mod error;
+pub mod fair_share;
 mod hashers;
 mod ids;
 pub mod limits;

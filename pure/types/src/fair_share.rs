@@ -1,0 +1,74 @@
+//! Decides who may add lasting state to a pool of the memory budget.
+//!
+//! Below a soft limit everyone may. Above it, an owner may grow only while it holds less than half of what is still free. The
+//! heaviest owner is therefore refused first, and each further one leaves room for those that hold less. Existing state is
+//! always charged, even beyond the pool's size.
+
+use crate::memory::{Budget, Pool, SETTING};
+
+/// The percentage of a pool from which heavy owners are refused.
+pub const SOFT_LIMIT_PERCENT: usize = 85;
+/// The light owners share this fraction of the pool's size even if it is full, as replication and loading can make it.
+const RESERVE_DIVISOR: usize = 16;
+
+/// Whether anyone can be refused.
+#[must_use]
+pub fn is_scarce(budget: &Budget, pool: Pool) -> bool {
+    budget.used(pool) >= budget.max(pool) / 100 * SOFT_LIMIT_PERCENT
+}
+
+/// The bytes up to which one of `owners` may grow while the pool is scarce.
+#[must_use]
+pub fn allowance(budget: &Budget, pool: Pool, owners: usize) -> usize {
+    (budget.free(pool) / 2).max(budget.max(pool) / RESERVE_DIVISOR / owners.max(1))
+}
+
+/// The owner of a group, transactional id or subject: its name up to the first digit, or up to the hexadecimal word with that digit.
+///
+/// An application that leaks state generates its names, as in `report-17` or `worker-<uuid>`, and its client ids often contain
+/// them. The part of a name before the generated one is therefore what identifies the application, also after a restart.
+#[must_use]
+pub fn family(name: &str) -> &str {
+    let Some(digit) = name.find(|symbol: char| symbol.is_ascii_digit()) else { return name };
+    let before_word = name[..digit].trim_end_matches(|symbol: char| symbol.is_ascii_hexdigit());
+    if before_word.ends_with(char::is_alphabetic) { &name[..digit] } else { before_word }
+}
+
+/// The use of a pool and its consequence, for a health warning about `what`.
+#[must_use]
+pub fn describe(budget: &Budget, pool: Pool, what: &str) -> String {
+    let (used, max) = (budget.used(pool), budget.max(pool));
+    let consequence = match is_scarce(budget, pool) {
+        true => "the heaviest users get no new ones".to_owned(),
+        false => format!("from {SOFT_LIMIT_PERCENT} % the heaviest users get no new ones"),
+    };
+    let percent = used / (max / 100).max(1);
+    format!("{what} take {percent} % of their {} KiB of memory ({SETTING}), and {consequence}", max >> 10)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn generated_names_have_one_family() {
+        let names = ["billing", "report-17", "report-cafe1b2c-0d", "node7", "e3b0c442-98fc", "", "größe9"];
+        assert_eq!(names.map(family), ["billing", "report-", "report-", "node", "", "", "größe"]);
+    }
+
+    #[test]
+    fn each_flood_leaves_room_for_a_lighter_owner() {
+        let (budget, pool) = (Budget::new(12_500_000), Pool::Producers);
+        let mut leases = Vec::new();
+        for owners in 1..=4 {
+            let mut lease = budget.lease(pool);
+            while !is_scarce(&budget, pool) || lease.bytes() + 1000 <= allowance(&budget, pool, owners) {
+                lease.resize(lease.bytes() + 1000);
+            }
+            leases.push(lease);
+        }
+        assert_eq!(Vec::from_iter(leases.iter().map(|lease| lease.bytes() / 1000)), [850, 50, 33, 22]);
+        let _loaded = budget.charge(pool, 5_000_000);
+        assert_eq!(allowance(&budget, pool, 5), 12_500);
+    }
+}
