@@ -5,6 +5,7 @@
 
 pub mod generated;
 pub mod group;
+pub mod holdings;
 pub mod machine;
 pub mod restore;
 pub mod share_state;

@@ -11,6 +11,7 @@
 //!    converts the replies to errors.
 //! 4. On losing leadership: `unloaded`.
 
+use crate::holdings::{Growth, Holdings};
 use bytes::Bytes;
 use std::fmt;
 use types::codec::DecodeError;
@@ -46,6 +47,16 @@ pub trait Machine: Sized {
     /// cannot tell that the group has read there.
     fn first_positions(&self) -> u64 {
         0
+    }
+
+    /// The memory of its state.
+    fn holdings(&self) -> Option<&Holdings> {
+        None
+    }
+
+    /// The new state that the command would create. The broker may refuse such a command for lack of memory.
+    fn growth<'a>(&self, _command: &'a Self::Command) -> Option<Growth<'a>> {
+        None
     }
 
     /// Applies a transaction marker of this producer.

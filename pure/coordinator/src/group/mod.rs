@@ -13,6 +13,7 @@ mod decision;
 mod expiry;
 mod join;
 mod leave;
+mod memory;
 mod modern;
 mod offsets;
 mod pending_offsets;
@@ -40,6 +41,7 @@ pub use restore::{RestoredOffsets, lower_offset};
 pub use state::State;
 pub use views::GroupView;
 
+use crate::holdings::{Growth, Holdings};
 use crate::machine::{Machine, as_coordinator_error};
 use cluster::{Cluster, ClusterChange, Metadata};
 use command::{JoinReply, SyncReply};
@@ -94,6 +96,7 @@ pub struct Coordinator {
     expiry: Expiry,
     /// Groups with offsets of open transactions, by producer.
     transactions: BTreeMap<ProducerId, BTreeSet<Text>>,
+    holdings: Holdings,
 }
 
 impl Coordinator {
@@ -116,6 +119,7 @@ impl Coordinator {
             first_positions: 0,
             expiry: Expiry::default(),
             transactions: BTreeMap::new(),
+            holdings: Holdings::default(),
         }
     }
 
@@ -164,6 +168,7 @@ impl Coordinator {
             take_waiting(group, ErrorCode::NOT_COORDINATOR, &mut replies);
         }
         self.groups.clear();
+        self.holdings = Holdings::default();
         self.timers = Timers::default();
         replies
     }
@@ -174,17 +179,21 @@ impl Coordinator {
             let reply = decide::refuse(command, ErrorCode::INVALID_GROUP_ID);
             return Decision { now_replies: vec![(token, reply)], ..Decision::default() };
         }
-        self.run(now, |groups, step| decide::decide(groups, step, token, command))
+        let changed = memory::changed_by(&command);
+        let decision = self.run(now, |groups, step| decide::decide(groups, step, token, command));
+        changed.iter().for_each(|id| self.account(id));
+        decision
     }
 
     /// Handles a bounded number of expired timers. If more remain, `next_wake` is not later than `now`.
     pub fn tick(&mut self, now: Now) -> Decision {
-        let mut expiry = std::mem::take(&mut self.expiry);
+        let (mut expiry, mut changed) = (std::mem::take(&mut self.expiry), BTreeSet::new());
         let decision = self.run(now, |groups, step| {
             for _ in 0..TIMERS_PER_TICK_MAX {
                 let Some(timer) = step.timers.pop(now.at) else { break };
                 let is_long = matches!(timer, Timer::Consumer { timer: consumer::Timer::Patterns, .. });
                 let modern_group = timer.modern_group().cloned();
+                changed.extend(timer.classic_group().cloned());
                 match timer {
                     Timer::Consumer { group, timer } => consumer::timer_expired(groups, step, &group, timer),
                     Timer::Share { group, timer } => share::timer_expired(groups, step, &group, timer),
@@ -207,6 +216,7 @@ impl Coordinator {
             }
         });
         self.expiry = expiry;
+        changed.iter().for_each(|id| self.account(id));
         decision
     }
 
@@ -225,7 +235,10 @@ impl Coordinator {
     pub fn failed(&mut self, now: Now, decision: Decision, append: ErrorCode) -> Decision {
         assert_eq!(self.unreplayed, decision.records.len(), "the appended records were replayed");
         self.unreplayed = 0;
-        self.run(now, |groups, step| {
+        let changed = Vec::from_iter(decision.undo.iter().map(|undo| match undo {
+            Undo::Assigned(id) | Undo::Replaced { group: id, .. } | Undo::Created(id) | Undo::Timers(id) => id.clone(),
+        }));
+        let refusal = self.run(now, |groups, step| {
             let refused = decision.replies.into_iter().map(|(token, reply)| (token, reply.refused(append)));
             step.out.now_replies.extend(refused);
             for undo in decision.undo {
@@ -251,12 +264,16 @@ impl Coordinator {
                 }
             }
             assert!(step.out.records.is_empty(), "undoing stores nothing");
-        })
+        });
+        changed.iter().for_each(|id| self.account(id));
+        refusal
     }
 
     /// Asserts the invariants that hold between steps.
     #[cfg(test)]
     fn check(&self) {
+        let accounted: usize = self.holdings.families().values().map(|family| family.names).sum();
+        assert_eq!(accounted, self.groups.len(), "each group is charged, and no other");
         for group in self.groups.values() {
             group.check();
             for (id, member) in group.members() {
@@ -285,6 +302,7 @@ impl Coordinator {
     pub fn end_transaction(&mut self, producer: ProducerId, commit: bool) {
         for id in self.transactions.remove(&producer).unwrap_or_default() {
             on(&mut self.groups, &id, |group| group.end_transaction(producer, commit));
+            self.account(&id);
         }
     }
 
@@ -329,6 +347,14 @@ impl Machine for Coordinator {
     type Undo = Undo;
     type Next = share::Next;
     type Wish = share::StateRequest;
+
+    fn holdings(&self) -> Option<&Holdings> {
+        Some(&self.holdings)
+    }
+
+    fn growth<'a>(&self, command: &'a Command) -> Option<Growth<'a>> {
+        self.growth_of(command)
+    }
 
     fn first_positions(&self) -> u64 {
         self.first_positions

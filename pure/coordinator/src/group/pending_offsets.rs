@@ -31,6 +31,10 @@ impl PendingOffsets {
         self.offsets.is_empty()
     }
 
+    pub fn partition_count(&self) -> usize {
+        self.offsets.len()
+    }
+
     pub fn partitions(&self) -> impl Iterator<Item = &NamedPartition> {
         self.offsets.keys()
     }

@@ -49,7 +49,25 @@ impl Coordinator {
         if self.is_loaded {
             self.unreplayed = self.unreplayed.checked_sub(1).expect("after loading only decided records are replayed");
         }
-        match (records::read_key(key)?, value) {
+        let read = records::read_key(key)?;
+        let id = match &read {
+            Key::Offset { group, .. } | Key::Group(group) | Key::Modern { group, .. } => group.clone(),
+            Key::Other => return Ok(()),
+        };
+        if self.apply(transaction, (read, key), value)? {
+            self.account(&id);
+        }
+        Ok(())
+    }
+
+    /// Returns whether the group's size may have changed, which it does not with most commits.
+    fn apply(
+        &mut self,
+        transaction: Option<ProducerId>,
+        (read, key): (Key, &Bytes),
+        value: Option<&Bytes>,
+    ) -> Result<bool, Corrupt> {
+        match (read, value) {
             (Key::Offset { group, topic, partition }, Some(value)) => {
                 let committed = records::read_offset(value)?;
                 if let Some(producer) = transaction {
@@ -59,9 +77,11 @@ impl Coordinator {
                 match transaction {
                     Some(producer) => group.hold_offset(producer, topic, partition, committed),
                     None => {
-                        let is_first = group.offsets.get(&topic).is_none_or(|known| !known.contains_key(&partition));
-                        self.first_positions += u64::from(is_first);
+                        let before = group.offsets.get(&topic).and_then(|known| known.get(&partition));
+                        let is_resized = before.is_none_or(|before| before.metadata.len() != committed.metadata.len());
+                        self.first_positions += u64::from(before.is_none());
                         group.set_offset(topic, partition, committed);
+                        return Ok(is_resized);
                     }
                 }
             }
@@ -91,7 +111,7 @@ impl Coordinator {
             },
             (Key::Other, _) => {}
         }
-        Ok(())
+        Ok(true)
     }
 
     fn replay_modern(
@@ -112,15 +132,19 @@ impl Coordinator {
             modern.replay(record_type.number, &mut Reader::new(key.slice(2..)), value)?;
             self.supersede(id);
             self.remove_classic(id);
-            self.groups.entry(id.clone()).or_insert_with_key(Group::new).modern = Some(modern);
+            let group = self.groups.entry(id.clone()).or_insert_with_key(Group::new);
+            group.modern = Some(modern);
+            group.footprint.replace_record(key, value);
             return Ok(());
         }
         let group = self.groups.get_mut(id).expect("it was found above");
         if value.is_none() && record_type.is_metadata {
             group.modern = None;
+            group.footprint.forget_records();
             self.remove_if_unused(id);
             return Ok(());
         }
+        group.footprint.replace_record(key, value);
         let modern = group.modern.as_mut().expect("its type is that of the record");
         modern.replay(record_type.number, &mut Reader::new(key.slice(2..)), value)
     }
@@ -128,6 +152,7 @@ impl Coordinator {
     /// Drops a modern group that a group of another type replaces, and remembers its tombstones.
     fn supersede(&mut self, id: &Text) {
         let Some(modern) = self.groups.get_mut(id).and_then(|group| group.modern.take()) else { return };
+        on(&mut self.groups, id, |group| group.footprint.forget_records());
         modern.tombstones(self.superseded.entry(id.clone()).or_default());
     }
 

@@ -3,6 +3,7 @@
 //! Timers, records and replies are handled in `join.rs`, `sync.rs` and `leave.rs`.
 
 use super::command::{Generation, JoinedMember};
+use super::memory::Footprint;
 use super::modern::Protocol;
 use super::pending_offsets::PendingOffsets;
 use super::subscription;
@@ -131,6 +132,7 @@ pub(super) struct Group {
     pub offsets: BTreeMap<Text, BTreeMap<PartitionIndex, Committed>>,
     /// Offsets of open transactions.
     pub pending_offsets: PendingOffsets,
+    pub footprint: Footprint,
 }
 
 impl Group {
@@ -155,6 +157,7 @@ impl Group {
             subscribed: None,
             offsets: BTreeMap::new(),
             pending_offsets: PendingOffsets::default(),
+            footprint: Footprint::default(),
         }
     }
 
@@ -379,7 +382,13 @@ impl Group {
 
     pub fn set_offset(&mut self, topic: Text, partition: PartitionIndex, committed: Committed) {
         self.pending_offsets.supersede(&topic, partition);
-        self.offsets.entry(topic).or_default().insert(partition, committed);
+        self.store_offset(topic, partition, committed);
+    }
+
+    fn store_offset(&mut self, topic: Text, partition: PartitionIndex, committed: Committed) {
+        self.footprint.replace_offset(None, Some(&committed));
+        let before = self.offsets.entry(topic).or_default().insert(partition, committed);
+        self.footprint.replace_offset(before.as_ref(), None);
     }
 
     /// Holds an offset until its producer's transaction commits.
@@ -389,14 +398,14 @@ impl Group {
 
     pub fn end_transaction(&mut self, producer: ProducerId, commit: bool) {
         for ((topic, partition), committed) in self.pending_offsets.end(producer, commit) {
-            self.offsets.entry(topic).or_default().insert(partition, committed);
+            self.store_offset(topic, partition, committed);
         }
     }
 
     pub fn remove_offset(&mut self, topic: &Text, partition: PartitionIndex) {
         self.pending_offsets.supersede(topic, partition);
         let Some(partitions) = self.offsets.get_mut(topic) else { return };
-        partitions.remove(&partition);
+        self.footprint.replace_offset(partitions.remove(&partition).as_ref(), None);
         if partitions.is_empty() {
             self.offsets.remove(topic);
         }
@@ -405,7 +414,8 @@ impl Group {
     /// Takes the classic state, which a metadata record replaces, from `other`.
     pub fn replace_membership(&mut self, other: Group) {
         let (offsets, pending_offsets) = (std::mem::take(&mut self.offsets), std::mem::take(&mut self.pending_offsets));
-        *self = Group { offsets, pending_offsets, modern: self.modern.take(), ..other };
+        let footprint = std::mem::take(&mut self.footprint);
+        *self = Group { offsets, pending_offsets, footprint, modern: self.modern.take(), ..other };
     }
 
     /// Whether it has classic state, as opposed to only offsets.

@@ -36,6 +36,13 @@ pub(super) enum Timer {
 }
 
 impl Timer {
+    pub(super) fn classic_group(&self) -> Option<&Text> {
+        match self {
+            Timer::Join { group } | Timer::Sync { group } | Timer::Session { group, .. } => Some(group),
+            Timer::Retention | Timer::Consumer { .. } | Timer::Share { .. } | Timer::Streams { .. } => None,
+        }
+    }
+
     pub(super) fn modern_group(&self) -> Option<&Text> {
         match self {
             Timer::Consumer { group, .. } | Timer::Share { group, .. } | Timer::Streams { group, .. } => Some(group),

@@ -20,6 +20,7 @@ pub use config::Config;
 pub use requests::{SHARE_PARTITIONS_MAX, STATE_BATCHES_MAX};
 pub use restore::{RestoredStates, lower_offsets};
 
+use crate::holdings::Holdings;
 use crate::machine::{self, Corrupt, Machine, Token, as_coordinator_error};
 use bytes::Bytes;
 use entry::Entry;
@@ -56,6 +57,7 @@ pub enum Effect {
 pub struct Coordinator {
     config: Config,
     entries: BTreeMap<Key, Entry>,
+    holdings: Holdings,
     /// The offset of the batch that was replayed last.
     batch_offset: Offset,
     first_positions: u64,
@@ -69,6 +71,7 @@ impl Coordinator {
         Coordinator {
             config,
             entries: BTreeMap::new(),
+            holdings: Holdings::default(),
             batch_offset: Offset::ZERO,
             first_positions: 0,
             maintenance: None,
@@ -88,6 +91,11 @@ impl Coordinator {
     /// Every share partition with its state.
     pub fn states(&self) -> impl Iterator<Item = (&Key, &State)> {
         self.entries.iter().map(|(key, entry)| (key, entry.state()))
+    }
+
+    fn bytes_of(&self, key: &Key) -> usize {
+        let batches = self.entries.get(key).map(|entry| entry.state().batches.len() * size_of::<StateBatch>());
+        batches.map_or(0, |bytes| 2 * size_of::<(Key, Entry)>() + key.group.len() + bytes)
     }
 
     fn insert(&mut self, key: &Key, snapshot: Snapshot) {
@@ -119,6 +127,7 @@ impl Machine for Coordinator {
 
     fn replay(&mut self, _of: Option<ProducerId>, key: &Bytes, value: Option<&Bytes>) -> Result<(), Corrupt> {
         let Some((key, change)) = records::decode(key, value)? else { return Ok(()) };
+        let bytes_before = self.bytes_of(&key);
         let entry = self.entries.get_mut(&key);
         self.first_positions +=
             u64::from(entry.as_ref().is_none_or(|it| it.state().start_offset == UNINITIALIZED_OFFSET));
@@ -144,7 +153,13 @@ impl Machine for Coordinator {
                 self.maintenance.iter_mut().for_each(|maintenance| maintenance.tombstone_written(&key));
             }
         }
+        let bytes = self.holdings.of(&key.group) + self.bytes_of(&key) - bytes_before;
+        self.holdings.set(&key.group, Some(bytes).filter(|bytes| *bytes > 0));
         Ok(())
+    }
+
+    fn holdings(&self) -> Option<&Holdings> {
+        Some(&self.holdings)
     }
 
     fn end_transaction(&mut self, _producer: ProducerId, _commit: bool) {}

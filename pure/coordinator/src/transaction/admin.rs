@@ -1,7 +1,7 @@
 //! DescribeTransactions, ListTransactions and transaction metrics.
 
 use super::command::{Described, List, Listed};
-use super::state::{Metadata, State};
+use super::state::Metadata;
 use super::{Coordinator, Transaction};
 use types::{ErrorCode, Now, Text, Timestamp};
 
@@ -18,9 +18,7 @@ pub struct Counts {
 impl Coordinator {
     /// The transactions that have started but not completed, with their start times.
     pub fn open(&self) -> impl Iterator<Item = (&Text, Timestamp)> {
-        let is_open = |metadata: &Metadata| metadata.state == State::Ongoing || metadata.state.is_decided();
-        let open = self.transactions.iter().filter(move |(_, transaction)| is_open(&transaction.metadata));
-        open.map(|(id, transaction)| (id, transaction.metadata.started_at))
+        self.open.iter().map(|id| (id, self.transactions[id].metadata.started_at))
     }
 
     #[must_use]

@@ -56,6 +56,7 @@ impl Coordinator {
         out.now_replies.extend(waiting.into_iter().map(|waiting| (waiting.token, waiting.command.refuse(error))));
         if known.metadata.producer.epoch == ProducerEpoch::NONE {
             self.transactions.remove(id);
+            self.index(id);
         }
     }
 }

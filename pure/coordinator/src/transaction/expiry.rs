@@ -3,10 +3,11 @@
 use super::state::{Metadata, State, described};
 use super::{Coordinator, Decision, RETRY_MS, Timer, Transaction, records};
 use crate::machine::Note;
+use std::ops::Bound;
 use types::{Now, Text, Timestamp};
 
-/// The most transactional ids that one scan expires.
-const EXPIRED_PER_SCAN_MAX: usize = 1_000;
+/// The most transactional ids that the scan for expired ones visits before it yields to other work.
+const VISITED_PER_TURN_MAX: usize = 1_000;
 /// The most transactions that one scan aborts. Their records go into one batch.
 const ABORTED_PER_SCAN_MAX: usize = 50;
 
@@ -15,7 +16,6 @@ impl Transaction {
     fn is_late(&mut self, now: Now) -> bool {
         let Metadata { state, started_at, timeout_ms, .. } = self.metadata;
         if state != State::Ongoing {
-            self.seen_open = None;
             return false;
         }
         let (_, seen_at) =
@@ -30,7 +30,8 @@ impl Coordinator {
     pub(super) fn abort_timed_out(&mut self, now: Now, out: &mut Decision) {
         let mut late = Vec::new();
         let earliest = self.earliest(now);
-        for (id, known) in &mut self.transactions {
+        for id in &self.open {
+            let known = self.transactions.get_mut(id).expect("an open transaction has its id");
             if known.is_late(earliest) && known.uncommitted == 0 && late.len() < ABORTED_PER_SCAN_MAX {
                 late.push(id.clone());
             }
@@ -58,13 +59,12 @@ impl Coordinator {
             let is_idle = known.metadata.state != State::Ongoing && !known.metadata.state.is_decided();
             is_idle && known.uncommitted == 0 && idle_ms >= self.config.expiration_ms
         };
-        let unused = self.transactions.iter().filter(|(_, known)| is_unused(known)).map(|(id, _)| id);
-        let unused: Vec<&Text> = unused.take(EXPIRED_PER_SCAN_MAX).collect();
-        out.records.extend(unused.iter().map(|id| records::tombstone(id)));
-        let again_ms = match unused.len() < EXPIRED_PER_SCAN_MAX {
-            true => self.config.expiration_interval_ms,
-            false => RETRY_MS,
-        };
+        let from = self.expiry_cursor.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
+        let rest = self.transactions.range::<Text, _>((from, Bound::Unbounded));
+        let visited = Vec::from_iter(rest.take(VISITED_PER_TURN_MAX));
+        out.records.extend(visited.iter().filter(|(_, known)| is_unused(known)).map(|(id, _)| records::tombstone(id)));
+        self.expiry_cursor = visited.get(VISITED_PER_TURN_MAX - 1).map(|(id, _)| (*id).clone());
+        let again_ms = if self.expiry_cursor.is_some() { RETRY_MS } else { self.config.expiration_interval_ms };
         self.timers.insert((now.at.plus_ms(again_ms), Timer::Expired));
     }
 

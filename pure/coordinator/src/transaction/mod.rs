@@ -28,6 +28,7 @@ pub use command::{Command, NamedPartition, Reply};
 pub use config::Config;
 pub use state::State;
 
+use crate::holdings::{Growth, Holdings};
 use crate::machine::{self, Machine};
 use state::Metadata;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -35,6 +36,11 @@ use types::{ErrorCode, Instant, LeaderEpoch, Now, ProducerId, Text, Timestamp};
 
 /// The delay before a failed append is retried.
 const RETRY_MS: u64 = 100;
+/// A transactional id with its slot in the map and its client's name.
+const ID_BYTES: usize = 2 * size_of::<Transaction>() + 192;
+/// The first node of a transaction's set of partitions, and each partition.
+const OPEN_BYTES: usize = 640;
+const PARTITION_BYTES: usize = 128;
 
 pub type Decision = machine::Decision<Coordinator>;
 
@@ -106,6 +112,11 @@ enum Timer {
 pub struct Coordinator {
     config: Config,
     transactions: BTreeMap<Text, Transaction>,
+    /// The ids whose transaction has begun and not completed.
+    open: BTreeSet<Text>,
+    /// The last id that the scan for expired ones has visited, while it is running.
+    expiry_cursor: Option<Text>,
+    holdings: Holdings,
     timers: BTreeSet<(Instant, Timer)>,
     epoch: LeaderEpoch,
 }
@@ -126,6 +137,23 @@ impl Coordinator {
     pub fn decided_at(&self, id: &Text) -> Option<Timestamp> {
         let metadata = &self.transactions.get(id)?.metadata;
         metadata.state.is_decided().then_some(metadata.updated_at)
+    }
+
+    /// Updates the indexes after the record of an id was replayed.
+    fn index(&mut self, id: &Text) {
+        let mut known = self.transactions.get_mut(id);
+        let state = known.as_ref().map(|known| known.metadata.state);
+        if let Some(known) = known.as_mut().filter(|_| state != Some(State::Ongoing)) {
+            known.seen_open = None;
+        }
+        let is_open = state.is_some_and(|state| state == State::Ongoing || state.is_decided());
+        let bytes = known.map(|known| ID_BYTES + 2 * id.len() + known.metadata.partitions.len() * PARTITION_BYTES);
+        self.holdings.set(id, bytes.map(|bytes| bytes + if is_open { OPEN_BYTES } else { 0 }));
+        if !is_open {
+            self.open.remove(id);
+        } else if !self.open.contains(id) {
+            self.open.insert(id.detached());
+        }
     }
 
     /// Writes the record of a state change, which takes effect on replay.
@@ -159,21 +187,30 @@ impl Machine for Coordinator {
         value: Option<&bytes::Bytes>,
     ) -> Result<(), Corrupt> {
         let Some(id) = records::read_key(key)? else { return Ok(()) };
-        let Some(value) = value else {
+        if let Some(value) = value {
+            match self.transactions.get_mut(&id).and_then(|known| Some((known.next.take()?, known))) {
+                Some((next, known)) => known.metadata = next,
+                None => {
+                    let metadata = records::read_value(&id, value)?;
+                    let (waiting, client) = (VecDeque::new(), Text::default());
+                    let read = Transaction { metadata, next: None, uncommitted: 0, waiting, client, seen_open: None };
+                    self.transactions.insert(id.clone(), read);
+                }
+            }
+        } else {
             self.transactions.remove(&id);
-            return Ok(());
-        };
-        if let Some(known) = self.transactions.get_mut(&id)
-            && let Some(next) = known.next.take()
-        {
-            known.metadata = next;
-            return Ok(());
         }
-        let metadata = records::read_value(&id, value)?;
-        let (waiting, client) = (VecDeque::new(), Text::default());
-        self.transactions
-            .insert(id, Transaction { metadata, next: None, uncommitted: 0, waiting, client, seen_open: None });
+        self.index(&id);
         Ok(())
+    }
+
+    fn holdings(&self) -> Option<&Holdings> {
+        Some(&self.holdings)
+    }
+
+    fn growth<'a>(&self, command: &'a Command) -> Option<Growth<'a>> {
+        let Command::Init(init) = command else { return None };
+        (!self.transactions.contains_key(&init.id)).then(|| Growth::Name(init.id.as_str()))
     }
 
     fn end_transaction(&mut self, _producer: ProducerId, _commit: bool) {}
@@ -192,6 +229,7 @@ impl Machine for Coordinator {
     }
 
     fn unloaded(&mut self) -> Vec<(Token, Reply)> {
+        (self.open, self.holdings) = Default::default();
         let all = std::mem::take(&mut self.transactions).into_values().flat_map(|known| known.waiting);
         all.map(|waiting| (waiting.token, waiting.command.refuse(ErrorCode::NOT_COORDINATOR))).collect()
     }
