@@ -3,8 +3,9 @@
 use crate::api::{self, ApiError, Request};
 use crate::store::{Snapshot, lacks_replicas};
 use crate::worker::{self, Work};
-use crate::{Caller, Catalog, Options};
+use crate::{Budget, Caller, Catalog, Options};
 use axum::http;
+use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
@@ -29,6 +30,8 @@ struct Shared {
     /// One read at a time runs for lookups.
     reads: Arc<Semaphore>,
     worker: Mutex<Option<mpsc::UnboundedSender<Work>>>,
+    /// The parsed schemas of all validators.
+    cached_bytes: AtomicUsize,
 }
 
 impl Registry {
@@ -41,7 +44,16 @@ impl Registry {
             calls: Arc::new(Semaphore::new(CALLS_MAX)),
             reads: Arc::new(Semaphore::new(1)),
             worker: Mutex::default(),
+            cached_bytes: AtomicUsize::new(0),
         }))
+    }
+
+    pub(crate) fn budget(&self) -> Option<Arc<Budget>> {
+        self.0.options.node.budget()
+    }
+
+    pub(crate) fn cached_bytes(&self) -> &AtomicUsize {
+        &self.0.cached_bytes
     }
 
     pub async fn call(&self, request: http::Request<Bytes>, caller: Arc<dyn Caller>) -> http::Response<Bytes> {

@@ -1,6 +1,6 @@
 //! What the node that hosts the registry tells it.
 
-use crate::Compatibility;
+use crate::{Budget, Compatibility};
 use std::pin::Pin;
 use std::sync::Arc;
 use vltava_client::{AdminConfig, Error};
@@ -25,6 +25,11 @@ pub trait Node: Send + Sync {
     /// Fails while the node has no current metadata.
     fn history(&self) -> LocalFuture<'_, Result<History, String>> {
         Box::pin(async { Ok(History { restored_at_ms: self.restored_at_ms().await?, ..History::default() }) })
+    }
+
+    /// The process's memory budget, once the node runs. Without one, the registry's total size has no limit. Any thread may call it.
+    fn budget(&self) -> Option<Arc<Budget>> {
+        None
     }
 
     /// The time that the cluster's nodes agree on, in milliseconds since 1970. Without it, the system clock applies.

@@ -1,17 +1,22 @@
 //! Checks the keys and values that a broker is about to append, against a snapshot of the catalog.
 
 use crate::catalog::{Catalog, Stored};
+use crate::{Registry, memory};
 use schema::frame::{self, Payload, SchemaId};
 use schema::limits::Allowance;
 use schema::{Error, Format, Schema};
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use types::memory::Lease;
 
 /// The memory of the parsed schemas that one validator keeps. The largest fits, so that it is not parsed for each batch.
 const CACHED_BYTES_MAX: usize = schema::limits::PARSED_BYTES_MAX + (8 << 20);
 /// Counted for each of them, also for an error.
 const ENTRY_BYTES: usize = 4 << 10;
+/// A validator may keep this much whatever the others hold, so that it does not parse a few schemas in turn for each batch.
+const CACHED_BYTES_MIN: usize = 256 << 10;
 
 /// Belongs to one thread, and takes no locks.
 #[derive(Default)]
@@ -21,6 +26,8 @@ pub struct Validator {
     cache: BTreeMap<usize, Cached>,
     cached_bytes: usize,
     uses: u64,
+    /// Its validators share a part of the memory budget.
+    registry: Option<Registry>,
 }
 
 struct Cached {
@@ -28,6 +35,31 @@ struct Cached {
     schema: Result<Arc<Schema>, Error>,
     bytes: usize,
     last_use: u64,
+    _charge: Option<Charge>,
+}
+
+/// Counts a parsed schema in the budget, and in the total of the registry's validators.
+struct Charge {
+    registry: Registry,
+    lease: Lease,
+}
+
+impl Charge {
+    fn new(registry: &Registry, bytes: usize) -> Option<Charge> {
+        let lease = registry.budget()?.charge(memory::POOL, bytes);
+        registry.cached_bytes().fetch_add(bytes, Relaxed);
+        Some(Charge { registry: registry.clone(), lease })
+    }
+
+    fn exceeds_limit(&self) -> bool {
+        self.registry.cached_bytes().load(Relaxed) > memory::part_bytes(self.lease.budget())
+    }
+}
+
+impl Drop for Charge {
+    fn drop(&mut self) {
+        self.registry.cached_bytes().fetch_sub(self.lease.bytes(), Relaxed);
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -99,6 +131,12 @@ impl<'a> Check<'a> {
 }
 
 impl Validator {
+    /// A validator whose cache is within the memory budget of the registry's node.
+    #[must_use]
+    pub fn of(registry: &Registry) -> Validator {
+        Validator { registry: Some(registry.clone()), ..Validator::default() }
+    }
+
     pub fn replace(&mut self, catalog: Catalog) {
         self.catalog = catalog;
         // A missing reference may have been imported since.
@@ -165,13 +203,23 @@ impl Validator {
         let schema = contain(|| self.catalog.parse(&stored));
         let bytes = ENTRY_BYTES + stored.size() + schema.as_ref().map_or(0, Schema::memory_bytes);
         let schema = schema.map(Arc::new).map_err(|why| Error(format!("schema {id} cannot be parsed: {why}")));
-        while self.cached_bytes + bytes > CACHED_BYTES_MAX
+        let charge = self.registry.as_ref().and_then(|registry| Charge::new(registry, bytes));
+        // One other schema stays, because a batch needs those of its keys and its values.
+        let is_over_budget = |validator: &Validator| {
+            validator.cache.len() > 1
+                && validator.cached_bytes > CACHED_BYTES_MIN
+                && charge.as_ref().is_some_and(Charge::exceeds_limit)
+        };
+        while (self.cached_bytes + bytes > CACHED_BYTES_MAX || is_over_budget(self))
             && let Some((&oldest, _)) = self.cache.iter().min_by_key(|(_, cached)| cached.last_use)
         {
             self.cached_bytes -= self.cache.remove(&oldest).map_or(0, |cached| cached.bytes);
         }
         self.cached_bytes += bytes;
-        self.cache.insert(address, Cached { _stored: stored, schema: schema.clone(), bytes, last_use: self.uses });
+        self.cache.insert(
+            address,
+            Cached { _stored: stored, schema: schema.clone(), bytes, last_use: self.uses, _charge: charge },
+        );
         schema
     }
 }
@@ -225,6 +273,42 @@ mod tests {
             false,
             &[(1, b"", "subject 't-shop.Order'"), (9, b"", "schema 9 is not registered")],
         );
+    }
+
+    struct NodeWith(Arc<crate::Budget>);
+
+    impl crate::Node for NodeWith {
+        fn client_configs(&self) -> Result<Vec<vltava_client::AdminConfig>, vltava_client::Error> {
+            Ok(Vec::new())
+        }
+
+        fn restored_at_ms(&self) -> crate::LocalFuture<'_, Result<Option<i64>, String>> {
+            Box::pin(async { Ok(None) })
+        }
+
+        fn budget(&self) -> Option<Arc<crate::Budget>> {
+            Some(self.0.clone())
+        }
+    }
+
+    #[test]
+    fn the_validators_of_a_node_share_one_limit() {
+        let budget = crate::Budget::new(128 << 20);
+        let default_compatibility = crate::Compatibility::from_name("none").expect("it is a level");
+        let node = Arc::new(NodeWith(budget.clone()));
+        let registry = Registry::new(crate::Options { topic: String::new(), default_compatibility, node });
+        let mut validators = [Validator::of(&registry), Validator::of(&registry)];
+        for id in 1..400 {
+            for validator in &mut validators {
+                register(&mut validator.catalog, "t-value", id, Format::Avro, ORDER);
+                let mut check = Check::new("t", Part::Value, Strategy::Topic, true);
+                assert_eq!(validator.check(&mut check, &frame::join(id, b"\x01"), None), Ok(()));
+            }
+        }
+        let limit = memory::part_bytes(&budget);
+        assert!((limit / 2..=limit).contains(&budget.used(memory::POOL)), "{}", budget.used(memory::POOL));
+        drop(validators);
+        assert_eq!(budget.used(memory::POOL), 0);
     }
 
     #[test]

@@ -3,12 +3,14 @@
 use crate::api::error::STORE_ERROR;
 use crate::api::{self, ApiError, Conditions, Decision, Request, Route};
 use crate::store::{Snapshot, Store, now_ms};
-use crate::{Caller, Catalog, History, Options};
+use crate::{Caller, Catalog, History, Options, memory};
 use axum::http::Response;
+use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
 use tokio::runtime::{Builder, LocalOptions};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
+use types::memory::Lease;
 use vltava_client::Bytes;
 
 /// They parse and compare schemas, so that a large one does not delay the reads of the topic.
@@ -31,6 +33,8 @@ struct Worker {
     store: Store,
     published: watch::Receiver<Option<Snapshot>>,
     deciding: Semaphore,
+    /// The catalog's memory.
+    lease: RefCell<Option<Lease>>,
 }
 
 /// The thread ends when the sender is dropped.
@@ -51,6 +55,7 @@ pub fn start(
             store: Store::new(options.clone(), published),
             options,
             deciding: Semaphore::new(DECIDING_THREADS),
+            lease: RefCell::default(),
         });
         runtime.block_on(async {
             while let Some(work) = queue.recv().await {
@@ -93,7 +98,15 @@ impl Worker {
             Work::Read(_permit) => drop(self.store.read().await),
             Work::Refresh(done) => done(self.store.read().await.map(|it| it.catalog).map_err(|it| it.message)),
         }
+        self.charge();
         self.store.maintain_replicas().await;
+    }
+
+    fn charge(&self) {
+        let bytes = self.published.borrow().as_ref().map_or(0, |snapshot| snapshot.catalog.memory_bytes());
+        if let Some(budget) = self.options.node.budget() {
+            self.lease.borrow_mut().get_or_insert_with(|| budget.lease(memory::POOL)).resize(bytes);
+        }
     }
 }
 
@@ -141,7 +154,15 @@ impl Task<'_> {
     async fn decide(&self, catalog: Catalog, conditions: Conditions) -> Result<Decision, ApiError> {
         let _turn = self.worker.deciding.acquire().await.expect("the semaphore is never closed");
         let (request, caller) = (self.request.clone(), self.caller.clone());
-        let decided = tokio::task::spawn_blocking(move || api::decide(&catalog, &request, &*caller, &conditions));
+        self.worker.charge();
+        let budget = self.worker.options.node.budget();
+        let decided = tokio::task::spawn_blocking(move || {
+            let decision = api::decide(&catalog, &request, &*caller, &conditions);
+            match budget.map_or(Ok(()), |budget| memory::admit(&budget, &catalog, &decision.changes)) {
+                Ok(()) => decision,
+                Err(error) => decision.refused(error),
+            }
+        });
         decided.await.map_err(|_| ApiError::new(500, "the registry failed to handle the request: see the log"))
     }
 }

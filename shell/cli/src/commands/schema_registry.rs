@@ -157,6 +157,10 @@ impl registry::Node for Node {
         })
     }
 
+    fn budget(&self) -> Option<Arc<registry::Budget>> {
+        Some(self.running.get()?.0.budget().clone())
+    }
+
     fn cluster_time_ms(&self) -> LocalFuture<'_, Option<i64>> {
         Box::pin(async { self.running.get()?.0.cluster_time_ms().await })
     }

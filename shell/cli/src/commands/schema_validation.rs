@@ -15,7 +15,7 @@ struct ShardValidator {
 }
 
 pub fn validator(registry: &Registry) -> Box<dyn Validator> {
-    Box::new(ShardValidator { registry: registry.clone(), inner: validation::Validator::default() })
+    Box::new(ShardValidator { registry: registry.clone(), inner: validation::Validator::of(registry) })
 }
 
 impl Validator for ShardValidator {

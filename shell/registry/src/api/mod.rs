@@ -102,6 +102,11 @@ impl Decision {
         records
     }
 
+    /// Drops the changes.
+    pub fn refused(self, error: ApiError) -> Decision {
+        Decision { result: Err(error), changes: Vec::new(), ..self }
+    }
+
     pub fn not_stored(self, error: ApiError) -> Decision {
         Decision { result: Err(error), ..self }
     }

@@ -6,6 +6,7 @@ mod packed;
 mod replay;
 mod resolution;
 mod scopes;
+mod size;
 mod stored;
 
 pub use contract::{Metadata, RuleSet, VERSION_PROPERTY, merge};
@@ -54,6 +55,8 @@ pub struct Catalog {
     ids: Checkpoint,
     /// The highest id of the catalogs that this one has replaced.
     inherited_id: i32,
+    /// The estimated memory of the versions, configs and modes.
+    bytes: usize,
 }
 
 fn first_place() -> Place {

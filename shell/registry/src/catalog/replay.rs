@@ -28,6 +28,17 @@ impl Catalog {
         if key == Key::Other {
             return Ok(());
         }
+        let (Key::Config(subject) | Key::Mode(subject)) = &key else {
+            return self.apply((key, key_bytes), value, timestamp_ms);
+        };
+        let subject = subject.clone();
+        self.bytes -= self.settings_bytes(&subject);
+        let applied = self.apply((key, key_bytes), value, timestamp_ms);
+        self.bytes += self.settings_bytes(&subject);
+        applied
+    }
+
+    fn apply(&mut self, (key, key_bytes): (Key, &[u8]), value: Option<&[u8]>, timestamp_ms: i64) -> Result<(), String> {
         if key.encode() != key_bytes {
             let spelling = (key.clone(), key_bytes.to_vec());
             if value.is_some() {
@@ -106,6 +117,7 @@ impl Catalog {
         if place.0.context() != DEFAULT_CONTEXT && !self.contexts.contains(place.0.context()) {
             self.contexts.insert(place.0.context().to_owned());
         }
+        self.bytes += self.added_bytes(&place, &version);
         self.by_id.insert((version.id, place.clone()));
         self.by_guid.insert((version.guid, place.clone()));
         self.referrers.extend(version.stored.targets().map(|target| (target, place.clone())));
@@ -117,6 +129,7 @@ impl Catalog {
         let Some(version) = self.versions.remove(place) else { return };
         self.by_id.remove(&(version.id, place.clone()));
         self.by_guid.remove(&(version.guid, place.clone()));
+        self.bytes -= self.added_bytes(place, &version);
         for target in version.stored.targets() {
             self.referrers.remove(&(target, place.clone()));
         }

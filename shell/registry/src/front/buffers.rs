@@ -1,14 +1,15 @@
 //! Bounds the memory of the request and response bodies on all connections together.
 
-use crate::{BODY_BYTES_MAX, error_response};
+use crate::{BODY_BYTES_MAX, Budget, error_response, memory};
 use axum::body::Bytes;
 use axum::http::Response;
 use http_body_util::BodyExt;
 use hyper::body::{Body, Incoming};
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use types::memory::Lease;
 
-/// For each direction.
+/// For each direction, unless the memory budget allows less.
 const BYTES_MAX: usize = 32 << 20;
 /// The connection limit already bounds the bodies up to this size, so lookups and most registrations never lack memory.
 const UNCOUNTED_BYTES: usize = 8 << 10;
@@ -16,6 +17,8 @@ const UNCOUNTED_BYTES: usize = 8 << 10;
 pub struct Buffers {
     requests: Arc<Semaphore>,
     responses: Arc<Semaphore>,
+    bytes_max: usize,
+    budget: Option<Arc<Budget>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,8 +41,10 @@ impl<T: AsRef<[u8]>, G> AsRef<[u8]> for Held<T, G> {
 }
 
 impl Buffers {
-    pub fn new() -> Buffers {
-        Buffers { requests: Arc::new(Semaphore::new(BYTES_MAX)), responses: Arc::new(Semaphore::new(BYTES_MAX)) }
+    pub fn new(budget: Option<Arc<Budget>>) -> Buffers {
+        let bytes_max = budget.as_deref().map_or(BYTES_MAX, memory::part_bytes).clamp(BODY_BYTES_MAX, BYTES_MAX);
+        let semaphore = || Arc::new(Semaphore::new(bytes_max));
+        Buffers { requests: semaphore(), responses: semaphore(), bytes_max, budget }
     }
 
     /// Takes memory as the bytes arrive, so that announcing a large body reserves nothing.
@@ -56,7 +61,7 @@ impl Buffers {
             }
             if length > bytes.capacity() {
                 let capacity = length.max(2 * bytes.capacity()).min(BODY_BYTES_MAX);
-                permits.push(take(&self.requests, counted(capacity).saturating_sub(counted(bytes.capacity())))?);
+                permits.push(self.take(&self.requests, counted(capacity).saturating_sub(counted(bytes.capacity())))?);
                 bytes.reserve_exact(capacity - bytes.len());
             }
             bytes.extend_from_slice(&data);
@@ -66,10 +71,19 @@ impl Buffers {
 
     /// Counts a response until it has been written, and then drops `guard`. One that exceeds the limit needs half of it.
     pub fn hold(&self, response: Response<Bytes>, guard: impl Send + 'static) -> Response<Bytes> {
-        match take(&self.responses, counted(response.body().len()).min(BYTES_MAX / 2)) {
+        match self.take(&self.responses, counted(response.body().len()).min(self.bytes_max / 2)) {
             Ok(permit) => response.map(|bytes| Bytes::from_owner(Held { bytes, _guard: (permit, guard) })),
             Err(failure) => failure.response(),
         }
+    }
+
+    fn take(&self, direction: &Arc<Semaphore>, bytes: usize) -> Result<(OwnedSemaphorePermit, Option<Lease>), Failure> {
+        let permit = u32::try_from(bytes).ok().and_then(|bytes| direction.clone().try_acquire_many_owned(bytes).ok());
+        let Some(permit) = permit else {
+            self.budget.iter().for_each(|budget| budget.count_refusal(memory::POOL));
+            return Err(Failure::NoMemory);
+        };
+        Ok((permit, self.budget.as_ref().map(|budget| budget.charge(memory::POOL, bytes))))
     }
 }
 
@@ -77,9 +91,11 @@ impl Failure {
     pub fn response(self) -> Response<Bytes> {
         match self {
             Failure::TooLarge => error_response(413, 413, &format!("A request has at most {BODY_BYTES_MAX} bytes")),
-            Failure::NoMemory => {
-                error_response(503, 50301, "The schema registry is transferring too much at once: try again")
-            }
+            Failure::NoMemory => error_response(
+                503,
+                memory::NO_MEMORY,
+                "The schema registry is transferring too much at once: try again",
+            ),
             Failure::Incomplete => error_response(400, 400, "The request's body is incomplete or malformed"),
         }
     }
@@ -100,18 +116,13 @@ fn counted(bytes: usize) -> usize {
     bytes.saturating_sub(UNCOUNTED_BYTES)
 }
 
-fn take(memory: &Arc<Semaphore>, bytes: usize) -> Result<OwnedSemaphorePermit, Failure> {
-    let bytes = u32::try_from(bytes).map_err(|_| Failure::NoMemory)?;
-    memory.clone().try_acquire_many_owned(bytes).map_err(|_| Failure::NoMemory)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn unsent_responses_are_bounded_and_small_ones_always_pass() {
-        let buffers = Buffers::new();
+        let buffers = Buffers::new(None);
         let hold = |bytes: usize| buffers.hold(Response::new(Bytes::from(vec![0; bytes])), ());
         let unsent = [hold(2 * BYTES_MAX), hold(BYTES_MAX)];
         assert!(unsent.iter().all(|response| response.status() == 200));

@@ -39,7 +39,8 @@ impl Front {
         let (stream, peer) = accept(&listener).await;
         // Both sockets move to the new thread's runtime.
         let (listener, stream) = (listener.into_std()?, stream.into_std()?);
-        let context = Context { front: self, host_name, idle_max, buffers: Buffers::new() };
+        let buffers = Buffers::new(self.0.registry.budget());
+        let context = Context { front: self, host_name, idle_max, buffers };
         let run = move || -> io::Result<()> {
             let mut builder = tokio::runtime::Builder::new_current_thread();
             let runtime = builder.enable_io().enable_time().thread_name("registry-login").build()?;
