@@ -1,6 +1,7 @@
 //! End-to-end tests of the `vltava` binary: third-party clients, drills and fault injection.
 //!
-//! This crate manages processes, ports and files. It uses the Kafka protocol only through clients.
+//! This crate manages processes, ports and files. It uses the Kafka protocol through clients, except where `neighbors`
+//! needs a client that misbehaves.
 
 pub mod broker;
 pub mod case;
@@ -15,6 +16,7 @@ pub mod kafka;
 pub mod lines;
 pub mod minio;
 pub mod mixed;
+pub mod neighbors;
 pub mod nodes;
 pub mod registrations;
 pub mod roundtrip;

@@ -2,7 +2,7 @@
 
 use conform_suite::chaos::pauses;
 use conform_suite::history::History;
-use conform_suite::{chain, chaos, crash, drills, ensemble, foreign, nodes, roundtrip, shared, takeover};
+use conform_suite::{chain, chaos, crash, drills, ensemble, foreign, neighbors, nodes, roundtrip, shared, takeover};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
@@ -29,6 +29,9 @@ const USAGE: &str = "usage: vltava-conform COMMAND
          [--seconds N] [--bin PATH] [--kafka CLASSPATH]
       Measure how long writes pause while one of three nodes is sick,
       observing each fault for at most N seconds (50); needs root
+  neighbors [OPTIONS]
+      Run badly behaved clients against brokers with a memory budget; see
+      neighbors --help
   takeover [--minutes N | --seconds N] [--nodes N] [--records N]
            [--kafka CLASSPATH]
       Migrate a Kafka cluster in place, then roll back
@@ -72,7 +75,7 @@ fn main() -> ExitCode {
 
 fn run(arguments: &[String]) -> Result<(), String> {
     let (command, options) = arguments.split_first().ok_or(USAGE)?;
-    if !matches!(command.as_str(), "drills" | "tiered" | "shared") {
+    if !matches!(command.as_str(), "drills" | "tiered" | "neighbors" | "shared") {
         if options.iter().any(|word| word == "--help") {
             println!("{USAGE}");
             return Ok(());
@@ -118,6 +121,7 @@ fn run(arguments: &[String]) -> Result<(), String> {
         }),
         "drills" => drills::run(options),
         "tiered" => drills::run_tiered(options),
+        "neighbors" => neighbors::run(options),
         "judge" => judge(options.first().ok_or(USAGE)?),
         "ctl" => match options {
             [directory, verb, id] => nodes::ctl(Path::new(directory), verb, id.parse().map_err(|_| USAGE)?),

@@ -1,0 +1,79 @@
+//! Checks that badly behaved clients do not hurt a well-behaved one, and that three brokers stay within their memory budget.
+
+mod cgroup;
+mod cluster;
+mod connection;
+mod http;
+mod neighbor;
+mod offenders;
+mod options;
+mod report;
+mod soak;
+mod stability;
+mod trial;
+mod usage;
+
+use crate::drills::{Outcome, ensure};
+use cluster::Cluster;
+use offenders::{Offender, Offense};
+use options::{Options, USAGE};
+use report::{HEADER, Report};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use tokio::runtime::Runtime;
+
+pub fn run(arguments: &[String]) -> Result<(), String> {
+    if arguments.iter().any(|argument| argument == "--help") {
+        println!("{USAGE}");
+        return Ok(());
+    }
+    let options = Options::parse(arguments)?;
+    if options.list {
+        offenders::ALL.iter().for_each(|offender| println!("{:20}{} {}", offender.name, offender.usual, offender.unit));
+        return Ok(());
+    }
+    let outcome = match options.soak {
+        Some(duration) => soak::run(&options, duration),
+        None => run_offenders(&options),
+    };
+    outcome.map_err(|error| error.to_string())
+}
+
+fn run_offenders(options: &Options) -> Outcome {
+    let descriptors = raise_descriptor_limit();
+    let singles = options.offenders.chunks(1).filter(|_| options.singly);
+    let selections: Vec<&[&Offender]> = singles.chain(options.together.then_some(&options.offenders[..])).collect();
+    let (mut runs, mut failed) = (0, 0);
+    for shards in options.shards.iter().copied() {
+        let mut reusable = None;
+        for (selection, scale) in selections.iter().flat_map(|it| options.scales.iter().map(move |scale| (it, scale))) {
+            let mut cluster = reusable.take().map_or_else(|| Cluster::start(options, shards, &[]), Ok)?;
+            if runs == 0 {
+                println!("{}\n\n{HEADER}", cluster.limit());
+            }
+            let mut offense = Offense::new(selection, *scale, descriptors, options.duration);
+            let report = Report { name: offense.name(), size: offense.size(), shards, ..Report::default() };
+            let mut report = trial::run(&mut cluster, &mut offense, report)?;
+            runs += 1;
+            if !report.failures().is_empty() {
+                failed += 1;
+                report.seen.push(format!("logs in {}", cluster.keep_logs()));
+            } else if !offense.leaves_state() {
+                reusable = Some(cluster);
+            }
+            println!("{report}");
+        }
+    }
+    ensure(failed == 0, format!("{failed} of {runs} runs failed"))
+}
+
+/// Returns the limit, which the brokers inherit.
+fn raise_descriptor_limit() -> usize {
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    // If this is refused, the offenders are sized for the current limit.
+    let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
+    getrlimit(Resource::Nofile).current.and_then(|limit| limit.try_into().ok()).unwrap_or(usize::MAX)
+}
+
+fn runtime() -> std::io::Result<Runtime> {
+    tokio::runtime::Builder::new_current_thread().enable_all().build()
+}
