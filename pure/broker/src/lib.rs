@@ -39,6 +39,7 @@ pub use boot::{BootError, Start, between_brokers, controller_listener, is_new, o
 #[doc(hidden)]
 pub use compat::*;
 pub use interface::audit::{AuditAction, AuditEvent, Details as AuditDetails, Field as AuditField, LOG as AUDIT_LOG};
+pub use interface::diagnostics::Diagnostics;
 pub use interface::job::{Job, JobClass, JobDone, JobTarget};
 pub use interface::loggers::{LogLevel, Loggers};
 pub use interface::metrics::{

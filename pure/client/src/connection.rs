@@ -160,6 +160,7 @@ impl Connection {
         let request = ApiVersionsRequest {
             client_software_name: Text::from_static("vltava"),
             client_software_version: Text::from_static(env!("CARGO_PKG_VERSION")),
+            unknown_tagged_fields: wire::own_apis::request(),
             ..Default::default()
         };
         let deadline = self.connect_by;
@@ -281,6 +282,7 @@ impl Connection {
         self.transaction_version =
             (response.finalized_features_epoch, level.map_or(0, |level| level.max_version_level));
         self.versions = response.api_keys.iter().filter_map(range).collect();
+        self.versions.extend(wire::own_apis::read(&response.unknown_tagged_fields));
         let is_supported =
             response.supported_features.iter().any(|it| it.name == *"vltava.version" && it.max_version >= 4);
         let is_finalized =

@@ -5,6 +5,7 @@ mod api_key;
 mod body;
 mod frame;
 mod generated;
+pub mod own_apis;
 mod records;
 #[cfg(test)]
 mod tests;

@@ -162,7 +162,7 @@ fn output(output: broker::Output<MemoryDisk>) -> Option<OutputOf<BrokerShard>> {
         From::Dial { link, host, .. } => To::Dial { link, host: host.to_string() },
         From::SendLink { link, frame } => To::SendLink { link, frame },
         From::Hangup { link } => To::Hangup { link },
-        From::Observed { .. } | From::Configured { .. } | From::Audit(_) => return None,
+        From::Observed { .. } | From::Diagnose { .. } | From::Configured { .. } | From::Audit(_) => return None,
     })
 }
 

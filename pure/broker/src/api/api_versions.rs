@@ -27,7 +27,8 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: ApiVersionsReques
         let (name, version) = (body.client_software_name.detached(), body.client_software_version.detached());
         shard.connections.name_software(request.slot.connection, name, version);
     }
-    let unknown_tagged_fields = shard.exchange_clocks(&body.unknown_tagged_fields);
+    let mut unknown_tagged_fields = shard.exchange_clocks(&body.unknown_tagged_fields);
+    wire::own_apis::respond(&body.unknown_tagged_fields, super::ON_REQUEST, &mut unknown_tagged_fields);
     let (image, gate) = (&shard.context.image, Text::from_static(upgrade::FEATURE));
     // A node that has not loaded the metadata knows no finalized level.
     let level = image.features().next().map(|_| (&gate, image.finalized_level()));

@@ -132,6 +132,8 @@ const NEEDS: &[(ApiKey, Needs)] = &[
     (ApiKey::DescribeHealth, Cluster(Describe)),
     (ApiKey::CheckStop, Cluster(Describe)),
     (ApiKey::AlterMaintenance, Each(&[(Alter, TheCluster), (ClusterAction, TheCluster)])),
+    (ApiKey::DescribeUsage, Each(&[(Describe, TheCluster), (Describe, Topic)])),
+    (ApiKey::DescribeDiagnostics, Each(&[(Alter, TheCluster), (ClusterAction, TheCluster)])),
     // Requests between nodes.
     (ApiKey::Vote, Cluster(ClusterAction)),
     (ApiKey::BeginQuorumEpoch, Cluster(ClusterAction)),

@@ -6,6 +6,7 @@
 use super::authorization::Caller;
 use super::transactions::{as_known, coordinate, producer, with_producer_id};
 use super::{Request, Shard, Step};
+use crate::interface::usage::Counter;
 use ::metadata::acl::{Operation, ResourceType};
 use coordinator::machine::Producer;
 use coordinator::transaction::command::Init;
@@ -59,6 +60,9 @@ fn allowed(shard: &Shard, request: &Request, id: Option<&Text>) -> Result<(), Er
 fn respond(shard: &mut Shard, request: &Request, result: Result<Producer, ErrorCode>) -> Step {
     match result {
         Ok(Producer { id, epoch }) => {
+            if epoch.0 == 0 {
+                shard.connections.count_usage(request.slot.connection, Counter::ProducerIds);
+            }
             request.reply(&InitProducerIdResponse { producer_id: id.0, producer_epoch: epoch.0, ..Default::default() })
         }
         Err(code) => {

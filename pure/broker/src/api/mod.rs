@@ -31,6 +31,7 @@ mod delete_records;
 mod delete_topics;
 mod describe_cluster;
 mod describe_configs;
+mod describe_diagnostics;
 mod describe_groups;
 mod describe_health;
 mod describe_log_dirs;
@@ -39,11 +40,13 @@ mod describe_producers;
 mod describe_quorum;
 mod describe_topic_partitions;
 mod describe_transactions;
+mod describe_usage;
 mod elect_leaders;
 mod end_txn;
 mod endpoints;
 mod envelope;
 mod fetch;
+mod fetch_admission;
 mod find_coordinator;
 mod heartbeat;
 mod init_producer_id;
@@ -244,10 +247,16 @@ serve! {
         (CheckStop, 0, 0) => decoded(check_stop::start),
         (AlterMaintenance, 0, 0) => decoded(alter_maintenance::start),
     ];
+
+    /// Vltava's own APIs that ApiVersions lists only on request; see `wire::own_apis`.
+    pub(crate) const ON_REQUEST = [
+        (DescribeUsage, 0, 0) => decoded(describe_usage::start),
+        (DescribeDiagnostics, 0, 0) => decoded(describe_diagnostics::start),
+    ];
 }
 
 fn all_served() -> impl Iterator<Item = &'static (ApiKey, i16, i16)> {
-    SERVED.iter().chain(BETWEEN_NODES).chain(UNADVERTISED)
+    SERVED.iter().chain(BETWEEN_NODES).chain(UNADVERTISED).chain(ON_REQUEST)
 }
 
 /// Starts a request. Returns its first step, or its decoding error.
@@ -303,7 +312,11 @@ fn decoded<M: wire::Call>(
 /// ACLs that decide it are not loaded either.
 fn is_served_early(key: i16, is_node: bool) -> bool {
     let to_all = [ApiKey::ApiVersions, ApiKey::SaslHandshake, ApiKey::SaslAuthenticate];
-    let to_nodes = BETWEEN_NODES.iter().map(|(between, ..)| *between).chain([ApiKey::Fetch, ApiKey::DescribeCluster]);
+    let to_nodes = BETWEEN_NODES.iter().map(|(between, ..)| *between).chain([
+        ApiKey::Fetch,
+        ApiKey::DescribeCluster,
+        ApiKey::DescribeDiagnostics,
+    ]);
     let is = |early: ApiKey| early as i16 == key;
     // An unsupported API is rejected at once.
     let is_served = all_served().any(|(served, ..)| is(*served));

@@ -138,6 +138,10 @@ impl Driver {
             Output::Log { level, text, .. } => Some(Event::Log { level, text }),
             Output::Audit(event) => Some(Event::Audit(event)),
             Output::Observed { observation, .. } => Some(Event::Metrics(observation)),
+            Output::Diagnose { ticket } => {
+                self.push(shard, Input::Diagnosed { ticket, diagnostics: Box::default() });
+                None
+            }
             Output::Stopped => Some(Event::Stopped),
             Output::Job { ticket, job } => {
                 self.start_job(shard, ticket, job);

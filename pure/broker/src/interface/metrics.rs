@@ -1,5 +1,6 @@
 //! A shard's metrics and health issues, as plain values. The shell formats and exports them.
 
+use crate::interface::usage::{Counter, Counts};
 use metadata::Image;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -358,6 +359,8 @@ pub struct MetricsSnapshot {
     pub clients: Vec<Arc<ClientMetrics>>,
     pub dropped_client_points: u64,
     pub partitions: Vec<PartitionMetrics>,
+    /// The producer ids in the replicas of each topic that has any.
+    pub producer_ids: Vec<(Text, usize)>,
     pub groups: Vec<GroupMetrics>,
     pub transactions: TransactionMetrics,
     pub shares: ShareMetrics,
@@ -370,6 +373,13 @@ pub struct MetricsSnapshot {
     pub repairs: RepairMetrics,
 }
 
+/// What the response that is being built contains. The connection that it is sent on takes them.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct ResponseMarks {
+    pub has_error: bool,
+    pub has_records: bool,
+}
+
 /// The running counters.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Counters {
@@ -380,7 +390,10 @@ pub(crate) struct Counters {
     pub bytes_appended: u64,
     pub bytes_fetched: u64,
     pub telemetry_bytes: u64,
-    pub traffic: BTreeMap<TopicId, TopicMetrics>,
+    /// With the usage that the ledger has not collected yet.
+    pub traffic: BTreeMap<TopicId, (TopicMetrics, Counts)>,
+    has_topic_usage: bool,
+    pub response: ResponseMarks,
     pub isr_shrinks: u64,
     pub isr_growths: u64,
     pub repairs: RepairMetrics,
@@ -388,12 +401,32 @@ pub(crate) struct Counters {
 
 impl Counters {
     pub fn topic(&mut self, topic: TopicId) -> &mut TopicMetrics {
+        &mut self.traffic.entry(topic).or_default().0
+    }
+
+    fn used_topic(&mut self, topic: TopicId) -> &mut (TopicMetrics, Counts) {
+        self.has_topic_usage = true;
         self.traffic.entry(topic).or_default()
+    }
+
+    /// Passes on the usage of each topic since the last call.
+    pub fn take_topic_usage(&mut self, mut take: impl FnMut(TopicId, &Counts)) {
+        if std::mem::take(&mut self.has_topic_usage) {
+            let used = self.traffic.iter_mut().filter(|(_, (_, usage))| !usage.is_zero());
+            used.for_each(|(topic, (_, usage))| take(*topic, &std::mem::take(usage)));
+        }
+    }
+
+    /// Counts the first batch of a producer id in a partition.
+    pub fn producer_began(&mut self, topic: TopicId) {
+        self.used_topic(topic).1[Counter::ProducerIds] += 1;
     }
 
     pub fn appended(&mut self, topic: TopicId, records: u64, bytes: u64) {
         self.bytes_appended += bytes;
-        let traffic = self.topic(topic);
+        let (traffic, usage) = self.used_topic(topic);
+        usage[Counter::Requests] += 1;
+        usage[Counter::BytesIn] += bytes;
         traffic.produce_requests += 1;
         traffic.records_in += records;
         traffic.bytes_in += bytes;
@@ -407,7 +440,9 @@ impl Counters {
             ErrorCode::CORRUPT_MESSAGE,
             ErrorCode::KAFKA_STORAGE_ERROR,
         ];
-        let traffic = self.topic(topic);
+        let (traffic, usage) = self.used_topic(topic);
+        usage[Counter::Requests] += 1;
+        usage[Counter::Errors] += 1;
         traffic.produce_requests += 1;
         traffic.failed_produce_requests += u64::from(!expected.contains(&code));
     }
@@ -415,7 +450,10 @@ impl Counters {
     pub fn fetched(&mut self, topic: Option<TopicId>, bytes: u64, by_follower: bool) {
         self.bytes_fetched += bytes;
         if let Some(topic) = topic.filter(|_| bytes > 0) {
-            let traffic = self.topic(topic);
+            self.response.has_records = true;
+            let (traffic, usage) = self.used_topic(topic);
+            usage[Counter::Requests] += u64::from(!by_follower);
+            usage[Counter::BytesOut] += if by_follower { 0 } else { bytes };
             traffic.bytes_out += bytes;
             traffic.replication_bytes_out += if by_follower { bytes } else { 0 };
         }
@@ -445,6 +483,7 @@ impl Counters {
 
     pub fn error(&mut self, key: ApiKey, code: ErrorCode) {
         if !code.is_ok() {
+            self.response.has_error = true;
             *self.errors.entry((key, code)).or_default() += 1;
         }
     }

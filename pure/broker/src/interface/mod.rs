@@ -6,9 +6,11 @@
 pub(crate) mod audit;
 pub(crate) mod backup;
 pub(crate) mod balancer;
+pub(crate) mod cleaner_queue;
 pub(crate) mod clock;
 pub(crate) mod condition;
 pub(crate) mod delayed;
+pub(crate) mod diagnostics;
 pub(crate) mod job;
 pub(crate) mod log_swap;
 pub(crate) mod loggers;
@@ -23,6 +25,7 @@ pub(crate) mod share;
 pub(crate) mod share_state;
 pub(crate) mod snapshot_load;
 pub(crate) mod strays;
+pub(crate) mod usage;
 
 use crate::interface::audit::AuditEvent;
 pub use crate::interface::job::{Job, JobDone};
@@ -85,6 +88,10 @@ pub enum Input<D: Disk = DynDisk> {
     Closed {
         connection: ConnId,
     },
+    /// The shell is about to close the connection, because it holds memory that others need.
+    Evicted {
+        connection: ConnId,
+    },
     /// For GSSAPI, just before `LinkOpened`: the ticket for the other node, or why there is none.
     LinkCredentials {
         link: LinkId,
@@ -131,6 +138,11 @@ pub enum Input<D: Disk = DynDisk> {
     /// Asks whether this node may stop. `Output::Observed` returns the reasons against it as health issues, within seconds.
     CheckStop {
         ticket: Ticket,
+    },
+    /// The response to `Output::Diagnose`.
+    Diagnosed {
+        ticket: Ticket,
+        diagnostics: Box<diagnostics::Diagnostics>,
     },
     /// Shut down cleanly: persist the state that lets the next start skip recovery, then output `Output::Stopped`.
     Stop,
@@ -204,6 +216,10 @@ pub enum Output<D: Disk = DynDisk> {
     Observed {
         ticket: Ticket,
         observation: Box<MetricsSnapshot>,
+    },
+    /// Gather the shell's part of a bug report, and hand it back as `Input::Diagnosed`.
+    Diagnose {
+        ticket: Ticket,
     },
     /// The effective settings, from shard 0: at startup and after each change.
     Configured {
@@ -344,6 +360,10 @@ pub enum Message<D: Disk = DynDisk> {
     Findings(Box<condition::Findings>),
     /// A start offset has moved: write checkpoints soon.
     CheckpointSoon,
+    /// As `CheckpointSoon`, for a change that clients can cause at any rate.
+    CheckpointPaced,
+    /// The receiver is first in the queue for compaction memory, and some may be free.
+    CleanerTurn,
     /// The sender's partitions may have changed since the last checkpoint.
     CheckpointOutdated,
     /// To the sender itself: apply the next slice of a metadata change.

@@ -72,6 +72,8 @@ pub enum ShardOp {
     },
     /// Waits until the log directories have durably stored every change that preceded it.
     AwaitCheckpoint,
+    /// As `AwaitCheckpoint`, for a change that clients can cause at any rate. It may wait for the pace of checkpoints.
+    AwaitPacedCheckpoint,
     /// How far a shard's leaders have uploaded. With `flushes`, they upload what is pending at once.
     Uploads {
         shard: ShardId,
@@ -88,6 +90,15 @@ pub enum ShardOp {
     /// The health issues of a shard.
     Health {
         shard: ShardId,
+    },
+    /// What the clients of a shard have used.
+    Usage {
+        shard: ShardId,
+        window: super::usage::Window,
+    },
+    /// A node's part of a bug report.
+    Diagnose {
+        node: types::NodeId,
     },
     /// What a stop would interrupt on a shard, as health issues.
     Unfinished {
@@ -217,7 +228,10 @@ pub enum PartitionOp {
         marker: Marker,
         by: Instant,
     },
+    /// Finds the records. Those that are not in the page cache need `Warm` before they are sent.
     Fetch(Read),
+    /// Loads ranges that a fetch has found into the page cache.
+    Warm(Vec<log::FileRange>),
     /// Also subscribes the caller's fetch session to the next change.
     FetchInSession {
         read: Read,
@@ -281,6 +295,7 @@ impl PartitionOp {
             PartitionOp::Fetch(read) | PartitionOp::FetchInSession { read, .. } => !read.leader_only,
             PartitionOp::Watch { isolation, .. } => *isolation != Isolation::LogEnd,
             PartitionOp::Producers
+            | PartitionOp::Warm(_)
             | PartitionOp::Unsent { .. }
             | PartitionOp::Forgotten { .. }
             | PartitionOp::Unsubscribe { .. }
@@ -346,6 +361,8 @@ pub enum Outcome<D: Disk = DynDisk> {
     Load(Vec<metadata::balancer::DirectoryLoad>, Vec<super::balancer::ReplicaSample>),
     Health(Vec<super::metrics::HealthIssue>),
     Plan(Box<super::balancer::PlanView>),
+    Usage(super::usage::ShardUsage),
+    Diagnosed(Box<wire::DescribeDiagnosticsResponse>),
 }
 
 impl ShardOp {
@@ -407,6 +424,8 @@ impl Outcome {
             | Outcome::Load(..)
             | Outcome::Health(_)
             | Outcome::Plan(_)
+            | Outcome::Usage(_)
+            | Outcome::Diagnosed(_)
             | Outcome::Checkpoint(_) => foreign(),
         }
     }

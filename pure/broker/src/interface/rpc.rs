@@ -75,6 +75,8 @@ pub(crate) enum RpcChannel {
     Clock,
     /// Waits for the uploads before a topic's deletion.
     Uploads,
+    /// The diagnostics of another node, which are large.
+    Diagnostics,
 }
 
 /// Why an RPC has no response.

@@ -7,8 +7,10 @@ use crate::context::Context;
 use crate::interface::metrics::ListenerMetrics;
 use crate::interface::node::Node;
 use crate::interface::operation::CallId;
+use crate::interface::usage::{Counter, ShardUsage, Window};
 use crate::interface::{ConnId, Frame, Level, LogFields, Output};
 use crate::requests::authorizer::Requester;
+use crate::requests::usage::{Ledger, Meter};
 use crate::requests::{Request, SlotId};
 use bytes::Bytes;
 use core::net::SocketAddr;
@@ -36,7 +38,6 @@ pub struct Peer {
 }
 
 /// The connections of one shard.
-#[derive(Default)]
 pub(crate) struct Connections {
     sessions: HashMap<ConnId, Session>,
     /// Connections whose next request may start.
@@ -47,6 +48,7 @@ pub(crate) struct Connections {
     muted: BTreeSet<(Instant, ConnId)>,
     /// How many connections each listener has had.
     created: BTreeMap<Text, u64>,
+    pub usage: Ledger,
 }
 
 struct Session {
@@ -63,6 +65,7 @@ struct Session {
     muted: Option<Mute>,
     /// When it first got outdated metadata.
     misled_at: Option<Instant>,
+    meter: Meter,
 }
 
 /// A period in which no requests are read from a connection.
@@ -121,8 +124,25 @@ impl Session {
 }
 
 impl Connections {
+    pub fn new(context: &Context) -> Connections {
+        Connections {
+            sessions: HashMap::default(),
+            ready: Vec::new(),
+            early: Vec::new(),
+            muted: BTreeSet::new(),
+            created: BTreeMap::new(),
+            usage: Ledger::new(context.now.at, context.node.shards),
+        }
+    }
+
     /// `certified` is the principal name of the client certificate.
-    pub fn open(&mut self, connection: ConnId, address: SocketAddr, local: SocketAddr, certified: Option<Text>) {
+    pub fn open(
+        &mut self,
+        now: Instant,
+        connection: ConnId,
+        (address, local): (SocketAddr, SocketAddr),
+        certified: Option<Text>,
+    ) {
         let peer = Peer {
             address,
             local,
@@ -139,6 +159,7 @@ impl Connections {
             paused: false,
             muted: None,
             misled_at: None,
+            meter: Meter::new(now),
         };
         self.sessions.insert(connection, session);
         let principal = certified.map(|name| Text::from(format!("User:{name}")));
@@ -154,7 +175,8 @@ impl Connections {
     }
 
     pub fn close(&mut self, connection: ConnId) -> Option<ClosedConnection> {
-        let session = self.sessions.remove(&connection)?;
+        let mut session = self.sessions.remove(&connection)?;
+        self.usage.collect(&mut session.meter, &session.peer.requester);
         if let Some(Mute { until, .. }) = session.muted {
             self.muted.remove(&(until, connection));
         }
@@ -227,6 +249,45 @@ impl Connections {
         self.sessions.get_mut(&connection).map_or(0, |session| now.ms_since(*session.misled_at.get_or_insert(now)))
     }
 
+    /// Whether the connection's usage is already charged to the client id of this request.
+    #[inline]
+    pub fn knows_client_of(&self, request: &Request) -> bool {
+        let session = self.sessions.get(&request.slot.connection);
+        session.is_none_or(|session| session.meter.is_of(request.client_id.as_deref().unwrap_or_default()))
+    }
+
+    pub fn identify_client(&mut self, connection: ConnId, client_id: &str, is_node: bool) {
+        let Some(Session { meter, peer, .. }) = self.sessions.get_mut(&connection) else { return };
+        if meter.has_client_id() {
+            self.usage.collect(meter, &peer.requester);
+        }
+        meter.set_client_id(client_id);
+        meter.is_node = is_node;
+    }
+
+    pub fn is_of_node(&self, connection: ConnId) -> bool {
+        self.sessions.get(&connection).is_some_and(|session| session.meter.is_node)
+    }
+
+    pub fn count_usage(&mut self, connection: ConnId, counter: Counter) {
+        if let Some(session) = self.sessions.get_mut(&connection) {
+            session.meter.counts[counter] += 1;
+        }
+    }
+
+    pub fn end_usage_period(&mut self, now: Instant) {
+        for Session { meter, peer, .. } in self.sessions.values_mut().filter(|session| !session.meter.is_new(now)) {
+            self.usage.collect(meter, &peer.requester);
+        }
+        self.usage.advance(now);
+    }
+
+    pub fn report_usage(&self, now: Instant, window: Window) -> ShardUsage {
+        let mut ledger = self.usage.clone();
+        self.sessions.values().for_each(|session| ledger.add_open(&session.meter, &session.peer.requester));
+        ledger.report(now, window)
+    }
+
     /// Queues a request.
     pub fn receive(&mut self, context: &mut Context, connection: ConnId, frame: Bytes) {
         let Some(session) = self.sessions.get_mut(&connection) else {
@@ -259,8 +320,16 @@ impl Connections {
     }
 
     /// Starts a request. `frame` is retained if the request may have to be forwarded.
-    pub fn start(&mut self, slot: SlotId, key: ApiKey, (received, started): (Instant, Instant), frame: Option<Bytes>) {
+    pub fn start(
+        &mut self,
+        slot: SlotId,
+        key: ApiKey,
+        (received, started, bytes): (Instant, Instant, usize),
+        frame: Option<Bytes>,
+    ) {
         if let Some(session) = self.sessions.get_mut(&slot.connection) {
+            session.meter.counts[Counter::Requests] += 1;
+            session.meter.counts[Counter::BytesIn] += bytes as u64;
             let number = slot.number;
             let (client, waits_for, done) = (None, None, None);
             session.slots.push_back(Slot {
@@ -315,7 +384,7 @@ impl Connections {
 
     /// Completes a request. Its response is sent as soon as all earlier ones have been.
     pub fn respond(&mut self, context: &mut Context, slot: SlotId, frame: Option<Frame>) {
-        let connection = slot.connection;
+        let (connection, marks) = (slot.connection, std::mem::take(&mut context.metrics.response));
         let Some(session) = self.sessions.get_mut(&connection) else {
             return;
         };
@@ -323,6 +392,8 @@ impl Connections {
             return;
         };
         entry.done = Some((context.now.at, frame));
+        session.meter.counts[Counter::Errors] += u64::from(marks.has_error);
+        session.meter.counts[Counter::EmptyRequests] += u64::from(!marks.has_records && entry.key != ApiKey::Produce);
         let mut log_lines = Vec::new();
         while session.slots.front().is_some_and(|first| first.done.is_some()) {
             let first = session.slots.pop_front().expect("it was just checked");
@@ -330,6 +401,7 @@ impl Connections {
             let bytes = frame.as_ref().map_or(0, Frame::length);
             let times = [first.received, first.started, done, context.now.at];
             context.metrics.responded(first.key, times, bytes);
+            session.meter.counts[Counter::BytesOut] += bytes;
             if first.is_follower_fetch {
                 context.metrics.responded_to_follower(times, bytes);
             }
@@ -387,6 +459,9 @@ impl Connections {
         if us == 0 || session.muted.is_some_and(|muted| muted.until >= until) {
             return;
         }
+        let from = session.muted.map_or(context.now.at, |muted| muted.until.max(context.now.at));
+        let throttled_us = &mut session.meter.counts[Counter::ThrottleUs];
+        *throttled_us = throttled_us.saturating_add(until.0.saturating_sub(from.0));
         if let Some(before) = session.muted.replace(Mute { until, then_close }) {
             self.muted.remove(&(before.until, connection));
         }

@@ -18,6 +18,7 @@ pub(crate) mod peers;
 pub(crate) mod quotas;
 pub(crate) mod sasl_authentication;
 pub(crate) mod throttle_time;
+pub(crate) mod usage;
 
 use crate::interface::ConnId;
 use crate::requests::authorizer::Requester;

@@ -23,6 +23,8 @@ fn first_version(key: ApiKey) -> Option<i16> {
         | RenewDelegationToken
         | ExpireDelegationToken
         | DescribeDelegationToken
+        | DescribeUsage
+        | DescribeDiagnostics
         | Vote
         | BeginQuorumEpoch
         | EndQuorumEpoch => None,

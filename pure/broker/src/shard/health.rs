@@ -32,10 +32,13 @@ impl Shard {
             all.extend(crate::conditions::health_issues(&self.context));
             all.extend(self.backups.health_issues(&self.context));
             all.extend(health::paused_retention(&self.context));
+            all.extend(health::registry_memory(&self.context));
             all.extend(self.clock_check.health_issue(&self.context));
         }
         all.extend(self.groups.health_issues(&self.context));
         all.extend(self.transactions.health_issues(&self.context));
+        all.extend(self.groups.memory_issue(&self.context));
+        all.extend(self.transactions.memory_issue(&self.context));
         all.extend(self.shares.health_issues(&self.context));
         all.extend(self.health.advertised_address.health_issue(self.context.now.at));
         all.extend(self.health.foreign_cluster.health_issue(&self.context));
@@ -96,7 +99,7 @@ impl Shard {
             cluster: if is_first { self.membership.cluster_metrics(&self.context) } else { ClusterMetrics::default() },
             ailments,
             directories: if reads_disks { self.replicas.directories.metrics() } else { Vec::new() },
-            traffic: metrics.traffic.iter().map(|(topic, traffic)| (*topic, *traffic)).filter_map(named).collect(),
+            traffic: metrics.traffic.iter().map(|(topic, traffic)| (*topic, traffic.0)).filter_map(named).collect(),
             isr_shrinks: metrics.isr_shrinks,
             isr_growths: metrics.isr_growths,
             bytes_appended: metrics.bytes_appended,
@@ -109,6 +112,7 @@ impl Shard {
             remote_cache_bytes: self.replicas.remote_cache_bytes(),
             restore_point_age_ms: self.backups.restore_point_age_ms(self.context.now.wall),
             repairs: metrics.repairs,
+            producer_ids: self.replicas.producer_ids(&self.context),
             groups: self.groups.metrics(),
             transactions: self.transactions.metrics(),
             shares: ShareMetrics { positions: self.share_positions(), ..self.shares.metrics(&self.context) },

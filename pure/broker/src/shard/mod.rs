@@ -6,6 +6,7 @@
 mod balancing;
 mod clock;
 mod conditions;
+mod diagnostics;
 mod events;
 mod fetch_sessions;
 mod forwarding;
@@ -19,10 +20,12 @@ mod repair;
 pub(crate) mod requests;
 pub(crate) mod share;
 pub(crate) mod share_state;
+mod shareable_settings;
 mod stop_check;
 mod strays;
 pub(crate) mod topic_deletion;
 mod uploads;
+mod usage;
 
 use crate::backup::Backups;
 use crate::balancer::{self, Balancer};
@@ -93,6 +96,7 @@ pub(crate) struct Shard {
     own_stop: maintenance::OwnStop,
     /// When each broker last responded to a probe of the stop check.
     probed_at: BTreeMap<NodeId, Instant>,
+    diagnoses: diagnostics::Pending,
     backups: Backups,
     reporter: uploads::Reporter,
     /// DeleteTopics requests that wait for uploads.
@@ -122,6 +126,7 @@ pub(crate) struct Parts {
 
 impl Shard {
     pub(crate) fn new(parts: Parts) -> Shard {
+        let (memory, data_shards) = (parts.node.memory.clone(), usize::from(parts.node.data_shard_count()));
         let Parts { me, now, node, given, image, seed, .. } = parts;
         let authorization = AuthorizationCache::new(Authorizer::of(&given), AuditFilter::of(&given));
         let rng = Rng::new(seed ^ u64::from(me.0) << 48);
@@ -133,9 +138,12 @@ impl Shard {
         let slots = context.settings.unsigned("max.incremental.fetch.session.cache.slots");
         let slots = usize::try_from(slots).unwrap_or(usize::MAX) / usize::from(context.node.data_shard_count());
         Shard {
+            connections: Connections::new(&context),
+            diagnoses: BTreeMap::new(),
             quotas: Quotas::new(&context.settings),
             client_metrics: PushedMetrics::new(&context),
             checkpoints: Checkpoints::new(me, &parts.directories),
+            shares: Shares::new(&context),
             replicas: Replicas::new(&context, parts.directories, parts.storage.clone()),
             backups: Backups::new(parts.storage),
             reporter: Default::default(),
@@ -143,19 +151,17 @@ impl Shard {
             load_reporter: Default::default(),
             context,
             api: parts.api,
-            connections: Connections::default(),
             sasl_sessions: SaslSessions::default(),
             policies: ListenerPolicies::default(),
             authorization,
             calls: Calls::default(),
-            fetch_sessions: Sessions::new(me, slots),
+            fetch_sessions: Sessions::new(me, slots, memory, data_shards),
             forwardings: Forwardings::default(),
             peers: Peers::default(),
             replication: Replication::default(),
             groups: Groups::default(),
             transactions: Transactions::default(),
             share_state: ShareState::default(),
-            shares: Shares::default(),
             membership: parts.membership,
             health: Health::default(),
             clock_check: ClockCheck::default(),
@@ -175,6 +181,9 @@ impl Shard {
         }
         std::mem::swap(&mut self.context.out, out);
         self.advance_time(now);
+        if self.connections.usage.has_period_ended(now.at) {
+            self.end_usage_period();
+        }
         match input {
             Input::Started => self.started(),
             Input::Opened { connection, peer, local, entrance } => {
@@ -183,7 +192,7 @@ impl Shard {
                 {
                     self.authorization.note_event(event);
                 }
-                self.connections.open(connection, peer, local, entrance.certified);
+                self.connections.open(now.at, connection, (peer, local), entrance.certified);
                 self.connections.note_created(&self.context.node, local);
                 if entrance.is_stranger {
                     self.health.unauthenticated.opened(connection);
@@ -201,6 +210,9 @@ impl Shard {
             }
             Input::Received { .. } if self.context.stopping => {}
             Input::Received { connection, frame } => self.received(connection, frame),
+            Input::Evicted { connection } => {
+                self.connections.count_usage(connection, crate::interface::usage::Counter::EvictedConnections);
+            }
             Input::Closed { connection } => self.closed(connection),
             Input::LinkCredentials { link, credentials } => self.peers.set_credentials(link, credentials),
             Input::LinkOpened { link, is_open, .. } => self.peers.opened(&mut self.context, link, is_open),
@@ -237,6 +249,7 @@ impl Shard {
                 });
                 self.run(internal_requests::INTERNAL, step);
             }
+            Input::Diagnosed { ticket, diagnostics } => self.diagnosed(ticket, *diagnostics),
             Input::Stop => self.on_stop_signal(),
         }
         self.settle();
@@ -310,6 +323,8 @@ impl Shard {
                 Deadline::SchemaValidation => self.replicas.expire_validations(&mut self.context),
                 Deadline::ValidationSlice => self.replicas.resume_validation(&mut self.context),
                 Deadline::Checkpoint => self.checkpoints.tick(&mut self.context),
+                Deadline::CheckpointPace => self.drive_checkpoints(),
+                Deadline::Retention => self.replicas.continue_retention(&mut self.context),
                 Deadline::CheckpointOnce => self.checkpoints.request_now(),
                 Deadline::Groups => self.groups.host().tick(&mut self.context, &mut self.replicas),
                 Deadline::ShareState(timer) => self.share_state_timer(timer),
@@ -422,6 +437,8 @@ impl Shard {
             Message::ApplySlice => self.apply_slice(),
             Message::ImageSeen { number } => self.membership.image_seen(&mut self.context, from, number),
             Message::CheckpointSoon => self.checkpoints.request_soon(&mut self.context),
+            Message::CheckpointPaced => self.checkpoints.request_paced(),
+            Message::CleanerTurn => self.replicas.continue_compactions(&mut self.context),
             Message::CheckpointOutdated => self.checkpoints.outdate(),
             Message::Recovered => self.checkpoints.shard_recovered(&self.context),
             Message::Closed { rows, recovered } => self.checkpoints.shard_closed(rows, recovered),
@@ -450,10 +467,13 @@ impl Shard {
             | ShardOp::Quorum(_)
             | ShardOp::DescribeQuorum
             | ShardOp::DescribePlan
+            | ShardOp::Diagnose { .. }
+            | ShardOp::AwaitPacedCheckpoint
             | ShardOp::AwaitCheckpoint => ShardId(0),
             ShardOp::Sizes { shard }
             | ShardOp::Load { shard }
             | ShardOp::Health { shard }
+            | ShardOp::Usage { shard, .. }
             | ShardOp::Unfinished { shard }
             | ShardOp::Checkpoint { shard }
             | ShardOp::Uploads { shard, .. }
@@ -489,6 +509,8 @@ impl Shard {
             ShardOp::DescribePlan => Some(self.describe_plan()),
             ShardOp::Load { .. } => Some(self.replicas.sample_load(&self.context)),
             ShardOp::Health { .. } => Some(Outcome::Health(self.health_issues())),
+            ShardOp::Usage { window, .. } => Some(Outcome::Usage(self.report_usage(window))),
+            ShardOp::Diagnose { node } => self.diagnose(node, to),
             ShardOp::Unfinished { .. } => Some(Outcome::Health(self.unfinished_work())),
             ShardOp::Uploads { flushes, .. } => {
                 Some(Outcome::Uploads(self.replicas.uploads(&mut self.context, flushes)))
@@ -500,6 +522,10 @@ impl Shard {
                 Some(Outcome::refused(ErrorCode::BROKER_NOT_AVAILABLE, "the shard has no metadata yet"))
             }
             ShardOp::Checkpoint { .. } => Some(Outcome::Checkpoint(self.replicas.checkpoint_rows())),
+            ShardOp::AwaitPacedCheckpoint => {
+                self.checkpoints.await_paced_round(&mut self.context, to);
+                None
+            }
             ShardOp::AwaitCheckpoint => {
                 self.checkpoints.await_round(&mut self.context, to);
                 None

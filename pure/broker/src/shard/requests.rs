@@ -4,6 +4,7 @@
 //! operations.
 
 use crate::interface::operation::{CallId, Outcome, ReplyTo, ShardOp};
+use crate::interface::usage::Counter;
 use crate::interface::{ConnId, Frame, Message, Output};
 use crate::requests::connections::{ClosedConnection, Next};
 use crate::requests::forwarding::{Route, is_for_controller};
@@ -90,10 +91,10 @@ impl Shard {
     }
 
     fn start_request(&mut self, Next { slot, received, frame }: Next) {
-        let times = (received, self.context.now.at);
+        let arrival = (received, self.context.now.at, frame.len());
         if self.sasl_sessions.expects_raw_token(slot.connection) {
             // It takes a slot like a request, so that later frames wait behind a delayed failure.
-            self.connections.start(slot, ApiKey::SaslAuthenticate, times, None);
+            self.connections.start(slot, ApiKey::SaslAuthenticate, arrival, None);
             self.context.metrics.request(ApiKey::SaslAuthenticate, 0, frame.len());
             let step = (self.api.on_raw_sasl)(self, slot.connection, frame);
             return self.run(slot, step);
@@ -102,16 +103,19 @@ impl Shard {
             Ok(opened) => opened,
             Err(Refused::Close(reason)) => return self.drop_connection(slot.connection, Some(reason)),
             Err(Refused::Respond { key, frame }) => {
-                self.connections.start(slot, key, times, None);
+                self.connections.start(slot, key, arrival, None);
                 return self.respond(slot, Some(Frame::of(frame)));
             }
         };
         let (key, version) = (request.key, request.version);
+        if !self.connections.knows_client_of(&request) {
+            self.identify_client(&request);
+        }
         if let Err(reason) = self.sasl_sessions.admits(self.context.now.at, slot.connection, key) {
             return self.drop_connection(slot.connection, Some(reason));
         }
         let kept = (is_for_controller(key) || key == ApiKey::Envelope).then(|| frame.clone());
-        self.connections.start(slot, key, times, kept);
+        self.connections.start(slot, key, arrival, kept);
         if self.context.node.loggers.logs_requests() {
             self.connections.log_request(&request);
         }
@@ -151,6 +155,9 @@ impl Shard {
 
     /// Closes a connection from this side.
     pub(crate) fn drop_connection(&mut self, connection: ConnId, reason: Option<String>) {
+        if reason.is_some() {
+            self.connections.count_usage(connection, Counter::Errors);
+        }
         self.closed(connection);
         self.context.out.push(Output::Close { connection, reason });
     }
@@ -180,10 +187,15 @@ impl Shard {
                 Step::Reply(frame) => return self.respond(slot, Some(frame)),
                 Step::Silent => return self.respond(slot, None),
                 Step::Last(frame, reason) => {
+                    // Closing the connection counts the error.
+                    self.context.metrics.response.has_error = false;
                     self.respond(slot, Some(frame));
                     return self.drop_connection(slot.connection, Some(reason));
                 }
-                Step::Close(reason) => return self.drop_connection(slot.connection, Some(reason)),
+                Step::Close(reason) => {
+                    self.context.metrics.response = Default::default();
+                    return self.drop_connection(slot.connection, Some(reason));
+                }
                 Step::Call(call) => match self.begin(slot, call) {
                     Some(next) => step = next,
                     None => return,
@@ -228,6 +240,8 @@ impl Shard {
         let pending = calls::Pending { slot, outcomes, missing, until: call.until, then: call.then, remote: shards };
         self.calls.wait(&mut self.context, id, pending);
         self.connections.wait_for(slot, id);
+        // The next response is that of another request.
+        self.context.metrics.response = Default::default();
         None
     }
 

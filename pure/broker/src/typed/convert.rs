@@ -31,9 +31,10 @@ impl<D: Disk> Erase<Input> for Input<D> {
     fn erase(self) -> Input {
         convert!(self, Input [
             Started, Opened { connection, peer, local, entrance }, Received { connection, frame }, Closed { connection },
+            Evicted { connection },
             LinkCredentials { link, credentials }, LinkOpened { link, local, is_open }, LinkReceived { link, frame },
             LinkClosed { link, reason }, ZooKeeper(input), Wake, Observe { ticket }, ObserveHealth { ticket },
-            CheckStop { ticket }, Stop,
+            CheckStop { ticket }, Diagnosed { ticket, diagnostics }, Stop,
         ]
             Input::JobDone { ticket, done } => Input::JobDone { ticket, done: job_done(done) },
             Input::FromShard { from, message: sent } => Input::FromShard { from, message: message(sent) },
@@ -47,7 +48,7 @@ impl<D: Disk> Restore<Output<D>> for Output {
             Close { connection, reason }, Pause { connection }, Resume { connection }, Dial { link, host, port, side },
             SendLink { link, frame }, Hangup { link }, ZooKeeperSession { is_wanted }, ZooKeeper { token, operation },
             Log { level, text, about }, Audit(event), Observed { ticket, observation }, Configured { settings },
-            Fatal { reason }, Stopped,
+            Diagnose { ticket }, Fatal { reason }, Stopped,
         ]
             Output::Send { connection, frame } => Output::Send { connection, frame: frame.restore() },
             Output::Job { ticket, job } => Output::Job { ticket, job: job.restore() },
@@ -138,7 +139,7 @@ fn job_done<A: Disk, B: Disk>(done: JobDone<A>) -> JobDone<B> {
 fn message<A: Disk, B: Disk>(message: Message<A>) -> Message<B> {
     convert!(message, Message [
         Call { call, works }, Return { call, outcomes }, Cancel { call }, PartitionsChanged(changes), CloseFetchSession(session),
-        Ping, Pong, Staleness(staleness), Findings(findings), CheckpointSoon, CheckpointOutdated,
+        Ping, Pong, Staleness(staleness), Findings(findings), CheckpointSoon, CheckpointOutdated, CheckpointPaced, CleanerTurn,
         ApplySlice, Recovered, Closed { rows, recovered }, Image { image, delta, number }, ImageSeen { number },
         ActiveController(controller), DynamicQuorum, Suspect { broker, epoch }, Doubt { broker },
         DirectoryFailed { directory, reason }, Stop, Time(time), CompareClocks,

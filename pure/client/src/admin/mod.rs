@@ -5,6 +5,7 @@ mod api_versions;
 mod brokers;
 mod configs;
 mod descriptions;
+mod diagnostics;
 mod fetch;
 mod groups;
 mod maintenance;
@@ -19,6 +20,7 @@ mod share_offsets;
 mod supervision;
 mod topics;
 mod transactions;
+mod usage;
 mod variants;
 mod visibility;
 
@@ -38,6 +40,7 @@ pub use configs::{
 pub use descriptions::{
     DescribeGroupOfType, GroupDescription, GroupType, MemberDescription, Subtopology, Tasks, Topology,
 };
+pub use diagnostics::{DescribeDiagnostics, NodeDiagnostics};
 #[doc(hidden)]
 pub use fetch::FetchBatches;
 pub(crate) use groups::coordinator;
@@ -64,6 +67,7 @@ pub use transactions::{
     AbortTransaction, CLIENT_TAG, DescribeTransaction, FenceProducer, FindTransactionCoordinator, ListTransactions,
     ListedTransaction, TransactionState,
 };
+pub use usage::{DescribeUsage, Usage, UsageCounts, UsageDimension, UsageKey, UsageRow};
 pub use variants::{CommittedEpochs, Variant};
 pub use visibility::{FetchVisibility, Visibility};
 

@@ -104,5 +104,7 @@ DescribeHealth DescribeHealthRequest DescribeHealthResponse = 10007, 0..=0, 0, f
 CheckStop CheckStopRequest CheckStopResponse = 10008, 0..=0, 0, false;
 ReportCondition ReportConditionRequest ReportConditionResponse = 10009, 0..=0, 0, false;
 AlterMaintenance AlterMaintenanceRequest AlterMaintenanceResponse = 10010, 0..=0, 0, false;
+DescribeUsage DescribeUsageRequest DescribeUsageResponse = 10011, 0..=0, 0, false;
+DescribeDiagnostics DescribeDiagnosticsRequest DescribeDiagnosticsResponse = 10012, 0..=0, 0, false;
 } } }
 pub(crate) use for_each_key;

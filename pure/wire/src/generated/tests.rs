@@ -257,4 +257,8 @@ const CASES: &[(&str, Rewrite)] = &[
     case!(report_condition_response::ReportConditionResponse),
     case!(alter_maintenance_request::AlterMaintenanceRequest),
     case!(alter_maintenance_response::AlterMaintenanceResponse),
+    case!(describe_usage_request::DescribeUsageRequest),
+    case!(describe_usage_response::DescribeUsageResponse),
+    case!(describe_diagnostics_request::DescribeDiagnosticsRequest),
+    case!(describe_diagnostics_response::DescribeDiagnosticsResponse),
 ];

@@ -231,6 +231,21 @@ impl Client {
         self.call(Target::Any, request).await
     }
 
+    /// What users, client ids, addresses and topics have used of a broker: in the last 5 to 10 seconds, or in the last one to
+    /// two minutes if `window` is above 5 seconds.
+    ///
+    /// Fails with [`Error::Unsupported`] on Apache Kafka and on releases without `vltava top`, as the next one does.
+    pub async fn usage(&self, node: NodeId, window: std::time::Duration) -> Result<crate::Usage, Error> {
+        let window_ms = i32::try_from(window.as_millis()).unwrap_or(i32::MAX);
+        self.call(Target::Node(node), client::admin::DescribeUsage { window_ms }).await
+    }
+
+    /// The version, settings, health, metrics and recent log lines of a broker or a controller, by default of the one that
+    /// receives the request. Needs `Alter` on the cluster.
+    pub async fn diagnostics(&self, node: Option<NodeId>) -> Result<crate::NodeDiagnostics, Error> {
+        self.call(Target::Any, client::admin::DescribeDiagnostics(node)).await
+    }
+
     /// Checks that the broker at the bootstrap address is `node`. The inner error describes a mismatch.
     ///
     /// Call this on a new client with one bootstrap address, before any request that opens a connection to another

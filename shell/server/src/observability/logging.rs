@@ -1,11 +1,13 @@
 //! Writes the process log to standard error, as text or JSON, with a level that can change at runtime.
 
+use super::recent_log;
 use broker::{Level, LogFields, LogLevel, Loggers};
 use std::fmt::Debug;
 use std::io::{self, IsTerminal};
 use std::sync::{Arc, OnceLock};
 use tracing::level_filters::LevelFilter;
 use tracing::{Metadata, Subscriber};
+use tracing_subscriber::filter::filter_fn;
 use tracing_subscriber::fmt::format::{Writer, debug_fn};
 use tracing_subscriber::layer::{Context, Filter, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
@@ -51,18 +53,22 @@ pub fn start(level: &str, format: Format) -> Result<(), String> {
     let loggers = Arc::new(Loggers::new(given.max_level_hint().map_or(LogLevel::Trace, level_of)));
     let filter = Levels { given, loggers: loggers.clone() };
     let lines = fmt::layer().with_writer(std::io::stderr).with_target(false);
+    // The message already contains what the other fields say.
+    let message = || {
+        debug_fn(|writer: &mut Writer<'_>, field, value: &dyn Debug| match field.name() {
+            "message" => writer.write_str(&escape_controls(&format!("{value:?}"), &[])),
+            _ => Ok(()),
+        })
+    };
+    let recent = fmt::layer().with_writer(|| recent_log::Writer).with_target(false).with_ansi(false);
+    let recent = recent.fmt_fields(message()).with_filter(filter_fn(recent_log::keeps));
     let lines = match format {
         Format::Text => {
-            // The message already contains what the other fields say.
-            let fields = debug_fn(|writer: &mut Writer<'_>, field, value: &dyn Debug| match field.name() {
-                "message" => writer.write_str(&escape_controls(&format!("{value:?}"), &[])),
-                _ => Ok(()),
-            });
-            lines.fmt_fields(fields).with_ansi(std::io::stderr().is_terminal()).with_filter(filter).boxed()
+            lines.fmt_fields(message()).with_ansi(std::io::stderr().is_terminal()).with_filter(filter).boxed()
         }
         Format::Json => lines.with_writer(|| JsonLines).json().flatten_event(true).with_filter(filter).boxed(),
     };
-    tracing_subscriber::registry().with(lines).try_init().map_err(|error| error.to_string())?;
+    tracing_subscriber::registry().with(lines).with(recent).try_init().map_err(|error| error.to_string())?;
     // Logging is process-wide, so the first call wins.
     let _ = LOGGERS.set(loggers);
     Ok(())

@@ -165,6 +165,7 @@ impl Cluster {
             | Output::Log { .. }
             | Output::Audit(_)
             | Output::Observed { .. }
+            | Output::Diagnose { .. }
             | Output::Configured { .. }
             | Output::Stopped => {}
         }

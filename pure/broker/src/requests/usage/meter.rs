@@ -1,0 +1,65 @@
+//! Counts what one connection uses, until the ledger collects it.
+
+use crate::interface::usage::{Counter, Counts, Origin};
+use crate::requests::authorizer::Requester;
+use types::{Instant, Text};
+
+/// A longer name is cut, and ends with `ELLIPSIS`.
+pub(super) const NAME_BYTES_MAX: usize = 200;
+const ELLIPSIS: char = '…';
+/// The time in which a connection usually authenticates and sends its client id.
+const HANDSHAKE_MS: u64 = 1_000;
+
+pub(crate) struct Meter {
+    pub counts: Counts,
+    /// The start of the client id in the latest request.
+    client_id: Option<Text>,
+    is_cut: bool,
+    pub is_node: bool,
+    opened_at: Instant,
+}
+
+impl Meter {
+    pub fn new(now: Instant) -> Meter {
+        let mut counts = Counts::default();
+        counts[Counter::NewConnections] = 1;
+        Meter { counts, client_id: None, is_cut: false, is_node: false, opened_at: now }
+    }
+
+    pub fn has_client_id(&self) -> bool {
+        self.client_id.is_some()
+    }
+
+    #[inline]
+    pub fn is_of(&self, client_id: &str) -> bool {
+        self.client_id.as_deref() == Some(start_of(client_id))
+    }
+
+    pub fn set_client_id(&mut self, client_id: &str) {
+        self.client_id = Some(Text::from(start_of(client_id)));
+        self.is_cut = client_id.len() > NAME_BYTES_MAX;
+    }
+
+    /// Whether its counts might still be charged to the wrong user or client id.
+    pub fn is_new(&self, now: Instant) -> bool {
+        now.ms_since(self.opened_at) < HANDSHAKE_MS
+    }
+
+    pub(super) fn origin(&self, requester: &Requester) -> Origin {
+        let cut = |name: &str| Text::from(format!("{}{ELLIPSIS}", start_of(name)));
+        // As in quotas, the principal's type is not a part of the name.
+        let user = requester.principal.split_once(':').map_or("", |(_, name)| name);
+        let user = if user.len() > NAME_BYTES_MAX { cut(user) } else { Text::from(user) };
+        let client_id = self.client_id.clone().unwrap_or_default();
+        let client_id = if self.is_cut { cut(&client_id) } else { client_id };
+        Origin([user, client_id, requester.host.clone()].map(Some))
+    }
+}
+
+#[inline]
+fn start_of(name: &str) -> &str {
+    if name.len() <= NAME_BYTES_MAX {
+        return name;
+    }
+    (0..=NAME_BYTES_MAX).rev().find_map(|end| name.get(..end)).unwrap_or_default()
+}

@@ -1,0 +1,99 @@
+//! Gathers a node's part of a bug report on shard 0: from the shell, or from another node.
+
+use crate::interface::diagnostics::Diagnostics;
+use crate::interface::operation::{Outcome, ReplyTo};
+use crate::interface::rpc::{Address, Rpc, RpcChannel, RpcError};
+use crate::interface::{Output, Ticket};
+use crate::shard::{Shard, shareable_settings};
+use std::collections::{BTreeMap, BTreeSet};
+use types::{ErrorCode, NodeId};
+use wire::{ApiKey, ApiVersionsRequest, DescribeDiagnosticsRequest, DescribeDiagnosticsResponse, own_apis};
+
+/// Each may hold the text of all metrics.
+const PENDING_MAX: usize = 2;
+const PROBE_TIMEOUT_MS: u64 = 3_000;
+const TIMEOUT_MS: u64 = 15_000;
+/// The first version of ApiVersions with tagged fields.
+const API_VERSIONS: i16 = 3;
+
+/// The requests that wait for the shell or for another node.
+pub(super) type Pending = BTreeMap<Ticket, ReplyTo>;
+
+impl Shard {
+    pub(super) fn diagnose(&mut self, node: NodeId, to: ReplyTo) -> Option<Outcome> {
+        if self.diagnoses.len() >= PENDING_MAX {
+            return Some(Outcome::refused(
+                ErrorCode::THROTTLING_QUOTA_EXCEEDED,
+                "other diagnostics are being gathered",
+            ));
+        }
+        let ticket = Ticket(self.context.next_id());
+        if node == self.context.node.id {
+            self.context.out.push(Output::Diagnose { ticket });
+        } else if let Some(Some(address)) = self.membership.vltava_peers(&self.context).remove(&node) {
+            self.probe_for_diagnostics(ticket, address);
+        } else {
+            let message = format!("node {node} is neither an unfenced Vltava broker nor a Vltava voter");
+            return Some(Outcome::refused(ErrorCode::BROKER_NOT_AVAILABLE, message));
+        }
+        self.diagnoses.insert(ticket, to);
+        None
+    }
+
+    pub(super) fn diagnosed(&mut self, ticket: Ticket, diagnostics: Diagnostics) {
+        let (image, node) = (self.context.image.clone(), self.context.node.clone());
+        let mut known = BTreeSet::from_iter(self.membership.vltava_peers(&self.context).into_keys().map(|id| id.0));
+        known.extend(image.brokers().map(|broker| broker.id.0));
+        known.extend(image.controllers().map(|controller| controller.controller_id));
+        let response = DescribeDiagnosticsResponse {
+            cluster_id: node.cluster_id.clone(),
+            node_id: node.id.0,
+            known_node_ids: known.into_iter().collect(),
+            version: diagnostics.version.into(),
+            settings: shareable_settings::text(&image, &self.context.settings.values).into(),
+            health: diagnostics.health.into(),
+            metrics: diagnostics.metrics.into(),
+            log: diagnostics.log.into(),
+            ..Default::default()
+        };
+        self.end_diagnosis(ticket, Outcome::Diagnosed(Box::new(response)));
+    }
+
+    /// An older node would close the connection at the request itself, and log it as an error.
+    fn probe_for_diagnostics(&mut self, ticket: Ticket, address: Address) {
+        let request = &ApiVersionsRequest {
+            client_software_name: "vltava".into(),
+            client_software_version: env!("CARGO_PKG_VERSION").into(),
+            unknown_tagged_fields: own_apis::request(),
+            ..Default::default()
+        };
+        let (to, channel) = (&address.clone(), RpcChannel::Diagnostics);
+        let rpc = Rpc { to, channel, version: API_VERSIONS, request, timeout_ms: PROBE_TIMEOUT_MS };
+        self.send_rpc(&rpc, move |shard, result| match result {
+            Ok(it) if own_apis::read(&it.unknown_tagged_fields).any(|(key, _)| key == ApiKey::DescribeDiagnostics) => {
+                shard.relay_diagnostics(ticket, &address);
+            }
+            Ok(_) => shard
+                .end_diagnosis(ticket, Outcome::refused(ErrorCode::UNSUPPORTED_VERSION, "it runs an older release")),
+            Err(error) => shard.end_diagnosis(ticket, unreachable(&error)),
+        });
+    }
+
+    fn relay_diagnostics(&mut self, ticket: Ticket, to: &Address) {
+        let request = &DescribeDiagnosticsRequest::default();
+        let rpc = Rpc { to, channel: RpcChannel::Diagnostics, version: 0, request, timeout_ms: TIMEOUT_MS };
+        self.send_rpc(&rpc, move |shard, result| {
+            let outcome = result.map_or_else(|error| unreachable(&error), |it| Outcome::Diagnosed(Box::new(it)));
+            shard.end_diagnosis(ticket, outcome);
+        });
+    }
+
+    fn end_diagnosis(&mut self, ticket: Ticket, outcome: Outcome) {
+        self.peers.close_idle(&mut self.context, RpcChannel::Diagnostics);
+        self.context.done.extend(self.diagnoses.remove(&ticket).map(|to| (to, outcome)));
+    }
+}
+
+fn unreachable(error: &RpcError) -> Outcome {
+    Outcome::refused(ErrorCode::BROKER_NOT_AVAILABLE, format!("it is unreachable: {error}"))
+}

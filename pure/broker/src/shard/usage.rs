@@ -1,0 +1,56 @@
+//! Feeds the usage ledger from the connections and the topics, and reports it.
+
+use crate::interface::ConnId;
+use crate::interface::usage::{ShardUsage, Window};
+use crate::requests::Request;
+use crate::requests::authorizer::Action;
+use crate::shard::Shard;
+use metadata::acl::{CLUSTER, Operation, ResourceType};
+use types::Text;
+
+impl Shard {
+    /// Charges the connection's further usage to the client id of this request.
+    #[cold]
+    pub(super) fn identify_client(&mut self, request: &Request) {
+        let (connection, client_id) = (request.slot.connection, request.client_id.as_deref().unwrap_or_default());
+        let is_kafka_follower = client_id.starts_with("broker-") && client_id.contains("-fetcher-");
+        let is_node = (client_id.starts_with("vltava-node-") || is_kafka_follower) && self.may_act_as_node(connection);
+        self.connections.identify_client(connection, client_id, is_node);
+    }
+
+    pub(crate) fn is_from_node(&self, connection: ConnId) -> bool {
+        self.connections.is_of_node(connection)
+            || self.sasl_sessions.is_at_controllers(connection) && self.may_act_as_node(connection)
+    }
+
+    /// A client must not hide among the nodes by using their client id.
+    fn may_act_as_node(&self, connection: ConnId) -> bool {
+        let name = Some(Text::from_static(CLUSTER));
+        let action = Action { operation: Operation::ClusterAction, resource: ResourceType::Cluster, name };
+        self.connections.peer(connection).is_some_and(|peer| {
+            self.authorization.trusts(&peer.requester.principal)
+                || self.membership.knows_image()
+                    && self.authorization.allows(&self.context.image, &peer.requester, action, true).0
+        })
+    }
+
+    #[cold]
+    pub(super) fn end_usage_period(&mut self) {
+        self.collect_topic_usage();
+        self.connections.end_usage_period(self.context.now.at);
+    }
+
+    pub(super) fn report_usage(&mut self, window: Window) -> ShardUsage {
+        self.collect_topic_usage();
+        self.connections.report_usage(self.context.now.at, window)
+    }
+
+    fn collect_topic_usage(&mut self) {
+        let (image, ledger) = (&self.context.image, &mut self.connections.usage);
+        self.context.metrics.take_topic_usage(|topic, counts| {
+            if let Some(topic) = image.topic(topic) {
+                ledger.add_topic(&topic.name, counts);
+            }
+        });
+    }
+}

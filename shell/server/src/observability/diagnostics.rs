@@ -1,0 +1,106 @@
+//! Gathers the shell's part of a bug report: the version, `/health`, `/metrics` and the recent log lines.
+//!
+//! It runs on the background thread, also if the HTTP port is off.
+
+use super::http::{Sources, health_page, metrics_page};
+use super::recent_log;
+use crate::runtime::mailbox::Mail;
+use axum::extract::State;
+use axum::response::{IntoResponse, Response};
+use broker::{CLIENT_METRIC_PREFIX, Diagnostics, Ticket};
+use std::env::consts::{ARCH, OS};
+use std::sync::{Arc, OnceLock};
+use tokio::sync::mpsc;
+
+const METRICS_BYTES_MAX: usize = 4 << 20;
+
+static VERSION: OnceLock<&str> = OnceLock::new();
+
+/// Names the binary's version and build. The first call wins.
+pub fn set_version(version: &'static str) {
+    let _ = VERSION.set(version);
+}
+
+/// The first shard limits the number of its requests.
+pub(crate) async fn serve(mut requests: mpsc::UnboundedReceiver<Ticket>, sources: Arc<Sources>) {
+    while let Some(ticket) = requests.recv().await {
+        let mut diagnostics = Box::<Diagnostics>::default();
+        diagnostics.version = format!("vltava {} on {OS} {ARCH}", VERSION.get().unwrap_or(&env!("CARGO_PKG_VERSION")));
+        diagnostics.log = without_url_secrets(&recent_log::text());
+        let health = health_page(State(sources.clone())).await.into_response();
+        diagnostics.health = read(health, without_url_secrets).await;
+        let metrics = metrics_page(State(sources.clone())).await.into_response();
+        diagnostics.metrics = read(metrics, |page| without_url_secrets(&own_metrics(page, METRICS_BYTES_MAX))).await;
+        // The shard may have stopped.
+        let _ = sources.shards[0].send(Mail::Diagnosed { ticket, diagnostics });
+    }
+}
+
+async fn read(page: Response, convert: fn(&str) -> String) -> String {
+    match axum::body::to_bytes(page.into_body(), usize::MAX).await {
+        Ok(bytes) => convert(&String::from_utf8_lossy(&bytes)),
+        Err(error) => format!("# unavailable: {error}\n"),
+    }
+}
+
+/// Leaves out what clients pushed, which can be any text. If the rest is too large, the series of partitions go first.
+fn own_metrics(page: &str, bytes_max: usize) -> String {
+    let is_pushed = |line: &str| {
+        let name = line.strip_prefix("# HELP ").unwrap_or(line);
+        name.starts_with(CLIENT_METRIC_PREFIX)
+    };
+    let own = || page.split_inclusive('\n').filter(|line| !is_pushed(line));
+    if own().map(str::len).sum::<usize>() <= bytes_max {
+        return own().collect();
+    }
+    let mut text = format!("# The metrics exceed {bytes_max} bytes, so some series are left out.\n");
+    for line in own().filter(|line| !line.contains("partition=\"")) {
+        if text.len() + line.len() > bytes_max {
+            break;
+        }
+        text.push_str(line);
+    }
+    text
+}
+
+/// Removes the user information and the query of each URL. Errors quote URLs, and those may be signed or have a password.
+#[must_use]
+pub fn without_url_secrets(text: &str) -> String {
+    let mut clean = String::with_capacity(text.len());
+    for word in text.split_inclusive(char::is_whitespace) {
+        let Some((scheme, rest)) = word.split_once("://") else {
+            clean.push_str(word);
+            continue;
+        };
+        let (url, space) = rest.split_at(rest.trim_end().len());
+        let (url, query) = url.split_once('?').map_or((url, ""), |(url, _)| (url, "?(withheld)"));
+        let (user, url) = url.rsplit_once('@').map_or(("", url), |(_, url)| ("(withheld)@", url));
+        clean.extend([scheme, "://", user, url, query, space]);
+    }
+    clean
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn urls_lose_their_credentials_and_queries() {
+        let text = "GET https://id:pa/s@s@host/a?sig=x@y failed\nPLAINTEXT://a:9092 s3://b/c?k\n";
+        let clean = "GET https://(withheld)@host/a?(withheld) failed\nPLAINTEXT://a:9092 s3://b/c?(withheld)\n";
+        assert_eq!(without_url_secrets(text), clean);
+    }
+
+    #[test]
+    fn pushed_metrics_are_left_out_and_partitions_go_first() {
+        let page = format!(
+            "# HELP kafka_client_a x\nkafka_client_a 1\n{}vltava_up 1\n",
+            "size{partition=\"0\"} 1\n".repeat(9)
+        );
+        assert_eq!(own_metrics(&page, 1000).lines().count(), 10);
+        assert_eq!(
+            own_metrics(&page, 100),
+            "# The metrics exceed 100 bytes, so some series are left out.\nvltava_up 1\n"
+        );
+    }
+}
