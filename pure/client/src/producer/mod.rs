@@ -55,6 +55,8 @@ pub struct Producer<T> {
     buffered_bytes: usize,
     split_batches: BTreeMap<u64, SplitBatch<T>>,
     deliveries: VecDeque<Delivery<T>>,
+    /// The partition that last refused a batch with a retriable error and a message, until it stores one.
+    last_refusal: Option<(QueueId, String)>,
     metadata_epoch: u64,
     metrics: ProducerMetrics,
     /// The latest time that a caller has passed in.
@@ -79,6 +81,7 @@ impl<T: Default> Producer<T> {
             buffered_bytes: 0,
             split_batches: BTreeMap::new(),
             deliveries: VecDeque::new(),
+            last_refusal: None,
             metadata_epoch: 0,
             metrics: ProducerMetrics::default(),
             now: Instant(0),

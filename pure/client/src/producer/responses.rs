@@ -12,6 +12,12 @@ use types::{ErrorCode, Now, Offset, Timestamp};
 use wire::Response;
 
 impl<T: Default> Producer<T> {
+    /// A broker's explanation of an error that is being retried, which is the likely cause of a delivery timeout.
+    #[must_use]
+    pub fn last_refusal(&self) -> Option<&str> {
+        self.last_refusal.as_ref().map(|(_, why)| why.as_str())
+    }
+
     pub(super) fn handle_responses(&mut self, now: Now) {
         for (call, result) in self.cluster.take_results() {
             let before = self.identity;
@@ -128,11 +134,17 @@ impl<T: Default> Producer<T> {
             Verdict::Stored => {
                 let offset = Some(Offset(result.base_offset)).filter(|offset| offset.0 >= 0);
                 let append_time = Some(Timestamp(result.log_append_time_ms)).filter(|time| time.0 >= 0);
+                self.last_refusal.take_if(|(refused, _)| *refused == queue_id);
                 if let Some(batch) = queue.stored(serial) {
                     self.deliver(batch, Ok(RecordLocation { partition: queue_id.1, offset, append_time }));
                 }
             }
             Verdict::Again => {
+                if let Some(message) = result.error_message.as_ref().filter(|message| !message.is_empty()) {
+                    let (topic, code) = (&self.topics.states[queue_id.0].name, result.error_code);
+                    self.last_refusal =
+                        Some((queue_id, format!("{topic}-{} failed with {code}: {message}", queue_id.1)));
+                }
                 self.cluster.refresh_soon(now.at);
                 self.retry(now, queue_id, serial, result.error_code);
             }

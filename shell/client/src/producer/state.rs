@@ -37,7 +37,8 @@ impl Engine for ProducerState {
     fn settle(&mut self, _now: Now, completions: &mut Self::Completions) {
         let before = (completions.len(), self.metadata_epoch);
         while let Some(Delivery { ticket, results, .. }) = self.engine.poll_delivery() {
-            let convert = |result: Result<_, _>| result.map_err(|error| failed(error, self.last_problem.as_deref()));
+            let cause = self.engine.last_refusal().or(self.last_problem.as_deref());
+            let convert = |result: Result<_, _>| result.map_err(|error| failed(error, cause));
             completions.push((ticket, results.into_iter().map(|(first, result)| (first, convert(result))).collect()));
         }
         while let Some((number, result)) = self.engine.poll_offsets() {

@@ -188,3 +188,11 @@ fn a_record_that_timed_out_is_not_reported_as_lost() {
     let error = String::from_utf8_lossy(&output.stderr);
     assert!(error.contains("unconfirmed records may have been stored"), "{error}");
 }
+
+#[test]
+fn a_timeout_names_the_full_disk() {
+    let world = World::with(&["--set", "vltava.log.free.bytes.min=1000000000000000000"]);
+    world.run("topic create rivers");
+    let output = world.run("produce rivers --timeout 2 < one");
+    assert!(output.contains("rivers-0 failed with KAFKA_STORAGE_ERROR: log directory /"), "{output}");
+}
