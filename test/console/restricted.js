@@ -48,6 +48,7 @@ export function restricted(world) {
       "users",
       "acls",
       "quotas",
+      "usage",
       "balance",
       "topic?topic=payments",
     ]) {

@@ -50,6 +50,7 @@ it("manages topics, records and groups of another cluster", { timeout: 180_000 }
     users: "No users",
     acls: "No authorizer",
     quotas: "No quotas",
+    usage: "does not report its usage",
     balance: "No partition is moving",
   };
   for (const [path, text] of Object.entries(pages)) {

@@ -15,6 +15,7 @@ import { schemas } from "./schemas.js";
 import { deleteUser, sessions } from "./sessions.js";
 import { topics } from "./topics.js";
 import { upkeep } from "./upkeep.js";
+import { usage } from "./usage.js";
 
 describe("console", { timeout: 480_000 }, () => {
   const world = {
@@ -46,6 +47,7 @@ describe("console", { timeout: 480_000 }, () => {
     proxy,
     restricted,
     upkeep,
+    usage,
     sessions,
     failures,
   ])

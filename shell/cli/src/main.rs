@@ -54,6 +54,7 @@ enum Command {
     Broker(commands::broker::Broker),
     Cluster(commands::cluster::Cluster),
     Console(commands::console::Console),
+    Top(commands::top::Top),
     Doctor(commands::doctor::Doctor),
     Completion(commands::completion::Completion),
     /// Check the node that the environment configures.
@@ -110,6 +111,7 @@ fn run(command: Command) -> Result<(), error::CliError> {
         Command::Broker(broker) => broker.run(),
         Command::Cluster(cluster) => cluster.run(),
         Command::Console(console) => console.run(),
+        Command::Top(top) => top.run(),
         Command::Doctor(doctor) => doctor.run(),
         Command::Config(config) => config.run(),
         Command::Completion(completion) => completion.run(&mut Arguments::command()),

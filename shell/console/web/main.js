@@ -19,6 +19,7 @@ import { subjects } from "./pages/subjects.js";
 import { topic } from "./pages/topic.js";
 import { topics } from "./pages/topics.js";
 import { transactions } from "./pages/transactions.js";
+import { usage } from "./pages/usage.js";
 import { users } from "./pages/users.js";
 
 /** @type {Map<string, (page: Page) => Child>} */
@@ -35,6 +36,7 @@ const PAGES = new Map(
     groups,
     group,
     transactions,
+    usage,
     balance,
     users,
     acls,
@@ -49,6 +51,7 @@ const NAVIGATION = {
     Schemas: ["subjects", "subject", "schema"],
     Groups: ["groups", "group"],
     Transactions: ["transactions"],
+    Usage: ["usage"],
     Balance: ["balance"],
   },
   Access: { Users: ["users"], ACLs: ["acls"], Quotas: ["quotas"] },

@@ -282,3 +282,13 @@ interface ReassignmentPlan extends Paged {
   estimated_seconds: number;
   notes: string[];
 }
+
+type UsageRate = "bytes_in" | "bytes_out" | "requests" | "errors" | "throttle_ms" | "new_connections" | "producer_ids";
+type UsageRow = Record<`${UsageRate}_per_second` | "open_connections" | "evicted_connections", number> &
+  Record<"name" | "user" | "client_id" | "address", string | null> & { kind: "named" | "other" | "nodes" };
+interface Usage {
+  by: string;
+  window_ms: number;
+  brokers: number[];
+  rows: UsageRow[];
+}

@@ -26,3 +26,4 @@ pub mod stranded;
 pub mod text;
 pub mod throttle;
 pub mod upgrade;
+pub mod usage;

@@ -50,3 +50,29 @@ pub fn some(names: impl ExactSizeIterator<Item = String>) -> String {
         more => format!("{} and {more} more", shown.join(", ")),
     }
 }
+
+/// Quotes a command line for the shell.
+pub fn shell_words(words: &[String], more: &[&str]) -> String {
+    let is_plain = |word: &str| {
+        !word.is_empty() && word.chars().all(|letter| letter.is_alphanumeric() || "-_./:=,@%+".contains(letter))
+    };
+    let quoted =
+        |word: &str| if is_plain(word) { word.to_owned() } else { format!("'{}'", word.replace('\'', "'\\''")) };
+    let program = words.first().map(|word| word.rsplit('/').next().unwrap_or(word));
+    let rest = words.iter().skip(1).map(String::as_str);
+    program.into_iter().chain(rest).chain(more.iter().copied()).map(quoted).collect::<Vec<_>>().join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn arguments_are_quoted_for_the_shell() {
+        let words = ["/usr/bin/vltava", "produce", "my rivers", "-K", "it's"].map(ToOwned::to_owned);
+        assert_eq!(
+            shell_words(&words, &["--from-line", "5"]),
+            r"vltava produce 'my rivers' -K 'it'\''s' --from-line 5"
+        );
+    }
+}

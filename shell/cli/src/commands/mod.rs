@@ -55,6 +55,7 @@ mod schema_validation;
 pub mod secure;
 pub mod serve;
 pub mod takeover;
+pub mod top;
 pub mod topic;
 pub mod transaction;
 pub mod user;

@@ -85,6 +85,7 @@ impl Serve {
             return write_out(server::describe_startup(&config).map_err(CliError::failed)?.join("\n") + "\n");
         }
         config.signals = true;
+        server::diagnostics::set_version(crate::VERSION);
         logging::start(&self.node.log_level, self.node.log_format.unwrap_or(config.log_format))
             .map_err(CliError::failed)?;
         let (is_image, id) = (std::env::var_os("VLTAVA_KAFKA_ENV").is_some(), config.settings.node_id().0);

@@ -21,6 +21,7 @@ mod tiering;
 mod topic_changes;
 mod topics;
 mod transactions;
+mod usage;
 mod users;
 mod visibility;
 
@@ -101,6 +102,7 @@ const ROUTES: &[Route] = routes! {
     Write "group/redrive" dead_letters::redrive, "group limit confirm";
     Read "transactions" transactions::list, "skip limit";
     Write "transaction/abort" transactions::abort, "id confirm";
+    Read "usage" usage::list, "by sort broker long limit";
     Read "users" users::list, "search skip limit";
     Write "user/set-password" users::set_password, "user password confirm";
     Write "user/delete" users::delete, "user confirm";

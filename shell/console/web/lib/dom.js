@@ -11,6 +11,7 @@ const ICONS = new Map(
     subjects: "M9 4C6 4 8 11 4 12c4 1 2 8 5 8M15 4c3 0 1 7 5 8c-4 1-2 8-5 8",
     groups: "M4 12h6M10 12l5-6h5M10 12h10M10 12l5 6h5",
     transactions: "M4 8h15l-4-4M20 16H5l4 4",
+    usage: "M3 12h4l3-7l4 14l3-7h4",
     balance: "M5 20v-7M12 20V5M19 20V9",
     users: "M12 4a4 4 0 1 0 0 8a4 4 0 0 0 0-8M5 20c1-6 13-6 14 0",
     acls: "M6 11h12v9H6zM8.5 11V8a3.5 3.5 0 0 1 7 0v3",

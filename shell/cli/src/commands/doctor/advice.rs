@@ -26,6 +26,7 @@ pub struct Finding {
 
 const ADVERTISED: &str = "advertised.listeners";
 const LISTENERS: &str = "listeners";
+const PROTOCOL_SETTINGS: &str = "advertised.listeners, listener.security.protocol.map";
 
 impl Finding {
     pub fn problem(about: impl Into<String>, what: impl Into<String>) -> Finding {
@@ -81,6 +82,10 @@ pub fn of_bootstrap(probe: &Probe) -> Option<Finding> {
             .fix("start the broker, or check the address and port in its `listeners` setting"),
         Failure::Unreachable(cause) => Finding::problem(about, format!("the address is unreachable ({cause})"))
             .fix("check the address, routing and firewall rules"),
+        Failure::Silent(cause) => Finding::problem(about, silent(cause)).fix(
+            "check the broker's log, and restart it if it hangs; if it is sound, check that this is its client listener \
+             and that security.protocol matches it",
+        ),
         Failure::Denied(cause) => of_denied(about, cause),
         Failure::Protocol(cause) | Failure::OtherNode(cause) => {
             Finding::problem(about, format!("the port is open, but the ApiVersions request failed ({cause})"))
@@ -148,6 +153,10 @@ pub fn of_unauthenticated(open: &BTreeSet<String>) -> Option<Finding> {
     (!open.is_empty()).then(|| Finding::note(about, what).fix(fix))
 }
 
+fn silent(cause: &str) -> String {
+    format!("the node seems to hang: it accepts connections, but the ApiVersions request failed ({cause})")
+}
+
 fn of_denied(about: String, cause: &str) -> Finding {
     let what = "authentication or the TLS handshake failed";
     Finding::problem(about, what).setting("-X or --command-config").fix(cause)
@@ -180,10 +189,16 @@ fn of_failure(node: NodeId, about: &str, probe: &Probe, failure: &Failure) -> Fi
             let what = format!("the port is open, but the ApiVersions request failed ({cause})");
             let fix = format!(
                 "check that advertised.listeners of broker {node} points to a listener with the client's \
-                 security protocol; if it worked before, the broker may hang: check its log, and restart it once \
-                 `vltava broker can-stop {node}` agrees"
+                 security protocol"
             );
-            Finding::problem(about, what).setting("advertised.listeners, listener.security.protocol.map").fix(fix)
+            Finding::problem(about, what).setting(PROTOCOL_SETTINGS).fix(fix)
+        }
+        Failure::Silent(cause) => {
+            let fix = format!(
+                "check its log, and restart it once `vltava broker can-stop {node}` agrees; if this address has never \
+                 worked, check that it points to a listener with the client's security protocol"
+            );
+            Finding::problem(about, silent(cause)).setting(PROTOCOL_SETTINGS).fix(fix)
         }
         Failure::Denied(cause) => of_denied(about.to_owned(), cause),
         Failure::OtherNode(cause) => {

@@ -1,6 +1,8 @@
 //! `vltava doctor`: probes every advertised address as a client would, and checks the health of the cluster.
 
 mod advice;
+mod bundle;
+mod clients;
 mod consumers;
 mod health;
 mod internal_topics;
@@ -12,11 +14,13 @@ use crate::output::{name, some};
 use crate::session::{Connection, Session, all};
 use crate::table::{Table, size};
 use advice::{Finding, Severity};
+use bundle::{Bundle, Contents, Targets};
 use clap::Args;
 use operations::conditions::{Conditions, MAINTENANCE};
 use probe::{Probe, probe};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 use std::time::Duration;
 use vltava_client::{Broker, Error, NodeId, Overview, Quorum, Timestamp, TopicPartition};
 
@@ -28,14 +32,19 @@ const SKEW_MS_MAX: i64 = 2000;
 /// Diagnose client connectivity and cluster health.
 ///
 /// Fetches the advertised broker addresses and checks each one: DNS, TCP, the Kafka protocol and the broker's identity.
-/// Then checks the quorum, disks, partitions, consumer groups and transactions.
+/// Then checks the quorum, disks, partitions, consumer groups and transactions, and names clients that misbehave.
 #[derive(Debug, Args)]
 #[command(after_help = "Connectivity is tested from this machine, so run it where the clients run.
 
 Examples:
   vltava doctor --bootstrap kafka.example.com:9092
-  vltava doctor --json")]
+  vltava doctor --json
+  vltava doctor --bundle")]
 pub struct Doctor {
+    /// Also write an archive for a bug report, with each node's version, settings, health, metrics and recent log lines, and
+    /// without secrets or records [default: vltava-bundle-TIME.tar.gz]
+    #[arg(long, value_name = "FILE")]
+    bundle: Option<Option<PathBuf>>,
     #[command(flatten)]
     connection: Connection,
 }
@@ -51,6 +60,8 @@ struct Report {
     conditions: Conditions,
     /// The addresses of the brokers that are degraded or in maintenance.
     excused_addresses: BTreeSet<(String, u16)>,
+    /// The addresses of all registered brokers, also fenced ones.
+    registered: BTreeMap<(String, u16), NodeId>,
     findings: Vec<Finding>,
 }
 
@@ -68,6 +79,7 @@ impl Doctor {
         let time_limit = Duration::from_secs(
             self.connection.timeout.map_or(PROBE_SECONDS_MAX, |seconds| seconds.min(PROBE_SECONDS_MAX)),
         );
+        let bundle = self.bundle.clone().map(Bundle::create).transpose()?;
         let mut report = Report::default();
         let probes = addresses.iter().map(|(host, port)| probe(&self.connection, (host, *port), None, time_limit));
         report.bootstrap_probes = all(probes).await;
@@ -77,7 +89,11 @@ impl Doctor {
         if let Some(client) = reached.min_by_key(|probe| probe.response_seconds()).and_then(|probe| probe.client.take())
         {
             let session = Session { client, connection: self.connection.clone() };
-            report.check_cluster(&session, time_limit).await?;
+            match report.check_cluster(&session, time_limit).await {
+                // A bundle matters most when the cluster fails.
+                Err(error) if bundle.is_some() => report.findings.push(Finding::problem("the cluster", error.message)),
+                checked => checked?,
+            }
         }
         let unexcused =
             report.bootstrap_probes.iter().filter(|it| !report.excused_addresses.contains(&(it.host.clone(), it.port)));
@@ -89,6 +105,9 @@ impl Doctor {
             let open = probes.filter(|probe| probe.failure().is_none() && !probe.is_loopback()).map(Probe::address);
             report.findings.extend(advice::of_unauthenticated(&open.collect::<BTreeSet<_>>()));
         }
+        if let Some(bundle) = bundle {
+            return self.write_bundle(bundle, &report, time_limit).await;
+        }
         let text = if self.connection.json { format!("{}\n", report.json()) } else { report.text() };
         crate::output::write_out(text)?;
         match report.problems() {
@@ -96,6 +115,17 @@ impl Doctor {
             1 => Err(CliError::failed("1 problem was found")),
             count => Err(CliError::failed(format!("{count} problems were found"))),
         }
+    }
+
+    /// Problems are expected in a bug report, so only a bundle without any node is a failure.
+    async fn write_bundle(&self, mut bundle: Bundle, report: &Report, time_limit: Duration) -> Result<(), CliError> {
+        let contents = Contents::gather(&self.connection, report.targets(), time_limit).await;
+        bundle.write(&report.text(), &contents)?;
+        let mut json = report.json();
+        json["bundle"] = bundle.json(&contents);
+        let text = if self.connection.json { format!("{json}\n") } else { report.text() + &bundle.text(&contents) };
+        crate::output::write_out(text)?;
+        if contents.is_empty() { Err(CliError::failed("no node sent its diagnostics")) } else { Ok(()) }
     }
 }
 
@@ -112,6 +142,8 @@ impl Report {
             overview = session.with_short_timeout(session.client.overview()).await.unwrap_or(overview);
         }
         let roster = session.client.describe_cluster().await.map_err(doing())?;
+        let registered = roster.brokers.iter().map(|it| &it.broker).filter(|broker| !broker.host.is_empty());
+        self.registered = registered.map(|broker| ((broker.host.to_string(), broker.port), broker.node)).collect();
         self.conditions = Conditions::read(session, &reached.iter().map(|broker| broker.node).collect()).await;
         self.findings.extend(self.conditions.iter().map(advice::of_condition));
         // A node's condition explains why it is fenced or does not respond.
@@ -144,6 +176,7 @@ impl Report {
         self.findings
             .extend(health::examine(session, &reached, self.quorum.as_ref(), &self.conditions, time_limit).await);
         self.findings.extend(internal_topics::examine(session, &overview, reached[0].node).await);
+        self.findings.extend(clients::examine(session, &Vec::from_iter(reached.iter().map(|it| it.node))).await);
         // A request that fails while brokers are down is not a separate finding.
         if let Ok(mut health) = Health::of(session, &overview).await {
             health.excuse(&overview, &self.conditions.nodes(MAINTENANCE));
@@ -254,6 +287,16 @@ impl Report {
                 let fix = "run `vltava cluster describe` to find the brokers that are offline or lagging";
                 self.findings.push(Finding::problem("partitions", what).fix(fix));
             }
+        }
+    }
+
+    fn targets(&self) -> Targets {
+        let bootstrap = self.bootstrap_probes.iter().map(|probe| ((probe.host.clone(), probe.port), None));
+        let registered = self.registered.iter().map(|(address, node)| (address.clone(), Some(*node)));
+        Targets {
+            cluster_id: self.overview.as_ref().and_then(|it| it.cluster_id.as_ref()).map(ToString::to_string),
+            addresses: bootstrap.chain(registered).collect(),
+            voters: self.quorum.iter().flat_map(|quorum| &quorum.voters).map(|voter| voter.node).collect(),
         }
     }
 

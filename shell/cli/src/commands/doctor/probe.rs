@@ -34,6 +34,8 @@ pub enum Failure {
     Unreachable(String),
     /// The port is open, but a Kafka request failed.
     Protocol(String),
+    /// The port is open, but a Kafka request got no response.
+    Silent(String),
     /// Authentication or the TLS handshake failed.
     Denied(String),
     /// The responding node has an unexpected id.
@@ -47,7 +49,7 @@ impl Failure {
             Failure::Name(_) => "name not found",
             Failure::Refused(_) => "refused",
             Failure::Unreachable(_) => "no answer",
-            Failure::Protocol(_) => "not Kafka's protocol",
+            Failure::Protocol(_) | Failure::Silent(_) => "not Kafka's protocol",
             Failure::Denied(_) => "not let in",
             Failure::OtherNode(_) => "another node",
         }
@@ -60,6 +62,7 @@ impl Failure {
             Failure::Refused(_) => "refused",
             Failure::Unreachable(_) => "unreachable",
             Failure::Protocol(_) => "protocol error",
+            Failure::Silent(_) => "no response",
             Failure::Denied(_) => "authentication failed",
             Failure::OtherNode(_) => "wrong node",
         }
@@ -71,6 +74,7 @@ impl Failure {
             | Failure::Refused(cause)
             | Failure::Unreachable(cause)
             | Failure::Protocol(cause)
+            | Failure::Silent(cause)
             | Failure::Denied(cause)
             | Failure::OtherNode(cause) => cause,
         }
@@ -136,6 +140,10 @@ impl Probe {
         // The finding already names the address.
         let own = format!("{}:{}: ", self.host, self.port);
         let protocol = |error: Error| match &error {
+            // A listener that speaks something else responds or disconnects at once.
+            Error::Unreachable { .. } | Error::TimedOut { .. } if started.elapsed() >= time_limit.mul_f64(0.9) => {
+                Failure::Silent(format!("no response within {} s", time_limit.as_secs()))
+            }
             Error::Unreachable { problems } => {
                 Failure::Protocol(problems.join("; ").trim_start_matches(&own).to_owned())
             }

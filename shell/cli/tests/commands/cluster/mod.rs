@@ -110,6 +110,7 @@ fn doctor_names_the_faulty_setting() {
     assert_eq!(result, "not Kafka's protocol");
     assert_eq!(setting, "advertised.listeners, listener.security.protocol.map");
     assert!(what.contains("the ApiVersions request failed"), "{what}");
+    assert!(what.starts_with("the node seems to hang"), "{what}");
 
     let [_, setting, what] = diagnose(&nobody.bootstrap().replace("127.0.0.1", "[::]"));
     assert_eq!(setting, "advertised.listeners");
@@ -222,6 +223,15 @@ fn a_controller_can_be_a_dedicated_node() {
     assert_eq!(described["brokers"].as_array().map(Vec::len), Some(1), "{described}");
     let report = world.run("doctor");
     assert!(["broker 1: did not check", "node 100: skipped"].iter().all(|note| report.contains(note)), "{report}");
+    let archive = world.file("bundle.tar.gz");
+    let bundle = json(&world, &format!("doctor --json --bundle {archive}"))["bundle"].take();
+    assert_eq!(bundle, serde_json::json!({ "path": archive, "nodes": [1, 100], "missing": [] }));
+    let files = std::process::Command::new("tar").args(["-xzOf", &archive, "vltava-bundle/node-100"]).output();
+    let files = String::from_utf8(files.expect("tar is installed").stdout).expect("it is text");
+    assert!(
+        ["\nprocess.roles=controller\n", "\n# HELP vltava_", " INFO "].iter().all(|it| files.contains(it)),
+        "{files}"
+    );
     let directories = world.run("broker log-dirs --json");
     assert!(!directories.contains("/metadata"), "{directories}");
     let metadata = std::fs::read_dir(world.file("1/metadata")).expect("the metadata log exists");

@@ -8,6 +8,7 @@ macro_rules! message {
 }
 
 mod audit;
+mod bundle;
 mod connection;
 mod console;
 mod enforcement;
@@ -21,3 +22,4 @@ mod output;
 mod schema_registry;
 mod secure;
 mod token;
+mod usage;
