@@ -6,6 +6,9 @@ use crate::config::{Overrides, Resource, Settings, TopicConfig};
 use std::collections::BTreeMap;
 use types::{NodeId, PartitionIndex, TopicPartition};
 
+/// The kind of the last objection, if a maintenance was renewed despite the others.
+pub const RENEWED: &str = "renewed";
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Risk {
     /// Its election may need this replica.

@@ -4,6 +4,7 @@ use crate::conditions::{Conditions, MAINTENANCE};
 use crate::error::OperationError;
 use crate::session::AdminSession;
 use crate::stop_check::{Nodes, Reason};
+use metadata::stop_check::RENEWED;
 use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -28,6 +29,8 @@ pub struct Terms {
 #[derive(Debug)]
 pub struct Attempt {
     pub is_granted: bool,
+    /// The node was in maintenance, and now is for the new duration, whether or not it may stop.
+    pub is_renewed: bool,
     /// Why it was refused, or the downtime that was accepted.
     pub reasons: Vec<Reason>,
 }
@@ -41,20 +44,22 @@ impl Reservation {
     /// Runs the stop check, because only the node knows its repairs and uploads, and then asks the controller.
     pub async fn attempt(&self, session: &dyn AdminSession) -> Result<Attempt, OperationError> {
         let (node, nodes) = (self.0.node, Nodes::read(session).await?);
+        let is_renewed =
+            self.0.takes_over && is_in_maintenance(session, &nodes, node).await && self.renew(session).await?;
         // The stop that was reserved has happened, so there is nothing to check.
-        let is_stopped = self.0.takes_over && nodes.is_down(node) && is_in_maintenance(session, &nodes, node).await;
-        let reasons = if is_stopped { Vec::new() } else { nodes.check(session, Some(node)).await? };
+        if is_renewed && nodes.is_down(node) {
+            return Ok(Attempt { is_granted: true, is_renewed, reasons: Vec::new() });
+        }
+        let reasons = nodes.check(session, Some(node)).await?;
         if reasons.iter().any(|reason| reason.is_temporary || !self.0.allows_downtime) {
-            return Ok(Attempt { is_granted: false, reasons });
+            return Ok(Attempt { is_granted: false, is_renewed, reasons });
         }
         let deadline = Instant::now() + HANDOVER_MAX;
         loop {
             let decision = alter(session, self.0).await?;
             if !decision.reasons.is_empty() {
-                return Ok(Attempt {
-                    is_granted: false,
-                    reasons: decision.reasons.into_iter().map(Reason::from).collect(),
-                });
+                let reasons = decision.reasons.into_iter().filter(|it| it.kind != RENEWED).map(Reason::from).collect();
+                return Ok(Attempt { is_granted: false, is_renewed, reasons });
             }
             if decision.leaderships > 0 && Instant::now() < deadline {
                 tokio::time::sleep(POLL).await;
@@ -66,8 +71,13 @@ impl Reservation {
                     "node {node} still leads {count} partitions; stop it with SIGTERM, which hands them over"
                 ));
             }
-            return Ok(Attempt { is_granted: true, reasons });
+            return Ok(Attempt { is_granted: true, is_renewed, reasons });
         }
+    }
+
+    /// The controller of an older release renews only if nothing speaks against the stop.
+    async fn renew(&self, session: &dyn AdminSession) -> Result<bool, OperationError> {
+        Ok(alter(session, self.0).await?.reasons.last().is_none_or(|reason| reason.kind == RENEWED))
     }
 }
 

@@ -38,9 +38,18 @@ pub(super) fn begin_maintenance(
         let message = "Maintenance is unavailable while a node runs Kafka. Use `vltava broker can-stop`.";
         return refuse!(UNSUPPORTED_VERSION, "{message}");
     }
-    let objections = objections((image, settings), voters, request);
+    let mut objections = objections((image, settings), voters, request);
     if !objections.is_empty() {
-        return Ok((Vec::new(), Reserved { objections, leaderships: 0 }));
+        // A reservation must not expire because another node is sick. The objections still speak against the stop.
+        let current = image.maintenance(node).filter(|_| request.takes_over);
+        let renewal = current.map(|it| maintenance_record(node, Some(&Maintenance { holder, until, ..*it })));
+        let text = "its maintenance was renewed".to_owned();
+        objections.extend(renewal.is_some().then_some(Objection {
+            kind: crate::stop_check::RENEWED,
+            text,
+            is_temporary: true,
+        }));
+        return Ok((Vec::from_iter(renewal), Reserved { objections, leaderships: 0 }));
     }
     let record = maintenance_record(node, Some(&Maintenance { holder, incarnation, until }));
     let records = with_partition_changes(image, settings, node, record);

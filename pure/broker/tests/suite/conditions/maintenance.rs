@@ -82,3 +82,17 @@ fn a_stopping_node_waits_for_its_turn() {
     brokers.kill(2);
     assert!((20_000..27_000).contains(&brokers.stop(1)), "it stops in the end");
 }
+
+#[test]
+fn maintenance_is_renewed_while_another_node_is_down_without_allowing_the_stop() {
+    let mut brokers = start(&[]);
+    assert_eq!(alter(&mut brokers, &request(3, 7, 30_000)), [""; 0]);
+    brokers.kill(1);
+    brokers.sleep_ms(15_000);
+    let renewal = AlterMaintenanceRequest { takes_over: true, ..request(3, 8, 600_000) };
+    let reasons = alter(&mut brokers, &renewal);
+    assert_eq!([&reasons[0], &reasons[reasons.len() - 1]], ["quorum_degraded", "renewed"]);
+    brokers.sleep_ms(30_000);
+    assert!(health(&mut brokers, 2).contains(&"maintenance"));
+    assert!(!alter(&mut brokers, &AlterMaintenanceRequest { node_id: 2, ..renewal }).contains(&"renewed".to_owned()));
+}

@@ -85,14 +85,16 @@ impl Start {
         }
     }
 
-    fn report(&self, session: &Session, Attempt { is_granted, reasons }: &Attempt) -> Result<(), CliError> {
+    fn report(&self, session: &Session, Attempt { is_granted, is_renewed, reasons }: &Attempt) -> Result<(), CliError> {
         let (node, table) = (self.node, table(reasons));
         let mut text = if table.is_empty() { String::new() } else { table.to_string() };
+        let duration = jiff::SignedDuration::from_millis(self.duration);
         if *is_granted {
-            let duration = jiff::SignedDuration::from_millis(self.duration);
             text += &format!("node {node} is in maintenance for up to {duration:#}, and may be stopped\n");
+        } else if *is_renewed {
+            text += &format!("renewed the maintenance of node {node} for up to {duration:#}, but do not stop it now\n");
         }
-        let duration_ms = is_granted.then_some(self.duration);
+        let duration_ms = (*is_granted || *is_renewed).then_some(self.duration);
         let json =
             || json!({ "node": node, "can_stop": is_granted, "duration_ms": duration_ms, "reasons": table.json() });
         session.print(json, || text)?;

@@ -106,7 +106,7 @@ pub async fn conditions(session: &Session, snapshot: &ClusterSnapshot) -> Condit
 
 /// The table of brokers.
 pub fn table(snapshot: &ClusterSnapshot, conditions: &Conditions) -> Table {
-    let columns = ">broker, +ADDRESS, -host, -port, rack, +STATE, -state, -cordoned, condition, -condition_detail, \
+    let columns = ">broker, +ADDRESS, -host, -port, rack, +STATE, -state, -cordoned, +CONDITION, -condition, -condition_detail, \
                    >replicas, >leaders, #size_bytes";
     let mut table = Table::new(columns);
     for registered in &snapshot.roster.brokers {
@@ -118,6 +118,10 @@ pub fn table(snapshot: &ClusterSnapshot, conditions: &Conditions) -> Table {
         let (id, state) = (broker.node.0, snapshot.state(registered));
         let is_cordoned = snapshot.cordoned.contains(&broker.node);
         let shown = if is_cordoned { "cordoned" } else { state };
+        let condition = conditions.name(broker.node, state == "fenced");
+        let detail = conditions.get(broker.node).map(|it| &it.detail);
+        let explained =
+            condition.map(|name| detail.map_or_else(|| name.to_owned(), |detail| format!("{name} ({detail})")));
         table.row(json!([
             id,
             address,
@@ -127,8 +131,9 @@ pub fn table(snapshot: &ClusterSnapshot, conditions: &Conditions) -> Table {
             shown,
             state,
             is_cordoned,
-            conditions.name(broker.node, state == "fenced"),
-            conditions.get(broker.node).map(|it| &it.detail),
+            explained,
+            condition,
+            detail,
             replicas,
             leaders,
             bytes

@@ -48,8 +48,23 @@ fn a_node_that_is_down_for_maintenance_is_no_problem() {
     let report = world.run("doctor");
     assert!(!report.contains("PROBLEM") && report.matches("note  node 2: ").count() == 1, "{report}");
     assert_output(&world, "broker maintenance start 2 --extend", "for up to 1h");
+    assert_output(&world, "broker list", "maintenance (expires in ");
+    let bundle = world.run(&format!("doctor --bundle {}", world.file("bundle.tar.gz")));
+    assert!(
+        bundle.contains("not in the bundle: node 2: ") && bundle.contains("with 2 nodes") && !bundle.contains("exit"),
+        "{bundle}"
+    );
     world.start_node(2);
     await_conditions(&world, ["sound"; 3]);
+}
+
+#[test]
+fn maintenance_is_renewed_while_another_node_is_down() {
+    let mut world = start();
+    assert_output(&world, "broker maintenance start 2 --wait", "may be stopped");
+    world.stop_node(1);
+    let renewed = world.run("broker maintenance start 2 --extend --duration 5h");
+    assert!(renewed.contains("for up to 5h, but do not stop it now") && renewed.ends_with("exit 1\n"), "{renewed}");
 }
 
 #[test]
