@@ -1,7 +1,7 @@
 //! Decides when the state of the log directories is stored. Shard 0 owns it, so that each directory has one writer.
 //!
 //! A round gathers the rows of all shards and starts one job per directory. Rounds are numbered, so that an operation can wait for
-//! one that began after it.
+//! one that began after it. A round costs as much as there are replicas, so those that clients can cause are paced.
 
 use crate::context::{Context, Deadline};
 use crate::interface::Level;
@@ -18,6 +18,11 @@ use types::{ErrorCode, Instant, ShardId};
 
 /// The delay of an early checkpoint, in which further changes can join it.
 const SOON_MS: u64 = 10;
+/// What a round takes from the pace for each of its rows, and at most. A row has about 200 bytes, so paced rounds write 4 MB/s.
+const ROW_US: u64 = 50;
+const ROUND_US_MAX: u64 = 5_000_000;
+/// How far rounds may be ahead of the pace. After a quiet time, the next ones do not wait.
+const BURST_US: u64 = 500_000;
 
 pub(crate) struct Checkpoints {
     /// By online directory. Empty on other shards.
@@ -30,6 +35,8 @@ pub(crate) struct Checkpoints {
     is_gathering: bool,
     /// When the last early checkpoint was or is due. It covers all changes before then.
     early_at: Option<Instant>,
+    /// The time up to which the rounds so far have used the pace.
+    booked_until: Instant,
     /// The round that each waiter needs.
     waiters: Vec<(u64, u64)>,
     recovered_shards: u16,
@@ -41,6 +48,8 @@ pub(crate) struct Checkpoints {
 enum Need {
     Never,
     AtInterval,
+    /// As soon as the pace allows.
+    Paced,
     Now,
 }
 
@@ -80,6 +89,7 @@ impl Checkpoints {
             round: 0,
             is_gathering: false,
             early_at: None,
+            booked_until: Instant(0),
             waiters: Vec::new(),
             recovered_shards: 0,
             closed: Closed::default(),
@@ -106,6 +116,10 @@ impl Checkpoints {
         self.need = Need::Now;
     }
 
+    pub fn request_paced(&mut self) {
+        self.need = self.need.max(Need::Paced);
+    }
+
     pub fn request_soon(&mut self, context: &mut Context) {
         if self.early_at.is_none_or(|at| at <= context.now.at) {
             context.set_timer(*self.early_at.insert(context.now.at.plus_ms(SOON_MS)), Deadline::CheckpointOnce);
@@ -125,11 +139,21 @@ impl Checkpoints {
 
     /// Completes once a round that begins after now has ended in every online directory.
     pub fn await_round(&mut self, context: &mut Context, to: ReplyTo) {
-        self.waiters.retain(|(_, waiter)| context.waits.contains(*waiter));
+        self.await_paced_round(context, to);
+        self.request_now();
+    }
+
+    /// As `await_round`, but the round may wait for the pace.
+    pub fn await_paced_round(&mut self, context: &mut Context, to: ReplyTo) {
+        // Thousands of partitions may begin to wait at once, so cancelled waiters are not searched for each.
+        if self.waiters.len() == self.waiters.capacity() {
+            self.waiters.retain(|(_, waiter)| context.waits.contains(*waiter));
+            self.waiters.reserve(self.waiters.len());
+        }
         let waiter = context.next_id();
         context.waits.insert(waiter, Waiting { to, wait: Wait::Checkpoint });
         self.waiters.push((self.round + 1, waiter));
-        self.request_now();
+        self.request_paced();
     }
 
     /// Counts a shard whose logs are all recovered. After the last one, the next start may trust the page cache.
@@ -155,14 +179,19 @@ impl Checkpoints {
     }
 
     /// Whether the caller must gather the rows of all shards and pass them to `gathered`.
-    pub fn begin_round(&mut self, context: &Context) -> bool {
+    pub fn begin_round(&mut self, context: &mut Context) -> bool {
         let has_idle_writer = || self.writers.values().any(|writer| writer.running.is_none());
-        if self.need != Need::Now
+        if self.need < Need::Paced
             || self.is_gathering
             || context.stopping
             || self.format.is_none()
             || !has_idle_writer()
         {
+            return false;
+        }
+        let allowed_at = Instant(self.booked_until.0.saturating_sub(BURST_US));
+        if self.need == Need::Paced && context.now.at < allowed_at {
+            context.set_timer(allowed_at, Deadline::CheckpointPace);
             return false;
         }
         (self.need, self.is_gathering) = (Need::Never, true);
@@ -174,6 +203,10 @@ impl Checkpoints {
     pub fn gathered(&mut self, context: &mut Context, rows: Option<Vec<Vec<CheckpointRow>>>) {
         self.is_gathering = false;
         let Some(rows) = rows else { return self.outdate() };
+        let cost_us = rows.iter().map(|rows| rows.len() as u64 * ROW_US).sum::<u64>().min(ROUND_US_MAX);
+        // Rounds that did not wait for the pace must not pile up a delay for those that do.
+        let now = context.now.at.0;
+        self.booked_until = Instant(self.booked_until.0.clamp(now, now + BURST_US) + cost_us);
         for (directory, rows) in self.by_directory(rows.into_iter().flatten()) {
             self.writers.get_mut(&directory).expect("it was just listed").next = Some((self.round, rows));
             self.start_next(context, directory);

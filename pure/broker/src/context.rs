@@ -85,6 +85,10 @@ pub(crate) enum Deadline {
     Checkpoint,
     /// An early checkpoint.
     CheckpointOnce,
+    /// The pace allows the next checkpoint.
+    CheckpointPace,
+    /// The next slice of retention.
+    Retention,
     /// The group coordinators' timeouts.
     Groups,
     /// A timer of the share coordinator or its clients.

@@ -87,7 +87,7 @@ impl<D: Disk> Log<D> {
             sources: sources.collect(),
             first_dirty,
             end,
-            producers: self.producers.retained_batches(),
+            producers: Box::new(self.producers.table().clone()),
             aborted: with_aborted.collect(),
             epoch_starts: uploaded_epochs.map(|(_, start)| *start).collect(),
             epochs: self.known_epochs(),
@@ -155,6 +155,9 @@ impl<D: Disk> Log<D> {
 
     #[expect(clippy::cast_precision_loss, reason = "a ratio of byte counts needs no more than 52 bits")]
     fn is_cleaning_due(&self, now: Timestamp, first_dirty: Offset, end: Offset) -> bool {
+        if first_dirty < self.cleaning.goal.min(end) {
+            return true;
+        }
         let (mut clean, mut dirty) = (0, 0);
         let mut oldest = i64::MAX;
         for segment in self.segments.iter().take_while(|segment| segment.base < end) {
@@ -194,6 +197,9 @@ impl<D: Disk> Log<D> {
         let is_valid = generation == Some(self.durability.generation())
             && !self.cleaning.is_paused()
             && self.may_discard(now, span, Reason::Compaction)?;
+        // A compaction that continues an earlier one keeps its goal, or a steady producer would keep it running for ever.
+        let unfinished_goal =
+            if self.cleaning.offset() < self.cleaning.goal { self.cleaning.goal } else { cleaned.goal };
         let (mut all_swapped, mut permit) = (true, None);
         for group in cleaned.groups {
             let at = self.segments.iter().position(|segment| segment.base == group.sources[0]);
@@ -216,6 +222,7 @@ impl<D: Disk> Log<D> {
         }
         if all_swapped {
             self.cleaning.advance(cleaned.cleaned_to);
+            self.cleaning.goal = unfinished_goal;
         }
         Ok(())
     }

@@ -83,7 +83,7 @@ pub struct Config {
     pub clock_uncertainty_ms: u64,
     /// `log.cleaner.enable`, of the broker.
     pub cleaner_enable: bool,
-    /// `log.cleaner.dedupe.buffer.size`, of the broker: memory that one compaction may use for its map of keys.
+    /// `log.cleaner.dedupe.buffer.size`, of the broker: limits the key map of a compaction that is given no other limit.
     pub cleaner_dedupe_buffer_bytes: u64,
     pub remote: RemoteConfig,
 }

@@ -12,10 +12,15 @@ impl<D: Disk> Log<D> {
     /// Writes buffered state and starts the jobs that are due. Call it about once a second while the log is in use, and
     /// otherwise at `next_tick`.
     pub fn tick(&mut self, now: Now, jobs: &mut Vec<Job<D>>) -> Result<(), Error> {
+        self.tick_within(now, jobs, &mut { usize::MAX })
+    }
+
+    /// As `tick`. Retention deletes at most `segments_left` segments, and subtracts them from it.
+    pub fn tick_within(&mut self, now: Now, jobs: &mut Vec<Job<D>>, segments_left: &mut usize) -> Result<(), Error> {
         let maintained = self.maintain(now, jobs);
         // Deleting is what frees a full disk, so it must not wait for writes that need space.
         if matches!(maintained, Ok(()) | Err(Error::Full(_))) {
-            let retained = self.retain(now);
+            let retained = self.retain(now, segments_left);
             self.check_quarantine(now.at);
             self.remove_due_files(now, jobs);
             retained?;
@@ -64,15 +69,26 @@ impl<D: Disk> Log<D> {
             self.close_files();
         }
         if self.producer_schedule.is_snapshot_due() {
-            self.take_snapshot()?;
+            self.take_periodic_snapshot()?;
         }
         if now.at >= self.next_expiry_check() {
-            self.producer_schedule.expiry_checked(now.at);
-            self.producers.expire(self.config.expiry_time(now.wall), self.config.producer_id_expiration_ms);
+            self.expire_producers(now);
         }
         self.try_persist_start()?;
         jobs.extend(self.start_verify().map(Job::Verify));
         Ok(())
+    }
+
+    /// Checks a bounded number of producers. The next tick continues.
+    fn expire_producers(&mut self, now: Now) {
+        let (from, before) = (self.producer_schedule.expiry_cursor(), self.producer_count());
+        let (time, expiration_ms) = (self.config.expiry_time(now.wall), self.config.producer_id_expiration_ms);
+        let next = self.producers.expire_from(from, time, expiration_ms);
+        self.producer_schedule.expiry_checked(now.at, next);
+        if self.producer_count() < before && self.producer_schedule.newest_in_memory().is_some() {
+            // The older snapshot would keep the expired producers in memory.
+            self.freeze_producers();
+        }
     }
 
     fn next_expiry_check(&self) -> Instant {
@@ -83,7 +99,7 @@ impl<D: Disk> Log<D> {
     /// old timestamps would lose their deduplication at once.
     pub(crate) fn delay_first_expiry(&mut self, now: Instant) {
         if self.producers.is_empty() {
-            self.producer_schedule.expiry_checked(now);
+            self.producer_schedule.expiry_checked(now, None);
         }
     }
 
@@ -137,6 +153,7 @@ impl<D: Disk> Log<D> {
         if self.producer_schedule.snapshot_offset() < self.end {
             self.take_snapshot()?;
         }
+        self.write_queued_snapshots()?;
         Ok(self.deletions.take_obsolete().iter().try_for_each(|path| self.disk.remove(path))?)
     }
 

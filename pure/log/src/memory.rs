@@ -95,6 +95,7 @@ struct State {
     is_congested: bool,
     faults: Vec<Fault>,
     counts: Counts,
+    warmed_bytes: u64,
     rng: Rng,
     recorder: Option<Recorder>,
 }
@@ -358,6 +359,7 @@ impl MemoryDisk {
             is_congested: false,
             faults: Vec::new(),
             counts: Counts::default(),
+            warmed_bytes: 0,
             rng: Rng::new(seed),
             recorder: None,
         };
@@ -442,6 +444,12 @@ impl MemoryDisk {
     #[must_use]
     pub fn counts(&self) -> Counts {
         with(&self.shared, |state| state.counts)
+    }
+
+    /// The bytes that were loaded into the simulated page cache.
+    #[must_use]
+    pub fn warmed_bytes(&self) -> u64 {
+        with(&self.shared, |state| state.warmed_bytes)
     }
 
     /// All files with their bytes, sorted by path.
@@ -692,10 +700,11 @@ impl DiskFile for MemoryFile {
         !self.is_cached(0, 0)
     }
 
-    fn warm(&self, _position: u64, _length: u64) -> DiskResult<()> {
+    fn warm(&self, _position: u64, length: u64) -> DiskResult<()> {
         with(&self.shared, |state| {
             state.check(Operation::Read, &self.path)?;
             state.file(self.id).cold = false;
+            state.warmed_bytes += length;
             Ok(())
         })
     }

@@ -15,10 +15,14 @@ fn local_time<F: crate::DiskFile>(segment: &Segment<F>) -> Timestamp {
 }
 
 impl<D: Disk> Log<D> {
-    /// Deletes the oldest segments that are no longer retained.
-    pub(crate) fn retain(&mut self, now: Now) -> Result<(), Error> {
+    /// Deletes the oldest segments that are no longer retained, up to `segments_left`. The log start offset passes all that have
+    /// expired at once.
+    pub(crate) fn retain(&mut self, now: Now, segments_left: &mut usize) -> Result<(), Error> {
+        if *segments_left == 0 {
+            return Ok(());
+        }
         let expired = self.deletable(now);
-        let count = expired.max(self.offloadable(now));
+        let count = expired.max(self.offloadable(now).min(*segments_left));
         let base = |at: usize| self.segments.get(at).map_or(self.end, |segment| segment.base);
         let start = if expired > 0 { self.start.max(base(expired)) } else { self.start };
         let local_start = base(count);
@@ -26,7 +30,8 @@ impl<D: Disk> Log<D> {
         if count == 0 {
             return if self.must_roll_for_upload(now.wall) { self.roll(now.wall) } else { Ok(()) };
         }
-        if count == self.segments.len() {
+        let has_all_expired = count == self.segments.len();
+        if has_all_expired {
             match self.roll(now.wall) {
                 // On a full disk, deleting matters more than the last producer snapshot.
                 Err(Error::Full(_)) => self.begin_segment(now.wall),
@@ -44,11 +49,22 @@ impl<D: Disk> Log<D> {
         }
         self.discard(now, Span::Before(start), Reason::Retention)?;
         // The remote marker accounts for the segments that local retention deletes.
-        self.delete_first(now, if count > expired { count } else { count.min(self.below_checkpointed_start()) })
+        let count =
+            if count > expired { count } else { count.min(self.below_checkpointed_start()).min(*segments_left) };
+        // A roll costs about as much as a deletion.
+        *segments_left -= count.max(has_all_expired.into());
+        self.delete_first(now, count)
+    }
+
+    /// Whether segments wait for retention, or for the checkpoint that precedes their deletion.
+    #[must_use]
+    pub fn is_retention_due(&self, now: Now) -> bool {
+        self.deletable(now) > 0 || self.offloadable(now) > 0
     }
 
     fn delete_first(&mut self, now: Now, count: usize) -> Result<(), Error> {
-        if count == 0 {
+        // The next segment's producer snapshot becomes the only record of the producers of these.
+        if count == 0 || self.producer_schedule.is_awaited(self.segments[count].base) {
             return Ok(());
         }
         let local_start = self.segments[count].base;
@@ -92,7 +108,7 @@ impl<D: Disk> Log<D> {
 
     /// When the first segment becomes deletable by time alone.
     pub(crate) fn next_retention(&self, now: Now) -> Option<Instant> {
-        if self.deletable(now) > 0 || self.offloadable(now) > 0 || self.must_roll_for_upload(now.wall) {
+        if self.is_retention_due(now) || self.must_roll_for_upload(now.wall) {
             return Some(now.at);
         }
         if now.at < self.retention_paused_until() {
@@ -256,7 +272,9 @@ impl<D: Disk> Log<D> {
         if !obsolete.is_empty() {
             jobs.push(Job::Remove(RemoveJob::obsolete(self.disk.clone(), obsolete)));
         }
-        while let Some(paths) = self.deletions.take_due(now.at) {
+        // One job for all slices of a large deletion, which would otherwise occupy the threads that syncs need.
+        let paths = Vec::from_iter(std::iter::from_fn(|| self.deletions.take_due(now.at)).flatten());
+        if !paths.is_empty() {
             jobs.push(Job::Remove(RemoveJob::files(self.disk.clone(), &self.identity.folder, paths)));
         }
     }

@@ -24,10 +24,12 @@ pub(crate) struct Scratch {
 }
 
 impl Scratch {
-    /// A buffer of `bytes` bytes to write to. Its previous content is not cleared.
+    /// A buffer of `bytes` bytes to write to. Its content is unspecified.
     pub fn plain(&mut self, bytes: usize) -> &mut [u8] {
         if self.plain.len() < bytes {
-            self.plain.resize(bytes, 0);
+            // Unlike `resize`, this touches no page, so the part that small batches never reach takes no memory.
+            self.plain = Vec::new();
+            self.plain = vec![0; bytes];
         }
         &mut self.plain[..bytes]
     }
@@ -38,11 +40,16 @@ impl Scratch {
 }
 
 /// The maximum size of the scratch state that a thread caches.
-const SPARE_BYTES_MAX: usize = 8 << 20;
+const SPARE_BYTES_MAX: usize = 5 << 20;
 
 thread_local! {
     /// Cached between batches to avoid allocation. It does not affect results.
     static SPARE: Cell<Option<Box<Scratch>>> = const { Cell::new(None) };
+}
+
+/// Frees the buffers and codec contexts that this thread has cached, for a thread that may not decompress again soon.
+pub fn release_buffers() {
+    drop(SPARE.take());
 }
 
 enum Stream<'a> {

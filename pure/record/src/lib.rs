@@ -40,6 +40,7 @@ pub use builder::{Builder, Template, halve, with_producer};
 pub use clean::{Cleaned, Cleaning, clean, empty_batch};
 pub use codec::{compress, decompress};
 pub use control::{ControlType, EndTransaction};
+pub use decompress::release_buffers;
 pub use error::{Invalid, Rejected};
 pub use header::{Attributes, Codec, Crc32, Crc32c, HEADER_BYTES, Header, TimestampType, crc_matches, crc32c};
 pub use record::{Headers, Record};

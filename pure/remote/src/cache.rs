@@ -4,9 +4,12 @@ use crate::{Extent, Index, ObjectId, Storage};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
+use types::memory::{Budget, Lease, Pool};
 use types::{Instant, Offset, TopicPartition};
 
 const DOCUMENT_BYTES_MAX: u64 = 4 << 20;
+/// The documents of all shards take at most this fraction of their pool. The rest is for transfers.
+const DOCUMENT_POOL_DIVISOR: usize = 8;
 /// A lookup needs several documents at once, however large they are.
 const DOCUMENTS_MIN: usize = 4;
 const DOCUMENT_OVERHEAD_BYTES: usize = 256;
@@ -69,11 +72,20 @@ pub(crate) enum Document {
 }
 
 #[derive(Default)]
-pub(crate) struct DocumentCache(Lru<(TopicPartition, ObjectId), Document>);
+pub(crate) struct DocumentCache {
+    documents: Lru<(TopicPartition, ObjectId), Document>,
+    /// With this cache's part of the pool. `None` outside a broker.
+    memory: Option<(Lease, u64)>,
+}
 
 impl DocumentCache {
+    pub fn within(budget: &Arc<Budget>, caches: u16) -> DocumentCache {
+        let bytes_max = budget.max(Pool::Bucket) / DOCUMENT_POOL_DIVISOR / usize::from(caches.max(1));
+        DocumentCache { documents: Lru::default(), memory: Some((budget.lease(Pool::Bucket), bytes_max as u64)) }
+    }
+
     pub fn get(&mut self, partition: TopicPartition, id: ObjectId) -> Option<Document> {
-        self.0.touch((partition, id)).cloned()
+        self.documents.touch((partition, id)).cloned()
     }
 
     pub fn insert(&mut self, partition: TopicPartition, id: ObjectId, document: Document) {
@@ -81,12 +93,16 @@ impl DocumentCache {
             Document::Page(segments) => size_of_val(segments.as_slice()),
             Document::Index(index) => index.memory_bytes(),
         };
-        self.0.insert((partition, id), document, (bytes + DOCUMENT_OVERHEAD_BYTES) as u64);
-        while self.0.bytes > DOCUMENT_BYTES_MAX
-            && self.0.entries.len() > DOCUMENTS_MIN
-            && let Some((oldest, _)) = self.0.oldest()
+        self.documents.insert((partition, id), document, (bytes + DOCUMENT_OVERHEAD_BYTES) as u64);
+        let bytes_max = self.memory.as_ref().map_or(u64::MAX, |(_, bytes_max)| *bytes_max).min(DOCUMENT_BYTES_MAX);
+        while self.documents.bytes > bytes_max
+            && self.documents.entries.len() > DOCUMENTS_MIN
+            && let Some((oldest, _)) = self.documents.oldest()
         {
-            self.0.remove(oldest);
+            self.documents.remove(oldest);
+        }
+        if let Some((lease, _)) = &mut self.memory {
+            lease.resize(usize::try_from(self.documents.bytes).expect("they are in memory"));
         }
     }
 }
@@ -159,4 +175,24 @@ impl ChunkCache {
 /// Each chunk holds a file open, so a small one counts for a quarter of a full one.
 pub(crate) fn charge(storage: &Storage, bytes: u64) -> u64 {
     bytes.max(u64::from(storage.layout.chunk_bytes / 4))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use types::{PartitionIndex, Uuid};
+
+    #[test]
+    fn the_documents_of_all_shards_stay_within_their_part_of_the_pool() {
+        let budget = Budget::new(128 << 20);
+        let mut caches = Vec::from_iter((0..16).map(|_| DocumentCache::within(&budget, 16)));
+        for (cache, index) in (0..16).flat_map(|cache| (0..1000).map(move |index| (cache, index))) {
+            let partition = TopicPartition { topic: Uuid::ZERO, partition: PartitionIndex(index) };
+            caches[cache].insert(partition, ObjectId::default(), Document::Page(Arc::default()));
+        }
+        let part = budget.max(Pool::Bucket) / DOCUMENT_POOL_DIVISOR;
+        assert!((part * 9 / 10..=part).contains(&budget.used(Pool::Bucket)));
+        drop(caches);
+        assert_eq!(budget.used(Pool::Bucket), 0);
+    }
 }

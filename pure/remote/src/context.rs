@@ -109,7 +109,12 @@ impl<D: Disk> Context<'_, D> {
     pub fn start(&mut self, class: JobClass, work: impl FnOnce(&dyn Bucket) -> Outcome<D> + Send + 'static) {
         let (partition, token, bucket) = (self.partition, self.token, self.storage.bucket.clone());
         let work = Box::new(move || Done { partition, token, outcome: work(&*bucket) });
-        self.jobs.push(Job { class, writes_to: None, work });
+        self.jobs.push(Job { class, writes_to: None, memory_bytes: class.buffer_bytes(), work });
+    }
+
+    /// Sets the memory of the job that was just started.
+    pub fn set_job_memory(&mut self, bytes: u64) {
+        self.jobs.last_mut().expect("it was just started").memory_bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
     }
 
     /// As `start`, for a job in the partition's directory, which must not be moved or removed meanwhile.

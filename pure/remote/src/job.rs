@@ -25,10 +25,28 @@ pub struct Job<D: Disk = log::DynDisk> {
     pub class: JobClass,
     /// The partition whose directory it writes to.
     pub writes_to: Option<TopicPartition>,
+    pub(crate) memory_bytes: usize,
     pub(crate) work: Box<dyn FnOnce() -> Done<D> + Send>,
 }
 
+impl JobClass {
+    /// The buffers of a job that holds no part.
+    pub(crate) fn buffer_bytes(self) -> usize {
+        match self {
+            JobClass::Control | JobClass::Download | JobClass::Sweep | JobClass::Backup => 256 << 10,
+            // It reads through a segment.
+            JobClass::Upload => 1 << 20,
+        }
+    }
+}
+
 impl<D: Disk> Job<D> {
+    /// About how much memory it needs while it runs.
+    #[must_use]
+    pub fn memory_bytes(&self) -> usize {
+        self.memory_bytes
+    }
+
     #[must_use]
     pub fn run(self) -> Done<D> {
         (self.work)()

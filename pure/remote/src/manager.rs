@@ -62,6 +62,11 @@ impl<D: Disk> Manager<D> {
         Manager { cluster_id, shared, partitions: BTreeMap::new() }
     }
 
+    /// Makes the cache of pages and indexes draw on the budget, which this many managers share. Call it before any other method.
+    pub fn set_memory(&mut self, budget: &Arc<types::memory::Budget>, managers: u16) {
+        self.shared.documents = crate::cache::DocumentCache::within(budget, managers);
+    }
+
     /// `metadata_offset` is that of an image with every topic that is driven from now on.
     pub fn configure(&mut self, tuning: Tuning, metadata_offset: u64) {
         (self.shared.tuning, self.shared.metadata_offset) = (tuning, metadata_offset);
@@ -247,7 +252,7 @@ impl<D: Disk> Manager<D> {
             drop(chunk);
             Done { partition, token: 0, outcome: Outcome::Nothing }
         });
-        self.shared.jobs.push(Job { class: JobClass::Control, writes_to: None, work });
+        self.shared.jobs.push(Job { class: JobClass::Control, writes_to: None, memory_bytes: 0, work });
     }
 
     /// The problems that have begun since the last call.
@@ -291,8 +296,7 @@ impl<D: Disk> Manager<D> {
         let since = self.partitions.get(&partition).and_then(|it| it.writer.as_ref()?.samples.undecided_since());
         let limit_ms = self.shared.tuning.upload_interval_ms.max(OPEN_TRANSACTION_MIN_MS);
         let open_ms = since.map(|at| now.at.ms_since(at)).filter(|ms| *ms >= limit_ms && log.config().remote.uploads);
-        let oldest = || log.producers().filter_map(|(id, it)| Some((it.transaction_start?, id))).min();
-        let Some((ms, (first, producer))) = open_ms.and_then(|ms| Some((ms, oldest()?))) else {
+        let Some((ms, (first, producer))) = open_ms.and_then(|ms| Some((ms, log.oldest_transaction()?))) else {
             self.shared.problems.remove(&(ProblemKind::OpenTransaction, partition));
             return false;
         };

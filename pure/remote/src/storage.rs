@@ -65,6 +65,15 @@ types::with_defaults! {
     }
 }
 
+impl Layout {
+    /// The default, with smaller parts if three of them would not fit into `memory_bytes`. An upload holds its part in memory.
+    #[must_use]
+    pub fn within(memory_bytes: usize) -> Layout {
+        let layout = Layout::default();
+        Layout { part_chunks: (memory_bytes / 3 / layout.chunk_bytes as usize).clamp(1, layout.part_chunks), ..layout }
+    }
+}
+
 /// The broker's current settings.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Tuning {

@@ -32,7 +32,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: DeleteRecordsRequ
         // A crash would bring the records back until the log start offsets are durable, and an election until the
         // followers have them.
         let mut deleted = Vec::new();
-        let mut waits = vec![ShardOp::AwaitCheckpoint];
+        let mut waits = vec![ShardOp::AwaitPacedCheckpoint];
         for (at, (outcome, (resolved, _))) in outcomes.iter().zip(targets).enumerate() {
             if let Outcome::Deleted { log_start_offset: offset } = *outcome {
                 deleted.push(at);

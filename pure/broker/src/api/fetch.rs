@@ -5,7 +5,8 @@
 //! hints at a new leader (KIP-951), 17 and 18 are for replicas.
 //!
 //! Records are never copied: the response refers to ranges of segment files. A fetch below `min_bytes` watches its
-//! partitions, and reads again at the first change or at its deadline.
+//! partitions, and reads again at the first change or at its deadline. Only the ranges that fit into the response are loaded
+//! from the disk.
 //!
 //! The first batch of a response is sent regardless of the limits. Other partitions get at least one whole batch or
 //! nothing, because clients treat a lone partial batch as too large, or skip it.
@@ -48,6 +49,7 @@ struct PendingFetch {
     min_bytes: u64,
     max_bytes: u64,
     deadline: Instant,
+    _memory: Option<types::memory::Lease>,
 }
 
 pub(crate) fn start(shard: &mut Shard, request: Request, body: FetchRequest) -> Step {
@@ -74,6 +76,13 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: FetchRequest) -> 
         shard.quotas.timed = None;
     }
     let uses_ids = request.version >= 13;
+    let is_full = request.version < 7 || body.session_epoch <= 0;
+    let listed = body.topics.iter().map(|topic| topic.partitions.len());
+    let is_exempt = !is_full || follower.is_some() && caller.may_on_cluster(shard, Operation::ClusterAction).is_ok();
+    let memory = match super::fetch_admission::admit(shard, &request, if is_exempt { 0 } else { listed.sum() }) {
+        Ok(memory) => memory,
+        Err(throttled) => return throttled,
+    };
     let parts = body.topics.iter().flat_map(|topic| parts_of(topic, uses_ids)).collect();
     let forgotten: Vec<PartKey> = body
         .forgotten_topics_data
@@ -141,6 +150,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: FetchRequest) -> 
         deadline: now.plus_ms(u64::try_from(body.max_wait_ms).unwrap_or(0)),
         caller,
         request,
+        _memory: memory,
     };
     if by_changes && !unfollowed.is_empty() && is_node(shard, &fetching) {
         shard.leave_session(opened.id, unfollowed);
@@ -293,7 +303,7 @@ fn consider(shard: &mut Shard, fetching: PendingFetch, outcomes: Vec<Outcome>) -
     }
     let enough = settled || bytes >= fetching.min_bytes;
     if enough || shard.context.now.at >= fetching.deadline || shard.context.stopping {
-        return respond(shard, &fetching, outcomes);
+        return warm_and_respond(shard, fetching, outcomes);
     }
     let counts = fetching.follower.is_some() && shard.replicas.throttles.leader.is_on();
     if counts {
@@ -310,7 +320,7 @@ fn consider(shard: &mut Shard, fetching: PendingFetch, outcomes: Vec<Outcome>) -
     };
     if shard_ops.is_empty() {
         // There are no partitions, or the session was evicted, so nothing would end the wait.
-        return respond(shard, &fetching, outcomes);
+        return warm_and_respond(shard, fetching, outcomes);
     }
     let until = Until::First(fetching.deadline);
     Step::Call(Call { shard_ops, until, then: Box::new(move |shard, _| read(shard, fetching)) })
@@ -377,12 +387,46 @@ fn respond_throttled(shard: &mut Shard, fetching: &PendingFetch) -> Step {
     fetching.request.reply(&FetchResponse { throttle_time_ms, session_id, ..Default::default() })
 }
 
+/// Responds once the records that fit are in the page cache.
+fn warm_and_respond(shard: &mut Shard, fetching: PendingFetch, mut outcomes: Vec<Outcome>) -> Step {
+    let (indexes, shard_ops) = cold_parts(shard, &fetching, &outcomes);
+    if shard_ops.is_empty() {
+        return respond(shard, &fetching, outcomes);
+    }
+    if exceeds_quota(shard, &fetching, &outcomes) {
+        return respond_throttled(shard, &fetching);
+    }
+    Step::all(shard_ops, move |shard, warmed| {
+        let failed = indexes.into_iter().zip(warmed).filter(|(_, outcome)| !matches!(outcome, Outcome::Changed));
+        let failures = failed.map(|(at, failure)| outcomes[at] = failure).count();
+        // A partition that has failed leaves its space to others.
+        if failures > 0 { warm_and_respond(shard, fetching, outcomes) } else { respond(shard, &fetching, outcomes) }
+    })
+}
+
+/// The partitions of which `respond` would send records that are not in the page cache, and the operations that load those.
+fn cold_parts(shard: &Shard, fetching: &PendingFetch, outcomes: &[Outcome]) -> (Vec<usize>, Vec<ShardOp>) {
+    if !outcomes.iter().any(|outcome| matches!(outcome, Outcome::Fetched(slice) if !slice.is_cached())) {
+        return Default::default();
+    }
+    let mut budget = ByteBudget::of(fetching);
+    let cold = |(at, ((key, wanted), outcome)): (usize, (&(PartKey, PartitionRequest), &Outcome))| {
+        let Outcome::Fetched(slice) = outcome else { return None };
+        let near = fetching.rack.as_ref().and_then(|rack| preferred_replica(shard, rack, wanted.fetch_offset, slice));
+        let mut pieces = if near.is_some() { Vec::new() } else { slice.pieces.clone() };
+        budget.take(&mut pieces, wanted.max_bytes);
+        pieces.retain(|piece| !piece.cached);
+        (!pieces.is_empty()).then(|| (at, ShardOp::of_partition(resolve(shard, key), PartitionOp::Warm(pieces))))
+    };
+    fetching.parts.iter().zip(outcomes).enumerate().filter_map(cold).unzip()
+}
+
 fn respond(shard: &mut Shard, fetching: &PendingFetch, outcomes: Vec<Outcome>) -> Step {
     if exceeds_quota(shard, fetching, &outcomes) {
         return respond_throttled(shard, fetching);
     }
     let mut files: Vec<Vec<FileRange>> = Vec::new();
-    let mut budget = ByteBudget { left: fetching.max_bytes, is_empty: true, has_refused: false };
+    let mut budget = ByteBudget::of(fetching);
     let mut responses: Vec<FetchableTopicResponse> = Vec::new();
     let mut last_in_turn = None;
     let mut leaders = Leaders::default();
@@ -529,6 +573,10 @@ struct ByteBudget {
 }
 
 impl ByteBudget {
+    fn of(fetching: &PendingFetch) -> ByteBudget {
+        ByteBudget { left: fetching.max_bytes, is_empty: true, has_refused: false }
+    }
+
     /// Trims a partition's pieces to what fits. Returns the number of bytes to send.
     fn take(&mut self, pieces: &mut Vec<FileRange>, partition_max_bytes: u32) -> u32 {
         let mut sum: u32 = 0;

@@ -15,6 +15,7 @@ pub use listeners::{between_brokers, controller_listener};
 use crate::api::api;
 use crate::boot::directories::{Opened, Plan};
 use crate::boot::listeners::{advertised, controller_endpoint, inter_broker, peer_endpoint};
+use crate::interface::cleaner_queue::CleanerQueue;
 use crate::interface::loggers::Loggers;
 use crate::interface::node::{Listener, Node};
 use crate::interface::security::Security;
@@ -126,6 +127,7 @@ pub(crate) fn boot(
     let LastRun { trust, stop, .. } = directories[METADATA_DIR].last_run;
     let disk = directories[METADATA_DIR].disk.clone().expect("the metadata directory is online");
     let node = Node {
+        cleaner_queue: Arc::new(CleanerQueue::new(Arc::clone(&memory), start.shards)),
         memory,
         cleaner_schedule: Default::default(),
         id: owner.node_id,

@@ -4,7 +4,6 @@
 //! ends when it fires, times out or is cancelled.
 
 use crate::interface::operation::{CallId, PartitionOp, ReplyTo};
-use replica::Slice;
 use std::collections::BTreeSet;
 use types::{HashMap, Instant, Offset, ShardId, TopicPartition};
 
@@ -15,7 +14,7 @@ pub(crate) enum Wait {
     /// A fetch that waits for a change of the partition.
     Watch { partition: TopicPartition },
     /// A fetch that waits until its data is in the page cache.
-    Warm { partition: TopicPartition, slice: Slice },
+    Warm { partition: TopicPartition, pieces: Vec<log::FileRange> },
     /// A fetch beyond the leader's log end offset, which waits for the controller to confirm the leadership.
     Leadership { partition: TopicPartition, read: replica::Read, until: Instant, again_at: Instant },
     /// A fetch or a lookup by time that waits for a download.

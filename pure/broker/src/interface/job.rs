@@ -16,6 +16,10 @@ use metadata::Image;
 use metadata::balancer::{Plan, Situation};
 use quorum::{SnapshotWriter, WrittenSnapshot};
 use types::TopicPartition;
+use types::memory::Pool;
+
+/// The buffers of a job that reads through a segment: a window, and a batch or an aligned copy of the window.
+pub(crate) const SCAN_BYTES: usize = 2 << 20;
 
 /// A job, to be run on another thread or by the simulator.
 pub enum Job<D: Disk = DynDisk> {
@@ -209,6 +213,28 @@ impl<D: Disk> Job<D> {
             Job::Repair(_) => "repair",
             Job::Plan(_) => "plan",
             Job::RefreshSchemas(_) => "refresh schemas",
+        }
+    }
+
+    /// What it should lease from its start until its result is handled. `None` if that is little, or is leased already.
+    #[must_use]
+    pub fn memory(&self) -> Option<(Pool, usize)> {
+        match self {
+            Job::Recover(_) | Job::Log(log::Job::Verify(_)) => Some((Pool::Storage, SCAN_BYTES)),
+            Job::Read(ranges) => Some((Pool::Storage, ranges.iter().map(|range| range.length as usize).sum())),
+            Job::Repair(job) => Some(job.memory()),
+            Job::Remote(job) => Some((Pool::Bucket, job.memory_bytes())),
+            Job::Log(log::Job::Sync(_) | log::Job::Remove(_) | log::Job::Clean(_))
+            | Job::Compact(_)
+            | Job::Warm(_)
+            | Job::RemoveFolder { .. }
+            | Job::Swap(_)
+            | Job::Checkpoint(_)
+            | Job::Snapshot(_)
+            | Job::LoadSnapshot(_)
+            | Job::Backup(_)
+            | Job::Plan(_)
+            | Job::RefreshSchemas(_) => None,
         }
     }
 

@@ -62,6 +62,7 @@ pub struct Node {
     /// The process's memory budget.
     pub memory: Arc<types::memory::Budget>,
     pub(crate) cleaner_schedule: Arc<CleanerSchedule>,
+    pub(crate) cleaner_queue: Arc<super::cleaner_queue::CleanerQueue>,
     pub security: Security,
     /// The SCRAM credentials accepted from other nodes, even before the metadata is loaded.
     pub node_credentials: Vec<(Digest, String, Credential)>,

@@ -1,10 +1,14 @@
 //! The jobs, operations and requests with which replicas are scrubbed and repaired.
 
-use crate::interface::job::JobClass;
+use crate::interface::job::{JobClass, SCAN_BYTES};
 use crate::interface::strays::{LogEnd, ReadEnd};
 use log::repair::{Salvage, Salvaged, Scrub, Scrubbed, Step, Stepped, Wanted};
 use log::{DynDisk, Error};
+use types::memory::Pool;
 use types::{NodeId, Offset, TopicPartition};
+
+/// The records that one step of a repair gets from another replica or from the bucket.
+const SALVAGED_BYTES: usize = 4 << 20;
 
 #[expect(clippy::large_enum_variant, reason = "`Job` holds it in a box")]
 pub enum RepairJob {
@@ -46,6 +50,15 @@ impl RepairJob {
             RepairJob::Salvage(job) => Some(&job.disk),
             RepairJob::ReadEnd(job) => Some(&job.disk),
             RepairJob::Download(_) => None,
+        }
+    }
+
+    pub(crate) fn memory(&self) -> (Pool, usize) {
+        match self {
+            RepairJob::Scrub(_) | RepairJob::ScrubMetadata(_) | RepairJob::ReadEnd(_) => (Pool::Storage, SCAN_BYTES),
+            RepairJob::Step(_) | RepairJob::Salvage(_) => (Pool::Storage, SCAN_BYTES + SALVAGED_BYTES),
+            // It holds the chunk, and a copy of the wanted batches.
+            RepairJob::Download(_) => (Pool::Bucket, 2 * SALVAGED_BYTES),
         }
     }
 

@@ -37,12 +37,12 @@ impl Shard {
                     }
                 }
                 replicas::Event::AwaitsStartCheckpoint { partition, start } => {
-                    self.run_internal(ShardOp::AwaitCheckpoint, move |shard, _| {
+                    self.run_internal(ShardOp::AwaitPacedCheckpoint, move |shard, _| {
                         shard.replicas.start_checkpointed(&mut shard.context, partition, start);
                     });
                 }
                 replicas::Event::AwaitsPurgeCheckpoint(partition) => {
-                    self.run_internal(ShardOp::AwaitCheckpoint, move |shard, _| {
+                    self.run_internal(ShardOp::AwaitPacedCheckpoint, move |shard, _| {
                         shard.replicas.purge_checkpointed(&mut shard.context, partition);
                     });
                 }

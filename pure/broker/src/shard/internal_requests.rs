@@ -16,7 +16,7 @@ pub(crate) const INTERNAL: SlotId = SlotId { connection: ConnId(u64::MAX), numbe
 impl Shard {
     /// Gathers the rows of all shards, if a checkpoint is needed now.
     pub(crate) fn drive_checkpoints(&mut self) {
-        if !self.checkpoints.begin_round(&self.context) {
+        if !self.checkpoints.begin_round(&mut self.context) {
             return;
         }
         let shard_ops = self.context.node.data_shards().map(|shard| ShardOp::Checkpoint { shard }).collect();

@@ -31,9 +31,13 @@ impl Shard {
                 }),
                 Event::Warm { partition, read } => {
                     let fetch = ShardOp::Partition { partition, op: PartitionOp::Fetch(read) };
-                    let step = Step::one(fetch, move |shard: &mut Shard, _| {
-                        shard.shares.warmed(&mut shard.context, &mut shard.replicas, id);
-                        Step::Silent
+                    let step = Step::one(fetch, move |_, outcome| {
+                        let pieces = if let Outcome::Fetched(slice) = outcome { slice.pieces } else { Vec::new() };
+                        let warm = ShardOp::Partition { partition, op: PartitionOp::Warm(pieces) };
+                        Step::one(warm, move |shard: &mut Shard, _| {
+                            shard.shares.warmed(&mut shard.context, &mut shard.replicas, id);
+                            Step::Silent
+                        })
                     });
                     self.run(INTERNAL, step);
                 }

@@ -117,6 +117,12 @@ impl<D: Disk> Shard<D> {
         self.inner.context.now.wall
     }
 
+    /// Whether the peer has identified itself as a node of the cluster, and is authorized to be one.
+    #[must_use]
+    pub fn is_from_node(&self, connection: ConnId) -> bool {
+        self.inner.is_from_node(connection)
+    }
+
     /// Whether a request quota applies to the last input, so that `spent` must be called.
     #[must_use]
     pub fn counts_time(&self) -> bool {
@@ -147,7 +153,10 @@ impl<D: Disk> Job<D> {
     /// Does the work; waits for the disk.
     #[must_use]
     pub fn run(self) -> JobDone<D> {
-        self.erase().execute().restore()
+        let done = self.erase().execute().restore();
+        // Each shard has several job threads, and none of them leases what it would keep.
+        record::release_buffers();
+        done
     }
 
     /// None if it waits for no log directory.

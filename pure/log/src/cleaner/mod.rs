@@ -1,34 +1,34 @@
 //! The log cleaner job, which retains the latest record of each key. The first pass maps the keys of the dirty range to
 //! their latest offsets, within a memory limit. The second rewrites the segments up to that point without superseded
-//! records.
+//! records. If the keys do not fit, another compaction continues from there.
 
+mod key_map;
+mod memory;
 mod passes;
 
+pub use memory::CleanMemory;
 pub use passes::{CleanProgress, Compaction};
 
 use crate::batches::BatchReader;
 use crate::epochs::KnownEpochs;
 use crate::index::{Entry, OffsetEntry, TimeEntry};
+use crate::producer_table::ProducerTable;
 use crate::producers::read_marker;
 use crate::segment::{PartitionDir, Segment, log_path};
 use crate::txn_index::{self, Aborted};
 use crate::{Config, Disk, DiskFile, Error, Identity, Open, names};
+use key_map::KeyMap;
 use record::{Cleaning, Header};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 use types::limits::DECOMPRESSED_BATCH_BYTES_MAX;
-use types::{Offset, ProducerEpoch, ProducerId, Timestamp};
+use types::{Offset, ProducerId, Timestamp};
 
-/// The memory overhead of an offset map entry, excluding its key.
-const ENTRY_BYTES: u64 = 64;
 /// Output is written in pieces of about this size.
-const WRITE_BYTES: usize = 1 << 20;
-
-/// The latest offset of each key. The hash is hard for an attacker to steer. Used only for lookups, so order is
-/// irrelevant.
-#[expect(clippy::disallowed_types, reason = "its hasher is fixed and it is never iterated")]
-type Latest = std::collections::HashMap<Box<[u8]>, Offset, std::hash::BuildHasherDefault<std::hash::DefaultHasher>>;
+const WRITE_BYTES: usize = 256 << 10;
+/// The indexes of the output are written when this many entries are buffered.
+const UNWRITTEN_ENTRIES_MAX: u32 = 4096;
 
 /// An input segment.
 #[derive(Clone, Copy, Debug)]
@@ -53,7 +53,7 @@ pub struct CleanJob<D: Disk> {
     pub(crate) end: Offset,
     /// The batches needed to detect each producer's duplicates. They must be retained, even if empty, because recovery
     /// may rebuild the producer state from the log. A client retries up to five after a crash.
-    pub(crate) producers: BTreeMap<ProducerId, (Vec<Offset>, ProducerEpoch)>,
+    pub(crate) producers: Box<ProducerTable>,
     /// The segments with a transaction index and its digest, including those from `end` on, whose transactions may have begun earlier.
     pub(crate) aborted: Vec<(Offset, u32)>,
     /// Tombstones and markers from here on stay, because the bucket or a replica may lack them.
@@ -70,6 +70,8 @@ pub struct Cleaned {
     pub(crate) groups: Vec<Group>,
     pub(crate) cleaned_to: Offset,
     pub(crate) purged_to: Offset,
+    /// Above `cleaned_to` if the keys did not fit into the map.
+    pub(crate) goal: Offset,
 }
 
 /// One new segment.
@@ -90,7 +92,7 @@ pub(crate) struct Group {
 
 /// The latest offset of each key from `first_dirty` up to `end`.
 struct Map {
-    latest: Latest,
+    latest: KeyMap,
     end: Offset,
 }
 
@@ -188,39 +190,50 @@ impl<D: Disk> CleanJob<D> {
         Ok(self.disk.open(&names::path(&self.identity.folder, base, names::LOG), Open::Read)?)
     }
 
-    /// Adds a batch's keys to the map. Returns false if they do not fit. The first batch always fits, so that every
-    /// compaction makes progress.
-    fn map_keys(&self, map: &mut Map, header: &Header, batch: &[u8], budget: &mut u64) -> Result<bool, Error> {
+    /// The index of the source with the first dirty offset.
+    fn first_dirty_source(&self) -> usize {
+        self.sources.partition_point(|source| source.base <= self.first_dirty).saturating_sub(1)
+    }
+
+    /// Adds a batch's keys to the map. Returns false, and adds none, if they do not fit. The first batch always fits, so that
+    /// every compaction makes progress.
+    fn map_keys(&self, map: &mut KeyMap, header: &Header, batch: &[u8]) -> Result<bool, Error> {
         if header.last_offset() < self.first_dirty {
             return Ok(true);
         }
         // An unreadable record must not supersede another.
-        if !is_cleanable(batch) {
-            return Ok(true);
+        let Some(mut key_bytes) = cleanable_bytes(batch) else { return Ok(true) };
+        let mut keys = usize::try_from(header.record_count).unwrap_or(0);
+        if !map.has_room(keys, key_bytes) {
+            (keys, key_bytes) = (0, 0);
+            self.visit_dirty_keys(header, batch, |key, _| {
+                if map.get(key).is_none() {
+                    (keys, key_bytes) = (keys + 1, key_bytes + key.len());
+                }
+            })?;
+            if keys > 0 && !map.has_room(keys, key_bytes) && !map.is_empty() {
+                return Ok(false);
+            }
         }
-        let mut cost = 0;
-        let mut found: Vec<(Box<[u8]>, Offset)> = Vec::new();
+        map.reserve(keys, key_bytes);
+        self.visit_dirty_keys(header, batch, |key, offset| map.insert(key, offset))?;
+        Ok(true)
+    }
+
+    fn visit_dirty_keys(
+        &self,
+        header: &Header,
+        batch: &[u8],
+        mut visit: impl FnMut(&[u8], Offset),
+    ) -> Result<(), Error> {
         let mut records =
             record::records(batch, DECOMPRESSED_BATCH_BYTES_MAX).map_err(|why| self.corrupt(header, why))?;
         while let Some(record) = records.next_record().map_err(|why| self.corrupt(header, why))? {
-            if let Some(key) = record.key
-                && record.offset >= self.first_dirty
-            {
-                match map.latest.get_mut(key) {
-                    Some(latest) => *latest = record.offset,
-                    None => {
-                        cost += key.len() as u64 + ENTRY_BYTES;
-                        found.push((key.into(), record.offset));
-                    }
-                }
+            if let Some(key) = record.key.filter(|_| record.offset >= self.first_dirty) {
+                visit(key, record.offset);
             }
         }
-        if cost > *budget && map.end > self.first_dirty {
-            return Ok(false);
-        }
-        *budget = budget.saturating_sub(cost);
-        map.latest.extend(found);
-        Ok(true)
+        Ok(())
     }
 
     fn corrupt(&self, header: &Header, why: record::Invalid) -> Error {
@@ -285,7 +298,7 @@ impl<D: Disk> CleanJob<D> {
             limit_bytes: DECOMPRESSED_BATCH_BYTES_MAX,
         };
         let is_latest = |record: &record::Record<'_>| {
-            record.key.is_some_and(|key| map.latest.get(key).is_none_or(|latest| record.offset >= *latest))
+            record.key.is_some_and(|key| map.latest.get(key).is_none_or(|latest| record.offset >= latest))
         };
         let cleaned = record::clean(batch, &cleaning, is_latest);
         let has_expired = !awaits_upload && header.delete_horizon().is_some_and(|horizon| now >= horizon);
@@ -313,17 +326,13 @@ impl<D: Disk> CleanJob<D> {
     }
 
     fn is_needed_for_producer_state(&self, header: &Header) -> bool {
-        match self.producers.get(&header.producer_id) {
-            Some((kept, epoch)) if kept.is_empty() => header.attributes.is_control() && header.producer_epoch == *epoch,
-            Some((kept, _)) => kept.contains(&header.last_offset()),
-            None => false,
-        }
+        self.producers.get(header.producer_id).is_some_and(|producer| producer.depends_on(header))
     }
 }
 
-/// Whether the batch is small enough to decompress. Compaction holds its retained records in memory.
-fn is_cleanable(batch: &[u8]) -> bool {
-    record::plain_bytes(batch).is_ok_and(|bytes| bytes <= DECOMPRESSED_BATCH_BYTES_MAX as u64)
+/// The decompressed size of a batch that is small enough. Compaction holds its retained records in memory.
+fn cleanable_bytes(batch: &[u8]) -> Option<usize> {
+    usize::try_from(record::plain_bytes(batch).ok()?).ok().filter(|bytes| *bytes <= DECOMPRESSED_BATCH_BYTES_MAX)
 }
 
 /// The `.cleaned` files of one new segment.
@@ -396,17 +405,32 @@ impl<D: Disk> Output<D> {
         let header = Header::parse(batch).map_err(|why| job.corrupt(source, why))?;
         self.segment.note(&header, job.config.index_interval_bytes, job.now);
         self.has_records |= header.record_count > 0;
+        if self.segment.offsets.unwritten_entries() >= UNWRITTEN_ENTRIES_MAX {
+            self.write_indexes(job)?;
+        }
+        if self.buffer.len() + batch.len() >= WRITE_BYTES {
+            return self.flush_with(batch);
+        }
         self.buffer.extend_from_slice(batch);
-        if self.buffer.len() >= WRITE_BYTES { self.flush() } else { Ok(()) }
+        Ok(())
     }
 
-    fn flush(&mut self) -> Result<(), Error> {
-        if self.buffer.is_empty() {
-            return Ok(());
+    /// Writes the buffer, and `batch` behind it.
+    fn flush_with(&mut self, batch: &[u8]) -> Result<(), Error> {
+        let bytes = self.buffer.len() + batch.len();
+        if bytes > 0 {
+            self.file.write_at(self.written, &[&self.buffer, batch])?;
+            self.written += bytes as u64;
+            self.buffer.clear();
         }
-        self.file.write_at(self.written, &[&self.buffer])?;
-        self.written += self.buffer.len() as u64;
-        self.buffer.clear();
+        Ok(())
+    }
+
+    fn write_indexes(&mut self, job: &CleanJob<D>) -> Result<(), Error> {
+        self.write_part(job, names::INDEX, self.segment.offsets.unwritten())?;
+        self.segment.offsets.set_written();
+        self.write_part(job, names::TIMEINDEX, self.segment.times.unwritten())?;
+        self.segment.times.set_written();
         Ok(())
     }
 
@@ -416,16 +440,15 @@ impl<D: Disk> Output<D> {
         if let Some(header) = self.dropped.take() {
             self.append(job, &record::empty_batch(&header), &header)?;
         }
-        self.flush()?;
+        self.flush_with(&[])?;
         self.file.sync()?;
         self.segment.note_time();
         let base = self.segment.base;
-        self.write_small(job, names::INDEX, &self.segment.offsets.unwritten().1)?;
-        self.write_small(job, names::TIMEINDEX, &self.segment.times.unwritten().1)?;
+        self.write_indexes(job)?;
         let has_aborted = !self.aborted.is_empty();
         if has_aborted {
             let bytes: Vec<u8> = self.aborted.iter().flat_map(Aborted::encode).collect();
-            self.write_small(job, names::TXNINDEX, &bytes)?;
+            self.write_part(job, names::TXNINDEX, (0, bytes))?;
         }
         Ok(Group {
             base,
@@ -442,12 +465,13 @@ impl<D: Disk> Output<D> {
         })
     }
 
-    fn write_small(&self, job: &CleanJob<D>, suffix: &str, bytes: &[u8]) -> Result<(), Error> {
+    /// Makes an index end with these bytes, and syncs it.
+    fn write_part(&self, job: &CleanJob<D>, suffix: &str, (position, bytes): (u64, Vec<u8>)) -> Result<(), Error> {
         let path = Self::path(job, self.segment.base, suffix);
         let file = job.disk.open(&path, Open::Create)?;
-        file.truncate(0)?;
+        file.truncate(position)?;
         if !bytes.is_empty() {
-            file.write_at(0, &[bytes])?;
+            file.write_at(position, &[&bytes])?;
         }
         Ok(file.sync()?)
     }

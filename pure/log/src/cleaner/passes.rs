@@ -1,17 +1,21 @@
 //! Runs the two passes of a compaction in steps of limited I/O, so that the caller can throttle it without blocking a thread.
 
-use super::{CleanJob, Cleaned, Group, Latest, Map, Output, Source, Transactions};
+use super::{CleanJob, CleanMemory, Cleaned, Group, KeyMap, Map, Output, Source, Transactions};
 use crate::batches::BatchReader;
 use crate::{Disk, Error};
 use record::Header;
 use std::ops::{ControlFlow, Range};
 use types::Offset;
 
+/// The size of each read, unless a batch is larger.
+const READ_BYTES: u64 = 256 << 10;
+
 /// A compaction between two steps.
 pub struct Compaction<D: Disk> {
     pub(crate) job: CleanJob<D>,
     /// `None` before the first step.
     pass: Option<Pass<D>>,
+    map_bytes: usize,
     pub(crate) is_cancelled: bool,
 }
 
@@ -23,7 +27,7 @@ pub enum CleanProgress<D: Disk> {
 }
 
 enum Pass<D: Disk> {
-    Mapping(Mapping),
+    Mapping(Box<Mapping>),
     Rewriting(Box<Rewriting<D>>),
 }
 
@@ -31,7 +35,6 @@ struct Mapping {
     cursor: Cursor,
     map: Map,
     transactions: Transactions,
-    memory_left_bytes: u64,
 }
 
 struct Rewriting<D: Disk> {
@@ -71,9 +74,17 @@ impl Cursor {
 }
 
 impl<D: Disk> Compaction<D> {
+    /// Its key map may take `Config::cleaner_dedupe_buffer_bytes`.
     #[must_use]
     pub fn new(job: CleanJob<D>) -> Box<Compaction<D>> {
-        Box::new(Compaction { job, pass: None, is_cancelled: false })
+        let (wanted, bytes_max) = (job.memory(), job.config.cleaner_dedupe_buffer_bytes);
+        let map_bytes = wanted.map_bytes.min(usize::try_from(bytes_max).unwrap_or(usize::MAX));
+        Compaction::with_memory(job, CleanMemory { map_bytes })
+    }
+
+    #[must_use]
+    pub fn with_memory(job: CleanJob<D>, memory: CleanMemory) -> Box<Compaction<D>> {
+        Box::new(Compaction { job, pass: None, map_bytes: memory.map_bytes, is_cancelled: false })
     }
 
     /// The log directory that it accesses.
@@ -96,7 +107,7 @@ impl<D: Disk> Compaction<D> {
 
     fn advance(&mut self, io: &mut Io) -> Result<Option<Cleaned>, Error> {
         let job = &self.job;
-        let mut pass = self.pass.take().map_or_else(|| job.start_mapping().map(Pass::Mapping), Ok)?;
+        let mut pass = self.pass.take().map_or_else(|| job.start_mapping(self.map_bytes).map(Pass::Mapping), Ok)?;
         loop {
             pass = match pass {
                 Pass::Mapping(mut mapping) => match job.map(&mut mapping, io)? {
@@ -124,25 +135,24 @@ impl<D: Disk> CleanJob<D> {
         }
     }
 
-    fn start_mapping(&self) -> Result<Mapping, Error> {
-        let first = self.sources.partition_point(|source| source.base <= self.first_dirty).saturating_sub(1);
-        Ok(Mapping {
+    fn start_mapping(&self, map_bytes: usize) -> Result<Box<Mapping>, Error> {
+        let first = self.first_dirty_source();
+        Ok(Box::new(Mapping {
             cursor: Cursor::at(first),
-            map: Map { latest: Latest::default(), end: self.first_dirty },
+            map: Map { latest: KeyMap::new(map_bytes), end: self.first_dirty },
             transactions: self.transactions(self.sources.get(first).map_or(self.end, |source| source.base))?,
-            memory_left_bytes: self.config.cleaner_dedupe_buffer_bytes,
-        })
+        }))
     }
 
     /// Maps each key to its latest offset, until the dirty range or the memory is exhausted.
     fn map(&self, mapping: &mut Mapping, io: &mut Io) -> Result<End, Error> {
-        let Mapping { cursor, map, transactions, memory_left_bytes } = mapping;
+        let Mapping { cursor, map, transactions } = mapping;
         while let Some(source) = self.sources.get(cursor.source) {
             let end = self.sources.get(cursor.source + 1).map_or(self.end, |next| next.base);
             let ended = self.read((source, end), cursor, io, |header, batch| {
                 if header.attributes.is_control() {
                     transactions.marker(header, batch);
-                } else if !transactions.data(header) && !self.map_keys(map, header, batch, memory_left_bytes)? {
+                } else if !transactions.data(header) && !self.map_keys(&mut map.latest, header, batch)? {
                     return Ok(ControlFlow::Break(()));
                 }
                 map.end = map.end.max(header.next_offset());
@@ -197,7 +207,7 @@ impl<D: Disk> CleanJob<D> {
             self.disk.sync_folder(&self.identity.folder)?;
         }
         let (cleaned_to, purged_to) = (rewriting.map.end, rewriting.transactions.purged_to);
-        Ok(Cleaned { groups: rewriting.groups, cleaned_to, purged_to })
+        Ok(Cleaned { groups: rewriting.groups, cleaned_to, purged_to, goal: self.end })
     }
 
     /// Visits the batches of a source from the cursor on, and advances it. `visit` returns the bytes that it has written.
@@ -209,7 +219,7 @@ impl<D: Disk> CleanJob<D> {
         mut visit: impl FnMut(&Header, &[u8]) -> Result<ControlFlow<(), u32>, Error>,
     ) -> Result<End, Error> {
         let file = self.open(source.base)?;
-        let mut reader = BatchReader::resume(&file, cursor.position..source.bytes, io.bytes_max);
+        let mut reader = BatchReader::resume(&file, cursor.position..source.bytes, io.bytes_max.min(READ_BYTES));
         let left = cursor.left.get_or_insert(source.base..end);
         while io.bytes < io.bytes_max {
             let Some((header, batch)) = self.next(&mut reader, source.base, left)? else {

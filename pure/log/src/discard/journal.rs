@@ -9,6 +9,7 @@ const ENTRIES_MAX: usize = 64;
 pub struct Discard {
     line: String,
     is_routine: bool,
+    is_requested: bool,
 }
 
 impl Discard {
@@ -16,6 +17,12 @@ impl Discard {
     #[must_use]
     pub fn is_routine(&self) -> bool {
         self.is_routine
+    }
+
+    /// Whether DeleteRecords has raised the log start offset.
+    #[must_use]
+    pub fn is_requested(&self) -> bool {
+        self.is_requested
     }
 }
 
@@ -32,17 +39,25 @@ pub(super) struct Journal {
 }
 
 impl Journal {
-    /// When it is full, the oldest routine entry makes room, or else the newest, so that the first cause is kept.
     pub(super) fn push(&mut self, line: String, is_routine: bool) {
+        self.add(Discard { line, is_routine, is_requested: false });
+    }
+
+    pub(super) fn push_requested(&mut self, line: String) {
+        self.add(Discard { line, is_routine: false, is_requested: true });
+    }
+
+    /// When it is full, the oldest routine entry makes room, or else the newest, so that the first cause is kept.
+    fn add(&mut self, discard: Discard) {
         if self.entries.len() == ENTRIES_MAX {
             self.omitted = self.omitted.saturating_add(1);
             match self.entries.iter().position(Discard::is_routine) {
                 Some(at) => drop(self.entries.remove(at)),
-                None if is_routine => return,
+                None if discard.is_routine => return,
                 None => drop(self.entries.pop()),
             }
         }
-        self.entries.push(Discard { line, is_routine });
+        self.entries.push(discard);
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -53,7 +68,11 @@ impl Journal {
         let Journal { mut entries, omitted } = std::mem::take(self);
         if omitted > 0 {
             let is_routine = entries.iter().any(Discard::is_routine);
-            entries.push(Discard { line: format!("{omitted} more removals are not listed"), is_routine });
+            entries.push(Discard {
+                line: format!("{omitted} more removals are not listed"),
+                is_routine,
+                is_requested: false,
+            });
         }
         entries
     }

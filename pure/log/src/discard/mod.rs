@@ -236,7 +236,11 @@ impl<D: Disk> Log<D> {
         // A restart that drops records means that this replica has fallen far behind.
         let is_minor = reason == Reason::Move || matches!(span, Span::Before(_)) || self.start == self.end;
         let is_routine = reason.is_routine() && is_minor;
-        self.gate.journal.push(format!("{} because of {reason}", self.describe_removal(span, reason)), is_routine);
+        let line = format!("{} because of {reason}", self.describe_removal(span, reason));
+        match reason == Reason::DeleteRecords {
+            true => self.gate.journal.push_requested(line),
+            false => self.gate.journal.push(line, is_routine),
+        }
         Ok(Permit { quarantines: reason.quarantines() })
     }
 

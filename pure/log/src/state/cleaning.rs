@@ -23,6 +23,8 @@ pub(crate) struct Cleaning {
     is_paused: bool,
     offset: Offset,
     synced_offset: Offset,
+    /// Compactions follow each other up to here, whatever the dirty ratio. The last one had more keys than its map could hold.
+    pub goal: Offset,
     /// See `Log::purged_offset`.
     pub purged_offset: Offset,
 }
@@ -35,6 +37,7 @@ impl Cleaning {
             is_paused: false,
             offset: Offset::ZERO,
             synced_offset: Offset::ZERO,
+            goal: Offset::ZERO,
             purged_offset: Offset::ZERO,
         }
     }
@@ -60,10 +63,11 @@ impl Cleaning {
 
     pub(crate) fn truncate(&mut self, end: Offset) {
         (self.offset, self.synced_offset) = (self.offset.min(end), self.synced_offset.min(end));
+        self.goal = self.goal.min(end);
     }
 
     pub(crate) fn reset(&mut self, offset: Offset) {
-        (self.offset, self.synced_offset) = (offset, offset);
+        (self.offset, self.synced_offset, self.goal) = (offset, offset, offset);
     }
 
     pub(crate) fn is_paused(&self) -> bool {

@@ -64,7 +64,7 @@ fn config() -> Arc<Config> {
         min_cleanable_dirty_ratio: 0.1,
         delete_retention_ms: 50,
         producer_id_expiration_ms: u64::MAX,
-        cleaner_dedupe_buffer_bytes: 700,
+        cleaner_dedupe_buffer_bytes: 200,
         file_delete_delay_ms: 0,
         ..Config::default()
     })

@@ -388,11 +388,13 @@ impl<F: DiskFile> Transfer<F> {
                 self.index.chunks.iter().filter(|chunk| wanted(chunk.part)).map(|chunk| chunk.summary).collect()
             };
             let (chunks, position) = (of(&|it| it == part), self.exported.position + size(&of(&|it| it < part)));
-            context.storage.uploads.admit(context.now.at, size(&chunks), context.tuning.upload_bytes_per_second)?;
+            let bytes = size(&chunks);
+            context.storage.uploads.admit(context.now.at, bytes, context.tuning.upload_bytes_per_second)?;
             let (key, file) = (context.keys.part(&self.segment, part), self.exported.file.clone());
             start(context, token, JobClass::Upload, move |bucket| {
                 Outcome::Uploaded(number, part, put_part(bucket, &key, &file, position, &chunks))
             });
+            context.set_job_memory(bytes);
         }
         self.waiting.pop();
         self.in_flight += 1;

@@ -22,6 +22,7 @@ pub enum Mail {
     JobDone {
         ticket: Ticket,
         done: JobDone<LocalDisk>,
+        memory: Option<crate::runtime::shard::JobMemory>,
     },
     JobPanicked,
     /// The node cannot continue. The sender has logged why.
@@ -34,6 +35,10 @@ pub enum Mail {
     CheckStop {
         reply: oneshot::Sender<Box<MetricsSnapshot>>,
     },
+    Diagnosed {
+        ticket: Ticket,
+        diagnostics: Box<broker::Diagnostics>,
+    },
     Acls {
         reply: oneshot::Sender<Option<AclIndex>>,
     },
@@ -45,6 +50,8 @@ pub enum Mail {
         reply: oneshot::Sender<i64>,
     },
     Stop,
+    /// Memory is short: close the connections that hold it without progress.
+    Relieve(crate::network::memory::Lanes),
 }
 
 pub type Mailbox = mpsc::UnboundedSender<Mail>;

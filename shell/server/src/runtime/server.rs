@@ -1,9 +1,9 @@
 //! The handle of a running node: starts its threads, waits for readiness and shuts it down.
 
 use crate::config::Config;
-use crate::network::buffers::RequestMemory;
 use crate::network::connection_limits::ConnectionLimiter;
 use crate::network::listener::Placement;
+use crate::network::memory::NetworkMemory;
 use crate::observability::extension::{Extension, NodeView};
 use crate::observability::http;
 use crate::runtime::background::{self, BackgroundThread, Task, ZooKeeperTask};
@@ -100,7 +100,8 @@ impl Server {
         let http_address = http.as_ref().and_then(|endpoint| endpoint.listener.local_addr().ok());
         let (mailboxes, mails): (Vec<_>, Vec<_>) = shards.iter().map(|_| mpsc::unbounded_channel()).unzip();
         let (zookeeper_task, mut zookeeper) = config.zookeeper.map(ZooKeeperTask::new).unzip();
-        let watchdog = Arc::new(watchdog);
+        let memory = NetworkMemory::new(budget.clone(), config.queued_bytes_max);
+        let watchdog = Arc::new(watchdog.with_memory(memory.clone()));
         let view = NodeView {
             shards: mailboxes.clone(),
             watchdog: watchdog.clone(),
@@ -108,17 +109,19 @@ impl Server {
             budget: budget.clone(),
         };
         let (tasks, spawned_tasks) = mpsc::unbounded_channel();
+        let (diagnose, diagnoses) = mpsc::unbounded_channel();
         let resources = Resources {
+            diagnose,
             zookeeper: None,
             clock,
-            memory: RequestMemory::new(config.queued_bytes_max),
+            memory,
             request_bytes_max: config.request_bytes_max,
             idle_max: config.idle_max,
             connections: ConnectionLimiter::new(config.limits),
             shards: mailboxes.clone(),
             doors: config.doors.clone(),
             audit,
-            remote_pools: Default::default(),
+            job_pools: crate::runtime::shard::SharedPools::new(budget.clone()),
         };
         let mut frontend = Some(Frontend { listeners, placement, signals: config.signals });
         let (sender, events) = threads::channel();
@@ -134,6 +137,7 @@ impl Server {
             tls_listeners,
             doors: config.doors,
             tasks: spawned_tasks,
+            diagnoses,
         };
         let background = spawn("background".to_owned(), move || background.run())?;
         for (index, (shard, mail)) in shards.into_iter().zip(mails).enumerate() {

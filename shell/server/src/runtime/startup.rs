@@ -120,7 +120,8 @@ pub(super) fn prepare(config: &mut Config) -> Result<Prepared, String> {
             ..config.doors.current().outward.security.clone()
         },
     };
-    let storage = bucket.clone().map(|bucket| broker::remote::Storage::new(bucket, Default::default()));
+    let layout = broker::remote::Layout::within(budget.max(broker::types::memory::Pool::Bucket));
+    let storage = bucket.clone().map(|bucket| broker::remote::Storage::new(bucket, layout));
     let booted = broker::boot_with_budget(start, storage, Arc::clone(&budget)).map_err(|error| error.to_string())?;
     let exposed =
         config.listeners.iter().zip(&addresses).filter_map(|(listener, at)| unauthenticated_warning(listener, *at));

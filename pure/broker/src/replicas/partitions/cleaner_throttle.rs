@@ -1,26 +1,28 @@
-//! Limits compaction to `log.cleaner.io.max.bytes.per.second`.
+//! Limits compaction to its memory and to `log.cleaner.io.max.bytes.per.second`.
 //!
-//! A limited compaction runs in steps, and no thread waits between them. Each shard has one in progress, which bounds the memory
-//! of key maps. The shards book their steps on one schedule, so a single busy shard gets the broker's whole rate.
+//! Each shard has one compaction in progress, which starts once the shard has got its memory. With a rate it runs in steps, and no
+//! thread waits between them. The shards book their steps on one schedule, so a single busy shard gets the broker's whole rate.
 
 use crate::context::{Context, Deadline};
+use crate::interface::Message;
 use crate::interface::job::{CompactionStep, Job, JobFor};
 use crate::replicas::{Replicas, retention_pause};
-use log::{CleanJob, CleanProgress, Compaction, DynDisk};
-use std::collections::BTreeSet;
+use log::{CleanMemory, CleanProgress, Compaction, DynDisk};
+use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::atomic::Ordering;
+use types::memory::{Lease, Pool};
 use types::{Instant, TopicPartition};
 
 const FURTHER_NOTICE: Instant = Instant(u64::MAX);
 const STEPS_PER_SECOND: u64 = 10;
-/// A waiting compaction notices within this time that the rate has changed.
+/// A waiting compaction notices within this time that the rate or the memory limit has changed.
 const RECHECK_MS: u64 = 1000;
 
 #[derive(Default)]
 pub(super) struct CleanerThrottle {
     /// The partitions whose compaction is due. They take turns in this order, starting after `last`.
-    waiting: BTreeSet<TopicPartition>,
+    waiting: BTreeMap<TopicPartition, CleanMemory>,
     last: Option<TopicPartition>,
     state: State,
     /// The rate at which the last step was booked, and when the next one may start.
@@ -37,8 +39,21 @@ enum State {
         since: Instant,
         /// The rate by which the size of the step was chosen.
         step_rate: Option<u64>,
+        memory: Lease,
     },
-    Suspended(TopicPartition, Box<Compaction<DynDisk>>),
+    Suspended(TopicPartition, Admitted),
+}
+
+/// A compaction that has its memory.
+struct Admitted {
+    compaction: Box<Compaction<DynDisk>>,
+    memory: Lease,
+}
+
+/// The memory of all compactions of the process.
+fn bytes_max(context: &Context) -> usize {
+    let setting = usize::try_from(context.settings.unsigned("log.cleaner.dedupe.buffer.size")).unwrap_or(usize::MAX);
+    setting.min(context.node.memory.max(Pool::Compaction))
 }
 
 /// Bytes per second. `None` for no limit, which as in Kafka a negative value means too.
@@ -70,31 +85,38 @@ impl CleanerThrottle {
         self.booked.map_or(context.now.at, |(_, at)| at)
     }
 
-    fn take_turn(&mut self) -> Option<TopicPartition> {
+    fn next_in_turn(&self) -> Option<(TopicPartition, CleanMemory)> {
         let after = self.last.map_or(Bound::Unbounded, Bound::Excluded);
-        self.last = self.waiting.range((after, Bound::Unbounded)).next().or(self.waiting.first()).copied();
-        self.waiting.take(&self.last?)
+        let next = self.waiting.range((after, Bound::Unbounded)).next().or(self.waiting.first_key_value());
+        next.map(|(partition, memory)| (*partition, *memory))
+    }
+
+    /// Takes the next partition, once there is memory for its compaction.
+    fn admit(&mut self, context: &mut Context) -> Option<(TopicPartition, CleanMemory, Lease)> {
+        let Some((partition, wanted)) = self.next_in_turn() else {
+            context.node.cleaner_queue.leave(context.me);
+            return None;
+        };
+        let bytes_max = bytes_max(context);
+        let memory = wanted.within(bytes_max);
+        let Some(lease) = context.node.cleaner_queue.admit(context.me, memory.bytes(), bytes_max) else {
+            context.reset_timer(&mut self.wake_at, context.now.at.plus_ms(RECHECK_MS), Deadline::Cleaner);
+            return None;
+        };
+        self.waiting.remove(self.last.insert(partition));
+        Some((partition, memory, lease))
     }
 }
 
 impl Replicas {
-    /// Runs a compaction at once if there is no limit. Otherwise the job is dropped, because it would be outdated by its turn.
-    pub(super) fn start_compaction(
-        &mut self,
-        context: &mut Context,
-        partition: TopicPartition,
-        job: CleanJob<DynDisk>,
-    ) {
+    /// Queues a compaction. The caller drops its job, because that would be outdated by its turn.
+    pub(super) fn queue_compaction(&mut self, context: &mut Context, partition: TopicPartition, memory: CleanMemory) {
         let throttle = &mut self.work.cleaner;
         // Any earlier compaction of the partition belongs to a log that has since been opened again.
-        throttle.waiting.remove(&partition);
         if matches!(throttle.state, State::Suspended(suspended, _) if suspended == partition) {
             throttle.state = State::Idle;
         }
-        if rate(context).is_none() {
-            return context.start_job(JobFor::Partition(partition), Job::Log(log::Job::Clean(job)));
-        }
-        throttle.waiting.insert(partition);
+        throttle.waiting.insert(partition, memory);
         self.continue_compactions(context);
     }
 
@@ -119,14 +141,17 @@ impl Replicas {
 
     pub(crate) fn compaction_step_done(&mut self, context: &mut Context, progress: CleanProgress<DynDisk>, bytes: u64) {
         let throttle = &mut self.work.cleaner;
-        let State::Running { partition, since, step_rate } = std::mem::take(&mut throttle.state) else {
+        let State::Running { partition, since, step_rate, memory } = std::mem::take(&mut throttle.state) else {
             unreachable!("a step was running")
         };
         // A step without a limit could take hours at a rate that was set meanwhile.
         throttle.book(context, since, if step_rate == rate(context) { bytes } else { 0 });
         match progress {
-            CleanProgress::Suspended(compaction) => throttle.state = State::Suspended(partition, compaction),
+            CleanProgress::Suspended(compaction) => {
+                throttle.state = State::Suspended(partition, Admitted { compaction, memory })
+            }
             CleanProgress::Finished(result) => {
+                drop(memory);
                 self.release_retention(context, partition);
                 self.partition_job_done(context, partition, log::JobDone::Cleaned(result));
             }
@@ -139,7 +164,15 @@ impl Replicas {
         self.continue_compactions(context);
     }
 
-    fn continue_compactions(&mut self, context: &mut Context) {
+    pub(crate) fn continue_compactions(&mut self, context: &mut Context) {
+        self.start_due_step(context);
+        // This shard may have returned its memory, or left the queue.
+        if let Some(first) = context.node.cleaner_queue.first().filter(|first| *first != context.me) {
+            context.send_to_shard(first, Message::CleanerTurn);
+        }
+    }
+
+    fn start_due_step(&mut self, context: &mut Context) {
         let is_held = matches!(self.work.cleaner.state, State::Suspended(partition, _) if self.is_held(partition));
         // Its last step only removes its output, and retention waits for that.
         let is_compacted = |partition| {
@@ -164,23 +197,30 @@ impl Replicas {
         }
     }
 
-    fn next_compaction(&mut self, context: &Context) -> Option<(TopicPartition, Box<Compaction<DynDisk>>)> {
-        if let State::Suspended(partition, compaction) = std::mem::take(&mut self.work.cleaner.state) {
+    fn next_compaction(&mut self, context: &mut Context) -> Option<(TopicPartition, Admitted)> {
+        if let State::Suspended(partition, Admitted { compaction, memory }) =
+            std::mem::take(&mut self.work.cleaner.state)
+        {
             let log = self.table.peek(partition).and_then(replica::Replica::log);
             match log.and_then(|log| log.resume_cleaning(compaction)) {
-                Some(compaction) => return Some((partition, compaction)),
+                Some(compaction) => return Some((partition, Admitted { compaction, memory })),
                 None => self.release_retention(context, partition),
             }
         }
         loop {
-            let partition = self.work.cleaner.take_turn()?;
+            let (partition, size, memory) = self.work.cleaner.admit(context)?;
             if let Some(job) = self.table.replica(partition).and_then(|it| it.restart_cleaning(context.now)) {
-                return Some((partition, Compaction::new(job)));
+                return Some((partition, Admitted { compaction: Compaction::with_memory(job, size), memory }));
             }
         }
     }
 
-    fn start_step(&mut self, context: &mut Context, partition: TopicPartition, compaction: Box<Compaction<DynDisk>>) {
+    fn start_step(
+        &mut self,
+        context: &mut Context,
+        partition: TopicPartition,
+        Admitted { compaction, memory }: Admitted,
+    ) {
         // As in Kafka, retention waits. It would otherwise remove the sources of a slow compaction, again and again.
         if let Some(replica) = self.table.replica(partition)
             && replica.log().is_some_and(|log| log.config().cleanup.delete)
@@ -188,7 +228,7 @@ impl Replicas {
             replica.pause_retention_until(FURTHER_NOTICE);
         }
         let step_rate = rate(context);
-        self.work.cleaner.state = State::Running { partition, since: context.now.at, step_rate };
+        self.work.cleaner.state = State::Running { partition, since: context.now.at, step_rate, memory };
         let bytes_max = step_rate.map_or(u64::MAX, |rate| rate / STEPS_PER_SECOND);
         context.start_job(JobFor::Partition(partition), Job::Compact(CompactionStep { compaction, bytes_max }));
     }

@@ -1,4 +1,4 @@
-//! Reads a partition for a consumer or follower. Data outside the page cache is first loaded by a job.
+//! Reads a partition for a consumer or follower. A job loads the part of the result that is sent and is not in the page cache.
 
 use crate::context::{Context, Deadline};
 use crate::interface::delayed::{Wait, Waiting};
@@ -67,14 +67,7 @@ impl Replicas {
         if is_remote && slice.diverging.is_none() {
             self.prefetch(context, partition, read.offset);
         }
-        if slice.is_cached() {
-            return Some(Outcome::Fetched(slice));
-        }
-        let waiter = context.next_id();
-        let cold = slice.pieces.iter().filter(|piece| !piece.cached).cloned().collect();
-        context.waits.insert(waiter, Waiting { to, wait: Wait::Warm { partition, slice } });
-        context.start_job(JobFor::Warm { waiter }, Job::Warm(cold));
-        None
+        Some(Outcome::Fetched(slice))
     }
 
     /// Subscribes after the read, because a follower's read may itself raise the high watermark.
@@ -114,16 +107,16 @@ impl Replicas {
     }
 
     pub(crate) fn warmed(&mut self, context: &mut Context, waiter: u64, result: Result<(), DiskError>) {
-        let Some(Waiting { to, wait: Wait::Warm { partition, slice } }) = context.waits.take(waiter) else {
+        let Some(Waiting { to, wait: Wait::Warm { partition, pieces } }) = context.waits.take(waiter) else {
             return;
         };
         let outcome = match result {
             // Sending it would close the connection, which other partitions share. A scrub tells damage from a truncation.
-            Ok(()) if slice.pieces.iter().any(is_cut_off) => {
+            Ok(()) if pieces.iter().any(is_cut_off) => {
                 self.request_scrub(context, partition, ScrubRequest::for_reader(types::Offset::ZERO));
                 Outcome::refused(ErrorCode::KAFKA_STORAGE_ERROR, "a segment is shorter than expected")
             }
-            Ok(()) => Outcome::Fetched(slice),
+            Ok(()) => Outcome::Changed,
             Err(error) => {
                 let message = error.message.clone();
                 if let Some(replica) = self.table.replica(partition) {
@@ -164,6 +157,18 @@ impl Replicas {
         context.waits.insert(waiter, Waiting { to, wait: Wait::Watch { partition } });
         None
     }
+}
+
+pub(super) fn warm(
+    context: &mut Context,
+    partition: TopicPartition,
+    pieces: Vec<log::FileRange>,
+    to: ReplyTo,
+) -> Option<Outcome> {
+    let waiter = context.next_id();
+    context.start_job(JobFor::Warm { waiter }, Job::Warm(pieces.clone()));
+    context.waits.insert(waiter, Waiting { to, wait: Wait::Warm { partition, pieces } });
+    None
 }
 
 fn is_cut_off(piece: &log::FileRange) -> bool {

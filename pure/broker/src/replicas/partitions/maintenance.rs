@@ -79,6 +79,7 @@ impl Replicas {
         let checks_isrs = self.table.schedule.round_does_checks();
         for &partition in partitions {
             self.degraded.refresh(context, partition, self.table.peek(partition));
+            self.producer_memory.refresh(partition, self.table.peek(partition));
             if self.table.plan(context.now, partition) && checks_isrs {
                 self.work.followed.insert(partition);
             }
@@ -97,7 +98,7 @@ impl Replicas {
         context.set_timer(at, Deadline::Maintenance);
     }
 
-    fn tick_partition(&mut self, context: &mut Context, partition: TopicPartition) {
+    pub(super) fn tick_partition(&mut self, context: &mut Context, partition: TopicPartition) {
         let now = context.now;
         let mut jobs = Vec::new();
         if self.is_held(partition) {
@@ -113,7 +114,10 @@ impl Replicas {
                 context.image.partition(partition).is_none_or(|it| it.isr.len() < it.replicas.len()),
             );
         }
-        replica.tick(now, &mut jobs);
+        replica.tick_within(now, &mut jobs, self.work.retention.segments_left(now.at));
+        if self.work.retention.is_used_up() && replica.log().is_some_and(|log| log.is_retention_due(now)) {
+            self.work.retention.wait(context, partition);
+        }
         let sync = if replica.needs_sync(now.at) { replica.start_sync(now.at) } else { None };
         jobs.extend(sync.map(log::Job::Sync));
         let start = replica.request_start_checkpoint();
@@ -126,7 +130,7 @@ impl Replicas {
         self.work.touched.push(partition);
         for job in jobs {
             match job {
-                log::Job::Clean(job) => self.start_compaction(context, partition, job),
+                log::Job::Clean(job) => self.queue_compaction(context, partition, job.memory()),
                 log::Job::Sync(_) | log::Job::Remove(_) | log::Job::Verify(_) => {
                     context.start_job(JobFor::Partition(partition), Job::Log(job));
                 }

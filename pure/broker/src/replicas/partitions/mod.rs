@@ -4,6 +4,7 @@ mod cleaner_throttle;
 mod fetch;
 mod maintenance;
 mod produce;
+mod retention_slices;
 mod waiters;
 
 use crate::context::Context;
@@ -34,6 +35,7 @@ pub(super) struct Work {
     /// When the quiescent partitions that are due are maintained next.
     quiescent_at: Option<Instant>,
     cleaner: cleaner_throttle::CleanerThrottle,
+    retention: retention_slices::RetentionSlices,
 }
 
 impl Replicas {
@@ -161,6 +163,7 @@ impl Replicas {
                 PartitionOp::Deny { code, message, .. } => Some(Outcome::refused(code, message)),
                 PartitionOp::Mark { marker, by } => self.mark(context, partition, marker, by, to),
                 PartitionOp::Fetch(read) => self.fetch(context, partition, &read, to),
+                PartitionOp::Warm(pieces) => fetch::warm(context, partition, pieces, to),
                 PartitionOp::FetchInSession { read, session } => {
                     self.fetch_in_session(context, partition, (&read, session), to)
                 }
@@ -208,6 +211,7 @@ impl Replicas {
             | PartitionOp::Mark { .. }
             | PartitionOp::Deny { .. }
             | PartitionOp::Fetch(_)
+            | PartitionOp::Warm(_)
             | PartitionOp::FetchInSession { .. }
             | PartitionOp::Unsubscribe { .. }
             | PartitionOp::Watch { .. }

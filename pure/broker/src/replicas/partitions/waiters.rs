@@ -1,9 +1,9 @@
 //! Completes, expires and cancels delayed produce and fetch operations.
 
 use crate::context::{Context, Deadline};
-use crate::interface::Level;
 use crate::interface::delayed::{Wait, Waiting};
 use crate::interface::operation::{Outcome, PartitionOp, ReplyTo};
+use crate::interface::{Level, Message};
 use crate::replicas::subscriptions::Visible;
 use crate::replicas::{Event, Replicas};
 use replica::Fired;
@@ -62,8 +62,10 @@ impl Replicas {
             let level = if discard.is_routine() { Level::Debug } else { Level::Info };
             context.log_about(context.about(partition), level, format!("{}: {discard}", context.title(partition)));
         }
-        if discards.iter().any(|discard| !discard.is_routine()) {
+        if discards.iter().any(|discard| !discard.is_routine() && !discard.is_requested()) {
             self.checkpoint_soon(context);
+        } else if discards.iter().any(log::Discard::is_requested) {
+            context.send_to_shard(types::ShardId(0), Message::CheckpointPaced);
         }
     }
 

@@ -33,7 +33,8 @@ pub(super) struct RemoteStorage {
 
 impl RemoteStorage {
     pub fn new(context: &Context, storage: Arc<remote::Storage>) -> RemoteStorage {
-        let manager = Manager::new(storage, context.node.cluster_id.clone(), context.me, context.now);
+        let mut manager = Manager::new(storage, context.node.cluster_id.clone(), context.me, context.now);
+        manager.set_memory(&context.node.memory, context.node.data_shard_count());
         RemoteStorage { manager, is_active: false, elected: BTreeSet::new(), wake_at: None, flush_targets: None }
     }
 

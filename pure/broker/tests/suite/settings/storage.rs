@@ -159,15 +159,23 @@ fn compaction() -> Vec<Case> {
             f.fill(5, 2000).wait(2000).fill(1, 1).ms_until(|f| records(f) == 2)
         })
         .given(COMPACTED),
-        // The keys do not fit into one pass, so the first pass misses the duplicate.
-        case("log.cleaner.dedupe.buffer.size=1100000", 60_003..=60_003, |f| {
+        // The keys do not fit into one pass, and only the last pass finds the duplicate. Each replaces the segment's files.
+        case("log.cleaner.dedupe.buffer.size=1100000", 4..=4, |f| {
             f.fill(1, 1);
             for keys in [0..30_000u32, 30_000..60_000] {
                 let mut builder = Builder::new(Template::default());
                 keys.for_each(|key| builder.append(f.now.wall, Some(&key.to_be_bytes()), Some(b""), &[]));
                 assert_eq!(f.send(builder.finish()), 0);
             }
-            records(f.fill(1, 1).wait(2000).fill(1, 1).wait(MAINTENANCE_MS))
+            f.fill(1, 1).wait(2000).fill(1, 1);
+            let mut passes = 0;
+            for _ in 0..100 {
+                let renames = |f: &Fixture| f.disks[0].iter().map(|disk| disk.counts().renames).sum::<u64>();
+                let before = renames(f);
+                passes += i64::from(renames(f.wait(100)) >= before + 9);
+            }
+            assert_eq!(records(f), 60_002);
+            passes
         })
         .given(COMPACTED),
     ]

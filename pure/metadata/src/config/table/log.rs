@@ -10,7 +10,7 @@ pub const TABLE: &[Definition] = &[
         .doc("Maximum interval between checks for logs that need compaction."),
     long("log.cleaner.dedupe.buffer.size", "134217728")
         .cluster_wide()
-        .doc("Maximum memory for the key map of one compaction, in bytes."),
+        .doc("Maximum memory for all compactions together, in bytes. Their part of vltava.memory.bytes applies if it is lower."),
     long("log.cleaner.delete.retention.ms", "86400000")
         .at_least(0)
         .cluster_wide()

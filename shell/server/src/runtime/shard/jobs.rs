@@ -1,46 +1,76 @@
 //! Runs a shard's jobs on blocking threads. Each log directory has its own limits, so that a slow disk cannot occupy the
-//! threads of another, and compaction cannot occupy those of syncs and reads. The limits of the bucket are for all shards together.
+//! threads of another, and compaction cannot occupy those of syncs and reads. Jobs that lease memory, and all that use the bucket,
+//! have the same threads for all shards.
 
+use super::job_queue::JobQueue;
 use crate::platform;
 use crate::runtime::mailbox::{Mail, Mailbox};
 use crate::storage::disk::LocalDisk;
 use crate::storage::write_back;
+use broker::types::memory::Budget;
 use broker::{Job, JobClass, JobTarget, Ticket, remote};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-/// How long a thread for the bucket waits for its next job before it exits.
-const REMOTE_THREAD_KEPT: Duration = Duration::from_secs(5);
+/// How long a thread of all shards waits for its next job before it exits.
+const SHARED_THREAD_KEPT: Duration = Duration::from_secs(5);
+/// A queue of all shards has this many times the threads of a shard's own.
+const SHARED_THREADS_FACTOR: usize = 4;
 
+type Queue = Arc<JobQueue<(Ticket, Job<LocalDisk>, Mailbox)>>;
 /// By directory and class.
+type Queues = BTreeMap<(usize, JobClass), Queue>;
+
 pub(super) struct JobPools {
-    local: BTreeMap<(usize, JobClass), Arc<Pool>>,
-    remote: RemotePools,
+    own: Queues,
+    shared: SharedPools,
 }
 
-/// One for each `remote::JobClass`.
-#[derive(Clone, Debug, Default)]
-pub struct RemotePools([Arc<Pool>; 5]);
-
-#[derive(Debug, Default)]
-struct Pool {
-    queue: Mutex<Queue>,
-    has_work: Condvar,
+/// The queues of all shards.
+#[derive(Clone)]
+pub struct SharedPools {
+    budget: Arc<Budget>,
+    queues: Arc<Mutex<Queues>>,
 }
 
-/// Needs no limit of its own: each job belongs to a partition or a pending request.
-#[derive(Debug, Default)]
-struct Queue {
-    threads: usize,
-    idle: usize,
-    waiting: VecDeque<(Ticket, Job<LocalDisk>, Mailbox)>,
+impl std::fmt::Debug for SharedPools {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("SharedPools")
+    }
+}
+
+impl SharedPools {
+    pub fn new(budget: Arc<Budget>) -> SharedPools {
+        SharedPools { budget, queues: Arc::default() }
+    }
+
+    fn start(&self, key: (usize, JobClass), ticket: Ticket, job: Job<LocalDisk>, mailbox: &Mailbox) {
+        let queue = queue_of(&mut self.queues.lock().unwrap_or_else(PoisonError::into_inner), key, &self.budget);
+        let (memory, is_remote) = (job.memory(), matches!(key.1, JobClass::Remote(_)));
+        let threads_max = threads_max(key.1) * if is_remote { 1 } else { SHARED_THREADS_FACTOR };
+        if !queue.push((ticket, job, mailbox.clone()), memory, threads_max) {
+            return;
+        }
+        // Not a thread of the runtime, because it outlasts its shard, and its priority cannot be raised again.
+        let run = move || {
+            if is_remote {
+                platform::lower_thread_priority();
+            }
+            work(&queue, SHARED_THREAD_KEPT);
+        };
+        let name = if is_remote { "bucket-job" } else { "storage-job" };
+        if let Err(error) = std::thread::Builder::new().name(name.to_owned()).spawn(run) {
+            tracing::error!("cannot start a {name} thread: {error}");
+            let _ = mailbox.send(Mail::JobPanicked);
+        }
+    }
 }
 
 impl JobPools {
-    pub fn new(remote: RemotePools) -> JobPools {
-        JobPools { local: BTreeMap::new(), remote }
+    pub fn new(shared: SharedPools) -> JobPools {
+        JobPools { own: BTreeMap::new(), shared }
     }
 
     pub fn start(&mut self, ticket: Ticket, job: Job<LocalDisk>, mailbox: &Mailbox) {
@@ -49,28 +79,18 @@ impl JobPools {
             JobTarget::File(file) => file.latency().number(),
         });
         let class = job.class();
-        let pool = Arc::clone(match class {
-            JobClass::Remote(class) => &self.remote.0[class as usize],
-            JobClass::Foreground | JobClass::Background | JobClass::Checkpoint | JobClass::Schemas => {
-                self.local.entry((directory, class)).or_default()
-            }
-        });
-        if !pool.push((ticket, job, mailbox.clone()), threads_max(class)) {
-            return;
+        if job.memory().is_some() || matches!(class, JobClass::Remote(_)) {
+            return self.shared.start((directory, class), ticket, job, mailbox);
         }
-        if !matches!(class, JobClass::Remote(_)) {
-            return drop(tokio::task::spawn_blocking(move || pool.work(Duration::ZERO)));
-        }
-        // Not a thread of the runtime, because its priority cannot be raised again.
-        let work = move || {
-            platform::lower_thread_priority();
-            pool.work(REMOTE_THREAD_KEPT);
-        };
-        if let Err(error) = std::thread::Builder::new().name("bucket-job".to_owned()).spawn(work) {
-            tracing::error!("cannot start a thread for remote storage: {error}");
-            let _ = mailbox.send(Mail::JobPanicked);
+        let queue = queue_of(&mut self.own, (directory, class), &self.shared.budget);
+        if queue.push((ticket, job, mailbox.clone()), None, threads_max(class)) {
+            drop(tokio::task::spawn_blocking(move || work(&queue, Duration::ZERO)));
         }
     }
+}
+
+fn queue_of(queues: &mut Queues, key: (usize, JobClass), budget: &Arc<Budget>) -> Queue {
+    Arc::clone(queues.entry(key).or_insert_with(|| JobQueue::new(budget)))
 }
 
 fn threads_max(class: JobClass) -> usize {
@@ -78,49 +98,18 @@ fn threads_max(class: JobClass) -> usize {
         JobClass::Foreground => 4,
         JobClass::Background | JobClass::Remote(remote::JobClass::Sweep) => 2,
         JobClass::Checkpoint | JobClass::Schemas | JobClass::Remote(remote::JobClass::Backup) => 1,
-        // Each holds 8 MiB.
         JobClass::Remote(remote::JobClass::Upload) => 6,
         JobClass::Remote(remote::JobClass::Download | remote::JobClass::Control) => 32,
     }
 }
 
-impl Pool {
-    /// Returns whether the caller must start a thread.
-    fn push(&self, job: (Ticket, Job<LocalDisk>, Mailbox), threads_max: usize) -> bool {
-        let mut queue = self.queue.lock().unwrap_or_else(PoisonError::into_inner);
-        queue.waiting.push_back(job);
-        if queue.idle > 0 {
-            self.has_work.notify_one();
-        }
-        let needs_thread = queue.waiting.len() > queue.idle && queue.threads < threads_max;
-        queue.threads += usize::from(needs_thread);
-        needs_thread
-    }
-
-    fn next(&self, wait: Duration) -> Option<(Ticket, Job<LocalDisk>, Mailbox)> {
-        let mut queue = self.queue.lock().unwrap_or_else(PoisonError::into_inner);
-        if !wait.is_zero() {
-            queue.idle += 1;
-            queue = self
-                .has_work
-                .wait_timeout_while(queue, wait, |queue| queue.waiting.is_empty())
-                .unwrap_or_else(PoisonError::into_inner)
-                .0;
-            queue.idle -= 1;
-        }
-        let next = queue.waiting.pop_front();
-        queue.threads -= usize::from(next.is_none());
-        next
-    }
-
-    fn work(&self, wait: Duration) {
-        write_back::allow_blocking();
-        while let Some((ticket, job, mailbox)) = self.next(wait) {
-            // After the shard has stopped, the next start repeats what is left.
-            if !mailbox.is_closed() {
-                let done = catch_unwind(AssertUnwindSafe(|| job.run()));
-                let _ = mailbox.send(done.map_or(Mail::JobPanicked, |done| Mail::JobDone { ticket, done }));
-            }
+fn work(queue: &Queue, wait: Duration) {
+    write_back::allow_blocking();
+    while let Some(((ticket, job, mailbox), memory)) = queue.next(wait) {
+        // After the shard has stopped, the next start repeats what is left.
+        if !mailbox.is_closed() {
+            let done = catch_unwind(AssertUnwindSafe(|| job.run()));
+            let _ = mailbox.send(done.map_or(Mail::JobPanicked, |done| Mail::JobDone { ticket, done, memory }));
         }
     }
 }

@@ -3,14 +3,18 @@
 //! All state belongs to one thread, so it uses cells instead of locks. Only `Mail` comes from other threads.
 
 mod connections;
+mod job_queue;
 mod jobs;
 mod outputs;
+mod pressure;
 mod timer;
+mod turns;
 
 use crate::config;
-use crate::network::buffers::RequestMemory;
+use crate::network::buffers;
 use crate::network::connection::Connection;
 use crate::network::connection_limits::ConnectionLimiter;
+use crate::network::memory::NetworkMemory;
 use crate::network::peers::{self, Links};
 use crate::observability::log_limiter::LogLimiter;
 use crate::runtime::clock::Clock;
@@ -22,8 +26,9 @@ use crate::zookeeper::metadata_store;
 use broker::types::limits::LINK_RESPONSE_EXTRA_BYTES;
 use broker::types::{HashMap, ShardId};
 use broker::{ConnId, Input, MetricsSnapshot, Outbox, Shard, Ticket};
+pub use job_queue::JobMemory;
 use jobs::JobPools;
-pub use jobs::RemotePools;
+pub use jobs::SharedPools;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -35,6 +40,8 @@ use tokio::time::Sleep;
 
 /// The most bytes that one receive call reads when no large request is expected.
 const SCRATCH_BYTES: usize = 64 << 10;
+/// The free buffers of all shards take at most this fraction of the memory budget.
+const FREE_BUFFERS_DIVISOR: usize = 32;
 /// The number of messages that are handled between flushes.
 const MAIL_PER_TURN: usize = 64;
 
@@ -50,7 +57,7 @@ pub struct ZooKeeperHandle {
 #[derive(Clone, Debug)]
 pub struct Resources {
     pub clock: Clock,
-    pub memory: Arc<RequestMemory>,
+    pub memory: Arc<NetworkMemory>,
     pub request_bytes_max: usize,
     /// `connections.max.idle.ms`, or None if idle connections are never closed.
     pub idle_max: Option<Duration>,
@@ -60,7 +67,9 @@ pub struct Resources {
     /// Set for the first shard if `zookeeper.connect` is configured.
     pub zookeeper: Option<ZooKeeperHandle>,
     pub audit: Audit,
-    pub remote_pools: RemotePools,
+    /// Asks the background thread for the diagnostics of a bug report.
+    pub diagnose: mpsc::UnboundedSender<Ticket>,
+    pub job_pools: SharedPools,
     pub doors: Arc<config::DynamicSecurity>,
 }
 
@@ -80,7 +89,8 @@ pub struct ShardDriver {
     /// Connections with queued responses.
     dirty: RefCell<Vec<Rc<Connection>>>,
     /// Connections that wait for memory.
-    stalled: RefCell<Vec<ConnId>>,
+    waiting: RefCell<Vec<pressure::Waiting>>,
+    heavy_turns: turns::HeavyTurns,
     observers: RefCell<BTreeMap<u64, oneshot::Sender<Box<MetricsSnapshot>>>>,
     next_observer: Cell<u64>,
     log_limiter: RefCell<LogLimiter>,
@@ -93,7 +103,7 @@ pub struct ShardDriver {
     has_failed: Cell<bool>,
     zookeeper: RefCell<Option<ZooKeeperHandle>>,
     resources: Resources,
-    pub memory: Arc<RequestMemory>,
+    pub memory: Arc<NetworkMemory>,
     pub request_bytes_max: usize,
     pub scratch: RefCell<Vec<u8>>,
 }
@@ -102,6 +112,7 @@ impl ShardDriver {
     /// Must be called in the runtime of its thread.
     pub fn new(me: ShardId, shard: Shard<LocalDisk>, mut resources: Resources) -> Rc<ShardDriver> {
         let now = Instant::now();
+        buffers::keep_free_buffers(resources.memory.budget().bytes() / FREE_BUFFERS_DIVISOR / resources.shards.len());
         Rc::new_cyclic(|itself| ShardDriver {
             me,
             itself: itself.clone(),
@@ -110,10 +121,11 @@ impl ShardDriver {
             connections: RefCell::default(),
             links: Rc::default(),
             handshakes: Handshakes::default(),
-            jobs: RefCell::new(JobPools::new(resources.remote_pools.clone())),
+            jobs: RefCell::new(JobPools::new(resources.job_pools.clone())),
             must_yield: Cell::new(false),
             dirty: RefCell::default(),
-            stalled: RefCell::default(),
+            waiting: RefCell::default(),
+            heavy_turns: turns::HeavyTurns::default(),
             observers: RefCell::default(),
             next_observer: Cell::new(0),
             log_limiter: RefCell::default(),
@@ -136,6 +148,7 @@ impl ShardDriver {
         self.input(Input::Started);
         self.flush();
         tokio::task::spawn_local(Rc::clone(&self).run_timer());
+        tokio::task::spawn_local(Rc::clone(&self).run_heavy_turns());
         tokio::task::spawn_local(Rc::clone(&self).run_mailbox(mail));
         self.stopped.notified().await;
         !self.has_failed.get()
@@ -212,13 +225,17 @@ impl ShardDriver {
                 Err(error) => tracing::error!("cannot serve the connection from {}: {error}", arrival.peer),
             },
             Mail::FromShard { from, message } => self.input(Input::FromShard { from, message }),
-            Mail::JobDone { ticket, done } => self.input(Input::JobDone { ticket, done }),
+            Mail::JobDone { ticket, done, memory } => {
+                self.input(Input::JobDone { ticket, done });
+                drop(memory);
+            }
             Mail::JobPanicked | Mail::Fatal => self.fail(),
             Mail::Observe { reply, with_metrics } => {
                 let ticket = self.add_observer(reply);
                 self.input(if with_metrics { Input::Observe { ticket } } else { Input::ObserveHealth { ticket } });
             }
             Mail::CheckStop { reply } => self.input(Input::CheckStop { ticket: self.add_observer(reply) }),
+            Mail::Diagnosed { ticket, diagnostics } => self.input(Input::Diagnosed { ticket, diagnostics }),
             // The requester may have timed out.
             Mail::Acls { reply } => drop(reply.send(self.shard.borrow().current_acls().cloned())),
             Mail::Access { listener, reply } => drop(reply.send(self.shard.borrow().current_access(&listener))),
@@ -228,6 +245,7 @@ impl ShardDriver {
                 let _ = reply.send(self.shard.borrow().cluster_time().0);
             }
             Mail::ZooKeeper(event) => self.input(Input::ZooKeeper(event)),
+            Mail::Relieve(short) => self.relieve(short),
             Mail::Stop => self.input(Input::Stop),
         }
     }
@@ -248,7 +266,7 @@ impl peers::LinkOwner for ShardDriver {
         self.flush();
     }
 
-    fn memory(&self) -> &Arc<RequestMemory> {
+    fn memory(&self) -> &Arc<NetworkMemory> {
         &self.memory
     }
 
