@@ -1,6 +1,6 @@
 //! Leader appends: validates producer state, assigns offsets, rolls the segment if needed and writes once.
 
-use crate::producers::{Verdict, read_marker};
+use crate::producers::{REFUSED_MAX, REFUSED_WITHOUT_MEMORY_MAX, Verdict, read_marker};
 use crate::{Disk, DiskError, DiskFile, Error, ErrorKind, Log, Open, Reason, Span};
 use record::{Batch, EndTransaction, Header};
 use std::hash::Hasher;
@@ -78,7 +78,12 @@ impl<D: Disk> Log<D> {
     /// Records that a client's batches could not be stored, so that a new producer's later in-flight batches are not
     /// accepted as its first.
     pub fn refuse(&mut self, headers: impl Iterator<Item = Header>) {
-        headers.for_each(|header| self.producers.refuse(&header));
+        headers.for_each(|header| self.producers.refuse(&header, REFUSED_MAX));
+    }
+
+    /// As `refuse`, while there is no memory for new producers.
+    pub fn refuse_new_producer(&mut self, header: &Header) {
+        self.producers.refuse(header, REFUSED_WITHOUT_MEMORY_MAX);
     }
 
     /// Assigns offsets to the batches and writes them.

@@ -3,11 +3,11 @@
 
 use crate::discard::Gate;
 use crate::epochs::{Epochs, KnownEpochs};
-use crate::producers::{Admission, Producers};
+use crate::producers::{Admission, Producers, REFUSED_MAX};
 use crate::remote::RemoteState;
 use crate::segment::{PartitionDir, Segment};
 use crate::state::{Cleaning, Deletions, Durability, OpenFiles, ProducerSchedule, TailCache, Verification};
-use crate::{Config, Disk, Error, Open, checkpoint, names, producer_snapshot};
+use crate::{Config, Disk, Error, Open, checkpoint, names};
 use std::sync::Arc;
 use types::{LeaderEpoch, Now, Offset, Timestamp, Uuid};
 
@@ -177,6 +177,28 @@ impl<D: Disk> Log<D> {
         self.producers.iter()
     }
 
+    #[must_use]
+    pub fn producer(&self, id: types::ProducerId) -> Option<&crate::Producer> {
+        self.producers.table().get(id)
+    }
+
+    #[must_use]
+    pub fn producer_count(&self) -> usize {
+        self.producers.table().totals().producers
+    }
+
+    /// The memory of the producer state.
+    #[must_use]
+    pub fn producer_bytes(&self) -> usize {
+        self.producers.table().memory_bytes()
+    }
+
+    /// The first offset and the producer of the oldest open transaction.
+    #[must_use]
+    pub fn oldest_transaction(&self) -> Option<(Offset, types::ProducerId)> {
+        self.producers.open().next()
+    }
+
     /// Checks whether a client's batch may be appended to its producer's transaction: see [`Admission`].
     pub fn admit(&mut self, header: &record::Header, verified: Option<u64>, guard: u64) -> Admission {
         if self.producers.is_duplicate(header) {
@@ -185,7 +207,7 @@ impl<D: Disk> Log<D> {
         let admission = self.producers.admit(header.producer_id, header.producer_epoch, verified, guard);
         if let Admission::Ask(_) = admission {
             // The producer's later in-flight batches must not be accepted as its first.
-            self.producers.refuse(header);
+            self.producers.refuse(header, REFUSED_MAX);
         }
         admission
     }
@@ -333,24 +355,6 @@ impl<D: Disk> Log<D> {
         self.tail.clear();
     }
 
-    /// Writes a producer snapshot, so that recovery replays only later batches. Deletes the previous one, unless it is
-    /// at a segment's base offset.
-    pub(crate) fn take_snapshot(&mut self) -> Result<(), Error> {
-        let directory = &self.identity.folder;
-        let path = names::path(directory, self.end, names::SNAPSHOT);
-        self.disk.write_small(&path, &producer_snapshot::encode(&self.producers), false)?;
-        let before = self.producer_schedule.snapshot_offset();
-        self.producer_schedule.snapshot_taken(self.end);
-        if before < self.end && !self.segments.iter().any(|segment| segment.base == before) {
-            // After a truncation the name may be used again.
-            let path = names::path(directory, before, names::SNAPSHOT);
-            if let Some(deleted) = self.mark_deleted(&path)? {
-                self.remove_later(deleted);
-            }
-        }
-        Ok(())
-    }
-
     /// Resets to an empty log at `start`. The directory must hold no segment.
     pub(crate) fn restart_at(&mut self, start: Offset, now: Timestamp) {
         self.segments = vec![Segment::new(start, now)];
@@ -358,7 +362,7 @@ impl<D: Disk> Log<D> {
         self.end = start;
         self.durability.reset(start);
         self.cleaning.reset(start);
-        self.producer_schedule.snapshot_taken(start);
+        self.producer_schedule.restart_at(start);
         self.tail.clear();
         self.open_files.forget_all();
         self.producers = Producers::default();

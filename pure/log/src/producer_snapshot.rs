@@ -4,8 +4,8 @@
 //! The format holds one batch per entry, so a producer's earlier batches are written as extra entries before its last.
 //! Kafka keeps the last entry of each producer id; Vltava keeps them all.
 
-use crate::producers::{BatchMetadata, Producer, Producers};
-use record::crc32c;
+use crate::producers::{BATCHES_KEPT, BatchMetadata, Producer, Producers};
+use record::{Crc32c, crc32c};
 use types::codec::{DecodeError, Reader, Writer};
 use types::{Offset, ProducerEpoch, ProducerId, Sequence, Timestamp};
 
@@ -15,31 +15,60 @@ const HEAD_BYTES: usize = 6;
 const ENTRY_BYTES: usize = 46;
 /// A larger snapshot is invalid.
 pub(crate) const BYTES_MAX: usize = 256 << 20;
+/// A snapshot is encoded in pieces of about this size.
+const PIECE_BYTES: usize = 256 << 10;
+
+pub(crate) fn size_bytes(producers: &Producers) -> usize {
+    HEAD_BYTES + 4 + producers.table().totals().entries * ENTRY_BYTES
+}
 
 pub(crate) fn encode(producers: &Producers) -> Vec<u8> {
-    let count: usize = producers.iter().map(|(_, producer)| producer.batches.len().max(1)).sum();
-    let mut body = Writer::with_capacity(4 + count * ENTRY_BYTES);
-    body.length(false, Some(count));
-    for (id, producer) in producers.iter() {
-        if let Some((last, earlier)) = producer.batches.split_last() {
-            earlier.iter().for_each(|kept| encode_entry(&mut body, id, producer, kept));
-            // A transaction marker may be newer than the last batch, and the producer expires by the newer one.
-            encode_entry(&mut body, id, producer, &BatchMetadata { timestamp: producer.last_timestamp, ..*last });
-        } else {
-            let none = BatchMetadata {
-                last_sequence: Sequence::NONE,
-                last_offset: Offset::NONE,
-                offset_delta: 0,
-                timestamp: producer.last_timestamp,
-            };
-            encode_entry(&mut body, id, producer, &none);
+    let mut bytes = Vec::with_capacity(size_bytes(producers));
+    bytes.resize(HEAD_BYTES, 0);
+    body(producers).for_each(|piece| bytes.extend_from_slice(&piece));
+    let head = head(crc32c(&bytes[HEAD_BYTES..]));
+    bytes[..HEAD_BYTES].copy_from_slice(&head);
+    bytes
+}
+
+pub(crate) fn checksum(producers: &Producers) -> u32 {
+    let mut crc = Crc32c::default();
+    body(producers).for_each(|piece| crc.update(&piece));
+    crc.finish()
+}
+
+/// The bytes of `encode`, without holding them all in memory.
+pub(crate) fn pieces(producers: &Producers, checksum: u32) -> impl Iterator<Item = Vec<u8>> {
+    std::iter::once(head(checksum)).chain(body(producers))
+}
+
+fn head(checksum: u32) -> Vec<u8> {
+    [&VERSION.to_be_bytes()[..], &checksum.to_be_bytes()].concat()
+}
+
+fn body(producers: &Producers) -> impl Iterator<Item = Vec<u8>> {
+    let (mut count, mut rest) = (Some(producers.table().totals().entries), producers.iter());
+    std::iter::from_fn(move || {
+        let mut out = Writer::with_capacity(size_bytes(producers).min(PIECE_BYTES + BATCHES_KEPT * ENTRY_BYTES));
+        if count.is_some() {
+            out.length(false, count.take());
         }
-    }
-    let mut out = Writer::with_capacity(HEAD_BYTES + body.buffer.len());
-    out.i16(VERSION);
-    out.u32(crc32c(&body.buffer));
-    out.slice(&body.buffer);
-    out.buffer.into()
+        while out.buffer.len() < PIECE_BYTES
+            && let Some((id, producer)) = rest.next()
+        {
+            encode_producer(&mut out, id, producer);
+        }
+        (!out.buffer.is_empty()).then(|| out.buffer.into())
+    })
+}
+
+fn encode_producer(out: &mut Writer, id: ProducerId, producer: &Producer) {
+    let timestamp = producer.last_timestamp;
+    let none = BatchMetadata { last_sequence: Sequence::NONE, last_offset: Offset::NONE, offset_delta: 0, timestamp };
+    let (last, earlier) = producer.batches.split_last().unwrap_or((&none, &[]));
+    earlier.iter().for_each(|kept| encode_entry(out, id, producer, kept));
+    // A transaction marker may be newer than the last batch, and the producer expires by the newer one.
+    encode_entry(out, id, producer, &BatchMetadata { timestamp, ..*last });
 }
 
 fn encode_entry(out: &mut Writer, id: ProducerId, producer: &Producer, kept: &BatchMetadata) {

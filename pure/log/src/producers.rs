@@ -2,6 +2,7 @@
 //! verification guards. Detects duplicates, out-of-order sequences and fenced producers.
 
 use crate::Error;
+use crate::producer_table::ProducerTable;
 use record::{EndTransaction, Header};
 use std::collections::{BTreeMap, VecDeque};
 use types::{ErrorCode, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp};
@@ -32,12 +33,51 @@ impl BatchMetadata {
     }
 }
 
+/// A producer's last batches, oldest first. Short-lived producers have only one, which needs no allocation.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum LastBatches {
+    None,
+    One(BatchMetadata),
+    Several(Vec<BatchMetadata>),
+}
+
+impl LastBatches {
+    pub(crate) fn push(&mut self, kept: BatchMetadata) {
+        match self {
+            LastBatches::None => *self = LastBatches::One(kept),
+            LastBatches::One(first) => {
+                let mut batches = Vec::with_capacity(BATCHES_KEPT);
+                batches.extend([*first, kept]);
+                *self = LastBatches::Several(batches);
+            }
+            LastBatches::Several(batches) => {
+                if batches.len() == BATCHES_KEPT {
+                    batches.remove(0);
+                }
+                batches.reserve_exact(BATCHES_KEPT - batches.len());
+                batches.push(kept);
+            }
+        }
+    }
+}
+
+impl std::ops::Deref for LastBatches {
+    type Target = [BatchMetadata];
+
+    fn deref(&self) -> &[BatchMetadata] {
+        match self {
+            LastBatches::None => &[],
+            LastBatches::One(kept) => std::slice::from_ref(kept),
+            LastBatches::Several(batches) => batches,
+        }
+    }
+}
+
 /// One producer, as DescribeProducers shows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Producer {
     pub epoch: ProducerEpoch,
-    /// Oldest first.
-    pub(crate) batches: Vec<BatchMetadata>,
+    pub(crate) batches: LastBatches,
     /// The epoch of the coordinator that ended its last transaction here, or -1.
     pub coordinator_epoch: i32,
     pub last_timestamp: Timestamp,
@@ -49,7 +89,7 @@ impl Producer {
     pub(crate) fn new(epoch: ProducerEpoch) -> Producer {
         Producer {
             epoch,
-            batches: Vec::new(),
+            batches: LastBatches::None,
             coordinator_epoch: NO_COORDINATOR_EPOCH,
             last_timestamp: Timestamp::NONE,
             transaction_start: None,
@@ -60,6 +100,15 @@ impl Producer {
     #[must_use]
     pub fn last_sequence(&self) -> Sequence {
         self.batches.last().map_or(Sequence::NONE, |kept| kept.last_sequence)
+    }
+
+    /// Whether the state could not be rebuilt without this batch: it detects a duplicate, or is a marker of an epoch without
+    /// batches.
+    pub(crate) fn depends_on(&self, header: &Header) -> bool {
+        match self.batches.is_empty() {
+            true => header.attributes.is_control() && header.producer_epoch == self.epoch,
+            false => self.batches.iter().any(|kept| kept.last_offset == header.last_offset()),
+        }
     }
 
     fn duplicate(&self, header: &Header) -> Option<BatchMetadata> {
@@ -74,9 +123,6 @@ impl Producer {
 
     pub(crate) fn keep(&mut self, epoch: ProducerEpoch, kept: BatchMetadata) {
         self.bump(epoch);
-        if self.batches.len() == BATCHES_KEPT {
-            self.batches.remove(0);
-        }
         self.batches.push(kept);
         self.last_timestamp = kept.timestamp;
     }
@@ -84,7 +130,7 @@ impl Producer {
     fn bump(&mut self, epoch: ProducerEpoch) {
         if self.epoch != epoch {
             self.epoch = epoch;
-            self.batches.clear();
+            self.batches = LastBatches::None;
         }
     }
 }
@@ -126,7 +172,7 @@ struct View {
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Producers {
-    producers: BTreeMap<ProducerId, Producer>,
+    producers: ProducerTable,
     /// Open transactions by their first offset.
     open: BTreeMap<Offset, ProducerId>,
     /// Ended transactions whose marker may still be above the high watermark: (first offset, marker's offset).
@@ -151,7 +197,14 @@ pub enum Admission {
 const GUARDS_MAX: usize = 10_000;
 
 /// The maximum number of producers whose rejected first batch is tracked.
-const REFUSED_MAX: usize = 10_000;
+pub(crate) const REFUSED_MAX: usize = 10_000;
+/// The same while new producers are refused for lack of memory, which a flood of them must not consume either.
+pub(crate) const REFUSED_WITHOUT_MEMORY_MAX: usize = 128;
+
+/// One step of expiry visits this many chunks of the table, or about 32,000 producers.
+const EXPIRY_CHUNKS_MAX: usize = 256;
+/// Where expiry begins.
+pub(crate) const FIRST_ID: ProducerId = ProducerId(i64::MIN);
 
 fn in_sequence(last: Sequence, next: Sequence) -> bool {
     i64::from(next.0) == i64::from(last.0) + 1 || (next.0 == 0 && last.0 == i32::MAX)
@@ -159,7 +212,22 @@ fn in_sequence(last: Sequence, next: Sequence) -> bool {
 
 impl Producers {
     pub(crate) fn is_empty(&self) -> bool {
-        self.producers.is_empty()
+        self.producers.totals().producers == 0
+    }
+
+    pub(crate) fn table(&self) -> &ProducerTable {
+        &self.producers
+    }
+
+    /// The state that a snapshot holds. It shares the memory of this one, and replaces any earlier such copy.
+    pub(crate) fn freeze(&mut self) -> Producers {
+        self.producers.forget_copies();
+        Producers { producers: self.producers.clone(), open: self.open.clone(), ..Producers::default() }
+    }
+
+    /// The first offset of each open transaction, in ascending order.
+    pub(crate) fn open(&self) -> impl Iterator<Item = (Offset, ProducerId)> {
+        self.open.iter().map(|(first, id)| (*first, *id))
     }
 
     /// Carries over the state that cannot be rebuilt from the log.
@@ -168,14 +236,7 @@ impl Producers {
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (ProducerId, &Producer)> {
-        self.producers.iter().map(|(id, producer)| (*id, producer))
-    }
-
-    /// Each producer's epoch and the last offsets of the batches that detect its duplicates. If the epoch has no batch,
-    /// only its last marker holds it.
-    pub(crate) fn retained_batches(&self) -> BTreeMap<ProducerId, (Vec<Offset>, ProducerEpoch)> {
-        let kept = |producer: &Producer| producer.batches.iter().map(|kept| kept.last_offset).collect();
-        self.producers.iter().map(|(id, producer)| (*id, (kept(producer), producer.epoch))).collect()
+        self.producers.iter()
     }
 
     /// Loads a snapshot entry: a new producer, or one more batch of a known one.
@@ -183,18 +244,14 @@ impl Producers {
         if let Some(start) = producer.transaction_start {
             self.open.insert(start, id);
         }
-        match self.producers.get_mut(&id) {
-            Some(known) => {
-                for kept in &producer.batches {
-                    known.keep(producer.epoch, *kept);
-                }
-                known.bump(producer.epoch);
-                known.coordinator_epoch = producer.coordinator_epoch;
-                known.last_timestamp = producer.last_timestamp;
-                known.transaction_start = producer.transaction_start;
-            }
-            None => drop(self.producers.insert(id, producer)),
-        }
+        let new = || Producer::new(producer.epoch);
+        self.producers.update(id, new, |known| {
+            producer.batches.iter().for_each(|kept| known.keep(producer.epoch, *kept));
+            known.bump(producer.epoch);
+            known.coordinator_epoch = producer.coordinator_epoch;
+            known.last_timestamp = producer.last_timestamp;
+            known.transaction_start = producer.transaction_start;
+        });
     }
 
     /// Validates batches before offsets are assigned. Only a client's batches have sequences.
@@ -206,7 +263,7 @@ impl Producers {
                 continue;
             }
             let id = header.producer_id;
-            let known = self.producers.get(&id);
+            let known = self.producers.get(id);
             if !client {
                 match known {
                     Some(producer) if header.producer_epoch < producer.epoch => {
@@ -228,7 +285,10 @@ impl Producers {
                 }),
             };
             match (view, self.refused.get(&id)) {
-                (None, Some((epoch, first))) if *epoch == header.producer_epoch && *first != header.base_sequence => {
+                // Sequence 0 precedes any other. If another is tracked, the entry of the first batch was evicted.
+                (None, Some((epoch, first)))
+                    if *epoch == header.producer_epoch && ![*first, Sequence(0)].contains(&header.base_sequence) =>
+                {
                     let sent = header.base_sequence;
 
                     let message = format!("producer {id} sent sequence {sent}, but must first retry sequence {first}");
@@ -250,7 +310,7 @@ impl Producers {
 
     /// Checks a marker that a transaction coordinator writes.
     pub(crate) fn check_marker(&self, header: &Header, marker: EndTransaction) -> Result<(), Error> {
-        let Some(producer) = self.producers.get(&header.producer_id) else { return Ok(()) };
+        let Some(producer) = self.producers.get(header.producer_id) else { return Ok(()) };
         if header.producer_epoch < producer.epoch {
             return Err(fenced(header, producer.epoch));
         }
@@ -268,7 +328,7 @@ impl Producers {
 
     /// Whether the transaction of a producer is open here.
     pub(crate) fn is_open(&self, id: ProducerId, epoch: ProducerEpoch) -> bool {
-        let known = self.producers.get(&id);
+        let known = self.producers.get(id);
         known.is_some_and(|producer| producer.epoch == epoch && producer.transaction_start.is_some())
     }
 
@@ -311,17 +371,17 @@ impl Producers {
 
     /// Whether this batch of a client was appended before.
     pub(crate) fn is_duplicate(&self, header: &Header) -> bool {
-        self.producers.get(&header.producer_id).is_some_and(|producer| producer.duplicate(header).is_some())
+        self.producers.get(header.producer_id).is_some_and(|producer| producer.duplicate(header).is_some())
     }
 
     /// Records that a batch could not be stored. A new producer may start at any sequence, so a later in-flight batch
     /// would otherwise be accepted, and every retry of this one would be out of order.
-    pub(crate) fn refuse(&mut self, header: &Header) {
+    pub(crate) fn refuse(&mut self, header: &Header, tracked_max: usize) {
         let id = header.producer_id;
-        if !header.has_producer() || self.producers.contains_key(&id) {
+        if !header.has_producer() || self.producers.get(id).is_some() {
             return;
         }
-        if self.refused.len() >= REFUSED_MAX {
+        if self.refused.len() >= tracked_max && !self.refused.contains_key(&id) {
             self.refused.pop_first();
         }
         self.refused.entry(id).or_insert((header.producer_epoch, header.base_sequence));
@@ -334,16 +394,22 @@ impl Producers {
         }
         let id = header.producer_id;
         self.refused.remove(&id);
-        let producer = self.producers.entry(id).or_insert_with(|| Producer::new(header.producer_epoch));
         let kept = BatchMetadata {
             last_sequence: header.last_sequence(),
             last_offset: header.last_offset(),
             offset_delta: header.last_offset_delta,
             timestamp: header.max_timestamp,
         };
-        producer.keep(header.producer_epoch, kept);
-        if header.attributes.is_transactional() && producer.transaction_start.is_none() {
-            producer.transaction_start = Some(header.base_offset);
+        let new = || Producer::new(header.producer_epoch);
+        let begins_transaction = self.producers.update(id, new, |producer| {
+            producer.keep(header.producer_epoch, kept);
+            let begins = header.attributes.is_transactional() && producer.transaction_start.is_none();
+            if begins {
+                producer.transaction_start = Some(header.base_offset);
+            }
+            begins
+        });
+        if begins_transaction {
             self.open.insert(header.base_offset, id);
             self.guards.remove(&(id, header.producer_epoch));
         }
@@ -351,12 +417,14 @@ impl Producers {
 
     /// Applies a marker that was appended. Returns the transaction that it ends, if one was open.
     pub(crate) fn note_marker(&mut self, header: &Header, marker: EndTransaction) -> Option<Completed> {
-        let producer = self.producers.entry(header.producer_id).or_insert_with(|| Producer::new(header.producer_epoch));
         self.refused.remove(&header.producer_id);
-        producer.bump(header.producer_epoch);
-        producer.coordinator_epoch = marker.coordinator_epoch;
-        producer.last_timestamp = header.max_timestamp;
-        let first_offset = producer.transaction_start.take()?;
+        let new = || Producer::new(header.producer_epoch);
+        let first_offset = self.producers.update(header.producer_id, new, |producer| {
+            producer.bump(header.producer_epoch);
+            producer.coordinator_epoch = marker.coordinator_epoch;
+            producer.last_timestamp = header.max_timestamp;
+            producer.transaction_start.take()
+        })?;
         self.open.remove(&first_offset);
         let last_offset = header.last_offset();
         self.uncommitted.push_back((first_offset, last_offset));
@@ -364,7 +432,8 @@ impl Producers {
     }
 
     pub(crate) fn forget_transaction(&mut self, id: ProducerId) {
-        if let Some(start) = self.producers.get_mut(&id).and_then(|producer| producer.transaction_start.take()) {
+        let Some(epoch) = self.producers.get(id).map(|producer| producer.epoch) else { return };
+        if let Some(start) = self.producers.update(id, || Producer::new(epoch), |it| it.transaction_start.take()) {
             self.open.remove(&start);
         }
     }
@@ -386,13 +455,19 @@ impl Producers {
     }
 
     /// Removes producers that have been idle for `expiration_ms` and have no open transaction.
-    pub(crate) fn expire(&mut self, now: Timestamp, expiration_ms: u64) -> bool {
-        let before = self.producers.len();
-        self.producers.retain(|_, producer| {
+    pub(crate) fn expire(&mut self, now: Timestamp, expiration_ms: u64) {
+        let mut from = Some(FIRST_ID);
+        while let Some(id) = from {
+            from = self.expire_from(id, now, expiration_ms);
+        }
+    }
+
+    /// One bounded step of `expire`. Returns where the next begins.
+    pub(crate) fn expire_from(&mut self, from: ProducerId, now: Timestamp, expiration_ms: u64) -> Option<ProducerId> {
+        self.producers.remove_where(from, EXPIRY_CHUNKS_MAX, |producer| {
             let idle_ms = u64::try_from(now.0.saturating_sub(producer.last_timestamp.0)).unwrap_or(0);
-            producer.transaction_start.is_some() || idle_ms < expiration_ms
-        });
-        self.producers.len() != before
+            producer.transaction_start.is_none() && idle_ms >= expiration_ms
+        })
     }
 }
 

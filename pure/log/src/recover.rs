@@ -56,6 +56,9 @@ pub struct Report {
     pub notes: Vec<String>,
 }
 
+/// A replay remembers the last batches of this many producers before it verifies them.
+const UNVERIFIED_PRODUCERS_MAX: usize = 4096;
+
 /// A larger leader epoch checkpoint is invalid.
 const EPOCHS_BYTES_MAX: usize = 16 << 20;
 const METADATA_BYTES_MAX: usize = 4096;
@@ -457,6 +460,11 @@ impl<D: Disk> Log<D> {
             let mut scan = Scan::new(&file, position, segment.bytes);
             report.scanned_bytes += u64::from(segment.bytes - position);
             let mut newest: BTreeMap<ProducerId, VecDeque<Found>> = BTreeMap::new();
+            // A damaged sequence would make a new batch pass for a retry.
+            let verify = |newest: &BTreeMap<ProducerId, VecDeque<Found>>| {
+                let mut batches = newest.values().flatten().filter(|_| verifies);
+                batches.try_for_each(|found| read_verified(dir, base, &file, found).map(drop))
+            };
             while let Some(found) = scan.next().map_err(|stop| stop.into_error(|| log_path(dir, base)))? {
                 let header = &found.header;
                 if header.base_offset < from || header.producer_id == ProducerId::NONE {
@@ -469,6 +477,9 @@ impl<D: Disk> Log<D> {
                     }
                     if header.has_producer() {
                         self.producers.note(header);
+                        if newest.len() >= UNVERIFIED_PRODUCERS_MAX {
+                            verify(&std::mem::take(&mut newest))?;
+                        }
                         let kept = newest.entry(header.producer_id).or_default();
                         kept.push_front(found);
                         kept.truncate(BATCHES_KEPT);
@@ -480,10 +491,7 @@ impl<D: Disk> Log<D> {
                     aborted.extend(completed.aborted(&self.producers));
                 }
             }
-            // A damaged sequence would make a new batch pass for a retry.
-            for found in newest.values().flatten().filter(|_| verifies) {
-                read_verified(dir, base, &file, found)?;
-            }
+            verify(&newest)?;
             if torn || aborted != before {
                 txn_index::write(dir, base, &aborted)?;
                 segment.sealed_synced = false;
@@ -503,7 +511,7 @@ impl<D: Disk> Log<D> {
         // Compaction removes a first segment that has become empty.
         let is_complete = self.config.cleanup.compact && !self.has_remote_records();
         let local = if is_complete { Offset::ZERO } else { base }..from;
-        let open = self.producers.iter().filter_map(|(id, producer)| Some((id, producer.transaction_start?)));
+        let open = self.producers.open().map(|(start, id)| (id, start));
         for (id, start) in Vec::from_iter(open.filter(|(_, start)| local.contains(start))) {
             if !self.has_batch_of(id, start..from)? {
                 self.producers.forget_transaction(id);

@@ -99,7 +99,7 @@ impl<D: Disk> Log<D> {
     /// Whether a producer that is still known has ended a transaction here.
     #[must_use]
     pub fn has_transactions(&self) -> bool {
-        self.producers.iter().any(|(_, producer)| producer.coordinator_epoch >= 0)
+        self.producers.table().totals().with_ended_transaction > 0
     }
 
     /// A restore rolls back the newest transactions and group offsets, and then needs the values that they replaced.

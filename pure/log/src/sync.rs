@@ -1,7 +1,9 @@
 //! Flushing: collects the files and directories that need an fsync into a job.
 
-use crate::state::Generation;
+use crate::snapshot_files::Staged;
+use crate::state::{Frozen, Generation};
 use crate::{Disk, DiskError, DiskFile, Error, ErrorKind, Log, Open, names};
+use std::sync::Arc;
 use types::Offset;
 
 /// Makes everything that was appended before its creation durable. Blocks on the disk.
@@ -11,6 +13,8 @@ pub struct SyncJob<D: Disk = crate::DynDisk> {
     /// Files that are not open; one that does not exist needs no sync.
     paths: Vec<String>,
     directories: Vec<String>,
+    /// Producer snapshots to write, and the partition directory.
+    snapshots: (Vec<Arc<Frozen>>, Arc<str>),
     up_to: Offset,
     cleaned_to: Offset,
     /// The segments below are durably deleted afterwards.
@@ -26,6 +30,7 @@ pub struct Synced {
     /// The segments below are durably deleted afterwards.
     deleted_to: Option<Offset>,
     generation: Generation,
+    snapshots: Vec<Staged>,
     result: Result<(), DiskError>,
 }
 
@@ -41,7 +46,10 @@ impl<D: Disk> SyncJob<D> {
     #[must_use]
     pub fn run(self) -> Synced {
         let SyncJob { up_to, cleaned_to, deleted_to, generation, .. } = self;
-        Synced { up_to, cleaned_to, deleted_to, generation, result: self.sync() }
+        let (result, (queued, directory)) = (self.sync(), self.snapshots);
+        let write = |frozen| Staged::write(&self.disk, &directory, frozen, true);
+        let snapshots = if result.is_ok() { queued.into_iter().map(write).collect() } else { Vec::new() };
+        Synced { up_to, cleaned_to, deleted_to, generation, snapshots, result }
     }
 
     fn sync(&self) -> Result<(), DiskError> {
@@ -70,7 +78,7 @@ impl<D: Disk> Log<D> {
         self.sync_from(false)
     }
 
-    /// A sealed segment waits for a sync.
+    /// A sealed segment or a producer snapshot waits for a sync.
     #[must_use]
     pub fn has_sealed_unsynced(&self) -> bool {
         self.durability.is_sealed_pending()
@@ -82,6 +90,7 @@ impl<D: Disk> Log<D> {
             files: Vec::new(),
             paths: Vec::new(),
             directories: Vec::new(),
+            snapshots: (self.producer_schedule.queued().cloned().collect(), self.identity.folder.clone()),
             up_to: if with_active { self.end } else { self.active_ref().base },
             cleaned_to: self.cleaning.offset(),
             deleted_to: Some(self.first_retained()).filter(|base| self.epochs.has_ended_before(*base)),
@@ -145,6 +154,7 @@ impl<D: Disk> Log<D> {
             }
             Err(error) => return Err(Error::Failed(error)),
         }
+        self.snapshots_staged(synced.snapshots)?;
         if synced.generation == self.durability.generation() {
             self.durability.advance(synced.up_to);
             self.cleaning.mark_synced(synced.cleaned_to);

@@ -252,7 +252,7 @@ impl<D: Disk> Partition<D> {
         let is_lacking = log.end_offset() < manifest.next_offset() || compare(log, &manifest)? == Agreement::Diverged;
         // The source of a read-only cluster may have continued with other records than this one has.
         let may_change = !writer.is_disputed && (!writer.is_read_only || log.end_offset() == Offset::ZERO);
-        let has_open = log.producers().any(|(_, it)| it.transaction_start.is_some_and(|first| first < manifest.end));
+        let has_open = log.oldest_transaction().is_some_and(|(first, _)| first < manifest.end);
         if may_change && (is_lacking || has_open) {
             let index = match manifest.extents.is_empty() {
                 true => Arc::default(),

@@ -4,7 +4,9 @@ use super::Permit;
 use crate::recover::Report;
 use crate::scan::Scan;
 use crate::segment::{PartitionDir, log_path};
+use crate::state::Frozen;
 use crate::{Disk, DiskFile, Error, Log, Open, names};
+use std::sync::Arc;
 use types::{Now, Offset};
 
 /// The most that a truncation of uncommitted records copies into quarantine, because it runs on the shard's thread.
@@ -26,6 +28,7 @@ impl<D: Disk> Log<D> {
             self.seek_intact(end.plus(-1))?;
         }
         self.forget_uploads();
+        self.producer_schedule.truncate(end);
         self.durability.begin_truncation();
         let keep = self.segment_of(end.plus(-1)) + 1;
         let removed: Vec<Offset> = self.segments[keep..].iter().map(|segment| segment.base).collect();
@@ -193,9 +196,17 @@ impl<D: Disk> Log<D> {
         if snapshot > self.end {
             self.disk.remove(&names::path(&directory, snapshot, names::SNAPSHOT))?;
         }
-        let (producers, from) = self.newest_snapshot(self.end)?;
-        self.producers = producers;
-        self.producer_schedule.snapshot_loaded(from);
+        self.producer_schedule.truncate(self.end);
+        let is_usable = |frozen: &&Arc<Frozen>| frozen.offset >= snapshot.max(self.segments[0].base);
+        let from;
+        (self.producers, from) = match self.producer_schedule.newest_in_memory().filter(is_usable) {
+            Some(frozen) => (frozen.producers.clone(), frozen.offset),
+            None => {
+                let (producers, from) = self.newest_snapshot(self.end)?;
+                self.producer_schedule.snapshot_loaded(from);
+                (producers, from)
+            }
+        };
         self.replay(from, true, &mut Report::default())?;
         self.producers.set_high_watermark(self.high_watermark);
         Ok(())

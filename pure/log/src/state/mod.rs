@@ -12,6 +12,6 @@ pub(crate) use cleaning::Cleaning;
 pub(crate) use deletions::Deletions;
 pub(crate) use durability::{Durability, Generation};
 pub(crate) use open_files::OpenFiles;
-pub(crate) use producer_schedule::ProducerSchedule;
+pub(crate) use producer_schedule::{Frozen, ProducerSchedule};
 pub(crate) use tail_cache::TailCache;
 pub(crate) use verification::Verification;

@@ -9,4 +9,5 @@ mod fixtures;
 mod follower_append;
 mod idle;
 mod kafka;
+mod many_producers;
 mod model;

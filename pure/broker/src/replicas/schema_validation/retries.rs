@@ -66,8 +66,7 @@ impl Retries {
 
 /// Whether the log has already passed the batch's first sequence number.
 pub(super) fn is_repeated(log: &Log, header: &Header) -> bool {
-    let known = log.producers().find(|(id, _)| *id >= header.producer_id).filter(|(id, _)| *id == header.producer_id);
-    known.is_some_and(|(_, producer)| {
+    log.producer(header.producer_id).is_some_and(|producer| {
         let last = producer.last_sequence();
         producer.epoch == header.producer_epoch && last.0 >= 0 && !is_after(header.base_sequence, last)
     })

@@ -1,0 +1,153 @@
+//! Writes producer snapshots: at each segment's base offset, and one more as the active segment grows.
+//!
+//! The shard writes a small one itself. A large one is frozen, and the next sync job writes it under a temporary name. Only the
+//! shard gives it its final name, because the log may have been truncated meanwhile. Until then, recovery replays from an
+//! earlier snapshot, whose segment is therefore kept.
+
+use crate::state::Frozen;
+use crate::{Disk, DiskError, DiskFile, Error, ErrorKind, Log, Open, names, producer_snapshot};
+use std::sync::Arc;
+use types::Offset;
+
+/// The largest snapshot that is written on the shard's thread: about 1,400 batches.
+const INLINE_BYTES_MAX: usize = 64 << 10;
+/// If segments roll faster than the disk takes their snapshots, the append waits for the oldest.
+const QUEUED_MAX: usize = 16;
+
+/// The result of writing a snapshot under a temporary name.
+#[derive(Clone, Debug)]
+pub(crate) struct Staged {
+    frozen: Arc<Frozen>,
+    /// Without the directory, which a move may rename.
+    name: Result<String, DiskError>,
+}
+
+impl Staged {
+    /// Blocks on the disk.
+    pub(crate) fn write<D: Disk>(disk: &D, directory: &str, frozen: Arc<Frozen>, is_durable: bool) -> Staged {
+        let checksum = producer_snapshot::checksum(&frozen.producers);
+        // With the checksum in the name, two jobs that write the same file also write the same bytes.
+        let name = format!("{:020}.{}.{checksum:08x}.tmp", frozen.offset.0, names::SNAPSHOT);
+        let path = format!("{directory}/{name}");
+        let written = disk.open(&path, Open::Create).and_then(|file| {
+            let mut position = 0;
+            for piece in producer_snapshot::pieces(&frozen.producers, checksum) {
+                file.write_at(position, &[&piece])?;
+                position += piece.len() as u64;
+            }
+            if is_durable { file.sync() } else { Ok(()) }
+        });
+        if written.is_err() {
+            // If this fails too, the next recovery removes the file.
+            let _ = disk.remove(&path);
+        }
+        Staged { frozen, name: written.map(|()| name) }
+    }
+}
+
+impl<D: Disk> Log<D> {
+    /// Takes a snapshot at the log end offset, so that recovery replays only later batches.
+    pub(crate) fn take_snapshot(&mut self) -> Result<(), Error> {
+        if producer_snapshot::size_bytes(&self.producers) <= INLINE_BYTES_MAX {
+            let path = names::path(&self.identity.folder, self.end, names::SNAPSHOT);
+            self.disk.write_small(&path, &producer_snapshot::encode(&self.producers.freeze()), false)?;
+            let before = self.producer_schedule.snapshot_offset();
+            self.producer_schedule.snapshot_taken(self.end);
+            return self.retire_snapshot(before);
+        }
+        // The new one supersedes those within a segment.
+        let (segments, end) = (&self.segments, self.end);
+        let is_base = |offset| segments.binary_search_by_key(&offset, |segment| segment.base).is_ok();
+        self.producer_schedule.unqueue(|frozen| frozen.offset == end || !is_base(frozen.offset));
+        if self.producer_schedule.queued().count() >= QUEUED_MAX {
+            self.write_oldest_snapshot()?;
+        }
+        let frozen = self.freeze_producers();
+        self.producer_schedule.queue(frozen);
+        self.durability.sealed_changed();
+        Ok(())
+    }
+
+    /// As `take_snapshot`, but a large one stays in memory until the records outweigh it.
+    pub(crate) fn take_periodic_snapshot(&mut self) -> Result<(), Error> {
+        if self.producer_schedule.is_worth_writing(producer_snapshot::size_bytes(&self.producers)) {
+            return self.take_snapshot();
+        }
+        self.freeze_producers();
+        Ok(())
+    }
+
+    pub(crate) fn freeze_producers(&mut self) -> Arc<Frozen> {
+        let frozen = Arc::new(Frozen { offset: self.end, producers: self.producers.freeze() });
+        self.producer_schedule.keep_in_memory(frozen.clone());
+        frozen
+    }
+
+    /// Writes the queued snapshots on this thread.
+    pub(crate) fn write_queued_snapshots(&mut self) -> Result<(), Error> {
+        (0..self.producer_schedule.queued().count()).try_for_each(|_| self.write_oldest_snapshot())
+    }
+
+    fn write_oldest_snapshot(&mut self) -> Result<(), Error> {
+        let Some(frozen) = self.producer_schedule.queued().next().cloned() else { return Ok(()) };
+        self.install_snapshot(Staged::write(&self.disk, &self.identity.folder, frozen, false))
+    }
+
+    /// Handles the snapshots of a sync job. The next sync repeats one that failed for a passing reason.
+    pub(crate) fn snapshots_staged(&mut self, snapshots: Vec<Staged>) -> Result<(), Error> {
+        for staged in snapshots {
+            match &staged.name {
+                Err(error) if error.kind != ErrorKind::Failed => self.producer_schedule.write_failed(&staged.frozen),
+                Ok(_) | Err(_) => {
+                    let frozen = staged.frozen.clone();
+                    match self.install_snapshot(staged) {
+                        Err(Error::Full(_)) => self.producer_schedule.write_failed(&frozen),
+                        installed => installed?,
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn install_snapshot(&mut self, Staged { frozen, name }: Staged) -> Result<(), Error> {
+        let (temporary, offset) = (self.path_of(&name?), frozen.offset);
+        let before = self.producer_schedule.snapshot_offset();
+        let segment = self.segments.binary_search_by_key(&offset, |segment| segment.base).ok();
+        let is_current = self.producer_schedule.queued().any(|queued| Arc::ptr_eq(queued, &frozen));
+        if !is_current || segment.is_none() && offset < before.max(self.segments[0].base) {
+            self.producer_schedule.unqueue(|queued| Arc::ptr_eq(queued, &frozen));
+            self.remove_later(temporary);
+            return Ok(());
+        }
+        match self.disk.rename(&temporary, &names::path(&self.identity.folder, offset, names::SNAPSHOT)) {
+            // It had the name of an outdated one, and was removed in its place.
+            Err(error) if error.kind == ErrorKind::NotFound => {
+                self.durability.sealed_changed();
+                return Ok(());
+            }
+            renamed => renamed?,
+        }
+        self.producer_schedule.unqueue(|queued| Arc::ptr_eq(queued, &frozen));
+        if let Some(at) = segment {
+            // Syncs the new name, as the only record of earlier producers once their segments are deleted.
+            (self.segments[at].sealed_synced, self.segments[at].names_synced) = (false, false);
+            self.durability.sealed_changed();
+        }
+        self.producer_schedule.snapshot_loaded(offset.max(before));
+        self.retire_snapshot(before)
+    }
+
+    /// Deletes the snapshot that was the newest, unless it still is or a segment begins there.
+    fn retire_snapshot(&mut self, offset: Offset) -> Result<(), Error> {
+        let is_base = self.segments.binary_search_by_key(&offset, |segment| segment.base).is_ok();
+        if offset < self.producer_schedule.snapshot_offset() && !is_base {
+            // After a truncation the name may be used again.
+            let path = names::path(&self.identity.folder, offset, names::SNAPSHOT);
+            if let Some(deleted) = self.mark_deleted(&path)? {
+                self.remove_later(deleted);
+            }
+        }
+        Ok(())
+    }
+}
