@@ -74,6 +74,14 @@ impl<D: Disk> Replica<D> {
         self.leading().ok().map(|(log, _)| log.admit(header, verified, guard))
     }
 
+    /// Notes that a new producer's first batch was refused for lack of memory, so that its later batches wait for the retry.
+    pub fn refuse_new_producer(&mut self, now: Now, header: &Header) {
+        if let Ok((log, leading)) = self.leading() {
+            log.refuse_new_producer(header);
+            leading.sequence_grace_until = now.at.plus_ms(SEQUENCE_GRACE_MS);
+        }
+    }
+
     /// Like `admit`, for records that a coordinator writes in a producer's transaction.
     pub fn admit_producer(
         &mut self,

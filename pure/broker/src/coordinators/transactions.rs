@@ -56,6 +56,7 @@ pub(crate) enum Event {
 impl HostedCoordinator for Coordinator {
     const TOPIC: &'static str = TRANSACTION_STATE;
     const DUE: Deadline = Deadline::Transactions;
+    const POOL: types::memory::Pool = types::memory::Pool::Transactions;
 
     fn reading(partition: TopicPartition) -> JobFor {
         JobFor::LoadTransactions(partition)
@@ -192,6 +193,10 @@ impl Transactions {
             metrics.oldest = metrics.oldest.into_iter().chain(counts.oldest).min();
         }
         metrics
+    }
+
+    pub(crate) fn memory_issue(&self, context: &Context) -> Option<HealthIssue> {
+        self.host.memory_issue(context, "Reuse transactional ids, or lower transactional.id.expiration.ms")
     }
 
     /// Names the long-running transactions that block consumers.

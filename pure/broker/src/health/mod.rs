@@ -3,7 +3,10 @@
 
 mod advertised_address_check;
 mod foreign_cluster;
+mod registry_memory;
 mod unauthenticated_clients;
+
+pub(crate) use registry_memory::registry_memory;
 
 use crate::context::{Context, Deadline};
 use crate::interface::Level;
@@ -43,6 +46,7 @@ const LOGGED_KINDS: &[(&str, &str)] = &[
     ("open_transactions", "no long-running transaction blocks read_committed consumers any more"),
     ("dead_letters", "share groups can write their dead letters again"),
     ("share_state", "share groups can load and store their state again"),
+    ("client_state", "the state of clients is below its memory limits again"),
     ("share_memory", "share partitions are below their memory limit again"),
     ("retention_paused", "retention and compaction have resumed"),
     ("remote_unreachable", "the manifests in the bucket can be read again"),

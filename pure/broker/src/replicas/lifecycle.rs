@@ -497,6 +497,7 @@ impl Replicas {
         self.repairs.forget(partition);
         self.reports.reconsider_scrub(partition, false);
         self.degraded.refresh(context, partition, None);
+        self.producer_memory.refresh(partition, None);
         self.placement.forget(partition);
         self.touch(partition);
         self.finish_deletion(context, partition);

@@ -39,6 +39,10 @@ impl Replicas {
         loaded.map(metrics).collect()
     }
 
+    pub(crate) fn producer_ids(&self, context: &Context) -> Vec<(Text, usize)> {
+        self.producer_memory.counts(context)
+    }
+
     pub(crate) fn stray_paths(&self) -> Vec<String> {
         self.strays.paths(&self.directories).collect()
     }

@@ -25,6 +25,7 @@ mod partition_map;
 mod partitions;
 mod phases;
 mod placement;
+mod producer_memory;
 mod remote_storage;
 mod repair;
 mod retention_pause;
@@ -57,6 +58,7 @@ use metadata_updates::Unapplied;
 use partitions::Work;
 use phases::{Closing, Phase};
 use placement::Placement;
+use producer_memory::ProducerMemory;
 use remote_storage::RemoteStorage;
 use repair::Repairs;
 use replica::Replica;
@@ -92,6 +94,7 @@ pub(crate) struct Replicas {
     pub subscriptions: Subscriptions,
     pub follower_sessions: FollowerSessions,
     degraded: Degraded,
+    producer_memory: ProducerMemory,
     stalls: StallSamples,
     pub throttles: Throttles,
     pub schemas: SchemaValidation,
@@ -146,6 +149,7 @@ impl Replicas {
             subscriptions: Subscriptions::default(),
             follower_sessions: FollowerSessions::default(),
             degraded: Degraded::default(),
+            producer_memory: ProducerMemory::new(context),
             stalls: StallSamples::default(),
             throttles: Throttles::default(),
             schemas: SchemaValidation::default(),
@@ -245,6 +249,7 @@ impl Replicas {
         found.extend(self.degraded.issues(context, self.space.is_refusing_writes(), self.table.offline()));
         found.extend(self.space.health_issue(context).filter(|_| context.me == context.node.first_data_shard()));
         found.extend(self.repairs.health_issue(context));
+        found.extend(self.producer_memory.health_issue(context));
         found.extend(self.reports.health_issue(context));
         found.extend(self.congestion_warnings(context.now.at));
         found.extend(self.strays.warning(&self.directories));

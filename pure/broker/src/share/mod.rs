@@ -27,22 +27,24 @@ use metadata::{Delta, Refused};
 use replica::{Read, Replica};
 use sessions::Sessions;
 use std::collections::{BTreeMap, VecDeque};
-use types::{ErrorCode, PartitionIndex, Text, TopicPartition, Uuid};
+use types::memory::{Lease, Pool, SETTING};
+use types::{ErrorCode, PartitionIndex, Text, TopicPartition, Uuid, fair_share};
 use waiters::Waiter;
 
 /// Above this memory for its share partitions, a shard loads no more of them and puts no new records in flight. Above
 /// twice as much it also rejects acknowledgements that split a range.
 const BYTES_MAX: usize = 64 << 20;
+/// While the memory of groups is scarce, a share group gets the allowance of one among this many on each shard.
+const SCARCE_GROUPS: usize = 4;
 const CACHED_GROUPS_MAX: usize = 256;
 
-#[derive(Default)]
 pub(crate) struct Shares {
     pub sessions: Sessions,
     ids: BTreeMap<Key, HostedId>,
     hosted: BTreeMap<HostedId, Hosted>,
     waiters: BTreeMap<u64, Waiter>,
     events: VecDeque<(HostedId, Event)>,
-    bytes: usize,
+    memory: Lease,
     counters: ShareCounters,
     /// Every response has its group's lock duration, and resolving group configs costs more than the rest of a fetch.
     lock_durations_ms: BTreeMap<Text, i32>,
@@ -66,6 +68,19 @@ pub(crate) enum Event {
 }
 
 impl Shares {
+    pub fn new(context: &Context) -> Shares {
+        Shares {
+            sessions: Sessions::new(&context.node.memory, context.node.data_shard_count().into()),
+            ids: BTreeMap::new(),
+            hosted: BTreeMap::new(),
+            waiters: BTreeMap::new(),
+            events: VecDeque::new(),
+            memory: context.node.memory.lease(Pool::Groups),
+            counters: ShareCounters::default(),
+            lock_durations_ms: BTreeMap::new(),
+        }
+    }
+
     pub fn next_event(&mut self) -> Option<(HostedId, Event)> {
         self.events.pop_front()
     }
@@ -174,7 +189,7 @@ impl Shares {
         let id = self.id_of(member, partition).ok_or_else(not_loaded)?;
         let hosted = self.hosted.get_mut(&id).ok_or_else(not_loaded)?;
         let state = hosted.state.as_mut().ok_or_else(not_loaded)?;
-        if self.bytes > 2 * BYTES_MAX && state.would_split(acknowledgements) {
+        if self.memory.bytes() > 2 * BYTES_MAX && state.would_split(acknowledgements) {
             return Err(out_of_memory());
         }
         self.counters.expired += state.expire_locks(context.now.at);
@@ -254,6 +269,7 @@ impl Shares {
             Some(id) => id,
             None if self.is_full() => return Err(out_of_memory()),
             None => {
+                self.check_share(context, &member.group)?;
                 let (id, key) = (HostedId(context.next_id()), Key { group: member.group.clone(), partition });
                 self.ids.insert(key.clone(), id);
                 self.hosted.insert(id, Hosted::new(key, leader_epoch));
@@ -290,7 +306,7 @@ impl Shares {
             context.reset_timer(&mut hosted.timer, at, Deadline::Share(Timer(id.0)));
         }
         let bytes = hosted.bytes();
-        self.bytes = self.bytes - std::mem::replace(&mut hosted.counted_bytes, bytes) + bytes;
+        self.memory.resize(self.memory.bytes() - std::mem::replace(&mut hosted.counted_bytes, bytes) + bytes);
         woken.into_iter().for_each(|waiter| self.wake(context, waiter, Outcome::Changed));
     }
 
@@ -298,7 +314,7 @@ impl Shares {
     fn evict(&mut self, context: &mut Context, replicas: &mut Replicas, id: HostedId, why: &Refused) {
         let Some(mut hosted) = self.hosted.remove(&id) else { return };
         self.ids.remove(&hosted.key);
-        self.bytes -= hosted.counted_bytes;
+        self.memory.resize(self.memory.bytes() - hosted.counted_bytes);
         if let Some(at) = hosted.timer {
             context.cancel_timer(at, Deadline::Share(Timer(id.0)));
         }
@@ -310,7 +326,21 @@ impl Shares {
     }
 
     fn is_full(&self) -> bool {
-        self.bytes > BYTES_MAX
+        self.memory.bytes() > BYTES_MAX
+    }
+
+    /// Refuses another share partition to a group that holds more than its share of a scarce pool.
+    fn check_share(&self, context: &Context, group: &Text) -> Result<(), Refused> {
+        let budget = self.memory.budget();
+        let owners = SCARCE_GROUPS * usize::from(context.node.data_shard_count());
+        let held = || self.ids_of_group(group).iter().map(|id| self.hosted[id].counted_bytes).sum::<usize>();
+        if !fair_share::is_scarce(budget, Pool::Groups) || held() <= fair_share::allowance(budget, Pool::Groups, owners)
+        {
+            return Ok(());
+        }
+        budget.count_refusal(Pool::Groups);
+        let message = format!("the broker has no memory for another partition of this share group; raise {SETTING}");
+        Err(Refused { message, ..out_of_memory() })
     }
 
     fn id_of(&self, member: &Member, partition: TopicPartition) -> Option<HostedId> {

@@ -7,6 +7,8 @@ use crate::interface::ConnId;
 use crate::interface::share::{Member, SessionId, SessionUpdate, SessionView};
 use metadata::Refused;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use types::memory::{Budget, Lease, Pool, SETTING};
 use types::{ErrorCode, TopicPartition};
 
 /// Most memory for the share sessions of a shard.
@@ -14,11 +16,12 @@ const BYTES_MAX: usize = 32 << 20;
 const SESSION_BYTES: usize = 768;
 const PARTITION_BYTES: usize = 48;
 
-#[derive(Default)]
 pub(crate) struct Sessions {
     by_member: BTreeMap<Member, Session>,
     by_connection: BTreeMap<(ConnId, u64), Member>,
-    bytes: usize,
+    memory: Lease,
+    /// What this shard may hold even if fetch sessions have filled the pool. Unlike those, a share session is not optional.
+    reserved_bytes: usize,
 }
 
 struct Session {
@@ -32,6 +35,15 @@ struct Session {
 }
 
 impl Sessions {
+    pub fn new(budget: &Arc<Budget>, shards: usize) -> Sessions {
+        Sessions {
+            by_member: BTreeMap::new(),
+            by_connection: BTreeMap::new(),
+            memory: budget.lease(Pool::Sessions),
+            reserved_bytes: budget.max(Pool::Sessions) / 4 / shards.max(1),
+        }
+    }
+
     pub fn count(&self) -> usize {
         self.by_member.len()
     }
@@ -46,9 +58,9 @@ impl Sessions {
         let session =
             Session { id, connection, epoch: 1, fetches: 0, partitions: partitions.iter().copied().collect() };
         let replaced = self.by_member.get(member).map_or(0, |replaced| replaced.bytes(member));
-        check_memory(self.bytes - replaced + session.bytes(member))?;
+        check_memory(&self.memory, self.reserved_bytes, session.bytes(member).saturating_sub(replaced))?;
         self.remove(member);
-        self.bytes += session.bytes(member);
+        self.memory.resize(self.memory.bytes() + session.bytes(member));
         let view = session.view(true);
         self.by_connection.insert((connection, id.number), member.clone());
         self.by_member.insert(member.clone(), session);
@@ -66,13 +78,13 @@ impl Sessions {
             return Err(Refused::new(ErrorCode::INVALID_SHARE_SESSION_EPOCH, message));
         }
         let new = update.added.iter().filter(|partition| !session.partitions.contains(partition)).count();
-        check_memory(self.bytes + new * PARTITION_BYTES)?;
-        self.bytes -= session.bytes(member);
+        check_memory(&self.memory, self.reserved_bytes, new * PARTITION_BYTES)?;
+        let others = self.memory.bytes() - session.bytes(member);
         session.partitions.extend(&update.added);
         for partition in &update.forgotten {
             session.partitions.remove(partition);
         }
-        self.bytes += session.bytes(member);
+        self.memory.resize(others + session.bytes(member));
         session.epoch = session.epoch.checked_add(1).unwrap_or(1);
         session.fetches = session.fetches.wrapping_add(update.is_fetch.into());
         Ok(Some(session.view(update.is_fetch)))
@@ -98,7 +110,7 @@ impl Sessions {
     fn remove(&mut self, member: &Member) -> Option<Session> {
         let session = self.by_member.remove(member)?;
         self.by_connection.remove(&(session.connection, session.id.number));
-        self.bytes -= session.bytes(member);
+        self.memory.resize(self.memory.bytes() - session.bytes(member));
         Some(session)
     }
 }
@@ -117,12 +129,14 @@ impl Session {
     }
 }
 
-fn check_memory(bytes: usize) -> Result<(), Refused> {
-    if bytes <= BYTES_MAX {
+fn check_memory(held: &Lease, reserved_bytes: usize, more_bytes: usize) -> Result<(), Refused> {
+    let bytes = held.bytes() + more_bytes;
+    if bytes <= BYTES_MAX && (bytes <= reserved_bytes || more_bytes <= held.budget().free(Pool::Sessions)) {
         return Ok(());
     }
+    held.budget().count_refusal(Pool::Sessions);
     let message = format!(
-        "share sessions would exceed their limit of {} MiB per shard; use fewer consumers or partitions",
+        "share sessions would exceed their part of {SETTING}, or {} MiB per shard; use fewer consumers or partitions",
         BYTES_MAX >> 20
     );
     Err(Refused::new(ErrorCode::SHARE_SESSION_LIMIT_REACHED, message))
@@ -145,7 +159,7 @@ mod tests {
     fn memory_is_bounded_and_returned() {
         let partition = |index| TopicPartition { topic: Uuid([1; 16]), partition: PartitionIndex(index) };
         let many: Vec<_> = (0..100_000).map(partition).collect();
-        let mut sessions = Sessions::default();
+        let mut sessions = Sessions::new(&Budget::new(1 << 30), 1);
         let opened = (0..10).take_while(|number| open(&mut sessions, *number, &many).is_ok()).count();
         assert_eq!(opened, 6);
         open(&mut sessions, 9, &[]).unwrap();
@@ -154,12 +168,23 @@ mod tests {
         assert_eq!(sessions.close_connection(ConnId(0)).len(), 1);
         assert!(sessions.update(&member(9), &update).unwrap().is_some());
         (0..10).for_each(|number| drop(sessions.close_connection(ConnId(number))));
-        assert_eq!((sessions.count(), sessions.bytes, sessions.by_connection.len()), (0, 0, 0));
+        assert_eq!((sessions.count(), sessions.memory.bytes(), sessions.by_connection.len()), (0, 0, 0));
+    }
+
+    #[test]
+    fn a_full_pool_leaves_a_reserve_and_the_open_sessions_working() {
+        let budget = Budget::new(2_000_000);
+        let _fetch_sessions = budget.charge(Pool::Sessions, 100_000);
+        let mut sessions = Sessions::new(&budget, 1);
+        assert_eq!((0..100).take_while(|number| open(&mut sessions, *number, &[]).is_ok()).count(), 32);
+        assert_eq!(budget.refusals(Pool::Sessions), 1);
+        let update = SessionUpdate { epoch: 1, ..SessionUpdate::default() };
+        assert!(sessions.update(&member(0), &update).unwrap().is_some());
     }
 
     #[test]
     fn the_epoch_wraps_to_one() {
-        let mut sessions = Sessions::default();
+        let mut sessions = Sessions::new(&Budget::new(1 << 30), 1);
         open(&mut sessions, 0, &[]).unwrap();
         sessions.by_member.get_mut(&member(0)).unwrap().epoch = i32::MAX;
         for epoch in [i32::MAX, 1, 2] {

@@ -89,6 +89,9 @@ fn remedy(kind: &str) -> &'static str {
         "dead_letters" => "Create or fix the group's dead-letter topic.",
         "share_state" => "Start the brokers that have the replicas of `__share_group_state`.",
         "share_memory" => "Use fewer share groups or partitions, or add brokers.",
+        "client_state" => {
+            "Make the named application reuse its producers, groups or ids, or raise `vltava.memory.bytes`."
+        }
         "expired_offsets" => "Reset the offsets of these groups before their consumers restart.",
         _ if kind.starts_with("remote_") => "See the table of warnings in the manual's page on tiered storage.",
         _ => "Check this broker's log, and the table of health checks in the manual's page on monitoring.",

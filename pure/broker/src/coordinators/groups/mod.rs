@@ -157,6 +157,10 @@ impl Groups {
         self.host.machines().flat_map(metrics).collect()
     }
 
+    pub(crate) fn memory_issue(&self, context: &Context) -> Option<HealthIssue> {
+        self.host.memory_issue(context, "Delete unused groups, or lower offsets.retention.minutes")
+    }
+
     /// Names the groups whose offsets expired recently.
     pub(crate) fn health_issues(&self, context: &Context) -> Option<HealthIssue> {
         let is_recent = |expired: &&Expired| context.now.wall.0 - expired.at.0 < EXPIRY_WARNING_MS;

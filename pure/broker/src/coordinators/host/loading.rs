@@ -11,8 +11,8 @@ use record::{Batches, EndTransaction};
 use replica::{Isolation, Read};
 use types::{Offset, PartitionIndex, TopicPartition};
 
-/// The size of one read while loading.
-const LOAD_BYTES: u32 = 4 << 20;
+/// The size of one read while loading. It is replayed in one turn, and all coordinators of a broker may load at once.
+const LOAD_BYTES: u32 = 256 << 10;
 
 impl<M: HostedCoordinator> Host<M> {
     /// Starts loading the coordinator of a partition that this shard now leads.
@@ -28,7 +28,8 @@ impl<M: HostedCoordinator> Host<M> {
         };
         let state = State::Loading(replica.log().map_or(Offset::ZERO, log::Log::start_offset));
         self.generation += 1;
-        self.hosted.insert(partition.partition, Hosted { machine, state, generation: self.generation });
+        let memory = context.node.memory.lease(M::POOL);
+        self.hosted.insert(partition.partition, Hosted { machine, memory, state, generation: self.generation });
         self.load(context, replicas, partition);
     }
 
@@ -54,6 +55,7 @@ impl<M: HostedCoordinator> Host<M> {
         let (Some(hosted), Some(replica)) = (self.hosted.get_mut(&index), replicas.leader(partition)) else {
             return;
         };
+        hosted.charge();
         let State::Loading(offset) = hosted.state else {
             return;
         };

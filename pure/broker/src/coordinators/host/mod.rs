@@ -5,6 +5,7 @@
 
 mod batches;
 mod loading;
+mod memory;
 
 use crate::context::{Context, Deadline};
 use crate::interface::Level;
@@ -16,6 +17,7 @@ use batches::append_batch;
 use coordinator::Machine;
 use coordinator::machine::{Decision, Record, Token};
 use std::collections::{BTreeMap, VecDeque};
+use types::memory::{Lease, Pool};
 use types::{ErrorCode, Instant, NodeId, Offset, PartitionIndex, TopicPartition};
 
 /// Connects a state machine to its topic, timer and outcome type.
@@ -24,6 +26,8 @@ pub(crate) trait HostedCoordinator: Machine {
     const TOPIC: &'static str;
     /// The timer for its timeouts.
     const DUE: Deadline;
+    /// The pool that its state is charged to.
+    const POOL: Pool = Pool::Groups;
     /// The setting that limits how long a reply waits for its records to be committed.
     const COMMIT_TIMEOUT: &'static str = "offsets.commit.timeout.ms";
 
@@ -56,6 +60,7 @@ struct Committing<M: HostedCoordinator> {
 
 struct Hosted<M> {
     machine: M,
+    memory: Lease,
     state: State,
     /// Distinguishes this machine from those of earlier leaderships of its partition.
     generation: u64,
@@ -99,7 +104,7 @@ impl<M: HostedCoordinator> Host<M> {
         command: M::Command,
         to: ReplyTo,
     ) -> Option<Outcome> {
-        let Some(hosted) = self.hosted.get_mut(&partition) else {
+        let Some(hosted) = self.hosted.get(&partition) else {
             // If this node leads the partition, its log is still being opened.
             let code = match leader_of::<M>(context, partition) == Some(context.node.id) {
                 true => ErrorCode::COORDINATOR_LOAD_IN_PROGRESS,
@@ -112,6 +117,10 @@ impl<M: HostedCoordinator> Host<M> {
             State::Loading(_) => return Some(Outcome::refused(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, "")),
             State::Broken => return Some(Outcome::refused(ErrorCode::COORDINATOR_NOT_AVAILABLE, "")),
         }
+        if let Some(refusal) = self.refusal(context, partition, &command) {
+            return Some(refusal);
+        }
+        let hosted = self.hosted.get_mut(&partition).expect("it was found above");
         let token = context.next_id();
         context.waits.insert(token, Waiting { to, wait: Wait::Coordinator });
         let decision = hosted.machine.decide(context.now, token, command);
@@ -183,6 +192,7 @@ impl<M: HostedCoordinator> Host<M> {
             let decision = machine.go_on(context.now, next);
             rest.extend(self.carry_out_one(context, replicas, partition, decision));
         }
+        self.hosted.get_mut(&partition).into_iter().for_each(Hosted::charge);
         self.schedule(context, partition);
     }
 

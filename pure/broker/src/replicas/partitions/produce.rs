@@ -9,7 +9,7 @@ use coordinator::machine::Producer;
 use log::Admission;
 use metadata::names::CONSUMER_OFFSETS;
 use record::{EndTransaction, Header};
-use replica::{Acks, Appended, Origin};
+use replica::{Acks, Appended, Origin, Replica};
 use types::{ErrorCode, Instant, ProducerId, TopicPartition};
 
 impl Replicas {
@@ -26,7 +26,11 @@ impl Replicas {
         let all = acknowledge.is_some_and(|acknowledge| acknowledge.all);
         let acks = if all { Acks::All } else { Acks::Leader };
         let inspected = self.schemas.inspected.as_ref();
-        let appended = match replica.append_inspected(now, (records, inspected), Origin::Client, acks) {
+        let producer_count = |replica: &Replica| replica.log().map(log::Log::producer_count);
+        let producers = producer_count(replica);
+        let admitted = self.producer_memory.admit(context, partition, replica, &records);
+        let append = |()| replica.append_inspected(now, (records, inspected), Origin::Client, acks);
+        let appended = match admitted.and_then(append) {
             Ok(appended) => appended,
             Err(rejected) => {
                 if replica.is_checking_leadership() {
@@ -41,6 +45,10 @@ impl Replicas {
                 return Some(Outcome::Rejected { rejected, log_start_offset });
             }
         };
+        if producer_count(replica) != producers {
+            self.producer_memory.refresh(partition, Some(replica));
+            context.metrics.producer_began(partition.topic);
+        }
         let committed = appended.end_offset <= replica.high_watermark();
         // acks=1 covers only the leader's copy, which must be synced if `flush.messages=1`.
         let syncs = replica.log().is_some_and(|log| log.config().flush_messages == 1);

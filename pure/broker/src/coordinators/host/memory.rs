@@ -1,0 +1,82 @@
+//! Charges the coordinators' state to the memory budget, and refuses new state of the heaviest users when memory is scarce.
+
+use crate::context::Context;
+use crate::coordinators::host::{Host, Hosted, HostedCoordinator};
+use crate::interface::metrics::HealthIssue;
+use crate::interface::operation::Outcome;
+use coordinator::holdings::{Family, Growth, Holdings};
+use types::memory::SETTING;
+use types::{ErrorCode, PartitionIndex, Text, fair_share};
+
+/// What a new group or transactional id is expected to take.
+const NAME_BYTES: usize = 2048;
+/// The members of an existing group may always take this fraction of the pool.
+const MEMBERS_DIVISOR: usize = 64;
+/// The most families of each coordinator among which the health check looks for the largest.
+const COMPARED_FAMILIES_MAX: usize = 256;
+
+impl<M: HostedCoordinator> Hosted<M> {
+    pub(super) fn charge(&mut self) {
+        self.memory.resize(self.machine.holdings().map_or(0, Holdings::bytes));
+    }
+}
+
+impl<M: HostedCoordinator> Host<M> {
+    /// The refusal of a command for whose new state there is no memory.
+    pub(super) fn refusal(
+        &self,
+        context: &Context,
+        partition: PartitionIndex,
+        command: &M::Command,
+    ) -> Option<Outcome> {
+        let budget = &context.node.memory;
+        if !fair_share::is_scarce(budget, M::POOL) {
+            return None;
+        }
+        let (fits, what) = match self.hosted.get(&partition)?.machine.growth(command)? {
+            Growth::Name(name) => {
+                let families: usize = self.holdings().map(|holdings| holdings.families().len()).sum();
+                let owners = families * usize::from(context.node.data_shard_count());
+                let held = self.family(&Text::from(fair_share::family(name))).bytes;
+                (held + NAME_BYTES <= fair_share::allowance(budget, M::POOL, owners), M::KIND)
+            }
+            Growth::Member { group_bytes } => {
+                (group_bytes <= (budget.free(M::POOL) / 2).max(budget.max(M::POOL) / MEMBERS_DIVISOR), "member")
+            }
+        };
+        if fits {
+            return None;
+        }
+        budget.count_refusal(M::POOL);
+        let message = format!("the coordinator has no memory for a new {what}; delete unused ones, or raise {SETTING}");
+        // Java and librdkafka look the coordinator up again and retry, with every API that can get here.
+        Some(Outcome::refused(ErrorCode::COORDINATOR_NOT_AVAILABLE, message))
+    }
+
+    /// Warns that the pool is nearly full. Only the shards that hold a substantial part report.
+    pub(crate) fn memory_issue(&self, context: &Context, remedy: &str) -> Option<HealthIssue> {
+        let budget = &context.node.memory;
+        let substantial = budget.used(M::POOL) / 4 / usize::from(context.node.data_shard_count()).max(1);
+        if !budget.is_nearly_full(M::POOL) || self.holdings().map(Holdings::bytes).sum::<usize>() < substantial {
+            return None;
+        }
+        let compared = self.holdings().flat_map(|holdings| holdings.families().iter().take(COMPARED_FAMILIES_MAX));
+        let (prefix, _) = compared.max_by_key(|(_, family)| family.bytes)?;
+        let text = format!(
+            "{}; those named `{prefix}*` take the most, and there are at least {}. {remedy}",
+            fair_share::describe(budget, M::POOL, &format!("{}s", M::KIND)),
+            self.family(prefix).names
+        );
+        Some(HealthIssue::note("client_state", text))
+    }
+
+    fn holdings(&self) -> impl Iterator<Item = &Holdings> {
+        self.machines().filter_map(M::holdings)
+    }
+
+    /// Over this shard's coordinators.
+    fn family(&self, prefix: &Text) -> Family {
+        let add = |sum: Family, one: &Family| Family { names: sum.names + one.names, bytes: sum.bytes + one.bytes };
+        self.holdings().filter_map(|holdings| holdings.families().get(prefix)).fold(Family::default(), add)
+    }
+}

@@ -1,0 +1,176 @@
+//! The limits of the state that clients create: a flood is refused, and its neighbors and the existing state keep working.
+
+use crate::brokers::Brokers;
+use crate::requests::{create, produce};
+use broker::ConnId;
+use log::MemoryDisk;
+use record::{Builder, Template};
+use types::{ErrorCode, ProducerEpoch, ProducerId, Sequence, Text, Timestamp};
+use wire::*;
+
+const UNAVAILABLE: ErrorCode = ErrorCode::COORDINATOR_NOT_AVAILABLE;
+
+struct Subject {
+    world: Brokers,
+    connection: ConnId,
+}
+
+impl Subject {
+    fn start(disk: MemoryDisk, memory_bytes: &str) -> Subject {
+        let settings = [
+            ("vltava.memory.bytes", memory_bytes),
+            ("offsets.topic.num.partitions", "3"),
+            ("transaction.state.log.num.partitions", "3"),
+            ("producer.id.expiration.ms", "60000"),
+            ("producer.id.expiration.check.interval.ms", "1000"),
+        ];
+        let mut world = Brokers::single(disk, 1, &settings);
+        world.sleep_ms(2000);
+        Subject { connection: world.connect(1), world }
+    }
+
+    fn new() -> Subject {
+        let mut subject = Subject::start(MemoryDisk::new(1), "4000000");
+        ["flood", "orders"].into_iter().for_each(|topic| create(&mut subject.world, topic, 1));
+        for key_type in [0, 1] {
+            let find = FindCoordinatorRequest { coordinator_keys: vec!["a".into()], key_type, ..Default::default() };
+            subject.world.exchange(subject.connection, 4, &find);
+        }
+        subject.world.sleep_ms(1000);
+        subject
+    }
+
+    /// With a budget that the stored state exceeds.
+    fn restart_smaller(self) -> Subject {
+        Subject::start(self.world.shut_down(), "3000000")
+    }
+
+    fn send(&mut self, topic: &str, producer: i64, sequence: i32) -> Result<i64, ErrorCode> {
+        let (producer_id, producer_epoch, base_sequence) = (ProducerId(producer), ProducerEpoch(0), Sequence(sequence));
+        let mut builder = Builder::new(Template { producer_id, producer_epoch, base_sequence, ..Template::default() });
+        builder.append(Timestamp(self.world.now.wall.0), None, Some(b"v"), &[]);
+        let produced = self.world.exchange(self.connection, 9, &produce(topic, 0, -1, builder.finish()));
+        let partition = &produced.responses[0].partition_responses[0];
+        if partition.error_code.is_ok() { Ok(partition.base_offset) } else { Err(partition.error_code) }
+    }
+
+    fn commit(&mut self, group: &str) -> ErrorCode {
+        let partitions = vec![offset_commit_request::OffsetCommitRequestPartition::default()];
+        let topic =
+            offset_commit_request::OffsetCommitRequestTopic { name: "orders".into(), partitions, ..Default::default() };
+        let (group_id, topics) = (Text::from(group), vec![topic]);
+        let commit = OffsetCommitRequest { group_id, generation_id_or_member_epoch: -1, topics, ..Default::default() };
+        self.world.exchange(self.connection, 8, &commit).topics[0].partitions[0].error_code
+    }
+
+    fn heartbeat(&mut self, group: &str, member: usize, member_epoch: i32) -> ErrorCode {
+        let request = ConsumerGroupHeartbeatRequest {
+            group_id: Text::from(group),
+            member_id: format!("member-{member}").into(),
+            member_epoch,
+            rebalance_timeout_ms: 10_000,
+            subscribed_topic_names: Some(vec!["orders".into()]),
+            topic_partitions: Some(Vec::new()),
+            ..Default::default()
+        };
+        self.world.exchange(self.connection, 1, &request).error_code
+    }
+
+    fn join_classic(&mut self, group: &str) -> ErrorCode {
+        let protocol = join_group_request::JoinGroupRequestProtocol { name: "range".into(), ..Default::default() };
+        let request = JoinGroupRequest {
+            group_id: Text::from(group),
+            session_timeout_ms: 10_000,
+            rebalance_timeout_ms: 10_000,
+            protocol_type: "consumer".into(),
+            protocols: vec![protocol],
+            ..Default::default()
+        };
+        self.world.exchange(self.connection, 5, &request).error_code
+    }
+
+    fn init(&mut self, id: &str) -> ErrorCode {
+        let transactional_id = Some(Text::from(id));
+        let request = InitProducerIdRequest { transactional_id, transaction_timeout_ms: 1000, ..Default::default() };
+        self.world.exchange(self.connection, 2, &request).error_code
+    }
+
+    fn warnings(&mut self) -> String {
+        let issues = self.world.health_issues(1).into_iter().filter(|issue| issue.kind == "client_state");
+        issues.map(|issue| issue.text).collect()
+    }
+
+    /// Adds state until it is refused, which must come after a warning. Returns how often it succeeded.
+    fn flood(&mut self, refusal: ErrorCode, add: impl Fn(&mut Subject, usize) -> ErrorCode) -> usize {
+        let mut warned_at = None;
+        for count in 0..5000 {
+            let code = add(self, count);
+            if !code.is_ok() {
+                assert_eq!(code, refusal);
+                assert!(warned_at.is_some_and(|at| at < count * 19 / 20), "{warned_at:?} of {count}");
+                return count;
+            }
+            warned_at = warned_at.or_else(|| (!self.warnings().is_empty()).then_some(count));
+        }
+        panic!("nothing was refused");
+    }
+}
+
+#[test]
+fn a_flood_of_producer_ids_is_refused_until_they_expire() {
+    const RETRY: ErrorCode = ErrorCode::NOT_ENOUGH_REPLICAS;
+    let mut subject = Subject::new();
+    let send = |subject: &mut Subject, id: usize| subject.send("flood", id.try_into().unwrap(), 0);
+    let count = subject.flood(RETRY, |subject, id| send(subject, id).err().unwrap_or(ErrorCode::NONE));
+    assert!(subject.warnings().contains(&format!("topic flood has the most, at least {count}.")));
+    assert_eq!(subject.world.observe(1)[0].producer_ids, [(Text::from("flood"), count)]);
+
+    let (mut subject, end) = (subject.restart_smaller(), i64::try_from(count).unwrap());
+    assert_eq!(
+        [subject.send("flood", 7, 0), subject.send("flood", 7, 1)],
+        [Ok(7), Ok(end)],
+        "a retry, and a new batch"
+    );
+    assert_eq!(subject.send("orders", 9000, 0), Ok(0));
+    subject.world.sleep_ms(50_000);
+    assert_eq!(subject.send("flood", 9001, 0), Err(RETRY));
+    subject.world.sleep_ms(15_000);
+    assert_eq!(subject.warnings(), "");
+    assert_eq!(subject.send("flood", 9001, 1), Err(RETRY), "it must not overtake the refused batch");
+    assert_eq!([subject.send("flood", 9001, 0), subject.send("flood", 9001, 1)], [Ok(end + 1), Ok(end + 2)]);
+}
+
+#[test]
+fn a_flood_of_groups_is_refused_until_they_are_deleted() {
+    let mut subject = Subject::new();
+    let count = subject.flood(UNAVAILABLE, |subject, number| subject.commit(&format!("job-{number}")));
+    assert!(subject.warnings().contains(&format!("`job-*` take the most, and there are at least {count}.")));
+    assert_eq!([subject.heartbeat("job-999", 0, 0), subject.join_classic("job-999")], [UNAVAILABLE; 2]);
+    assert_eq!([subject.commit("billing"), subject.heartbeat("shipping", 0, 0)], [ErrorCode::NONE; 2]);
+
+    let mut subject = subject.restart_smaller();
+    assert_eq!([subject.commit("job-1"), subject.heartbeat("job-2", 0, 0)], [ErrorCode::NONE; 2]);
+    assert_eq!(subject.join_classic("billing"), ErrorCode::MEMBER_ID_REQUIRED);
+    assert_eq!(subject.commit("job-999"), UNAVAILABLE);
+    let groups_names = (0..count).map(|number| format!("job-{number}").into()).collect();
+    subject.world.exchange(subject.connection, 2, &DeleteGroupsRequest { groups_names, ..Default::default() });
+    assert_eq!((subject.warnings(), subject.commit("job-999")), (String::new(), ErrorCode::NONE));
+}
+
+#[test]
+fn a_group_with_too_many_members_can_still_replace_them() {
+    let mut subject = Subject::new();
+    let count = subject.flood(UNAVAILABLE, |subject, member| subject.heartbeat("crowd", member, 0));
+    assert_eq!([subject.heartbeat("crowd", 0, -1), subject.heartbeat("crowd", count, 0)], [ErrorCode::NONE; 2]);
+    assert_eq!(subject.heartbeat("billing", 0, 0), ErrorCode::NONE);
+}
+
+#[test]
+fn a_flood_of_transactional_ids_is_refused() {
+    let mut subject = Subject::new();
+    subject.flood(UNAVAILABLE, |subject, number| subject.init(&format!("task-{number}")));
+    assert!(subject.warnings().contains("`task-*` take the most"));
+    assert_eq!(subject.init("payments"), ErrorCode::NONE);
+    let mut subject = subject.restart_smaller();
+    assert_eq!([subject.init("task-1"), subject.init("task-999")], [ErrorCode::NONE, UNAVAILABLE]);
+}
