@@ -1,6 +1,8 @@
-//! Computes consumer lag in records, and estimates it in seconds.
+//! Computes consumer lag in records and in seconds: the age of the oldest unread record, or an estimate until that was read.
 
+use super::unread::Found;
 use broker::MetricsSnapshot;
+use broker::log::Unread;
 use broker::types::{Offset, PartitionIndex, Text, Timestamp};
 use std::collections::{BTreeMap, VecDeque};
 
@@ -24,7 +26,7 @@ pub struct Watermarks {
 }
 
 impl Watermarks {
-    pub fn lags(&mut self, shards: &[MetricsSnapshot], now: Timestamp) -> Vec<Lag> {
+    pub fn lags(&mut self, shards: &[MetricsSnapshot], unread: &Found, now: Timestamp) -> Vec<Lag> {
         let partitions = shards.iter().flat_map(|shard| &shard.partitions);
         let ends: BTreeMap<(&Text, PartitionIndex), Offset> =
             partitions.map(|one| ((&one.topic, one.partition), one.high_watermark)).collect();
@@ -41,7 +43,12 @@ impl Watermarks {
                     samples
                 });
                 let records = u64::try_from(end.0.saturating_sub(committed.0)).unwrap_or(0);
-                let since = samples.iter().find(|(_, end)| end > committed).map(|(at, _)| now.0.saturating_sub(at.0));
+                let written_at = match unread.get(&(topic.clone(), *partition, *committed)) {
+                    Some((Unread::Since(at), _)) => Some(*at),
+                    Some((Unread::Nothing, _)) => None,
+                    None => samples.iter().find(|(_, end)| end > committed).map(|(at, _)| *at),
+                };
+                let since = written_at.map(|at| now.0.saturating_sub(at.0));
                 let seconds = since.filter(|_| records > 0).map_or(0, |ms| u64::try_from(ms / 1000).unwrap_or(0));
                 let (group, topic) = (group.group.clone(), topic.clone());
                 lags.push(Lag { group, topic, partition: *partition, records, seconds });
@@ -76,11 +83,33 @@ mod tests {
         MetricsSnapshot { partitions: vec![one], groups: vec![group], ..MetricsSnapshot::default() }
     }
 
+    #[tokio::test]
+    async fn after_an_offset_reset_the_lag_is_the_age_of_the_record() {
+        use vltava_client::batches::{Builder, Template};
+
+        let log_dir = std::env::temp_dir().join(format!("vltava-lag-{}", std::process::id()));
+        let mut builder = Builder::new(Template::default());
+        for second in [160, 900] {
+            builder.append(Timestamp(second * 1000), None, Some(b"v"), &[]);
+        }
+        std::fs::create_dir_all(log_dir.join("orders-0")).expect("the disk works");
+        std::fs::write(log_dir.join(format!("orders-0/{:020}.log", 0)), builder.finish()).expect("the disk works");
+
+        let (mut watermarks, unread) = (Watermarks::default(), super::super::unread::UnreadRecords::default());
+        for (committed, seconds) in [(2, 0), (0, 14 * 60), (1, 100)] {
+            let shards = [at(2, committed)];
+            unread.refresh(&shards, vec![log_dir.clone()]).await;
+            assert_eq!(watermarks.lags(&shards, &unread.found(), Timestamp(1_000_000))[0].seconds, seconds);
+        }
+        assert_eq!(unread.found().len(), 1, "it forgets the earlier positions");
+        std::fs::remove_dir_all(log_dir).expect("it exists");
+    }
+
     #[test]
     fn lag_in_seconds_is_the_age_of_the_first_unconsumed_record() {
         let mut history = Watermarks::default();
         let mut lag = |seconds: i64, end, committed| {
-            let lags = history.lags(&[at(end, committed)], Timestamp(seconds * 1000));
+            let lags = history.lags(&[at(end, committed)], &Found::new(), Timestamp(seconds * 1000));
             (lags[0].records, lags[0].seconds)
         };
         assert_eq!(lag(100, 10, 10), (0, 0));
