@@ -80,9 +80,10 @@ fn no_planted_secret_or_record_is_in_the_bundle() {
         let text = text.replace("HOME", &home).replace("SECOND", &second).replace("MOCK", &mock);
         text.replace("PEM_KEY", &pem_key.replace('\n', " ")).replace("PEM_CHAIN", &pem_chain.replace('\n', " "))
     };
+    let authorizer = AUTHORIZER.replace("User:root", "User:root;User:bob");
     // Only a node that has run before starts with a bucket that it cannot use.
-    node.start(&[&fill(SETTINGS), AUTHORIZER]);
-    node.start(&[&fill(SETTINGS), AUTHORIZER, &fill(BUCKET)]);
+    node.start(&[&fill(SETTINGS), &authorizer]);
+    node.start(&[&fill(SETTINGS), &authorizer, &fill(BUCKET)]);
     let mut secrets = vec![MARK.to_owned()];
     secrets.extend(pem_key.lines().filter(|line| line.len() == 64).map(str::to_owned));
 
@@ -118,7 +119,8 @@ fn no_planted_secret_or_record_is_in_the_bundle() {
     }
     secrets.extend(tokens.iter().filter_map(|token| token.rsplit('.').next()).map(str::to_owned));
 
-    node.run(&format!("vltava doctor --bundle report.tar.gz {AS_ROOT} -X ssl.key.password=PLANTED-own"));
+    let as_bob = AS_ROOT.replace("username=root", "username=bob").replace("password=root", "password=PLANTED-jaas");
+    node.run(&format!("vltava doctor --bundle report.tar.gz {as_bob}"));
     let all = node.run("tar -xzOf report.tar.gz");
     for secret in secrets {
         assert_eq!(all.lines().find(|line| line.contains(&secret)), None, "{secret}");
