@@ -12,6 +12,7 @@ import java.util.Collection;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Properties;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
@@ -21,6 +22,9 @@ import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 import java.util.stream.Collectors;
 import java.util.stream.IntStream;
+import java.util.stream.Stream;
+import org.apache.kafka.clients.admin.Admin;
+import org.apache.kafka.clients.admin.TransactionState;
 import org.apache.kafka.clients.consumer.CommitFailedException;
 import org.apache.kafka.clients.consumer.ConsumerRebalanceListener;
 import org.apache.kafka.clients.consumer.ConsumerRecords;
@@ -31,6 +35,7 @@ import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.clients.producer.RecordMetadata;
 import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.errors.InvalidTxnStateException;
 import org.apache.kafka.common.errors.RebalanceInProgressException;
 import org.apache.kafka.common.serialization.Serdes;
 import org.apache.kafka.common.serialization.StringDeserializer;
@@ -41,7 +46,8 @@ import org.apache.kafka.streams.errors.StreamsUncaughtExceptionHandler.StreamThr
 import org.apache.kafka.streams.state.BuiltInDslStoreSuppliers;
 
 /**
- * The continuous load of a live migration. Any error that reaches a client ends the process with status 1.
+ * The continuous load of a live migration. Any error that reaches a client ends the process with status 1,
+ * except the one that {@code commit} describes.
  *
  * <p>The arguments are the group types that the cluster supports, and the property {@code interval.ms} is the time between writes.
  * The files are in the working directory:
@@ -60,6 +66,7 @@ public final class LiveLoad {
     private static final String ORDERS = "live-orders";
     private static final String TABLE = "live-table";
     private static final String COUNTS = "live-counts";
+    private static final String TRANSACTIONAL_ID = "live-transactions";
     private static final int PARTITIONS = 3;
     private static final Duration INTERVAL = Duration.ofMillis(Long.getLong("interval.ms"));
 
@@ -159,31 +166,57 @@ public final class LiveLoad {
 
     /** Aborts every third transaction. */
     private static void transact() throws Exception {
-        try (var producer = new KafkaProducer<String, String>(options(Map.of("transactional.id", "live-transactions")))) {
-            producer.initTransactions();
-            for (long number = 0; !stopping; number++) {
-                String name = "\"transaction\":\"t" + number + "\"";
-                producer.beginTransaction();
-                Map<TopicPartition, Future<RecordMetadata>> results = new HashMap<>();
-                for (var partition : partitions(ORDERS)) {
-                    results.put(partition, send(producer, "transactions", partition, number, name));
-                }
-                producer.flush();
-                boolean commits = number % 3 != 1;
-                if (commits) {
-                    producer.commitTransaction();
-                    for (var result : results.entrySet()) {
-                        ENDS.put(result.getKey(), result.getValue().get().offset() + 1);
-                    }
-                } else {
-                    producer.abortTransaction();
-                }
-                log("transactions", "ended", name + ",\"committed\":" + commits);
-                progress("transactions", 0);
-                Thread.sleep(INTERVAL.toMillis());
+        var producer = transactionalProducer();
+        for (long number = 0; !stopping; number++) {
+            String name = "\"transaction\":\"t" + number + "\"";
+            producer.beginTransaction();
+            Map<TopicPartition, Future<RecordMetadata>> results = new HashMap<>();
+            for (var partition : partitions(ORDERS)) {
+                results.put(partition, send(producer, "transactions", partition, number, name));
             }
+            producer.flush();
+            boolean commits = number % 3 != 1;
+            if (!commits) {
+                producer.abortTransaction();
+            } else if (commit(producer)) {
+                for (var result : results.entrySet()) {
+                    ENDS.put(result.getKey(), result.getValue().get().offset() + 1);
+                }
+            } else {
+                // Its successor aborts the transaction.
+                producer.close(Duration.ZERO);
+                producer = transactionalProducer();
+                commits = false;
+            }
+            log("transactions", "ended", name + ",\"committed\":" + commits);
+            progress("transactions", 0);
+            Thread.sleep(INTERVAL.toMillis());
         }
+        producer.close();
         PRODUCING.countDown();
+    }
+
+    private static KafkaProducer<String, String> transactionalProducer() {
+        var producer = new KafkaProducer<String, String>(options(Map.of("transactional.id", TRANSACTIONAL_ID)));
+        producer.initTransactions();
+        return producer;
+    }
+
+    /**
+     * False if a former coordinator refused the commit. A Kafka node does so from its outdated state until it learns that it has been
+     * replaced. The current coordinator must still have the transaction.
+     */
+    private static boolean commit(KafkaProducer<String, String> producer) throws Exception {
+        try {
+            producer.commitTransaction();
+            return true;
+        } catch (InvalidTxnStateException error) {
+            try (var admin = Admin.create(options(Map.of()))) {
+                var state = admin.describeTransactions(List.of(TRANSACTIONAL_ID)).description(TRANSACTIONAL_ID).get().state();
+                require(state == TransactionState.ONGOING, "a commit failed with " + error + ", and the transaction is " + state);
+            }
+            return false;
+        }
     }
 
     private static Future<RecordMetadata> send(
@@ -244,6 +277,10 @@ public final class LiveLoad {
         options.putAll(Map.of("default.key.serde", Serdes.StringSerde.class, "default.value.serde", Serdes.StringSerde.class));
         try (var streams = new KafkaStreams(builder.build(), options); var reader = reader()) {
             streams.setUncaughtExceptionHandler(error -> {
+                // See `commit`. The counts still have to be exact.
+                if (Stream.iterate(error, Objects::nonNull, Throwable::getCause).anyMatch(InvalidTxnStateException.class::isInstance)) {
+                    return StreamThreadExceptionResponse.REPLACE_THREAD;
+                }
                 fail(error);
                 return StreamThreadExceptionResponse.SHUTDOWN_CLIENT;
             });

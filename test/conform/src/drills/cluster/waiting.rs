@@ -123,7 +123,7 @@ impl Cluster {
         Ok(sum.ok_or_else(|| format!("no node reports {prefix}"))?)
     }
 
-    fn http_get(&self, id: u16, path: &str) -> Outcome<String> {
+    pub fn http_get(&self, id: u16, path: &str) -> Outcome<String> {
         let port = self.site.port(self.nodes[&id].port + HTTP_OFFSET);
         let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
         stream.set_read_timeout(Some(Duration::from_secs(20)))?;

@@ -140,6 +140,7 @@ impl Migration<'_> {
             // Mistake: the node is still running.
             self.cluster.refuse(&takeover, "; stop it first")?;
         }
+        self.check_no_refused_commit(id)?;
         let start = now();
         self.cluster.stop(&[id])?;
         if is_first {
@@ -158,6 +159,17 @@ impl Migration<'_> {
         procedure::elect_preferred_leaders(self.cluster)?;
         self.clients.wait_progress(self.cluster)?;
         Ok(start..now())
+    }
+
+    /// The clients recover from INVALID_TXN_STATE, which a Kafka node returns just after it has been replaced as a coordinator.
+    /// A Vltava node must never return it.
+    fn check_no_refused_commit(&mut self, id: u16) -> Outcome {
+        if self.cluster.node(id)?.runs() == Implementation::Kafka {
+            return Ok(());
+        }
+        let metrics = self.cluster.wait("the metrics", |cluster| cluster.http_get(id, "/metrics"))?;
+        let refusal = metrics.lines().find(|line| line.contains("error=\"INVALID_TXN_STATE\""));
+        ensure(refusal.is_none(), format!("node {id} refused a transaction: {refusal:?}"))
     }
 
     /// Changes groups, topics and other metadata in the mixed cluster.
