@@ -70,6 +70,14 @@ pub trait LocalNode: Send + Sync {
     fn acls(&self) -> Option<&dyn LocalAcls> {
         None
     }
+    /// The part of the broker's memory budget that is for HTTP.
+    fn memory_bytes(&self) -> usize {
+        usize::MAX
+    }
+    /// Counts bytes against that part until the result is dropped.
+    fn charge_memory(&self, _bytes: usize) -> Box<dyn Send> {
+        Box::new(())
+    }
 }
 
 /// What the local broker knows about host-specific ACLs, whatever the user may describe.

@@ -13,7 +13,7 @@ use crate::reply::{self, Reply};
 use crate::report::Report;
 use crate::schemas::converter;
 use crate::sessions::{self, Sessions};
-use crate::slots::Slots;
+use crate::slots::{Share, Slot, Slots};
 use axum::body::Body;
 use axum::extract::Request;
 use axum::http::request::Parts;
@@ -80,6 +80,14 @@ impl Console {
         self.options.cluster.as_ref().expect("the guard refuses all requests without a cluster")
     }
 
+    pub fn take_slot(&self, user: Option<String>) -> Result<Slot, ApiError> {
+        self.slots.take(user, self.options.node.as_deref())
+    }
+
+    pub fn share(&self) -> Share {
+        Share::of(self.options.node.as_deref())
+    }
+
     async fn run(self: Rc<Console>, Work { request, peer, location, reply, permit }: Work) {
         let late = || {
             ApiError::unavailable(format!(
@@ -119,7 +127,7 @@ impl Console {
         if *effect == Effect::Write && self.options.is_read_only {
             return Err(ApiError::forbidden("the console is read-only"));
         }
-        let slot = has_records.then(|| self.slots.take(session.owner()).map(Rc::new)).transpose()?;
+        let slot = has_records.then(|| self.take_slot(session.owner()).map(Rc::new)).transpose()?;
         let body_bytes_max = if *has_records { RECORD_BODY_BYTES_MAX } else { BODY_BYTES_MAX };
         let params = Rc::new(params(&head, body, body_bytes_max).await?.only(parameters)?);
         *entry = Entry::call(peer, route, session.principal.clone(), &params);

@@ -15,10 +15,10 @@ mod zookeeper;
 
 pub use broker::log::checkpoint;
 pub use broker::schemas;
-pub use broker::types::limits;
+pub use broker::types::{limits, memory};
 pub use broker::{Found, LastUser, MetaProperties, PartitionFate, Recovery, acl, between_brokers, stored_topic_ids};
 pub use network::service;
-pub use observability::{extension, logging};
+pub use observability::{diagnostics, extension, logging};
 pub use offline::inspect;
 pub use offline::inspect::{bring_metadata, give_back, inspect};
 pub use offline::properties::read_meta_properties;

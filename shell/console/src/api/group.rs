@@ -99,7 +99,7 @@ async fn ages(call: &Call, group: &str, ranges: Ranges) -> BTreeMap<TopicPartiti
     if ranges.is_empty() || call.connection.denials.contains(&denial) {
         return ages;
     }
-    let Ok(_slot) = call.console.slots.take(call.session.owner()) else { return ages };
+    let Ok(_slot) = call.console.take_slot(call.session.owner()) else { return ages };
     let mut reader = call.connection.lag_consumer.take().map_or_else(|| Reader::new(call, usize::MAX, 10), Reader::of);
     let now = call.client().wall().0;
     let note = |topic_partition, record: vltava_client::ConsumedRecord| {

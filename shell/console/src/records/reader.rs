@@ -6,8 +6,6 @@ use crate::error::{ApiError, Doing};
 use std::time::{Duration, Instant};
 use vltava_client::{Consumed, ConsumedRecord, Consumer, ConsumerOptions, Error, Offset, Reset, TopicPartition};
 
-/// Shared among the partitions. A broker still returns one whole batch, however large.
-const FETCH_BYTES_MAX: usize = 16 << 20;
 /// The ranges that are read at once. Each call to a consumer takes time in proportion to its partitions, so pausing
 /// thousands one by one would block the thread for many seconds.
 const ASSIGNED_MAX: usize = 256;
@@ -33,12 +31,14 @@ impl Reader {
 
     pub fn with_isolation(call: &Call, partitions: usize, fetch_wait_ms: i32, read_committed: bool) -> Reader {
         let to_i32 = |bytes: usize| i32::try_from(bytes).unwrap_or(i32::MAX);
+        // Shared among the partitions. A broker still returns one whole batch, however large.
+        let fetch_bytes = call.console.share().fetch_bytes;
         Reader::of(call.client().consumer(ConsumerOptions {
             read_committed,
             reset: Reset::Earliest,
             fetch_wait_ms,
-            fetch_bytes_max: to_i32(FETCH_BYTES_MAX / 2),
-            partition_bytes_max: to_i32((FETCH_BYTES_MAX / partitions.max(1)).clamp(16 << 10, 1 << 20)),
+            fetch_bytes_max: to_i32(fetch_bytes / 2),
+            partition_bytes_max: to_i32((fetch_bytes / partitions.max(1)).clamp(16 << 10, 1 << 20)),
             poll_records_max: 2000,
             // Short reads would evict other consumers' sessions from the broker's cache.
             sessions: false,

@@ -16,7 +16,8 @@ const WAITING_MAX: usize = 8;
 const STACK_BYTES: usize = 8 << 20;
 
 type Job = Box<dyn for<'a> FnOnce(&'a mut Decoding) -> LocalFuture<'a, ()> + Send>;
-type Start = (Route, mpsc::Receiver<Job>);
+/// With the size of its cache.
+type Start = (Route, usize, mpsc::Receiver<Job>);
 
 /// It starts with its first job, and ends when this is dropped.
 #[derive(Default)]
@@ -63,7 +64,10 @@ impl Converter {
             Some(jobs) => jobs,
             None => {
                 let (thread, (jobs, queue)) = (self.call.console.schema_thread.sender()?, mpsc::channel(1));
-                thread.send((Route::of(&self.call), queue)).await.map_err(|_| failed())?;
+                thread
+                    .send((Route::of(&self.call), self.call.console.share().schema_bytes, queue))
+                    .await
+                    .map_err(|_| failed())?;
                 self.jobs.insert(jobs)
             }
         };
@@ -92,9 +96,9 @@ fn serve(mut starts: mpsc::Receiver<Start>) {
         Err(error) => return tracing::error!("cannot start the web console's runtime for schemas: {error}"),
     };
     runtime.block_on(async {
-        while let Some((route, mut jobs)) = starts.recv().await {
+        while let Some((route, cache_bytes, mut jobs)) = starts.recv().await {
             tokio::task::spawn_local(async move {
-                let mut decoding = Decoding::new(route.client());
+                let mut decoding = Decoding::new(route.client(), cache_bytes);
                 while let Some(job) = jobs.recv().await {
                     job(&mut decoding).await;
                 }

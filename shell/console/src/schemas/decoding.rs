@@ -47,8 +47,9 @@ fn has_header(part: Part, record: &ConsumedRecord) -> bool {
 }
 
 impl Decoding {
-    pub fn new(client: Result<RegistryClient, String>) -> Decoding {
-        Decoding { codec: client.map(Codec::new), looked_up: BTreeSet::new(), outage: None, turn_at: Instant::now() }
+    pub fn new(client: Result<RegistryClient, String>, cache_bytes: usize) -> Decoding {
+        let codec = client.map(|client| Codec::with_cache_bytes(client, cache_bytes));
+        Decoding { codec, looked_up: BTreeSet::new(), outage: None, turn_at: Instant::now() }
     }
 
     pub fn codec(&self) -> Result<&Codec, String> {

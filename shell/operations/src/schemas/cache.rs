@@ -25,7 +25,9 @@ impl<K: Ord + Clone, V> Cache<K, V> {
             Some((_, replaced)) => self.bytes -= replaced,
             None => self.order.push_back(key),
         }
+        // An entry above the limit is kept alone, because it would otherwise be parsed again for every record.
         while self.bytes > self.bytes_max
+            && self.order.len() > 1
             && let Some(oldest) = self.order.pop_front()
         {
             self.bytes -= self.entries.remove(&oldest).map_or(0, |(_, bytes)| bytes);
@@ -37,6 +39,15 @@ impl<K: Ord + Clone, V> Cache<K, V> {
 mod tests {
     use super::*;
     use proptest::prelude::*;
+
+    #[test]
+    fn an_entry_above_the_limit_is_kept_until_the_next() {
+        let mut cache = Cache::new(100);
+        cache.insert(1, (), 500);
+        assert!(cache.get(&1).is_some());
+        cache.insert(2, (), 1);
+        assert!(cache.get(&1).is_none() && cache.bytes == 1);
+    }
 
     proptest! {
         #[test]

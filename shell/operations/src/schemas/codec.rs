@@ -116,7 +116,12 @@ impl Decoded {
 
 impl Codec {
     pub fn new(client: RegistryClient) -> Codec {
-        Codec { client, context: String::new(), cache: RefCell::new(Cache::new(CACHE_BYTES_MAX)) }
+        Codec::with_cache_bytes(client, CACHE_BYTES_MAX)
+    }
+
+    /// With another limit for the parsed schemas that it keeps.
+    pub fn with_cache_bytes(client: RegistryClient, bytes_max: usize) -> Codec {
+        Codec { client, context: String::new(), cache: RefCell::new(Cache::new(bytes_max)) }
     }
 
     /// Looks for ids and unqualified subjects in this context, such as `.staging`. Otherwise the registry chooses the

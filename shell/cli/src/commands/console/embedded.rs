@@ -5,6 +5,7 @@ use registry::front::Front;
 use server::acl::{ANY, Acl, Authorizer, Cidr, Permission, WILDCARD_PRINCIPAL};
 use server::config::{Config, ConsoleListener, Listener};
 use server::extension::{Extension, NodeView};
+use server::memory::Pool;
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -116,6 +117,14 @@ struct Node {
 impl LocalNode for Node {
     fn id(&self) -> i32 {
         self.id
+    }
+
+    fn memory_bytes(&self) -> usize {
+        self.view.budget().max(Pool::Http)
+    }
+
+    fn charge_memory(&self, bytes: usize) -> Box<dyn Send> {
+        Box::new(self.view.budget().charge(Pool::Http, bytes))
     }
 
     fn health_issues(&self) -> LocalFuture<'_, Vec<HealthIssue>> {
