@@ -34,6 +34,7 @@ storage:
   size: 20Gi
   className: ""
 
+# A memory limit becomes the memory budget (docs/memory.md). Without one, the budget is half of the Kubernetes node.
 resources:
   requests: {cpu: 250m, memory: 512Mi}
 

@@ -8,6 +8,8 @@ use crate::interface::operation::{PartitionChange, ReplyTo};
 use replica::Isolation;
 use std::collections::btree_map::Entry as MapEntry;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use types::memory::{Budget, Lease, Pool};
 use types::{
     BrokerEpoch, ErrorCode, Instant, LeaderEpoch, NodeId, Offset, PartitionIndex, Rng, ShardId, Text, TopicId,
     TopicPartition,
@@ -79,7 +81,7 @@ struct Session {
     uses_ids: bool,
     parts: BTreeMap<PartKey, Entry>,
     /// An estimate of the memory that `parts` and `stale` take.
-    bytes: usize,
+    memory: Lease,
     /// The partitions that must be read again. All others are subscribed to.
     stale: BTreeMap<PartKey, Stale>,
     wakeup: Wakeup,
@@ -101,6 +103,9 @@ struct Session {
 pub(crate) struct Sessions {
     shard: ShardId,
     slots_max: usize,
+    budget: Arc<Budget>,
+    /// The number of shards that have sessions.
+    shards: usize,
     sessions: BTreeMap<i32, Session>,
     evictions: u64,
     /// Requests for a topic's partitions, until `take_request_counts`.
@@ -141,9 +146,15 @@ fn entry_bytes((topic, _): &PartKey) -> usize {
     2 * (size_of::<Entry>() + 2 * size_of::<PartKey>() + name_bytes)
 }
 
+fn pool(is_of_follower: bool) -> Pool {
+    if is_of_follower { Pool::Replication } else { Pool::Sessions }
+}
+
 impl Sessions {
-    pub fn new(shard: ShardId, slots_max: usize) -> Sessions {
+    pub fn new(shard: ShardId, slots_max: usize, budget: Arc<Budget>, shards: usize) -> Sessions {
         Sessions {
+            budget,
+            shards,
             shard,
             slots_max,
             sessions: BTreeMap::new(),
@@ -203,13 +214,13 @@ impl Sessions {
         }
         session.epoch = if session.epoch == i32::MAX { 1 } else { session.epoch + 1 };
         session.used = now;
-        let bytes_before = session.bytes;
+        let mut bytes = session.memory.bytes();
         for (key, wanted) in &request.parts {
             session.stale.insert(detached(key.clone()), Stale::Unread);
             match session.parts.get_mut(key) {
                 Some(entry) => entry.wanted = *wanted,
                 None => {
-                    session.bytes += entry_bytes(key);
+                    bytes += entry_bytes(key);
                     session.parts.insert(detached(key.clone()), Entry::new(*wanted, session.requests));
                 }
             }
@@ -217,19 +228,21 @@ impl Sessions {
         // A partition that one request both lists and forgets is forgotten.
         for key in &request.forgotten {
             if let Some(entry) = session.parts.remove(key) {
-                session.bytes -= entry_bytes(key);
+                bytes -= entry_bytes(key);
                 add_requests(&mut self.uncounted, &key.0, session.requests - entry.counted);
                 self.released.extend(released(request.id, key));
             }
             session.stale.remove(key);
         }
         session.requests += 1;
+        let has_grown = bytes > session.memory.bytes();
+        session.memory.resize(bytes);
         if session.parts.is_empty() {
             self.close(request.id);
             return Ok(Opened { id: 0, incremental: false, parts: request.parts });
         }
         let is_of_follower = session.is_of_follower;
-        if session.bytes > bytes_before && !self.make_room(now, is_of_follower, 0) {
+        if has_grown && !self.make_room(now, is_of_follower, 0) {
             self.close(request.id);
             return Err(ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
         }
@@ -238,9 +251,12 @@ impl Sessions {
 
     /// Whether `bytes` more fit, after evicting idle sessions if necessary. Consumers cannot take the followers' share.
     fn make_room(&mut self, now: Instant, is_of_follower: bool, bytes: usize) -> bool {
+        // The other half of the pool is for fetches in progress.
+        let bytes_max =
+            (self.budget.max(pool(is_of_follower)) / 2 / self.shards).min(types::limits::FETCH_SESSION_BYTES_MAX);
         let fits = |sessions: &BTreeMap<i32, Session>| {
             let alike = sessions.values().filter(|session| session.is_of_follower == is_of_follower);
-            alike.map(|session| session.bytes).sum::<usize>() + bytes <= types::limits::FETCH_SESSION_BYTES_MAX
+            alike.map(|session| session.memory.bytes()).sum::<usize>() + bytes <= bytes_max
         };
         if fits(&self.sessions) {
             return true;
@@ -347,7 +363,7 @@ impl Sessions {
             is_of_follower: request.is_of_follower,
             uses_ids: request.uses_ids,
             parts,
-            bytes,
+            memory: self.budget.charge(pool(request.is_of_follower), bytes),
             stale: BTreeMap::new(),
             wakeup: Wakeup::None,
             shards: BTreeSet::new(),
@@ -531,7 +547,7 @@ mod tests {
 
     /// A session with partitions 1 and 2, whose first incremental fetch has begun to read both.
     fn reading() -> (Sessions, i32) {
-        let (mut sessions, mut rng) = (Sessions::new(ShardId(0), 1), Rng::new(1));
+        let (mut sessions, mut rng) = (Sessions::new(ShardId(0), 1, Budget::new(1 << 31), 1), Rng::new(1));
         let parts = vec![(id_key(1), wanted(0)), (id_key(2), wanted(0))];
         let first = SessionRequest { uses_ids: true, parts, ..request(0, 0, &[], &[]) };
         let id = sessions.open(Instant(0), &mut rng, first).expect("a new session").id;
@@ -562,7 +578,7 @@ mod tests {
 
     #[test]
     fn a_request_counts_once_for_each_partition_that_it_covers() {
-        let (mut sessions, mut rng) = (Sessions::new(ShardId(3), 1), Rng::new(1));
+        let (mut sessions, mut rng) = (Sessions::new(ShardId(3), 1, Budget::new(1 << 31), 1), Rng::new(1));
         let mut fetch = |at_ms, request, collects| {
             let id = sessions.open(Instant(0).plus_ms(at_ms), &mut rng, request).expect("a valid request").id;
             if collects {
@@ -584,7 +600,8 @@ mod tests {
 
     #[test]
     fn a_session_remembers_changes_and_forgets() {
-        let (mut sessions, mut rng, now) = (Sessions::new(ShardId(3), 2), Rng::new(1), Instant(0));
+        let (mut sessions, mut rng, now) =
+            (Sessions::new(ShardId(3), 2, Budget::new(1 << 31), 1), Rng::new(1), Instant(0));
         let opened =
             sessions.open(now, &mut rng, request(0, 0, &[(0, 0), (1, 0), (2, 0)], &[])).expect("a new session");
         assert!(opened.id & 0xff == 3 && !opened.incremental);
@@ -605,7 +622,7 @@ mod tests {
 
     #[test]
     fn a_session_that_forgets_its_last_partition_is_closed() {
-        let (mut sessions, mut rng) = (Sessions::new(ShardId(0), 2), Rng::new(1));
+        let (mut sessions, mut rng) = (Sessions::new(ShardId(0), 2, Budget::new(1 << 31), 1), Rng::new(1));
         let id = sessions.open(Instant(0), &mut rng, request(0, 0, &[(0, 0)], &[])).expect("a new session").id;
         let emptied = sessions.open(Instant(0), &mut rng, request(id, 1, &[], &[0]));
         assert_eq!((emptied, sessions.count()), (Ok(Opened { id: 0, incremental: false, parts: Vec::new() }), 0));
@@ -613,7 +630,7 @@ mod tests {
 
     #[test]
     fn only_changed_partitions_are_sent() {
-        let (mut sessions, mut rng) = (Sessions::new(ShardId(0), 2), Rng::new(1));
+        let (mut sessions, mut rng) = (Sessions::new(ShardId(0), 2, Budget::new(1 << 31), 1), Rng::new(1));
         let id = sessions.open(Instant(0), &mut rng, request(0, 0, &[(0, 0)], &[])).expect("a new session").id;
         let response = PartitionResponse {
             must: false,
@@ -631,7 +648,7 @@ mod tests {
 
     #[test]
     fn only_stale_partitions_are_read() {
-        let (mut sessions, mut rng) = (Sessions::new(ShardId(0), 2), Rng::new(1));
+        let (mut sessions, mut rng) = (Sessions::new(ShardId(0), 2, Budget::new(1 << 31), 1), Rng::new(1));
         let parts = (0..3).map(|partition| (id_key(partition), wanted(0))).collect();
         let request =
             SessionRequest { id: 0, epoch: 0, is_of_follower: false, uses_ids: true, parts, forgotten: Vec::new() };
@@ -727,7 +744,7 @@ mod tests {
 
     #[test]
     fn a_full_cache_keeps_what_is_in_use() {
-        let (mut sessions, mut rng) = (Sessions::new(ShardId(0), 1), Rng::new(1));
+        let (mut sessions, mut rng) = (Sessions::new(ShardId(0), 1, Budget::new(1 << 31), 1), Rng::new(1));
         let first = sessions.open(Instant(0), &mut rng, request(0, 0, &[(0, 0)], &[])).expect("a new session").id;
         assert_eq!(sessions.open(Instant(0), &mut rng, request(0, 0, &[(0, 0)], &[])).expect("no session").id, 0);
         let later = Instant(0).plus_ms(EVICT_AFTER_MS);

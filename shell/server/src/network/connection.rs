@@ -1,8 +1,9 @@
 //! An inbound connection: reads request frames and writes responses, with backpressure. Does not parse requests.
 
-use crate::network::buffers::{PartialFrame, RequestMemory};
 use crate::network::connection_limits::Permit;
 use crate::network::frame_reader::{End, FrameReader, FrameSink, is_peer_gone, lost};
+use crate::network::memory::{Account, Charge, GUARANTEED_BYTES, Lane, Lanes, NetworkMemory, SMALL_BYTES_MAX};
+use crate::network::relief::{Cause, Holding, Progress};
 use crate::network::send_queue::SendQueue;
 use crate::network::waker::TaskWaker;
 use crate::platform;
@@ -23,8 +24,15 @@ use tokio::net::TcpStream;
 
 /// A larger request of an unauthenticated client is refused while memory is short.
 const UNAUTHENTICATED_SMALL_BYTES: usize = 16 << 10;
-/// How long a client may leave large responses unread while memory is exhausted.
-const UNREAD_MAX: Duration = Duration::from_secs(5);
+/// What an idle connection takes in this process, without and with TLS.
+const STATE_BYTES: [usize; 2] = [2 << 10, 8 << 10];
+/// The range of what the kernel may hold of a client's responses before it has sent them. Above it, the kernel decides.
+const KERNEL_UNSENT_BYTES: std::ops::Range<usize> = 64 << 10..2 << 20;
+/// After this long, a connection starts no further request before the others have had a turn.
+const TURN_MAX: Duration = Duration::from_millis(2);
+/// A connection is heavy after `HEAVY_TURNS` turns of this length in a row. A single one may be due to preemption.
+const HEAVY_TURN: Duration = Duration::from_micros(250);
+const HEAVY_TURNS: u8 = 3;
 
 pub struct Connection {
     pub id: ConnId,
@@ -34,16 +42,33 @@ pub struct Connection {
     session: Option<RefCell<Session>>,
     reader: RefCell<FrameReader>,
     outgoing: RefCell<SendQueue>,
-    /// The bytes of `outgoing` that are charged to `RequestMemory`.
-    charged: Cell<usize>,
+    account: Arc<Account>,
+    /// The memory of `outgoing`.
+    unsent: RefCell<Charge>,
+    state: Charge,
+    /// Of receiving and of sending, while memory is short.
+    progress: RefCell<[Option<Progress>; 2]>,
     waker: TaskWaker,
     /// The core has paused reading from this connection.
     paused: Cell<bool>,
+    reading: Cell<Reading>,
+    /// How many turns in a row were long.
+    long_turns: Cell<u8>,
     /// Close once all queued responses are sent.
     closing: Cell<bool>,
     end: RefCell<Option<End>>,
     last_active: Cell<Instant>,
     _permit: Permit,
+}
+
+/// What the shell makes a connection wait for before it reads.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Reading {
+    Free,
+    WaitsForMemory,
+    /// It is heavy, and queued behind the others that are.
+    WaitsForTurn,
+    HasTurn,
 }
 
 /// The outcome of one scheduling turn of a connection.
@@ -59,19 +84,31 @@ impl Connection {
         stream: TcpStream,
         established: Option<Established>,
         permit: Permit,
-        memory: &Arc<RequestMemory>,
+        memory: &Arc<NetworkMemory>,
     ) -> Rc<Connection> {
         let early = established.as_ref().map_or(&[][..], |established| &established.early);
+        let account = Account::of_client(memory, id.0);
+        let state = Charge::new(memory, Lane::Connections, STATE_BYTES[usize::from(established.is_some())]);
+        // Socket buffers count against a container's memory limit, and each could otherwise grow to megabytes.
+        let kernel_bytes = memory.budget().bytes() / 32 / (memory.used(Lane::Connections) / STATE_BYTES[0]).max(1);
+        if kernel_bytes < KERNEL_UNSENT_BYTES.end {
+            platform::limit_unsent_bytes(&stream, Some(kernel_bytes.max(KERNEL_UNSENT_BYTES.start)));
+        }
         Rc::new(Connection {
             id,
             peer,
             stream,
-            reader: RefCell::new(FrameReader::after(early, memory)),
+            reader: RefCell::new(FrameReader::after(early, &account)),
             session: established.map(|established| RefCell::new(established.session)),
             outgoing: RefCell::default(),
-            charged: Cell::new(0),
+            account,
+            unsent: RefCell::new(Charge::new(memory, Lane::Responses, 0)),
+            state,
+            progress: RefCell::default(),
             waker: TaskWaker::default(),
             paused: Cell::new(false),
+            reading: Cell::new(Reading::Free),
+            long_turns: Cell::new(0),
             closing: Cell::new(false),
             end: RefCell::default(),
             last_active: Cell::new(Instant::now()),
@@ -97,8 +134,7 @@ impl Connection {
                 false => self.stream.try_write(&session.close_notify_alert()).map(|_| ()),
             };
         }
-        driver.memory.recharge_unsent(self.charged.take(), 0);
-        driver.memory.finished(self.id.0);
+        self.account.give_up_turn();
         driver.ended(&self, end);
     }
 
@@ -120,10 +156,17 @@ impl Connection {
         self.wake();
     }
 
-    /// Closes immediately and drops the queued responses.
+    /// Closes immediately and drops the queued responses, also those that the kernel holds.
     pub fn abort(&self, reason: Option<String>) {
-        *self.outgoing.borrow_mut() = SendQueue::default();
+        if !self.outgoing.take().is_empty() {
+            // If this fails, the kernel keeps them until its own timeout.
+            let _ = rustix::net::sockopt::set_socket_linger(&self.stream, Some(Duration::ZERO));
+        }
         self.close(reason);
+    }
+
+    pub fn is_aborted(&self) -> bool {
+        self.closing.get() && self.outgoing.borrow().is_empty()
     }
 
     pub fn wake(&self) {
@@ -153,13 +196,92 @@ impl Connection {
             let reason = (!is_peer_gone(&error)).then(|| format!("sending failed: {error}"));
             self.end.borrow_mut().get_or_insert(End(reason));
         }
-        driver.memory.recharge_unsent(self.charged.replace(outgoing.in_memory()), outgoing.in_memory());
+        let lane = if !outgoing.is_empty() && self.is_node(driver) { Lane::Nodes } else { Lane::Responses };
+        self.unsent.borrow_mut().set(lane, outgoing.in_memory());
+        if !outgoing.is_empty() && driver.memory.exceeds(Lane::Responses, 3) {
+            driver.note_short(Lane::Responses);
+        }
         if !outgoing.is_empty() || self.closing.get() {
             self.wake();
         }
     }
 
-    fn turn(&self, context: &mut Context<'_>, driver: &ShardDriver) -> Poll<Turn> {
+    /// Whether the peer is another node. The core is asked only when that makes a difference.
+    fn is_node(&self, driver: &ShardDriver) -> bool {
+        if !self.account.is_node() && driver.is_from_node(self.id) {
+            self.account.become_node();
+            platform::limit_unsent_bytes(&self.stream, None);
+        }
+        self.account.is_node()
+    }
+
+    /// Resumes a connection that waits for memory, or returns the lane that is still short.
+    pub fn retry_admission(&self) -> Result<(), Lane> {
+        if self.may_read() {
+            self.reader.borrow_mut().admit(&self.account)?;
+        }
+        self.account.give_up_turn();
+        self.reading.set(Reading::Free);
+        self.wake();
+        Ok(())
+    }
+
+    pub fn grant_turn(&self) {
+        self.reading.set(Reading::HasTurn);
+        self.wake();
+    }
+
+    /// Reports what the connection holds, and since when it has made no progress with that.
+    pub fn sample(&self, driver: &ShardDriver, short: Lanes, mut report: impl FnMut(Holding)) {
+        let (reader, outgoing, now) = (self.reader.borrow(), self.outgoing.borrow(), driver.moment());
+        let (partial, unsplit, waiting) = (reader.partial(), reader.unsplit_bytes(), self.account.in_progress());
+        let holds_frames = partial.is_some() || unsplit.max(waiting) > GUARANTEED_BYTES || !outgoing.is_empty();
+        let [receiving, sending] = &mut *self.progress.borrow_mut();
+        if !holds_frames {
+            (*receiving, *sending) = (None, None);
+        }
+        if !holds_frames && !short.has(Lane::Connections) || self.is_aborted() || self.is_node(driver) {
+            return;
+        }
+        let idle = now.saturating_duration_since(self.last_active());
+        report(Holding { cause: Cause::Open, lane: Lane::Connections, bytes: self.state.bytes(), stalled: idle });
+        let stalled = Progress::sample(sending, now, outgoing.position());
+        let mut holds = |cause, (lane, bytes), stalled| report(Holding { cause, lane, bytes, stalled });
+        if !outgoing.is_empty() {
+            holds(Cause::UnreadResponses, (Lane::Responses, self.unsent.borrow().bytes()), stalled);
+        }
+        let cause = if outgoing.is_empty() { Cause::WaitingRequests } else { Cause::UnreadResponses };
+        if waiting > GUARANTEED_BYTES {
+            // Many small requests cannot be told from a few ordinary ones here.
+            holds(cause, (self.account.lane(waiting), waiting), stalled);
+            if waiting > SMALL_BYTES_MAX {
+                holds(cause, (Lane::Small, SMALL_BYTES_MAX), stalled);
+                holds(cause, (Lane::Ordinary, SMALL_BYTES_MAX), stalled);
+            }
+        }
+        match partial {
+            Some(charge) if self.may_read() => {
+                // Bytes that wait in the kernel are the client's progress, although this shard has not read them.
+                let queued = rustix::io::ioctl_fionread(&self.stream).unwrap_or(0);
+                let (bytes, frames) = reader.position();
+                let stalled = Progress::sample(receiving, now, (bytes + queued, frames));
+                let is_ours = self.reading.get() != Reading::Free;
+                holds(Cause::IncompleteRequest, charge, if is_ours { Duration::ZERO } else { stalled });
+            }
+            Some(charge) => {
+                *receiving = None;
+                holds(cause, charge, stalled);
+            }
+            None => {
+                *receiving = None;
+                if unsplit > GUARANTEED_BYTES {
+                    holds(Cause::NotAdmitted, (Lane::Small, unsplit), idle);
+                }
+            }
+        }
+    }
+
+    fn turn(self: &Rc<Connection>, context: &mut Context<'_>, driver: &ShardDriver) -> Poll<Turn> {
         self.waker.register(context.waker());
         driver.update_time();
         while !self.outgoing.borrow().is_empty() {
@@ -173,20 +295,20 @@ impl Connection {
                 return Poll::Ready(Turn::Again);
             }
         }
-        if self.charged.get() > UNSENT_BYTES_PER_CONNECTION_MAX {
-            if !driver.memory.has_room() && driver.moment().saturating_duration_since(self.last_active()) > UNREAD_MAX {
-                let reason =
-                    "the client stopped reading responses while memory was exhausted (queued.max.request.bytes)";
-                return Poll::Ready(Turn::End(End(Some(reason.to_owned()))));
-            }
-            driver.stall(self.id);
-        }
         if self.closing.get() {
             let all_sent = self.outgoing.borrow().is_empty();
             return if all_sent { self.ended() } else { Poll::Pending };
         }
-        let read = self.reader.borrow_mut().read(context, &RequestSink { connection: self, driver });
+        if !self.has_turn(context, driver) {
+            return Poll::Pending;
+        }
+        let sink = RequestSink { connection: self, driver, served_until: Cell::new(None) };
+        let read = self.reader.borrow_mut().read(context, &sink);
         driver.flush();
+        if let Some(until) = sink.served_until.get() {
+            let is_long = until.saturating_duration_since(driver.moment()) >= HEAVY_TURN;
+            self.long_turns.set(if is_long { self.long_turns.get().saturating_add(1) } else { 0 });
+        }
         match read {
             Poll::Ready(Err(end)) => Poll::Ready(Turn::End(end)),
             // The responses that blocked reading may just have been sent.
@@ -195,20 +317,49 @@ impl Connection {
         }
     }
 
+    /// Whether the connection may read now. Otherwise it is woken when it may.
+    fn has_turn(self: &Rc<Connection>, context: &mut Context<'_>, driver: &ShardDriver) -> bool {
+        match self.reading.get() {
+            Reading::WaitsForMemory | Reading::WaitsForTurn => false,
+            Reading::HasTurn => {
+                self.reading.set(Reading::Free);
+                true
+            }
+            Reading::Free if self.long_turns.get() < HEAVY_TURNS || !self.may_read() => true,
+            Reading::Free => {
+                let has_work =
+                    self.reader.borrow().has_whole_frame() || self.stream.poll_read_ready(context).is_ready();
+                if !has_work || self.is_node(driver) {
+                    return true;
+                }
+                self.reading.set(Reading::WaitsForTurn);
+                driver.queue_heavy_turn(self);
+                false
+            }
+        }
+    }
+
     fn ended(&self) -> Poll<Turn> {
         Poll::Ready(Turn::End(self.end.take().unwrap_or(End(None))))
     }
 
     fn may_read(&self) -> bool {
+        // While memory is short, a client whose socket is full gets no further responses.
+        let is_behind = || self.unsent.borrow().bytes() > 0 && self.account.memory().exceeds(Lane::Responses, 2);
         let unsent = self.outgoing.borrow().unsent();
-        !self.paused.get() && !self.closing.get() && unsent <= UNSENT_BYTES_PER_CONNECTION_MAX as u64
+        !self.paused.get()
+            && !self.closing.get()
+            && unsent <= UNSENT_BYTES_PER_CONNECTION_MAX as u64
+            && (unsent == 0 || self.account.is_node() || !is_behind())
     }
 }
 
-/// Receives the request frames of a connection.
+/// Receives the request frames of a connection for one turn.
 struct RequestSink<'a> {
-    connection: &'a Connection,
+    connection: &'a Rc<Connection>,
     driver: &'a ShardDriver,
+    /// When the last request of this turn had been handled.
+    served_until: Cell<Option<Instant>>,
 }
 
 impl FrameSink for RequestSink<'_> {
@@ -222,8 +373,8 @@ impl FrameSink for RequestSink<'_> {
         self.connection.session.as_ref()
     }
 
-    fn memory(&self) -> &Arc<RequestMemory> {
-        &self.driver.memory
+    fn account(&self) -> &Arc<Account> {
+        &self.connection.account
     }
 
     fn scratch(&self) -> &RefCell<Vec<u8>> {
@@ -231,15 +382,16 @@ impl FrameSink for RequestSink<'_> {
     }
 
     fn may_read(&self) -> bool {
-        self.connection.may_read()
+        self.connection.may_read() && self.served_until.get().is_none_or(|at| at < self.driver.moment() + TURN_MAX)
     }
 
-    fn has_memory(&self, incoming: Option<&PartialFrame>) -> bool {
-        let has_memory = self.driver.memory.may_read(self.connection.id.0, incoming);
-        if !has_memory {
-            self.driver.stall(self.connection.id);
+    fn wait_for_memory(&self) -> bool {
+        if self.connection.is_node(self.driver) {
+            return false;
         }
-        has_memory
+        self.connection.reading.set(Reading::WaitsForMemory);
+        self.driver.wait_for_memory(self.connection);
+        true
     }
 
     fn checked_length(&self, announced: i32) -> Result<usize, End> {
@@ -252,7 +404,7 @@ impl FrameSink for RequestSink<'_> {
             Ok(length) if length <= max => {
                 if unauthenticated.is_some()
                     && length > UNAUTHENTICATED_SMALL_BYTES
-                    && !self.driver.memory.has_reserve()
+                    && self.driver.memory.exceeds(self.account().lane(length), 1)
                 {
                     let reason = "large unauthenticated request while memory is low (queued.max.request.bytes)";
                     return Err(End(Some(reason.to_owned())));
@@ -273,16 +425,9 @@ impl FrameSink for RequestSink<'_> {
         }
     }
 
-    /// The size of the connection's previous request. An unauthenticated request is charged in full, so that
-    /// `checked_length` sees it.
-    fn trusted_bytes(&self, length: usize, last_length: usize) -> usize {
-        let bytes = self.driver.unauthenticated_bytes_max(self.connection.id).map_or(last_length, |_| length);
-        if self.driver.memory.has_room_for(bytes) { bytes } else { 0 }
-    }
-
     fn take(&self, frame: Bytes) {
-        self.driver.memory.finished(self.connection.id.0);
         self.driver.received(self.connection.id, frame);
+        self.served_until.set(Some(Instant::now()));
     }
 
     fn on_activity(&self) {

@@ -1,9 +1,11 @@
 //! Splits a byte stream into length-prefixed request or response frames, without parsing them.
 //!
 //! An idle connection holds no buffer. Small frames are read through the thread's scratch buffer. After a large frame,
-//! only the start of the next one is read that way, and the rest goes directly into its own buffer.
+//! only the start of the next one is read that way, and the rest goes directly into its own buffer. If there is no
+//! memory for that buffer, the start is kept and the rest stays in the socket.
 
-use crate::network::buffers::{PartialFrame, RequestMemory, copied};
+use crate::network::buffers::{PartialFrame, unsplit, whole_frame};
+use crate::network::memory::{Account, GUARANTEED_BYTES, Lane};
 use crate::platform;
 use crate::security::tls::Session;
 use bytes::{Buf, Bytes};
@@ -19,7 +21,7 @@ use tokio::net::TcpStream;
 /// After a frame of at least this size, the next one is expected to be large too.
 const LARGE_BYTES: usize = 16 << 10;
 /// How much of an expected large frame is read before its length is known.
-const PEEK_BYTES: usize = 1 << 10;
+const PEEK_BYTES: usize = GUARANTEED_BYTES;
 /// How much one stream may read before it yields to the others.
 const TURN_BYTES: usize = 1 << 20;
 /// The largest receive low watermark, for a frame that is missing more bytes. TLS peers write 16 KiB records, and a
@@ -41,16 +43,15 @@ pub trait FrameSink {
     fn stream(&self) -> &TcpStream;
     /// The TLS session, if the stream uses TLS.
     fn session(&self) -> Option<&RefCell<Session>>;
-    fn memory(&self) -> &Arc<RequestMemory>;
+    fn account(&self) -> &Arc<Account>;
     fn scratch(&self) -> &RefCell<Vec<u8>>;
     /// Whether the next frame is wanted now.
     fn may_read(&self) -> bool;
-    /// Whether there is memory to continue reading. If not, the sink must arrange for the stream to be polled again.
-    fn has_memory(&self, incoming: Option<&PartialFrame>) -> bool;
+    /// Arranges for the stream to be polled again once `FrameReader::admit` has succeeded. False if the account has become a
+    /// node's instead, which never waits.
+    fn wait_for_memory(&self) -> bool;
     /// Checks an announced length before anything is allocated for it.
     fn checked_length(&self, announced: i32) -> Result<usize, End>;
-    /// How much of a frame is allocated before its bytes arrive, given the length of the previous frame.
-    fn trusted_bytes(&self, length: usize, last_length: usize) -> usize;
     fn take(&self, frame: Bytes);
     /// Called when bytes arrive.
     fn on_activity(&self);
@@ -60,9 +61,11 @@ pub trait FrameSink {
 pub struct FrameReader {
     /// A partially received frame.
     incoming: Option<PartialFrame>,
-    /// Bytes that are not split into frames yet: part of a length prefix, or frames that arrived while reading was
-    /// paused.
+    /// Bytes that are not split into frames yet: part of a length prefix, the start of a frame that has no buffer, or frames
+    /// that arrived while reading was paused.
     rest: Bytes,
+    /// The bytes and the frames that have been received.
+    position: (u64, u64),
     /// Length of the last frame.
     last_length: usize,
     /// The socket's receive low watermark, or 0 if it was never set.
@@ -71,9 +74,47 @@ pub struct FrameReader {
 
 impl FrameReader {
     /// A reader that starts with the bytes that arrived together with the end of the TLS handshake.
-    pub fn after(early: &[u8], memory: &Arc<RequestMemory>) -> FrameReader {
-        let rest = if early.is_empty() { Bytes::new() } else { copied(early, memory) };
+    pub fn after(early: &[u8], account: &Arc<Account>) -> FrameReader {
+        let rest = if early.is_empty() { Bytes::new() } else { unsplit(early, account) };
         FrameReader { rest, ..FrameReader::default() }
+    }
+
+    /// The lane and the bytes of the buffer of a partially received frame.
+    pub fn partial(&self) -> Option<(Lane, usize)> {
+        self.incoming.as_ref().map(PartialFrame::charge)
+    }
+
+    pub fn unsplit_bytes(&self) -> usize {
+        self.rest.len()
+    }
+
+    pub fn position(&self) -> (u64, u64) {
+        self.position
+    }
+
+    pub fn has_whole_frame(&self) -> bool {
+        self.announced().is_some_and(|(length, start)| start.len() >= length)
+    }
+
+    /// The length of the first frame in `rest`, and the bytes after its prefix.
+    fn announced(&self) -> Option<(usize, &[u8])> {
+        let (prefix, start) = self.rest.split_first_chunk::<PREFIX_BYTES>()?;
+        Some((usize::try_from(i32::from_be_bytes(*prefix)).unwrap_or(0), start))
+    }
+
+    /// Gets the memory to read further, or returns the lane that is short. `split` must have seen the bytes in `rest`.
+    pub fn admit(&mut self, account: &Arc<Account>) -> Result<(), Lane> {
+        match self.announced() {
+            Some((length, start)) if start.len() < length && !is_unsubstantiated(length, start, account) => {
+                let mut incoming = PartialFrame::admit(length, account).ok_or_else(|| account.lane(length))?;
+                incoming.take(start);
+                (self.incoming, self.rest) = (Some(incoming), Bytes::new());
+                Ok(())
+            }
+            Some(_) => Ok(()),
+            None if self.incoming.is_none() && account.readable_bytes() == 0 => Err(Lane::Small),
+            None => Ok(()),
+        }
     }
 
     /// Whether a frame is partially received.
@@ -84,27 +125,36 @@ impl FrameReader {
     /// Reads frames and passes them to the sink. Pending if there is no data or no memory, ready if the turn is used up
     /// or the sink wants no more frames.
     pub fn read<T: FrameSink>(&mut self, context: &mut Context<'_>, sink: &T) -> Poll<Result<(), End>> {
-        if self.rest.len() >= PREFIX_BYTES {
-            let mut rest = std::mem::take(&mut self.rest);
-            let used = self.split(&rest, sink)?;
-            rest.advance(used);
-            self.rest = rest;
-        }
         let mut turn = 0;
-        while turn < TURN_BYTES && sink.may_read() && self.rest.len() < PREFIX_BYTES {
-            if !sink.has_memory(self.incoming.as_ref()) {
-                return Poll::Pending;
+        while turn < TURN_BYTES && sink.may_read() {
+            if self.rest.len() >= PREFIX_BYTES {
+                let mut rest = std::mem::take(&mut self.rest);
+                let used = self.split(&rest, sink)?;
+                rest.advance(used);
+                // An empty slice would keep its buffer.
+                self.rest = if rest.is_empty() { Bytes::new() } else { rest };
+                if !sink.may_read() {
+                    break;
+                }
+            }
+            if self.admit(sink.account()).is_err() {
+                if sink.wait_for_memory() {
+                    return Poll::Pending;
+                }
+                continue;
             }
             let Poll::Ready(ready) = sink.stream().poll_read_ready(context) else {
                 self.update_low_watermark(sink);
                 return Poll::Pending;
             };
             ready.map_err(|error| lost(&error))?;
-            turn += match (sink.session(), &mut self.incoming) {
+            let received = match (sink.session(), &mut self.incoming) {
                 (Some(session), _) => self.receive_tls(&mut session.borrow_mut(), sink)?,
                 (None, Some(_)) => self.receive_more(sink)?,
                 (None, None) => self.receive_next(sink)?,
             };
+            turn += received;
+            self.position.0 += received as u64;
         }
         Poll::Ready(Ok(()))
     }
@@ -126,7 +176,8 @@ impl FrameReader {
         let held = self.rest.len();
         scratch[..held].copy_from_slice(&self.rest);
         self.rest = Bytes::new();
-        let want = if self.last_length >= LARGE_BYTES { PEEK_BYTES } else { scratch.len() };
+        let want = if self.last_length >= LARGE_BYTES { PEEK_BYTES } else { sink.account().readable_bytes() };
+        let want = want.clamp(PEEK_BYTES, scratch.len());
         let received = receive(sink, &mut [IoSliceMut::new(&mut scratch[held..want])], held > 0)?;
         self.split_and_keep(&scratch[..held + received], sink)?;
         Ok(received)
@@ -135,22 +186,16 @@ impl FrameReader {
     /// Receives the rest of a frame into its own buffer and, in the same call, the start of the next frame.
     fn receive_more<T: FrameSink>(&mut self, sink: &T) -> Result<usize, End> {
         let incoming = self.incoming.as_mut().expect("the caller saw it");
-        if incoming.is_full() {
-            incoming.grow();
-        }
         let scratch = &mut *sink.scratch().borrow_mut();
-        let peek = if incoming.space_is_all() { PEEK_BYTES } else { 0 };
         let space = incoming.space();
         let wanted = space.len();
-        let mut into = [IoSliceMut::new(space), IoSliceMut::new(&mut scratch[..peek])];
+        let mut into = [IoSliceMut::new(space), IoSliceMut::new(&mut scratch[..PEEK_BYTES])];
         let received = receive(sink, &mut into, true)?;
         incoming.received(received.min(wanted));
         if incoming.is_whole()
             && let Some(incoming) = self.incoming.take()
         {
-            let frame = incoming.finish();
-            self.last_length = frame.len();
-            sink.take(frame);
+            self.deliver(incoming.finish(), sink);
             self.split_and_keep(&scratch[..received - wanted], sink)?;
         }
         Ok(received)
@@ -159,8 +204,13 @@ impl FrameReader {
     /// Receives through TLS, whose record boundaries are independent of the frames.
     fn receive_tls<T: FrameSink>(&mut self, session: &mut Session, sink: &T) -> Result<usize, End> {
         let is_mid_frame = self.is_mid_frame();
-        let received = session
-            .open(|space| receive(sink, &mut [IoSliceMut::new(space)], is_mid_frame), |piece| self.feed(piece, sink))?;
+        let lacks = self.incoming.as_ref().map_or(0, PartialFrame::lacks);
+        let want = sink.account().readable_bytes().max(PEEK_BYTES).saturating_add(lacks);
+        let receive = |space: &mut [u8]| {
+            let end = space.len().min(want);
+            receive(sink, &mut [IoSliceMut::new(&mut space[..end])], is_mid_frame)
+        };
+        let received = session.open(receive, |piece| self.feed(piece, sink))?;
         if session.is_over() {
             return Err(ended::<T>(self.is_mid_frame()));
         }
@@ -175,9 +225,7 @@ impl FrameReader {
                 self.incoming = Some(incoming);
                 return Ok(());
             }
-            let frame = incoming.finish();
-            self.last_length = frame.len();
-            sink.take(frame);
+            self.deliver(incoming.finish(), sink);
             piece = &piece[used..];
         }
         if self.rest.is_empty() {
@@ -191,12 +239,12 @@ impl FrameReader {
     fn split_and_keep<T: FrameSink>(&mut self, received: &[u8], sink: &T) -> Result<(), End> {
         let used = self.split(received, sink)?;
         if used < received.len() {
-            self.rest = copied(&received[used..], sink.memory());
+            self.rest = unsplit(&received[used..], sink.account());
         }
         Ok(())
     }
 
-    /// Passes the complete frames at the front of `bytes` to the sink, and starts a partial one. Returns the number of
+    /// Passes the complete frames at the front of `bytes` to the sink, and starts a partial one if there is memory. Returns the number of
     /// bytes consumed.
     fn split<T: FrameSink>(&mut self, bytes: &[u8], sink: &T) -> Result<usize, End> {
         let mut left = bytes;
@@ -206,18 +254,31 @@ impl FrameReader {
             let length = sink.checked_length(i32::from_be_bytes(*prefix))?;
             if let Some(frame) = after.get(..length) {
                 left = &after[length..];
-                self.last_length = length;
-                sink.take(copied(frame, sink.memory()));
-            } else {
-                let trusted = sink.trusted_bytes(length, self.last_length);
-                let mut incoming = PartialFrame::new(length, trusted, sink.memory());
+                self.deliver(whole_frame(frame, sink.account()), sink);
+            } else if !is_unsubstantiated(length, after, sink.account())
+                && let Some(mut incoming) = PartialFrame::admit(length, sink.account())
+            {
                 incoming.take(after);
                 self.incoming = Some(incoming);
                 left = &[];
+            } else {
+                break;
             }
         }
         Ok(bytes.len() - left.len())
     }
+
+    fn deliver<T: FrameSink>(&mut self, frame: Bytes, sink: &T) {
+        self.last_length = frame.len();
+        self.position.1 += 1;
+        sink.take(frame);
+    }
+}
+
+/// Whether too little of a large request has arrived to reserve memory for it. Another protocol's first bytes, or a bare length
+/// prefix, would otherwise keep other large requests waiting.
+fn is_unsubstantiated(length: usize, start: &[u8], account: &Account) -> bool {
+    start.len() < PEEK_BYTES / 2 && account.lane(length) == Lane::Large
 }
 
 /// One receive call. Returns the number of bytes, or 0 if none were available. A short read has drained the socket, so

@@ -19,7 +19,7 @@ use tokio::net::TcpStream;
 /// The most buffers in one vectored write.
 const PIECES_PER_CALL: usize = 32;
 /// File ranges up to this size are copied and sent with the surrounding bytes: one call instead of two, and cheaper
-/// than setting up a transfer from the page cache.
+/// than setting up a transfer from the page cache. The copies last only for that call, so a slow reader holds none.
 const COPIED_FILE_BYTES_MAX: u32 = 8 << 10;
 /// The most bytes of a file that one call sends.
 const FILE_CALL_BYTES_MAX: u32 = 1 << 20;
@@ -35,12 +35,17 @@ pub struct SendQueue {
     unsent: u64,
     /// The part of `unsent` that is in memory.
     in_memory: usize,
+    /// The bytes and the frames that were ever queued.
+    queued: (u64, u64),
     /// Encrypted bytes that the socket has not accepted yet. They are sent before the queue.
     encrypted: Bytes,
 }
 
 impl SendQueue {
     pub fn push(&mut self, frame: Frame<LocalFile>) {
+        self.queued.0 += frame.length();
+        self.queued.1 += 1;
+        self.queue.reserve(1 + frame.rest.len());
         self.push_bytes(frame.head);
         for part in frame.rest {
             match part {
@@ -60,12 +65,6 @@ impl SendQueue {
     }
 
     fn push_file(&mut self, file: LocalFile, position: u64, length: u32) {
-        // A range that cannot be read completely is queued as a file range, and fails when it is sent.
-        if length <= COPIED_FILE_BYTES_MAX
-            && let Some(copy) = recent_reads::read(&file, position, length as usize, Instant::now())
-        {
-            return self.push_bytes(copy);
-        }
         self.unsent += u64::from(length);
         self.queue.push_back(Part::File { file, position, length });
     }
@@ -80,9 +79,17 @@ impl SendQueue {
         self.unsent + self.encrypted.len() as u64
     }
 
+    /// The memory of the queued responses, including their references to files.
     #[must_use]
     pub fn in_memory(&self) -> usize {
-        self.in_memory + self.encrypted.len()
+        let entries = if self.queue.is_empty() { 0 } else { self.queue.capacity() * size_of::<Part<LocalFile>>() };
+        self.in_memory + self.encrypted.len() + entries
+    }
+
+    /// The bytes that have been sent, and the number of frames if all of them are.
+    #[must_use]
+    pub fn position(&self) -> (u64, u64) {
+        (self.queued.0.saturating_sub(self.unsent()), if self.is_empty() { self.queued.1 } else { 0 })
     }
 
     /// Writes as much as the socket accepts, through TLS if there is a session. An error is fatal for the connection.
@@ -94,10 +101,11 @@ impl SendQueue {
     }
 
     fn flush(&mut self, stream: &TcpStream) -> io::Result<()> {
-        while let Some(front) = self.queue.front_mut() {
-            let flow = match front {
-                Part::Bytes(_) => self.flush_bytes(stream)?,
-                Part::File { file, position, length } => {
+        while !self.queue.is_empty() {
+            let flow = match (self.flush_gathered(stream)?, self.queue.front_mut()) {
+                (Some(flow), _) => flow,
+                (None, None | Some(Part::Bytes(_))) => unreachable!("only a file range is not gathered"),
+                (None, Some(Part::File { file, position, length })) => {
                     let want = (*length).min(FILE_CALL_BYTES_MAX) as usize;
                     // A short transfer does not mean that the socket is full: the file may have ended.
                     let call = || platform::send_file(stream, file.raw(), *position, want);
@@ -187,7 +195,13 @@ impl SendQueue {
                 }
                 Part::File { file, position, length } => {
                     let want = left.len().min(*length as usize);
-                    let read = file.read_at(*position, &mut left[..want]);
+                    let read = match copy_of(file, *position, *length) {
+                        Some(copy) => {
+                            left[..want].copy_from_slice(&copy[..want]);
+                            Ok(want)
+                        }
+                        None => file.read_at(*position, &mut left[..want]),
+                    };
                     if !matches!(read, Ok(1..)) {
                         file.doubt();
                     }
@@ -210,45 +224,66 @@ impl SendQueue {
         Ok(filled)
     }
 
-    /// Sends the consecutive in-memory parts at the front of the queue in one call.
-    fn flush_bytes(&mut self, stream: &TcpStream) -> io::Result<ControlFlow<()>> {
+    /// Sends the consecutive in-memory parts and small file ranges at the front of the queue in one call. `None` if the first
+    /// part is neither.
+    fn flush_gathered(&mut self, stream: &TcpStream) -> io::Result<Option<ControlFlow<()>>> {
+        let mut copies = [const { None }; PIECES_PER_CALL];
         let mut slices = [IoSlice::new(&[]); PIECES_PER_CALL];
-        let (mut count, mut want, mut more) = (0, 0, false);
-        for part in &self.queue {
-            match part {
-                Part::Bytes(bytes) if count < PIECES_PER_CALL => {
-                    slices[count] = IoSlice::new(bytes);
-                    count += 1;
-                    want += bytes.len();
-                }
-                Part::Bytes(_) | Part::File { .. } => {
-                    more = true;
-                    break;
-                }
-            }
+        let (mut count, mut want) = (0, 0);
+        for (part, copy) in self.queue.iter().zip(&mut copies) {
+            let bytes = match part {
+                Part::Bytes(bytes) => bytes,
+                Part::File { file, position, length } => match copy_of(file, *position, *length) {
+                    Some(bytes) => &*copy.insert(bytes),
+                    None => break,
+                },
+            };
+            slices[count] = IoSlice::new(bytes);
+            count += 1;
+            want += bytes.len();
         }
-        let slices = &slices[..count];
+        if count == 0 {
+            return Ok(None);
+        }
+        let (slices, more) = (&slices[..count], count < self.queue.len());
         let Some(sent) = attempt(stream, want, || platform::send(stream, slices, more))? else {
-            return Ok(ControlFlow::Break(()));
+            return Ok(Some(ControlFlow::Break(())));
         };
         self.sent(sent);
-        Ok(if sent < want { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
+        Ok(Some(if sent < want { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }))
     }
 
-    /// Drops `sent` bytes from the in-memory parts at the front of the queue.
+    /// Drops `sent` bytes from the front of the queue.
     fn sent(&mut self, mut sent: usize) {
         self.unsent -= sent as u64;
-        self.in_memory -= sent;
-        while sent > 0 {
-            let Some(Part::Bytes(front)) = self.queue.front_mut() else { return };
-            if front.len() > sent {
-                front.advance(sent);
-                return;
+        while sent > 0
+            && let Some(front) = self.queue.front_mut()
+        {
+            let (count, is_done) = match front {
+                Part::Bytes(bytes) => {
+                    let count = bytes.len().min(sent);
+                    bytes.advance(count);
+                    self.in_memory -= count;
+                    (count, bytes.is_empty())
+                }
+                Part::File { position, length, .. } => {
+                    let count = u32::try_from(sent).unwrap_or(u32::MAX).min(*length);
+                    *position += u64::from(count);
+                    *length -= count;
+                    (count as usize, *length == 0)
+                }
+            };
+            sent -= count;
+            if is_done {
+                self.queue.pop_front();
             }
-            sent -= front.len();
-            self.queue.pop_front();
         }
     }
+}
+
+/// The bytes of a small file range. One that cannot be read completely is sent as a file range, which fails.
+fn copy_of(file: &LocalFile, position: u64, length: u32) -> Option<Bytes> {
+    (length <= COPIED_FILE_BYTES_MAX).then(|| recent_reads::read(file, position, length as usize, Instant::now()))?
 }
 
 /// One write to the socket. Returns the bytes sent, or `None` if it would block. A write of less than `full_below` has

@@ -106,11 +106,16 @@ impl NodeView {
 
 /// Serves routes without a node, with the connection limits of a node's HTTP port. The listener must be non-blocking.
 pub async fn serve_http(listener: TcpListener, router: Router) -> io::Result<()> {
-    serve(listener, None, router).await
+    serve(listener, None, None, router).await
 }
 
-pub(super) async fn serve(listener: TcpListener, tls: Option<Arc<tls::Server>>, router: Router) -> io::Result<()> {
+pub(super) async fn serve(
+    listener: TcpListener,
+    tls: Option<Arc<tls::Server>>,
+    budget: Option<Arc<Budget>>,
+    router: Router,
+) -> io::Result<()> {
     // Axum reports the peer address of a custom listener only through this adapter.
-    let listener = BoundedListener::new(tokio::net::TcpListener::from_std(listener)?, tls).tap_io(|_| ());
+    let listener = BoundedListener::new(tokio::net::TcpListener::from_std(listener)?, tls, budget).tap_io(|_| ());
     axum::serve(listener, router.into_make_service_with_connect_info::<SocketAddr>()).await
 }

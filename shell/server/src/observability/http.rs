@@ -3,10 +3,11 @@
 //! Runs on the background thread and requests a snapshot from each shard.
 
 use crate::config::Config;
-use crate::network::buffers::RequestMemory;
 use crate::network::connection_limits::ConnectionLimiter;
 use crate::network::listener;
+use crate::network::memory::NetworkMemory;
 use crate::observability::extension::{self, Extension, NodeView};
+use crate::observability::http_memory::{self, HttpMemory};
 use crate::observability::metrics::{self, History, Process};
 use crate::observability::watchdog::Watchdog;
 use crate::platform;
@@ -43,7 +44,7 @@ const PROMETHEUS_TEXT: &str = "application/openmetrics-text; version=1.0.0; char
 pub struct Sources {
     pub shards: Vec<Mailbox>,
     pub budget: Arc<Budget>,
-    pub memory: Arc<RequestMemory>,
+    pub memory: Arc<NetworkMemory>,
     pub connections: Arc<ConnectionLimiter>,
     pub zookeeper: SharedMetrics,
     pub watchdog: Arc<Watchdog>,
@@ -85,18 +86,20 @@ pub fn bind(config: &Config) -> Result<Option<Endpoint>, String> {
 }
 
 /// Serves for as long as the process runs.
-pub async fn serve(at: Endpoint, sources: Sources) {
+pub async fn serve(at: Endpoint, sources: Arc<Sources>) {
     let Endpoint { listener, tls, password, extension } = at;
     let more = extension.map_or_else(Router::new, |(build, addresses, audit)| build(&addresses, sources.view(audit)));
+    let budget = sources.budget.clone();
     let router = Router::new()
         .route("/metrics", get(metrics_page))
         .route("/health", get(health_page))
         .route("/health/live", get(liveness_page))
         .route("/health/can-stop", get(stop_page))
-        .with_state(Arc::new(sources))
+        .with_state(sources)
         .merge(more)
+        .layer(from_fn_with_state(HttpMemory::new(budget.clone()), http_memory::charge))
         .layer(from_fn_with_state(password, guard));
-    if let Err(error) = extension::serve(listener, tls, router).await {
+    if let Err(error) = extension::serve(listener, tls, Some(budget), router).await {
         tracing::error!("the HTTP server for /metrics and /health failed: {error}");
     }
 }
@@ -127,16 +130,19 @@ fn has_password(given: &str, password: &[u8]) -> bool {
     Digest::Sha256.mac(password, &given) == Digest::Sha256.mac(password, password)
 }
 
-async fn metrics_page(State(sources): State<Arc<Sources>>) -> impl IntoResponse {
+pub(super) async fn metrics_page(State(sources): State<Arc<Sources>>) -> impl IntoResponse {
     match observe(&sources.shards, true).await {
         Ok(mut shards) => {
             shards[0].ailments.extend(sources.watchdog.warnings());
             let uptime = sources.started.elapsed();
             let stray_bytes = directory_bytes(shards.iter().flat_map(|shard| shard.strays.clone()).collect()).await;
+            let unread = sources.history.lock().unwrap_or_else(PoisonError::into_inner).unread.clone();
+            let log_dirs = sources.watchdog.latencies().iter().map(|disk| disk.root().to_owned()).collect();
+            unread.refresh(&shards, log_dirs).await;
             let mut history = sources.history.lock().unwrap_or_else(PoisonError::into_inner);
             let disks = sources.watchdog.latencies().to_vec();
             let process = Process {
-                request_memory_bytes: sources.memory.held(),
+                memory: sources.memory.clone(),
                 now: clock::wall(),
                 disks,
                 usage: platform::usage(),
@@ -170,7 +176,7 @@ async fn directory_bytes(paths: Vec<String>) -> Option<u64> {
 }
 
 /// Readiness: lists the failed checks, then the warnings.
-async fn health_page(State(sources): State<Arc<Sources>>) -> impl IntoResponse {
+pub(super) async fn health_page(State(sources): State<Arc<Sources>>) -> impl IntoResponse {
     let known = sources.view(Audit::default()).health_issues().await.into_iter();
     let (failures, warnings): (Vec<HealthIssue>, Vec<HealthIssue>) = known.partition(|issue| issue.hinders);
     let (status, title) = match (failures.is_empty(), warnings.is_empty()) {

@@ -1,9 +1,12 @@
 //! Logging, metrics, health checks and their HTTP endpoint.
 
+pub mod diagnostics;
 pub mod extension;
 pub(crate) mod http;
 mod http_listener;
+mod http_memory;
 pub(crate) mod log_limiter;
 pub mod logging;
 pub(crate) mod metrics;
+mod recent_log;
 pub(crate) mod watchdog;

@@ -1,8 +1,10 @@
-//! Health checks that need the operating system: slow disks, unreachable advertised addresses and expiring
+//! Health checks that need the operating system: slow disks, short memory, unreachable advertised addresses and expiring
 //! certificates. They run on the background thread, which continues when a disk blocks the shards.
 
 use crate::network::dns::resolve;
+use crate::network::memory::NetworkMemory;
 use crate::remote::ObjectBucket;
+use crate::runtime::allocator;
 use crate::security::tls;
 use crate::storage::disk_latency::DiskLatency;
 use broker::HealthIssue;
@@ -25,15 +27,20 @@ pub struct Watchdog {
     /// The unreachable ones, with the connection error.
     unreachable: Mutex<BTreeMap<(String, u16), String>>,
     bucket: Option<Arc<ObjectBucket>>,
+    memory: Option<Arc<NetworkMemory>>,
 }
 
 impl Watchdog {
     pub fn new(latencies: Vec<Arc<DiskLatency>>, advertised: Vec<(String, u16)>) -> Watchdog {
-        Watchdog { latencies, advertised, unreachable: Mutex::default(), bucket: None }
+        Watchdog { latencies, advertised, unreachable: Mutex::default(), bucket: None, memory: None }
     }
 
     pub(crate) fn with_bucket(self, bucket: Option<Arc<ObjectBucket>>) -> Watchdog {
         Watchdog { bucket, ..self }
+    }
+
+    pub(crate) fn with_memory(self, memory: Arc<NetworkMemory>) -> Watchdog {
+        Watchdog { memory: Some(memory), ..self }
     }
 
     pub(crate) fn bucket(&self) -> Option<Arc<ObjectBucket>> {
@@ -58,7 +65,9 @@ impl Watchdog {
             )
         });
         let certificates = tls::expiry_warnings().into_iter().map(|text| HealthIssue::note("certificate", text));
-        disks.chain(addresses).chain(certificates).collect()
+        let shortages = self.memory.iter().flat_map(|memory| memory.health_issues(now));
+        let excess = self.memory.iter().filter_map(|memory| allocator::health_issue(memory.budget()));
+        disks.chain(addresses).chain(certificates).chain(shortages).chain(excess).collect()
     }
 
     /// Checks periodically, and logs each condition once when it starts and once when it clears.

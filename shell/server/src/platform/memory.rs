@@ -21,6 +21,24 @@ pub fn memory_limit() -> Option<MemoryLimit> {
     limit_from(|path| std::fs::read_to_string(path).ok())
 }
 
+/// The memory of this process that the kernel cannot reclaim: its resident pages except those of mapped files.
+pub fn resident_bytes() -> Option<usize> {
+    let status = std::fs::read_to_string("/proc/self/statm").ok()?;
+    let mut pages = status.split_whitespace().skip(1).map(str::parse::<usize>);
+    let (resident, shared) = (pages.next()?.ok()?, pages.next()?.ok()?);
+    Some(resident.saturating_sub(shared) * rustix::param::page_size())
+}
+
+/// Returns the allocator's free pages to the system. The allocators of musl and macOS do that by themselves.
+pub fn trim_heap() {
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    #[expect(unsafe_code, reason = "the standard library has no such function")]
+    // SAFETY: the call takes no pointers, and is safe beside allocations in other threads.
+    unsafe {
+        libc::malloc_trim(0);
+    }
+}
+
 fn limit_from(read: impl Fn(&str) -> Option<String>) -> Option<MemoryLimit> {
     let total = |line: &str| line.strip_prefix("MemTotal:")?.split_whitespace().next()?.parse::<u64>().ok();
     let machine = read("/proc/meminfo")?.lines().find_map(total)? << 10;

@@ -103,3 +103,6 @@ pub fn data_dir(xdg_data_home: Option<&Path>, home: Option<&Path>) -> Option<Pat
 pub fn usage() -> Option<super::Usage> {
     None
 }
+
+/// Socket buffers count against a memory limit only on Linux.
+pub fn limit_unsent_bytes<S: AsFd>(_socket: S, _bytes: Option<usize>) {}

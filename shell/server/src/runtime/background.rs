@@ -1,10 +1,10 @@
 //! The thread without a shard. It runs the HTTP endpoint, the watchdog, certificate reload and the ZooKeeper session.
 
 use crate::config::{Config, DynamicSecurity, ZooKeeper};
-use crate::network::buffers::RequestMemory;
 use crate::network::connection_limits::ConnectionLimiter;
-use crate::observability::http;
+use crate::network::memory::NetworkMemory;
 use crate::observability::watchdog::Watchdog;
+use crate::observability::{diagnostics, http};
 use crate::runtime::executor;
 use crate::runtime::mailbox::{Mail, Mailbox};
 use crate::runtime::shard::ZooKeeperHandle;
@@ -29,11 +29,12 @@ pub(super) struct BackgroundThread {
     pub zookeeper_task: Option<ZooKeeperTask>,
     pub shards: Vec<Mailbox>,
     pub budget: Arc<Budget>,
-    pub memory: Arc<RequestMemory>,
+    pub memory: Arc<NetworkMemory>,
     pub connections: Arc<ConnectionLimiter>,
     pub tls_listeners: tls::Listeners,
     pub doors: Arc<DynamicSecurity>,
     pub tasks: mpsc::UnboundedReceiver<Task>,
+    pub diagnoses: mpsc::UnboundedReceiver<broker::Ticket>,
 }
 
 pub(super) type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
@@ -46,6 +47,7 @@ impl BackgroundThread {
                 let first = self.shards[0].clone();
                 let watchdog = self.watchdog;
                 tokio::task::spawn_local(spawn_all(self.tasks));
+                tokio::task::spawn_local(super::allocator::return_freed_memory(self.budget.bytes()));
                 let zookeeper = metadata_store::SharedMetrics::default();
                 let zookeeper_task = self
                     .zookeeper_task
@@ -56,17 +58,18 @@ impl BackgroundThread {
                 tls::register_listeners(self.tls_listeners.clone());
                 let clients = move || self.doors.current().outward.link_tls.values().cloned().collect();
                 tokio::task::spawn_local(tls::keep(self.tls_listeners, clients));
+                let sources = Arc::new(http::Sources {
+                    shards: self.shards,
+                    budget: self.budget,
+                    memory: self.memory,
+                    connections: self.connections,
+                    zookeeper,
+                    watchdog: watchdog.clone(),
+                    started: Instant::now(),
+                    history: Default::default(),
+                });
+                tokio::task::spawn_local(diagnostics::serve(self.diagnoses, sources.clone()));
                 if let Some(open) = self.http {
-                    let sources = http::Sources {
-                        shards: self.shards,
-                        budget: self.budget,
-                        memory: self.memory,
-                        connections: self.connections,
-                        zookeeper,
-                        watchdog: watchdog.clone(),
-                        started: Instant::now(),
-                        history: Default::default(),
-                    };
                     tokio::task::spawn_local(http::serve(open, sources));
                 }
                 tokio::select! {

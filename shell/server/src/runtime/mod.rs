@@ -1,5 +1,6 @@
 //! The threads of one broker, from startup to shutdown.
 
+pub(crate) mod allocator;
 mod background;
 mod budget;
 pub(crate) mod clock;

@@ -43,13 +43,23 @@ impl Broker {
         Client { stream, correlation: 0 }
     }
 
-    /// A value from /metrics.
-    fn metric(&self, name: &str) -> u64 {
-        let mut stream = TcpStream::connect(self.server().http().expect("it is on")).expect("HTTP listens");
+    fn connect_http(&self) -> TcpStream {
+        let stream = TcpStream::connect(self.server().http().expect("it is on")).expect("HTTP listens");
         stream.set_read_timeout(Some(TIMEOUT)).expect("a duration");
-        stream.write_all(b"GET /metrics HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n").expect("sent");
+        stream
+    }
+
+    fn page(&self, path: &str) -> String {
+        let mut stream = self.connect_http();
+        write!(stream, "GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n").expect("sent");
         let mut page = String::new();
         stream.read_to_string(&mut page).expect("a response");
+        page
+    }
+
+    /// A value from /metrics.
+    fn metric(&self, name: &str) -> u64 {
+        let page = self.page("/metrics");
         let line = page.lines().find_map(|line| line.strip_prefix(name)).expect("the metric exists");
         line.trim().parse().expect("a number")
     }
@@ -268,6 +278,68 @@ fn requests_that_together_exhaust_memory_still_finish() {
         assert_eq!(client.join().expect("no panic"), 1);
     }
     assert_eq!(broker.metric("vltava_request_memory_bytes"), 0);
+}
+
+#[test]
+fn frozen_requests_are_closed_when_others_need_their_memory() {
+    let broker = Broker::start(&["queued.max.request.bytes=16000000", "socket.request.max.bytes=16000000"]);
+    let request = padded(1, 1_000_000);
+    let mut frozen: Vec<Client> = (0..16).map(|_| broker.connect()).collect();
+    frozen.iter_mut().for_each(|client| client.send(&request[..10_000]));
+    let mut neighbor = broker.connect();
+    neighbor.round_trip();
+    assert!(broker.metric("vltava_memory_used_bytes{pool=\"requests\"}") <= 16_000_000);
+    neighbor.send(&request);
+    assert_eq!(neighbor.response(), 1);
+    // The first to be admitted are in the way of the last.
+    while broker.metric("vltava_memory_refusals_total{pool=\"requests\"}") == 0 {
+        neighbor.round_trip();
+    }
+    let health = broker.page("/health");
+    assert!(health.contains("memory_pressure: the memory for requests (15625 KiB) is exhausted"), "{health}");
+    assert!(health.starts_with("HTTP/1.1 200"), "{health}");
+}
+
+#[test]
+fn a_frozen_request_is_kept_while_memory_suffices() {
+    let broker = Broker::start(&[]);
+    let (request, mut slow) = (padded(1, 1_000_000), broker.connect());
+    slow.send(&request[..10_000]);
+    std::thread::sleep(Duration::from_millis(1_500));
+    slow.send(&request[10_000..]);
+    assert_eq!(slow.response(), 1);
+    assert!(!broker.page("/health").contains("memory_pressure"));
+}
+
+#[test]
+fn frozen_small_requests_do_not_keep_a_heartbeat_out() {
+    let broker = Broker::start(&["queued.max.request.bytes=500000", "socket.request.max.bytes=500000"]);
+    let mut frozen: Vec<Client> = (0..100).map(|_| broker.connect()).collect();
+    frozen.iter_mut().for_each(|client| client.send(&padded(1, 60_000)[..30_000]));
+    broker.connect().round_trip();
+    assert!(broker.metric("vltava_request_memory_bytes") < 1_000_000);
+}
+
+#[test]
+fn idle_http_connections_do_not_keep_a_health_check_out() {
+    let broker = Broker::start(&[]);
+    let idle: Vec<TcpStream> = (0..70).map(|_| broker.connect_http()).collect();
+    assert!(broker.page("/health/live").starts_with("HTTP/1.1 200"));
+    drop(idle);
+}
+
+#[test]
+fn the_budget_and_the_number_of_shards_can_be_set() {
+    let broker = Broker::start(&["vltava.memory.bytes=200000000", "vltava.shards=5"]);
+    assert_eq!(broker.metric("vltava_memory_budget_bytes"), 200_000_000);
+    assert_eq!(broker.metric("vltava_memory_limit_bytes{pool=\"requests\"}"), 28_000_000);
+    #[cfg(target_os = "linux")]
+    {
+        let name = |task: std::fs::DirEntry| std::fs::read_to_string(task.path().join("comm")).ok();
+        let mut threads = std::fs::read_dir("/proc/self/task").expect("Linux has it").flatten().filter_map(name);
+        assert!(threads.any(|name| name == "shard-5\n"));
+    }
+    (0..5).for_each(|_| broker.connect().round_trip());
 }
 
 #[test]

@@ -222,6 +222,9 @@ impl Replication {
         leader: NodeId,
     ) -> Option<FetchRequest> {
         let (now, me) = (context.now.at, context.node.id);
+        // Each shard has one response from each leader in flight, and together they must fit into their pool.
+        let responses = self.fetchers.len().max(1) * usize::from(context.node.data_shard_count());
+        let response_bytes_max = context.node.memory.max(types::memory::Pool::Replication) / responses;
         let fetcher = self.fetchers.get_mut(&leader)?;
         let mut topics = Topics::default();
         let max_bytes = i32::try_from(context.settings.unsigned("replica.fetch.max.bytes")).unwrap_or(i32::MAX);
@@ -308,7 +311,8 @@ impl Replication {
             },
             max_wait_ms: i32::try_from(wait_ms).unwrap_or(i32::MAX),
             min_bytes: setting("replica.fetch.min.bytes"),
-            max_bytes: setting("replica.fetch.response.max.bytes"),
+            max_bytes: setting("replica.fetch.response.max.bytes")
+                .min(i32::try_from(response_bytes_max).unwrap_or(i32::MAX)),
             session_id,
             session_epoch,
             topics: topics.list,

@@ -70,6 +70,7 @@ const ELSEWHERE: &[(&str, &str)] = &[
         "socket.listen.backlog.size socket.receive.buffer.bytes socket.send.buffer.bytes",
     ),
     (source!("shell/server/tests/suite/hostile.rs"), "queued.max.request.bytes socket.request.max.bytes"),
+    (source!("shell/server/tests/suite/hostile.rs"), "vltava.memory.bytes vltava.shards"),
     (source!("shell/server/tests/suite/tls/enforcement.rs"), "config.providers"),
     (source!("shell/server/tests/suite/tls/mod.rs"), "vltava.http.password"),
     (source!("test/conform/tests/foreign/security_setup.rs"), "listener.security.protocol.map"),

@@ -47,7 +47,7 @@ const SEVERE: [&str; 9] = [
     "remote_upload_failing",
 ];
 /// The health issues that the server finds outside its shards.
-const HTTP_ONLY: [&str; 4] = ["slow_disk:", "certificate:", "advertised_address:", "stuck:"];
+const HTTP_ONLY: [&str; 5] = ["slow_disk:", "memory_pressure:", "certificate:", "advertised_address:", "stuck:"];
 /// The start of the obstacles that only mean that a migration or an upgrade is not finished.
 const PLAN_PAUSED: &str = "nothing moves ";
 

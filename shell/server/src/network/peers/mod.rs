@@ -3,9 +3,9 @@
 //! A link runs on its shard's thread and does not parse frames. It closes once, with a reason, and the core decides
 //! whether to reconnect.
 
-use crate::network::buffers::{PartialFrame, RequestMemory};
 use crate::network::dns::resolve;
 use crate::network::frame_reader::{End, FrameReader, FrameSink};
+use crate::network::memory::{Account, NetworkMemory};
 use crate::network::send_queue::SendQueue;
 use crate::network::waker::TaskWaker;
 use crate::platform;
@@ -41,7 +41,7 @@ pub trait LinkOwner {
     fn deliver(&self, input: Input<LocalDisk>);
     /// Sends the frames queued during this turn.
     fn end_turn(&self);
-    fn memory(&self) -> &Arc<RequestMemory>;
+    fn memory(&self) -> &Arc<NetworkMemory>;
     fn scratch(&self) -> &RefCell<Vec<u8>>;
     fn response_bytes_max(&self) -> usize;
 }
@@ -61,6 +61,7 @@ impl Links {
             id,
             transport: OnceCell::new(),
             _descriptor: Descriptor::by_connection(),
+            account: Account::of_link(owner.memory()),
             reader: RefCell::default(),
             outgoing: RefCell::default(),
             waker: TaskWaker::default(),
@@ -157,6 +158,7 @@ struct Link {
     /// Set once the connection is established.
     transport: OnceCell<Transport>,
     _descriptor: Descriptor,
+    account: Arc<Account>,
     reader: RefCell<FrameReader>,
     outgoing: RefCell<SendQueue>,
     waker: TaskWaker,
@@ -173,7 +175,7 @@ impl Link {
             Ok(local) => local,
             Err(error) => return format!("the connection failed: {error}"),
         };
-        self.reader.replace(FrameReader::after(&std::mem::take(&mut transport.early), owner.memory()));
+        self.reader.replace(FrameReader::after(&std::mem::take(&mut transport.early), &self.account));
         let is_open = transport.is_open;
         assert!(self.transport.set(transport).is_ok(), "a link is dialed once");
         owner.deliver(Input::LinkOpened { link: self.id, local, is_open });
@@ -261,8 +263,8 @@ impl<H: LinkOwner> FrameSink for ResponseSink<'_, H> {
         self.transport.session.as_ref()
     }
 
-    fn memory(&self) -> &Arc<RequestMemory> {
-        self.owner.memory()
+    fn account(&self) -> &Arc<Account> {
+        &self.link.account
     }
 
     fn scratch(&self) -> &RefCell<Vec<u8>> {
@@ -273,9 +275,8 @@ impl<H: LinkOwner> FrameSink for ResponseSink<'_, H> {
         !self.link.is_closed.get()
     }
 
-    /// Always true: the responses were requested, and nodes that waited for each other's memory would deadlock.
-    fn has_memory(&self, _incoming: Option<&PartialFrame>) -> bool {
-        true
+    fn wait_for_memory(&self) -> bool {
+        false
     }
 
     fn checked_length(&self, announced: i32) -> Result<usize, End> {
@@ -287,11 +288,6 @@ impl<H: LinkOwner> FrameSink for ResponseSink<'_, H> {
             )))),
             Err(_) => Err(End(Some(format!("invalid response length {announced}")))),
         }
-    }
-
-    /// The whole length, so that a response needs only one allocation.
-    fn trusted_bytes(&self, length: usize, _last_length: usize) -> usize {
-        length
     }
 
     fn take(&self, frame: Bytes) {

@@ -15,7 +15,7 @@ struct Shard {
     frames: RefCell<VecDeque<Bytes>>,
     has_event: Notify,
     links: Rc<Links>,
-    memory: Arc<RequestMemory>,
+    memory: Arc<NetworkMemory>,
     scratch: RefCell<Vec<u8>>,
     /// Closes the link on the first response.
     hangs_up: Cell<bool>,
@@ -44,7 +44,7 @@ impl LinkOwner for Shard {
         self.links.flush();
     }
 
-    fn memory(&self) -> &Arc<RequestMemory> {
+    fn memory(&self) -> &Arc<NetworkMemory> {
         &self.memory
     }
 
@@ -121,7 +121,7 @@ fn run<F: Future<Output = ()>>(test: impl FnOnce(Rc<Shard>) -> F) {
         frames: RefCell::default(),
         has_event: Notify::new(),
         links: Rc::default(),
-        memory: RequestMemory::new(1),
+        memory: NetworkMemory::new(broker::types::memory::Budget::new(100), 1),
         scratch: RefCell::new(vec![0; 64 << 10]),
         hangs_up: Cell::new(false),
     });

@@ -7,12 +7,14 @@ mod clients;
 mod definition;
 mod kafka;
 mod lag;
+mod memory;
 mod recent;
 mod remote;
 mod scrape;
 mod share;
 #[cfg(test)]
 mod tests;
+mod unread;
 mod vltava;
 
 pub use scrape::{History, Process};
@@ -31,6 +33,7 @@ const SECTIONS: &[(&str, &[Metric])] = &[
     ("Health and cluster", vltava::HEALTH),
     ("Replication", vltava::REPLICATION),
     ("Requests and connections", vltava::REQUESTS),
+    ("Memory", memory::METRICS),
     ("Throughput", vltava::THROUGHPUT),
     ("Partitions", vltava::PARTITIONS),
     ("Disks", vltava::DISKS),

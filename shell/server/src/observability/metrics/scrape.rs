@@ -3,6 +3,8 @@
 use super::definition::{Definition, Sample, Value, sample, single};
 use super::lag::{Lag, Watermarks};
 use super::recent::{Recent, Samples};
+use super::unread::UnreadRecords;
+use crate::network::memory::NetworkMemory;
 use crate::platform::Usage;
 use crate::remote::ObjectBucket;
 use crate::security::tls;
@@ -25,8 +27,7 @@ pub type Metric = Definition<Scrape>;
 
 /// The values that do not come from a shard.
 pub struct Process {
-    /// Bytes held by requests and unsent responses.
-    pub request_memory_bytes: usize,
+    pub memory: Arc<NetworkMemory>,
     pub now: Timestamp,
     pub disks: Vec<Arc<DiskLatency>>,
     pub usage: Option<Usage>,
@@ -43,6 +44,7 @@ pub struct Process {
 #[derive(Default)]
 pub struct History {
     watermarks: Watermarks,
+    pub unread: UnreadRecords,
     samples: Samples,
 }
 
@@ -61,7 +63,7 @@ pub struct Scrape {
 
 impl Scrape {
     pub fn new(shards: Vec<MetricsSnapshot>, process: Process, history: &mut History) -> Scrape {
-        let lags = history.watermarks.lags(&shards, process.now);
+        let lags = history.watermarks.lags(&shards, &history.unread.found(), process.now);
         let apis = by_key(&shards);
         let requests = with_fetch_kinds(apis.clone(), &shards);
         let recent = history.samples.advance(&shards, &process, &requests);

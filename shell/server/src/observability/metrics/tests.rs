@@ -70,7 +70,11 @@ fn fixture() -> (Vec<MetricsSnapshot>, Process) {
     one.partitions[0].remote = Some(broker::RemoteMetrics { size_bytes: Some(9), ..Default::default() });
     let bucket = Some(unused_bucket());
     let process = Process {
-        request_memory_bytes: 7,
+        memory: {
+            let budget = broker::types::memory::Budget::new(512 << 20);
+            budget.add(broker::types::memory::Pool::Requests, 7);
+            crate::network::memory::NetworkMemory::new(budget, usize::MAX)
+        },
         now: Timestamp(66_000),
         disks,
         usage,

@@ -72,7 +72,7 @@ pub const REQUESTS: &[Metric] = &[
     ),
     Metric::gauge("vltava_waiting_requests", |scrape| scrape.sum(|shard| shard.waiting_requests as u64))
         .help("Requests in progress, including delayed produce and fetch requests (Kafka's purgatory)."),
-    Metric::gauge("vltava_request_memory_bytes", |scrape| single(scrape.process.request_memory_bytes))
+    Metric::gauge("vltava_request_memory_bytes", |scrape| single(scrape.process.memory.held()))
         .help("Memory held by requests and unsent responses. See queued.max.request.bytes.")
         .mbean("kafka.network:type=SocketServer,name=MemoryPoolUsed"),
     Metric::gauge("vltava_connections", |scrape| scrape.sum(|shard| shard.connections as u64))
@@ -166,10 +166,27 @@ pub const GROUPS: &[Metric] = &[
         ),
     Metric::gauge("vltava_group_lag_seconds", |scrape| scrape.per_lag(|lag| lag.seconds))
         .labels(&["group", "topic", "partition"])
-        .help("Age of the oldest record in vltava_group_lag. A lower bound, estimated from earlier scrapes."),
+        .help("Age of the oldest record in vltava_group_lag, by its timestamp."),
 ];
 
+fn producer_ids(scrape: &Scrape) -> Vec<Sample> {
+    let mut counts = std::collections::BTreeMap::<&str, usize>::new();
+    for (topic, count) in scrape.shards.iter().flat_map(|shard| &shard.producer_ids) {
+        let series = if scrape.traffic.len() <= super::scrape::TOPICS_MAX || scrape.traffic.contains_key(topic) {
+            topic.as_str()
+        } else {
+            super::scrape::OTHERS
+        };
+        *counts.entry(series).or_default() += count;
+    }
+    counts.into_iter().map(|(topic, count)| sample(&[&topic], count)).collect()
+}
+
 pub const TRANSACTIONS: &[Metric] = &[
+    Metric::gauge("vltava_producer_ids", producer_ids).labels(&["topic"]).help(
+        "Idempotent and transactional producers that this broker's replicas remember. A producer counts once for each \
+         partition that it wrote to.",
+    ),
     Metric::gauge("vltava_transactional_ids", |scrape| scrape.sum(|shard| shard.transactions.ids as u64))
         .help("Transactional ids that this broker coordinates."),
     Metric::gauge("vltava_open_transactions", |scrape| scrape.sum(|shard| shard.transactions.open as u64))

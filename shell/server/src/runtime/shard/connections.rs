@@ -4,6 +4,7 @@ use super::ShardDriver;
 use crate::network::connection::Connection;
 use crate::network::frame_reader::End;
 use crate::network::listener::AcceptedConnection;
+use crate::network::memory::Lane;
 use crate::security::tls::{self, Established};
 use broker::{ConnId, ConnectionSecurity, Input};
 use bytes::Bytes;
@@ -53,11 +54,18 @@ impl ShardDriver {
         let gate = door.gate.filter(|_| !is_stranger);
         let entrance = ConnectionSecurity { certified, gate, is_stranger, policy: door.policy };
         self.input(Input::Opened { connection: id, peer, local, entrance });
+        if self.memory.exceeds(Lane::Connections, 4) {
+            self.note_short(Lane::Connections);
+        }
         tokio::task::spawn_local(connection.run(Rc::clone(self)));
     }
 
     pub fn unauthenticated_bytes_max(&self, connection: ConnId) -> Option<usize> {
         self.shard.borrow().unauthenticated_bytes_max(connection)
+    }
+
+    pub fn is_from_node(&self, connection: ConnId) -> bool {
+        self.shard.borrow().is_from_node(connection)
     }
 
     pub fn received(&self, connection: ConnId, frame: Bytes) {

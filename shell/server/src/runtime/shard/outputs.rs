@@ -59,6 +59,8 @@ impl ShardDriver {
                     let _ = observer.send(observation);
                 }
             }
+            // The background thread is gone only during shutdown.
+            Output::Diagnose { ticket } => drop(self.resources.diagnose.send(ticket)),
             Output::Configured { settings } => {
                 let (connections, doors) = (Arc::clone(&self.resources.connections), Arc::clone(&self.resources.doors));
                 doors.submit(broker::Settings::clone(&settings));

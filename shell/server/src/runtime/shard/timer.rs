@@ -1,7 +1,8 @@
 //! The shard's single timer. It wakes the shard, retries connections that wait for memory and closes idle ones.
 
 use super::ShardDriver;
-use broker::{ConnId, Input};
+use super::pressure::RETRY;
+use broker::Input;
 use std::cell::RefMut;
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -9,19 +10,7 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 use tokio::time::Sleep;
 
-/// How often connections that wait for memory are retried.
-const STALLED_RETRY: Duration = Duration::from_millis(10);
-
-/// How long a partial request may make no progress while other connections wait for it.
-const NO_PROGRESS_MAX: Duration = Duration::from_secs(10);
-
 impl ShardDriver {
-    /// Retries the connection later, when request memory may be available.
-    pub fn stall(&self, connection: ConnId) {
-        self.stalled.borrow_mut().push(connection);
-        self.arm(self.moment.get() + STALLED_RETRY);
-    }
-
     pub fn update_time(&self) {
         self.moment.set(Instant::now());
     }
@@ -57,31 +46,16 @@ impl ShardDriver {
         if next_wake().is_some_and(|wake| wake <= now) {
             self.input(Input::Wake);
         }
-        self.retry_stalled(now);
+        self.retry_waiting(now);
         if self.next_sweep.get() <= now {
             self.close_idle(now);
         }
         self.flush();
-        let retry = (!self.stalled.borrow().is_empty()).then(|| now + STALLED_RETRY);
+        let retry = (!self.waiting.borrow().is_empty()).then(|| now + RETRY);
         let next = [next_wake(), retry, Some(self.next_sweep.get())].into_iter().flatten().min();
-        let next = next.unwrap_or(now + STALLED_RETRY);
+        let next = next.unwrap_or(now + RETRY);
         self.armed.set(next);
         self.timer.borrow_mut().as_mut().reset(next.into());
-    }
-
-    /// Wakes connections that wait for memory, and closes one whose incomplete request blocks them.
-    fn retry_stalled(&self, now: Instant) {
-        for id in self.stalled.take() {
-            self.with(id, |connection| connection.wake());
-        }
-        if let Some(id) = self.memory.finisher() {
-            self.with(ConnId(id), |connection| {
-                if now.saturating_duration_since(connection.last_active()) > NO_PROGRESS_MAX {
-                    let why = "incomplete request stalled while others waited for memory (queued.max.request.bytes)";
-                    connection.abort(Some(String::from(why)));
-                }
-            });
-        }
     }
 
     /// Closes idle connections. A periodic sweep avoids a timer per connection.

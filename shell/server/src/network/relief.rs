@@ -1,0 +1,145 @@
+//! Chooses the connections to close while memory is short: those that hold the most and progress least.
+//!
+//! Nothing is measured while memory suffices. During a shortage, each shard samples its connections ten times a second.
+
+use crate::network::memory::{Lane, Lanes, NetworkMemory};
+use std::cmp::Reverse;
+use std::time::{Duration, Instant};
+
+/// A transfer progresses if it moves this much within its grace period.
+const PROGRESS_BYTES: u64 = 16 << 10;
+/// After a longer gap between samples, the shortage had ended or the shard was paused, so measuring starts again.
+const SAMPLE_GAP_MAX: Duration = Duration::from_secs(1);
+
+/// Why a connection holds memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cause {
+    /// The client has not sent all of a request.
+    IncompleteRequest,
+    /// The client has not read its responses.
+    UnreadResponses,
+    /// Its requests wait in the broker, for records or for a quota.
+    WaitingRequests,
+    /// It has sent the start of a request that is not admitted yet.
+    NotAdmitted,
+    /// It is open.
+    Open,
+}
+
+impl Cause {
+    /// How long a connection may make no progress while others need its memory. `None` if it is closed only when the lane is
+    /// beyond its limit.
+    fn grace(self) -> Option<Duration> {
+        match self {
+            Cause::IncompleteRequest => Some(Duration::from_secs(1)),
+            // A sender learns of its reader's progress only in steps of a socket buffer.
+            Cause::UnreadResponses => Some(Duration::from_secs(5)),
+            // Longer than a congested disk delays a write.
+            Cause::WaitingRequests => Some(Duration::from_secs(15)),
+            Cause::NotAdmitted | Cause::Open => None,
+        }
+    }
+
+    pub fn describe(self) -> &'static str {
+        match self {
+            Cause::IncompleteRequest => "it stalled in the middle of a request",
+            Cause::UnreadResponses => "it did not read its responses",
+            Cause::WaitingRequests => "its requests had waited for long",
+            Cause::NotAdmitted => "too many connections waited to send a request",
+            Cause::Open => "it was among the longest idle of too many",
+        }
+    }
+}
+
+/// What a connection holds in one lane.
+#[derive(Clone, Copy, Debug)]
+pub struct Holding {
+    pub cause: Cause,
+    pub lane: Lane,
+    pub bytes: usize,
+    /// For how long it has made no progress.
+    pub stalled: Duration,
+}
+
+/// The progress of one direction of a connection.
+#[derive(Clone, Copy, Debug)]
+pub struct Progress {
+    /// The bytes and the frames that had been transferred at `since`.
+    position: (u64, u64),
+    since: Instant,
+    sampled: Instant,
+}
+
+impl Progress {
+    /// Takes a sample of the transferred bytes and frames. Returns for how long there has been no progress.
+    pub fn sample(last: &mut Option<Progress>, now: Instant, position: (u64, u64)) -> Duration {
+        let is_stalled = |last: &Progress| {
+            now.saturating_duration_since(last.sampled) <= SAMPLE_GAP_MAX
+                && position.0 < last.position.0 + PROGRESS_BYTES
+                && position.1 == last.position.1
+        };
+        let kept = last.filter(is_stalled).unwrap_or(Progress { position, since: now, sampled: now });
+        *last = Some(Progress { sampled: now, ..kept });
+        now.saturating_duration_since(kept.since)
+    }
+}
+
+/// The holdings of one shard whose connections must be closed: all that have stalled beyond their grace period, and the worst
+/// of the others until the shard has done its part to bring each lane within its limit.
+pub fn victims<C>(mut holdings: Vec<(C, Holding)>, short: Lanes, memory: &NetworkMemory) -> Vec<(C, Holding)> {
+    holdings.retain(|(_, holding)| short.has(holding.lane));
+    holdings.sort_by_key(|(_, holding)| Reverse(holding.bytes as u128 * holding.stalled.as_millis().max(1)));
+    let mut excess = [Lane::Connections, Lane::Small, Lane::Responses].map(|lane| {
+        let own: usize = holdings.iter().filter(|(_, it)| it.lane == lane).map(|(_, it)| it.bytes).sum();
+        let used = memory.used(lane).max(1);
+        (lane, (used.saturating_sub(memory.max(lane)) as u128 * own as u128).div_ceil(used as u128))
+    });
+    holdings.retain(|(_, holding)| {
+        let has_stalled = holding.cause.grace().is_some_and(|grace| holding.stalled >= grace);
+        let Some((_, left)) = excess.iter_mut().find(|(lane, _)| *lane == holding.lane) else { return has_stalled };
+        let is_closed = has_stalled || *left > 0 && !holding.stalled.is_zero();
+        *left = left.saturating_sub(if is_closed { holding.bytes as u128 } else { 0 });
+        is_closed
+    });
+    holdings
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::network::memory::Charge;
+    use broker::types::memory::Budget;
+
+    const KIB: usize = 1 << 10;
+
+    /// Each holding is its KiB and the milliseconds without progress. The lane's limit is 1,000 KiB.
+    fn closed(cause: Cause, lane: Lane, holdings: &[(usize, u64)]) -> Vec<usize> {
+        let memory = NetworkMemory::new(Budget::new(1 << 30), 1000 * KIB);
+        let _charges: Vec<_> = holdings.iter().map(|(kib, _)| Charge::new(&memory, lane, kib * KIB)).collect();
+        let holding =
+            |(kib, ms): &(usize, u64)| Holding { cause, lane, bytes: kib * KIB, stalled: Duration::from_millis(*ms) };
+        let all = holdings.iter().map(holding).enumerate().collect();
+        victims(all, Lanes::default().with(lane), &memory).into_iter().map(|(at, _)| at).collect()
+    }
+
+    #[test]
+    fn a_request_that_progresses_is_never_closed() {
+        assert_eq!(closed(Cause::IncompleteRequest, Lane::Ordinary, &[(900, 999), (100, 1_000), (900, 2_000)]), [2, 1]);
+    }
+
+    #[test]
+    fn beyond_the_limit_only_the_worst_readers_are_closed() {
+        let readers = [(300, 100), (600, 0), (300, 900), (10, 900), (50, 5_000)];
+        assert_eq!(closed(Cause::UnreadResponses, Lane::Responses, &readers), [2, 4]);
+        assert_eq!(closed(Cause::UnreadResponses, Lane::Responses, &readers[2..4]), [0; 0]);
+    }
+
+    #[test]
+    fn a_trickle_is_no_progress_but_a_finished_frame_or_a_pause_is() {
+        let (mut progress, start) = (None, Instant::now());
+        let mut sample =
+            |ms, position| Progress::sample(&mut progress, start + Duration::from_millis(ms), position).as_millis();
+        assert_eq!([sample(0, (0, 0)), sample(500, (9_000, 0)), sample(900, (17_000, 0))], [0, 500, 0]);
+        assert_eq!([sample(1_000, (17_001, 0)), sample(1_100, (17_002, 1)), sample(2_200, (17_002, 1))], [100, 0, 0]);
+    }
+}
