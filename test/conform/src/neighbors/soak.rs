@@ -55,7 +55,7 @@ const CHURN: [(&str, u64, Step); 7] = [
 pub fn run(options: &Options, duration: Duration) -> Outcome {
     let shards = options.shards[0];
     let mut cluster = Cluster::start(options, shards, &SETTINGS)?;
-    println!("{}\n\n| Seconds | RSS, MiB | Descriptors |\n|---|---|---|", cluster.limit());
+    println!("{}\n\n| Seconds | Anonymous RSS, MiB | Descriptors |\n|---|---|---|", cluster.limit());
     let size = format!("{} minutes", duration.as_secs() / 60);
     let mut soak = Soak { duration, site: None, tally: Tally::default() };
     let report = trial::run(&mut cluster, &mut soak, Report { name: "soak".into(), shards, size, ..<_>::default() })?;
@@ -120,7 +120,8 @@ async fn sample(site: &Site, duration: Duration) -> [[Vec<u64>; 2]; 3] {
     let (start, mut series) = (Instant::now(), <[[Vec<u64>; 2]; 3]>::default());
     for count in 1..=SAMPLES {
         tokio::time::sleep_until((start + duration / SAMPLES * count).into()).await;
-        let current = [0, 1, 2].map(|at| site.nodes[at].usage).map(|usage| [usage.rss_bytes(), usage.descriptors()]);
+        let current =
+            [0, 1, 2].map(|at| site.nodes[at].usage).map(|usage| [usage.anonymous_rss_bytes(), usage.descriptors()]);
         series.iter_mut().flatten().zip(current.as_flattened()).for_each(|(values, value)| values.push(*value));
         if count % SAMPLES_PER_ROW == 0 {
             let (rss, descriptors) = (current.map(|it| mib(it[0])), current.map(|it| it[1].to_string()));

@@ -6,8 +6,9 @@ use std::fs;
 pub struct Usage(pub u32);
 
 impl Usage {
-    pub fn rss_bytes(self) -> u64 {
-        self.field("status", "VmRSS:") << 10
+    /// Excludes the pages of the binary. The kernel evicts those at any time, which would hide a leak.
+    pub fn anonymous_rss_bytes(self) -> u64 {
+        self.field("status", "RssAnon:") << 10
     }
 
     pub fn peak_rss_bytes(self) -> u64 {
