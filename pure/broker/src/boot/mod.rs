@@ -126,14 +126,15 @@ pub(crate) fn boot(
     let inter_broker = inter_broker(&settings, &start.listeners, &mut notes);
     let LastRun { trust, stop, .. } = directories[METADATA_DIR].last_run;
     let disk = directories[METADATA_DIR].disk.clone().expect("the metadata directory is online");
+    let shards = start.shards.max(1).saturating_add(start.has_control_shard.into());
     let node = Node {
-        cleaner_queue: Arc::new(CleanerQueue::new(Arc::clone(&memory), start.shards)),
+        cleaner_queue: Arc::new(CleanerQueue::new(Arc::clone(&memory), shards)),
         memory,
         cleaner_schedule: Default::default(),
         id: owner.node_id,
         cluster_id: owner.cluster_id.clone(),
         directory_id: directories[METADATA_DIR].id,
-        shards: start.shards.max(1).saturating_add(start.has_control_shard.into()),
+        shards,
         has_control_shard: start.has_control_shard,
         advertised: if start.is_controller_alone { BTreeMap::new() } else { advertised(&settings, &start.listeners)? },
         controller_endpoint: controller_endpoint(&start, &inter_broker),

@@ -14,7 +14,10 @@ const ROLLS: (&str, &str) = ("log.index.size.max.bytes", "4");
 const RECORD_BYTES: usize = 10_000;
 
 fn start(shards: u16, partitions: i32, settings: &[(&str, &str)]) -> (Brokers, MemoryDisk) {
-    let mut brokers = Brokers::start(1, 1, shards, settings);
+    let mut brokers = Brokers::start(0, 1, shards, settings);
+    brokers.has_control_shard = true;
+    brokers.add(1);
+    brokers.sleep_ms(5000);
     create(&mut brokers, "t", partitions, 1);
     let disk = brokers.disks[0][0].clone();
     (brokers, disk)
