@@ -19,6 +19,7 @@ mod sasl;
 mod schemas;
 mod scram_users;
 mod stores;
+mod unread;
 
 use bytes::Bytes;
 use std::fmt;
@@ -50,6 +51,7 @@ impl Tally {
             schemas::run(&mut Rng::new(case));
             scram_users::run(&mut Rng::new(case));
             legacy_messages::run(&mut Rng::new(case));
+            unread::run(&mut Rng::new(case));
             cidr::run(&mut Rng::new(case));
             conditions::run(&mut Rng::new(case));
             client_metrics::run(&mut Rng::new(case));
