@@ -79,10 +79,17 @@ impl Neighbor {
         Ok(Neighbor { clients, first, _guard: guard })
     }
 
-    pub async fn finish(self) -> Results {
+    /// Stops producing and waits for the records in flight. Returns how many of them have not arrived.
+    pub async fn catch_up(&self) -> usize {
         self.clients.history().is_stopping = true;
         let is_done = |sent: &Sent| sent.has_failed || sent.acknowledged.is_some() && !sent.read.is_empty();
         self.clients.wait_until(|history| history.records.iter().all(is_done)).await;
+        self.clients.history().records.iter().filter(|sent| !is_done(sent)).count()
+    }
+
+    /// Call it when the offenders have stopped, so that a record that was only held up does not count as lost.
+    pub async fn finish(self) -> Results {
+        self.catch_up().await;
         let history = self.clients.history();
         Results { errors: history.errors.clone(), ..judge(&history.records[self.first..]) }
     }

@@ -29,7 +29,7 @@ impl Epochs {
     pub async fn read(client: &Client, nodes: &[Node]) -> Outcome<Epochs> {
         let start = Instant::now();
         loop {
-            let epochs = tokio::time::timeout(READ_MAX, Epochs::read_once(client, nodes)).await?;
+            let epochs = tokio::time::timeout(2 * READ_MAX, Epochs::read_once(client, nodes)).await?;
             if epochs.is_ok() || start.elapsed() > READ_MAX {
                 return epochs;
             }
@@ -47,7 +47,9 @@ impl Epochs {
             }
         }
         for node in nodes {
-            let (status, metrics) = http::request(node.http, "/metrics", None).await?;
+            let (status, metrics) = http::request(node.http, "/metrics", None)
+                .await
+                .map_err(|error| format!("/metrics of broker {}: {error}", node.id))?;
             for name in ["\nvltava_isr_shrinks_total ", "\nvltava_isr_expands_total "] {
                 let value = metrics.split_once(name).and_then(|(_, rest)| rest.lines().next()?.parse::<u64>().ok());
                 epochs.isr_changes += value.ok_or(format!("/metrics ({status}) lacks {}", name.trim()))?;

@@ -79,9 +79,11 @@ async fn measure<L: Load>(bootstrap: String, nodes: &[Node], load: &mut L, repor
     let count = unanswered.clone();
     let monitoring = http::monitor(nodes, &site.target, L::MONITORING_INTERVAL, move |what| count.add(what, 1));
     let remaining = load.run().await;
-    report.neighbor = Some(neighbor.finish().await);
+    let stalled = neighbor.catch_up().await;
+    report.errors.extend((stalled > 0).then(|| format!("the neighbor is stalled, with {stalled} records in flight")));
     drop(monitoring);
     let outcome = remaining.map(drop);
+    report.neighbor = Some(neighbor.finish().await);
     report.seen.extend(unanswered.summary().map(|summary| format!("monitoring: {summary}")));
 
     let after = Epochs::read(&site.admin, nodes).await;
