@@ -38,7 +38,6 @@ pub(crate) struct StoreResources {
 }
 
 /// An action or event from the store.
-#[expect(clippy::large_enum_variant, reason = "outputs are handled at once, and most are the large one")]
 pub(crate) enum StoreOutput {
     Quorum(Output),
     ZooKeeper {
