@@ -28,6 +28,8 @@ pub enum Growth<'a> {
     Name(&'a str),
     /// A member beyond the most that its group has had, whose members hold these bytes.
     Member { group_bytes: usize },
+    /// Offsets of further partitions, or longer metadata, for the existing group of this name.
+    Offsets(&'a str),
 }
 
 impl Holdings {

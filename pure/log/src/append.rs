@@ -1,6 +1,6 @@
 //! Leader appends: validates producer state, assigns offsets, rolls the segment if needed and writes once.
 
-use crate::producers::{REFUSED_MAX, REFUSED_WITHOUT_MEMORY_MAX, Verdict, read_marker};
+use crate::producers::{Verdict, read_marker};
 use crate::{Disk, DiskError, DiskFile, Error, ErrorKind, Log, Open, Reason, Span};
 use record::{Batch, EndTransaction, Header};
 use std::hash::Hasher;
@@ -52,7 +52,11 @@ impl<D: Disk> Log<D> {
     ) -> Result<Appended, Error> {
         let bytes = self.check_size(batches)?;
         let headers = batches.iter().map(|batch| &batch.header).filter(|header| !header.attributes.is_control());
-        if let Verdict::Duplicate(kept) = self.producers.check(headers, origin == Origin::Client)? {
+        let verdict = self.producers.check(headers, origin == Origin::Client);
+        if matches!(verdict, Err(Error::Refused { code: types::ErrorCode::NOT_ENOUGH_REPLICAS, .. })) {
+            self.refuse(batches.iter().map(|batch| batch.header));
+        }
+        if let Verdict::Duplicate(kept) = verdict? {
             return Ok(Appended {
                 base_offset: kept.base_offset(),
                 last_offset: kept.last_offset,
@@ -78,12 +82,12 @@ impl<D: Disk> Log<D> {
     /// Records that a client's batches could not be stored, so that a new producer's later in-flight batches are not
     /// accepted as its first.
     pub fn refuse(&mut self, headers: impl Iterator<Item = Header>) {
-        headers.for_each(|header| self.producers.refuse(&header, REFUSED_MAX));
+        headers.for_each(|header| self.producers.refuse(&header));
     }
 
     /// As `refuse`, while there is no memory for new producers.
     pub fn refuse_new_producer(&mut self, header: &Header) {
-        self.producers.refuse(header, REFUSED_WITHOUT_MEMORY_MAX);
+        self.producers.refuse_untracked(header);
     }
 
     /// Assigns offsets to the batches and writes them.

@@ -3,7 +3,7 @@
 
 use crate::discard::Gate;
 use crate::epochs::{Epochs, KnownEpochs};
-use crate::producers::{Admission, Producers, REFUSED_MAX};
+use crate::producers::{Admission, Producers};
 use crate::remote::RemoteState;
 use crate::segment::{PartitionDir, Segment};
 use crate::state::{Cleaning, Deletions, Durability, OpenFiles, ProducerSchedule, TailCache, Verification};
@@ -207,7 +207,7 @@ impl<D: Disk> Log<D> {
         let admission = self.producers.admit(header.producer_id, header.producer_epoch, verified, guard);
         if let Admission::Ask(_) = admission {
             // The producer's later in-flight batches must not be accepted as its first.
-            self.producers.refuse(header, REFUSED_MAX);
+            self.producers.refuse(header);
         }
         admission
     }

@@ -179,6 +179,8 @@ pub(crate) struct Producers {
     uncommitted: VecDeque<(Offset, Offset)>,
     /// New producers whose first batch could not be stored, with the epoch and sequence that they must retry first.
     refused: BTreeMap<ProducerId, (ProducerEpoch, Sequence)>,
+    /// Some rejected first batch is not in `refused`, so an unknown producer's batch may be overtaking one.
+    has_untracked_refusal: bool,
     /// The guard of each pending verification. Keyed by epoch, so that a bogus epoch cannot displace a valid one.
     guards: BTreeMap<(ProducerId, ProducerEpoch), u64>,
 }
@@ -197,9 +199,7 @@ pub enum Admission {
 const GUARDS_MAX: usize = 10_000;
 
 /// The maximum number of producers whose rejected first batch is tracked.
-pub(crate) const REFUSED_MAX: usize = 10_000;
-/// The same while new producers are refused for lack of memory, which a flood of them must not consume either.
-pub(crate) const REFUSED_WITHOUT_MEMORY_MAX: usize = 128;
+const REFUSED_MAX: usize = 10_000;
 
 /// One step of expiry visits this many chunks of the table, or about 32,000 producers.
 const EXPIRY_CHUNKS_MAX: usize = 256;
@@ -233,6 +233,7 @@ impl Producers {
     /// Carries over the state that cannot be rebuilt from the log.
     pub(crate) fn carry_over_from(&mut self, before: Producers) {
         (self.refused, self.guards) = (before.refused, before.guards);
+        self.has_untracked_refusal = before.has_untracked_refusal;
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (ProducerId, &Producer)> {
@@ -284,11 +285,13 @@ impl Producers {
                     in_transaction: producer.transaction_start.is_some(),
                 }),
             };
-            match (view, self.refused.get(&id)) {
-                // Sequence 0 precedes any other. If another is tracked, the entry of the first batch was evicted.
-                (None, Some((epoch, first)))
-                    if *epoch == header.producer_epoch && ![*first, Sequence(0)].contains(&header.base_sequence) =>
-                {
+            match (view, self.refused.get(&id).filter(|(epoch, _)| *epoch == header.producer_epoch)) {
+                // Clients retry in order, so an earlier batch arrives before this one's retry.
+                (None, None) if self.has_untracked_refusal && header.base_sequence != Sequence(0) => {
+                    let message = format!("producer {id} must retry, because an earlier batch may have been refused");
+                    return Err(Error::refused(ErrorCode::NOT_ENOUGH_REPLICAS, message));
+                }
+                (None, Some((_, first))) if header.base_sequence.0 > first.0 => {
                     let sent = header.base_sequence;
 
                     let message = format!("producer {id} sent sequence {sent}, but must first retry sequence {first}");
@@ -376,15 +379,27 @@ impl Producers {
 
     /// Records that a batch could not be stored. A new producer may start at any sequence, so a later in-flight batch
     /// would otherwise be accepted, and every retry of this one would be out of order.
-    pub(crate) fn refuse(&mut self, header: &Header, tracked_max: usize) {
-        let id = header.producer_id;
+    pub(crate) fn refuse(&mut self, header: &Header) {
+        let (id, now) = (header.producer_id, (header.producer_epoch, header.base_sequence));
         if !header.has_producer() || self.producers.get(id).is_some() {
             return;
         }
-        if self.refused.len() >= tracked_max && !self.refused.contains_key(&id) {
+        if self.refused.len() >= REFUSED_MAX && !self.refused.contains_key(&id) {
             self.refused.pop_first();
+            self.has_untracked_refusal = true;
         }
-        self.refused.entry(id).or_insert((header.producer_epoch, header.base_sequence));
+        let first = self.refused.entry(id).or_insert(now);
+        if now.0 > first.0 || now.0 == first.0 && now.1.0 < first.1.0 {
+            *first = now;
+        }
+    }
+
+    /// As `refuse`, but takes no memory for a producer's very first batch, of which there may be a flood.
+    pub(crate) fn refuse_untracked(&mut self, header: &Header) {
+        match header.base_sequence == Sequence(0) && !self.refused.contains_key(&header.producer_id) {
+            true => self.has_untracked_refusal = true,
+            false => self.refuse(header),
+        }
     }
 
     /// Applies a data batch that was appended.

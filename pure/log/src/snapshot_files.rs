@@ -83,6 +83,18 @@ impl<D: Disk> Log<D> {
         frozen
     }
 
+    /// Called when a replay reaches the start of a segment without a usable snapshot. A crash may have lost it from the queue,
+    /// and it must exist before the earlier segments are deleted.
+    pub(crate) fn replace_lost_snapshot(&mut self, segment: usize) {
+        let offset = self.segments[segment].base;
+        let was_queued = producer_snapshot::size_bytes(&self.producers) > INLINE_BYTES_MAX
+            && segment + QUEUED_MAX >= self.segments.len();
+        if was_queued && self.producer_schedule.queued().all(|queued| queued.offset != offset) {
+            self.producer_schedule.queue(Arc::new(Frozen { offset, producers: self.producers.freeze() }));
+            self.durability.sealed_changed();
+        }
+    }
+
     /// Writes the queued snapshots on this thread.
     pub(crate) fn write_queued_snapshots(&mut self) -> Result<(), Error> {
         (0..self.producer_schedule.queued().count()).try_for_each(|_| self.write_oldest_snapshot())

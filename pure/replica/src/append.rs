@@ -78,7 +78,10 @@ impl<D: Disk> Replica<D> {
     pub fn refuse_new_producer(&mut self, now: Now, header: &Header) {
         if let Ok((log, leading)) = self.leading() {
             log.refuse_new_producer(header);
-            leading.sequence_grace_until = now.at.plus_ms(SEQUENCE_GRACE_MS);
+            // A flood of producers with one batch each must not hide the real gaps of the others.
+            if header.base_sequence.0 != 0 {
+                leading.sequence_grace_until = now.at.plus_ms(SEQUENCE_GRACE_MS);
+            }
         }
     }
 

@@ -171,6 +171,7 @@ impl Connections {
         if let Some(session) = self.sessions.get_mut(&connection) {
             session.peer.requester =
                 Arc::new(Requester { by_token, ..Requester::new(principal, session.peer.address.ip()) });
+            session.meter.forget_client_id();
         }
     }
 
@@ -265,8 +266,9 @@ impl Connections {
         meter.is_node = is_node;
     }
 
-    pub fn is_of_node(&self, connection: ConnId) -> bool {
-        self.sessions.get(&connection).is_some_and(|session| session.meter.is_node)
+    /// The start of the client id in the connection's latest request.
+    pub fn client_id(&self, connection: ConnId) -> Option<&str> {
+        self.sessions.get(&connection)?.meter.client_id()
     }
 
     pub fn count_usage(&mut self, connection: ConnId, counter: Counter) {

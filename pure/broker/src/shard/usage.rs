@@ -13,14 +13,14 @@ impl Shard {
     #[cold]
     pub(super) fn identify_client(&mut self, request: &Request) {
         let (connection, client_id) = (request.slot.connection, request.client_id.as_deref().unwrap_or_default());
-        let is_kafka_follower = client_id.starts_with("broker-") && client_id.contains("-fetcher-");
-        let is_node = (client_id.starts_with("vltava-node-") || is_kafka_follower) && self.may_act_as_node(connection);
+        let is_node = is_client_id_of_node(client_id) && self.may_act_as_node(connection);
         self.connections.identify_client(connection, client_id, is_node);
     }
 
     pub(crate) fn is_from_node(&self, connection: ConnId) -> bool {
-        self.connections.is_of_node(connection)
-            || self.sasl_sessions.is_at_controllers(connection) && self.may_act_as_node(connection)
+        let claims = self.connections.client_id(connection).is_some_and(is_client_id_of_node)
+            || self.sasl_sessions.is_at_controllers(connection);
+        claims && self.may_act_as_node(connection)
     }
 
     /// A client must not hide among the nodes by using their client id.
@@ -28,6 +28,9 @@ impl Shard {
         let name = Some(Text::from_static(CLUSTER));
         let action = Action { operation: Operation::ClusterAction, resource: ResourceType::Cluster, name };
         self.connections.peer(connection).is_some_and(|peer| {
+            if self.authorization.authorizer().is_none() {
+                return self.policies.may_be_node(connection, &peer.requester);
+            }
             self.authorization.trusts(&peer.requester.principal)
                 || self.membership.knows_image()
                     && self.authorization.allows(&self.context.image, &peer.requester, action, true).0
@@ -53,4 +56,8 @@ impl Shard {
             }
         });
     }
+}
+
+fn is_client_id_of_node(client_id: &str) -> bool {
+    client_id.starts_with("vltava-node-") || client_id.starts_with("broker-") && client_id.contains("-fetcher-")
 }

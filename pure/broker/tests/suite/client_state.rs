@@ -55,7 +55,13 @@ impl Subject {
     }
 
     fn commit(&mut self, group: &str) -> ErrorCode {
-        let partitions = vec![offset_commit_request::OffsetCommitRequestPartition::default()];
+        self.commit_with(group, "")
+    }
+
+    fn commit_with(&mut self, group: &str, metadata: &str) -> ErrorCode {
+        let committed_metadata = Some(Text::from(metadata));
+        let partitions =
+            vec![offset_commit_request::OffsetCommitRequestPartition { committed_metadata, ..Default::default() }];
         let topic =
             offset_commit_request::OffsetCommitRequestTopic { name: "orders".into(), partitions, ..Default::default() };
         let (group_id, topics) = (Text::from(group), vec![topic]);
@@ -134,10 +140,18 @@ fn a_flood_of_producer_ids_is_refused_until_they_expire() {
     assert_eq!(subject.send("orders", 9000, 0), Ok(0));
     subject.world.sleep_ms(50_000);
     assert_eq!(subject.send("flood", 9001, 0), Err(RETRY));
+    (9002..9300).for_each(|later| assert_eq!(subject.send("flood", later, 0), Err(RETRY)));
+    assert_eq!([subject.send("flood", 9002, 1), subject.send("flood", 9002, 0)], [Err(RETRY); 2]);
     subject.world.sleep_ms(15_000);
     assert_eq!(subject.warnings(), "");
     assert_eq!(subject.send("flood", 9001, 1), Err(RETRY), "it must not overtake the refused batch");
     assert_eq!([subject.send("flood", 9001, 0), subject.send("flood", 9001, 1)], [Ok(end + 1), Ok(end + 2)]);
+    assert!(subject.send("flood", 9002, 1).is_err(), "nor after a refused retry");
+    assert_eq!(
+        [subject.send("flood", 9999, 40), subject.send("flood", 9999, 40)],
+        [Err(RETRY), Ok(end + 3)],
+        "an expired one"
+    );
 }
 
 #[test]
@@ -173,4 +187,28 @@ fn a_flood_of_transactional_ids_is_refused() {
     assert_eq!(subject.init("payments"), ErrorCode::NONE);
     let mut subject = subject.restart_smaller();
     assert_eq!([subject.init("task-1"), subject.init("task-999")], [ErrorCode::NONE, UNAVAILABLE]);
+}
+
+#[test]
+fn existing_groups_cannot_grow_beyond_the_pool() {
+    let (mut subject, long) = (Subject::new(), "m".repeat(4000));
+    let count = subject.flood(UNAVAILABLE, |subject, number| subject.commit(&format!("job-{number}")));
+    let codes = Vec::from_iter((0..count).map(|number| subject.commit_with(&format!("job-{number}"), &long)));
+    assert_eq!((codes[0], codes[count - 1]), (ErrorCode::NONE, UNAVAILABLE));
+    let last = format!("job-{}", count - 1);
+    assert_eq!(
+        [subject.commit_with("job-0", &long), subject.commit(&last), subject.commit("billing")],
+        [ErrorCode::NONE; 3]
+    );
+}
+
+#[test]
+fn a_new_application_can_start_beside_very_many_that_fill_the_pool() {
+    let mut subject = Subject::new();
+    let name = |number: usize| format!("{number:b}").replace('0', "x").replace('1', "y");
+    (0..50).for_each(|number| assert_eq!(subject.commit(&name(number)), ErrorCode::NONE));
+    let mut subject = Subject::start(subject.world.shut_down(), "2000000");
+    assert!(!subject.warnings().is_empty());
+    assert_eq!(subject.commit("billing"), ErrorCode::NONE);
+    assert_eq!((50..100).map(|number| subject.commit(&name(number))).last(), Some(UNAVAILABLE));
 }

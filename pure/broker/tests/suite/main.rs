@@ -18,6 +18,7 @@ mod directories;
 mod directory_state;
 mod errors;
 mod failover;
+mod fetch_memory;
 mod fetches;
 mod full_disk;
 mod groups;

@@ -1,6 +1,6 @@
 //! Estimates the memory of groups, and tells which commands would add a group or a member.
 
-use super::command::Command;
+use super::command::{Command, OffsetCommit};
 use super::state::{Committed, Group, Member};
 use super::{Coordinator, consumer, share, streams};
 use crate::holdings::Growth;
@@ -19,6 +19,8 @@ const PENDING_MEMBER_BYTES: usize = 640;
 /// The first nodes of the maps of a topic's offsets.
 const TOPIC_BYTES: usize = 1536;
 const OFFSET_BYTES: usize = 2 * size_of::<Committed>();
+/// The metadata of an offset may vary up to this length without counting as growth.
+const USUAL_METADATA_BYTES: usize = 256;
 /// Each is the first in a map of its own.
 const PENDING_OFFSET_BYTES: usize = 1280;
 /// The state of a modern group that comes from one record: this much, and a multiple of the record's size.
@@ -78,6 +80,16 @@ impl Group {
         classic + self.footprint.record_bytes + if self.attendance() > 0 { MEMBERSHIP_BYTES } else { 0 }
     }
 
+    fn grows_by(&self, commit: &OffsetCommit) -> bool {
+        commit.topics.iter().any(|topic| {
+            let offsets = self.offsets.get(&topic.name);
+            topic.partitions.iter().any(|new| {
+                let before = offsets.and_then(|offsets| offsets.get(&new.partition));
+                before.is_none_or(|before| new.metadata.len() > before.metadata.len().max(USUAL_METADATA_BYTES))
+            })
+        })
+    }
+
     /// The members, and those that have only received their id.
     fn attendance(&self) -> usize {
         self.member_count() + self.pending.len()
@@ -94,8 +106,13 @@ impl Coordinator {
         self.holdings.set(id, bytes);
     }
 
-    /// Commits, rebalances and members that replace others are no growth.
+    /// Commits that replace offsets, rebalances and members that replace others are no growth.
     pub(super) fn growth_of<'a>(&self, command: &'a Command) -> Option<Growth<'a>> {
+        if let Command::OffsetCommit(commit) = command
+            && let Some(group) = self.groups.get(&commit.group)
+        {
+            return group.grows_by(commit).then(|| Growth::Offsets(commit.group.as_str()));
+        }
         let (id, may_add_member) = creator(command)?;
         let Some(group) = self.groups.get(id) else { return Some(Growth::Name(id.as_str())) };
         let is_beyond_peak = group.attendance() >= group.footprint.members_peak.max(1);

@@ -56,6 +56,10 @@ impl Subject {
     }
 
     fn check_recovery(&self, trust: Trust) {
+        assert!(producers(&self.recover(trust)) == producers(&self.log));
+    }
+
+    fn recover(&self, trust: Trust) -> Log<MemoryDisk> {
         let recovery = Recovery {
             disk: self.disk.clone(),
             identity: self.log.identity().clone(),
@@ -66,7 +70,7 @@ impl Subject {
             start_offset: self.log.start_offset(),
             cleaned_to: Offset::ZERO,
         };
-        assert!(producers(&recovery.run().unwrap().0) == producers(&self.log));
+        recovery.run().unwrap().0
     }
 }
 
@@ -174,4 +178,21 @@ fn any_order_of_appends_rolls_truncations_and_jobs_recovers_the_same_producers()
         }
         subject.check_recovery(Trust::Killed);
     }
+}
+
+#[test]
+fn a_snapshot_that_a_crash_lost_is_written_before_the_segment_is_deleted() {
+    let mut subject = Subject::new(Config { retention_ms: Some(1000), ..Config::default() });
+    subject.append(2000, 10);
+    subject.log.seal(subject.now).unwrap();
+    subject.append(1, 10);
+    subject.log = subject.recover(Trust::Killed);
+    subject.log.set_high_watermark(Offset(2000));
+    for _ in 0..3 {
+        subject.tick_after(5000);
+        subject.sync();
+    }
+    subject.tick_after(100_000);
+    assert!(subject.disk.files().keys().all(|path| !path.contains("00000000000000000000.log")));
+    assert_eq!(subject.recover(Trust::Killed).producer_count(), 2001);
 }

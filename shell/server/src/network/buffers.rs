@@ -6,6 +6,7 @@ use crate::network::memory::{Account, Lane};
 use bytes::Bytes;
 use std::cell::RefCell;
 use std::sync::Arc;
+use std::time::Instant;
 
 /// The smallest buffer that is pooled for reuse.
 const POOLED_BYTES_MIN: usize = 4 << 10;
@@ -25,16 +26,16 @@ pub struct PartialFrame {
 }
 
 impl PartialFrame {
-    /// `None` if the frame must wait for memory.
-    #[must_use]
-    pub fn admit(length: usize, account: &Arc<Account>) -> Option<PartialFrame> {
-        let lane = account.lane(length);
-        if !account.admits(lane, class(length).map_or(length, |class| POOLED_BYTES_MIN << class)) {
-            return None;
+    /// Fails with the lane that the frame must wait for. `overdue` is the time, if it has already waited for long.
+    pub fn admit(length: usize, account: &Arc<Account>, overdue: Option<Instant>) -> Result<PartialFrame, Lane> {
+        let (lane, bytes) = (account.lane(length), class(length).map_or(length, |class| POOLED_BYTES_MIN << class));
+        if !account.admits(lane, bytes) && !overdue.is_some_and(|now| account.memory().admits_overdue(lane, bytes, now))
+        {
+            return Err(lane);
         }
-        let buffer = Buffer::new(length, account);
+        let buffer = Buffer::new(length, lane, account);
         account.give_up_turn();
-        Some(PartialFrame { buffer, length, filled: 0 })
+        Ok(PartialFrame { buffer, length, filled: 0 })
     }
 
     /// Copies the missing bytes from the front of `bytes`, and returns how many it copied.
@@ -100,18 +101,17 @@ struct Buffer {
 
 impl Buffer {
     /// A buffer of at least `size` bytes, with unspecified content. The pages of a large one are touched only as it fills.
-    fn new(size: usize, account: &Arc<Account>) -> Buffer {
+    fn new(size: usize, lane: Lane, account: &Arc<Account>) -> Buffer {
         let bytes = match class(size) {
             Some(class) => pooled(class).unwrap_or_else(|| vec![0; POOLED_BYTES_MIN << class]),
             None => vec![0; size],
         };
-        let lane = account.lane(size);
         account.memory().add(lane, bytes.len());
         Buffer { bytes, lane, account: Arc::clone(account) }
     }
 
     fn of(bytes: &[u8], account: &Arc<Account>) -> Buffer {
-        let mut buffer = Buffer::new(bytes.len(), account);
+        let mut buffer = Buffer::new(bytes.len(), account.lane(bytes.len()), account);
         buffer.bytes[..bytes.len()].copy_from_slice(bytes);
         buffer
     }
@@ -207,7 +207,7 @@ mod tests {
         let memory = NetworkMemory::new(Budget::new(1 << 30), usize::MAX);
         let account = Account::of_client(&memory, 1);
         let sent: Vec<u8> = (0..300_000_u32).map(|at| at.to_le_bytes()[1]).collect();
-        let mut incoming = PartialFrame::admit(sent.len(), &account).expect("there is room");
+        let mut incoming = PartialFrame::admit(sent.len(), &account, None).expect("there is room");
         assert_eq!(incoming.take(&sent[..1000]), 1000);
         let mut at = 1000;
         while !incoming.is_whole() {

@@ -216,9 +216,9 @@ impl Connection {
     }
 
     /// Resumes a connection that waits for memory, or returns the lane that is still short.
-    pub fn retry_admission(&self) -> Result<(), Lane> {
+    pub fn retry_admission(&self, overdue: Option<Instant>) -> Result<(), Lane> {
         if self.may_read() {
-            self.reader.borrow_mut().admit(&self.account)?;
+            self.reader.borrow_mut().admit(&self.account, overdue)?;
         }
         self.account.give_up_turn();
         self.reading.set(Reading::Free);
@@ -240,12 +240,18 @@ impl Connection {
         if !holds_frames {
             (*receiving, *sending) = (None, None);
         }
-        if !holds_frames && !short.has(Lane::Connections) || self.is_aborted() || self.is_node(driver) {
+        if !holds_frames && !short.has(Lane::Connections) || self.is_aborted() {
             return;
         }
+        let is_node = self.is_node(driver);
+        let mut report = |holding: Holding| {
+            if !is_node || holding.cause == Cause::IncompleteRequest {
+                report(holding);
+            }
+        };
         let idle = now.saturating_duration_since(self.last_active());
         report(Holding { cause: Cause::Open, lane: Lane::Connections, bytes: self.state.bytes(), stalled: idle });
-        let stalled = Progress::sample(sending, now, outgoing.position());
+        let stalled = Progress::sample(sending, now, outgoing.position(), 0);
         let mut holds = |cause, (lane, bytes), stalled| report(Holding { cause, lane, bytes, stalled });
         if !outgoing.is_empty() {
             holds(Cause::UnreadResponses, (Lane::Responses, self.unsent.borrow().bytes()), stalled);
@@ -264,7 +270,7 @@ impl Connection {
                 // Bytes that wait in the kernel are the client's progress, although this shard has not read them.
                 let queued = rustix::io::ioctl_fionread(&self.stream).unwrap_or(0);
                 let (bytes, frames) = reader.position();
-                let stalled = Progress::sample(receiving, now, (bytes + queued, frames));
+                let stalled = Progress::sample(receiving, now, (bytes + queued, frames), charge.1);
                 let is_ours = self.reading.get() != Reading::Free;
                 holds(Cause::IncompleteRequest, charge, if is_ours { Duration::ZERO } else { stalled });
             }
@@ -386,7 +392,7 @@ impl FrameSink for RequestSink<'_> {
     }
 
     fn wait_for_memory(&self) -> bool {
-        if self.connection.is_node(self.driver) {
+        if !self.account().is_node() && self.connection.is_node(self.driver) {
             return false;
         }
         self.connection.reading.set(Reading::WaitsForMemory);

@@ -47,8 +47,8 @@ pub trait FrameSink {
     fn scratch(&self) -> &RefCell<Vec<u8>>;
     /// Whether the next frame is wanted now.
     fn may_read(&self) -> bool;
-    /// Arranges for the stream to be polled again once `FrameReader::admit` has succeeded. False if the account has become a
-    /// node's instead, which never waits.
+    /// Arranges for the stream to be polled again once `FrameReader::admit` has succeeded. False if the account has just
+    /// become a node's instead, for which there may be memory.
     fn wait_for_memory(&self) -> bool;
     /// Checks an announced length before anything is allocated for it.
     fn checked_length(&self, announced: i32) -> Result<usize, End>;
@@ -70,6 +70,13 @@ pub struct FrameReader {
     last_length: usize,
     /// The socket's receive low watermark, or 0 if it was never set.
     low_watermark: usize,
+}
+
+/// How far `FrameReader::split` got.
+struct Split {
+    used: usize,
+    /// The sink wanted no more, so the remaining bytes may hold whole frames, or a length that is not checked yet.
+    is_paused: bool,
 }
 
 impl FrameReader {
@@ -103,10 +110,10 @@ impl FrameReader {
     }
 
     /// Gets the memory to read further, or returns the lane that is short. `split` must have seen the bytes in `rest`.
-    pub fn admit(&mut self, account: &Arc<Account>) -> Result<(), Lane> {
+    pub fn admit(&mut self, account: &Arc<Account>, overdue: Option<std::time::Instant>) -> Result<(), Lane> {
         match self.announced() {
             Some((length, start)) if start.len() < length && !is_unsubstantiated(length, start, account) => {
-                let mut incoming = PartialFrame::admit(length, account).ok_or_else(|| account.lane(length))?;
+                let mut incoming = PartialFrame::admit(length, account, overdue)?;
                 incoming.take(start);
                 (self.incoming, self.rest) = (Some(incoming), Bytes::new());
                 Ok(())
@@ -129,15 +136,15 @@ impl FrameReader {
         while turn < TURN_BYTES && sink.may_read() {
             if self.rest.len() >= PREFIX_BYTES {
                 let mut rest = std::mem::take(&mut self.rest);
-                let used = self.split(&rest, sink)?;
+                let Split { used, is_paused } = self.split(&rest, sink)?;
                 rest.advance(used);
                 // An empty slice would keep its buffer.
                 self.rest = if rest.is_empty() { Bytes::new() } else { rest };
-                if !sink.may_read() {
+                if is_paused {
                     break;
                 }
             }
-            if self.admit(sink.account()).is_err() {
+            if self.admit(sink.account(), None).is_err() {
                 if sink.wait_for_memory() {
                     return Poll::Pending;
                 }
@@ -237,26 +244,27 @@ impl FrameReader {
 
     /// Splits `received` into frames, and keeps what cannot be split yet.
     fn split_and_keep<T: FrameSink>(&mut self, received: &[u8], sink: &T) -> Result<(), End> {
-        let used = self.split(received, sink)?;
+        let used = self.split(received, sink)?.used;
         if used < received.len() {
             self.rest = unsplit(&received[used..], sink.account());
         }
         Ok(())
     }
 
-    /// Passes the complete frames at the front of `bytes` to the sink, and starts a partial one if there is memory. Returns the number of
-    /// bytes consumed.
-    fn split<T: FrameSink>(&mut self, bytes: &[u8], sink: &T) -> Result<usize, End> {
+    /// Passes the complete frames at the front of `bytes` to the sink, and starts a partial one if there is memory.
+    fn split<T: FrameSink>(&mut self, bytes: &[u8], sink: &T) -> Result<Split, End> {
         let mut left = bytes;
-        while sink.may_read()
-            && let Some((prefix, after)) = left.split_first_chunk::<PREFIX_BYTES>()
-        {
+        loop {
+            if !sink.may_read() {
+                return Ok(Split { used: bytes.len() - left.len(), is_paused: true });
+            }
+            let Some((prefix, after)) = left.split_first_chunk::<PREFIX_BYTES>() else { break };
             let length = sink.checked_length(i32::from_be_bytes(*prefix))?;
             if let Some(frame) = after.get(..length) {
                 left = &after[length..];
                 self.deliver(whole_frame(frame, sink.account()), sink);
             } else if !is_unsubstantiated(length, after, sink.account())
-                && let Some(mut incoming) = PartialFrame::admit(length, sink.account())
+                && let Ok(mut incoming) = PartialFrame::admit(length, sink.account(), None)
             {
                 incoming.take(after);
                 self.incoming = Some(incoming);
@@ -265,7 +273,7 @@ impl FrameReader {
                 break;
             }
         }
-        Ok(bytes.len() - left.len())
+        Ok(Split { used: bytes.len() - left.len(), is_paused: false })
     }
 
     fn deliver<T: FrameSink>(&mut self, frame: Bytes, sink: &T) {

@@ -8,7 +8,9 @@
 //! | Up to a half | Everyone |
 //! | Up to three quarters | Connections that have completed a request of some size; others by size, the smallest longest |
 //! | Up to the limit | Connections that have completed such a request, and have no other in progress |
-//! | Beyond | Other nodes, and one request of up to 1 KiB on each connection |
+//! | Beyond | One request of up to 1 KiB on each connection |
+//!
+//! So that nobody waits for ever, overdue requests are admitted regardless, at a limited rate.
 
 use broker::HealthIssue;
 use broker::types::memory::{self, Budget, Pool};
@@ -24,6 +26,8 @@ pub const SMALL_BYTES_MAX: usize = 64 << 10;
 const ORDINARY_BYTES_MAX: usize = 2 << 20;
 /// How often the shards look for connections to close while memory is short.
 pub const RELIEF_INTERVAL: Duration = Duration::from_millis(100);
+/// No inbound connection has this id.
+const LINK: u64 = 0;
 /// How long health reports a shortage after it has ended.
 const REPORTED_FOR: Duration = Duration::from_secs(30);
 
@@ -39,7 +43,7 @@ pub enum Lane {
     /// Larger requests. They may take half of the ordinary ones' pool, or more if one is alone.
     Large,
     Responses,
-    /// All frames from and to other nodes. They never wait, because nodes that waited for each other would deadlock.
+    /// Frames from and to other nodes. Responses never wait, because nodes that waited for each other would deadlock.
     Nodes,
 }
 
@@ -85,6 +89,8 @@ pub struct NetworkMemory {
     short: AtomicUsize,
     started: Instant,
     next_relief_ms: AtomicU64,
+    /// When the next overdue request may be admitted, for small and for ordinary ones.
+    next_overdue_us: [AtomicU64; 2],
     /// The last consequence of a shortage of each pool.
     troubles: Mutex<BTreeMap<Pool, (Instant, String)>>,
 }
@@ -99,6 +105,7 @@ impl NetworkMemory {
             short: AtomicUsize::new(0),
             started: Instant::now(),
             next_relief_ms: AtomicU64::new(0),
+            next_overdue_us: Default::default(),
             troubles: Mutex::default(),
         })
     }
@@ -168,6 +175,18 @@ impl NetworkMemory {
         Some(full.fold(Lanes(self.short.swap(0, Relaxed)), Lanes::with))
     }
 
+    /// Whether a request that has waited for long is admitted now. Each second, such requests may take an eighth of the lane, and
+    /// exceed it by as much. Frozen ones are closed after a second, so they never hold much more.
+    pub fn admits_overdue(&self, lane: Lane, bytes: usize, now: Instant) -> bool {
+        let eighth = (self.max(lane) / 8).max(1);
+        if ![Lane::Small, Lane::Ordinary].contains(&lane) || self.used(lane) > self.max(lane) + eighth {
+            return false;
+        }
+        let now_us = u64::try_from(now.saturating_duration_since(self.started).as_micros()).unwrap_or(u64::MAX);
+        let claim = |due_us| (due_us <= now_us).then(|| now_us + bytes as u64 * 1_000_000 / eighth as u64);
+        self.next_overdue_us[usize::from(lane == Lane::Ordinary)].fetch_update(Relaxed, Relaxed, claim).is_ok()
+    }
+
     /// Keeps what a shortage has caused, for health.
     pub fn note_trouble(&self, lane: Lane, now: Instant, what: String) {
         self.troubles.lock().unwrap_or_else(PoisonError::into_inner).insert(lane.pool(), (now, what));
@@ -194,7 +213,7 @@ impl NetworkMemory {
 #[derive(Debug)]
 pub struct Account {
     memory: Arc<NetworkMemory>,
-    /// Starts at 1.
+    /// `LINK` for a connection to another node.
     connection: u64,
     /// The bytes of its complete requests that are still in progress.
     in_progress: AtomicUsize,
@@ -215,7 +234,7 @@ impl Account {
     }
 
     pub fn of_link(memory: &Arc<NetworkMemory>) -> Arc<Account> {
-        let account = Account::of_client(memory, 0);
+        let account = Account::of_client(memory, LINK);
         account.become_node();
         account
     }
@@ -248,10 +267,11 @@ impl Account {
         self.in_progress.fetch_sub(bytes, Relaxed);
     }
 
-    /// The lane of a frame that this connection sends.
+    /// The lane of a frame that this connection sends. Without security any client can pass for a node, so a node's request
+    /// competes with those of clients once the nodes' lane is full.
     pub fn lane(&self, length: usize) -> Lane {
         match length {
-            _ if self.is_node() => Lane::Nodes,
+            _ if self.connection == LINK || self.is_node() && !self.memory.exceeds(Lane::Nodes, 4) => Lane::Nodes,
             ..=SMALL_BYTES_MAX => Lane::Small,
             _ if length <= ORDINARY_BYTES_MAX => Lane::Ordinary,
             _ => Lane::Large,
@@ -368,7 +388,7 @@ mod tests {
     }
 
     #[test]
-    fn each_connection_may_send_one_tiny_request_and_nodes_anything() {
+    fn each_connection_may_send_one_tiny_request_and_nodes_have_their_own_lane() {
         let memory = memory();
         let _full = [Lane::Small, Lane::Ordinary].map(|lane| Charge::new(&memory, lane, 100 * MIB));
         let client = Account::of_client(&memory, 1);
@@ -378,6 +398,8 @@ mod tests {
         assert_eq!(client.readable_bytes(), 0);
         client.become_node();
         assert!(client.readable_bytes() == usize::MAX && client.admits(client.lane(50 * MIB), 50 * MIB));
+        let _admitted = Charge::new(&memory, Lane::Nodes, 50 * MIB);
+        assert_eq!((client.lane(MIB), Account::of_link(&memory).lane(MIB)), (Lane::Ordinary, Lane::Nodes));
     }
 
     #[test]
@@ -393,6 +415,16 @@ mod tests {
         assert!(!other.admits(Lane::Large, 3 * MIB) && other.admits(Lane::Ordinary, 2 * MIB));
         drop(admitted);
         assert!(other.admits(Lane::Large, 3 * MIB));
+    }
+
+    #[test]
+    fn overdue_requests_are_admitted_at_a_limited_rate_beside_busy_producers() {
+        let (memory, start) = (memory(), Instant::now());
+        let _busy = Charge::new(&memory, Lane::Ordinary, memory.max(Lane::Ordinary));
+        let admitted = |ms: &u64| memory.admits_overdue(Lane::Ordinary, MIB, start + Duration::from_millis(*ms));
+        assert_eq!((0..1000).filter(admitted).count(), 9);
+        let _frozen = Charge::new(&memory, Lane::Ordinary, 9 * MIB);
+        assert!(!admitted(&5000));
     }
 
     #[test]

@@ -8,6 +8,9 @@ use std::time::{Duration, Instant};
 
 /// A transfer progresses if it moves this much within its grace period.
 const PROGRESS_BYTES: u64 = 16 << 10;
+/// A request must also arrive within this many grace periods, which is the default timeout of clients. Otherwise one slow
+/// request that is larger than its lane would keep all others out.
+const GRACE_PERIODS_MAX: usize = 30;
 /// After a longer gap between samples, the shortage had ended or the shard was paused, so measuring starts again.
 const SAMPLE_GAP_MAX: Duration = Duration::from_secs(1);
 
@@ -71,11 +74,13 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// Takes a sample of the transferred bytes and frames. Returns for how long there has been no progress.
-    pub fn sample(last: &mut Option<Progress>, now: Instant, position: (u64, u64)) -> Duration {
+    /// Takes a sample of the transferred bytes and frames, during a request of `request_bytes`. Returns for how long there has
+    /// been no progress.
+    pub fn sample(last: &mut Option<Progress>, now: Instant, position: (u64, u64), request_bytes: usize) -> Duration {
+        let step = PROGRESS_BYTES.max((request_bytes / GRACE_PERIODS_MAX) as u64);
         let is_stalled = |last: &Progress| {
             now.saturating_duration_since(last.sampled) <= SAMPLE_GAP_MAX
-                && position.0 < last.position.0 + PROGRESS_BYTES
+                && position.0 < last.position.0 + step
                 && position.1 == last.position.1
         };
         let kept = last.filter(is_stalled).unwrap_or(Progress { position, since: now, sampled: now });
@@ -138,8 +143,17 @@ mod tests {
     fn a_trickle_is_no_progress_but_a_finished_frame_or_a_pause_is() {
         let (mut progress, start) = (None, Instant::now());
         let mut sample =
-            |ms, position| Progress::sample(&mut progress, start + Duration::from_millis(ms), position).as_millis();
+            |ms, position| Progress::sample(&mut progress, start + Duration::from_millis(ms), position, 0).as_millis();
         assert_eq!([sample(0, (0, 0)), sample(500, (9_000, 0)), sample(900, (17_000, 0))], [0, 500, 0]);
         assert_eq!([sample(1_000, (17_001, 0)), sample(1_100, (17_002, 1)), sample(2_200, (17_002, 1))], [100, 0, 0]);
+    }
+
+    #[test]
+    fn a_large_request_must_arrive_faster() {
+        let (mut progress, start) = (None, Instant::now());
+        let samples = [(0, 0), (1, 900_000), (2, 1_000_000)].map(|(s, bytes)| {
+            Progress::sample(&mut progress, start + Duration::from_secs(s), (bytes, 0), 30_000_000).as_secs()
+        });
+        assert_eq!(samples, [0, 1, 0]);
     }
 }

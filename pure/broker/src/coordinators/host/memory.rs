@@ -10,6 +10,9 @@ use types::{ErrorCode, PartitionIndex, Text, fair_share};
 
 /// What a new group or transactional id is expected to take.
 const NAME_BYTES: usize = 2048;
+/// An owner that holds less may draw on the reserve, which is this fraction of the pool.
+const LIGHT_BYTES: usize = 16 << 10;
+const RESERVE_DIVISOR: usize = 16;
 /// The members of an existing group may always take this fraction of the pool.
 const MEMBERS_DIVISOR: usize = 64;
 /// The most families of each coordinator among which the health check looks for the largest.
@@ -24,22 +27,20 @@ impl<M: HostedCoordinator> Hosted<M> {
 impl<M: HostedCoordinator> Host<M> {
     /// The refusal of a command for whose new state there is no memory.
     pub(super) fn refusal(
-        &self,
+        &mut self,
         context: &Context,
         partition: PartitionIndex,
         command: &M::Command,
     ) -> Option<Outcome> {
         let budget = &context.node.memory;
         if !fair_share::is_scarce(budget, M::POOL) {
+            self.reserve_used = 0;
             return None;
         }
         let (fits, what) = match self.hosted.get(&partition)?.machine.growth(command)? {
-            Growth::Name(name) => {
-                let families: usize = self.holdings().map(|holdings| holdings.families().len()).sum();
-                let owners = families * usize::from(context.node.data_shard_count());
-                let held = self.family(&Text::from(fair_share::family(name))).bytes;
-                (held + NAME_BYTES <= fair_share::allowance(budget, M::POOL, owners), M::KIND)
-            }
+            Growth::Name(name) => (self.may_grow(context, name), M::KIND),
+            // A group that exists is refused last.
+            Growth::Offsets(name) => (budget.free(M::POOL) > 0 || self.may_grow(context, name), "offset"),
             Growth::Member { group_bytes } => {
                 (group_bytes <= (budget.free(M::POOL) / 2).max(budget.max(M::POOL) / MEMBERS_DIVISOR), "member")
             }
@@ -51,6 +52,20 @@ impl<M: HostedCoordinator> Host<M> {
         let message = format!("the coordinator has no memory for a new {what}; delete unused ones, or raise {SETTING}");
         // Java and librdkafka look the coordinator up again and retry, with every API that can get here.
         Some(Outcome::refused(ErrorCode::COORDINATOR_NOT_AVAILABLE, message))
+    }
+
+    /// Whether the owner of a name is within its allowance, or is light and can draw on the reserve. With very many owners the
+    /// allowance is less than one name.
+    fn may_grow(&mut self, context: &Context, name: &str) -> bool {
+        let (budget, shards) = (&context.node.memory, usize::from(context.node.data_shard_count()).max(1));
+        let families: usize = self.holdings().map(|holdings| holdings.families().len()).sum();
+        let wanted = self.family(&Text::from(fair_share::family(name))).bytes + NAME_BYTES;
+        if wanted <= fair_share::allowance(budget, M::POOL, families * shards) {
+            return true;
+        }
+        let has_reserve = wanted <= LIGHT_BYTES && self.reserve_used < budget.max(M::POOL) / RESERVE_DIVISOR / shards;
+        self.reserve_used += if has_reserve { NAME_BYTES } else { 0 };
+        has_reserve
     }
 
     /// Warns that the pool is nearly full. Only the shards that hold a substantial part report.

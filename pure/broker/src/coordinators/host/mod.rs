@@ -49,6 +49,8 @@ pub(crate) struct Host<M: HostedCoordinator> {
     continuations: BTreeMap<u64, (PartitionIndex, Vec<M::Next>)>,
     /// Effects that the machines have requested.
     effects: Vec<(PartitionIndex, M::Wish)>,
+    /// What light owners have taken beyond their allowance since memory became scarce.
+    reserve_used: usize,
 }
 
 struct Committing<M: HostedCoordinator> {
@@ -84,6 +86,7 @@ impl<M: HostedCoordinator> Default for Host<M> {
             committing: BTreeMap::new(),
             continuations: BTreeMap::new(),
             effects: Vec::new(),
+            reserve_used: 0,
         }
     }
 }

@@ -26,6 +26,15 @@ impl Meter {
         Meter { counts, client_id: None, is_cut: false, is_node: false, opened_at: now }
     }
 
+    pub fn client_id(&self) -> Option<&str> {
+        self.client_id.as_deref()
+    }
+
+    /// Has the next request identify the client again, because whether it is a node depends on its principal.
+    pub fn forget_client_id(&mut self) {
+        self.client_id = None;
+    }
+
     pub fn has_client_id(&self) -> bool {
         self.client_id.is_some()
     }

@@ -180,7 +180,7 @@ pub const TABLE: &[Definition] = &[
          or else half of the machine's memory.",
     ),
     int("vltava.shards", "0")
-        .between(0, 1024)
+        .between(0, 255)
         .doc("Number of threads that serve partitions and clients. With 0, there is one for each available core."),
     password("vltava.zookeeper.sasl.jaas.config", NULL)
         .doc("JAAS entry for SASL authentication to ZooKeeper, as in the Client section of Kafka's JAAS file."),

@@ -50,6 +50,12 @@ fn top_names_clients_and_only_the_topics_that_the_caller_may_describe() {
     let clients = node.run(&format!("vltava top --long --by client {AS_ROOT}"));
     let rows = [r"a\nFORGED\u001b[2J ", "\"(nodes)\" ", "vltava-node-1 "];
     assert!(rows.iter().all(|row| clients.contains(&format!("\n{row}"))), "{clients}");
+
+    // A node sends its client id before it has authenticated.
+    let produce = "printf %090000d 0 | vltava produce open -X compression.type=none -X client.id=vltava-node-9";
+    node.run(&format!("{produce} {AS_ROOT}"));
+    let clients = node.run(&format!("vltava top --long --by client {AS_ROOT}"));
+    assert!(clients.contains("\n(nodes) "), "{clients}");
 }
 
 /// Repeats a client's behavior until `doctor` reports it, and runs the command that it prints.

@@ -65,7 +65,7 @@ impl ShardDriver {
     }
 
     pub fn is_from_node(&self, connection: ConnId) -> bool {
-        self.shard.borrow().is_from_node(connection)
+        self.unauthenticated_bytes_max(connection).is_none() && self.shard.borrow().is_from_node(connection)
     }
 
     pub fn received(&self, connection: ConnId, frame: Bytes) {

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 /// How often connections that wait for memory are retried.
 pub(super) const RETRY: Duration = Duration::from_millis(10);
+const OVERDUE_WAIT: Duration = Duration::from_millis(200);
 /// Health reports a wait of this length.
 const REPORTED_WAIT: Duration = Duration::from_secs(1);
 
@@ -38,7 +39,8 @@ impl ShardDriver {
         let mut short = Lanes::default();
         self.waiting.borrow_mut().retain(|(connection, since)| {
             let Some(connection) = connection.upgrade() else { return false };
-            let Err(lane) = connection.retry_admission() else { return false };
+            let is_overdue = now.saturating_duration_since(*since) >= OVERDUE_WAIT;
+            let Err(lane) = connection.retry_admission(is_overdue.then_some(now)) else { return false };
             if !short.has(lane) {
                 short = short.with(lane);
                 self.note_short(lane);

@@ -67,7 +67,7 @@ impl Plan {
             min_isr: if rng.one_in(2) || is_outage { 2 } else { 1 },
             has_pair: rng.one_in(3) || trial == Trial::Restarts(History::RebootInTurn),
             // Both replicas of a pair may lose power, which only an fsync survives (F1 in docs/durability.md).
-            flushes: rng.one_in(4) || matches!(trial, Trial::Outage(Sickness::PowerLoss)),
+            flushes: rng.one_in(4),
             has_prelude: rng.one_in(5),
             is_visited: rng.below(3) > 0,
             timeouts: if rng.below(5) < 3 { Vec::new() } else { draw_timeouts(rng) },
@@ -83,8 +83,10 @@ impl Plan {
     /// Every node leads a partition of `TRIPLE`.
     pub fn topics(&self) -> Vec<NewTopic> {
         let partitions = i32::try_from(self.nodes).expect("few");
-        let flush = Vec::from_iter(self.flushes.then(|| ("flush.messages".to_owned(), "1".to_owned())));
-        let triple = NewTopic { name: TRIPLE, partitions, replicas: 3, configs: flush.clone() };
+        let flush = |flushes: bool| Vec::from_iter(flushes.then(|| ("flush.messages".to_owned(), "1".to_owned())));
+        let triple = NewTopic { name: TRIPLE, partitions, replicas: 3, configs: flush(self.flushes) };
+        // Both of the pair's nodes may lose power, which only an fsync survives.
+        let flush = flush(self.flushes || matches!(self.trial, Trial::Outage(Sickness::PowerLoss)));
         let configs = [flush, vec![("min.insync.replicas".to_owned(), "1".to_owned())]].concat();
         let pair = self.has_pair.then_some(NewTopic { name: PAIR, partitions: 3, replicas: 2, configs });
         [triple].into_iter().chain(pair).collect()
