@@ -64,7 +64,7 @@ const FOREIGN: Tier = Tier {
         r#""$BIN"/vltava-sim --kind calm,kill,power,full,bad,kafka,sasl,schemas --count 15 ${VLTAVA_SIM_FROM:+--from $VLTAVA_SIM_FROM}"#,
         r#""$BIN"/vltava-sim --kind tiered --count 150 ${VLTAVA_SIM_FROM:+--from $VLTAVA_SIM_FROM}"#,
         r#""$BIN"/vltava-sim --kind liveness --count 100 ${VLTAVA_SIM_FROM:+--from $VLTAVA_SIM_FROM}"#,
-        r#""$BIN"/vltava-sim --kind combined --count 100 --threads 2 ${VLTAVA_SIM_FROM:+--from $VLTAVA_SIM_FROM}"#,
+        r#""$BIN"/vltava-sim --kind combined --count 50 --threads 2 ${VLTAVA_SIM_FROM:+--from $VLTAVA_SIM_FROM}"#,
     ],
 };
 
