@@ -23,15 +23,19 @@ pub fn allowance(budget: &Budget, pool: Pool, owners: usize) -> usize {
     (budget.free(pool) / 2).max(budget.max(pool) / RESERVE_DIVISOR / owners.max(1))
 }
 
-/// The owner of a group, transactional id or subject: its name up to the first digit, or up to the hexadecimal word with that digit.
+/// The owner of a group, transactional id or subject: its name up to the first word with a digit, or else up to its last word.
 ///
 /// An application that leaks state generates its names, as in `report-17` or `worker-<uuid>`, and its client ids often contain
 /// them. The part of a name before the generated one is therefore what identifies the application, also after a restart.
 #[must_use]
 pub fn family(name: &str) -> &str {
-    let Some(digit) = name.find(|symbol: char| symbol.is_ascii_digit()) else { return name };
-    let before_word = name[..digit].trim_end_matches(|symbol: char| symbol.is_ascii_hexdigit());
-    if before_word.ends_with(char::is_alphabetic) { &name[..digit] } else { before_word }
+    let digit = name.find(|symbol: char| symbol.is_ascii_digit());
+    let before = &name[..digit.unwrap_or(name.len())];
+    match before.trim_end_matches(char::is_alphabetic) {
+        // The first word is kept, unless it is hexadecimal.
+        "" if digit.is_none() || !before.chars().all(|symbol| symbol.is_ascii_hexdigit()) => before,
+        earlier_words => earlier_words,
+    }
 }
 
 /// The use of a pool and its consequence, for a health warning about `what`.
@@ -54,6 +58,7 @@ mod tests {
     fn generated_names_have_one_family() {
         let names = ["billing", "report-17", "report-cafe1b2c-0d", "node7", "e3b0c442-98fc", "", "größe9"];
         assert_eq!(names.map(family), ["billing", "report-", "report-", "node", "", "", "größe"]);
+        assert_eq!(["job-x7k2p9", "job-QwErTy", "prod.billing.reader"].map(family), ["job-", "job-", "prod.billing."]);
     }
 
     #[test]

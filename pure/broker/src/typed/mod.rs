@@ -123,6 +123,12 @@ impl<D: Disk> Shard<D> {
         self.inner.is_from_node(connection)
     }
 
+    /// The start of the client id in the connection's latest request.
+    #[must_use]
+    pub fn client_id(&self, connection: ConnId) -> Option<&str> {
+        self.inner.connections.client_id(connection)
+    }
+
     /// Whether a request quota applies to the last input, so that `spent` must be called.
     #[must_use]
     pub fn counts_time(&self) -> bool {

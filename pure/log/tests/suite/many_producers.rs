@@ -193,6 +193,6 @@ fn a_snapshot_that_a_crash_lost_is_written_before_the_segment_is_deleted() {
         subject.sync();
     }
     subject.tick_after(100_000);
-    assert!(subject.disk.files().keys().all(|path| !path.contains("00000000000000000000.log")));
+    assert!(subject.disk.files().iter().all(|(path, _)| !path.contains("00000000000000000000.log")));
     assert_eq!(subject.recover(Trust::Killed).producer_count(), 2001);
 }

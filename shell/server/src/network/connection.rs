@@ -7,7 +7,7 @@ use crate::network::relief::{Cause, Holding, Progress};
 use crate::network::send_queue::SendQueue;
 use crate::network::waker::TaskWaker;
 use crate::platform;
-use crate::runtime::shard::ShardDriver;
+use crate::runtime::shard::{Cost, ShardDriver, TURN_MAX};
 use crate::security::tls::{Established, Session};
 use crate::storage::file::LocalFile;
 use broker::types::limits::UNSENT_BYTES_PER_CONNECTION_MAX;
@@ -28,11 +28,6 @@ const UNAUTHENTICATED_SMALL_BYTES: usize = 16 << 10;
 const STATE_BYTES: [usize; 2] = [2 << 10, 8 << 10];
 /// The range of what the kernel may hold of a client's responses before it has sent them. Above it, the kernel decides.
 const KERNEL_UNSENT_BYTES: std::ops::Range<usize> = 64 << 10..2 << 20;
-/// After this long, a connection starts no further request before the others have had a turn.
-const TURN_MAX: Duration = Duration::from_millis(2);
-/// A connection is heavy after `HEAVY_TURNS` turns of this length in a row. A single one may be due to preemption.
-const HEAVY_TURN: Duration = Duration::from_micros(250);
-const HEAVY_TURNS: u8 = 3;
 
 pub struct Connection {
     pub id: ConnId,
@@ -52,8 +47,7 @@ pub struct Connection {
     /// The core has paused reading from this connection.
     paused: Cell<bool>,
     reading: Cell<Reading>,
-    /// How many turns in a row were long.
-    long_turns: Cell<u8>,
+    cost: Cell<Cost>,
     /// Close once all queued responses are sent.
     closing: Cell<bool>,
     end: RefCell<Option<End>>,
@@ -66,7 +60,7 @@ pub struct Connection {
 enum Reading {
     Free,
     WaitsForMemory,
-    /// It is heavy, and queued behind the others that are.
+    /// It is new or costly, and queued behind the others that are.
     WaitsForTurn,
     HasTurn,
 }
@@ -108,7 +102,7 @@ impl Connection {
             waker: TaskWaker::default(),
             paused: Cell::new(false),
             reading: Cell::new(Reading::Free),
-            long_turns: Cell::new(0),
+            cost: Cell::new(Cost::NEW),
             closing: Cell::new(false),
             end: RefCell::default(),
             last_active: Cell::new(Instant::now()),
@@ -309,11 +303,12 @@ impl Connection {
             return Poll::Pending;
         }
         let sink = RequestSink { connection: self, driver, served_until: Cell::new(None) };
+        let (cost, cpu_before) = (self.cost.get(), self.cost.get().cpu_time());
         let read = self.reader.borrow_mut().read(context, &sink);
         driver.flush();
         if let Some(until) = sink.served_until.get() {
-            let is_long = until.saturating_duration_since(driver.moment()) >= HEAVY_TURN;
-            self.long_turns.set(if is_long { self.long_turns.get().saturating_add(1) } else { 0 });
+            let cpu_time = cost.cpu_time().zip(cpu_before).map(|(after, before)| after.saturating_sub(before));
+            self.cost.set(cost.after(until.saturating_duration_since(driver.moment()), cpu_time));
         }
         match read {
             Poll::Ready(Err(end)) => Poll::Ready(Turn::End(end)),
@@ -331,15 +326,15 @@ impl Connection {
                 self.reading.set(Reading::Free);
                 true
             }
-            Reading::Free if self.long_turns.get() < HEAVY_TURNS || !self.may_read() => true,
             Reading::Free => {
+                let Some(cost) = self.cost.get().queued_as().filter(|_| self.may_read()) else { return true };
                 let has_work =
                     self.reader.borrow().has_whole_frame() || self.stream.poll_read_ready(context).is_ready();
                 if !has_work || self.is_node(driver) {
                     return true;
                 }
                 self.reading.set(Reading::WaitsForTurn);
-                driver.queue_heavy_turn(self);
+                driver.queue_turn(self, cost);
                 false
             }
         }

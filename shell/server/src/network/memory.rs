@@ -93,6 +93,8 @@ pub struct NetworkMemory {
     next_overdue_us: [AtomicU64; 2],
     /// The last consequence of a shortage of each pool.
     troubles: Mutex<BTreeMap<Pool, (Instant, String)>>,
+    /// The client that has held the most of each pool on one shard during a shortage, and how much.
+    holders: Mutex<BTreeMap<Pool, (Instant, usize, String)>>,
 }
 
 impl NetworkMemory {
@@ -107,6 +109,7 @@ impl NetworkMemory {
             next_relief_ms: AtomicU64::new(0),
             next_overdue_us: Default::default(),
             troubles: Mutex::default(),
+            holders: Mutex::default(),
         })
     }
 
@@ -127,7 +130,8 @@ impl NetworkMemory {
     }
 
     pub fn max(&self, lane: Lane) -> usize {
-        self.pool_max(lane.pool()) / if lane == Lane::Large { 2 } else { 1 }
+        let max = self.pool_max(lane.pool());
+        if lane == Lane::Large { max.min(self.budget.max(Pool::Requests) / 2) } else { max }
     }
 
     pub fn used(&self, lane: Lane) -> usize {
@@ -192,14 +196,26 @@ impl NetworkMemory {
         self.troubles.lock().unwrap_or_else(PoisonError::into_inner).insert(lane.pool(), (now, what));
     }
 
+    /// Keeps the client for health, unless another shard has just reported one that holds more.
+    pub fn note_holder(&self, pool: Pool, now: Instant, bytes: usize, client: String) {
+        let mut holders = self.holders.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_larger = |(at, known, _): &(Instant, usize, String)| *known > bytes && now < *at + 10 * RELIEF_INTERVAL;
+        if !holders.get(&pool).is_some_and(is_larger) {
+            holders.insert(pool, (now, bytes, client));
+        }
+    }
+
     pub fn health_issues(&self, now: Instant) -> Vec<HealthIssue> {
         let troubles = self.troubles.lock().unwrap_or_else(PoisonError::into_inner);
         let recent = troubles.iter().filter(|(_, (at, _))| now.saturating_duration_since(*at) < REPORTED_FOR);
         let issue = |(pool, (_, what)): (&Pool, &(Instant, String))| {
             let max = self.pool_max(*pool);
             let setting = if max < self.budget.max(*pool) { "queued.max.request.bytes" } else { memory::SETTING };
+            let holders = self.holders.lock().unwrap_or_else(PoisonError::into_inner);
+            let holder =
+                holders.get(pool).map(|(_, _, client)| format!("; {client} held the most")).unwrap_or_default();
             let text = format!(
-                "the memory for {} ({} KiB) is exhausted, and {what}. Find the client with `vltava top`, or raise {setting}",
+                "the memory for {} ({} KiB) is exhausted, and {what}{holder}. See `vltava top`, or raise {setting}",
                 pool.name().replace('_', " "),
                 max >> 10
             );

@@ -177,3 +177,12 @@ pub fn usage() -> Option<super::Usage> {
         max_files: getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX),
     })
 }
+
+/// The CPU time that this thread has used.
+#[expect(unsafe_code, reason = "the standard library has no such clock")]
+pub fn thread_cpu_time() -> std::time::Duration {
+    let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
+    // SAFETY: the pointer is to a local variable. If the call fails, the time stays 0.
+    unsafe { libc::clock_gettime(libc::CLOCK_THREAD_CPUTIME_ID, &raw mut time) };
+    std::time::Duration::new(time.tv_sec.try_into().unwrap_or(0), time.tv_nsec.try_into().unwrap_or(0))
+}

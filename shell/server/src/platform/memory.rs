@@ -29,6 +29,22 @@ pub fn resident_bytes() -> Option<usize> {
     Some(resident.saturating_sub(shared) * rustix::param::page_size())
 }
 
+/// Has glibc map each block of at least this size separately, and keep at most twice as much at the end of each thread's arena.
+/// Otherwise it raises both limits after a large block, and then keeps up to 64 MiB for each thread that `trim_heap` cannot return.
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+#[expect(unsafe_code, reason = "the standard library has no such function")]
+pub fn map_blocks_from(bytes: usize) {
+    let bytes = libc::c_int::try_from(bytes).unwrap_or(libc::c_int::MAX);
+    // SAFETY: the calls take no pointers. If they fail, the allocator keeps its limits.
+    unsafe {
+        libc::mallopt(libc::M_MMAP_THRESHOLD, bytes);
+        libc::mallopt(libc::M_TRIM_THRESHOLD, bytes.saturating_mul(2));
+    }
+}
+
+#[cfg(not(all(target_os = "linux", target_env = "gnu")))]
+pub fn map_blocks_from(_bytes: usize) {}
+
 /// Returns the allocator's free pages to the system. The allocators of musl and macOS do that by themselves.
 pub fn trim_heap() {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]

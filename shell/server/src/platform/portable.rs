@@ -106,3 +106,9 @@ pub fn usage() -> Option<super::Usage> {
 
 /// Socket buffers count against a memory limit only on Linux.
 pub fn limit_unsent_bytes<S: AsFd>(_socket: S, _bytes: Option<usize>) {}
+
+/// The monotonic clock stands in for the CPU time that this thread has used.
+pub fn thread_cpu_time() -> std::time::Duration {
+    static START: std::sync::OnceLock<std::time::Instant> = std::sync::OnceLock::new();
+    START.get_or_init(std::time::Instant::now).elapsed()
+}

@@ -11,10 +11,14 @@ const INTERVAL: Duration = Duration::from_secs(10);
 const URGENT_INTERVAL: Duration = Duration::from_millis(250);
 /// A smaller process has nothing worth returning.
 const IGNORED_BYTES: usize = 32 << 20;
+/// From which size a block is mapped separately, and so returned when it is freed. Mapping costs page faults, so a default
+/// producer's request is always smaller, and with a large budget so is a follower's response.
+const MAPPED_BYTES: std::ops::Range<usize> = 1280 << 10..12 << 20;
 const REPORTED_PERCENT: usize = 90;
 
 /// Runs for as long as the process does.
 pub async fn return_freed_memory(budget_bytes: usize) {
+    platform::map_blocks_from((budget_bytes / 512).clamp(MAPPED_BYTES.start, MAPPED_BYTES.end));
     let mut since_trim = Duration::ZERO;
     loop {
         let Some(resident) = platform::resident_bytes() else { return };

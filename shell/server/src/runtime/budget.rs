@@ -5,10 +5,21 @@ use broker::Settings;
 use broker::types::memory::{BUDGET_BYTES_MIN, Budget, EMBEDDED_BUDGET_BYTES, SETTING};
 use std::sync::Arc;
 
+/// A batch is held whole by a request, by the response from each leader and by compaction, whatever their pools allow.
+const BATCHES_PER_BUDGET: usize = 16;
+
 pub(super) fn create(settings: &Settings) -> Result<Arc<Budget>, String> {
     let configured = usize::try_from(settings.i64(SETTING)).ok().filter(|bytes| *bytes > 0);
     let (bytes, source) = choose(configured, platform::memory_limit())?;
     tracing::info!("the memory budget is {} MiB, {source}", bytes >> 20);
+    let batch_bytes = usize::try_from(settings.i64("message.max.bytes")).unwrap_or(0);
+    if batch_bytes > bytes / BATCHES_PER_BUDGET {
+        tracing::warn!(
+            "batches as large as message.max.bytes ({batch_bytes}) can take this node beyond its memory budget; give it at least \
+             {} MiB",
+            batch_bytes.saturating_mul(BATCHES_PER_BUDGET) >> 20
+        );
+    }
     Ok(Budget::new(bytes))
 }
 

@@ -297,7 +297,7 @@ fn frozen_requests_are_closed_when_others_need_their_memory() {
     }
     let health = broker.page("/health");
     assert!(health.contains("memory_pressure: the memory for requests (15625 KiB) is exhausted"), "{health}");
-    assert!(health.starts_with("HTTP/1.1 200"), "{health}");
+    assert!(health.starts_with("HTTP/1.1 200") && health.contains(" at 127.0.0.1 held the most"), "{health}");
 }
 
 #[test]

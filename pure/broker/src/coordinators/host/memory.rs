@@ -77,8 +77,9 @@ impl<M: HostedCoordinator> Host<M> {
         }
         let compared = self.holdings().flat_map(|holdings| holdings.families().iter().take(COMPARED_FAMILIES_MAX));
         let (prefix, _) = compared.max_by_key(|(_, family)| family.bytes)?;
+        let named = if prefix.is_empty() { "with random names".to_owned() } else { format!("named `{prefix}*`") };
         let text = format!(
-            "{}; those named `{prefix}*` take the most, and there are at least {}. {remedy}",
+            "{}; those {named} take the most, and there are at least {}. {remedy}",
             fair_share::describe(budget, M::POOL, &format!("{}s", M::KIND)),
             self.family(prefix).names
         );

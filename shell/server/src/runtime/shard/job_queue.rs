@@ -129,13 +129,17 @@ mod tests {
             queue.push(bytes, Some((Pool::Storage, bytes)), 1);
             other.push(bytes, Some((Pool::Storage, bytes)), 1);
         }
-        let (first, second) = (take(&queue).unwrap(), take(&queue).unwrap());
+        let (first, second) =
+            (take(&queue).expect("the test has set it up"), take(&queue).expect("the test has set it up"));
         assert!(take(&queue).is_none());
-        let beyond = take(&other).unwrap();
+        let beyond = take(&other).expect("the test has set it up");
         assert!(take(&other).is_none());
         assert_eq!((budget.used(Pool::Storage), budget.max(Pool::Storage)), (150, 100));
         drop((first, beyond));
-        assert_eq!([take(&queue).unwrap().0, take(&queue).unwrap().0], [50, 1]);
+        assert_eq!(
+            [take(&queue).expect("the test has set it up").0, take(&queue).expect("the test has set it up").0],
+            [50, 1]
+        );
         drop(second);
         assert_eq!(budget.used(Pool::Storage), 0);
     }
@@ -149,7 +153,10 @@ mod tests {
             || std::iter::from_fn(|| queue.next(Duration::ZERO).map(|_job| budget.used(Pool::Storage))).collect();
         let used: Vec<usize> = std::thread::scope(|scope| {
             let workers = Vec::from_iter((0..threads).map(|_| scope.spawn(work)));
-            workers.into_iter().flat_map(|worker| -> Vec<usize> { worker.join().unwrap() }).collect()
+            workers
+                .into_iter()
+                .flat_map(|worker| -> Vec<usize> { worker.join().expect("the test has set it up") })
+                .collect()
         });
         assert_eq!((threads, used.len()), (16, 500));
         assert!(used.iter().all(|bytes| (30..=90).contains(bytes)));

@@ -37,11 +37,14 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::Sleep;
+pub use turns::Cost;
 
 /// The most bytes that one receive call reads when no large request is expected.
 const SCRATCH_BYTES: usize = 64 << 10;
 /// The free buffers of all shards take at most this fraction of the memory budget.
 const FREE_BUFFERS_DIVISOR: usize = 32;
+/// After this long, a connection or the mailbox starts no further work before the others have had a turn.
+pub const TURN_MAX: Duration = Duration::from_millis(1);
 /// The number of messages that are handled between flushes.
 const MAIL_PER_TURN: usize = 64;
 
@@ -84,13 +87,13 @@ pub struct ShardDriver {
     links: Rc<Links>,
     handshakes: Handshakes,
     jobs: RefCell<JobPools>,
-    /// The shard has sent itself a message, to let its connections have a turn first.
+    /// The mailbox has used up its turn, or the shard has sent itself a message to let its connections have one first.
     must_yield: Cell<bool>,
     /// Connections with queued responses.
     dirty: RefCell<Vec<Rc<Connection>>>,
     /// Connections that wait for memory.
     waiting: RefCell<Vec<pressure::Waiting>>,
-    heavy_turns: turns::HeavyTurns,
+    turns: turns::Turns,
     observers: RefCell<BTreeMap<u64, oneshot::Sender<Box<MetricsSnapshot>>>>,
     next_observer: Cell<u64>,
     log_limiter: RefCell<LogLimiter>,
@@ -125,7 +128,7 @@ impl ShardDriver {
             must_yield: Cell::new(false),
             dirty: RefCell::default(),
             waiting: RefCell::default(),
-            heavy_turns: turns::HeavyTurns::default(),
+            turns: turns::Turns::default(),
             observers: RefCell::default(),
             next_observer: Cell::new(0),
             log_limiter: RefCell::default(),
@@ -148,7 +151,7 @@ impl ShardDriver {
         self.input(Input::Started);
         self.flush();
         tokio::task::spawn_local(Rc::clone(&self).run_timer());
-        tokio::task::spawn_local(Rc::clone(&self).run_heavy_turns());
+        tokio::task::spawn_local(Rc::clone(&self).run_queued_turns());
         tokio::task::spawn_local(Rc::clone(&self).run_mailbox(mail));
         self.stopped.notified().await;
         !self.has_failed.get()
@@ -210,6 +213,7 @@ impl ShardDriver {
             for _ in (1..MAIL_PER_TURN).take_while(|_| !self.must_yield.get()) {
                 let Ok(next) = mail.try_recv() else { break };
                 self.on_mail(next);
+                self.must_yield.set(self.must_yield.get() || self.moment().elapsed() >= TURN_MAX);
             }
             self.flush();
             if self.must_yield.take() {

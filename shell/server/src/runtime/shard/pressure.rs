@@ -3,9 +3,11 @@
 use super::ShardDriver;
 use crate::network::connection::Connection;
 use crate::network::memory::{Lane, Lanes};
-use crate::network::relief;
+use crate::network::relief::{self, Holding};
 use crate::runtime::mailbox::Mail;
 use broker::Input;
+use broker::types::memory::Pool;
+use std::collections::BTreeMap;
 use std::rc::{Rc, Weak};
 use std::time::{Duration, Instant};
 
@@ -57,6 +59,7 @@ impl ShardDriver {
         for connection in self.connections.borrow().values() {
             connection.sample(self, short, |holding| holdings.push((Rc::clone(connection), holding)));
         }
+        self.note_holders(&holdings, short);
         for (connection, holding) in relief::victims(holdings, short, &self.memory) {
             if connection.is_aborted() {
                 continue;
@@ -67,6 +70,22 @@ impl ShardDriver {
             self.memory.note_trouble(holding.lane, self.moment(), what);
             self.input(Input::Evicted { connection: connection.id });
             connection.abort(Some(format!("{why} while the memory for {} was short", pool.name().replace('_', " "))));
+        }
+    }
+
+    /// Finds the client that holds the most of each pool that is short.
+    fn note_holders(&self, holdings: &[(Rc<Connection>, Holding)], short: Lanes) {
+        let (shard, mut sums) = (self.shard.borrow(), BTreeMap::new());
+        for (connection, holding) in holdings.iter().filter(|(_, holding)| short.has(holding.lane)) {
+            let client = (connection.peer.ip(), shard.client_id(connection.id));
+            *sums.entry((holding.lane.pool(), client)).or_insert(0) += holding.bytes;
+        }
+        for pool in Pool::ALL {
+            let of_pool = sums.iter().filter(|((of, _), _)| *of == pool);
+            let Some(((_, (address, id)), bytes)) = of_pool.max_by_key(|(_, bytes)| **bytes) else { continue };
+            let client =
+                id.map_or_else(|| format!("a client at {address}"), |id| format!("client {id:?} at {address}"));
+            self.memory.note_holder(pool, self.moment(), *bytes, client);
         }
     }
 }
