@@ -326,15 +326,16 @@ impl Connection {
                 self.reading.set(Reading::Free);
                 true
             }
+            Reading::Free if !self.cost.get().is_queued() || !self.may_read() => true,
             Reading::Free => {
-                let Some(cost) = self.cost.get().queued_as().filter(|_| self.may_read()) else { return true };
                 let has_work =
                     self.reader.borrow().has_whole_frame() || self.stream.poll_read_ready(context).is_ready();
                 if !has_work || self.is_node(driver) {
                     return true;
                 }
                 self.reading.set(Reading::WaitsForTurn);
-                driver.queue_turn(self, cost);
+                let received_bytes = || rustix::io::ioctl_fionread(&self.stream).unwrap_or(0);
+                driver.queue_turn(self, self.cost.get().estimate(received_bytes));
                 false
             }
         }

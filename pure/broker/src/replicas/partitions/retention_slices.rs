@@ -5,26 +5,58 @@ use crate::replicas::Replicas;
 use std::collections::{BTreeSet, VecDeque};
 use types::{Instant, TopicPartition};
 
-/// The segments of one slice, for all partitions together, and the least time from one slice to the next.
+/// The segments of one slice, for all partitions together.
 const SEGMENTS_PER_SLICE: usize = 32;
-const SLICE_MS: u64 = 5;
+/// After a slice, retention pauses for a multiple of the time that it took, so that it leaves most of the shard to requests
+/// however slow the disk is.
+const PAUSE_FACTOR: u64 = 4;
+const PAUSE_MS: std::ops::Range<u64> = 5..1000;
 
-#[derive(Default)]
 pub(super) struct RetentionSlices {
     segments_left: usize,
-    next_at: Instant,
+    phase: Phase,
     /// The partitions that wait for a slice, in order and as a set.
     queue: VecDeque<TopicPartition>,
     queued: BTreeSet<TopicPartition>,
 }
 
+#[derive(Clone, Copy)]
+enum Phase {
+    /// A slice began with the input at this time. Only a later input shows how long it took.
+    Began(Instant),
+    PausedUntil(Instant),
+}
+
+impl Default for RetentionSlices {
+    fn default() -> RetentionSlices {
+        let (queue, queued) = Default::default();
+        RetentionSlices { segments_left: 0, phase: Phase::PausedUntil(Instant::default()), queue, queued }
+    }
+}
+
 impl RetentionSlices {
     /// What is left of the current slice.
     pub fn segments_left(&mut self, now: Instant) -> &mut usize {
-        if now >= self.next_at {
-            (self.segments_left, self.next_at) = (SEGMENTS_PER_SLICE, now.plus_ms(SLICE_MS));
+        match self.phase {
+            Phase::Began(at) if now > at && self.is_used_up() => {
+                let pause_ms = (now.ms_since(at) * PAUSE_FACTOR).clamp(PAUSE_MS.start, PAUSE_MS.end);
+                self.phase = Phase::PausedUntil(now.plus_ms(pause_ms));
+            }
+            Phase::Began(at) if now < at.plus_ms(PAUSE_MS.start) => {}
+            Phase::PausedUntil(until) if now < until => {}
+            Phase::Began(_) | Phase::PausedUntil(_) => {
+                (self.segments_left, self.phase) = (SEGMENTS_PER_SLICE, Phase::Began(now));
+            }
         }
         &mut self.segments_left
+    }
+
+    /// When the next slice, or the pause before it, can begin.
+    fn next_at(&self) -> Instant {
+        match self.phase {
+            Phase::Began(at) => at.plus_ms(1),
+            Phase::PausedUntil(until) => until,
+        }
     }
 
     pub fn is_used_up(&self) -> bool {
@@ -33,7 +65,7 @@ impl RetentionSlices {
 
     pub fn wait(&mut self, context: &mut Context, partition: TopicPartition) {
         self.queue.extend(self.queued.insert(partition).then_some(partition));
-        context.set_timer(self.next_at, Deadline::Retention);
+        context.set_timer(self.next_at(), Deadline::Retention);
     }
 }
 
@@ -49,7 +81,19 @@ impl Replicas {
             self.tick_partition(context, partition);
         }
         if !context.stopping && !self.work.retention.queue.is_empty() {
-            context.set_timer(self.work.retention.next_at, Deadline::Retention);
+            context.set_timer(self.work.retention.next_at().max(context.now.at.plus_ms(1)), Deadline::Retention);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_slow_slice_is_followed_by_a_longer_pause() {
+        let (mut slices, start) = (RetentionSlices::default(), Instant(1));
+        let mut take = |ms| std::mem::take(slices.segments_left(start.plus_ms(ms)));
+        assert_eq!([0, 0, 20, 99, 100, 101, 105, 106].map(&mut take), [32, 0, 0, 0, 32, 0, 0, 32]);
     }
 }

@@ -1,14 +1,14 @@
 //! Lets costly connections have their turns one at a time, with all other work of the shard between them. A light request then
 //! waits for one costly turn, not for one of each costly connection.
 //!
-//! Among themselves they share the shard's time equally (fair queuing): a connection is queued at the virtual time of the
-//! current turn plus the cost of its last turn. One whose turns take 1 ms thus gets five for each of one whose turns take 5 ms.
+//! They wait in classes of similar cost, which share the shard's time equally (fair queuing). A connection whose turns take 1 ms
+//! thus gets five for each turn of 5 ms, however many connections wait for one of those.
 
 use super::ShardDriver;
 use crate::network::connection::Connection;
 use crate::platform;
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::VecDeque;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 use tokio::sync::Notify;
@@ -17,6 +17,12 @@ use tokio::sync::Notify;
 const COSTLY_TURN: Duration = Duration::from_micros(200);
 /// A new connection is queued for so many turns. One that has had a long turn is measured for as many.
 const PROBATION_TURNS: u8 = 6;
+
+/// A new connection is expected to cost this much, and more for each byte that it has sent.
+const REQUEST_COST: Duration = Duration::from_micros(20);
+const BYTE_COST: Duration = Duration::from_nanos(50);
+/// Each class costs twice as much as the one before.
+const CLASSES: usize = 10;
 
 /// What is known about the cost of a connection's turns. Reading the thread's CPU time is a system call, so a light connection is
 /// watched only by the wall clock, which also counts the time in which other threads had the core.
@@ -31,12 +37,17 @@ pub enum Cost {
 impl Cost {
     pub const NEW: Cost = Cost::New { turns_left: PROBATION_TURNS };
 
-    /// The expected cost of the next turn, if that must be queued.
-    pub fn queued_as(self) -> Option<Duration> {
+    pub fn is_queued(self) -> bool {
+        matches!(self, Cost::New { .. } | Cost::Costly(_))
+    }
+
+    /// The expected cost of the next turn.
+    pub fn estimate(self, received_bytes: impl FnOnce() -> u64) -> Duration {
         match self {
-            Cost::Light | Cost::Suspected { .. } => None,
-            Cost::New { .. } => Some(COSTLY_TURN / 4),
-            Cost::Costly(time) => Some(time),
+            Cost::Costly(time) => time,
+            Cost::New { .. } | Cost::Light | Cost::Suspected { .. } => {
+                REQUEST_COST + BYTE_COST * u32::from(u16::try_from(received_bytes()).unwrap_or(u16::MAX))
+            }
         }
     }
 
@@ -66,21 +77,32 @@ pub(super) struct Turns {
 
 #[derive(Default)]
 struct FairQueue<T> {
-    /// By virtual time, then by arrival.
-    waiting: BTreeMap<(Duration, u64), T>,
-    virtual_time: Duration,
-    arrivals: u64,
+    classes: [Class<T>; CLASSES],
+    /// The `served` of the class that had the last turn.
+    served: Duration,
+}
+
+#[derive(Default)]
+struct Class<T> {
+    waiting: VecDeque<(T, Duration)>,
+    /// The total cost of its turns. An idle class saves up nothing.
+    served: Duration,
 }
 
 impl<T> FairQueue<T> {
     fn push(&mut self, entry: T, cost: Duration) {
-        self.arrivals += 1;
-        self.waiting.insert((self.virtual_time + cost, self.arrivals), entry);
+        let doublings = (cost.as_micros() / REQUEST_COST.as_micros()).checked_ilog2().unwrap_or(0);
+        let class = &mut self.classes[(doublings as usize).min(CLASSES - 1)];
+        class.served = class.served.max(self.served);
+        class.waiting.push_back((entry, cost));
     }
 
     fn pop(&mut self) -> Option<T> {
-        let ((time, _), entry) = self.waiting.pop_first()?;
-        self.virtual_time = time;
+        let class =
+            self.classes.iter_mut().filter(|class| !class.waiting.is_empty()).min_by_key(|class| class.served)?;
+        let (entry, cost) = class.waiting.pop_front()?;
+        self.served = class.served;
+        class.served += cost;
         Some(entry)
     }
 }
@@ -113,20 +135,20 @@ mod tests {
     const MS: Duration = Duration::from_millis(1);
 
     #[test]
-    fn connections_get_equal_time() {
+    fn a_cheaper_connection_gets_as_much_time_as_a_crowd_of_costly_ones() {
         let mut queue = FairQueue::default();
-        [5, 1].into_iter().for_each(|ms| queue.push(ms, MS * ms));
+        [5; 100].into_iter().chain([1]).for_each(|ms| queue.push(ms, MS * ms));
         let served = Vec::from_iter((0..12).filter_map(|_| queue.pop().inspect(|ms| queue.push(*ms, MS * *ms))));
-        assert_eq!(served, [1, 1, 1, 1, 5, 1, 1, 1, 1, 1, 5, 1]);
+        assert_eq!(served, [1, 5, 1, 1, 1, 1, 1, 5, 1, 1, 1, 1]);
     }
 
     #[test]
     fn a_connection_is_queued_for_its_own_work_and_not_for_a_pause_of_the_thread() {
         let light = (0..PROBATION_TURNS).fold(Cost::NEW, |cost, _| cost.after(MS, Some(MS / 100)));
-        assert_eq!((Cost::NEW.queued_as().is_some(), light), (true, Cost::Light));
+        assert_eq!((Cost::NEW.is_queued(), light), (true, Cost::Light));
         let suspected = light.after(50 * MS, None);
-        assert_eq!([suspected.queued_as(), suspected.after(50 * MS, Some(MS / 100)).queued_as()], [None; 2]);
+        assert_eq!([suspected, suspected.after(50 * MS, Some(MS / 100))].map(Cost::is_queued), [false; 2]);
         let costly = suspected.after(50 * MS, Some(3 * MS));
-        assert_eq!([costly.queued_as(), costly.after(MS, Some(MS / 100)).queued_as()], [Some(3 * MS), None]);
+        assert_eq!((costly, costly.after(MS, Some(MS / 100)).is_queued()), (Cost::Costly(3 * MS), false));
     }
 }
