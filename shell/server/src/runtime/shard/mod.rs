@@ -216,6 +216,7 @@ impl ShardDriver {
                 self.must_yield.set(self.must_yield.get() || self.moment().elapsed() >= TURN_MAX);
             }
             self.flush();
+            self.turns.has_mail.set(!mail.is_empty());
             if self.must_yield.take() {
                 tokio::task::yield_now().await;
             }

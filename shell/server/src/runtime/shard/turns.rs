@@ -7,7 +7,7 @@
 use super::ShardDriver;
 use crate::network::connection::Connection;
 use crate::platform;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
@@ -21,6 +21,8 @@ const PROBATION_TURNS: u8 = 6;
 /// A new connection is expected to cost this much, and more for each byte that it has sent.
 const REQUEST_COST: Duration = Duration::from_micros(20);
 const BYTE_COST: Duration = Duration::from_nanos(50);
+/// The most turns that the mailbox gets between two queued connections.
+const MAILBOX_TURNS_MAX: usize = 32;
 /// Each class costs twice as much as the one before.
 const CLASSES: usize = 10;
 
@@ -73,6 +75,8 @@ impl Cost {
 pub(super) struct Turns {
     queue: RefCell<FairQueue<Weak<Connection>>>,
     has_queued: Notify,
+    /// The mailbox has used up its turn, and is not empty.
+    pub has_mail: Cell<bool>,
 }
 
 #[derive(Default)]
@@ -115,6 +119,10 @@ impl ShardDriver {
 
     pub(super) async fn run_queued_turns(self: Rc<ShardDriver>) {
         loop {
+            // Most of a wide request's work is done in messages, behind which those of light requests would wait.
+            for _ in (0..MAILBOX_TURNS_MAX).take_while(|_| self.turns.has_mail.get()) {
+                tokio::task::yield_now().await;
+            }
             let next = self.turns.queue.borrow_mut().pop();
             match next {
                 None => self.turns.has_queued.notified().await,
