@@ -28,8 +28,8 @@ pub enum Growth<'a> {
     Name(&'a str),
     /// A member beyond the most that its group has had, whose members hold these bytes.
     Member { group_bytes: usize },
-    /// Offsets of further partitions, or longer metadata, for the existing group of this name.
-    Offsets(&'a str),
+    /// Offsets of further partitions, or longer metadata, for the group of this name, which may be new.
+    Offsets { name: &'a str, bytes: usize, is_new: bool },
 }
 
 impl Holdings {

@@ -200,6 +200,8 @@ const GUARDS_MAX: usize = 10_000;
 
 /// The maximum number of producers whose rejected first batch is tracked.
 const REFUSED_MAX: usize = 10_000;
+/// The same while new producers are refused for lack of memory, which a flood of them must not consume either.
+const REFUSED_WITHOUT_MEMORY_MAX: usize = 128;
 
 /// One step of expiry visits this many chunks of the table, or about 32,000 producers.
 const EXPIRY_CHUNKS_MAX: usize = 256;
@@ -380,11 +382,15 @@ impl Producers {
     /// Records that a batch could not be stored. A new producer may start at any sequence, so a later in-flight batch
     /// would otherwise be accepted, and every retry of this one would be out of order.
     pub(crate) fn refuse(&mut self, header: &Header) {
+        self.track_refusal(header, REFUSED_MAX);
+    }
+
+    fn track_refusal(&mut self, header: &Header, tracked_max: usize) {
         let (id, now) = (header.producer_id, (header.producer_epoch, header.base_sequence));
         if !header.has_producer() || self.producers.get(id).is_some() {
             return;
         }
-        if self.refused.len() >= REFUSED_MAX && !self.refused.contains_key(&id) {
+        if self.refused.len() >= tracked_max && !self.refused.contains_key(&id) {
             self.refused.pop_first();
             self.has_untracked_refusal = true;
         }
@@ -398,7 +404,7 @@ impl Producers {
     pub(crate) fn refuse_untracked(&mut self, header: &Header) {
         match header.base_sequence == Sequence(0) && !self.refused.contains_key(&header.producer_id) {
             true => self.has_untracked_refusal = true,
-            false => self.refuse(header),
+            false => self.track_refusal(header, REFUSED_WITHOUT_MEMORY_MAX),
         }
     }
 

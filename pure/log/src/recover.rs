@@ -443,7 +443,7 @@ impl<D: Disk> Log<D> {
     pub(crate) fn replay(&mut self, from: Offset, verifies: bool, report: &mut Report) -> Result<(), Error> {
         self.forget_compacted_transactions(from)?;
         for at in self.segment_of(from)..self.segments.len() {
-            if self.segments[at].base > from {
+            if verifies && self.segments[at].base > from {
                 self.replace_lost_snapshot(at);
             }
             let dir = PartitionDir { disk: &self.disk, path: &self.identity.folder };

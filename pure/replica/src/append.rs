@@ -171,6 +171,11 @@ impl<D: Disk> Replica<D> {
             Ok(appended) => appended,
             Err(error) => {
                 let mut failure = self.failure(error);
+                if failure.code == ErrorCode::NOT_ENOUGH_REPLICAS
+                    && let Ok((_, leading)) = self.leading()
+                {
+                    leading.sequence_grace_until = now.at.plus_ms(SEQUENCE_GRACE_MS);
+                }
                 if failure.code == ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER
                     && origin == Origin::Client
                     && let Ok((_, leading)) = self.leading()

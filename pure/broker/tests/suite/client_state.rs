@@ -148,8 +148,8 @@ fn a_flood_of_producer_ids_is_refused_until_they_expire() {
     assert_eq!([subject.send("flood", 9001, 0), subject.send("flood", 9001, 1)], [Ok(end + 1), Ok(end + 2)]);
     assert!(subject.send("flood", 9002, 1).is_err(), "nor after a refused retry");
     assert_eq!(
-        [subject.send("flood", 9999, 40), subject.send("flood", 9999, 40)],
-        [Err(RETRY), Ok(end + 3)],
+        [40, 41, 40].map(|sequence| subject.send("flood", 9999, sequence)),
+        [Err(RETRY), Err(RETRY), Ok(end + 3)],
         "an expired one"
     );
 }
@@ -211,4 +211,29 @@ fn a_new_application_can_start_beside_very_many_that_fill_the_pool() {
     assert!(!subject.warnings().is_empty());
     assert_eq!(subject.commit("billing"), ErrorCode::NONE);
     assert_eq!((50..100).map(|number| subject.commit(&name(number))).last(), Some(UNAVAILABLE));
+}
+
+#[test]
+fn a_light_group_cannot_take_the_reserve_with_one_large_commit() {
+    let mut subject = Subject::new();
+    create(&mut subject.world, "wide", 20);
+    assert_eq!(subject.commit("billing"), ErrorCode::NONE);
+    subject.flood(UNAVAILABLE, |subject, number| subject.commit(&format!("job-{number}")));
+    let partition = |partition_index| offset_commit_request::OffsetCommitRequestPartition {
+        partition_index,
+        committed_metadata: Some("m".repeat(4000).into()),
+        ..Default::default()
+    };
+    let partitions = (0..20).map(partition).collect();
+    let topic =
+        offset_commit_request::OffsetCommitRequestTopic { name: "wide".into(), partitions, ..Default::default() };
+    for group in ["billing", "shipping"] {
+        let (group_id, topics) = (group.into(), vec![topic.clone()]);
+        let commit = OffsetCommitRequest { group_id, generation_id_or_member_epoch: -1, topics, ..Default::default() };
+        assert_eq!(
+            subject.world.exchange(subject.connection, 8, &commit).topics[0].partitions[0].error_code,
+            UNAVAILABLE
+        );
+        assert_eq!(subject.commit(group), ErrorCode::NONE);
+    }
 }

@@ -1,6 +1,6 @@
 //! Estimates the memory of groups, and tells which commands would add a group or a member.
 
-use super::command::{Command, OffsetCommit};
+use super::command::{Command, CommitPartition, CommitTopic, OffsetCommit};
 use super::state::{Committed, Group, Member};
 use super::{Coordinator, consumer, share, streams};
 use crate::holdings::Growth;
@@ -80,16 +80,6 @@ impl Group {
         classic + self.footprint.record_bytes + if self.attendance() > 0 { MEMBERSHIP_BYTES } else { 0 }
     }
 
-    fn grows_by(&self, commit: &OffsetCommit) -> bool {
-        commit.topics.iter().any(|topic| {
-            let offsets = self.offsets.get(&topic.name);
-            topic.partitions.iter().any(|new| {
-                let before = offsets.and_then(|offsets| offsets.get(&new.partition));
-                before.is_none_or(|before| new.metadata.len() > before.metadata.len().max(USUAL_METADATA_BYTES))
-            })
-        })
-    }
-
     /// The members, and those that have only received their id.
     fn attendance(&self) -> usize {
         self.member_count() + self.pending.len()
@@ -108,10 +98,11 @@ impl Coordinator {
 
     /// Commits that replace offsets, rebalances and members that replace others are no growth.
     pub(super) fn growth_of<'a>(&self, command: &'a Command) -> Option<Growth<'a>> {
-        if let Command::OffsetCommit(commit) = command
-            && let Some(group) = self.groups.get(&commit.group)
-        {
-            return group.grows_by(commit).then(|| Growth::Offsets(commit.group.as_str()));
+        if let Command::OffsetCommit(commit) = command {
+            let group = self.groups.get(&commit.group);
+            let (name, bytes, is_new) = (commit.group.as_str(), added_bytes(group, commit), group.is_none());
+            let grows = if is_new { commit.generation.0 < 0 } else { bytes > 0 };
+            return grows.then_some(Growth::Offsets { name, bytes, is_new });
         }
         let (id, may_add_member) = creator(command)?;
         let Some(group) = self.groups.get(id) else { return Some(Growth::Name(id.as_str())) };
@@ -123,11 +114,22 @@ impl Coordinator {
     }
 }
 
-/// The group that a command creates if it is missing, and whether the command may add a member.
+fn added_bytes(group: Option<&Group>, commit: &OffsetCommit) -> usize {
+    let of_topic = |topic: &CommitTopic| {
+        let offsets = group.and_then(|group| group.offsets.get(&topic.name));
+        let of_partition = |new: &CommitPartition| match offsets.and_then(|offsets| offsets.get(&new.partition)) {
+            Some(before) => new.metadata.len().saturating_sub(before.metadata.len().max(USUAL_METADATA_BYTES)),
+            None => OFFSET_BYTES + new.metadata.len(),
+        };
+        topic.partitions.iter().map(of_partition).sum::<usize>() + offsets.map_or(TOPIC_BYTES, |_| 0)
+    };
+    commit.topics.iter().map(of_topic).sum()
+}
+
+/// The group that a command other than a commit creates if it is missing, and whether the command may add a member.
 fn creator(command: &Command) -> Option<(&Text, bool)> {
     match command {
         Command::Join(join) if join.member.is_empty() => Some((&join.group, true)),
-        Command::OffsetCommit(commit) if commit.generation.0 < 0 => Some((&commit.group, false)),
         Command::Consumer(consumer::Command::Heartbeat(it)) if it.epoch == 0 => Some((&it.group, true)),
         Command::Share(share::Command::Heartbeat(it)) if it.member_epoch == 0 => Some((&it.group, true)),
         Command::Share(share::Command::AlterOffsets { group, .. }) => Some((group, false)),

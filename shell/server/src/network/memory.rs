@@ -28,6 +28,8 @@ const ORDINARY_BYTES_MAX: usize = 2 << 20;
 pub const RELIEF_INTERVAL: Duration = Duration::from_millis(100);
 /// No inbound connection has this id.
 const LINK: u64 = 0;
+/// Marks the id of a proven connection in `NetworkMemory::next_large`.
+const PROVEN: u64 = 1 << 63;
 /// How long health reports a shortage after it has ended.
 const REPORTED_FOR: Duration = Duration::from_secs(30);
 
@@ -323,18 +325,18 @@ impl Account {
         used + bytes <= limit || used <= max / 4
     }
 
-    /// Claims the next admission to the large lane, unless another connection has it.
+    /// Claims the next admission to the large lane, unless another connection has it. A proven connection takes it from one that
+    /// is not, because each frozen request ahead of it would cost a second.
     fn has_turn(&self) -> bool {
-        let claimed = self.memory.next_large.compare_exchange(0, self.connection, Relaxed, Relaxed);
-        claimed.is_ok() || claimed == Err(self.connection)
+        let own = self.connection | if self.is_proven.load(Relaxed) { PROVEN } else { 0 };
+        let claim = |holder: u64| (holder == 0 || holder == own || holder & PROVEN < own & PROVEN).then_some(own);
+        self.memory.next_large.fetch_update(Relaxed, Relaxed, claim).is_ok()
     }
 
     /// The connection's large request is admitted, or no longer waits.
     pub fn give_up_turn(&self) {
-        // The turn is rarely this connection's, so read before writing to a cache line that all threads share.
-        if self.memory.next_large.load(Relaxed) == self.connection {
-            let _ = self.memory.next_large.compare_exchange(self.connection, 0, Relaxed, Relaxed);
-        }
+        let release = |holder: u64| (holder != 0 && holder & !PROVEN == self.connection).then_some(0);
+        let _ = self.memory.next_large.fetch_update(Relaxed, Relaxed, release);
     }
 }
 
@@ -431,6 +433,19 @@ mod tests {
         assert!(!other.admits(Lane::Large, 3 * MIB) && other.admits(Lane::Ordinary, 2 * MIB));
         drop(admitted);
         assert!(other.admits(Lane::Large, 3 * MIB));
+    }
+
+    #[test]
+    fn a_proven_connection_sends_its_large_request_before_strangers() {
+        let memory = memory();
+        let [stranger, proven] = [1, 2].map(|id| Account::of_client(&memory, id));
+        proven.begin_request(MIB);
+        let frozen = Charge::new(&memory, Lane::Large, 35 * MIB);
+        assert!(!stranger.admits(Lane::Large, 35 * MIB) && !proven.admits(Lane::Large, 3 * MIB));
+        drop(frozen);
+        assert!(!stranger.admits(Lane::Large, 35 * MIB) && proven.admits(Lane::Large, 3 * MIB));
+        proven.give_up_turn();
+        assert!(stranger.admits(Lane::Large, 35 * MIB));
     }
 
     #[test]

@@ -38,9 +38,14 @@ impl<M: HostedCoordinator> Host<M> {
             return None;
         }
         let (fits, what) = match self.hosted.get(&partition)?.machine.growth(command)? {
-            Growth::Name(name) => (self.may_grow(context, name), M::KIND),
+            Growth::Name(name) => (self.may_grow(context, name, NAME_BYTES), M::KIND),
+            Growth::Offsets { name, bytes, is_new: true } => {
+                (self.may_grow(context, name, bytes.max(NAME_BYTES)), M::KIND)
+            }
             // A group that exists is refused last.
-            Growth::Offsets(name) => (budget.free(M::POOL) > 0 || self.may_grow(context, name), "offset"),
+            Growth::Offsets { name, bytes, is_new: false } => {
+                (bytes <= budget.free(M::POOL) || self.may_grow(context, name, bytes), "offset")
+            }
             Growth::Member { group_bytes } => {
                 (group_bytes <= (budget.free(M::POOL) / 2).max(budget.max(M::POOL) / MEMBERS_DIVISOR), "member")
             }
@@ -56,15 +61,15 @@ impl<M: HostedCoordinator> Host<M> {
 
     /// Whether the owner of a name is within its allowance, or is light and can draw on the reserve. With very many owners the
     /// allowance is less than one name.
-    fn may_grow(&mut self, context: &Context, name: &str) -> bool {
+    fn may_grow(&mut self, context: &Context, name: &str, bytes: usize) -> bool {
         let (budget, shards) = (&context.node.memory, usize::from(context.node.data_shard_count()).max(1));
         let families: usize = self.holdings().map(|holdings| holdings.families().len()).sum();
-        let wanted = self.family(&Text::from(fair_share::family(name))).bytes + NAME_BYTES;
+        let wanted = self.family(&Text::from(fair_share::family(name))).bytes + bytes;
         if wanted <= fair_share::allowance(budget, M::POOL, families * shards) {
             return true;
         }
         let has_reserve = wanted <= LIGHT_BYTES && self.reserve_used < budget.max(M::POOL) / RESERVE_DIVISOR / shards;
-        self.reserve_used += if has_reserve { NAME_BYTES } else { 0 };
+        self.reserve_used += if has_reserve { bytes } else { 0 };
         has_reserve
     }
 

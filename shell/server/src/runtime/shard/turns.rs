@@ -21,8 +21,9 @@ const PROBATION_TURNS: u8 = 6;
 /// A new connection is expected to cost this much, and more for each byte that it has sent.
 const REQUEST_COST: Duration = Duration::from_micros(20);
 const BYTE_COST: Duration = Duration::from_nanos(50);
-/// The most turns that the mailbox gets between two queued connections.
-const MAILBOX_TURNS_MAX: usize = 32;
+/// After a queued turn, the mailbox gets up to this multiple of its cost, and at most so many turns.
+const MAILBOX_FACTOR: u32 = 6;
+const MAILBOX_TURNS_MAX: u128 = 32;
 /// Each class costs twice as much as the one before.
 const CLASSES: usize = 10;
 
@@ -101,13 +102,13 @@ impl<T> FairQueue<T> {
         class.waiting.push_back((entry, cost));
     }
 
-    fn pop(&mut self) -> Option<T> {
+    fn pop(&mut self) -> Option<(T, Duration)> {
         let class =
             self.classes.iter_mut().filter(|class| !class.waiting.is_empty()).min_by_key(|class| class.served)?;
         let (entry, cost) = class.waiting.pop_front()?;
         self.served = class.served;
         class.served += cost;
-        Some(entry)
+        Some((entry, cost))
     }
 }
 
@@ -119,17 +120,18 @@ impl ShardDriver {
 
     pub(super) async fn run_queued_turns(self: Rc<ShardDriver>) {
         loop {
-            // Most of a wide request's work is done in messages, behind which those of light requests would wait.
-            for _ in (0..MAILBOX_TURNS_MAX).take_while(|_| self.turns.has_mail.get()) {
-                tokio::task::yield_now().await;
-            }
             let next = self.turns.queue.borrow_mut().pop();
             match next {
                 None => self.turns.has_queued.notified().await,
-                Some(connection) => {
+                Some((connection, cost)) => {
                     connection.upgrade().inspect(|connection| connection.grant_turn());
                     // The runtime polls the sockets and runs the other tasks first.
                     tokio::task::yield_now().await;
+                    // Most of a wide request's work is done in messages, behind which those of light requests would wait.
+                    let turns = (cost * MAILBOX_FACTOR).as_micros() / super::TURN_MAX.as_micros();
+                    for _ in (0..turns.min(MAILBOX_TURNS_MAX)).take_while(|_| self.turns.has_mail.get()) {
+                        tokio::task::yield_now().await;
+                    }
                 }
             }
         }
@@ -146,7 +148,9 @@ mod tests {
     fn a_cheaper_connection_gets_as_much_time_as_a_crowd_of_costly_ones() {
         let mut queue = FairQueue::default();
         [5; 100].into_iter().chain([1]).for_each(|ms| queue.push(ms, MS * ms));
-        let served = Vec::from_iter((0..12).filter_map(|_| queue.pop().inspect(|ms| queue.push(*ms, MS * *ms))));
+        let served = Vec::from_iter(
+            (0..12).filter_map(|_| queue.pop().map(|(ms, _)| ms).inspect(|ms| queue.push(*ms, MS * *ms))),
+        );
         assert_eq!(served, [1, 5, 1, 1, 1, 1, 1, 5, 1, 1, 1, 1]);
     }
 
