@@ -31,6 +31,7 @@ mod log;
 mod maintenance;
 mod memory;
 mod names;
+mod on_demand;
 mod producer_snapshot;
 mod producer_table;
 mod producers;

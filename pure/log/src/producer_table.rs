@@ -58,6 +58,14 @@ impl Totals {
     }
 }
 
+impl crate::on_demand::Empty for ProducerTable {
+    fn empty() -> &'static ProducerTable {
+        const TOTALS: Totals = Totals { producers: 0, entries: 0, with_several_batches: 0, with_ended_transaction: 0 };
+        static EMPTY: ProducerTable = ProducerTable { chunks: Vec::new(), totals: TOTALS, copied: 0 };
+        &EMPTY
+    }
+}
+
 impl ProducerTable {
     pub(crate) fn totals(&self) -> Totals {
         self.totals

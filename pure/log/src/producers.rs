@@ -2,6 +2,7 @@
 //! verification guards. Detects duplicates, out-of-order sequences and fenced producers.
 
 use crate::Error;
+use crate::on_demand::{Empty, OnDemand};
 use crate::producer_table::ProducerTable;
 use record::{EndTransaction, Header};
 use std::collections::{BTreeMap, VecDeque};
@@ -171,16 +172,28 @@ struct View {
 }
 
 #[derive(Clone, Debug, Default)]
+struct Refused {
+    first: BTreeMap<ProducerId, (ProducerEpoch, Sequence)>,
+    /// Some rejected first batch is not in `first`, so an unknown producer's batch may be overtaking one.
+    has_untracked: bool,
+}
+
+impl Empty for Refused {
+    fn empty() -> &'static Refused {
+        static EMPTY: Refused = Refused { first: BTreeMap::new(), has_untracked: false };
+        &EMPTY
+    }
+}
+
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Producers {
-    producers: ProducerTable,
+    producers: OnDemand<ProducerTable>,
     /// Open transactions by their first offset.
     open: BTreeMap<Offset, ProducerId>,
     /// Ended transactions whose marker may still be above the high watermark: (first offset, marker's offset).
     uncommitted: VecDeque<(Offset, Offset)>,
     /// New producers whose first batch could not be stored, with the epoch and sequence that they must retry first.
-    refused: BTreeMap<ProducerId, (ProducerEpoch, Sequence)>,
-    /// Some rejected first batch is not in `refused`, so an unknown producer's batch may be overtaking one.
-    has_untracked_refusal: bool,
+    refused: OnDemand<Refused>,
     /// The guard of each pending verification. Keyed by epoch, so that a bogus epoch cannot displace a valid one.
     guards: BTreeMap<(ProducerId, ProducerEpoch), u64>,
 }
@@ -223,7 +236,10 @@ impl Producers {
 
     /// The state that a snapshot holds. It shares the memory of this one, and replaces any earlier such copy.
     pub(crate) fn freeze(&mut self) -> Producers {
-        self.producers.forget_copies();
+        match self.is_empty() {
+            true => self.producers = OnDemand::default(),
+            false => self.producers.forget_copies(),
+        }
         Producers { producers: self.producers.clone(), open: self.open.clone(), ..Producers::default() }
     }
 
@@ -235,7 +251,6 @@ impl Producers {
     /// Carries over the state that cannot be rebuilt from the log.
     pub(crate) fn carry_over_from(&mut self, before: Producers) {
         (self.refused, self.guards) = (before.refused, before.guards);
-        self.has_untracked_refusal = before.has_untracked_refusal;
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (ProducerId, &Producer)> {
@@ -287,9 +302,9 @@ impl Producers {
                     in_transaction: producer.transaction_start.is_some(),
                 }),
             };
-            match (view, self.refused.get(&id).filter(|(epoch, _)| *epoch == header.producer_epoch)) {
+            match (view, self.refused.first.get(&id).filter(|(epoch, _)| *epoch == header.producer_epoch)) {
                 // Clients retry in order, so an earlier batch arrives before this one's retry.
-                (None, None) if self.has_untracked_refusal && header.base_sequence != Sequence(0) => {
+                (None, None) if self.refused.has_untracked && header.base_sequence != Sequence(0) => {
                     let message = format!("producer {id} must retry, because an earlier batch may have been refused");
                     return Err(Error::refused(ErrorCode::NOT_ENOUGH_REPLICAS, message));
                 }
@@ -390,20 +405,26 @@ impl Producers {
         if !header.has_producer() || self.producers.get(id).is_some() {
             return;
         }
-        if self.refused.len() >= tracked_max && !self.refused.contains_key(&id) {
-            self.refused.pop_first();
-            self.has_untracked_refusal = true;
+        if self.refused.first.len() >= tracked_max && !self.refused.first.contains_key(&id) {
+            self.refused.first.pop_first();
+            self.refused.has_untracked = true;
         }
-        let first = self.refused.entry(id).or_insert(now);
+        let first = self.refused.first.entry(id).or_insert(now);
         if now.0 > first.0 || now.0 == first.0 && now.1.0 < first.1.0 {
             *first = now;
         }
     }
 
+    fn forget_refusal(&mut self, id: ProducerId) {
+        if !self.refused.first.is_empty() {
+            self.refused.first.remove(&id);
+        }
+    }
+
     /// As `refuse`, but takes no memory for a producer's very first batch, of which there may be a flood.
     pub(crate) fn refuse_untracked(&mut self, header: &Header) {
-        match header.base_sequence == Sequence(0) && !self.refused.contains_key(&header.producer_id) {
-            true => self.has_untracked_refusal = true,
+        match header.base_sequence == Sequence(0) && !self.refused.first.contains_key(&header.producer_id) {
+            true => self.refused.has_untracked = true,
             false => self.track_refusal(header, REFUSED_WITHOUT_MEMORY_MAX),
         }
     }
@@ -414,7 +435,7 @@ impl Producers {
             return;
         }
         let id = header.producer_id;
-        self.refused.remove(&id);
+        self.forget_refusal(id);
         let kept = BatchMetadata {
             last_sequence: header.last_sequence(),
             last_offset: header.last_offset(),
@@ -438,7 +459,7 @@ impl Producers {
 
     /// Applies a marker that was appended. Returns the transaction that it ends, if one was open.
     pub(crate) fn note_marker(&mut self, header: &Header, marker: EndTransaction) -> Option<Completed> {
-        self.refused.remove(&header.producer_id);
+        self.forget_refusal(header.producer_id);
         let new = || Producer::new(header.producer_epoch);
         let first_offset = self.producers.update(header.producer_id, new, |producer| {
             producer.bump(header.producer_epoch);
@@ -485,6 +506,9 @@ impl Producers {
 
     /// One bounded step of `expire`. Returns where the next begins.
     pub(crate) fn expire_from(&mut self, from: ProducerId, now: Timestamp, expiration_ms: u64) -> Option<ProducerId> {
+        if self.is_empty() {
+            return None;
+        }
         self.producers.remove_where(from, EXPIRY_CHUNKS_MAX, |producer| {
             let idle_ms = u64::try_from(now.0.saturating_sub(producer.last_timestamp.0)).unwrap_or(0);
             producer.transaction_start.is_none() && idle_ms >= expiration_ms

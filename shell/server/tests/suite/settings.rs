@@ -356,8 +356,8 @@ fn the_default_data_directory_is_not_under_tmp() {
 /// settings.
 fn sources() -> Vec<(String, String)> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let crates =
-        ["log", "metadata", "coordinator", "replica", "quorum", "broker"].map(|name| format!("pure/{name}/src"));
+    let crates = ["types", "log", "metadata", "coordinator", "replica", "quorum", "broker"]
+        .map(|name| format!("pure/{name}/src"));
     let mut directories: Vec<PathBuf> = crates.iter().map(|name| root.join(name)).collect();
     directories.push(root.join("shell/server/src"));
     let mut sources = Vec::new();

@@ -15,6 +15,7 @@ mod ledger;
 mod live;
 mod load;
 pub mod manual;
+mod memory;
 pub mod options;
 mod racks;
 mod recovery;
@@ -72,6 +73,7 @@ fn all() -> impl Iterator<Item = &'static Drill> {
         racks::DRILLS,
         restarts::DRILLS,
         availability::DRILLS,
+        memory::DRILLS,
         disks::DRILLS,
         damage::DRILLS,
         scaling::DRILLS,

@@ -40,6 +40,7 @@ fn fixture() -> (Vec<MetricsSnapshot>, Process) {
     (one.shares.records.rejected, other.shares.records.rejected) = (3, 4);
     other.transactions = broker::TransactionMetrics { ids: 4, open: 2, oldest: Some(Timestamp(5_000)) };
     one.clock_skews_ms.insert(broker::types::NodeId(2), -7000);
+    one.producer_ids.push((Text::from("orders"), 3));
     one.partitions[0].led = Some(LeaderMetrics { replicas: 3, in_sync: 1, min_in_sync: 2 });
     one.ailments.push(broker::HealthIssue::hinders("under_min_isr", ""));
     one.ailments.push(broker::HealthIssue::note("slow_disk", ""));
