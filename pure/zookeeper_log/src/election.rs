@@ -16,6 +16,8 @@ impl ZooKeeperLog {
     pub(crate) fn on_controller(&mut self, controller: Option<Option<Controller>>) {
         match controller {
             None => {
+                // A controller that was deposed may reach only ZooKeeper. Elected again, it would fence all other brokers.
+                self.election.yields |= self.writer.is_some();
                 self.resign(None);
                 match self.election.yields {
                     _ if self.has_ended || self.continuity.gap.is_some() => {}
