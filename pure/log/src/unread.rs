@@ -52,7 +52,11 @@ pub fn first_unread<F: Read + Seek>(
                             read(&mut file, position, header.size_bytes()).filter(|it| record::crc_matches(it))?;
                         record::first_at(&batch, Timestamp(i64::MIN), offsets.start).ok()?.map(|(_, time)| time)
                     }
-                    false => Some(header.max_timestamp),
+                    false => {
+                        // No checksum is verified, so at least a damaged length must not pass for a large batch.
+                        read(&mut file, position + header.size_bytes() as u64 - 1, 1)?;
+                        Some(header.max_timestamp)
+                    }
                 };
                 if let Some(time) = time {
                     return (time.0 >= 0).then_some(Unread::Since(time));
