@@ -18,11 +18,23 @@ pub struct Minio {
     process: Option<Process>,
 }
 
+/// It is chosen at creation, because a server that has just started may bring a deleted bucket back.
+#[derive(Clone, Copy)]
+pub enum BucketKind {
+    Plain,
+    /// It has versions, and allows Object Lock.
+    Versioned,
+}
+
 impl Minio {
     /// Keeps its data and its log under `directory`.
-    pub fn start(directory: &Path, port: u16) -> Outcome<Minio> {
+    pub fn start(directory: &Path, port: u16, kind: BucketKind) -> Outcome<Minio> {
         let mut minio = Minio { directory: directory.to_owned(), address: format!("127.0.0.1:{port}"), process: None };
-        minio.launch("PUT")?;
+        let options: &[&str] = match kind {
+            BucketKind::Plain => &[],
+            BucketKind::Versioned => &["--header", "x-amz-bucket-object-lock-enabled: true"],
+        };
+        minio.launch("PUT", options)?;
         Ok(minio)
     }
 
@@ -51,12 +63,6 @@ impl Minio {
         &self.address
     }
 
-    /// Replaces the empty bucket with one that has versions, and allows Object Lock.
-    pub fn enable_versioning(&self) -> Outcome {
-        self.request("DELETE", "", &[])?;
-        self.request("PUT", "", &["--header", "x-amz-bucket-object-lock-enabled: true"]).map(drop)
-    }
-
     pub fn lock_new_objects(&self) -> Outcome {
         let rule = "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule><DefaultRetention>\
                     <Mode>GOVERNANCE</Mode><Days>1</Days></DefaultRetention></Rule></ObjectLockConfiguration>";
@@ -83,7 +89,7 @@ impl Minio {
 
     pub fn restart(&mut self) -> Outcome {
         self.kill();
-        self.launch("GET")
+        self.launch("GET", &[])
     }
 
     /// For an owner that only has to keep the server running.
@@ -93,14 +99,14 @@ impl Minio {
     }
 
     /// Starts the server, and repeats a request to the bucket until it succeeds.
-    fn launch(&mut self, method: &str) -> Outcome {
+    fn launch(&mut self, method: &str, options: &[&str]) -> Outcome {
         let mut server = Command::new(foreign::install_minio()?);
         server.env_clear().env("HOME", &self.directory);
         server.env("MINIO_ROOT_USER", ACCESS_KEY).env("MINIO_ROOT_PASSWORD", SECRET_KEY);
         server.envs(["MINIO_UPDATE", "MINIO_BROWSER", "MINIO_CALLHOME_ENABLE"].map(|name| (name, "off")));
         server.args(["server", "--address", &self.address]).arg(self.directory.join("minio"));
         let (mut process, start) = (Process::spawn(&mut server, self.directory.join("minio.log"))?, Instant::now());
-        while let Err(error) = self.request(method, "", &[]) {
+        while let Err(error) = self.request(method, "", options) {
             let is_starting = process.status()?.is_none() && start.elapsed() < DEADLINE;
             ensure(is_starting, format!("MinIO did not start: {error}\n{}", tail(&process.output())))?;
             std::thread::sleep(Duration::from_millis(100));

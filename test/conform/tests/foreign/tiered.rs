@@ -4,19 +4,23 @@ use conform_suite::drills::cluster::{Cluster, voter_command};
 use conform_suite::drills::options::Options;
 use conform_suite::drills::site::Site;
 use conform_suite::drills::tiering::volume::Volume;
-use conform_suite::drills::tiering::{aborted_transactions, start_minio, wait_uploaded};
+use conform_suite::drills::tiering::{aborted_transactions, start_minio_with, wait_uploaded};
 use conform_suite::drills::{Drill, Outcome, ensure};
-use conform_suite::minio::{BUCKET, Minio, SECRET_KEY};
+use conform_suite::minio::{BUCKET, BucketKind, Minio, SECRET_KEY};
 use std::rc::Rc;
 
 pub const SERVE: &str = "vltava serve --data-dir data/1 --node-id 1 --listen :9092";
 
 /// Runs `test` with an empty bucket, and with settings for it on every node that the test starts.
 pub fn check(name: &'static str, test: fn(&mut Cluster, &mut Minio) -> Outcome) {
+    check_with(name, BucketKind::Plain, test);
+}
+
+pub fn check_with(name: &'static str, kind: BucketKind, test: fn(&mut Cluster, &mut Minio) -> Outcome) {
     let drill = Drill { name, covers: &[], is_quick: false, run: |_| Ok(()) };
     let site = Rc::new(Site::new(&drill, &Options::default()).expect("a directory and ports are available"));
     let mut cluster = Cluster::new(Rc::clone(&site));
-    let outcome = start_minio(&mut cluster).and_then(|mut minio| test(&mut cluster, &mut minio));
+    let outcome = start_minio_with(&mut cluster, kind).and_then(|mut minio| test(&mut cluster, &mut minio));
     let outcome = outcome.and_then(|()| cluster.check_logs());
     drop(cluster);
     if let Err(error) = outcome {

@@ -11,7 +11,7 @@ pub(super) use procedures::DRILLS;
 
 use super::cluster::Cluster;
 use super::{Outcome, ensure};
-use crate::minio::Minio;
+use crate::minio::{BucketKind, Minio};
 use serde_json::Value;
 
 /// Shortens every period that a drill waits for.
@@ -24,7 +24,11 @@ log.cleaner.backoff.ms=500
 
 /// Starts MinIO, and configures the nodes that start from now on to use it.
 pub fn start_minio(cluster: &mut Cluster) -> Outcome<Minio> {
-    let minio = Minio::start(&cluster.site.directory, cluster.site.port(9000))?;
+    start_minio_with(cluster, BucketKind::Plain)
+}
+
+pub fn start_minio_with(cluster: &mut Cluster, kind: BucketKind) -> Outcome<Minio> {
+    let minio = Minio::start(&cluster.site.directory, cluster.site.port(9000), kind)?;
     cluster.settings += &(minio.settings() + SETTINGS);
     Ok(minio)
 }

@@ -3,11 +3,11 @@
 mod live;
 mod proxy;
 
-use crate::tiered::{SERVE, check};
+use crate::tiered::{SERVE, check, check_with};
 use conform_suite::drills::cluster::Cluster;
 use conform_suite::drills::tiering::wait_uploaded;
 use conform_suite::drills::{Outcome, ensure};
-use conform_suite::minio::Minio;
+use conform_suite::minio::{BucketKind, Minio};
 use proxy::Action;
 
 /// Starts a broker with a topic `rivers`, whose offsets 0 to 9 and 10 to 19 are two segments in the bucket.
@@ -36,8 +36,7 @@ fn stored_offsets(minio: &Minio) -> Outcome<Vec<u64>> {
 #[test]
 #[ignore = "installs MinIO"]
 fn a_purge_erases_noncurrent_versions_or_says_that_they_remain() {
-    check("minio-versions", |cluster, minio| {
-        minio.enable_versioning()?;
+    check_with("minio-versions", BucketKind::Versioned, |cluster, minio| {
         let options = minio.options();
         start(cluster, &options)?;
         cluster.admin("vltava topic delete-records rivers:0 --before 12")?;
@@ -69,8 +68,7 @@ fn a_purge_erases_noncurrent_versions_or_says_that_they_remain() {
 #[test]
 #[ignore = "installs MinIO"]
 fn a_bucket_with_object_lock_takes_uploads_and_keeps_purged_records() {
-    check("minio-lock", |cluster, minio| {
-        minio.enable_versioning()?;
+    check_with("minio-lock", BucketKind::Versioned, |cluster, minio| {
         minio.lock_new_objects()?;
         let as_amazon =
             proxy::start(minio, |head| match head.starts_with("PUT") && !head.contains("x-amz-checksum-") {
