@@ -35,7 +35,9 @@ mod typed;
 pub use wire::ApiKey;
 pub use {log, quorum, remote, sasl, types, zookeeper_log};
 
-pub use boot::{BootError, Start, between_brokers, controller_listener, is_new, origin, stored_settings};
+pub use boot::{
+    BootError, Start, between_brokers, configured_budget_bytes, controller_listener, is_new, origin, stored_settings,
+};
 #[doc(hidden)]
 pub use compat::*;
 pub use interface::audit::{AuditAction, AuditEvent, Details as AuditDetails, Field as AuditField, LOG as AUDIT_LOG};

@@ -4,11 +4,12 @@
 //! heaviest owner is therefore refused first, and each further one leaves room for those that hold less. Existing state is
 //! always charged, even beyond the pool's size.
 
+use crate::FixedHasher;
 use crate::memory::{Budget, Pool, SETTING};
+use std::hash::{Hash, Hasher};
 
 /// The percentage of a pool from which heavy owners are refused.
 pub const SOFT_LIMIT_PERCENT: usize = 85;
-/// The light owners share this fraction of the pool's size even if it is full, as replication and loading can make it.
 const RESERVE_DIVISOR: usize = 16;
 
 /// Whether anyone can be refused.
@@ -20,7 +21,27 @@ pub fn is_scarce(budget: &Budget, pool: Pool) -> bool {
 /// The bytes up to which one of `owners` may grow while the pool is scarce.
 #[must_use]
 pub fn allowance(budget: &Budget, pool: Pool, owners: usize) -> usize {
-    (budget.free(pool) / 2).max(budget.max(pool) / RESERVE_DIVISOR / owners.max(1))
+    (budget.free(pool) / 2).max(reserve(budget, pool) / owners.max(1))
+}
+
+/// The bytes that light owners share even if the pool is full, as replication and loading can make it.
+#[must_use]
+pub fn reserve(budget: &Budget, pool: Pool) -> usize {
+    budget.max(pool) / RESERVE_DIVISOR
+}
+
+/// A hash of a client's principal and the [`family`] of its client id.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Application([u8; 4]);
+
+impl Application {
+    #[must_use]
+    pub fn of(principal: &str, client_id: &str) -> Application {
+        let mut hasher = FixedHasher::default();
+        (principal, family(client_id)).hash(&mut hasher);
+        let [a, b, c, d, ..] = hasher.finish().to_be_bytes();
+        Application([a, b, c, d])
+    }
 }
 
 /// The owner of a group, transactional id or subject: its name up to the first word with a digit, or else up to its last word.

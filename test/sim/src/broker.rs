@@ -17,6 +17,7 @@ use std::fmt::{self, Write};
 use std::net::SocketAddr;
 use std::sync::{Arc, mpsc};
 use types::codec::Reader;
+use types::memory::Budget;
 use types::{Instant, NodeId, Now, Rng, Text};
 use wire::{Records, Request, RequestHeader};
 
@@ -183,6 +184,8 @@ pub struct BrokerProgram {
     pub kerberos: FakeKerberos,
     pub registry: Arc<FakeRegistry>,
     pub bucket: Option<(Arc<FaultyBucket>, Layout)>,
+    /// Replaces the default budget, and lasts across restarts.
+    pub memory: Option<Arc<Budget>>,
 }
 
 /// Log directories whose I/O does not complete.
@@ -246,7 +249,11 @@ impl Program for BrokerProgram {
         };
         let storage = self.bucket.clone().map(|(bucket, layout)| Storage::new(bucket, layout));
         let bucket = self.bucket.as_ref().map(|(bucket, _)| bucket);
-        let mut booted = in_memory::boot_with_bucket(start, storage).map_err(|error| error.to_string())?;
+        let booted = match self.memory.clone() {
+            Some(memory) => in_memory::boot_with_budget(start, storage, memory),
+            None => in_memory::boot_with_bucket(start, storage),
+        };
+        let mut booted = booted.map_err(|error| error.to_string())?;
         booted.shards.iter_mut().for_each(|shard| shard.set_schema_validator(self.registry.validator()));
         let local = SocketAddr::new(self.host.parse().expect("hosts are addresses here"), PORT);
         Ok(booted

@@ -61,7 +61,7 @@ const FOREIGN: Tier = Tier {
     background: &[
         r#""$BIN"/vltava-sim --known"#,
         "cargo test --quiet --workspace --test suite -- matrices::",
-        r#""$BIN"/vltava-sim --kind calm,kill,power,full,bad,kafka,sasl,schemas --count 15 ${VLTAVA_SIM_FROM:+--from $VLTAVA_SIM_FROM}"#,
+        r#""$BIN"/vltava-sim --kind calm,kill,power,full,bad,kafka,sasl,schemas,memory --count 15 ${VLTAVA_SIM_FROM:+--from $VLTAVA_SIM_FROM}"#,
         r#""$BIN"/vltava-sim --kind tiered --count 150 ${VLTAVA_SIM_FROM:+--from $VLTAVA_SIM_FROM}"#,
         r#""$BIN"/vltava-sim --kind liveness --count 100 ${VLTAVA_SIM_FROM:+--from $VLTAVA_SIM_FROM}"#,
         r#""$BIN"/vltava-sim --kind combined --count 50 --threads 2 ${VLTAVA_SIM_FROM:+--from $VLTAVA_SIM_FROM}"#,

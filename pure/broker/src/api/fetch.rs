@@ -152,7 +152,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: FetchRequest) -> 
         request,
         _memory: memory,
     };
-    if by_changes && !unfollowed.is_empty() && is_node(shard, &fetching) {
+    if by_changes && !unfollowed.is_empty() && is_authorized_follower(shard, &fetching) {
         shard.leave_session(opened.id, unfollowed);
     }
     if by_changes { poll(shard, fetching) } else { read(shard, fetching) }
@@ -216,14 +216,14 @@ fn poll(shard: &mut Shard, fetching: PendingFetch) -> Step {
     if may_wait && !(fetching.follower.is_some() && shard.fetch_sessions.is_poll_due(session, now)) {
         return read(shard, fetching);
     }
-    let follower_session = is_node(shard, &fetching).then_some(session);
+    let follower_session = is_authorized_follower(shard, &fetching).then_some(session);
     let owners = shard.fetch_sessions.poll(session, now).into_iter();
     let shard_ops = owners.map(|owner| ShardOp::PollSession { shard: owner, follower_session }).collect();
     Step::all(shard_ops, move |shard, _| read(shard, fetching))
 }
 
-/// Whether an authorized follower fetches. ACLs may change while a session lasts, and while a fetch waits.
-fn is_node(shard: &Shard, fetching: &PendingFetch) -> bool {
+/// ACLs may change while a session lasts, and while a fetch waits.
+fn is_authorized_follower(shard: &Shard, fetching: &PendingFetch) -> bool {
     fetching.follower.is_some() && fetching.caller.may_on_cluster(shard, Operation::ClusterAction).is_ok()
 }
 
@@ -232,10 +232,10 @@ fn read(shard: &mut Shard, mut fetching: PendingFetch) -> Step {
     if fetching.by_changes {
         fetching.parts = shard.fetch_sessions.stale(fetching.session, fetching.follower, fetching.isolation);
     }
-    let is_node = is_node(shard, &fetching);
+    let is_authorized = is_authorized_follower(shard, &fetching);
     let is_kafka = fetching.follower.is_some_and(|(id, _)| shard.context.image.is_kafka_broker(id));
     let may = |topic: &TopicKey| match (fetching.follower, topic) {
-        (Some(_), _) if is_node => Ok(()),
+        (Some(_), _) if is_authorized => Ok(()),
         (Some(_), _) => Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED),
         (None, TopicKey::Id(id)) => fetching.caller.may_by_id(shard, Operation::Read, *id),
         (None, TopicKey::Name(name)) => fetching.caller.may(shard, Operation::Read, ResourceType::Topic, name),

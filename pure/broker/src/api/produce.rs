@@ -16,6 +16,8 @@ use ::metadata::upgrade::TRANSACTIONS;
 use bytes::Bytes;
 use record::{Codec, Header, Rejected};
 use types::codec::{DecodeError, Reader, Writer};
+use types::fair_share::{self, Application};
+use types::memory::Pool;
 use types::{ErrorCode, PartitionIndex, Text, TopicId};
 use wire::produce_request::TopicProduceData;
 use wire::produce_response::{BatchIndexAndErrorMessage, NodeEndpoint, PartitionProduceResponse, TopicProduceResponse};
@@ -46,6 +48,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: Reader) -> Result
         all: produce.acks == -1,
         by: deadline,
         request_bytes: Some(request.bytes),
+        application: application(shard, &request),
     });
     let acks = produce.acks;
     let mut shard_ops = Vec::new();
@@ -84,6 +87,13 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: Reader) -> Result
             move |shard, outcomes| finish(shard, &original, acks, shape, outcomes),
         )
     }))
+}
+
+fn application(shard: &Shard, request: &Request) -> Application {
+    match fair_share::is_scarce(&shard.context.node.memory, Pool::Producers) {
+        true => Application::of(&request.requester(shard).principal, request.client_id.as_deref().unwrap_or_default()),
+        false => Application::default(),
+    }
 }
 
 /// The error of the request as a whole, if any.

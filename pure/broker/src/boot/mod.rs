@@ -96,10 +96,15 @@ pub(crate) fn describe_plan(start: &Start) -> Result<Vec<String>, BootError> {
     Ok(Plan::new(start, None, &mut Rng::new(start.seed))?.describe())
 }
 
+/// The size of the memory budget, unless it is chosen automatically.
+#[must_use]
+pub fn configured_budget_bytes(settings: &Settings) -> Option<usize> {
+    usize::try_from(settings.i64(memory::SETTING)).ok().filter(|bytes| *bytes > 0)
+}
+
 /// The budget of a broker whose caller does not know the machine's memory.
 pub(crate) fn embedded_budget(settings: &Settings) -> Arc<Budget> {
-    let configured = usize::try_from(settings.i64(memory::SETTING)).ok().filter(|bytes| *bytes > 0);
-    Budget::new(configured.unwrap_or(memory::EMBEDDED_BUDGET_BYTES))
+    Budget::new(configured_budget_bytes(settings).unwrap_or(memory::EMBEDDED_BUDGET_BYTES))
 }
 
 pub(crate) fn boot(

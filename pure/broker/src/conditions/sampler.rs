@@ -22,7 +22,7 @@ pub(crate) struct Sampler {
     /// When the last pause of this thread ended. It would make every other broker look late.
     resumed_at: Instant,
     /// The long waits, and when each was last seen.
-    warnings: BTreeMap<(NodeId, Awaited), (u64, Instant)>,
+    warnings: BTreeMap<(NodeId, Awaited), Instant>,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -75,9 +75,9 @@ impl Sampler {
             *wait_ms = now.ms_since(since.max(self.resumed_at)).max(*wait_ms);
         }
         longest.retain(|_, wait_ms| *wait_ms >= NOTICED_MS_MIN);
-        self.warnings.retain(|_, (_, at)| now.ms_since(*at) < WARNING_MS);
+        self.warnings.retain(|_, at| now.ms_since(*at) < WARNING_MS);
         let long = longest.iter().filter(|(_, wait_ms)| **wait_ms >= WARNED_MS_MIN);
-        self.warnings.extend(long.map(|(key, wait_ms)| (*key, (*wait_ms, now))));
+        self.warnings.extend(long.map(|(key, _)| (*key, now)));
         let waits = longest.into_iter().map(|((node, on), wait_ms)| (node, on, wait_ms)).collect();
         Findings { waits, paused_ms, full_directories: Vec::new() }
     }
@@ -88,9 +88,9 @@ impl Sampler {
         context.set_timer(due_at, Deadline::Stalls);
     }
 
-    /// The long waits that no condition explains.
+    /// The long waits that no condition explains. All shards give the same text for one, so that it is listed once.
     pub fn health_issues(&self, context: &Context) -> Vec<HealthIssue> {
-        let issue = |(&(node, on), &(wait_ms, _)): (&(NodeId, Awaited), &(u64, Instant))| {
+        let issue = |&(node, on): &(NodeId, Awaited)| {
             let what = match on {
                 Awaited::DemotedFollower => return None,
                 Awaited::Follower => format!("writes with acks=all have waited for broker {node}"),
@@ -99,12 +99,12 @@ impl Sampler {
                 Awaited::Shard => format!("requests have waited for a thread of broker {node}"),
             };
             let text = format!(
-                "{what} for {} s. Check that broker's machine, disks and network; `vltava broker can-stop {node}` tells whether \
+                "{what} for over {} s. Check that broker's machine, disks and network; `vltava broker can-stop {node}` tells whether \
                  you can stop it",
-                wait_ms / 1000
+                WARNED_MS_MIN / 1000
             );
             (context.image.condition(node) == Condition::Sound).then(|| HealthIssue::note("slow_replication", text))
         };
-        self.warnings.iter().filter_map(issue).collect()
+        self.warnings.keys().filter_map(issue).collect()
     }
 }

@@ -90,6 +90,11 @@ impl Driver {
     }
 
     #[must_use]
+    pub fn memory(&self) -> &Arc<types::memory::Budget> {
+        self.shards[0].memory()
+    }
+
+    #[must_use]
     pub fn shard_count(&self) -> usize {
         self.shards.len()
     }

@@ -68,6 +68,14 @@ pub fn boot_with_bucket(
     crate::typed::boot_with_bucket(start, storage)
 }
 
+pub fn boot_with_budget(
+    start: Start<MemoryDisk>,
+    storage: Option<Arc<remote::Storage>>,
+    memory: Arc<types::memory::Budget>,
+) -> Result<Booted<MemoryDisk>, BootError> {
+    crate::typed::boot_with_budget(start, storage, memory)
+}
+
 pub fn handle(shard: &mut Shard<MemoryDisk>, now: Now, input: Input<MemoryDisk>, out: &mut Outbox<MemoryDisk>) {
     shard.handle(now, input, out);
 }

@@ -11,6 +11,7 @@ use metadata::controller::{self, LastStop};
 use metadata::{Broker, Refused};
 use record::Rejected;
 use replica::{Appended, Isolation, IsrProposal, ListedOffset, OffsetSpec, Read, Slice};
+use types::fair_share::Application;
 use types::{ErrorCode, Instant, LeaderEpoch, Offset, PartitionIndex, ProducerId, ShardId, Text, TopicPartition};
 
 /// Identifies a shard's call: a set of operations that may run on several shards.
@@ -157,6 +158,15 @@ pub struct Acknowledge {
     pub by: Instant,
     /// The size of the whole request, which stays in memory until the response. None for the broker's own writes.
     pub request_bytes: Option<usize>,
+    /// Set only while the memory for producer ids is scarce.
+    pub(crate) application: Application,
+}
+
+impl Acknowledge {
+    /// For the broker's own writes.
+    pub(crate) fn committed(by: Instant) -> Acknowledge {
+        Acknowledge { all: true, by, request_bytes: None, application: Application::default() }
+    }
 }
 
 /// A fetch session, and the shard that has it.

@@ -6,6 +6,7 @@
 
 mod activity;
 mod backpressure;
+mod decompression;
 mod deletion;
 mod directories;
 mod directory_assignments;

@@ -6,16 +6,30 @@ use crate::interface::metrics::HealthIssue;
 use record::{Batches, Rejected};
 use replica::Replica;
 use std::collections::BTreeMap;
+use types::fair_share::{self, Application};
 use types::memory::{Lease, Pool, SETTING};
-use types::{ErrorCode, Text, TopicId, TopicPartition, fair_share};
+use types::{ErrorCode, Text, TopicId, TopicPartition};
 
 const POOL: Pool = Pool::Producers;
+/// What a producer with several batches takes in one partition.
+const PRODUCER_BYTES: usize = 256;
+/// One application may take this fraction of the reserve.
+const APPLICATION_DIVISOR: usize = 8;
 
 pub(super) struct ProducerMemory {
     lease: Lease,
     /// Those that have producers.
     partitions: BTreeMap<TopicPartition, Usage>,
     topics: BTreeMap<TopicId, Usage>,
+    /// The bytes that each application has added to topics beyond their share, since the pool became scarce.
+    reserve_used: BTreeMap<Application, usize>,
+}
+
+/// Where the memory for a new producer comes from.
+#[derive(Clone, Copy)]
+pub(super) enum Room {
+    Pool,
+    Reserve(Application),
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -26,7 +40,8 @@ struct Usage {
 
 impl ProducerMemory {
     pub fn new(context: &Context) -> ProducerMemory {
-        ProducerMemory { lease: context.node.memory.lease(POOL), partitions: BTreeMap::new(), topics: BTreeMap::new() }
+        let lease = context.node.memory.lease(POOL);
+        ProducerMemory { lease, partitions: BTreeMap::new(), topics: BTreeMap::new(), reserve_used: BTreeMap::new() }
     }
 
     /// Charges what the replica holds now.
@@ -50,28 +65,45 @@ impl ProducerMemory {
         }
     }
 
-    /// Refuses the batch of a new producer if its topic holds more than its share of a scarce pool.
+    /// A new producer was stored.
+    pub fn take(&mut self, room: Room) {
+        match room {
+            Room::Pool if fair_share::is_scarce(self.lease.budget(), POOL) => {}
+            Room::Pool => self.reserve_used.clear(),
+            Room::Reserve(application) => *self.reserve_used.entry(application).or_default() += PRODUCER_BYTES,
+        }
+    }
+
+    /// Refuses the batch of a new producer if its topic holds more than its share of a scarce pool, and its application has used
+    /// its part of the reserve. An application that leaks producers therefore does not keep others out of the topic.
     pub fn admit(
         &self,
         context: &Context,
-        partition: TopicPartition,
+        (partition, application): (TopicPartition, Application),
         replica: &mut Replica,
         records: &[u8],
-    ) -> Result<(), Rejected> {
+    ) -> Result<Room, Rejected> {
         let budget = self.lease.budget();
         if !fair_share::is_scarce(budget, POOL) {
-            return Ok(());
+            return Ok(Room::Pool);
         }
         let held = self.topics.get(&partition.topic).copied().unwrap_or_default();
-        let owners = self.topics.len() * usize::from(context.node.data_shard_count());
+        let shards = usize::from(context.node.data_shard_count()).max(1);
+        let owners = self.topics.len() * shards;
         if held.bytes <= fair_share::allowance(budget, POOL, owners) || is_registry_topic(context, partition.topic) {
-            return Ok(());
+            return Ok(Room::Pool);
         }
         let is_unknown = |id| replica.log().is_some_and(|log| log.producer(id).is_none());
         let mut headers = Batches::new(records).map_while(Result::ok).map(|(header, _)| header);
         let Some(header) = headers.find(|header| header.has_producer() && is_unknown(header.producer_id)) else {
-            return Ok(());
+            return Ok(Room::Pool);
         };
+        let reserve = fair_share::reserve(budget, POOL) / shards;
+        if self.reserve_used.get(&application).is_none_or(|used| *used < reserve / APPLICATION_DIVISOR)
+            && self.reserve_used.values().sum::<usize>() < reserve
+        {
+            return Ok(Room::Reserve(application));
+        }
         replica.refuse_new_producer(context.now, &header);
         budget.count_refusal(POOL);
         let message = format!(
@@ -88,19 +120,18 @@ impl ProducerMemory {
         self.topics.iter().filter_map(named).collect()
     }
 
-    /// Only the shards that hold at least the average report.
+    /// Only the shards that hold at least the average report, usually with the same text.
     pub fn health_issue(&self, context: &Context) -> Option<HealthIssue> {
         let budget = self.lease.budget();
         let average = budget.used(POOL) / usize::from(context.node.data_shard_count()).max(1);
         if !budget.is_nearly_full(POOL) || self.lease.bytes() < average {
             return None;
         }
-        let (id, usage) = self.topics.iter().max_by_key(|(_, usage)| usage.bytes)?;
+        let (id, _) = self.topics.iter().max_by_key(|(_, usage)| usage.bytes)?;
         let text = format!(
-            "{}; topic {} has the most, at least {}. Reuse producers, or lower producer.id.expiration.ms",
+            "{}; topic {} has the most. Reuse producers, or lower producer.id.expiration.ms",
             fair_share::describe(budget, POOL, "producer ids"),
-            context.image.topic(*id)?.name,
-            usage.producers
+            context.image.topic(*id)?.name
         );
         Some(HealthIssue::note("client_state", text))
     }

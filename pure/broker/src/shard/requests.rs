@@ -69,7 +69,7 @@ impl Shard {
     fn start_requests(&mut self, connection: ConnId) {
         let (is_known, is_served_early) = (self.membership.knows_image(), self.api.is_served_early);
         loop {
-            let is_node = !is_known && self.is_node(connection);
+            let is_node = !is_known && self.has_trusted_principal(connection);
             let may_start =
                 |key| is_known || self.sasl_sessions.expects_raw_token(connection) || is_served_early(key, is_node);
             let Some(next) = self.connections.next(connection, may_start) else { break };
@@ -79,7 +79,7 @@ impl Shard {
     }
 
     /// Whether the peer may be another node, as far as can be determined without the ACLs.
-    fn is_node(&self, connection: ConnId) -> bool {
+    fn has_trusted_principal(&self, connection: ConnId) -> bool {
         self.connections.peer(connection).is_some_and(|peer| self.authorization.trusts(&peer.requester.principal))
     }
 

@@ -80,8 +80,7 @@ impl Shard {
         let leader = self.context.image.partition(partition).and_then(|state| state.leader);
         if leader == Some(self.context.node.id) {
             self.replicas.space.check_min_free_bytes(&mut self.context, &self.replicas.directories);
-            let acknowledge =
-                Some(Acknowledge { all: true, by: self.context.now.at.plus_ms(COMMIT_MS.into()), request_bytes: None });
+            let acknowledge = Some(Acknowledge::committed(self.context.now.at.plus_ms(COMMIT_MS.into())));
             let op = PartitionOp::Produce { records, acknowledge, claim: Claim::None };
             return self.run_for_dead_letters(id, ShardOp::Partition { partition, op });
         }

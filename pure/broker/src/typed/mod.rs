@@ -117,6 +117,10 @@ impl<D: Disk> Shard<D> {
         self.inner.context.now.wall
     }
 
+    pub(crate) fn memory(&self) -> &Arc<types::memory::Budget> {
+        &self.inner.context.node.memory
+    }
+
     /// Whether the peer has identified itself as a node of the cluster, and is authorized to be one.
     #[must_use]
     pub fn is_from_node(&self, connection: ConnId) -> bool {

@@ -3,8 +3,10 @@
 use crate::brokers::Brokers;
 use crate::requests::{create, produce};
 use broker::ConnId;
+use bytes::Bytes;
 use log::MemoryDisk;
-use record::{Builder, Template};
+use record::{Builder, Codec, Template};
+use types::memory::Pool;
 use types::{ErrorCode, ProducerEpoch, ProducerId, Sequence, Text, Timestamp};
 use wire::*;
 
@@ -46,10 +48,19 @@ impl Subject {
     }
 
     fn send(&mut self, topic: &str, producer: i64, sequence: i32) -> Result<i64, ErrorCode> {
+        self.send_batch(topic, self.batch(producer, sequence, Codec::None, b"v"))
+    }
+
+    fn batch(&self, producer: i64, sequence: i32, codec: Codec, value: &[u8]) -> Bytes {
         let (producer_id, producer_epoch, base_sequence) = (ProducerId(producer), ProducerEpoch(0), Sequence(sequence));
-        let mut builder = Builder::new(Template { producer_id, producer_epoch, base_sequence, ..Template::default() });
-        builder.append(Timestamp(self.world.now.wall.0), None, Some(b"v"), &[]);
-        let produced = self.world.exchange(self.connection, 9, &produce(topic, 0, -1, builder.finish()));
+        let mut builder =
+            Builder::new(Template { producer_id, producer_epoch, base_sequence, codec, ..Template::default() });
+        builder.append(Timestamp(self.world.now.wall.0), None, Some(value), &[]);
+        builder.finish()
+    }
+
+    fn send_batch(&mut self, topic: &str, batch: Bytes) -> Result<i64, ErrorCode> {
+        let produced = self.world.exchange(self.connection, 9, &produce(topic, 0, -1, batch));
         let partition = &produced.responses[0].partition_responses[0];
         if partition.error_code.is_ok() { Ok(partition.base_offset) } else { Err(partition.error_code) }
     }
@@ -128,7 +139,7 @@ fn a_flood_of_producer_ids_is_refused_until_they_expire() {
     let mut subject = Subject::new();
     let send = |subject: &mut Subject, id: usize| subject.send("flood", id.try_into().unwrap(), 0);
     let count = subject.flood(RETRY, |subject, id| send(subject, id).err().unwrap_or(ErrorCode::NONE));
-    assert!(subject.warnings().contains(&format!("topic flood has the most, at least {count}.")));
+    assert!(subject.warnings().contains("topic flood has the most."));
     assert_eq!(subject.world.observe(1)[0].producer_ids, [(Text::from("flood"), count)]);
 
     let (mut subject, end) = (subject.restart_smaller(), i64::try_from(count).unwrap());
@@ -138,6 +149,8 @@ fn a_flood_of_producer_ids_is_refused_until_they_expire() {
         "a retry, and a new batch"
     );
     assert_eq!(subject.send("orders", 9000, 0), Ok(0));
+    let reserved = (8000..8100).take_while(|id| subject.send("flood", *id, 0).is_ok()).count();
+    let end = end + i64::try_from(reserved).unwrap();
     subject.world.sleep_ms(50_000);
     assert_eq!(subject.send("flood", 9001, 0), Err(RETRY));
     (9002..9300).for_each(|later| assert_eq!(subject.send("flood", later, 0), Err(RETRY)));
@@ -155,10 +168,27 @@ fn a_flood_of_producer_ids_is_refused_until_they_expire() {
 }
 
 #[test]
+fn another_application_can_start_in_a_topic_that_is_flooded_with_producer_ids() {
+    let mut subject = Subject::new();
+    let mut admitted = |client_id, ids: std::ops::Range<i64>| {
+        subject.world.client_id = Some(client_id);
+        ids.take_while(|id| subject.send("flood", *id, 0).is_ok()).count()
+    };
+    assert!(admitted("function-1", 0..5000) < 5000);
+    assert_eq!([admitted("function-2", 5000..5100), admitted("billing-1", 6000..6100)], [0, 10]);
+    let others = ["a", "b", "c", "d", "e", "f", "g"].into_iter().zip((7000..).step_by(100));
+    assert_eq!(
+        others.map(|(name, first)| admitted(name, first..first + 100)).last(),
+        Some(0),
+        "the reserve is bounded"
+    );
+}
+
+#[test]
 fn a_flood_of_groups_is_refused_until_they_are_deleted() {
     let mut subject = Subject::new();
     let count = subject.flood(UNAVAILABLE, |subject, number| subject.commit(&format!("job-{number}")));
-    assert!(subject.warnings().contains(&format!("`job-*` take the most, and there are at least {count}.")));
+    assert!(subject.warnings().contains("`job-*` take the most."));
     assert_eq!([subject.heartbeat("job-999", 0, 0), subject.join_classic("job-999")], [UNAVAILABLE; 2]);
     assert_eq!([subject.commit("billing"), subject.heartbeat("shipping", 0, 0)], [ErrorCode::NONE; 2]);
 
@@ -236,4 +266,30 @@ fn a_light_group_cannot_take_the_reserve_with_one_large_commit() {
         );
         assert_eq!(subject.commit(group), ErrorCode::NONE);
     }
+}
+
+#[test]
+fn a_batch_with_a_large_window_is_retried_in_order_while_another_is_decompressed() {
+    let (mut subject, value) = (Subject::new(), vec![0; 6 << 20]);
+    let ordinary = subject.batch(1, 0, Codec::Zstd, &value);
+    // The window of the highest zstd level, and the checksum that goes with it.
+    let mut wide = subject.batch(2, 0, Codec::Zstd, &value).to_vec();
+    wide[record::HEADER_BYTES + 5] = 17 << 3;
+    let checksum = record::crc32c(&wide[21..]);
+    wide[17..21].copy_from_slice(&checksum.to_be_bytes());
+    let other = subject.world.fill_pool(Pool::Decompression);
+    assert_eq!(subject.send_batch("orders", ordinary), Ok(0));
+    let refused = [subject.send_batch("orders", wide.clone().into()), subject.send("orders", 2, 1)];
+    assert_eq!(refused, [Err(ErrorCode::NOT_ENOUGH_REPLICAS); 2]);
+    drop(other);
+    assert_eq!([subject.send_batch("orders", wide.into()), subject.send("orders", 2, 1)], [Ok(1), Ok(2)]);
+}
+
+#[test]
+fn health_warns_of_a_full_registry() {
+    let mut subject = Subject::new();
+    let schemas = subject.world.fill_pool(Pool::Registry);
+    assert!(subject.warnings().starts_with("schemas take 100 %"), "{}", subject.warnings());
+    drop(schemas);
+    assert_eq!(subject.warnings(), "");
 }

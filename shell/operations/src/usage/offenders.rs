@@ -123,8 +123,8 @@ impl Fault {
                     count(usize::try_from(total).unwrap_or(usize::MAX), "connection"),
                     usage.window_ms.div_ceil(1000)
                 ),
-                "check why the client stops sending or reading: its network, its pauses, or a fetch.max.bytes that is \
-                 too large for it",
+                "check whether the client leaks idle connections, or why it stops sending or reading: its network, its \
+                 pauses, or a fetch.max.bytes that is too large for it",
                 address_quota(row, 1),
             ),
             Fault::ProducerChurn => (
@@ -252,7 +252,7 @@ mod tests {
             ],
             expect![[r#"
                 client "slow" of user shop at 10.0.0.5: brokers closed 40 connections in 100 s that held memory without progress
-                  check why the client stops sending or reading: its network, its pauses, or a fetch.max.bytes that is too large for it. To contain all clients at this address, run `vltava quota set --ip=10.0.0.5 --connect=1`
+                  check whether the client leaks idle connections, or why it stops sending or reading: its network, its pauses, or a fetch.max.bytes that is too large for it. To contain all clients at this address, run `vltava quota set --ip=10.0.0.5 --connect=1`
                 clients of user lambda at 10.0.0.1: it obtains 6 producer ids per second, and brokers keep each for producer.id.expiration.ms
                   reuse one producer, or set enable.idempotence=false if it sends only a few records. No quota limits producer ids
                 clients of user lambda at 10.0.0.1: it opens 6 connections per second

@@ -4,6 +4,7 @@
 
 use super::http::{Sources, health_page, metrics_page};
 use super::recent_log;
+use crate::config::Config;
 use crate::runtime::mailbox::Mail;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
@@ -13,6 +14,8 @@ use std::sync::{Arc, OnceLock};
 use tokio::sync::mpsc;
 
 const METRICS_BYTES_MAX: usize = 4 << 20;
+const WITHHELD: &str =
+    "# withheld: vltava.http.password is set, and without an authorizer any client could request this\n";
 
 static VERSION: OnceLock<&str> = OnceLock::new();
 
@@ -21,16 +24,34 @@ pub fn set_version(version: &'static str) {
     let _ = VERSION.set(version);
 }
 
-/// The first shard limits the number of its requests.
-pub(crate) async fn serve(mut requests: mpsc::UnboundedReceiver<Ticket>, sources: Arc<Sources>) {
-    while let Some(ticket) = requests.recv().await {
+/// The first shard's requests, whose number it limits.
+pub(crate) struct Requests {
+    pub tickets: mpsc::UnboundedReceiver<Ticket>,
+    pub withholds_pages: bool,
+}
+
+/// Without an authorizer, any client could otherwise read what the HTTP password protects.
+pub(crate) fn withholds_pages(config: &Config) -> bool {
+    config.http.as_ref().is_some_and(|http| http.password.is_some())
+        && config.settings.text("authorizer.class.name").is_none_or(|class| class.is_empty())
+}
+
+pub(crate) async fn serve(mut requests: Requests, sources: Arc<Sources>) {
+    while let Some(ticket) = requests.tickets.recv().await {
         let mut diagnostics = Box::<Diagnostics>::default();
         diagnostics.version = format!("vltava {} on {OS} {ARCH}", VERSION.get().unwrap_or(&env!("CARGO_PKG_VERSION")));
-        diagnostics.log = without_url_secrets(&recent_log::text());
-        let health = health_page(State(sources.clone())).await.into_response();
-        diagnostics.health = read(health, without_url_secrets).await;
-        let metrics = metrics_page(State(sources.clone())).await.into_response();
-        diagnostics.metrics = read(metrics, |page| without_url_secrets(&own_metrics(page, METRICS_BYTES_MAX))).await;
+        if requests.withholds_pages {
+            for text in [&mut diagnostics.log, &mut diagnostics.health, &mut diagnostics.metrics] {
+                WITHHELD.clone_into(text);
+            }
+        } else {
+            diagnostics.log = without_url_secrets(&recent_log::text());
+            let health = health_page(State(sources.clone())).await.into_response();
+            diagnostics.health = read(health, without_url_secrets).await;
+            let metrics = metrics_page(State(sources.clone())).await.into_response();
+            diagnostics.metrics =
+                read(metrics, |page| without_url_secrets(&own_metrics(page, METRICS_BYTES_MAX))).await;
+        }
         // The shard may have stopped.
         let _ = sources.shards[0].send(Mail::Diagnosed { ticket, diagnostics });
     }

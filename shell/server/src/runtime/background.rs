@@ -34,7 +34,7 @@ pub(super) struct BackgroundThread {
     pub tls_listeners: tls::Listeners,
     pub doors: Arc<DynamicSecurity>,
     pub tasks: mpsc::UnboundedReceiver<Task>,
-    pub diagnoses: mpsc::UnboundedReceiver<broker::Ticket>,
+    pub diagnoses: diagnostics::Requests,
 }
 
 pub(super) type Task = Pin<Box<dyn Future<Output = ()> + Send>>;

@@ -9,8 +9,7 @@ use std::sync::Arc;
 const BATCHES_PER_BUDGET: usize = 16;
 
 pub(super) fn create(settings: &Settings) -> Result<Arc<Budget>, String> {
-    let configured = usize::try_from(settings.i64(SETTING)).ok().filter(|bytes| *bytes > 0);
-    let (bytes, source) = choose(configured, platform::memory_limit())?;
+    let (bytes, source) = choose(broker::configured_budget_bytes(settings), platform::memory_limit())?;
     tracing::info!("the memory budget is {} MiB, {source}", bytes >> 20);
     let batch_bytes = usize::try_from(settings.i64("message.max.bytes")).unwrap_or(0);
     if batch_bytes > bytes / BATCHES_PER_BUDGET {

@@ -4,6 +4,7 @@ use crate::config::Config;
 use crate::network::connection_limits::ConnectionLimiter;
 use crate::network::listener::Placement;
 use crate::network::memory::NetworkMemory;
+use crate::observability::diagnostics;
 use crate::observability::extension::{Extension, NodeView};
 use crate::observability::http;
 use crate::runtime::background::{self, BackgroundThread, Task, ZooKeeperTask};
@@ -92,6 +93,7 @@ impl Server {
         let placement = Placement { has_control_shard, controller_listener: peer.is_some().then_some(addresses.len()) };
         let tls_listeners = background::tls_listeners(&config);
         let mut http = http::bind(&config)?;
+        let withholds_pages = diagnostics::withholds_pages(&config);
         let log = config.settings.text(broker::AUDIT_LOG).map_or("", |log| log.as_str());
         let audit = Audit::open(log)?;
         if let Some(endpoint) = &mut http {
@@ -109,7 +111,7 @@ impl Server {
             budget: budget.clone(),
         };
         let (tasks, spawned_tasks) = mpsc::unbounded_channel();
-        let (diagnose, diagnoses) = mpsc::unbounded_channel();
+        let (diagnose, tickets) = mpsc::unbounded_channel();
         let resources = Resources {
             diagnose,
             zookeeper: None,
@@ -137,7 +139,7 @@ impl Server {
             tls_listeners,
             doors: config.doors,
             tasks: spawned_tasks,
-            diagnoses,
+            diagnoses: diagnostics::Requests { tickets, withholds_pages },
         };
         let background = spawn("background".to_owned(), move || background.run())?;
         for (index, (shard, mail)) in shards.into_iter().zip(mails).enumerate() {

@@ -359,6 +359,7 @@ impl Cluster {
             programs.push(BrokerProgram {
                 kerberos: Default::default(),
                 registry: Default::default(),
+                memory: None,
                 disks: self.directories.of(process, first_disk),
                 unmounted: None,
                 frozen: None,

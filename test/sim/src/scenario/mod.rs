@@ -1,6 +1,7 @@
 //! Derives a simulation from a seed: its kind, workload, faults and final checks.
 
 mod kafka_logs;
+mod memory;
 mod sasl;
 mod schemas;
 
@@ -58,6 +59,8 @@ pub enum Kind {
     Sasl,
     /// As `Kills`, with a topic that is validated against a schema registry that lags and fails.
     Schemas,
+    /// As `Kills`, with a small memory budget whose pools others fill and free.
+    Memory,
     /// Consumer, share and streams groups on one or three brokers.
     Groups,
     /// Tiered storage and restores on one or three brokers, with a bucket that fails.
@@ -72,7 +75,7 @@ pub enum Kind {
 
 impl Kind {
     /// Every kind, with its name on the command line.
-    pub const ALL: [(Kind, &str); 17] = [
+    pub const ALL: [(Kind, &str); 18] = [
         (Kind::Calm, "calm"),
         (Kind::Kills, "kill"),
         (Kind::PowerLosses, "power"),
@@ -85,6 +88,7 @@ impl Kind {
         (Kind::Kafka, "kafka"),
         (Kind::Sasl, "sasl"),
         (Kind::Schemas, "schemas"),
+        (Kind::Memory, "memory"),
         (Kind::Groups, "groups"),
         (Kind::Tiered, "tiered"),
         (Kind::Combined, "combined"),
@@ -107,7 +111,8 @@ impl Kind {
             | Kind::BadDisk
             | Kind::Kafka
             | Kind::Sasl
-            | Kind::Schemas => Mix::default(),
+            | Kind::Schemas
+            | Kind::Memory => Mix::default(),
             Kind::Cluster => Mix::of(&[Part::Records]),
             Kind::Exact => Mix::of(&[Part::Transactions]),
             Kind::ZooKeeper => Mix::of(&[Part::Records, Part::ZooKeeper]),
@@ -199,7 +204,9 @@ pub fn run(seed: u64, kind: Option<Kind>, print: bool) -> Outcome {
     if let Some(writers) = writers {
         writers.finish(&mut world);
     }
-    scenario.outcome(&world)
+    let outcome = scenario.outcome(&world);
+    memory::check_released(world);
+    outcome
 }
 
 impl Scenario {
@@ -291,6 +298,7 @@ impl Scenario {
             bucket: None,
             kerberos: Default::default(),
             registry: Default::default(),
+            memory: (self.kind == Kind::Memory).then(memory::budget),
         };
         let mut world = World::new(rng.next_u64(), vec![program], print);
         world.may_fail = matches!(self.kind, Kind::BadDisk | Kind::FullDisk);
@@ -392,7 +400,9 @@ impl Scenario {
     fn faults(&mut self, world: &mut Sim) {
         let until = world.now().at.plus_ms(1000 + self.rng.below(4000));
         let often = [20, 100, 400][usize::try_from(self.rng.below(3)).expect("small")];
+        let mut pressure = world.processes[0].program.memory.clone().map(memory::Pressure::new);
         while world.now().at < until {
+            pressure.iter_mut().for_each(|pressure| pressure.change(&mut self.rng));
             let step = world.now().at.plus_ms(1 + self.rng.below(often));
             world.run(step);
             self.fault(world);
@@ -411,7 +421,7 @@ impl Scenario {
                 world.stall(0, shard, 1000 * self.rng.below(600));
             }
             8 => world.wall_skew_ms += i64::try_from(self.rng.below(2000)).expect("small") - 500,
-            9 if is_up && matches!(self.kind, Kind::Kills | Kind::Sasl | Kind::Schemas) => {
+            9 if is_up && matches!(self.kind, Kind::Kills | Kind::Sasl | Kind::Schemas | Kind::Memory) => {
                 world.crash(0, Crash::Kill);
                 world.boot_later(0, down_us);
             }
@@ -513,7 +523,7 @@ impl Scenario {
         // One more crash, which the data must survive.
         let last = match self.kind {
             Kind::Calm | Kind::FullDisk => None,
-            Kind::Kills | Kind::Sasl | Kind::Schemas | Kind::BadDisk => Some(Crash::Kill),
+            Kind::Kills | Kind::Sasl | Kind::Schemas | Kind::Memory | Kind::BadDisk => Some(Crash::Kill),
             Kind::PowerLosses | Kind::Kafka => Some(Crash::PowerLoss),
             Kind::Cluster
             | Kind::Exact

@@ -4,15 +4,14 @@ use crate::context::Context;
 use crate::coordinators::host::{Host, Hosted, HostedCoordinator};
 use crate::interface::metrics::HealthIssue;
 use crate::interface::operation::Outcome;
-use coordinator::holdings::{Family, Growth, Holdings};
+use coordinator::holdings::{Growth, Holdings};
 use types::memory::SETTING;
 use types::{ErrorCode, PartitionIndex, Text, fair_share};
 
 /// What a new group or transactional id is expected to take.
 const NAME_BYTES: usize = 2048;
-/// An owner that holds less may draw on the reserve, which is this fraction of the pool.
+/// An owner that holds less may draw on the reserve.
 const LIGHT_BYTES: usize = 16 << 10;
-const RESERVE_DIVISOR: usize = 16;
 /// The members of an existing group may always take this fraction of the pool.
 const MEMBERS_DIVISOR: usize = 64;
 /// The most families of each coordinator among which the health check looks for the largest.
@@ -64,16 +63,16 @@ impl<M: HostedCoordinator> Host<M> {
     fn may_grow(&mut self, context: &Context, name: &str, bytes: usize) -> bool {
         let (budget, shards) = (&context.node.memory, usize::from(context.node.data_shard_count()).max(1));
         let families: usize = self.holdings().map(|holdings| holdings.families().len()).sum();
-        let wanted = self.family(&Text::from(fair_share::family(name))).bytes + bytes;
+        let wanted = self.family_bytes(&Text::from(fair_share::family(name))) + bytes;
         if wanted <= fair_share::allowance(budget, M::POOL, families * shards) {
             return true;
         }
-        let has_reserve = wanted <= LIGHT_BYTES && self.reserve_used < budget.max(M::POOL) / RESERVE_DIVISOR / shards;
+        let has_reserve = wanted <= LIGHT_BYTES && self.reserve_used < fair_share::reserve(budget, M::POOL) / shards;
         self.reserve_used += if has_reserve { bytes } else { 0 };
         has_reserve
     }
 
-    /// Warns that the pool is nearly full. Only the shards that hold a substantial part report.
+    /// Warns that the pool is nearly full. Only the shards that hold a substantial part report, usually with the same text.
     pub(crate) fn memory_issue(&self, context: &Context, remedy: &str) -> Option<HealthIssue> {
         let budget = &context.node.memory;
         let substantial = budget.used(M::POOL) / 4 / usize::from(context.node.data_shard_count()).max(1);
@@ -83,12 +82,8 @@ impl<M: HostedCoordinator> Host<M> {
         let compared = self.holdings().flat_map(|holdings| holdings.families().iter().take(COMPARED_FAMILIES_MAX));
         let (prefix, _) = compared.max_by_key(|(_, family)| family.bytes)?;
         let named = if prefix.is_empty() { "with random names".to_owned() } else { format!("named `{prefix}*`") };
-        let text = format!(
-            "{}; those {named} take the most, and there are at least {}. {remedy}",
-            fair_share::describe(budget, M::POOL, &format!("{}s", M::KIND)),
-            self.family(prefix).names
-        );
-        Some(HealthIssue::note("client_state", text))
+        let usage = fair_share::describe(budget, M::POOL, &format!("{}s", M::KIND));
+        Some(HealthIssue::note("client_state", format!("{usage}; those {named} take the most. {remedy}")))
     }
 
     fn holdings(&self) -> impl Iterator<Item = &Holdings> {
@@ -96,8 +91,7 @@ impl<M: HostedCoordinator> Host<M> {
     }
 
     /// Over this shard's coordinators.
-    fn family(&self, prefix: &Text) -> Family {
-        let add = |sum: Family, one: &Family| Family { names: sum.names + one.names, bytes: sum.bytes + one.bytes };
-        self.holdings().filter_map(|holdings| holdings.families().get(prefix)).fold(Family::default(), add)
+    fn family_bytes(&self, prefix: &Text) -> usize {
+        self.holdings().filter_map(|holdings| holdings.families().get(prefix)).map(|family| family.bytes).sum()
     }
 }

@@ -3,7 +3,7 @@
 use crate::context::{Context, Deadline};
 use crate::interface::delayed::{Wait, Waiting};
 use crate::interface::operation::{Acknowledge, Claim, Marker, Outcome, PartitionOp, ReplyTo};
-use crate::replicas::{Event, Replicas};
+use crate::replicas::{Event, Replicas, decompression};
 use bytes::Bytes;
 use coordinator::machine::Producer;
 use log::Admission;
@@ -28,10 +28,14 @@ impl Replicas {
         let inspected = self.schemas.inspected.as_ref();
         let producer_count = |replica: &Replica| replica.log().map(log::Log::producer_count);
         let producers = producer_count(replica);
-        let admitted = self.producer_memory.admit(context, partition, replica, &records);
-        let append = |()| replica.append_inspected(now, (records, inspected), Origin::Client, acks);
-        let appended = match admitted.and_then(append) {
-            Ok(appended) => appended,
+        let application = acknowledge.map(|acknowledge| acknowledge.application).unwrap_or_default();
+        let admitted = self.producer_memory.admit(context, (partition, application), replica, &records);
+        let append = |room| {
+            let _memory = decompression::admit(context, replica, &records)?;
+            Ok((replica.append_inspected(now, (records, inspected), Origin::Client, acks)?, room))
+        };
+        let (appended, room) = match admitted.and_then(append) {
+            Ok(stored) => stored,
             Err(rejected) => {
                 if replica.is_checking_leadership() {
                     self.work.followed.insert(partition);
@@ -47,6 +51,7 @@ impl Replicas {
         };
         if producer_count(replica) != producers {
             self.producer_memory.refresh(partition, Some(replica));
+            self.producer_memory.take(room);
             context.metrics.producer_began(partition.topic);
         }
         let committed = appended.end_offset <= replica.high_watermark();
@@ -154,7 +159,7 @@ impl Replicas {
         if committed {
             return Some(Outcome::Produced(appended));
         }
-        self.acknowledge_later(context, partition, appended, Acknowledge { all: true, by, request_bytes: None }, to)
+        self.acknowledge_later(context, partition, appended, Acknowledge::committed(by), to)
     }
 
     fn note_refused(&mut self, context: &mut Context, partition: TopicPartition, rejected: &record::Rejected) {

@@ -63,7 +63,8 @@ impl Brokers {
 
     fn encode(&mut self, version: i16, request: &impl Call) -> Bytes {
         self.correlation_id += 1;
-        wire::encode_request(self.correlation_id, Some(&Text::from("test")), version, request).slice(4..)
+        wire::encode_request(self.correlation_id, Some(&Text::from(self.client_id.unwrap_or("test"))), version, request)
+            .slice(4..)
     }
 
     /// Sends a request and settles, without waiting for the response.

@@ -72,6 +72,8 @@ pub struct Brokers {
     /// Connection attempts to brokers that are down.
     pub refused_dials: i64,
     correlation_id: i32,
+    /// Replaces the default client id of requests.
+    pub client_id: Option<&'static str>,
     responses: BTreeMap<ConnId, VecDeque<Bytes>>,
     /// The reason for each connection that a broker has closed.
     pub closed: Vec<Option<String>>,
@@ -365,6 +367,12 @@ impl Brokers {
         let Some((shard, events)) = driver.step(now) else { return false };
         events.into_iter().for_each(|event| self.on_event((at, shard), event));
         true
+    }
+
+    /// Fills a pool of the first broker's memory budget, as other clients would.
+    pub fn fill_pool(&mut self, pool: types::memory::Pool) -> types::memory::Lease {
+        let budget = self.driver(0).memory();
+        budget.charge(pool, budget.free(pool))
     }
 
     fn driver(&mut self, at: usize) -> &mut Driver {

@@ -200,3 +200,16 @@ fn revoking_an_acl_affects_a_waiting_fetch_and_acknowledgements() {
     assert_eq!(queue.fetch(&mut b, 1), "GROUP_AUTHORIZATION_FAILED");
     assert_eq!(queue.try_acknowledge(&mut a, &[(0, 0, ACCEPT)]), ErrorCode::GROUP_AUTHORIZATION_FAILED);
 }
+
+#[test]
+fn further_share_partitions_wait_while_the_memory_for_groups_is_scarce() {
+    let mut brokers = cluster(1, &[("vltava.memory.bytes", "1000000")]);
+    let mut queue = Queue::create(&mut brokers, &[&[1][..]; 12]);
+    queue.produce(&[2]);
+    let (others, mut a) = (queue.fill_pool(types::memory::Pool::Groups), queue.consumer("a", 0));
+    let first = queue.fetch(&mut a, 1);
+    assert!(first.contains("UNKNOWN_SERVER_ERROR"), "{first}");
+    drop(others);
+    a.epoch = 0;
+    assert_eq!(queue.fetch(&mut a, 1).get(..4), Some("0-1x"));
+}

@@ -22,7 +22,7 @@ use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
-use vltava_client::{Broker, Error, NodeId, Overview, Quorum, Timestamp, TopicPartition};
+use vltava_client::{Broker, Error, ErrorCode, NodeId, Overview, Quorum, Timestamp, TopicPartition};
 
 /// The maximum timeout of a probe.
 const PROBE_SECONDS_MAX: u64 = 5;
@@ -215,7 +215,10 @@ impl Report {
             Err(error) => {
                 let finding =
                     Finding::problem("the controller", format!("failed to describe the metadata quorum: {error}"));
-                let fix = "check the voters' logs; a majority of them must be running";
+                let fix = match error.code() {
+                    Some(ErrorCode::CLUSTER_AUTHORIZATION_FAILED) => "use a principal with Describe on the cluster",
+                    _ => "check the voters' logs; a majority of them must be running",
+                };
                 return self.findings.push(finding.fix(fix));
             }
         };

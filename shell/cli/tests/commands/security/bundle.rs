@@ -157,3 +157,13 @@ fn the_bundle_is_private_needs_alter_and_replaces_no_file() {
         "vltava doctor --bundle allowed.tar.gz {as_alice}; tar -xzf allowed.tar.gz vltava-bundle/node-1/log.txt"
     ));
 }
+
+#[test]
+fn without_an_authorizer_the_bundle_lacks_what_the_http_password_protects() {
+    let node =
+        Node::started(&["listeners=PLAINTEXT://ADDRESS\nvltava.http.listen=127.0.0.1:0\nvltava.http.password=x\n"]);
+    node.run("vltava doctor --bundle open.tar.gz --bootstrap ADDRESS; tar -xzf open.tar.gz");
+    for file in ["health", "metrics", "log"] {
+        assert!(node.read(&format!("vltava-bundle/node-1/{file}.txt")).starts_with("# withheld: "), "{file}");
+    }
+}

@@ -107,6 +107,7 @@ impl Plan {
             in_zookeeper: self.in_zookeeper.then_some(400_000),
             kerberos: Default::default(),
             registry: Default::default(),
+            memory: None,
             bucket: None,
         }
     }
