@@ -14,7 +14,6 @@ mod decompress;
 #[cfg(not(all(feature = "gzip", feature = "lz4", feature = "zstd")))]
 mod disabled_codec;
 mod error;
-mod footprint;
 #[cfg(feature = "gzip")]
 mod gzip;
 mod header;
@@ -43,7 +42,6 @@ pub use codec::{compress, decompress};
 pub use control::{ControlType, EndTransaction};
 pub use decompress::release_buffers;
 pub use error::{Invalid, Rejected};
-pub use footprint::decompression_bytes;
 pub use header::{Attributes, Codec, Crc32, Crc32c, HEADER_BYTES, Header, TimestampType, crc_matches, crc32c};
 pub use record::{Headers, Record};
 pub use records::{Records, records, shared_records};

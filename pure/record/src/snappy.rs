@@ -23,18 +23,6 @@ pub(crate) fn write_block(encoder: &mut snap::raw::Encoder, plain: &[u8], out: &
     out.extend_from_slice(&block);
 }
 
-/// The largest output that decompressing `body` allocates.
-pub(crate) fn largest_block_bytes(body: &[u8]) -> usize {
-    let (mut stream, mut most) = (Snappy::new(body, usize::MAX), 0);
-    while stream.skip_headers().is_some()
-        && !stream.rest.is_empty()
-        && let Some((_, length)) = stream.next_block()
-    {
-        most = most.max(length);
-    }
-    most
-}
-
 pub(crate) struct Snappy<'a> {
     rest: &'a [u8],
     framed: bool,
@@ -49,11 +37,20 @@ impl<'a> Snappy<'a> {
 
     /// `None` if the bytes are malformed.
     pub fn next(&mut self, scratch: &mut Scratch) -> Result<Option<Chunk<'a>>, Invalid> {
-        let Some(()) = self.skip_headers() else { return Ok(None) };
+        // Framed streams may follow each other.
+        while self.framed && self.rest.starts_with(&MAGIC) {
+            let Some(rest) = self.rest.get(HEADER.len()..) else { return Ok(None) };
+            self.rest = rest;
+        }
         if self.rest.is_empty() {
             return Ok(Some(Chunk::End));
         }
-        let Some((block, length)) = self.next_block() else { return Ok(None) };
+        let Some(block) = self.next_block() else { return Ok(None) };
+        let Ok(length) = snap::raw::decompress_len(block) else { return Ok(None) };
+        // A block's output is allocated at once, so first reject a length that its input cannot produce.
+        if length > block.len().saturating_mul(RATIO_MAX) {
+            return Ok(None);
+        }
         if length > self.limit_bytes {
             return Err(Invalid::TooLarge { limit_bytes: self.limit_bytes });
         }
@@ -61,23 +58,8 @@ impl<'a> Snappy<'a> {
         Ok(written.ok().map(Chunk::Written))
     }
 
-    /// Framed streams may follow each other.
-    fn skip_headers(&mut self) -> Option<()> {
-        while self.framed && self.rest.starts_with(&MAGIC) {
-            self.rest = self.rest.get(HEADER.len()..)?;
-        }
-        Some(())
-    }
-
-    /// The next compressed block, and the length of its output.
-    fn next_block(&mut self) -> Option<(&'a [u8], usize)> {
-        let block = self.split_block()?;
-        let length = snap::raw::decompress_len(block).ok()?;
-        // A block's output is allocated at once, so reject a length that its input cannot produce.
-        (length <= block.len().saturating_mul(RATIO_MAX)).then_some((block, length))
-    }
-
-    fn split_block(&mut self) -> Option<&'a [u8]> {
+    /// Splits off the next compressed block.
+    fn next_block(&mut self) -> Option<&'a [u8]> {
         if !self.framed {
             return Some(std::mem::take(&mut self.rest));
         }
@@ -93,14 +75,6 @@ mod tests {
     use super::*;
     use crate::Codec;
     use crate::codec::decompress;
-
-    #[test]
-    fn a_raw_block_is_as_large_as_its_batch_and_a_framed_one_is_small() {
-        let (plain, mut framed) = (vec![0; 200_000], Vec::new());
-        crate::compress(Codec::Snappy, 0, &plain, &mut framed);
-        let raw = snap::raw::Encoder::new().compress_vec(&plain).unwrap();
-        assert_eq!([largest_block_bytes(&raw), largest_block_bytes(&framed)], [200_000, BLOCK_BYTES]);
-    }
 
     #[test]
     fn hostile_lengths_are_rejected_before_allocating() {

@@ -85,14 +85,6 @@ impl<D: Disk> Replica<D> {
         }
     }
 
-    /// Notes that a client's batches were refused with a retriable error, so that its later ones do not overtake them.
-    pub fn refuse_for_now(&mut self, now: Now, records: &[u8]) {
-        if let Ok((log, leading)) = self.leading() {
-            log.refuse(Batches::new(records).flatten().map(|(header, _)| header));
-            leading.sequence_grace_until = now.at.plus_ms(SEQUENCE_GRACE_MS);
-        }
-    }
-
     /// Like `admit`, for records that a coordinator writes in a producer's transaction.
     pub fn admit_producer(
         &mut self,
@@ -161,7 +153,8 @@ impl<D: Disk> Replica<D> {
                 leading.isr.len(),
                 log.config().min_insync_replicas
             );
-            self.refuse_for_now(now, &records);
+            log.refuse(Batches::new(&records).flatten().map(|(header, _)| header));
+            leading.sequence_grace_until = now.at.plus_ms(SEQUENCE_GRACE_MS);
             return Err(Rejected::new(ErrorCode::NOT_ENOUGH_REPLICAS, message));
         }
         let mut batches = record::validate_inspected(records, &rules(log.config(), now, origin), inspected)?;

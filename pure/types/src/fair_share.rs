@@ -30,7 +30,7 @@ pub fn reserve(budget: &Budget, pool: Pool) -> usize {
     budget.max(pool) / RESERVE_DIVISOR
 }
 
-/// A hash of a client's principal and the [`family`] of its client id.
+/// A hash of a client's principal and its client id, or the [`family`] of that if it has a digit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Application([u8; 4]);
 
@@ -38,7 +38,8 @@ impl Application {
     #[must_use]
     pub fn of(principal: &str, client_id: &str) -> Application {
         let mut hasher = FixedHasher::default();
-        (principal, family(client_id)).hash(&mut hasher);
+        let is_generated = client_id.contains(|symbol: char| symbol.is_ascii_digit());
+        (principal, if is_generated { family(client_id) } else { client_id }).hash(&mut hasher);
         let [a, b, c, d, ..] = hasher.finish().to_be_bytes();
         Application([a, b, c, d])
     }

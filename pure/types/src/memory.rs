@@ -34,8 +34,6 @@ pub enum Pool {
     Replication,
     /// Fetch sessions, share sessions, and fetches that wait for records.
     Sessions,
-    /// The large windows and blocks that a few produced batches need while they are validated.
-    Decompression,
     /// The key maps and buffers of compactions.
     Compaction,
     /// The buffers of recovery, scrubbing, repair and moves between directories.
@@ -55,14 +53,13 @@ pub enum Pool {
 }
 
 impl Pool {
-    pub const ALL: [Pool; 15] = [
+    pub const ALL: [Pool; 14] = [
         Pool::Connections,
         Pool::Requests,
         Pool::SmallRequests,
         Pool::Responses,
         Pool::Replication,
         Pool::Sessions,
-        Pool::Decompression,
         Pool::Compaction,
         Pool::Storage,
         Pool::Bucket,
@@ -83,7 +80,6 @@ impl Pool {
             Pool::Responses => "responses",
             Pool::Replication => "replication",
             Pool::Sessions => "sessions",
-            Pool::Decompression => "decompression",
             Pool::Compaction => "compaction",
             Pool::Storage => "storage",
             Pool::Bucket => "bucket",
@@ -100,13 +96,12 @@ impl Pool {
     pub const fn percent(self) -> usize {
         match self {
             Pool::Requests => 14,
-            Pool::Producers => 8,
-            Pool::Compaction | Pool::Responses => 7,
+            Pool::Compaction | Pool::Producers => 8,
+            Pool::Responses => 7,
             Pool::Bucket => 6,
             Pool::Connections | Pool::Replication | Pool::Sessions | Pool::Groups => 5,
             Pool::Registry | Pool::Http => 3,
             Pool::SmallRequests | Pool::Storage | Pool::Transactions => 2,
-            Pool::Decompression => 1,
         }
     }
 }
@@ -275,13 +270,13 @@ mod tests {
     #[test]
     fn a_full_pool_refuses_until_a_lease_is_dropped_and_leaves_the_others_alone() {
         let budget = Budget::new(10_000);
-        let first = budget.try_lease(Pool::Compaction, 400).unwrap();
+        let first = budget.try_lease(Pool::Compaction, 500).unwrap();
         let mut second = budget.try_lease(Pool::Compaction, 300).unwrap();
         assert!(budget.try_lease(Pool::Compaction, 1).is_none() && !second.try_resize(301));
         assert!(budget.try_lease(Pool::Requests, 1_400).is_some());
         drop(first);
-        assert!(second.try_resize(700));
-        assert_eq!((budget.used(Pool::Compaction), budget.used(Pool::Requests)), (700, 0));
+        assert!(second.try_resize(800));
+        assert_eq!((budget.used(Pool::Compaction), budget.used(Pool::Requests)), (800, 0));
     }
 
     #[test]

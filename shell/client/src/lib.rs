@@ -110,7 +110,7 @@ pub mod stores {
 pub mod batches {
     pub use client::admin::{DescribeProducers, DescribeTopics, FetchBatches, ListOffsets, ProduceBatch, Visibility};
     pub use client::record::{Batches, EndTransaction, HEADER_BYTES, Header, Invalid, crc_matches, records};
-    pub use client::record::{Builder, Template, crc32c};
+    pub use client::record::{Builder, Template};
     pub use client::{ProducerEpoch, ProducerId, Sequence};
 }
 

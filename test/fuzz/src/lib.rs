@@ -10,7 +10,6 @@ mod console;
 mod consumer_groups;
 mod coordinator_records;
 mod damage;
-mod footprint;
 mod legacy_messages;
 mod local_copy;
 mod log_directory;
@@ -52,7 +51,6 @@ impl Tally {
             schemas::run(&mut Rng::new(case));
             scram_users::run(&mut Rng::new(case));
             legacy_messages::run(&mut Rng::new(case));
-            footprint::run(&mut Rng::new(case));
             unread::run(&mut Rng::new(case));
             cidr::run(&mut Rng::new(case));
             conditions::run(&mut Rng::new(case));

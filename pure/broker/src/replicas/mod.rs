@@ -6,7 +6,6 @@
 
 mod activity;
 mod backpressure;
-mod decompression;
 mod deletion;
 mod directories;
 mod directory_assignments;

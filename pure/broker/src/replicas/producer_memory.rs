@@ -8,7 +8,7 @@ use replica::Replica;
 use std::collections::BTreeMap;
 use types::fair_share::{self, Application};
 use types::memory::{Lease, Pool, SETTING};
-use types::{ErrorCode, Text, TopicId, TopicPartition};
+use types::{ErrorCode, Instant, Text, TopicId, TopicPartition};
 
 const POOL: Pool = Pool::Producers;
 /// What a producer with several batches takes in one partition.
@@ -21,8 +21,10 @@ pub(super) struct ProducerMemory {
     /// Those that have producers.
     partitions: BTreeMap<TopicPartition, Usage>,
     topics: BTreeMap<TopicId, Usage>,
-    /// The bytes that each application has added to topics beyond their share, since the pool became scarce.
+    /// The bytes that each application has added to topics beyond their share. It is cleared when the pool is no longer scarce,
+    /// and each time that idle producers have had time to expire.
     reserve_used: BTreeMap<Application, usize>,
+    reserve_since: Instant,
 }
 
 /// Where the memory for a new producer comes from.
@@ -40,8 +42,9 @@ struct Usage {
 
 impl ProducerMemory {
     pub fn new(context: &Context) -> ProducerMemory {
-        let lease = context.node.memory.lease(POOL);
-        ProducerMemory { lease, partitions: BTreeMap::new(), topics: BTreeMap::new(), reserve_used: BTreeMap::new() }
+        let (partitions, topics, reserve_used) = Default::default();
+        let (lease, reserve_since) = (context.node.memory.lease(POOL), context.now.at);
+        ProducerMemory { lease, partitions, topics, reserve_used, reserve_since }
     }
 
     /// Charges what the replica holds now.
@@ -77,7 +80,7 @@ impl ProducerMemory {
     /// Refuses the batch of a new producer if its topic holds more than its share of a scarce pool, and its application has used
     /// its part of the reserve. An application that leaks producers therefore does not keep others out of the topic.
     pub fn admit(
-        &self,
+        &mut self,
         context: &Context,
         (partition, application): (TopicPartition, Application),
         replica: &mut Replica,
@@ -98,6 +101,10 @@ impl ProducerMemory {
         let Some(header) = headers.find(|header| header.has_producer() && is_unknown(header.producer_id)) else {
             return Ok(Room::Pool);
         };
+        let (now, expiry_ms) = (context.now.at, context.settings.unsigned("producer.id.expiration.ms"));
+        if self.reserve_used.is_empty() || now.ms_since(self.reserve_since) >= expiry_ms {
+            (self.reserve_used, self.reserve_since) = (BTreeMap::new(), now);
+        }
         let reserve = fair_share::reserve(budget, POOL) / shards;
         if self.reserve_used.get(&application).is_none_or(|used| *used < reserve / APPLICATION_DIVISOR)
             && self.reserve_used.values().sum::<usize>() < reserve

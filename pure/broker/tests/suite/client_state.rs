@@ -3,9 +3,8 @@
 use crate::brokers::Brokers;
 use crate::requests::{create, produce};
 use broker::ConnId;
-use bytes::Bytes;
 use log::MemoryDisk;
-use record::{Builder, Codec, Template};
+use record::{Builder, Template};
 use types::memory::Pool;
 use types::{ErrorCode, ProducerEpoch, ProducerId, Sequence, Text, Timestamp};
 use wire::*;
@@ -48,19 +47,10 @@ impl Subject {
     }
 
     fn send(&mut self, topic: &str, producer: i64, sequence: i32) -> Result<i64, ErrorCode> {
-        self.send_batch(topic, self.batch(producer, sequence, Codec::None, b"v"))
-    }
-
-    fn batch(&self, producer: i64, sequence: i32, codec: Codec, value: &[u8]) -> Bytes {
         let (producer_id, producer_epoch, base_sequence) = (ProducerId(producer), ProducerEpoch(0), Sequence(sequence));
-        let mut builder =
-            Builder::new(Template { producer_id, producer_epoch, base_sequence, codec, ..Template::default() });
-        builder.append(Timestamp(self.world.now.wall.0), None, Some(value), &[]);
-        builder.finish()
-    }
-
-    fn send_batch(&mut self, topic: &str, batch: Bytes) -> Result<i64, ErrorCode> {
-        let produced = self.world.exchange(self.connection, 9, &produce(topic, 0, -1, batch));
+        let mut builder = Builder::new(Template { producer_id, producer_epoch, base_sequence, ..Template::default() });
+        builder.append(Timestamp(self.world.now.wall.0), None, Some(b"v"), &[]);
+        let produced = self.world.exchange(self.connection, 9, &produce(topic, 0, -1, builder.finish()));
         let partition = &produced.responses[0].partition_responses[0];
         if partition.error_code.is_ok() { Ok(partition.base_offset) } else { Err(partition.error_code) }
     }
@@ -175,13 +165,28 @@ fn another_application_can_start_in_a_topic_that_is_flooded_with_producer_ids() 
         ids.take_while(|id| subject.send("flood", *id, 0).is_ok()).count()
     };
     assert!(admitted("function-1", 0..5000) < 5000);
-    assert_eq!([admitted("function-2", 5000..5100), admitted("billing-1", 6000..6100)], [0, 10]);
+    assert_eq!([admitted("function-2", 5000..5100), admitted("function-billing", 6000..6100)], [0, 10]);
     let others = ["a", "b", "c", "d", "e", "f", "g"].into_iter().zip((7000..).step_by(100));
     assert_eq!(
         others.map(|(name, first)| admitted(name, first..first + 100)).last(),
         Some(0),
         "the reserve is bounded"
     );
+}
+
+#[test]
+fn an_application_regains_its_reserve_when_its_producers_expire_during_a_flood() {
+    let mut subject = Subject::new();
+    let _flood = subject.world.fill_pool(Pool::Producers);
+    let admitted =
+        |subject: &mut Subject, first| (first..).take_while(|id| subject.send("flood", *id, 0).is_ok()).count();
+    let known = i64::try_from(admitted(&mut subject, 0)).unwrap();
+    // These stay, and keep the topic beyond its share.
+    subject.world.sleep_ms(40_000);
+    (0..known).for_each(|id| assert!(subject.send("flood", id, 1).is_ok()));
+    assert_eq!(admitted(&mut subject, 1000), 0);
+    subject.world.sleep_ms(25_000);
+    assert_eq!(admitted(&mut subject, 2000), 10);
 }
 
 #[test]
@@ -266,23 +271,6 @@ fn a_light_group_cannot_take_the_reserve_with_one_large_commit() {
         );
         assert_eq!(subject.commit(group), ErrorCode::NONE);
     }
-}
-
-#[test]
-fn a_batch_with_a_large_window_is_retried_in_order_while_another_is_decompressed() {
-    let (mut subject, value) = (Subject::new(), vec![0; 6 << 20]);
-    let ordinary = subject.batch(1, 0, Codec::Zstd, &value);
-    // The window of the highest zstd level, and the checksum that goes with it.
-    let mut wide = subject.batch(2, 0, Codec::Zstd, &value).to_vec();
-    wide[record::HEADER_BYTES + 5] = 17 << 3;
-    let checksum = record::crc32c(&wide[21..]);
-    wide[17..21].copy_from_slice(&checksum.to_be_bytes());
-    let other = subject.world.fill_pool(Pool::Decompression);
-    assert_eq!(subject.send_batch("orders", ordinary), Ok(0));
-    let refused = [subject.send_batch("orders", wide.clone().into()), subject.send("orders", 2, 1)];
-    assert_eq!(refused, [Err(ErrorCode::NOT_ENOUGH_REPLICAS); 2]);
-    drop(other);
-    assert_eq!([subject.send_batch("orders", wide.into()), subject.send("orders", 2, 1)], [Ok(1), Ok(2)]);
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use crate::context::{Context, Deadline};
 use crate::interface::delayed::{Wait, Waiting};
 use crate::interface::operation::{Acknowledge, Claim, Marker, Outcome, PartitionOp, ReplyTo};
-use crate::replicas::{Event, Replicas, decompression};
+use crate::replicas::{Event, Replicas};
 use bytes::Bytes;
 use coordinator::machine::Producer;
 use log::Admission;
@@ -30,10 +30,7 @@ impl Replicas {
         let producers = producer_count(replica);
         let application = acknowledge.map(|acknowledge| acknowledge.application).unwrap_or_default();
         let admitted = self.producer_memory.admit(context, (partition, application), replica, &records);
-        let append = |room| {
-            let _memory = decompression::admit(context, replica, &records)?;
-            Ok((replica.append_inspected(now, (records, inspected), Origin::Client, acks)?, room))
-        };
+        let append = |room| Ok((replica.append_inspected(now, (records, inspected), Origin::Client, acks)?, room));
         let (appended, room) = match admitted.and_then(append) {
             Ok(stored) => stored,
             Err(rejected) => {

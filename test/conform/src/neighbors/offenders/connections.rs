@@ -1,13 +1,12 @@
 //! Offenders that hold connections and request buffers.
 
 use super::super::connection::{Connection, batch, frame, now, produce, produce_codes};
-use super::context::{Context, RETRY_PAUSE};
+use super::context::Context;
 use crate::drills::Outcome;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::sleep;
-use vltava_client::batches::{Builder, HEADER_BYTES, Template, crc32c};
-use vltava_client::{Bytes, Codec};
+use vltava_client::Bytes;
 use wire::{ApiVersionsRequest, ProduceRequest};
 
 const MEGABYTE: usize = 1_000_000;
@@ -89,26 +88,4 @@ pub async fn large(context: Context) -> Outcome {
         Ok(())
     };
     context.clients(context.size, move |context, _| client(context, request.clone())).await
-}
-
-/// Sends small batches that expand to 64 MiB, with the window of zstd's highest level.
-pub async fn wide(context: Context) -> Outcome {
-    let mut builder = Builder::new(Template { codec: Codec::Zstd, level: 1, ..Template::default() });
-    builder.append(now(), None, Some(&vec![0; 64 << 20]), &[]);
-    let mut batch = builder.finish().to_vec();
-    batch[HEADER_BYTES + 5] = 17 << 3;
-    let checksum = crc32c(&batch[21..]);
-    batch[17..21].copy_from_slice(&checksum.to_be_bytes());
-    let client = async |context: Context, partition: i32, batch: Bytes| {
-        let mut connection = context.connect().await?;
-        for _ in 0..20 {
-            let response = connection.call(&produce(context.name, [(partition, batch.clone())])).await?;
-            context.tally.add_codes(produce_codes(&response));
-            sleep(RETRY_PAUSE).await;
-        }
-        Ok(())
-    };
-    let batch = Bytes::from(batch);
-    let partition = |number: usize| i32::try_from(number).expect("it is capped");
-    context.clients(context.size, move |context, number| client(context, partition(number), batch.clone())).await
 }

@@ -61,7 +61,6 @@ pub static ALL: &[Offender] = offenders! {
     "metadata-floods", 100 "connections", Connections, unread::prepare, unread::metadata;
     "slow-http", 100 "connections", Connections, unread::prepare, unread::pages;
     "large-requests", 4 "requests of 32 MB", State { max: 40 }, connections::prepare_large, connections::large;
-    "wide-windows", 2 "producers of 64 MiB batches", State { max: 20 }, connections::prepare_large, connections::wide;
     "producer-ids", 100_000 "ids", State { max: 1_000_000 }, state::prepare_producers, state::producers;
     "groups", 10_000 "groups", State { max: 1_000_000 }, state::prepare_groups, state::groups;
     "transactional-ids", 10_000 "ids", State { max: 1_000_000 }, nothing, state::transactional_ids;
