@@ -1,6 +1,6 @@
 //! The leader epoch cache (the start offset of each epoch) and its `leader-epoch-checkpoint` file.
 
-use crate::summary::add_to_digest;
+use crate::recovery::summary::add_to_digest;
 use record::Header;
 use std::ops::Range;
 use types::{LeaderEpoch, Offset};

@@ -2,7 +2,7 @@
 //! the `Log` itself, only files that are immutable or append-only.
 
 use crate::cleaner::{CleanJob, Cleaned};
-use crate::verify::{Verified, VerifyJob};
+use crate::recovery::verify::{Verified, VerifyJob};
 use crate::{Disk, DiskError, Error, SyncJob, Synced};
 
 /// A blocking operation on one log.

@@ -1,6 +1,6 @@
 //! Recognizes partition directories that Apache Kafka wrote.
 
-use crate::index_check::unpadded_entries;
+use crate::recovery::index_check::unpadded_entries;
 use crate::{Disk, DiskFile, DiskResult, ErrorKind, Open, names};
 use types::Offset;
 

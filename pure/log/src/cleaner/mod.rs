@@ -5,17 +5,18 @@
 mod key_map;
 mod memory;
 mod passes;
+mod schedule;
 
 pub use memory::CleanMemory;
 pub use passes::{CleanProgress, Compaction};
 
-use crate::batches::BatchReader;
 use crate::epochs::KnownEpochs;
-use crate::index::{Entry, OffsetEntry, TimeEntry};
-use crate::producer_table::ProducerTable;
+use crate::producers::producer_table::ProducerTable;
 use crate::producers::read_marker;
+use crate::segment::batches::BatchReader;
+use crate::segment::index::{Entry, OffsetEntry, TimeEntry};
+use crate::segment::txn_index::{self, Aborted};
 use crate::segment::{PartitionDir, Segment, log_path};
-use crate::txn_index::{self, Aborted};
 use crate::{Config, Disk, DiskFile, Error, Identity, Open, names};
 use key_map::KeyMap;
 use record::{Cleaning, Header};
@@ -477,6 +478,6 @@ impl<D: Disk> Output<D> {
     }
 }
 
-fn summary<E: Entry>(index: &crate::index::Index<E>) -> (u32, Option<E>) {
+fn summary<E: Entry>(index: &crate::segment::index::Index<E>) -> (u32, Option<E>) {
     (index.len(), index.newest())
 }

@@ -1,7 +1,7 @@
 //! Runs the two passes of a compaction in steps of limited I/O, so that the caller can throttle it without blocking a thread.
 
 use super::{CleanJob, CleanMemory, Cleaned, Group, KeyMap, Map, Output, Source, Transactions};
-use crate::batches::BatchReader;
+use crate::segment::batches::BatchReader;
 use crate::{Disk, Error};
 use record::Header;
 use std::ops::{ControlFlow, Range};

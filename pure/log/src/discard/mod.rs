@@ -26,6 +26,7 @@
 mod journal;
 mod quarantine;
 mod resume;
+mod retention;
 mod truncate;
 
 pub use journal::Discard;

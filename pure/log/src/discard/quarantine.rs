@@ -4,7 +4,8 @@
 //! space than the log did. Older ones are evicted beyond a limit, and all of them when the disk is nearly full.
 
 use super::Permit;
-use crate::{Disk, DiskFile, Error, ErrorKind, Log, Open, names, tail};
+use crate::recovery::tail;
+use crate::{Disk, DiskFile, Error, ErrorKind, Log, Open, names};
 use std::ops::Range;
 use types::{Instant, Offset};
 

@@ -2,8 +2,9 @@
 
 use super::{Permit, Reason, Span};
 use crate::epochs::Epochs;
+use crate::producers::producer_snapshot;
 use crate::segment::Segment;
-use crate::{AbortedRange, Disk, Error, Log, Origin, names, producer_snapshot};
+use crate::{AbortedRange, Disk, Error, Log, Origin, names};
 use record::{EndTransaction, Rules, Template};
 use types::{ErrorCode, LeaderEpoch, Now, Offset};
 

@@ -1,8 +1,8 @@
 //! Truncates a log to an offset, or completely.
 
 use super::Permit;
-use crate::recover::Report;
-use crate::scan::Scan;
+use crate::recovery::Report;
+use crate::segment::scan::Scan;
 use crate::segment::{PartitionDir, log_path};
 use crate::state::Frozen;
 use crate::{Disk, DiskFile, Error, Log, Open, names};

@@ -12,7 +12,7 @@ mod scrub;
 mod survey;
 mod walk;
 
-pub use crate::fingerprints::SegmentFingerprints;
+pub use crate::recovery::fingerprints::SegmentFingerprints;
 pub use hole::{Anchor, Patch};
 pub use neighbors::Neighbors;
 pub use rewrite::Ending;

@@ -3,7 +3,7 @@
 use super::hole::Hole;
 use super::{Neighbors, Patch, Survey};
 use crate::discard::Permit;
-use crate::leftovers::{self, Contents};
+use crate::recovery::leftovers::{self, Contents};
 use crate::{Disk, DiskFile, Error, Log, Open, Reason, Recovery, Span, names};
 use record::Batches;
 use types::Offset;

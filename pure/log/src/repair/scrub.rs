@@ -2,10 +2,10 @@
 
 use super::walk::{Part, Place, Walk};
 use crate::epochs::{Epochs, KnownEpochs};
-use crate::fingerprints::Head;
-use crate::segment::PartitionDir;
+use crate::recovery::fingerprints::Head;
+use crate::segment::{PartitionDir, txn_index};
 use crate::state::Generation;
-use crate::{Disk, DiskFile, DynDisk, Error, ErrorKind, Log, Open, names, txn_index};
+use crate::{Disk, DiskFile, DynDisk, Error, ErrorKind, Log, Open, names};
 use std::sync::Arc;
 use types::Offset;
 

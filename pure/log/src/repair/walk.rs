@@ -4,8 +4,8 @@
 
 use crate::DiskFile;
 use crate::epochs::Epochs;
-use crate::fingerprints::Head;
-use crate::scan::Found;
+use crate::recovery::fingerprints::Head;
+use crate::segment::scan::Found;
 use record::{HEADER_BYTES, Header};
 use std::ops::Range;
 use types::{LeaderEpoch, Offset};

@@ -3,6 +3,7 @@
 mod cleaning;
 mod deletions;
 mod durability;
+pub(crate) mod on_demand;
 mod open_files;
 mod producer_schedule;
 mod tail_cache;

@@ -1,19 +1,27 @@
 //! Log recovery at startup. How much is scanned depends on how the previous run ended.
 
-use crate::audit::{self, Audit};
+pub(crate) mod audit;
+pub(crate) mod fingerprints;
+pub(crate) mod index_check;
+pub(crate) mod leftovers;
+pub(crate) mod loader;
+mod rebuild;
+pub(crate) mod summary;
+pub(crate) mod tail;
+pub(crate) mod verify;
+
 use crate::discard::Permit;
 use crate::epochs::Epochs;
-use crate::leftovers::{self, Contents};
-use crate::loader::Loader;
-use crate::producers::{BATCHES_KEPT, Producers, read_marker};
-use crate::scan::{Found, Scan};
+use crate::producers::{BATCHES_KEPT, Producers, producer_snapshot, read_marker};
+use crate::read::timestamps::read_batch;
+use crate::segment::scan::{Found, Scan};
+use crate::segment::txn_index::{self, Aborted};
 use crate::segment::{PartitionDir, log_path};
 use crate::state::Verification;
-use crate::timestamps::read_batch;
-use crate::txn_index::{self, Aborted};
-use crate::{
-    Config, Disk, Error, ErrorKind, Evidence, Identity, Log, Open, Span, Summary, checkpoint, names, producer_snapshot,
-};
+use crate::{Config, Disk, Error, ErrorKind, Evidence, Identity, Log, Open, Span, Summary, checkpoint, names};
+use audit::Audit;
+use leftovers::Contents;
+use loader::Loader;
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;

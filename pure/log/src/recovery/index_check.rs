@@ -1,6 +1,6 @@
 //! Loads a segment's index files for recovery and checks that they fit the segment.
 
-use crate::index::{Entry, Index, OffsetEntry, TimeEntry};
+use crate::segment::index::{Entry, Index, OffsetEntry, TimeEntry};
 use crate::segment::{PartitionDir, Segment};
 use crate::{Disk, DiskFile, DiskResult, Error, ErrorKind, Open, names};
 use record::HEADER_BYTES;

@@ -2,9 +2,9 @@
 //!
 //! Nothing else does: `partition.metadata` names only the topic, and a segment names neither topic nor partition.
 
-use crate::scan::Found;
+use crate::recovery::summary::add_to_digest;
+use crate::segment::scan::Found;
 use crate::segment::{Segment, log_path};
-use crate::summary::add_to_digest;
 use crate::{Disk, DiskFile, Error, Log, Summary};
 use record::{HEADER_BYTES, Header};
 use types::Offset;

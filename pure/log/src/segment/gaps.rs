@@ -5,7 +5,7 @@
 //! apart, but a power loss can take them too. So every gap that is known to be harmless gets a durable marker file.
 //! It holds the offset at which the gap begins, so that it cannot hide the loss of the records before it.
 
-use crate::leftovers::Contents;
+use crate::recovery::leftovers::Contents;
 use crate::segment::PartitionDir;
 use crate::{Disk, DiskFile, Error, Log, Open, names};
 use std::ops::Range;

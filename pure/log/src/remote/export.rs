@@ -1,9 +1,9 @@
 //! Describes a run of local batches for upload: their chunks, checksums, leader epochs, aborted transactions and producers.
 
 use crate::epochs::KnownEpochs;
-use crate::producers::{Completed, Producers, read_marker};
-use crate::segment::log_path;
-use crate::{AbortedRange, Disk, DiskFile, Error, Log, Producer, Range, producer_snapshot, txn_index};
+use crate::producers::{Completed, Producers, producer_snapshot, read_marker};
+use crate::segment::{log_path, txn_index};
+use crate::{AbortedRange, Disk, DiskFile, Error, Log, Producer, Range};
 use record::{Batches, EndTransaction, HEADER_BYTES, Header};
 use types::{LeaderEpoch, Offset, ProducerId, Timestamp};
 

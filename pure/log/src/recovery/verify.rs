@@ -1,7 +1,7 @@
 //! Verifies the checksums of unflushed data in the background. The page cache survives a process crash, so the log can
 //! open without scanning that data first.
 
-use crate::batches::BatchReader;
+use crate::segment::batches::BatchReader;
 use crate::segment::{PartitionDir, log_path};
 use crate::state::{Generation, Verification};
 use crate::{Disk, DiskFile, Error, ErrorKind, Identity, Log, Open, names};

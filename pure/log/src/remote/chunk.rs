@@ -1,7 +1,7 @@
 //! A cached chunk of remote records: whole batches in a temporary file.
 
-use crate::scan::{Found, Scan};
-use crate::timestamps::read_batch;
+use crate::read::timestamps::read_batch;
+use crate::segment::scan::{Found, Scan};
 use crate::{AbortedRange, Dated, DiskFile, DiskResult, Error, FileRange, Range};
 use types::{Offset, ProducerId, Timestamp};
 

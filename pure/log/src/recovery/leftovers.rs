@@ -1,7 +1,7 @@
 //! Cleans up a partition directory after a crash: removes temporary files and completes interrupted segment swaps.
 
-use crate::scan::Scan;
 use crate::segment::PartitionDir;
+use crate::segment::scan::Scan;
 use crate::{Disk, DiskFile, Error, Open, names};
 use std::collections::BTreeSet;
 use types::Offset;

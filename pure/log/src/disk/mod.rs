@@ -3,6 +3,9 @@
 //! A write copies into the page cache, a read may block, and a sync always blocks. The shell implements it with system
 //! calls, and the simulator in memory. Independent of file formats.
 
+pub(crate) mod dyn_disk;
+pub(crate) mod memory;
+
 use std::fmt;
 use types::{Timestamp, Uuid};
 

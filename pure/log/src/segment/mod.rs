@@ -1,10 +1,17 @@
 //! A log segment: its data file, indexes and timestamps.
 
-use crate::fingerprints::Head;
-use crate::index::{Entry, Index, OffsetEntry, TimeEntry};
-use crate::scan::{Found, Scan, Stop};
+pub(crate) mod batches;
+pub(crate) mod gaps;
+pub(crate) mod index;
+pub(crate) mod legacy;
+pub(crate) mod scan;
+pub(crate) mod txn_index;
+
+use crate::recovery::fingerprints::Head;
 use crate::{Disk, DiskFile, Error, Open, names};
+use index::{Entry, Index, OffsetEntry, TimeEntry};
 use record::Header;
+use scan::{Found, Scan, Stop};
 use types::{Instant, Offset, Timestamp};
 
 #[derive(Debug)]

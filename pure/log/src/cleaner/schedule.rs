@@ -2,9 +2,9 @@
 
 use crate::cleaner::{CleanJob, Cleaned, Compaction, Source};
 use crate::discard::Permit;
-use crate::index::Index;
 use crate::maintenance::older_than;
 use crate::segment::Segment;
+use crate::segment::index::Index;
 use crate::{Disk, Error, Job, JobDone, Log, Reason, RemoveJob, Span, names};
 use types::{Instant, LeaderEpoch, Now, Offset, Timestamp};
 

@@ -1,6 +1,6 @@
 //! Flushing: collects the files and directories that need an fsync into a job.
 
-use crate::snapshot_files::Staged;
+use crate::producers::snapshot_files::Staged;
 use crate::state::{Frozen, Generation};
 use crate::{Disk, DiskError, DiskFile, Error, ErrorKind, Log, Open, names};
 use std::sync::Arc;

@@ -4,7 +4,7 @@
 //! checkpoints.
 
 use crate::epochs::Epochs;
-use crate::fingerprints::{AfterMarkers, Combined, Fingerprint, Fingerprints};
+use crate::recovery::fingerprints::{AfterMarkers, Combined, Fingerprint, Fingerprints};
 use crate::segment::Segment;
 use crate::{Disk, Log};
 use types::{LeaderEpoch, Offset, Timestamp};

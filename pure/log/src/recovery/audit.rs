@@ -3,9 +3,9 @@
 //! A final summary must match exactly. Any other may be older than a removal, so a missing segment counts only where the
 //! directory itself shows that the log did not remove it. The checks change no file, so every start fails in the same way.
 
-use crate::leftovers::Contents;
+use crate::recovery::leftovers::Contents;
+use crate::recovery::summary::Layout;
 use crate::segment::{PartitionDir, log_path};
-use crate::summary::Layout;
 use crate::{Disk, DiskFile, Error, Evidence, Log, Open, Reason, Recovery, Summary, Trust, names};
 use std::ops::Range;
 use types::Offset;

@@ -2,8 +2,8 @@
 //! `read_committed` fetches.
 
 use crate::producers::{Completed, Producers};
+use crate::recovery::summary::add_to_digest;
 use crate::segment::PartitionDir;
-use crate::summary::add_to_digest;
 use crate::{Disk, DiskFile, Error, ErrorKind, FileRange, Log, Open, names};
 use types::{Offset, ProducerId};
 

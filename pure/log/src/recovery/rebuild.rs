@@ -3,14 +3,14 @@
 //!
 //! The offset and time indexes are too large to read at startup. Their entries are checked when a lookup uses them.
 
-use crate::audit::{Audit, Strictness};
-use crate::batches::BatchReader;
 use crate::producers::read_marker;
-use crate::scan::{Found, Scan};
-use crate::segment::{PartitionDir, Segment, log_path};
-use crate::summary::{aborted_digest, times_digest};
-use crate::timestamps::read_batch;
-use crate::{Disk, DiskFile, Error, Log, Open, Report, Summary, names, txn_index};
+use crate::read::timestamps::read_batch;
+use crate::recovery::audit::{Audit, Strictness};
+use crate::recovery::summary::{aborted_digest, times_digest};
+use crate::segment::batches::BatchReader;
+use crate::segment::scan::{Found, Scan};
+use crate::segment::{PartitionDir, Segment, log_path, txn_index};
+use crate::{Disk, DiskFile, Error, Log, Open, Report, Summary, names};
 use std::ops::Range;
 use types::{LeaderEpoch, Offset, Timestamp};
 

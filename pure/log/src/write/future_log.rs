@@ -1,6 +1,7 @@
 //! The future log of a replica that is moving between log directories. It tracks the current log and then replaces it.
 
-use crate::{Disk, Error, Log, Reason, Resume, Span, producer_snapshot};
+use crate::producers::producer_snapshot;
+use crate::{Disk, Error, Log, Reason, Resume, Span};
 use types::Now;
 
 impl<D: Disk> Log<D> {

@@ -1,9 +1,13 @@
 //! The state of idempotent and transactional producers: epochs, the last five batches, open transactions and
 //! verification guards. Detects duplicates, out-of-order sequences and fenced producers.
 
+pub(crate) mod producer_snapshot;
+pub(crate) mod producer_table;
+pub(crate) mod snapshot_files;
+
 use crate::Error;
-use crate::on_demand::{Empty, OnDemand};
-use crate::producer_table::ProducerTable;
+use crate::state::on_demand::{Empty, OnDemand};
+use producer_table::ProducerTable;
 use record::{EndTransaction, Header};
 use std::collections::{BTreeMap, VecDeque};
 use types::{ErrorCode, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp};

@@ -1,7 +1,7 @@
 //! Reads complete batches from a segment file and verifies their checksums.
 
 use crate::DiskFile;
-use crate::scan::Stop;
+use crate::segment::scan::Stop;
 use record::{Header, Invalid};
 use std::ops::Range;
 

@@ -1,7 +1,7 @@
 //! Follower appends. Batches keep their bytes, offsets and epochs, so that the log is identical to the leader's.
 
-use crate::append::{Incoming, RELATIVE_MAX};
 use crate::producers::read_marker;
+use crate::write::append::{Incoming, RELATIVE_MAX};
 use crate::{Disk, Error, Log, Reason, Span};
 use record::{Batches, Header, Invalid};
 use std::ops::Range;

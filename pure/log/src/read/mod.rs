@@ -1,12 +1,15 @@
 //! Resolves an offset range to a file range, and verifies it for the readers that act on its headers.
 
-use crate::batches::BatchReader;
-use crate::scan::{Found, Scan, Stop};
+pub(crate) mod timestamps;
+pub(crate) mod unread;
+
+use crate::segment::batches::BatchReader;
+use crate::segment::scan::{Found, Scan, Stop};
 use crate::segment::{PartitionDir, first_batch, log_path};
-use crate::timestamps::read_batch;
 use crate::{Disk, DiskFile, Error, Log};
 use record::{Header, Invalid};
 use std::ops::ControlFlow;
+use timestamps::read_batch;
 use types::{Instant, Offset};
 
 /// The parameters of a read.

@@ -3,6 +3,10 @@
 //! The log knows nothing of buckets. Its owner sets the uploaded offset, and supplies the chunks from which remote offsets
 //! are served.
 
+pub(crate) mod chunk;
+pub(crate) mod export;
+pub(crate) mod recall;
+
 use crate::epochs::Epochs;
 use crate::{Chunk, Dated, Disk, DiskResult, Error, FileRange, Log, Open, Range, names};
 use record::Header;

@@ -1,15 +1,16 @@
 //! The part of recovery that loads the segments: finds where each ends, and tells compaction gaps, preallocated space, lost
 //! tails and corruption apart.
 
-use crate::audit::{self, Audit, Strictness};
 use crate::discard::Permit;
-use crate::index::Index;
-use crate::index_check::StoredIndexes;
-use crate::leftovers::Contents;
-use crate::scan::{Found, Scan, Stop};
-use crate::segment::{PartitionDir, Segment, first_batch, log_path};
-use crate::timestamps::read_batch;
-use crate::{Disk, DiskFile, Error, Log, Open, Recovery, Report, Span, Trust, gaps, has_legacy_messages, kafka, tail};
+use crate::read::timestamps::read_batch;
+use crate::recovery::audit::{self, Audit, Strictness};
+use crate::recovery::index_check::StoredIndexes;
+use crate::recovery::leftovers::Contents;
+use crate::recovery::tail;
+use crate::segment::index::Index;
+use crate::segment::scan::{Found, Scan, Stop};
+use crate::segment::{PartitionDir, Segment, first_batch, gaps, log_path};
+use crate::{Disk, DiskFile, Error, Log, Open, Recovery, Report, Span, Trust, has_legacy_messages, kafka};
 use record::Invalid;
 use types::{Offset, Timestamp};
 

@@ -1,6 +1,6 @@
 //! Finding records by their timestamp.
 
-use crate::batches::BatchReader;
+use crate::segment::batches::BatchReader;
 use crate::segment::{PartitionDir, log_path};
 use crate::{Disk, DiskFile, Error, Log};
 use record::Header;

@@ -58,7 +58,7 @@ impl Totals {
     }
 }
 
-impl crate::on_demand::Empty for ProducerTable {
+impl crate::state::on_demand::Empty for ProducerTable {
     fn empty() -> &'static ProducerTable {
         const TOTALS: Totals = Totals { producers: 0, entries: 0, with_several_batches: 0, with_ended_transaction: 0 };
         static EMPTY: ProducerTable = ProducerTable { chunks: Vec::new(), totals: TOTALS, copied: 0 };

@@ -4,8 +4,9 @@
 //! shard gives it its final name, because the log may have been truncated meanwhile. Until then, recovery replays from an
 //! earlier snapshot, whose segment is therefore kept.
 
+use crate::producers::producer_snapshot;
 use crate::state::Frozen;
-use crate::{Disk, DiskError, DiskFile, Error, ErrorKind, Log, Open, names, producer_snapshot};
+use crate::{Disk, DiskError, DiskFile, Error, ErrorKind, Log, Open, names};
 use std::sync::Arc;
 use types::Offset;
 

@@ -1,6 +1,6 @@
 //! Examines the bytes of a segment that follow its last valid batch.
 
-use crate::timestamps::read_batch;
+use crate::read::timestamps::read_batch;
 use crate::{DiskFile, Error};
 use record::{HEADER_BYTES, Header};
 use types::Offset;
