@@ -22,6 +22,11 @@ impl Default for Clock {
 }
 
 impl Clock {
+    #[must_use]
+    pub fn drifts(&self) -> bool {
+        self.rate != NOMINAL_RATE
+    }
+
     /// Converts world time to local time.
     #[must_use]
     pub fn here(&self, world: Instant) -> Instant {

@@ -31,7 +31,7 @@ mod echo;
 #[cfg(test)]
 mod relay;
 
-pub use mix::{Coverage, Mix, Part};
+pub use mix::{Coverage, Mix, Overlaps, Part};
 pub use oracle::Counts;
 pub use runner::{Failed, attempt, known_seeds};
 pub use scenario::{Kind, Outcome};

@@ -76,7 +76,7 @@ impl Tally {
         match result {
             Ok(outcome) => {
                 self.passed += 1;
-                self.coverage.add(outcome.mix);
+                self.coverage.add(outcome.overlaps);
             }
             Err(failed) => {
                 self.failed += 1;
@@ -93,7 +93,7 @@ fn main() -> ExitCode {
     };
     let mut tally = Tally::default();
     arguments.kinds.iter().for_each(|kind| run_kind(&mut tally, &arguments, *kind));
-    if arguments.kinds == [Some(Kind::Combined)] && tally.passed > 1 {
+    if matches!(arguments.kinds[..], [Some(Kind::Combined | Kind::Damage)]) && tally.passed > 1 {
         println!("{}", tally.coverage);
     }
     println!("{} passed, {} failed", tally.passed, tally.failed);

@@ -1,4 +1,4 @@
-//! The workloads and faults of a run, and which pairs of them a series of runs has exercised.
+//! The workloads and faults of a run, and which pairs of them were in effect at the same moment.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -42,10 +42,14 @@ pub enum Part {
     ObjectDamage,
     /// The controller heals and balances.
     Balancing,
+    /// A broker is emptied.
+    Decommission,
+    /// A topic returns from the bucket.
+    Undelete,
 }
 
 impl Part {
-    const ALL: [Part; 24] = {
+    const ALL: [Part; 26] = {
         use Part::*;
         [
             Records,
@@ -72,6 +76,8 @@ impl Part {
             Damage,
             ObjectDamage,
             Balancing,
+            Decommission,
+            Undelete,
         ]
     };
 }
@@ -114,6 +120,11 @@ impl Mix {
         Mix(self.0 | u32::from(is_added) << part as u32)
     }
 
+    /// The parts that both have.
+    pub(crate) fn and(self, other: Mix) -> Mix {
+        Mix(self.0 & other.0)
+    }
+
     fn parts(self) -> impl Iterator<Item = Part> {
         Part::ALL.into_iter().filter(move |part| self.has(*part))
     }
@@ -131,13 +142,33 @@ impl fmt::Debug for Mix {
     }
 }
 
-/// How many runs had each pair of parts.
+/// For each part, those that were in effect at the same moment of a run.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub struct Overlaps([Mix; Part::ALL.len()]);
+
+impl Overlaps {
+    pub(crate) fn add(&mut self, in_effect: Mix) {
+        in_effect.parts().for_each(|part| self.0[part as usize].0 |= in_effect.0);
+    }
+
+    fn pairs(self) -> impl Iterator<Item = (Part, Part)> {
+        Mix::of(&Part::ALL).pairs().filter(move |(first, second)| self.0[*first as usize].has(*second))
+    }
+}
+
+impl fmt::Debug for Overlaps {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} pairs", self.pairs().count())
+    }
+}
+
+/// In how many runs each pair of parts overlapped.
 #[derive(Debug, Default)]
 pub struct Coverage(BTreeMap<(Part, Part), u64>);
 
 impl Coverage {
-    pub fn add(&mut self, mix: Mix) {
-        mix.pairs().for_each(|pair| *self.0.entry(pair).or_default() += 1);
+    pub fn add(&mut self, overlaps: Overlaps) {
+        overlaps.pairs().for_each(|pair| *self.0.entry(pair).or_default() += 1);
     }
 }
 
@@ -147,11 +178,25 @@ impl fmt::Display for Coverage {
         let least = self.0.values().min().unwrap_or(&0);
         write!(
             f,
-            "{} of {} pairs were exercised, each by at least {least} runs",
+            "{} of {} pairs overlapped, each in at least {least} runs",
             self.0.len(),
             self.0.len() + missing.len()
         )?;
         let names: Vec<String> = missing.iter().map(|(first, second)| format!("{first:?}+{second:?}")).collect();
-        if (1..=40).contains(&names.len()) { write!(f, "; missing: {}", names.join(", ")) } else { Ok(()) }
+        if (1..=80).contains(&names.len()) { write!(f, "; missing: {}", names.join(", ")) } else { Ok(()) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Part::{Damage, Kills, Records};
+    use super::*;
+
+    #[test]
+    fn faults_that_follow_each_other_do_not_overlap() {
+        let mut overlaps = Overlaps::default();
+        overlaps.add(Mix::of(&[Records, Kills]));
+        overlaps.add(Mix::of(&[Records, Damage]));
+        assert_eq!(Vec::from_iter(overlaps.pairs()), [(Records, Kills), (Records, Damage)]);
     }
 }

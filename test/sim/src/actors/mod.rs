@@ -30,6 +30,7 @@ macro_rules! admin_actor {
 mod admin;
 mod auditor;
 mod copier;
+pub mod decommissioner;
 mod finalizer;
 pub mod groups;
 mod inspector;
@@ -47,6 +48,7 @@ mod sender;
 mod steady_writer;
 mod tiered_client;
 mod transactor;
+mod undeleter;
 mod writer;
 
 pub use admin::{Administrator, NewTopic, create};
@@ -65,6 +67,7 @@ pub use sender::Sender;
 pub use steady_writer::{Phase, SteadyLoad, SteadyWriter};
 pub use tiered_client::TieredClient;
 pub use transactor::ProducerRecipe;
+pub use undeleter::{Undeleter, Unread};
 pub use writer::Writer;
 
 use crate::oracle::Oracle;

@@ -74,7 +74,9 @@ impl Mover {
                 (Some((node, sent_at)), Ok(Response::DescribeLogDirs(response))) => {
                     self.places(node, sent_at, &response);
                 }
-                (_, Ok(Response::AlterReplicaLogDirs(response))) => check_response(&response),
+                (_, Ok(Response::AlterReplicaLogDirs(response))) => {
+                    check_response(&response, self.oracle.borrow().subjects.contains(&super::decommissioner::SUBJECT));
+                }
                 (_, Ok(_) | Err(_)) => {}
             }
         }
@@ -111,8 +113,9 @@ impl Mover {
     }
 }
 
-/// A move may be rejected: its replica may be deleted, loading, offline or completing another move.
-fn check_response(response: &AlterReplicaLogDirsResponse) {
+/// A move may be rejected: its replica may be deleted, loading, offline or completing another move. A decommission cordons
+/// the directories of its broker.
+fn check_response(response: &AlterReplicaLogDirsResponse, may_be_cordoned: bool) {
     let known = [
         ErrorCode::NONE,
         ErrorCode::LOG_DIR_NOT_FOUND,
@@ -121,7 +124,8 @@ fn check_response(response: &AlterReplicaLogDirsResponse) {
         ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
     ];
     let mut results = response.results.iter().flat_map(|topic| &topic.partitions);
-    assert!(results.all(|result| known.contains(&result.error_code)), "a move is refused: {response:?}");
+    let is_known = |code| known.contains(&code) || may_be_cordoned && code == ErrorCode::INVALID_REPLICA_ASSIGNMENT;
+    assert!(results.all(|result| is_known(result.error_code)), "a move is refused: {response:?}");
 }
 
 admin_actor!(Mover);

@@ -3,6 +3,7 @@
 
 use super::disks::VOTE_RESTORED_MS;
 use super::{Cluster, RECOVERY_MS, STOP_MS, failover, node, session_ms};
+use crate::actors::decommissioner::{self, Decommissioner};
 use crate::actors::{Phase, SteadyLoad, SteadyWriter};
 use crate::mix::Part;
 use crate::node::Crash;
@@ -31,10 +32,27 @@ pub(super) fn is_drawn(scenario: &Scenario, seed: u64) -> bool {
     scenario.kind == Kind::Combined && !scenario.mix.has(Part::Groups) && Rng::new(seed ^ SALT).one_in(8)
 }
 
+/// The last broker does not vote, so that the other faults can count on the voters.
+pub(super) fn decommissions(scenario: &Scenario, seed: u64, voters: usize) -> bool {
+    matches!(scenario.kind, Kind::Combined | Kind::Damage)
+        && scenario.hosts.len() > voters
+        && ![Part::Balancing, Part::Upgrade].into_iter().any(|part| scenario.mix.has(part))
+        && Rng::new(!seed ^ SALT).one_in(2)
+}
+
 impl Cluster {
+    pub(super) fn decommission_broker(&mut self, world: &mut Sim) {
+        if self.has(Part::Decommission) {
+            let actor = Decommissioner::new(self.client_options(), self.scenario.oracle.clone(), self.nodes());
+            world.add_actor(Box::new(actor));
+            self.scenario.oracle.borrow_mut().subjects.push(decommissioner::SUBJECT);
+        }
+    }
+
     pub(super) fn balancer_settings(&mut self) -> Vec<(String, String)> {
         if !self.has(Part::Balancing) {
-            return Vec::new();
+            let interval = ("vltava.balancing.interval.ms".to_owned(), "1000".to_owned());
+            return Vec::from_iter(self.has(Part::Decommission).then_some(interval));
         }
         let settings = [
             ("vltava.healing.mode", "on".to_owned()),

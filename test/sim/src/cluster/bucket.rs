@@ -1,7 +1,7 @@
 //! Remote storage under the other workloads: every topic is uploaded to a bucket that fails, and some are tiered.
 
 use super::Cluster;
-use super::tiered::{attach_bucket, pick, remote_settings};
+use super::tiered::{GRACE, attach_bucket, pick, remote_settings};
 use crate::actors::NewTopic;
 use crate::mix::Part;
 use crate::scenario::Sim;
@@ -10,7 +10,14 @@ use std::sync::Arc;
 
 impl Cluster {
     pub(super) fn bucket_settings(&mut self) -> Vec<(String, String)> {
-        if self.has(Part::Tiering) { remote_settings(&mut self.scenario.rng, (1 << 40, 1 << 40)) } else { Vec::new() }
+        if !self.has(Part::Tiering) {
+            return Vec::new();
+        }
+        let mut settings = remote_settings(&mut self.scenario.rng, (1 << 40, 1 << 40));
+        for (_, value) in settings.iter_mut().filter(|(name, _)| name == GRACE && self.has(Part::Undelete)) {
+            *value = super::undelete::GRACE_MS.to_string();
+        }
+        settings
     }
 
     pub(super) fn add_bucket(&mut self, world: &mut Sim) {

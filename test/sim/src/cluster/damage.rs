@@ -10,15 +10,19 @@ use crate::node::Crash;
 use crate::scenario::Sim;
 use log::{Disk, DiskFile, MemoryDisk, Open};
 use record::Batches;
+use std::ops::Range;
 use types::{Instant, Rng};
 
 const SALT: u64 = 0x0072_6f74;
 const SCRUB_INTERVAL_MS_MAX: u64 = 3500;
+pub(super) const SCRUB_INTERVAL: &str = "vltava.log.scrub.interval.ms";
+/// The base offset, the length and the leader epoch come before this byte of a batch.
+pub(super) const CHECKED_FROM: usize = 16;
 const START_OFFSETS: &str = "log-start-offset-checkpoint";
 const ROOT_FILES: [&str; 3] = ["meta.properties", ".vltava_state", "recovery-point-offset-checkpoint"];
 
 /// Present in the seeds that damage files.
-pub(super) struct Damage(Rng);
+pub(super) struct Damage(pub Rng);
 
 pub(super) struct Snapshot {
     process: usize,
@@ -26,16 +30,16 @@ pub(super) struct Snapshot {
 }
 
 /// A segment file that has records.
-struct Segment {
+pub(super) struct Segment {
     disk: MemoryDisk,
-    path: String,
-    bytes: Vec<u8>,
+    pub path: String,
+    pub bytes: Vec<u8>,
 }
 
 /// A flipped bit, and the bytes around it.
-struct Flip {
+pub(super) struct Flip {
     disk: MemoryDisk,
-    path: String,
+    pub path: String,
     position: usize,
     damaged: Vec<u8>,
 }
@@ -48,14 +52,14 @@ impl Damage {
 
     /// Scrubs also race with truncation, compaction, retention and moves, and must find nothing there.
     pub fn settings(&mut self) -> (String, String) {
-        ("vltava.log.scrub.interval.ms".to_owned(), (500 + self.0.below(SCRUB_INTERVAL_MS_MAX - 500)).to_string())
+        (SCRUB_INTERVAL.to_owned(), (500 + self.0.below(SCRUB_INTERVAL_MS_MAX - 500)).to_string())
     }
 
-    fn below(&mut self, bound: usize) -> usize {
+    pub fn below(&mut self, bound: usize) -> usize {
         usize::try_from(self.0.below(bound as u64)).expect("it is below a length")
     }
 
-    fn pick(&mut self, world: &Sim, process: usize, is_wanted: impl Fn(&str) -> bool) -> Option<Segment> {
+    pub fn pick(&mut self, world: &Sim, process: usize, is_wanted: impl Fn(&str) -> bool) -> Option<Segment> {
         let mut segments = Vec::new();
         for disk in &world.processes[process].program.disks {
             let is_replica = |path: &str| {
@@ -133,11 +137,22 @@ impl Damage {
     }
 
     /// Flips a bit that the checksum covers, in a batch whose first offset `is_wanted`. Any other could mislead a consumer (F17).
-    fn flip(
+    pub fn flip(
         &mut self,
         world: &mut Sim,
         process: usize,
         segment: Segment,
+        is_wanted: impl Fn(i64) -> bool,
+    ) -> Option<Flip> {
+        self.flip_within(world, (process, segment), CHECKED_FROM..usize::MAX, is_wanted)
+    }
+
+    /// Flips a bit in these bytes of a batch.
+    pub fn flip_within(
+        &mut self,
+        world: &mut Sim,
+        (process, segment): (usize, Segment),
+        range: Range<usize>,
         is_wanted: impl Fn(i64) -> bool,
     ) -> Option<Flip> {
         let Segment { disk, path, bytes } = segment;
@@ -147,7 +162,7 @@ impl Damage {
             position += batch.len();
         }
         let (position, length) = *batches.get(self.below(batches.len().max(1)))?;
-        let (within, bit) = (16 + self.below(length - 16), 1 << self.below(8));
+        let (within, bit) = (range.start + self.below(range.end.min(length) - range.start), 1 << self.below(8));
         disk.rot(&path, (position + within) as u64, bit);
         world.trace.say(
             world.now().at,
@@ -160,7 +175,11 @@ impl Damage {
 }
 
 impl Flip {
-    fn remains(&self) -> bool {
+    pub fn is_on(&self, root: &str) -> bool {
+        self.disk.describe("") == root
+    }
+
+    pub fn remains(&self) -> bool {
         let bytes = self.disk.read_small(&self.path, usize::MAX).unwrap_or_default();
         bytes.get(self.position..).is_some_and(|rest| rest.starts_with(&self.damaged))
     }
@@ -182,6 +201,7 @@ impl Cluster {
         {
             world.crash(victim, Crash::PowerLoss);
             damage.lose_records(world, victim);
+            self.overlaps.add(self.in_effect(world).with(Part::Damage, true));
         }
     }
 
@@ -223,25 +243,26 @@ impl Cluster {
                 self.damage_one(world, &mut damage)
             };
             self.scenario.oracle.borrow_mut().views.clear();
-            let expect_damage = |has_damage| {
-                self.scenario.oracle.borrow_mut().has_damage = has_damage;
-                ledger.iter().for_each(|ledger| ledger.borrow_mut().has_damage = has_damage);
-            };
-            expect_damage(!flips.is_empty());
-            let since = world.now().at;
-            while let Some(flip) = flips.iter().find(|flip| flip.remains()) {
-                assert!(
-                    world.now().at < since.plus_ms(RECOVERY_MS),
-                    "{} is not repaired within {RECOVERY_MS} ms",
-                    flip.path
-                );
-                world.run(world.now().at.plus_ms(200));
-            }
-            world.run(world.now().at.plus_ms(2_000));
-            expect_damage(false);
-            self.wait_until_healthy(world);
+            self.expect_damage(ledger, !flips.is_empty());
+            self.await_repairs(world, ledger, &flips, RECOVERY_MS);
         }
         world.pace = pace;
+    }
+
+    pub(super) fn expect_damage(&self, ledger: Option<&SharedLedger>, has_damage: bool) {
+        self.scenario.oracle.borrow_mut().has_damage = has_damage;
+        ledger.iter().for_each(|ledger| ledger.borrow_mut().has_damage = has_damage);
+    }
+
+    pub(super) fn await_repairs(&self, world: &mut Sim, ledger: Option<&SharedLedger>, flips: &[Flip], limit_ms: u64) {
+        let since = world.now().at;
+        while let Some(flip) = flips.iter().find(|flip| flip.remains()) {
+            assert!(world.now().at < since.plus_ms(limit_ms), "{} is not repaired within {limit_ms} ms", flip.path);
+            world.run(world.now().at.plus_ms(200));
+        }
+        world.run(world.now().at.plus_ms(2_000));
+        self.expect_damage(ledger, false);
+        self.wait_until_healthy(world);
     }
 
     fn damage_one(&mut self, world: &mut Sim, damage: &mut Damage) -> Vec<Flip> {

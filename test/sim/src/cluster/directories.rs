@@ -10,7 +10,7 @@ use crate::node::Crash;
 use crate::oracle::Excused;
 use crate::scenario::Sim;
 use client::{Options, TopicPartition};
-use log::{ErrorKind, Fault, MemoryDisk, Operation};
+use log::{Disk, ErrorKind, Fault, MemoryDisk, Operation};
 use std::collections::{BTreeMap, BTreeSet};
 use types::{Instant, PartitionIndex, Rng, Text};
 
@@ -80,6 +80,11 @@ impl Directories {
             1 => 0,
             count => usize::try_from(self.rng.below(count as u64)).expect("few"),
         }
+    }
+
+    /// The process that loses a directory for good.
+    pub fn loser(&self) -> Option<usize> {
+        self.victim.filter(|_| self.is_lost)
     }
 
     pub fn fails(&self) -> bool {
@@ -152,6 +157,7 @@ impl Cluster {
         let program = &mut world.processes[victim].program;
         program.unmounted = None;
         if self.directories.is_lost {
+            self.flips.iter_mut().for_each(|flips| flips.forget(Some(&program.disks[number].describe(""))));
             program.disks[number] = MemoryDisk::new(self.directories.rng.next_u64()).named(ROOTS[number]);
         } else {
             program.disks[number].clear_faults();

@@ -12,22 +12,25 @@ mod directories;
 mod disks;
 mod exactly_once;
 mod failover;
+mod flips;
 mod groups;
 mod idle;
 pub mod liveness;
 #[cfg(test)]
 mod metadata_rollback;
 mod outage;
+mod overlaps;
 mod restore;
 mod restored_groups;
 mod rolling;
 pub mod tiered;
+mod undelete;
 #[cfg(test)]
 mod upgrade;
 
 use crate::actors::{Inspector, MetadataMigrator, Reassigner, SecurityAdmin, Sender, options, poll_interval_ms};
 use crate::broker::{BrokerProgram, NODE};
-use crate::mix::{Mix, Part};
+use crate::mix::{Mix, Overlaps, Part};
 use crate::network::Place::{self, Client, Process};
 use crate::node::Crash;
 use crate::oracle::Nature;
@@ -38,10 +41,13 @@ use broker::Settings;
 use client::{Acks, Options, ProducerOptions, TopicPartition};
 use damage::Damage;
 use directories::Directories;
+use flips::Flips;
+pub(crate) use flips::allows_flips;
 use groups::Groups;
 use log::{Disk, MemoryDisk};
 use std::collections::BTreeMap;
 use types::{Instant, NodeId, Offset, Rng, Text};
+use undelete::Undelete;
 
 /// How long a cluster may take to become healthy after the last fault, in simulated time.
 const RECOVERY_MS: u64 = 30_000;
@@ -105,6 +111,9 @@ struct Cluster {
     faults: Faults,
     directories: Directories,
     damage: Option<Damage>,
+    flips: Option<Flips>,
+    undelete: Undelete,
+    overlaps: Overlaps,
     /// A voter comes back with an empty disk.
     wipes: bool,
     /// The number of voters; the other nodes are observers.
@@ -125,7 +134,7 @@ pub fn run(scenario: Scenario, seed: u64, print: bool) -> Outcome {
     let (count, voters) = match rng.below(16) {
         _ if mix.has(Part::Balancing) => (5, 3),
         0..5 if scenario.kind == Kind::Groups => (1, 1),
-        0 if !mix.has(Part::Reassignments) => (1, 1),
+        0 if !mix.has(Part::Reassignments) && scenario.kind != Kind::Damage => (1, 1),
         _ if has_groups => (3, 3),
         5..9 if mix.has(Part::Reassignments) => (4, 3),
         1 => (5, 5),
@@ -152,19 +161,39 @@ pub fn run(scenario: Scenario, seed: u64, print: bool) -> Outcome {
     }
     let directories = Directories::draw(seed, count, &mut faults, !has_groups);
     scenario.hosts = (0..count).map(Sim::host).collect();
-    let booked = vec![u64::MAX; count];
-    let wipes = faults.wipe.is_some();
-    let damage = Damage::draw(seed, count);
+    let flips = Flips::draw(&scenario, seed, &faults, directories.loser());
+    let damage = Damage::draw(seed, count).filter(|_| flips.is_none());
     scenario.mix = directories
         .add_to(faults.add_to(mix))
-        .with(Part::Damage, damage.is_some())
+        .with(Part::Damage, damage.is_some() || flips.is_some())
+        .with(Part::Decommission, balancing::decommissions(&scenario, seed, voters))
         .with(Part::ObjectDamage, mix.has(Part::Tiering) && Rng::new(!seed).one_in(2));
-    let mut cluster =
-        Cluster { scenario, faults, directories, damage, wipes, voters, only_voter: None, booked, clients: 0 };
+    let undelete = Undelete::draw(&scenario, seed);
+    scenario.mix = scenario.mix.with(Part::Undelete, matches!(undelete, Undelete::Planned(_)));
+    let mut cluster = Cluster { damage, flips, undelete, voters, ..Cluster::new(scenario, faults, directories) };
     cluster.run(seed, print)
 }
 
 impl Cluster {
+    /// All nodes vote, and no file is damaged.
+    fn new(scenario: Scenario, faults: Faults, directories: Directories) -> Cluster {
+        let count = scenario.hosts.len();
+        Cluster {
+            scenario,
+            faults,
+            directories,
+            damage: None,
+            flips: None,
+            undelete: Undelete::default(),
+            overlaps: Overlaps::default(),
+            wipes: faults.wipe.is_some(),
+            voters: count,
+            only_voter: None,
+            booked: vec![u64::MAX; count],
+            clients: 0,
+        }
+    }
+
     /// Runs the workloads of the scenario's mix under its faults, and then injects the faults that need a healthy cluster.
     fn run(&mut self, seed: u64, print: bool) -> Outcome {
         let ledger = self.has(Part::Transactions).then(|| self.plan_transactions());
@@ -183,12 +212,15 @@ impl Cluster {
         self.restore_zookeeper(world, seed);
         self.move_replicas(world);
         self.reassign_replicas(world);
+        self.decommission_broker(world);
         self.move_metadata(world);
         self.add_security_admin(world);
         self.faults_for(world, if groups.is_some() { 4_000 } else { 12_000 }, ledger.as_ref());
         groups.iter().for_each(|groups| groups.end_faults(&self.scenario.oracle.borrow()));
         self.heal(world);
         let healed_at = world.now().at;
+        self.await_flip_repairs(world, ledger.as_ref());
+        self.await_undelete(world);
         self.finalize_upgrade(world);
         let snapshot = self.take_snapshot(world);
         let settle = |cluster: &mut Cluster, world: &mut Sim| {
@@ -221,11 +253,12 @@ impl Cluster {
         if self.has(Part::ZooKeeper) {
             self.leave_to_kafka(world);
         }
-        Outcome { hash: outcome.hash ^ world.trace.hash().rotate_left(1), ..outcome }
+        Outcome { hash: outcome.hash ^ world.trace.hash().rotate_left(1), overlaps: self.overlaps, ..outcome }
     }
 
     fn boot(&mut self, groups: Option<&Groups>, print: bool) -> Sim {
         let mut settings = Vec::from_iter(self.damage.as_mut().map(Damage::settings));
+        settings.extend(self.flips.as_ref().map(Flips::settings));
         let count = self.count();
         settings.extend(groups.into_iter().flat_map(|groups| groups.settings(&mut self.scenario.rng, count)));
         settings.extend(self.balancer_settings());
@@ -266,7 +299,7 @@ impl Cluster {
         for topic in &mut self.scenario.topics {
             let rng = &mut self.scenario.rng;
             topic.replicas = replicas;
-            let alone = rng.one_in(4) && !self.wipes && !self.directories.is_lost;
+            let alone = rng.one_in(4) && !self.wipes && !self.directories.is_lost && self.flips.is_none();
             if alone {
                 topic.configs.push(("min.insync.replicas".to_owned(), "1".to_owned()));
             }
@@ -451,10 +484,13 @@ impl Cluster {
             self.directory_fault(world);
             self.congest_directory(world);
             self.damage_fault(world);
+            self.flip_bit(world, ledger);
+            self.undelete_topic(world);
             self.step_clock(world);
             self.bucket_fault(world);
             self.backup_fault(world, ledger);
             self.upgrade_one(world);
+            self.note_overlaps(world);
             self.book_starts(world);
         }
     }
@@ -595,8 +631,7 @@ impl Cluster {
         let is_full = self.scenario.rng.one_in(2);
         disk.set_capacity_bytes(if is_full { used + self.scenario.rng.below(2000) } else { u64::MAX });
         let process = &world.processes[victim];
-        let is_any_full =
-            process.program.disks.iter().any(|disk| disk.space().is_ok_and(|space| space.total_bytes < 1 << 40));
+        let is_any_full = process.program.disks.iter().any(is_limited);
         self.scenario.oracle.borrow_mut().set_full_disk(world.now().at, is_any_full.then(|| (victim, process.ends())));
     }
 
@@ -757,6 +792,11 @@ impl Cluster {
         }
         oracle.check_end();
     }
+}
+
+/// Whether the disk is full, or nearly so.
+fn is_limited(disk: &MemoryDisk) -> bool {
+    disk.space().is_ok_and(|space| space.total_bytes < 1 << 40)
 }
 
 fn node(process: usize) -> NodeId {

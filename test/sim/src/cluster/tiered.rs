@@ -17,7 +17,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use types::{Offset, Rng, Text};
 
-const GRACE: &str = "vltava.remote.deletion.grace.ms";
+pub(super) const GRACE: &str = "vltava.remote.deletion.grace.ms";
 
 pub fn run(mut scenario: Scenario, seed: u64, print: bool) -> Outcome {
     let rng = &mut scenario.rng;
@@ -27,18 +27,7 @@ pub fn run(mut scenario: Scenario, seed: u64, print: bool) -> Outcome {
     let directories = Directories::draw(seed, count, &mut faults, true);
     let settings = settings(rng, count);
     scenario.hosts = (0..count).map(Sim::host).collect();
-    let (wipes, booked) = (faults.wipe.is_some(), vec![u64::MAX; count]);
-    let mut cluster = Cluster {
-        scenario,
-        faults,
-        directories,
-        damage: None,
-        wipes,
-        voters: count,
-        only_voter: None,
-        booked,
-        clients: 0,
-    };
+    let mut cluster = Cluster::new(scenario, faults, directories);
     let world = &mut cluster.world_with(print, &settings);
     let (bucket, layout) = attach_bucket(world, &mut cluster.scenario.rng, 1);
     for process in &mut world.processes {

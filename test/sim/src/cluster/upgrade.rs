@@ -108,17 +108,7 @@ pub(super) fn cluster(seed: u64, kind: Kind) -> Cluster {
         wipe: None,
     };
     let directories = Directories::draw(seed, NODES, &mut faults, true);
-    Cluster {
-        scenario,
-        faults,
-        directories,
-        damage: None,
-        wipes: false,
-        voters: NODES,
-        only_voter: None,
-        booked: vec![u64::MAX; NODES],
-        clients: 0,
-    }
+    Cluster::new(scenario, faults, directories)
 }
 
 impl Cluster {

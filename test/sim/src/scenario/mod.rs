@@ -9,7 +9,7 @@ use crate::actor::Actor;
 use crate::actors::{Administrator, Auditor, GroupMember, NewTopic, Sender, SharedOracle, options, poll_interval_ms};
 use crate::broker::BrokerProgram;
 use crate::cluster;
-use crate::mix::{Mix, Part};
+use crate::mix::{Mix, Overlaps, Part};
 use crate::node::Crash;
 use crate::oracle::{Counts, Nature, Oracle, Promise, Reading};
 use crate::world::World;
@@ -67,6 +67,8 @@ pub enum Kind {
     Tiered,
     /// As `Cluster`, with a random subset of all workloads.
     Combined,
+    /// Those `Combined` runs in which bits flip during the other faults, and also in the fields that no checksum covers.
+    Damage,
     /// As `Cluster`, on five brokers that heal and balance themselves.
     Balancer,
     /// One node of a cluster has a permanent fault, during which clients must be served and health must be true.
@@ -75,7 +77,7 @@ pub enum Kind {
 
 impl Kind {
     /// Every kind, with its name on the command line.
-    pub const ALL: [(Kind, &str); 18] = [
+    pub const ALL: [(Kind, &str); 19] = [
         (Kind::Calm, "calm"),
         (Kind::Kills, "kill"),
         (Kind::PowerLosses, "power"),
@@ -92,6 +94,7 @@ impl Kind {
         (Kind::Groups, "groups"),
         (Kind::Tiered, "tiered"),
         (Kind::Combined, "combined"),
+        (Kind::Damage, "damage"),
         (Kind::Balancer, "balancer"),
         (Kind::Liveness, "liveness"),
     ];
@@ -120,6 +123,9 @@ impl Kind {
             Kind::Groups => Mix::of(&[Part::Groups]),
             Kind::Tiered => Mix::of(&[Part::Tiering]),
             Kind::Combined => Mix::draw(rng),
+            Kind::Damage => std::iter::repeat_with(|| Mix::draw(rng))
+                .find(|mix| cluster::allows_flips(*mix))
+                .expect("it is endless"),
             Kind::Balancer => Mix::of(&[Part::Records, Part::Balancing]).with(Part::Transactions, rng.one_in(3)),
             Kind::Liveness => Mix::of(&[Part::Records]).with(Part::ZooKeeper, rng.one_in(7)),
         }
@@ -138,6 +144,7 @@ impl Kind {
 pub struct Outcome {
     pub kind: Kind,
     pub mix: Mix,
+    pub overlaps: Overlaps,
     pub counts: Counts,
     pub hash: u64,
 }
@@ -212,7 +219,8 @@ pub fn run(seed: u64, kind: Option<Kind>, print: bool) -> Outcome {
 impl Scenario {
     pub fn outcome(&self, world: &Sim) -> Outcome {
         let oracle = self.oracle.borrow();
-        Outcome { kind: self.kind, mix: self.mix, counts: oracle.counts, hash: oracle.hash() ^ world.trace.hash() }
+        let (hash, overlaps) = (oracle.hash() ^ world.trace.hash(), Overlaps::default());
+        Outcome { kind: self.kind, mix: self.mix, overlaps, counts: oracle.counts, hash }
     }
 
     fn plan_topics(&mut self) {
@@ -327,11 +335,13 @@ impl Scenario {
             }
             let options = self.producer_options();
             let sender = Sender::new(number, options, self.oracle.clone(), topics, self.rng.next_u64());
-            world.add_actor(Box::new(if matches!(self.kind, Kind::Cluster | Kind::Combined | Kind::Balancer) {
-                sender.lasting()
-            } else {
-                sender
-            }));
+            world.add_actor(Box::new(
+                if matches!(self.kind, Kind::Cluster | Kind::Combined | Kind::Damage | Kind::Balancer) {
+                    sender.lasting()
+                } else {
+                    sender
+                },
+            ));
         }
         for group in 0..self.rng.below(3) {
             let id = Text::from(format!("g{group}"));
@@ -386,7 +396,8 @@ impl Scenario {
             acks,
             // A record acknowledged only by the leader may be lost with it, which leaves a gap in the sequence numbers.
             idempotent: idempotent
-                && (!matches!(self.kind, Kind::Cluster | Kind::Combined | Kind::Balancer) || acks == Acks::All),
+                && (!matches!(self.kind, Kind::Cluster | Kind::Combined | Kind::Damage | Kind::Balancer)
+                    || acks == Acks::All),
             linger_ms: rng.below(20),
             batch_bytes: usize::try_from(200 + rng.below(2000)).expect("small"),
             delivery_timeout_ms: 15_000 + rng.below(10_000),
@@ -532,6 +543,7 @@ impl Scenario {
             | Kind::Groups
             | Kind::Tiered
             | Kind::Combined
+            | Kind::Damage
             | Kind::Balancer
             | Kind::Liveness => None,
         };

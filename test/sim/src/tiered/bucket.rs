@@ -108,6 +108,10 @@ impl FaultyBucket {
         self.state().damaged.keys().any(|key| partition_of(key) == partition)
     }
 
+    pub fn has_damaged_any(&self) -> bool {
+        !self.state().damaged.is_empty()
+    }
+
     /// Counts the log messages that show a path.
     pub fn note_message(&self, text: &str) {
         if text.contains("are in remote storage") && text.contains("continuing") {

@@ -10,7 +10,7 @@ mod zookeeper;
 use crate::actor::{Actor, ActorInput, ActorOutput, LinkId};
 use crate::clock::Clock;
 use crate::network::{Arrival, Caller, End, Network, Place};
-use crate::node::{ConnId, InputOf, Node, OutputOf, Program, Ticket};
+use crate::node::{ConnId, Crash, InputOf, Node, OutputOf, Program, Ticket};
 use crate::schedule::Schedule;
 use crate::trace::Trace;
 use std::collections::{BTreeMap, VecDeque};
@@ -133,6 +133,8 @@ struct ShardRoom<N: Node> {
 pub struct Process<P: Program> {
     pub program: P,
     run: u64,
+    /// How it last exited.
+    pub ended_by: Option<Crash>,
     clock: Clock,
     /// None of its threads run before this time, including those of jobs.
     paused_until: Instant,
@@ -156,6 +158,11 @@ impl<P: Program> Process<P> {
     #[must_use]
     pub fn is_stopping(&self) -> bool {
         self.is_stopping
+    }
+
+    #[must_use]
+    pub fn clock(&self) -> Clock {
+        self.clock
     }
 
     /// How often it has exited.
@@ -201,6 +208,7 @@ impl<P: Program, A: Actor> World<P, A> {
         let idle = |program| Process {
             program,
             run: 0,
+            ended_by: None,
             clock: Clock::default(),
             paused_until: Instant(0),
             is_stopping: false,

@@ -49,6 +49,11 @@ impl<P: Program, A: Actor> World<P, A> {
         }
     }
 
+    #[must_use]
+    pub fn has_cuts(&self) -> bool {
+        !self.network.cuts.is_empty()
+    }
+
     /// Heals all network partitions.
     pub fn heal_all(&mut self) {
         for (from, to) in self.network.cuts.keys().copied().collect::<Vec<_>>() {

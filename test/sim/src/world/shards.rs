@@ -57,6 +57,7 @@ impl<P: Program, A: Actor> World<P, A> {
         self.trace.say(self.at, format_args!("process {process} ends: {crash:?}"));
         let server = &mut self.processes[process];
         server.run += 1;
+        server.ended_by = Some(crash);
         server.shards.clear();
         server.lanes.clear();
         server.frozen_jobs.clear();

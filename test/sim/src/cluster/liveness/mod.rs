@@ -86,17 +86,9 @@ pub fn run(mut scenario: Scenario, seed: u64, print: bool) -> Outcome {
 /// Its faults are those of the prelude.
 fn cluster(scenario: Scenario, plan: &Plan, seed: u64) -> Cluster {
     let (power, full, wipe) = (Power::Stays, None, None);
-    Cluster {
-        scenario,
-        faults: Faults { kills: true, stops: false, power, cuts: true, clocks: false, pauses: true, full, wipe },
-        directories: Directories::sound(seed, vec![plan.directories; plan.nodes]),
-        damage: None,
-        wipes: false,
-        voters: plan.voters,
-        only_voter: None,
-        booked: vec![u64::MAX; plan.nodes],
-        clients: 1,
-    }
+    let faults = Faults { kills: true, stops: false, power, cuts: true, clocks: false, pauses: true, full, wipe };
+    let directories = Directories::sound(seed, vec![plan.directories; plan.nodes]);
+    Cluster { voters: plan.voters, clients: 1, ..Cluster::new(scenario, faults, directories) }
 }
 
 impl Liveness {
