@@ -2,6 +2,7 @@
 
 mod codegen;
 mod dist;
+mod planted;
 mod suites;
 mod test;
 mod tidy;
@@ -12,6 +13,7 @@ const USAGE: &str = "usage: cargo xtask COMMAND [OPTIONS]
 
   test [FILTER|OPTIONS]   run some tests, or a tier; see test --help
   sim [OPTIONS]           run simulation seeds; see test/sim/README.md
+  planted [NAME...]       count the seeds that find each planted bug
   fuzz [OPTIONS]          run the fuzz targets: --seconds N, or --case N
   tidy                    check dependency rules, generated code and style
   codegen [--check]       generate the protocol messages from their schemas
@@ -45,6 +47,7 @@ fn main() -> ExitCode {
         "dist" => dist::run(options),
         "test" => test::run(options),
         "sim" => suites::sim(options),
+        "planted" => planted::run(options),
         "fuzz" => suites::fuzz(options),
         "compare" => suites::compare(options),
         "bench" => suites::bench(options),

@@ -105,6 +105,7 @@ const LONG: Tier = Tier {
         r#""$BIN"/../release/vltava-sim --kind all --seconds 400"#,
         r#""$BIN"/../release/vltava-sim --kind combined --count 2000"#,
         r#""$BIN"/../release/vltava-sim --kind liveness --count 2000"#,
+        "cargo xtask planted",
     ],
 };
 

@@ -19,6 +19,7 @@ pub fn run(options: &[String]) -> Result<(), String> {
     findings.extend(features::check()?);
     findings.extend(style::check(&sources));
     findings.extend(crate::codegen::run(&["--check".to_owned()]).err());
+    findings.extend(crate::planted::check().err());
     if findings.is_empty() {
         return Ok(());
     }
