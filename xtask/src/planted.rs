@@ -11,6 +11,8 @@ use std::sync::Mutex;
 const USAGE: &str = "usage: cargo xtask planted [--seeds N] [NAME...]";
 const LIST: &str = "test/sim/planted.txt";
 const SEEDS_DEFAULT: u64 = 300;
+/// Lists the files of the copy.
+const COPIED: &str = "copied.txt";
 const VARIABLE: &str = "VLTAVA_PLANTED";
 /// Every crate of the core depends on this one.
 const SWITCH_FILE: &str = "pure/types/src/lib.rs";
@@ -95,6 +97,11 @@ fn build(bugs: &[Bug]) -> Result<PathBuf, String> {
     let (planted, home) = (plant(bugs)?, root().join("target/planted"));
     let listing = command("git").args(["ls-files", "--cached", "--others", "--exclude-standard"]).output();
     let listing = listing.map_err(|error| format!("cannot start git: {error}"))?.stdout;
+    // A module that has moved would exist twice.
+    for gone in read(&home.join(COPIED)).unwrap_or_default().lines().filter(|path| !root().join(path).is_file()) {
+        drop(fs::remove_file(home.join(gone)));
+    }
+    update(&home.join(COPIED), &listing).map_err(|error| format!("{COPIED}: {error}"))?;
     for path in String::from_utf8_lossy(&listing).lines().filter(|path| root().join(path).is_file()) {
         let bytes = planted.get(path).map_or_else(|| fs::read(root().join(path)), |text| Ok(text.clone().into()));
         bytes.and_then(|bytes| update(&home.join(path), &bytes)).map_err(|error| format!("{path}: {error}"))?;
@@ -119,7 +126,12 @@ fn search(simulator: &Path, bug: &Bug, seeds: u64) -> Result<bool, String> {
         let output = run.output().map_err(|error| format!("cannot start the simulator: {error}"))?;
         let text = String::from_utf8_lossy(&output.stdout);
         let reason = text.lines().find_map(|line| Some(line.split_once("# ")?.1.chars().take(160).collect::<String>()));
-        Ok::<_, String>(reason)
+        match reason {
+            None if !output.status.success() => {
+                Err(format!("seed {seed} of {} ended with {}", bug.name, output.status))
+            }
+            reason => Ok(reason),
+        }
     };
     for seed in 1..=seeds {
         if let Some(reason) = failure(seed, bug.name)?

@@ -151,8 +151,13 @@ impl Overlaps {
         in_effect.parts().for_each(|part| self.0[part as usize].0 |= in_effect.0);
     }
 
+    #[must_use]
+    pub fn has(self, first: Part, second: Part) -> bool {
+        self.0[first as usize].has(second)
+    }
+
     fn pairs(self) -> impl Iterator<Item = (Part, Part)> {
-        Mix::of(&Part::ALL).pairs().filter(move |(first, second)| self.0[*first as usize].has(*second))
+        Mix::of(&Part::ALL).pairs().filter(move |(first, second)| self.has(*first, *second))
     }
 }
 

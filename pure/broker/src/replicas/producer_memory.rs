@@ -22,7 +22,7 @@ pub(super) struct ProducerMemory {
     partitions: BTreeMap<TopicPartition, Usage>,
     topics: BTreeMap<TopicId, Usage>,
     /// The bytes that each application has added to topics beyond their share. It is cleared when the pool is no longer scarce,
-    /// and each time that idle producers have had time to expire.
+    /// and each time that idle producers have had time to expire, unless the pool exceeds its size by the reserve.
     reserve_used: BTreeMap<Application, usize>,
     reserve_since: Instant,
 }
@@ -102,7 +102,8 @@ impl ProducerMemory {
             return Ok(Room::Pool);
         };
         let (now, expiry_ms) = (context.now.at, context.settings.unsigned("producer.id.expiration.ms"));
-        if self.reserve_used.is_empty() || now.ms_since(self.reserve_since) >= expiry_ms {
+        let has_room = budget.used(POOL) < budget.max(POOL) + fair_share::reserve(budget, POOL);
+        if self.reserve_used.is_empty() || has_room && now.ms_since(self.reserve_since) >= expiry_ms {
             (self.reserve_used, self.reserve_since) = (BTreeMap::new(), now);
         }
         let reserve = fair_share::reserve(budget, POOL) / shards;

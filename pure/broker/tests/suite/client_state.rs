@@ -177,7 +177,9 @@ fn another_application_can_start_in_a_topic_that_is_flooded_with_producer_ids() 
 #[test]
 fn an_application_regains_its_reserve_when_its_producers_expire_during_a_flood() {
     let mut subject = Subject::new();
-    let _flood = subject.world.fill_pool(Pool::Producers);
+    let mut flood = subject.world.fill_pool(Pool::Producers);
+    let full = flood.bytes();
+    flood.resize(full * 9 / 10);
     let admitted =
         |subject: &mut Subject, first| (first..).take_while(|id| subject.send("flood", *id, 0).is_ok()).count();
     let known = i64::try_from(admitted(&mut subject, 0)).unwrap();
@@ -187,6 +189,11 @@ fn an_application_regains_its_reserve_when_its_producers_expire_during_a_flood()
     assert_eq!(admitted(&mut subject, 1000), 0);
     subject.world.sleep_ms(25_000);
     assert_eq!(admitted(&mut subject, 2000), 10);
+    flood.resize(full * 2);
+    subject.world.sleep_ms(25_000);
+    (0..known).for_each(|id| assert!(subject.send("flood", id, 2).is_ok()));
+    subject.world.sleep_ms(40_000);
+    assert_eq!(admitted(&mut subject, 3000), 0, "the pool does not grow without limit");
 }
 
 #[test]

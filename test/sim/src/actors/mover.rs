@@ -22,6 +22,8 @@ pub struct Mover {
     topics: Vec<Text>,
     /// DescribeLogDirs requests in flight by id: the broker and the send time.
     in_flight: BTreeMap<u64, (NodeId, Instant)>,
+    /// The moves in flight on a broker whose directories a decommission may have cordoned.
+    cordoned: BTreeSet<u64>,
     next_act: Instant,
 }
 
@@ -35,6 +37,7 @@ impl Mover {
             nodes,
             topics,
             in_flight: BTreeMap::new(),
+            cordoned: BTreeSet::new(),
             next_act: Instant(0),
         }
     }
@@ -65,7 +68,10 @@ impl Mover {
         topic.partitions = (0..6).filter(|_| self.rng.one_in(3)).collect();
         let wanted = AlterReplicaLogDir { path: Text::from_static(path), topics: vec![topic], ..Default::default() };
         let request = AlterReplicaLogDirsRequest { dirs: vec![wanted], ..Default::default() };
-        self.host.engine.send(now.at, Target::Node(node), request, TIMEOUT_MS);
+        let number = self.host.engine.send(now.at, Target::Node(node), request, TIMEOUT_MS);
+        if self.nodes.last() == Some(&node) && self.oracle.borrow().subjects.contains(&super::decommissioner::SUBJECT) {
+            self.cordoned.insert(number);
+        }
     }
 
     fn handle_responses(&mut self) {
@@ -75,7 +81,7 @@ impl Mover {
                     self.places(node, sent_at, &response);
                 }
                 (_, Ok(Response::AlterReplicaLogDirs(response))) => {
-                    check_response(&response, self.oracle.borrow().subjects.contains(&super::decommissioner::SUBJECT));
+                    check_response(&response, self.cordoned.remove(&number));
                 }
                 (_, Ok(_) | Err(_)) => {}
             }
@@ -113,8 +119,7 @@ impl Mover {
     }
 }
 
-/// A move may be rejected: its replica may be deleted, loading, offline or completing another move. A decommission cordons
-/// the directories of its broker.
+/// A move may be rejected: its replica may be deleted, loading, offline or completing another move.
 fn check_response(response: &AlterReplicaLogDirsResponse, may_be_cordoned: bool) {
     let known = [
         ErrorCode::NONE,

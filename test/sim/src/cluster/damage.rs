@@ -16,8 +16,8 @@ use types::{Instant, Rng};
 const SALT: u64 = 0x0072_6f74;
 const SCRUB_INTERVAL_MS_MAX: u64 = 3500;
 pub(super) const SCRUB_INTERVAL: &str = "vltava.log.scrub.interval.ms";
-/// The base offset, the length and the leader epoch come before this byte of a batch.
-pub(super) const CHECKED_FROM: usize = 16;
+/// The bytes of a batch after its base offset, its length and its leader epoch.
+pub(super) const CHECKED: Range<usize> = 16..usize::MAX;
 const START_OFFSETS: &str = "log-start-offset-checkpoint";
 const ROOT_FILES: [&str; 3] = ["meta.properties", ".vltava_state", "recovery-point-offset-checkpoint"];
 
@@ -144,7 +144,7 @@ impl Damage {
         segment: Segment,
         is_wanted: impl Fn(i64) -> bool,
     ) -> Option<Flip> {
-        self.flip_within(world, (process, segment), CHECKED_FROM..usize::MAX, is_wanted)
+        self.flip_within(world, (process, segment), CHECKED, is_wanted)
     }
 
     /// Flips a bit in these bytes of a batch.
@@ -177,6 +177,11 @@ impl Damage {
 impl Flip {
     pub fn is_on(&self, root: &str) -> bool {
         self.disk.describe("") == root
+    }
+
+    /// Whether a segment has the damaged batch.
+    pub fn is_in(&self, segment: &[u8]) -> bool {
+        Batches::new(segment).map_while(Result::ok).any(|(_, batch)| batch == self.damaged)
     }
 
     pub fn remains(&self) -> bool {

@@ -50,7 +50,9 @@ impl Cluster {
         self.crash_one(world, victim, Crash::PowerLoss);
         world.trace.say(world.now().at, format_args!("the disk of process {victim} is lost"));
         self.flips.iter_mut().for_each(|flips| flips.forget(None));
-        self.overlaps.add(self.in_effect(world).with(Part::LostDisk, true));
+        if !self.scenario.oracle.borrow().is_healing {
+            self.overlaps.add(self.in_effect(world).with(Part::LostDisk, true));
+        }
         let first_disk = MemoryDisk::new(self.scenario.rng.next_u64());
         world.processes[victim].program.disks = self.directories.of(victim, first_disk);
     }

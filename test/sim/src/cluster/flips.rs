@@ -3,19 +3,27 @@
 //!
 //! Uses its own random stream, so that other scenarios do not change.
 
-use super::damage::{CHECKED_FROM, Damage, Flip, SCRUB_INTERVAL, Segment};
+use super::damage::{CHECKED, Damage, Flip, SCRUB_INTERVAL, Segment};
 use super::{Cluster, Faults, Power, RECOVERY_MS};
 use crate::ledger::SharedLedger;
 use crate::mix::{Mix, Part};
 use crate::scenario::{Kind, Scenario, Sim};
 use log::MemoryDisk;
-use record::Batches;
+use record::{Batches, Header};
 use std::collections::BTreeSet;
+use std::ops::Range;
 use types::Rng;
 
 const SALT: u64 = 0x666c_6970;
-/// The byte of a batch at which its length begins, after the base offset.
-const LENGTH_AT: usize = 8;
+/// Positions in a batch.
+const BASE_OFFSET: Range<usize> = 0..8;
+const LENGTH: Range<usize> = 8..12;
+const EPOCH: Range<usize> = 12..16;
+const RESTARTS: [Part; 6] =
+    [Part::Kills, Part::Stops, Part::PowerLoss, Part::LostDisk, Part::FailedDirectory, Part::FullDisk];
+
+/// Its path and its content.
+type File = (String, Vec<u8>);
 
 pub(super) struct Flips {
     damage: Damage,
@@ -33,7 +41,10 @@ impl Flips {
     /// `loses_directory` is the process that will lose one.
     pub fn draw(scenario: &Scenario, seed: u64, faults: &Faults, loses_directory: Option<usize>) -> Option<Flips> {
         let (mut damage, count) = (Damage(Rng::new(seed ^ SALT)), scenario.hosts.len());
-        let is_drawn = scenario.kind == Kind::Damage || scenario.kind == Kind::Combined && damage.0.one_in(3);
+        let is_drawn = match scenario.kind {
+            Kind::Combined => Damage::draw(seed, count).is_none() && damage.0.one_in(2),
+            kind => kind.always_flips(),
+        };
         // A second machine that loses records could have had the only other copy (F1).
         let unsynced = if let Power::GoesAt(process) = faults.power { Some(process) } else { None };
         let victim = faults.wipe.or(loses_directory).or(unsynced).unwrap_or_else(|| damage.below(count));
@@ -58,28 +69,31 @@ impl Flips {
 
 impl Cluster {
     pub(super) fn flip_bit(&mut self, world: &mut Sim, ledger: Option<&SharedLedger>) {
+        // If replicas restart, they cannot show that a batch which only the victim has was uncommitted (F1).
+        let needs_copy = RESTARTS.into_iter().any(|part| self.has(part));
         let Some(Flips { damage, victim, all, .. }) = &mut self.flips else { return };
-        let Some(segment) = damage.pick(world, *victim, |_| true).filter(|_| damage.0.one_in(2)) else { return };
-        let oracle = self.scenario.oracle.borrow();
-        let topic = segment.path.split_once('/').and_then(|(name, _)| name.rsplit_once('-')).map_or("", |it| it.0);
-        let nature = oracle.natures.get(topic).filter(|_| !super::exactly_once::TOPICS.contains(&topic));
-        // The fields outside the checksum can mislead a consumer (F17), and a base offset can move within a gap (F7).
-        let has_consumers = !topic.starts_with("__") && (nature.is_none() || !oracle.group_topics.is_empty());
-        let may_have_gaps = nature.is_none_or(|nature| nature.compacted);
-        drop(oracle);
-        let range = match self.scenario.kind != Kind::Damage || has_consumers || damage.0.one_in(2) {
-            true => CHECKED_FROM..usize::MAX,
-            false if may_have_gaps => LENGTH_AT..CHECKED_FROM,
-            false => 0..CHECKED_FROM,
-        };
-        let mut copied = copied_offsets(world, *victim, &segment);
-        // After a power loss, nothing contradicts the leader epoch of the last batch (F20).
-        if range.end == CHECKED_FROM && self.faults.power != Power::Stays {
-            let last = Batches::new(&segment.bytes).map_while(Result::ok).last();
-            copied.retain(|offset| last.is_none_or(|(header, _)| header.base_offset.0 != *offset));
+        let others = segments_of_others(world, *victim);
+        for flip in all.iter() {
+            let is_copy = |(path, bytes): &&File| directory(path) == directory(&flip.path) && flip.is_in(bytes);
+            let copy = others.iter().find(is_copy).map(|(path, _)| path);
+            assert_eq!(copy, None, "another replica has copied a damaged batch of {}", flip.path);
         }
-        all.extend(damage.flip_within(world, (*victim, segment), range, |offset| copied.contains(&offset)));
-        self.expect_damage(ledger, true);
+        let Some(segment) = damage.pick(world, *victim, |_| true).filter(|_| damage.0.one_in(2)) else { return };
+        let fields = fields(&self.scenario, &segment);
+        let range = fields[damage.below(fields.len())].clone();
+        let same_log = others.iter().filter(|(path, _)| directory(path) == directory(&segment.path));
+        let copies = BTreeSet::from_iter(same_log.flat_map(|(_, bytes)| batches(bytes)).map(|(_, batch)| batch));
+        let mut wanted = Vec::from_iter(batches(&segment.bytes).map(|(header, batch)| (header.base_offset.0, batch)));
+        // Nothing contradicts the epoch of a last batch that a power loss finds unsynced (F20).
+        if range == EPOCH && matches!(self.faults.power, Power::GoesAt(_)) && is_newest(world, *victim, &segment) {
+            wanted.pop();
+        }
+        wanted.retain(|(_, batch)| copies.contains(batch) || !needs_copy && record::crc_matches(batch));
+        let wanted = BTreeSet::from_iter(wanted.into_iter().map(|(offset, _)| offset));
+        if let Some(flip) = damage.flip_within(world, (*victim, segment), range, |offset| wanted.contains(&offset)) {
+            all.push(flip);
+            self.expect_damage(ledger, true);
+        }
     }
 
     /// After the other faults have ended. A restart begins the wait for the first scrub again.
@@ -89,16 +103,35 @@ impl Cluster {
     }
 }
 
-/// The batches of which another process has the same bytes. Any other may be the only copy (F1).
-fn copied_offsets(world: &Sim, victim: usize, segment: &Segment) -> BTreeSet<i64> {
-    let directory = segment.path.split_inclusive('/').next().unwrap_or_default();
+/// The parts of a batch in which a bit may flip. Those outside the checksum can mislead a consumer (F17), and a base offset can
+/// move within a gap (F7).
+fn fields(scenario: &Scenario, segment: &Segment) -> &'static [Range<usize>] {
+    let (oracle, topic) = (scenario.oracle.borrow(), directory(&segment.path).rsplit_once('-').map_or("", |it| it.0));
+    let nature = oracle.natures.get(topic).filter(|_| !super::exactly_once::TOPICS.contains(&topic));
+    let has_consumers = !topic.starts_with("__") && (nature.is_none() || !oracle.group_topics.is_empty());
+    match nature {
+        _ if scenario.kind != Kind::Headers || has_consumers => &[CHECKED],
+        Some(nature) if !nature.compacted => &[CHECKED, BASE_OFFSET, LENGTH, EPOCH],
+        Some(_) | None => &[CHECKED, LENGTH, EPOCH],
+    }
+}
+
+fn segments_of_others(world: &Sim, victim: usize) -> Vec<File> {
     let others = world.processes.iter().enumerate().filter(|(process, _)| *process != victim);
-    let mut files = Vec::from_iter(others.flat_map(|(_, it)| &it.program.disks).flat_map(MemoryDisk::files));
-    files.retain(|(path, _)| path.starts_with(directory) && path.ends_with(".log"));
-    let batches = |bytes| Batches::new(bytes).map_while(Result::ok);
-    let copies = BTreeSet::from_iter(files.iter().flat_map(|(_, bytes)| batches(bytes)).map(|(_, batch)| batch));
-    batches(&segment.bytes)
-        .filter(|(_, batch)| copies.contains(batch))
-        .map(|(header, _)| header.base_offset.0)
-        .collect()
+    let files = others.flat_map(|(_, it)| &it.program.disks).flat_map(MemoryDisk::files);
+    files.filter(|(path, _)| path.ends_with(".log")).collect()
+}
+
+fn is_newest(world: &Sim, victim: usize, segment: &Segment) -> bool {
+    let files = world.processes[victim].program.disks.iter().flat_map(MemoryDisk::files);
+    let mut segments = files.filter(|(path, bytes)| path.ends_with(".log") && !bytes.is_empty());
+    segments.all(|(path, _)| directory(&path) != directory(&segment.path) || path <= segment.path)
+}
+
+fn directory(path: &str) -> &str {
+    path.split_once('/').map_or("", |(directory, _)| directory)
+}
+
+fn batches(bytes: &[u8]) -> impl Iterator<Item = (Header, &[u8])> {
+    Batches::new(bytes).map_while(Result::ok)
 }

@@ -25,7 +25,10 @@ impl Cluster {
         let (oracle, processes) = (self.scenario.oracle.borrow(), &world.processes);
         let is_down = |crash| processes.iter().any(|it| !it.is_up() && it.ended_by == Some(crash));
         let disks = || processes.iter().flat_map(|it| &it.program.disks);
-        let is_adding_replicas = oracle.replica_counts.values().any(|count| *count > 3);
+        // A replica that is being added does not show its cause, so it counts only in a run with one possible cause.
+        let causes = [Part::Reassignments, Part::Balancing, Part::Decommission].map(|part| usize::from(self.has(part)));
+        let is_adding_replicas =
+            causes.iter().sum::<usize>() == 1 && oracle.replica_counts.values().any(|count| *count > 3);
         let is_moving = || disks().flat_map(|disk| disk.list("").unwrap_or_default()).any(|it| it.ends_with("-future"));
         let parts = [
             (Part::Reassignments, is_adding_replicas),
@@ -44,7 +47,7 @@ impl Cluster {
             (Part::FailedDirectory, self.directories.fails()),
             (Part::Congestion, disks().any(Disk::is_congested)),
             (Part::Damage, self.flips.as_ref().is_some_and(|flips| flips.remaining().is_some())),
-            (Part::ObjectDamage, bucket(world).is_some_and(|it| it.has_damaged_any())),
+            (Part::ObjectDamage, bucket(world).is_some_and(|it| it.has_damage_now())),
         ];
         let all = parts.into_iter().fold(Mix::of(&CONTINUOUS), |mix, (part, is_on)| mix.with(part, is_on));
         all.and(self.scenario.mix)

@@ -33,7 +33,7 @@ impl Undelete {
     /// A copy leaves damaged objects out, and older nodes adopt none.
     pub fn draw(Scenario { kind, mix, .. }: &Scenario, seed: u64) -> Undelete {
         let mut rng = Rng::new(seed ^ SALT);
-        let is_possible = matches!(kind, Kind::Combined | Kind::Damage)
+        let is_possible = matches!(kind, Kind::Combined | Kind::Damage | Kind::Headers)
             && [Part::Records, Part::Tiering].into_iter().all(|part| mix.has(part))
             && ![Part::ObjectDamage, Part::Upgrade].into_iter().any(|part| mix.has(part));
         if is_possible && !rng.one_in(3) { Undelete::Planned(rng) } else { Undelete::Never }

@@ -67,8 +67,10 @@ pub enum Kind {
     Tiered,
     /// As `Cluster`, with a random subset of all workloads.
     Combined,
-    /// Those `Combined` runs in which bits flip during the other faults, and also in the fields that no checksum covers.
+    /// Those `Combined` runs in which bits flip during the other faults.
     Damage,
+    /// As `Damage`, also in the fields that no checksum covers.
+    Headers,
     /// As `Cluster`, on five brokers that heal and balance themselves.
     Balancer,
     /// One node of a cluster has a permanent fault, during which clients must be served and health must be true.
@@ -77,7 +79,7 @@ pub enum Kind {
 
 impl Kind {
     /// Every kind, with its name on the command line.
-    pub const ALL: [(Kind, &str); 19] = [
+    pub const ALL: [(Kind, &str); 20] = [
         (Kind::Calm, "calm"),
         (Kind::Kills, "kill"),
         (Kind::PowerLosses, "power"),
@@ -95,6 +97,7 @@ impl Kind {
         (Kind::Tiered, "tiered"),
         (Kind::Combined, "combined"),
         (Kind::Damage, "damage"),
+        (Kind::Headers, "headers"),
         (Kind::Balancer, "balancer"),
         (Kind::Liveness, "liveness"),
     ];
@@ -123,12 +126,16 @@ impl Kind {
             Kind::Groups => Mix::of(&[Part::Groups]),
             Kind::Tiered => Mix::of(&[Part::Tiering]),
             Kind::Combined => Mix::draw(rng),
-            Kind::Damage => std::iter::repeat_with(|| Mix::draw(rng))
+            Kind::Damage | Kind::Headers => std::iter::repeat_with(|| Mix::draw(rng))
                 .find(|mix| cluster::allows_flips(*mix))
                 .expect("it is endless"),
             Kind::Balancer => Mix::of(&[Part::Records, Part::Balancing]).with(Part::Transactions, rng.one_in(3)),
             Kind::Liveness => Mix::of(&[Part::Records]).with(Part::ZooKeeper, rng.one_in(7)),
         }
+    }
+
+    pub(crate) fn always_flips(self) -> bool {
+        matches!(self, Kind::Damage | Kind::Headers)
     }
 
     /// The command-line flag that selects this kind.
@@ -336,7 +343,7 @@ impl Scenario {
             let options = self.producer_options();
             let sender = Sender::new(number, options, self.oracle.clone(), topics, self.rng.next_u64());
             world.add_actor(Box::new(
-                if matches!(self.kind, Kind::Cluster | Kind::Combined | Kind::Damage | Kind::Balancer) {
+                if matches!(self.kind, Kind::Cluster | Kind::Combined | Kind::Damage | Kind::Headers | Kind::Balancer) {
                     sender.lasting()
                 } else {
                     sender
@@ -396,8 +403,10 @@ impl Scenario {
             acks,
             // A record acknowledged only by the leader may be lost with it, which leaves a gap in the sequence numbers.
             idempotent: idempotent
-                && (!matches!(self.kind, Kind::Cluster | Kind::Combined | Kind::Damage | Kind::Balancer)
-                    || acks == Acks::All),
+                && (!matches!(
+                    self.kind,
+                    Kind::Cluster | Kind::Combined | Kind::Damage | Kind::Headers | Kind::Balancer
+                ) || acks == Acks::All),
             linger_ms: rng.below(20),
             batch_bytes: usize::try_from(200 + rng.below(2000)).expect("small"),
             delivery_timeout_ms: 15_000 + rng.below(10_000),
@@ -544,6 +553,7 @@ impl Scenario {
             | Kind::Tiered
             | Kind::Combined
             | Kind::Damage
+            | Kind::Headers
             | Kind::Balancer
             | Kind::Liveness => None,
         };

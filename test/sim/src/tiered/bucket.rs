@@ -108,8 +108,10 @@ impl FaultyBucket {
         self.state().damaged.keys().any(|key| partition_of(key) == partition)
     }
 
-    pub fn has_damaged_any(&self) -> bool {
-        !self.state().damaged.is_empty()
+    /// A missing object does not count, because it may have been deleted since.
+    pub fn has_damage_now(&self) -> bool {
+        let objects = self.objects.objects();
+        self.state().damaged.iter().any(|(key, intact)| objects.get(key).is_some_and(|now| now != intact))
     }
 
     /// Counts the log messages that show a path.

@@ -1,6 +1,6 @@
 //! One seed of each kind, and enough to show that the rare paths are taken. `vltava-sim` runs fresh and regression seeds.
 
-use sim_suite::{Counts, Kind, attempt};
+use sim_suite::{Counts, Kind, Part, attempt};
 
 /// Seed 0 runs twice.
 fn run(kind: Kind, seed: u64) -> Counts {
@@ -41,4 +41,17 @@ fn remote_storage_invariants_hold_under_faults() {
         }
     }
     panic!("a path was never taken: {taken:?}");
+}
+
+#[test]
+fn flipped_bits_meet_network_partitions_and_undeletes() {
+    let mut missing = vec![Part::NetworkPartitions, Part::Undelete];
+    for seed in 1..100 {
+        let outcome = attempt(seed, Some(Kind::Damage), false, false).unwrap_or_else(|it| panic!("{}", it.line()));
+        missing.retain(|part| !outcome.overlaps.has(Part::Damage, *part));
+        if missing.is_empty() {
+            return;
+        }
+    }
+    panic!("no flipped bit met {missing:?}");
 }
