@@ -179,7 +179,7 @@ fn an_application_regains_its_reserve_when_its_producers_expire_during_a_flood()
     let mut subject = Subject::new();
     let mut flood = subject.world.fill_pool(Pool::Producers);
     let full = flood.bytes();
-    flood.resize(full * 9 / 10);
+    flood.resize(full * 86 / 100);
     let admitted =
         |subject: &mut Subject, first| (first..).take_while(|id| subject.send("flood", *id, 0).is_ok()).count();
     let known = i64::try_from(admitted(&mut subject, 0)).unwrap();

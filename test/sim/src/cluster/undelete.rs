@@ -51,15 +51,10 @@ impl Cluster {
         let copy = Arc::new(MemoryBucket::default());
         copy.objects().clone_from(&original.objects.objects());
         let Ok(restore) = Restore::plan_with(copy.clone(), Selection::default(), Options::default()) else { return };
-        let names = Vec::from_iter(
-            self.scenario
-                .topics
-                .iter()
-                .map(|it| &it.name)
-                .chain(&self.scenario.fleeting)
-                .filter(|name| !TOPICS.contains(&name.as_str()))
-                .cloned(),
-        );
+        let Scenario { topics, fleeting, mix, .. } = &self.scenario;
+        let mut names = Vec::from_iter(topics.iter().map(|it| &it.name).chain(fleeting).cloned());
+        let is_of_groups = |name: &str| mix.has(Part::Groups) && crate::groups::TOPICS.contains(&name);
+        names.retain(|name| !TOPICS.contains(&name.as_str()) && !is_of_groups(name));
         let Some((topic, partitions)) = choose(&restore, &names).filter(|_| rng.one_in(3)) else { return };
         let (id, unread) = (TopicId::random(rng), Unread::default());
         for source in &partitions {
