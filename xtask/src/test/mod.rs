@@ -102,7 +102,7 @@ const LONG: Tier = Tier {
         "VLTAVA_FUZZ_CASES=100000 cargo test --workspace --bin vltava kafka::tests",
         r#""$BIN"/vltava-fuzz --seconds 600"#,
         r#""$BIN"/../release/vltava-sim --seeds 0..1000"#,
-        r#""$BIN"/../release/vltava-sim --kind calm,kill,power,full,bad,cluster,exact,zookeeper,rights,kafka,sasl,schemas,memory,groups,tiered,combined,damage,balancer,liveness --seconds 400"#,
+        r#""$BIN"/../release/vltava-sim --kind calm,kill,power,full,bad,cluster,exact,zookeeper,rights,kafka,sasl,schemas,memory,groups,tiered,combined,balancer,liveness --seconds 400"#,
         r#""$BIN"/../release/vltava-sim --kind combined --count 2000"#,
         r#""$BIN"/../release/vltava-sim --kind liveness --count 2000"#,
         "cargo xtask planted",

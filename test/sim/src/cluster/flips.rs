@@ -41,16 +41,11 @@ impl Flips {
     /// `loses_directory` is the process that will lose one.
     pub fn draw(scenario: &Scenario, seed: u64, faults: &Faults, loses_directory: Option<usize>) -> Option<Flips> {
         let (mut damage, count) = (Damage(Rng::new(seed ^ SALT)), scenario.hosts.len());
-        let is_drawn = match scenario.kind {
-            Kind::Combined => Damage::draw(seed, count).is_none() && damage.0.one_in(2),
-            kind => kind.always_flips(),
-        };
         // A second machine that loses records could have had the only other copy (F1).
         let unsynced = if let Power::GoesAt(process) = faults.power { Some(process) } else { None };
         let victim = faults.wipe.or(loses_directory).or(unsynced).unwrap_or_else(|| damage.below(count));
         let scrub_interval_ms = 2_000 + damage.0.below(18_000);
-        let is_possible = allows_flips(scenario.mix) && count >= 3;
-        (is_drawn && is_possible).then_some(Flips { damage, victim, scrub_interval_ms, all: Vec::new() })
+        scenario.kind.flips_bits().then_some(Flips { damage, victim, scrub_interval_ms, all: Vec::new() })
     }
 
     pub fn settings(&self) -> (String, String) {

@@ -134,7 +134,7 @@ pub fn run(scenario: Scenario, seed: u64, print: bool) -> Outcome {
     let (count, voters) = match rng.below(16) {
         _ if mix.has(Part::Balancing) => (5, 3),
         0..5 if scenario.kind == Kind::Groups => (1, 1),
-        0 if !mix.has(Part::Reassignments) && !scenario.kind.always_flips() => (1, 1),
+        0 if !mix.has(Part::Reassignments) && !scenario.kind.flips_bits() => (1, 1),
         _ if has_groups => (3, 3),
         5..9 if mix.has(Part::Reassignments) => (4, 3),
         1 => (5, 5),

@@ -67,7 +67,7 @@ pub enum Kind {
     Tiered,
     /// As `Cluster`, with a random subset of all workloads.
     Combined,
-    /// Those `Combined` runs in which bits flip during the other faults.
+    /// As `Combined`, and bits flip during the other faults.
     Damage,
     /// As `Damage`, also in the fields that no checksum covers.
     Headers,
@@ -134,7 +134,7 @@ impl Kind {
         }
     }
 
-    pub(crate) fn always_flips(self) -> bool {
+    pub(crate) fn flips_bits(self) -> bool {
         matches!(self, Kind::Damage | Kind::Headers)
     }
 

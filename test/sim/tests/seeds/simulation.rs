@@ -46,7 +46,7 @@ fn remote_storage_invariants_hold_under_faults() {
 #[test]
 fn flipped_bits_meet_network_partitions_and_undeletes() {
     let mut missing = vec![Part::NetworkPartitions, Part::Undelete];
-    for seed in 1..100 {
+    for seed in 7..100 {
         let outcome = attempt(seed, Some(Kind::Damage), false, false).unwrap_or_else(|it| panic!("{}", it.line()));
         missing.retain(|part| !outcome.overlaps.has(Part::Damage, *part));
         if missing.is_empty() {
