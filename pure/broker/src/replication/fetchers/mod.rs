@@ -34,6 +34,9 @@ const SYNC_WAIT_MS: u64 = 2;
 const CHECKPOINT_WAIT_MS: u64 = 20;
 /// The same while a partition waits for a congested disk.
 const CONGESTED_WAIT_MS: u64 = 20;
+/// The same while a leader's response is overdue by as much. Its partitions may soon move to another fetcher, and would wait for
+/// that one's long poll.
+const FAILOVER_WAIT_MS: u64 = 100;
 /// Caps `replica.fetch.backoff.ms` for an unresponsive leader, so that a broker that returns is soon in sync.
 const BACKOFF_MAX_MS: u64 = 200;
 /// The most partitions in a request to a leader that has not responded. Building full ones would slow down the failover.
@@ -225,10 +228,15 @@ impl Replication {
         // Each shard has one response from each leader in flight, and together they must fit into their pool.
         let responses = self.fetchers.len().max(1) * usize::from(context.node.data_shard_count());
         let response_bytes_max = context.node.memory.max(types::memory::Pool::Replication) / responses;
+        let is_overdue = |it: &Fetcher| it.due_at.is_some_and(|at| at.plus_ms(FAILOVER_WAIT_MS) < now);
+        let expects_failover = self.fetchers.values().any(|it| is_overdue(it) && !it.parts.is_empty());
         let fetcher = self.fetchers.get_mut(&leader)?;
         let mut topics = Topics::default();
         let max_bytes = i32::try_from(context.settings.unsigned("replica.fetch.max.bytes")).unwrap_or(i32::MAX);
         let mut wait_ms = context.settings.unsigned("replica.fetch.wait.max.ms");
+        if expects_failover {
+            wait_ms = wait_ms.min(FAILOVER_WAIT_MS);
+        }
         let mut changed: Vec<TopicPartition> = std::mem::take(&mut fetcher.changed).into_iter().collect();
         if fetcher.session.is_none() && !changed.is_empty() {
             fetcher.turns = (fetcher.turns + 1) % changed.len();
