@@ -8,7 +8,7 @@ use crate::output::{shell_words, some, write_out};
 use crate::table::size;
 use clap::Args;
 use serde_json::json;
-use server::config::{Config, Options};
+use server::config::{Config, Options, has_authorizer};
 use server::inspect::reimport::{self, Earlier};
 use server::inspect::{KafkaRejection, RETENTION_PAUSED, Settings, stored_settings};
 use server::{Found, LastUser};
@@ -262,8 +262,7 @@ impl Report {
                 found.passwords, found.tokens
             ));
         }
-        let has_authorizer = config.settings.text("authorizer.class.name").is_some_and(|class| !class.is_empty());
-        if found.rules > 0 && !has_authorizer {
+        if found.rules > 0 && !has_authorizer(&config.settings) {
             self.notes.push(format!(
                 "{} ACLs have NO EFFECT until authorizer.class.name is set: all operations are allowed",
                 found.rules

@@ -76,6 +76,11 @@ pub fn check_login_class(settings: &ListenerSettings<'_>, mechanism: SaslMechani
     check_plugin(LOGIN_HANDLER, settings.of(Some(mechanism), LOGIN_HANDLER.0))
 }
 
+/// Whether ACLs are enforced.
+pub fn has_authorizer(settings: &Settings) -> bool {
+    settings.text("authorizer.class.name").is_some_and(|class| !class.is_empty())
+}
+
 pub fn has_secured_listener(settings: &Settings) -> bool {
     let names = settings.list("listeners").iter().filter_map(|entry| parse_listener(entry).ok());
     names
@@ -149,9 +154,8 @@ pub fn assign_policies(
 
 /// A warning if nodes and clients share a TLS listener on which they cannot be told apart.
 pub fn shared_listener_warning(settings: &Settings, listeners: &[Listener], security: &Security) -> Option<String> {
-    let has_authorizer = settings.text("authorizer.class.name").is_some_and(|class| !class.is_empty());
     let shared = between_brokers(settings, listeners).filter(|listener| listener.protocol == SecurityProtocol::Ssl)?;
-    (security.voters == PeerListener::Brokers && !has_authorizer).then(|| {
+    (security.voters == PeerListener::Brokers && !has_authorizer(settings)).then(|| {
         format!(
             "every client of listener {} can act as a node and read the metadata log: set authorizer.class.name, or give the \
              quorum its own listener",

@@ -24,6 +24,7 @@ pub(crate) use bootstrap::has_metadata;
 pub use bootstrap::{BOOTSTRAP_FILE, hash_scram_users};
 pub use console::{Console, ConsoleListener};
 pub use dynamic::{DynamicSecurity, DynamicSecurity as Doors, limits};
+pub use enforcement::has_authorizer;
 pub use image::stands_for_variables;
 pub use schema_registry::{RegistryApi, SchemaRegistry};
 pub use security::{ListenerAccess, ListenerAccess as Door};
@@ -311,7 +312,7 @@ const NO_TLS_IN_KERNEL: &str = "the kernel does not support TLS 1.3, or needs `m
 fn ignored_settings(settings: &Settings, foreign: &[sources::Foreign]) -> Option<String> {
     let mut reasons: Vec<(&str, Vec<&str>)> = Vec::new();
     let mut inactive: Vec<(&str, &str)> = settings.inactive().collect();
-    if settings.text("authorizer.class.name").is_none_or(|class| class.is_empty()) {
+    if !has_authorizer(settings) {
         // With a secured listener, super.users also names nodes.
         let super_users = (!enforcement::has_secured_listener(settings)).then_some("super.users");
         let of_authorizers = ["allow.everyone.if.no.acl.found"].into_iter().chain(super_users);

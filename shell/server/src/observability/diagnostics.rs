@@ -4,7 +4,7 @@
 
 use super::http::{Sources, health_page, metrics_page};
 use super::recent_log;
-use crate::config::Config;
+use crate::config::{Config, has_authorizer};
 use crate::runtime::mailbox::Mail;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
@@ -32,8 +32,7 @@ pub(crate) struct Requests {
 
 /// Without an authorizer, any client could otherwise read what the HTTP password protects.
 pub(crate) fn withholds_pages(config: &Config) -> bool {
-    config.http.as_ref().is_some_and(|http| http.password.is_some())
-        && config.settings.text("authorizer.class.name").is_none_or(|class| class.is_empty())
+    config.http.as_ref().is_some_and(|http| http.password.is_some()) && !has_authorizer(&config.settings)
 }
 
 pub(crate) async fn serve(mut requests: Requests, sources: Arc<Sources>) {
