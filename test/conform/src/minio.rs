@@ -18,7 +18,7 @@ pub struct Minio {
     process: Option<Process>,
 }
 
-/// It is chosen at creation, because a server that has just started may bring a deleted bucket back.
+/// It is chosen at creation: deleting a bucket and creating it again just after startup has failed with status 409.
 #[derive(Clone, Copy)]
 pub enum BucketKind {
     Plain,
