@@ -4,12 +4,12 @@ use super::ElectionKind;
 use super::log_comparison::ElectionPlan;
 use super::log_reports::LogReports;
 use super::partition_change::{Change, Election, Rules, walk, walk_topics};
+use crate::Refused;
 use crate::api_error::refuse;
 use crate::condition::Fitness;
 use crate::config::Settings;
 use crate::generated::Record;
 use crate::image::{Image, Partition, Topic};
-use crate::{GIVEN_UP, Refused};
 use std::collections::BTreeSet;
 use types::{ErrorCode, PartitionIndex, Text, TopicPartition};
 
@@ -38,7 +38,11 @@ pub(super) fn elect(
         let mut seen = BTreeSet::new();
         for (name, index) in requested.iter().filter(|(name, index)| seen.insert((name, *index))) {
             let found = find(image, name, *index);
-            let elected = found.and_then(|(topic, known)| elect_one(&rules, reports, kind, (topic, *index), known));
+            let elected = found.and_then(|(topic, known)| {
+                let given_up =
+                    (kind == ElectionKind::Unclean).then(|| give_up_damage(&rules, reports, (topic, *index), known));
+                given_up.flatten().map_or_else(|| elect_one(&rules, reports, kind, (topic, *index), known), Ok)
+            });
             add_result(name, *index, elected);
         }
     } else {
@@ -58,10 +62,13 @@ pub(super) fn plan(
     (name, index): &(Text, PartitionIndex),
 ) -> Result<Option<ElectionPlan>, Refused> {
     let (rules, (topic, partition)) = (Rules::new(image, settings), find(image, name, *index)?);
+    let of = TopicPartition { topic: topic.id, partition: *index };
+    if let Some(plan) = reports.plan_for_leader(&rules, of, partition) {
+        return Ok(Some(plan));
+    }
     if partition.leader.is_some() {
         return refuse!(ELECTION_NOT_NEEDED, "The partition has a leader.");
     }
-    let of = TopicPartition { topic: topic.id, partition: *index };
     reports.decide_on(&rules, of, partition).then(|| Ok(reports.plan(&rules, of, partition)?.0)).transpose()
 }
 
@@ -75,6 +82,22 @@ pub(super) fn find<'a>(
     let topic = image.topic_by_name(name).ok_or_else(|| unknown(format!("No such topic as {name}")))?;
     let partition = topic.partition(index).ok_or_else(|| unknown(format!("No such partition as {name}-{index}")))?;
     Ok((topic, partition))
+}
+
+/// Elects a leader with damage again, without the damaged records. The partition is online, so the request must have named it.
+fn give_up_damage(
+    rules: &Rules<'_>,
+    reports: &LogReports,
+    (topic, index): (&Topic, PartitionIndex),
+    partition: &Partition,
+) -> Option<Record> {
+    let plan = reports.plan_for_leader(rules, TopicPartition { topic: topic.id, partition: index }, partition)?;
+    let topic_rules = rules.topic(topic);
+    let mut change = Change::new(rules, &topic_rules, partition);
+    change.election = Election::Winner { node: plan.leader, recovers: true };
+    change.new_epoch = true;
+    change.give_up_damage(plan.leader);
+    change.record(index.0)
 }
 
 fn elect_one(
@@ -108,8 +131,9 @@ fn elect_one(
     if election == Election::Unclean && reports.decide_on(rules, of, partition) {
         let (ElectionPlan { leader, .. }, gives_up) = reports.plan(rules, of, partition)?;
         change.election = Election::Winner { node: leader, recovers: true };
-        let directories = partition.replicas.iter().zip(&mut change.after.directories);
-        directories.filter(|(node, _)| gives_up && **node == leader).for_each(|(_, directory)| *directory = GIVEN_UP);
+        if gives_up {
+            change.give_up_damage(leader);
+        }
     } else if election == Election::Unclean {
         change.give_up_missing(index);
     }

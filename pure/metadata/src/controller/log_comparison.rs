@@ -115,7 +115,7 @@ impl<'a> Comparison<'a> {
         let best = self.best(|it| it.is_intact() || may_be_damaged && it.log.is_known()).0?;
         let end_offset = best.log.end_offset;
         let claimed = self.reported.iter().filter_map(|it| self.claim(it)).fold(best.log.reach(), Offset::max);
-        let holes = best.log.damage.iter().filter(|hole| hole.start < end_offset).cloned();
+        let holes = best.log.damage.iter().filter(|hole| hole.start < end_offset && !best.is_intact()).cloned();
         let lost = holes.chain(Some(end_offset..claimed).filter(|tail| !tail.is_empty())).collect();
         let unmounted = self.reported.iter().filter(|it| it.log.condition == LogCondition::Missing).map(|it| it.node);
         let not_compared = self.unknown().into_iter().chain(unmounted).collect();

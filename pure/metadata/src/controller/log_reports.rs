@@ -1,5 +1,5 @@
-//! ReportLogs: brokers describe their logs of leaderless partitions, those that have lost records, and those whose scrub a
-//! reassignment awaits.
+//! ReportLogs: brokers describe their logs of leaderless partitions, those that have lost records, those that lead with damage,
+//! and those whose scrub a reassignment awaits.
 //!
 //! A log does not change while its partition has no leader, so a report holds for one leader epoch and one run of its broker.
 //! Reports are kept in memory only. Brokers repeat them, which also reaches a new controller and ends the waits.
@@ -15,6 +15,9 @@ use crate::{GIVEN_UP, MetadataVersion, Refused};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use types::{Instant, LeaderEpoch, NodeId, Offset, TopicPartition};
+
+/// A leader repeats the report of its damage every second, until retention or a repair has removed it.
+const LEADER_REPORT_MS: u64 = 5_000;
 
 /// What a broker knows about one of its logs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -120,14 +123,20 @@ struct Stored {
     report: LogReport,
     broker_epoch: i64,
     since: Instant,
+    repeated_at: Instant,
 }
 
-/// The latest report of each replica of the leaderless partitions.
+impl Stored {
+    fn is_recent(&self, now: Instant) -> bool {
+        now.ms_since(self.repeated_at) < LEADER_REPORT_MS
+    }
+}
+
+/// The latest report of each replica of the leaderless partitions, and of each leader with damage.
 #[derive(Clone, Debug, Default)]
 pub(super) struct LogReports {
     stored: BTreeMap<(TopicPartition, NodeId), Stored>,
-    /// When the latest one arrived.
-    now: Instant,
+    pub now: Instant,
 }
 
 impl LogReports {
@@ -148,7 +157,7 @@ impl LogReports {
             if partition.leader_epoch != report.leader_epoch || !partition.replicas.contains(&broker) {
                 continue;
             }
-            if partition.leader.is_none() {
+            if partition.leader.is_none_or(|leader| leader == broker && !report.damage.is_empty()) {
                 self.store(broker, broker_epoch, report);
             }
             // The operator's decision for a damaged replica may have overtaken its report.
@@ -183,22 +192,47 @@ impl LogReports {
         let is_repeated =
             |old: &&Stored| old.broker_epoch == broker_epoch && old.report.leader_epoch == report.leader_epoch;
         let since = self.stored.get(&key).filter(is_repeated).map_or(self.now, |old| old.since);
-        self.stored.insert(key, Stored { report: report.clone(), broker_epoch, since });
+        self.stored.insert(key, Stored { report: report.clone(), broker_epoch, since, repeated_at: self.now });
     }
 
-    /// Drops the reports of the partitions that have a leader or are deleted.
+    /// Drops the reports of the partitions that have a leader or are deleted, unless they are still being repeated.
     pub fn forget_settled(&mut self, image: &Image) {
-        self.stored.retain(|(of, _), _| image.partition(*of).is_some_and(|partition| partition.leader.is_none()));
+        self.stored.retain(|(of, _), it| {
+            it.is_recent(self.now) || image.partition(*of).is_some_and(|partition| partition.leader.is_none())
+        });
+    }
+
+    /// A replica's report for the partition's leader epoch, from the registered run of its broker.
+    fn current(&self, image: &Image, (of, node): (TopicPartition, NodeId), partition: &Partition) -> Option<&Stored> {
+        self.stored.get(&(of, node)).filter(|it| {
+            it.report.leader_epoch == partition.leader_epoch && registered(image, node, it.broker_epoch).is_ok()
+        })
+    }
+
+    /// What an operator's unclean election gives up, if the only in-sync replica leads with damage.
+    pub fn plan_for_leader(
+        &self,
+        rules: &Rules<'_>,
+        of: TopicPartition,
+        partition: &Partition,
+    ) -> Option<ElectionPlan> {
+        let leader = partition.leader.filter(|leader| partition.isr == [*leader] && rules.is_alive(*leader))?;
+        let log = &self.current(rules.image, (of, leader), partition).filter(|it| it.is_recent(self.now))?.report;
+        let may_give_up = log.condition == LogCondition::Verified
+            && rules.image.metadata_version() >= MetadataVersion::DIRECTORIES
+            && partition.directory(leader) != Some(GIVEN_UP);
+        may_give_up.then(|| ElectionPlan {
+            leader,
+            end_offset: log.end_offset,
+            lost: log.damage.clone(),
+            not_compared: partition.eligible_leader_replicas.clone(),
+        })
     }
 
     fn comparison<'a>(&'a self, rules: &Rules<'_>, of: TopicPartition, partition: &'a Partition) -> Comparison<'a> {
         let mut comparison = Comparison { partition, reported: Vec::new(), silent: Vec::new() };
         for node in partition.replicas.iter().copied().filter(|node| rules.is_alive(*node)) {
-            let is_current = |it: &&Stored| {
-                it.report.leader_epoch == partition.leader_epoch
-                    && registered(rules.image, node, it.broker_epoch).is_ok()
-            };
-            match self.stored.get(&(of, node)).filter(is_current) {
+            match self.current(rules.image, (of, node), partition) {
                 Some(it) => {
                     comparison.reported.push(Candidate {
                         node,

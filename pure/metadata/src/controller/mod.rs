@@ -39,7 +39,7 @@ use crate::image::Image;
 use crate::{KafkaRelease, remote_storage};
 use log_reports::LogReports;
 use std::collections::BTreeSet;
-use types::{NodeId, Rng, Text};
+use types::{Instant, NodeId, Rng, Text};
 
 pub use brokers::PRODUCER_IDS_PER_BLOCK;
 pub use command::{
@@ -100,6 +100,11 @@ impl Controller {
     pub fn set_voters(&mut self, voters: impl IntoIterator<Item = NodeId>) {
         self.voters.clear();
         self.voters.extend(voters);
+    }
+
+    /// Sets the time of the next decisions, by which the reports of logs age.
+    pub fn set_time(&mut self, now: Instant) {
+        self.reports.now = now;
     }
 
     fn oldest_kafka(&self) -> Option<KafkaRelease> {

@@ -13,7 +13,7 @@
 use crate::config::{Overrides, Resource, Settings, TopicConfig};
 use crate::generated::{PartitionChangeRecord, Record};
 use crate::image::{Broker, Image, LEADER_STAYS, Partition, Topic};
-use crate::{MISSING, MetadataVersion, upgrade};
+use crate::{GIVEN_UP, MISSING, MetadataVersion, upgrade};
 use std::sync::Arc;
 use types::{NodeId, PartitionIndex, TopicId};
 
@@ -201,6 +201,12 @@ impl<'a> Change<'a> {
                 after.recovering = true;
             }
         }
+    }
+
+    /// Tells a replica, through its directory, to continue without its damaged records.
+    pub fn give_up_damage(&mut self, node: NodeId) {
+        let directories = self.after.replicas.iter().zip(&mut self.after.directories);
+        directories.filter(|(replica, _)| **replica == node).for_each(|(_, directory)| *directory = GIVEN_UP);
     }
 
     /// The `PartitionChangeRecord`, or `None` if nothing changes.

@@ -227,6 +227,7 @@ impl ControllerHost {
         let active = self.active.as_mut().expect("the caller is the active controller");
         let voters = self.store.quorum().into_iter().flat_map(|quorum| quorum.voters().iter());
         active.machine.set_voters(voters.map(|voter| voter.id));
+        active.machine.set_time(now.at);
         let level = active.machine.image().finalized_level();
         let decision = active.machine.decide(command, rng);
         if let Err(refused) = upgrade::check_records(level, &decision.records) {

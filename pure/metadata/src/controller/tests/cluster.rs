@@ -63,7 +63,7 @@ impl Scenario {
         self.cluster.committed.broker(NodeId(id)).map_or(-1, |broker| broker.epoch)
     }
 
-    fn find(&self, name: &str) -> (Text, TopicPartition, crate::Partition) {
+    pub fn find(&self, name: &str) -> (Text, TopicPartition, crate::Partition) {
         let (name, index) = name.rsplit_once('-').expect("topic-index");
         let topic = self.cluster.committed.topic_by_name(name).expect("created");
         let partition = PartitionIndex(index.parse().expect("a number"));

@@ -1,6 +1,7 @@
 //! Tests of the controller's replies, and of the image's consistency under random commands.
 
 mod cluster;
+mod damaged_leader;
 mod invariants;
 mod mixed;
 mod random;

@@ -8,9 +8,9 @@ use crate::session::{DryRun, Session};
 use crate::table::count;
 use clap::Args;
 use serde_json::{Value, json};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
-use vltava_client::{ElectionPlan, Error, ErrorCode, NodeId, Resource, TopicPartition};
+use vltava_client::{ElectionPlan, Error, ErrorCode, LeaderEpoch, NodeId, OffsetAt, Resource, TopicPartition};
 
 /// How long an unclean election's winner may take to lead.
 const LEADER_WAIT: Duration = Duration::from_secs(10);
@@ -25,7 +25,7 @@ pub struct ElectLeaders {
     /// Topics or partitions, such as rivers or rivers:0,4-6 [default: all]
     #[arg(value_name = "TOPIC[:PARTITIONS]", required_if_eq("unclean", "true"))]
     scopes: Vec<PartitionSelector>,
-    /// Elect the best available replica of offline partitions; acknowledged records may be lost
+    /// Elect the best available replica of offline partitions, or give up the damaged records of TOPIC:PARTITION; acknowledged records may be lost
     #[arg(long)]
     unclean: bool,
     #[command(flatten)]
@@ -44,9 +44,17 @@ impl ElectLeaders {
         let due = snapshot
             .partitions()
             .filter(|(partition, _, known)| (selected.is_empty() || selected.contains(partition)) && is_due(known));
-        let due: Vec<TopicPartition> = due.map(|(partition, _, _)| partition).collect();
+        let mut due: Vec<TopicPartition> = due.map(|(partition, _, _)| partition).collect();
+        // Only the controller knows which of these lead with damage.
+        let online = snapshot
+            .partitions()
+            .filter(|(partition, _, known)| self.unclean && known.leader.is_some() && self.names(partition));
+        let online: BTreeMap<TopicPartition, LeaderEpoch> =
+            online.map(|(partition, _, known)| (partition, known.leader_epoch)).collect();
+        let planned: Vec<TopicPartition> = due.iter().chain(online.keys()).cloned().collect();
+        let plans = if self.unclean && !planned.is_empty() { self.plans(session, planned).await? } else { Vec::new() };
+        due.extend(plans.iter().map(|(partition, _)| partition).filter(|it| online.contains_key(it)).cloned());
         let names: Vec<String> = due.iter().map(name).collect();
-        let plans = if self.unclean && !due.is_empty() { self.plans(session, due.clone()).await? } else { Vec::new() };
         if !self.mode.dry_run && !due.is_empty() {
             let mut results = session
                 .request("electing leaders", session.client.elect_leaders(self.unclean, Some(due.clone())))
@@ -54,7 +62,7 @@ impl ElectLeaders {
             results.retain(|(_, result)| !result.as_ref().is_err_and(|why| why.code == ErrorCode::ELECTION_NOT_NEEDED));
             all_done("leader election failed", results)?;
             if self.unclean {
-                await_leaders(session, due.into_iter().collect()).await;
+                await_leaders(session, due.into_iter().collect(), &online).await;
             }
         }
         let what = format!("leaders of {}: {}", count(names.len(), "partition"), some(names.iter().cloned()));
@@ -71,6 +79,12 @@ impl ElectLeaders {
             eprintln!("note: if the cluster has a bucket, the lost offsets that were uploaded may return from there");
         }
         if session.connection.json { Ok(()) } else { write_out(plans.iter().map(describe).collect::<String>()) }
+    }
+
+    /// Whether the partition was selected by its number.
+    fn names(&self, (topic, index): &TopicPartition) -> bool {
+        let mut ranges = self.scopes.iter().filter(|scope| *scope.topic == **topic).flat_map(|scope| &scope.partitions);
+        ranges.any(|(first, last)| (*first..=*last).contains(&index.0))
     }
 
     /// Empty where logs are not compared. A dry run fails for a partition whose election would.
@@ -94,15 +108,28 @@ impl ElectLeaders {
     }
 }
 
-/// The election has succeeded, so a partition that still has no leader is only a warning.
-async fn await_leaders(session: &Session, mut waiting: BTreeSet<TopicPartition>) {
+/// The election has succeeded, so a partition that still has no leader is only a warning. One that was `online` keeps its leader,
+/// and is done when that serves it in a later epoch.
+async fn await_leaders(
+    session: &Session,
+    mut waiting: BTreeSet<TopicPartition>,
+    online: &BTreeMap<TopicPartition, LeaderEpoch>,
+) {
     let deadline = Instant::now() + LEADER_WAIT;
     while Instant::now() < deadline {
         let names = BTreeSet::from_iter(waiting.iter().map(|(topic, _)| topic.clone()));
         let described = session.with_short_timeout(session.client.overview_of(names.into_iter().collect())).await;
         for topic in described.into_iter().flat_map(|overview| overview.topics) {
-            for partition in topic.partitions.iter().filter(|it| it.leader.is_some()) {
-                waiting.remove(&(topic.name.clone(), partition.index));
+            for known in &topic.partitions {
+                let partition = (topic.name.clone(), known.index);
+                let Some(leader) = known.leader.filter(|_| waiting.contains(&partition)) else { continue };
+                let is_done = match online.get(&partition) {
+                    Some(before) => known.leader_epoch > *before && serves(session, leader, partition.clone()).await,
+                    None => true,
+                };
+                if is_done {
+                    waiting.remove(&partition);
+                }
             }
         }
         if waiting.is_empty() {
@@ -111,6 +138,12 @@ async fn await_leaders(session: &Session, mut waiting: BTreeSet<TopicPartition>)
         tokio::time::sleep(POLL).await;
     }
     session.warn(&format!("no leader is serving {} yet; see `vltava doctor`", some(waiting.iter().map(name))));
+}
+
+async fn serves(session: &Session, leader: NodeId, partition: TopicPartition) -> bool {
+    let offsets =
+        session.with_short_timeout(session.client.offsets_on(leader, vec![partition], OffsetAt::Latest)).await;
+    offsets.is_ok_and(|offsets| offsets.iter().all(|(_, result)| result.is_ok()))
 }
 
 /// True also if the broker does not describe its settings, for example without the ACL.
