@@ -2,6 +2,23 @@
 //!
 //! The ISR and the ELR say which replicas had all committed records, but not what their disks have kept. So such a replica leads
 //! only once others had the chance to show more, and without one, all replicas must be compared.
+//!
+//! A replica is *intact* if it reports no damage that keeps it offline, and *complete* if it is also in the ISR or the ELR and on its old
+//! disk. The *best* log is the longest intact one with the committed history. The first row that matches decides:
+//!
+//! | # | Complete replica | Situation | Verdict |
+//! |---|---|---|---|
+//! | 1 | | No log is intact | Wait |
+//! | 2 | | A damaged log is ahead of the best one; see `is_ahead` | Wait |
+//! | 3 | | A damaged log continues a best one that has restarted, and was first reported within 30 s | Delay |
+//! | 4 | At most one | The same after 30 s. Two that lack those records would show that they were not committed | Wait |
+//! | 5 | Yes | All logs are known, or it has run all along, or it has waited for the others | Elect |
+//! | 6 | Yes | Otherwise | Delay |
+//! | 7 | No | All replicas are empty, or unfinished copies of a reassignment | Delay |
+//! | 8 | No | A log is unknown | Wait |
+//! | 9 | No | An empty replica's disk may only be unmounted | Wait |
+//! | 10 | No | A replica had committed records beyond the best log | Wait |
+//! | 11 | No | Otherwise | Elect |
 
 use super::log_reports::{LogCondition, LogReport};
 use crate::image::Partition;
@@ -11,6 +28,10 @@ use types::{LeaderEpoch, NodeId, Offset};
 /// How long a restarted replica that counts as complete waits for the report of a fenced broker, and of one that is still loading.
 const FENCED_WAIT_MS: u64 = 5_000;
 const LOADING_WAIT_MS: u64 = 30_000;
+
+const PARTIAL_COPIES: &str = "its replicas are empty, except those that a reassignment had not finished copying";
+const UNMOUNTED: &str = "had its replica in a log directory that is now empty and may not be mounted";
+const QUARANTINED: &str = "has quarantined committed records that no log has, and was being copied again";
 
 /// A live replica and its report.
 #[derive(Clone, Copy)]
@@ -29,6 +50,7 @@ pub(super) struct Comparison<'a> {
     pub silent: Vec<NodeId>,
 }
 
+#[derive(Debug)]
 pub(super) enum Verdict {
     /// It has every committed record that any replica holds. `was_complete` if the ISR or ELR vouches for that.
     Elect { node: NodeId, was_complete: bool },
@@ -50,64 +72,59 @@ pub struct ElectionPlan {
 }
 
 impl<'a> Comparison<'a> {
+    /// Implements the module's table, row by row.
     pub fn verdict(&self) -> Verdict {
+        use Verdict::{Delay, Elect, Wait};
         let (unknown, (best, complete)) = (self.unknown(), self.best(Candidate::is_intact));
-        let damaged = || self.reported.iter().filter(|it| it.log.condition == LogCondition::Damaged);
         let Some(best) = best else {
-            let damaged: Vec<NodeId> = damaged().map(|it| it.node).collect();
-            return Verdict::Wait(if unknown.is_empty() { waits_for_repair(&damaged) } else { waits_for(&unknown) });
+            let damaged = self.damaged(|_| true);
+            return Wait(if unknown.is_empty() { waits_for_repair(&damaged) } else { waits_for(&unknown) });
         };
-        let is_ahead = |it: &&Candidate| match complete {
-            Some(complete) if complete.log.condition == LogCondition::Verified => false,
-            _ if self.claim(it).is_some_and(|committed| committed > best.log.end_offset) => true,
-            _ if self.claim(it).is_some_and(|committed| best.log.contradicts(it.log, committed)) => true,
-            Some(_) => false,
-            // The best log may be longer only by the uncommitted records of a deposed leader.
-            None if best.log.contradicts(it.log, it.log.end_offset)
-                && (it.log.last_epoch() > best.log.last_epoch()
-                    || self.partition.last_known_elr.contains(&it.node)) =>
-            {
-                true
-            }
-            None => {
-                (it.log.last_epoch(), it.log.reach()) > (best.log.last_epoch(), best.log.end_offset)
-                    && it.log.reach() > best.log.end_offset
-            }
-        };
-        let ahead: Vec<NodeId> = damaged().filter(is_ahead).map(|it| it.node).collect();
-        // The high watermark of a restarted replica is outdated, so these records may be committed too.
-        let end = best.log.end_offset;
-        let is_longer = |it: &&Candidate| it.log.end_offset > end && it.log.contains(best.log, end);
-        let longer = || damaged().filter(is_longer).filter(|_| best.log.condition != LogCondition::Verified);
-        // A repair brings them into the comparison, unless compaction or a hole among them prevents it.
-        let repairing: Vec<NodeId> = longer().filter(|it| it.waited_ms < LOADING_WAIT_MS).map(|it| it.node).collect();
-        // Two complete replicas that lack them show that they were not committed.
-        let is_alone =
-            self.reported.iter().filter(|it| it.log.is_trusted() && self.partition.counts_on(it.node)).count() < 2;
-        let unrepaired: Vec<NodeId> = longer().filter(|_| is_alone).map(|it| it.node).collect();
+        let ahead = self.damaged(|it| self.is_ahead(it, best.log, complete));
+        let longer = self.damaged(|it| it.log.continues_restarted(best.log));
+        let repairing = self.damaged(|it| longer.contains(&it.node) && it.waited_ms < LOADING_WAIT_MS);
+        let complete_count = self.reported.iter().filter(|it| self.is_complete(it)).count();
+        let quarantining = self.reported.iter().find(|it| self.claim(it) > Some(best.log.end_offset));
         match complete {
-            _ if !ahead.is_empty() => Verdict::Wait(waits_for_repair(&ahead)),
-            _ if !repairing.is_empty() => Verdict::Delay(waits_for(&repairing)),
-            _ if !unrepaired.is_empty() => Verdict::Wait(waits_for_repair(&unrepaired)),
-            Some(complete) if unknown.is_empty() || self.is_confirmed(complete) => {
-                Verdict::Elect { node: best.node, was_complete: true }
-            }
-            Some(_) => Verdict::Delay(waits_for(&unknown)),
-            None if self.has_only_partial_copies() => Verdict::Delay(
-                "its replicas are empty, except those that a reassignment had not finished copying".to_owned(),
-            ),
-            None if !unknown.is_empty() => Verdict::Wait(waits_for(&unknown)),
-            None if let Some(node) = self.unmounted() => Verdict::Wait(format!(
-                "broker {node} had its replica in a log directory that is now empty and may not be mounted"
-            )),
-            None if let Some(it) = self.reported.iter().find(|it| self.claim(it) > Some(end)) => {
-                Verdict::Wait(format!(
-                    "broker {} has quarantined committed records that no log has, and was being copied again",
-                    it.node
-                ))
-            }
-            None => Verdict::Elect { node: best.node, was_complete: false },
+            _ if !ahead.is_empty() => Wait(waits_for_repair(&ahead)),
+            _ if !repairing.is_empty() => Delay(waits_for(&repairing)),
+            _ if !longer.is_empty() && complete_count < 2 => Wait(waits_for_repair(&longer)),
+            Some(it) if unknown.is_empty() || self.is_confirmed(it) => Elect { node: best.node, was_complete: true },
+            Some(_) => Delay(waits_for(&unknown)),
+            None if self.has_only_partial_copies() => Delay(PARTIAL_COPIES.to_owned()),
+            None if !unknown.is_empty() => Wait(waits_for(&unknown)),
+            None if let Some(node) = self.unmounted() => Wait(format!("broker {node} {UNMOUNTED}")),
+            None if let Some(it) = quarantining => Wait(format!("broker {} {QUARANTINED}", it.node)),
+            None => Elect { node: best.node, was_complete: false },
         }
+    }
+
+    /// Whether a damaged replica has records that the best log lacks, and that must count as committed.
+    ///
+    /// | Complete replica | What counts |
+    /// |---|---|
+    /// | One that has run all along | Nothing |
+    /// | One that has restarted | The records below the damaged replica's high watermark |
+    /// | None | Also a longer log, and another history that is newer or was complete: the best log may be a deposed leader's |
+    fn is_ahead(&self, damaged: &Candidate, best: &LogReport, complete: Option<Candidate>) -> bool {
+        let log = damaged.log;
+        let has_committed = self.claim(damaged).is_some_and(|end| end > best.end_offset || best.contradicts(log, end));
+        let is_longer = log.last_epoch() >= best.last_epoch() && log.reach() > best.end_offset;
+        let prevails = log.last_epoch() > best.last_epoch() || self.partition.last_known_elr.contains(&damaged.node);
+        match complete {
+            Some(complete) if complete.log.condition == LogCondition::Verified => false,
+            Some(_) => has_committed,
+            None => has_committed || is_longer || prevails && best.contradicts(log, log.end_offset),
+        }
+    }
+
+    fn damaged(&self, matches: impl Fn(&Candidate) -> bool) -> Vec<NodeId> {
+        let damaged = self.reported.iter().filter(|it| it.log.condition == LogCondition::Damaged && matches(it));
+        damaged.map(|it| it.node).collect()
+    }
+
+    fn is_complete(&self, candidate: &Candidate) -> bool {
+        candidate.log.is_trusted() && self.partition.counts_on(candidate.node)
     }
 
     /// The best log that is available, even a damaged one if `may_be_damaged`.
@@ -205,7 +222,7 @@ impl<'a> Comparison<'a> {
             || self.reported.iter().filter(|it| it.is_intact()).filter_map(|it| Some((it.log, self.claim(it)?)));
         narrow(&mut left, |it| claims().all(|(other, committed)| self.covers(it, other, committed)));
         let partition = self.partition;
-        let complete = self.longest(left.iter().filter(|it| it.log.is_trusted() && partition.counts_on(it.node)));
+        let complete = self.longest(left.iter().filter(|it| self.is_complete(it)));
         let former =
             || self.longest(left.iter().filter(|it| it.is_intact() && partition.last_known_elr.contains(&it.node)));
         if let Some(base) = complete.or_else(former) {
@@ -253,6 +270,12 @@ impl LogReport {
     /// Where the log ended before it was damaged.
     fn reach(&self) -> Offset {
         self.damage.last().map_or(self.end_offset, |hole| hole.end.max(self.end_offset))
+    }
+
+    /// Whether this log has records behind those of a restarted replica. Its high watermark is outdated, so they may be committed.
+    fn continues_restarted(&self, other: &LogReport) -> bool {
+        let end = other.end_offset;
+        other.condition != LogCondition::Verified && self.end_offset > end && self.contains(other, end)
     }
 
     /// Whether this log has another record below `end` than a damaged one has intact.

@@ -255,6 +255,10 @@ impl LogReports {
         reporter: NodeId,
     ) -> Result<Option<Record>, ElectionWait> {
         let (comparison, topic_rules) = (self.comparison(rules, of, partition), rules.topic(topic));
+        let with_remedy = |reason: String| {
+            let command = format!("vltava cluster elect-leaders {}:{} --unclean", topic.name, of.partition);
+            format!("{reason}. If that lasts, `{command}` elects the best available log; `--dry-run` shows the loss")
+        };
         let (node, recovers) = match comparison.verdict() {
             Verdict::Elect { node, .. } if let Some(start) = comparison.missed_start(node) => {
                 let reason = format!("it waits for broker {node} to delete the records below offset {start}");
@@ -274,9 +278,9 @@ impl LogReports {
                     let moves = crate::balancer::started::running(rules.image);
                     !partition.counts_on(*node) && moves.iter().any(|step| (step.partition, step.to) == (of, *node))
                 };
-                (best.filter(|node| !is_unfinished(node)).ok_or(reason)?, true)
+                (best.filter(|node| !is_unfinished(node)).ok_or_else(|| with_remedy(reason))?, true)
             }
-            Verdict::Wait(reason) | Verdict::Delay(reason) => return Err(reason.into()),
+            Verdict::Wait(reason) | Verdict::Delay(reason) => return Err(with_remedy(reason).into()),
         };
         if !rules.may_lead(partition, node) {
             return Err(format!("it waits for broker {node} to report the log directory of its replica").into());

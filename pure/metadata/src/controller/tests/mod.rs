@@ -7,6 +7,7 @@ mod mixed;
 mod random;
 mod scale;
 mod upgrades;
+mod verdicts;
 
 use super::*;
 use crate::config::{Operation, ResourceKind};
