@@ -103,10 +103,9 @@ impl<D: Disk> Quorum<D> {
         self.leader = None;
         self.leader_endpoint = None;
         let ballot = self.ballot(now);
-        let won = ballot.is_won(self.storage.voters().majority());
         self.role = Role::Prospective(ballot);
         self.announce();
-        if won {
+        if self.has_won() {
             self.start_election(now);
         }
     }
@@ -120,10 +119,9 @@ impl<D: Disk> Quorum<D> {
         self.leader_endpoint = None;
         self.persist();
         let ballot = Ballot { unreachable: self.silent_in_pre_vote(), ..self.ballot(now) };
-        let won = ballot.is_won(self.storage.voters().majority());
         self.role = Role::Candidate(ballot);
         self.announce();
-        if won {
+        if self.has_won() {
             self.lead(now);
         }
     }
@@ -144,6 +142,7 @@ impl<D: Disk> Quorum<D> {
         Ballot {
             granted: own.into_iter().collect(),
             rejected: BTreeSet::new(),
+            abstained: BTreeSet::new(),
             unreachable: BTreeSet::new(),
             due: others.map(|id| (id, now.at)).collect(),
             deadline: now.at.plus_ms(wait_ms),
@@ -183,8 +182,11 @@ impl<D: Disk> Quorum<D> {
             ballot.granted.insert(node);
         } else {
             ballot.rejected.insert(node);
+            ballot.abstained.extend((vote.error == ErrorCode::INVALID_VOTER_KEY).then_some(node));
         }
-        let won = ballot.is_won(majority) && (!founds || ballot.is_unopposed(voters));
+        let has_won = self.has_won();
+        let Some(ballot) = self.ballot_of(pre_vote) else { return };
+        let won = has_won && (!founds || ballot.is_unopposed(voters));
         if won && may_defer && ballot.granted.len() + ballot.rejected.len() + ballot.unreachable.len() < voters {
             ballot.deadline = ballot.deadline.min(now.at.plus_ms(OBJECTION_MS));
             return;
@@ -260,7 +262,7 @@ impl<D: Disk> Quorum<D> {
         let retry_at = now.at.plus_ms(self.config.retry_backoff_ms);
         let Some(node) = sent.node.filter(|_| sent.epoch == self.epoch) else { return };
         let (voters, majority) = (self.storage.voters().len(), self.storage.voters().majority());
-        let founds = self.founds_cluster(pre_vote);
+        let (founds, has_won) = (self.founds_cluster(pre_vote), self.has_won());
         if let Some(ballot) = self.ballot_of(pre_vote)
             && !ballot.granted.contains(&node)
             && !ballot.rejected.contains(&node)
@@ -268,7 +270,7 @@ impl<D: Disk> Quorum<D> {
             ballot.due.insert(node, retry_at);
             if ballot.unreachable.insert(node) && ballot.is_lost(voters, majority) {
                 self.lost(now);
-            } else if founds && ballot.is_won(majority) && ballot.is_unopposed(voters) {
+            } else if founds && has_won && ballot.is_unopposed(voters) {
                 self.start_election(now);
             }
         }
@@ -287,7 +289,7 @@ impl<D: Disk> Quorum<D> {
 
     pub(crate) fn drive_election(&mut self, now: Now) {
         let may_be_candidate = self.may_be_candidate();
-        let (majority, founds) = (self.storage.voters().majority(), self.founds_cluster(true));
+        let (has_won, founds) = (self.has_won(), self.founds_cluster(true));
         match &mut self.role {
             Role::Unattached(waiting) | Role::Resigned(waiting) => {
                 if waiting.deadline <= now.at && may_be_candidate {
@@ -297,9 +299,7 @@ impl<D: Disk> Quorum<D> {
                     self.probe(now);
                 }
             }
-            Role::Prospective(ballot) if ballot.deadline <= now.at && ballot.is_won(majority) && !founds => {
-                self.start_election(now)
-            }
+            Role::Prospective(ballot) if ballot.deadline <= now.at && has_won && !founds => self.start_election(now),
             Role::Prospective(ballot) | Role::Candidate(ballot) if ballot.deadline <= now.at => {
                 self.start_pre_vote(now);
             }

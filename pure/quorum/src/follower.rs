@@ -155,7 +155,7 @@ impl<D: Disk> Quorum<D> {
             (None, None) => self.storage.append_fetched(now, &fetched.records, self.epoch).map(|records| {
                 self.fetched_records += records;
                 self.learn_high_watermark(now, fetched.high_watermark);
-                if self.standing != Standing::Complete && fetched.records.is_empty() {
+                if fetched.records.is_empty() {
                     self.end_catch_up();
                 }
             }),
@@ -168,6 +168,10 @@ impl<D: Disk> Quorum<D> {
 
     /// After a failure, the next empty fetch tries again.
     fn end_catch_up(&mut self) {
+        self.note_caught_up();
+        if self.standing == Standing::Complete {
+            return;
+        }
         let removed = self.disk.remove(CATCHING_UP).and_then(|()| self.disk.sync_folder(""));
         let Ok(kept) = removed.and_then(|()| damage::end_repair(&self.disk, self.storage.end())) else { return };
         self.standing = Standing::Complete;

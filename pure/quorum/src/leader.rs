@@ -71,6 +71,7 @@ impl<D: Disk> Quorum<D> {
         self.leader_endpoint = None;
         (self.lost_elections, self.deferrals_left) = (0, 0);
         self.unverified = None;
+        self.note_caught_up();
         // A Kafka node that later runs on this directory exits if others report that it led an epoch unknown to it.
         self.persist();
         self.role = Role::Leader(Box::new(LeaderState::new(self.storage.end(), now.at)));
@@ -145,6 +146,7 @@ impl<D: Disk> Quorum<D> {
             Fit::Valid => {
                 self.note_fetch(now, fetch.replica, Some(fetch.offset));
                 self.advance(now);
+                self.note_acknowledged(&fetch);
                 self.learn_directories(now);
                 self.respond_or_park(now, token, fetch);
             }

@@ -5,6 +5,7 @@
 //! `__cluster_metadata-0`, the file `quorum-state` and the disk space reserved for them. It does not interpret the
 //! controller's records or encode wire messages.
 
+mod acknowledged;
 mod committed;
 mod config;
 mod control;
@@ -16,6 +17,7 @@ mod leader;
 mod lineage;
 mod message;
 mod offline;
+mod older_copy;
 mod peers;
 mod quorum;
 mod relocation;

@@ -5,6 +5,7 @@ use crate::damage;
 use crate::interface::{Input, Output, Peer};
 use crate::lineage::BatchId;
 use crate::message::{Call, Endpoint, LeaderView, ReplicaKey, Request, Response};
+use crate::older_copy::OlderCopies;
 use crate::peers;
 use crate::relocation::Relocation;
 use crate::role::{FollowerState, Role, Waiting};
@@ -92,6 +93,7 @@ pub struct Quorum<D: Disk = log::DynDisk> {
     pub(crate) probes: usize,
     pub(crate) relocation: Relocation,
     pub(crate) standing: Standing,
+    pub(crate) older_copies: OlderCopies,
     /// As last stored.
     peers: Vec<Endpoint>,
     /// A committed batch that no leader has confirmed since the start.
@@ -153,6 +155,7 @@ impl<D: Disk> Quorum<D> {
             relocation: Relocation::detect(&config, storage.voters())?,
             unverified: storage.last_committed(),
             standing,
+            older_copies: OlderCopies::default(),
             peers,
             config,
             disk,
@@ -184,6 +187,7 @@ impl<D: Disk> Quorum<D> {
         quorum
             .outputs
             .extend(opened.snapshot.map(|content| Output::LoadSnapshot { id: content.id, records: content.records }));
+        quorum.load_acknowledged();
         quorum.begin(now, saved);
         Ok(quorum)
     }
@@ -367,6 +371,7 @@ impl<D: Disk> Quorum<D> {
     /// A failed write is retried at the next call.
     fn checkpoint(&mut self) {
         self.storage.checkpoint(self.high_watermark);
+        self.store_acknowledged();
         let others = self.storage.voters().iter().filter(|voter| voter.id != self.config.node);
         let peers: Vec<Endpoint> = others.map(|voter| voter.endpoint.clone()).collect();
         if self.standing == Standing::Complete && peers != self.peers && peers::store(&self.disk, &peers).is_ok() {

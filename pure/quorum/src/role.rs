@@ -30,6 +30,8 @@ pub(crate) struct Waiting {
 pub(crate) struct Ballot {
     pub granted: BTreeSet<NodeId>,
     pub rejected: BTreeSet<NodeId>,
+    /// Those of `rejected` that have lost their logs.
+    pub abstained: BTreeSet<NodeId>,
     /// The voters whose last request failed.
     pub unreachable: BTreeSet<NodeId>,
     /// When to send each outstanding request. A voter with a request in flight is not in it, nor granted or rejected.
@@ -118,11 +120,6 @@ pub(crate) enum ChangeKind {
 }
 
 impl Ballot {
-    /// Whether a majority has granted its vote.
-    pub fn is_won(&self, majority: usize) -> bool {
-        self.granted.len() >= majority
-    }
-
     /// Whether every voter has granted it or is unreachable.
     pub fn is_unopposed(&self, voters: usize) -> bool {
         self.granted.len() + self.unreachable.len() >= voters

@@ -2,7 +2,7 @@
 //!
 //! 2 has log directories (KIP-858), 3 the previous broker epoch after a clean shutdown (KIP-966). Vltava also uses that
 //! field to distinguish a killed process, whose writes survive in the page cache, from a power loss, and sends 0
-//! after a clean shutdown whose epoch it did not record.
+//! after a clean shutdown whose epoch it did not record, and -3 from an older copy of its directories.
 
 use super::{ControllerOp, Outcome, Request, Shard, ShardOp, Step};
 use crate::membership::broker_lifecycle::AFTER_KILL;

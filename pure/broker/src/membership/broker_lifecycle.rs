@@ -24,11 +24,15 @@ const CONTROLLED_SHUTDOWN_MAX_MS: u64 = 6_000;
 /// Kafka sends -1 for both.
 pub(crate) const AFTER_KILL: i64 = -2;
 pub(crate) const AFTER_POWER_LOSS: i64 = -1;
+/// The broker runs on an older copy of its directories. Kafka and earlier releases take it for a power loss.
+pub(crate) const FROM_OLDER_COPY: i64 = -3;
 
 pub(crate) struct Lifecycle {
     /// The registration to send. Its epoch is not known yet.
     pub broker: Broker,
     pub last_stop: LastStop,
+    /// It runs on an older copy of its directories, and no registration has reported that yet.
+    is_older_copy: bool,
     directories: Arc<Vec<Directory>>,
     /// The epoch of the latest registration, if it is known.
     last_epoch: Option<i64>,
@@ -58,6 +62,7 @@ impl Lifecycle {
             last_stop,
             last_epoch: directories[METADATA_DIR].last_run.broker_epoch,
             directories,
+            is_older_copy: false,
             quiet_until: None,
             epoch: None,
             fenced: true,
@@ -90,6 +95,7 @@ pub(crate) fn previous_epoch(last_stop: LastStop, last_epoch: i64) -> i64 {
     match last_stop {
         LastStop::Clean => last_epoch.max(0),
         LastStop::Killed => AFTER_KILL,
+        LastStop::PowerLost if last_epoch == FROM_OLDER_COPY => FROM_OLDER_COPY,
         LastStop::PowerLost => AFTER_POWER_LOSS,
     }
 }
@@ -118,11 +124,17 @@ impl Membership {
         }
         (lifecycle.in_flight, lifecycle.again) = (true, false);
         lifecycle.failures_reported = lifecycle.failures.len();
-        let shard_op = match lifecycle.epoch {
+        // The quorum finds it out before the metadata has caught up, and so before a heartbeat can unfence this broker.
+        let quorum = self.controller_host.as_mut().and_then(|host| host.store.quorum());
+        lifecycle.is_older_copy |= quorum.is_some_and(|quorum| quorum.take_older_copy());
+        let shard_op = match lifecycle.epoch.filter(|_| !lifecycle.is_older_copy) {
             None => {
                 let features = upgrade::local_features(&context.given).collect();
-                let broker = Broker { epoch: lifecycle.last_epoch.unwrap_or(-1), features, ..lifecycle.broker.clone() };
-                ControllerOp::Register { broker, last_stop: lifecycle.last_stop }
+                let (epoch, last_stop) = match lifecycle.is_older_copy {
+                    true => (FROM_OLDER_COPY, LastStop::PowerLost),
+                    false => (lifecycle.last_epoch.unwrap_or(-1), lifecycle.last_stop),
+                };
+                ControllerOp::Register { broker: Broker { epoch, features, ..lifecycle.broker.clone() }, last_stop }
             }
             Some(epoch) => ControllerOp::Decide(Command::Heartbeat(self.heartbeat(context, epoch))),
         };
@@ -175,7 +187,7 @@ impl Membership {
         match outcome {
             Outcome::Controller(Reply::RegisterBroker(Ok(epoch))) => {
                 (lifecycle.epoch, lifecycle.last_epoch) = (Some(epoch), Some(epoch));
-                lifecycle.fenced = true;
+                (lifecycle.fenced, lifecycle.is_older_copy) = (true, false);
                 context.log(Level::Info, format!("registered with the controller, broker epoch {epoch}"));
                 self.tick_lifecycle_in(context, 0);
             }

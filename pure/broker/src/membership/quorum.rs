@@ -12,10 +12,10 @@ use crate::membership::controller::ControllerHost;
 use crate::membership::metadata_store::StoreOutput;
 use crate::membership::{Event, Membership, RpcCallback};
 use crate::probe::outdated_kafka;
-use crate::raft::{self, Rpc as RaftRpc};
+use crate::raft::{self, Rpc as RaftRpc, progress};
 use quorum::{Call, Input, LeaderView, Output as QuorumOutput, Peer, Request};
 use types::ErrorCode;
-use wire::ApiKey;
+use wire::{ApiKey, FetchRequest, VoteRequest};
 
 /// The shortest timeout of a link to another quorum node. The quorum gives up on a request sooner.
 const TIMEOUT_MS: u64 = 5_000;
@@ -30,6 +30,9 @@ impl Membership {
         let Some(quorum) = controller_host.store.quorum() else {
             return Some(Outcome::refused(ErrorCode::UNSUPPORTED_VERSION, "the cluster's metadata is in ZooKeeper"));
         };
+        if request.call == progress::READ {
+            return Some(Outcome::Quorum(Box::new(progress::read(quorum))));
+        }
         quorum.handle(now, Input::Request { token, request });
         controller_host.quorum_requests.insert(token, to);
         self.drive_quorum(context);
@@ -236,8 +239,13 @@ impl Membership {
             Address { host: to.endpoint.host.clone(), port: to.endpoint.port, side: context.node.security.voters };
         let name = self.quorum().map_or(quorum::DEFAULT_LISTENER, |quorum| quorum.voters().listener().clone());
         let peer = (&address, to.node, token);
+        let wants_report = self.quorum().is_some_and(|quorum| quorum.wants_progress_report(&call));
+        let unknown_tagged_fields = progress::fields(wants_report.then(bytes::Bytes::new));
         match call {
-            Call::Vote(vote) => self.send_raft_rpc(context, peer, RpcChannel::Election, &raft::vote_request(id, &vote)),
+            Call::Vote(vote) => {
+                let request = VoteRequest { unknown_tagged_fields, ..raft::vote_request(id, &vote) };
+                self.send_raft_rpc(context, peer, RpcChannel::Election, &request)
+            }
             Call::BeginQuorumEpoch(begin) => {
                 self.send_raft_rpc(context, peer, RpcChannel::Election, &raft::begin_request(id, &begin, &name))
             }
@@ -245,7 +253,8 @@ impl Membership {
                 self.send_raft_rpc(context, peer, RpcChannel::Election, &raft::end_request(id, &end, &name))
             }
             Call::Fetch(fetch) => {
-                self.send_raft_rpc(context, peer, RpcChannel::Metadata, &raft::fetch_request(id, &fetch))
+                let request = FetchRequest { unknown_tagged_fields, ..raft::fetch_request(id, &fetch) };
+                self.send_raft_rpc(context, peer, RpcChannel::Metadata, &request)
             }
             Call::FetchSnapshot(fetch) => {
                 self.send_raft_rpc(context, peer, RpcChannel::Metadata, &raft::snapshot_request(id, &fetch))
@@ -286,7 +295,12 @@ impl Membership {
             let now = context.now;
             let Some(quorum) = membership.quorum() else { return };
             let broke = matches!(result, Err(RpcError::Closed(_)));
-            let response = decode_result::<C>(result).ok().and_then(C::read);
+            let mut response = decode_result::<C>(result).ok();
+            let report = response.as_mut().and_then(|response| progress::find(C::tagged_fields_of(response)));
+            let response = response.and_then(C::read);
+            if let (Some(response), Some(report)) = (&response, report) {
+                quorum.note_progress_report(token, response, &report);
+            }
             quorum.handle(now, response.map_or(input, |response| Input::Response { token, response }));
             // The connection to a killed leader closes at once, which is a reason to check whether it still leads.
             if let (true, RpcChannel::Metadata, Some(node)) = (broke, channel, node) {

@@ -3,20 +3,24 @@
 
 mod epochs;
 mod fetch;
+pub(crate) mod progress;
 mod snapshot;
 mod vote;
 mod voters;
 
 use quorum::{Call, Endpoint, LeaderView, Response};
+use types::codec::TaggedFields;
 use types::{LeaderEpoch, NodeId, Text, Uuid};
 
 /// Kafka's fixed name and id of the metadata log.
 pub(crate) const METADATA_TOPIC: Uuid = Uuid([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]);
 pub(crate) const METADATA_NAME: Text = Text::from_static(metadata::names::CLUSTER_METADATA);
 
-/// A request that carries a cluster id.
-pub(crate) trait InCluster {
+/// A request that carries a cluster id and tagged fields.
+pub(crate) trait InCluster: wire::Call {
     fn cluster_id(&self) -> Option<Text>;
+    fn tagged_fields(&self) -> &TaggedFields;
+    fn tagged_fields_of(response: &mut Self::Response) -> &mut TaggedFields;
 }
 
 macro_rules! in_cluster {
@@ -24,6 +28,14 @@ macro_rules! in_cluster {
         $(impl InCluster for wire::$request {
             fn cluster_id(&self) -> Option<Text> {
                 self.cluster_id.clone()
+            }
+
+            fn tagged_fields(&self) -> &TaggedFields {
+                &self.unknown_tagged_fields
+            }
+
+            fn tagged_fields_of(response: &mut Self::Response) -> &mut TaggedFields {
+                &mut response.unknown_tagged_fields
             }
         })*
     };

@@ -189,6 +189,13 @@ fn restart_unfenced(image: &Image, settings: &Settings, broker: &Broker, last_st
     records
 }
 
+/// The logs of an older copy still take part in comparisons, but nothing vouches for them.
+pub(super) fn distrust(image: &Image, settings: &Settings, id: NodeId) -> Vec<Record> {
+    let rules = Rules::new(image, settings).without(id);
+    let affects = |it: &Partition| rules.compares_logs(it) && (it.counts_on(id) || it.last_known_elr.contains(&id));
+    walk_broker(&rules, id, affects, |change| change.lost_history(id))
+}
+
 fn note_losses(image: &Image, change: &mut Change<'_>, broker: &Broker, last_stop: LastStop) {
     let is_lost = change.before().directory(broker.id).is_some_and(|directory| image.is_lost(directory));
     if !is_lost && !broker.has_directory(change.before()) {

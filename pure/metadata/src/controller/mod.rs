@@ -77,6 +77,7 @@ pub struct Controller {
     initial_admin: Vec<UserScramCredentialRecord>,
     voters: Vec<NodeId>,
     reports: LogReports,
+    expects_older_copy: bool,
 }
 
 impl Controller {
@@ -93,6 +94,7 @@ impl Controller {
             initial_admin,
             voters: Vec::new(),
             reports: LogReports::default(),
+            expects_older_copy: false,
         }
     }
 
@@ -105,6 +107,11 @@ impl Controller {
     /// Sets the time of the next decisions, by which the reports of logs age.
     pub fn set_time(&mut self, now: Instant) {
         self.reports.now = now;
+    }
+
+    /// The next `RegisterBroker` is from a broker that runs on an older copy of its directories.
+    pub fn expect_older_copy(&mut self) {
+        self.expects_older_copy = true;
     }
 
     fn oldest_kafka(&self) -> Option<KafkaRelease> {
@@ -163,7 +170,11 @@ impl Controller {
                 split(brokers::allocate_producer_ids(image, *broker, *epoch), Reply::AllocateProducerIds)
             }
             Command::RegisterBroker(registration) => {
-                split(brokers::register(image, settings, registration), Reply::RegisterBroker)
+                let mut registered = brokers::register(image, settings, registration);
+                if let (true, Ok((records, _))) = (std::mem::take(&mut self.expects_older_copy), &mut registered) {
+                    records.extend(brokers::distrust(&after(image, records), settings, registration.broker.id));
+                }
+                split(registered, Reply::RegisterBroker)
             }
             Command::RegisterController(registration) => split(
                 controllers::register(image, registration).map(|records| (records, ())),

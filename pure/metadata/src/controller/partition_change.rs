@@ -126,6 +126,8 @@ pub(super) struct Change<'a> {
     pub scrubbed: Option<NodeId>,
     /// A replica that may have lost records.
     damaged: Option<NodeId>,
+    /// A replica that may also have records again that it had truncated.
+    older_copy: Option<NodeId>,
     /// Replicas stay eligible while the ISR is smaller than this, or than `min.insync.replicas`.
     eligible_below: usize,
 }
@@ -144,6 +146,7 @@ impl<'a> Change<'a> {
             stays_led: false,
             scrubbed: None,
             damaged: None,
+            older_copy: None,
             eligible_below: 0,
         }
     }
@@ -178,6 +181,12 @@ impl<'a> Change<'a> {
             self.leave_isr(node);
             self.damaged = Some(node);
         }
+    }
+
+    /// The replica is an older copy. Unlike one that has only lost its tail, it does not show which history was committed.
+    pub fn lost_history(&mut self, node: NodeId) {
+        self.lost_end(node);
+        self.older_copy = Some(node);
     }
 
     /// The replica has lost its whole log. If no other has the records, the partition stays leaderless until an
@@ -351,6 +360,7 @@ impl<'a> Change<'a> {
         }
         let dropped = self.damaged.filter(|node| compares && self.before.counts_on(*node));
         after.last_known_elr.extend(dropped.filter(|node| !after.last_known_elr.contains(node)));
+        after.last_known_elr.retain(|node| self.older_copy != Some(*node));
     }
 
     fn difference(&self, index: i32) -> Option<Record> {

@@ -18,6 +18,8 @@ mod idle;
 pub mod liveness;
 #[cfg(test)]
 mod metadata_rollback;
+#[cfg(test)]
+mod older_copy;
 mod outage;
 mod overlaps;
 mod restore;

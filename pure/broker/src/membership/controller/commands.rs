@@ -4,6 +4,7 @@ use crate::context::{Context, Deadline};
 use crate::interface::Level;
 use crate::interface::operation::{ControllerOp, Outcome, ReplyTo};
 use crate::membership::Membership;
+use crate::membership::broker_lifecycle::FROM_OLDER_COPY;
 use crate::membership::controller::Active;
 use crate::membership::controller::voter_features::PendingUpdate;
 use metadata::controller::{Command, Decision, NewTopic, Registration, Reply};
@@ -73,6 +74,9 @@ impl Membership {
                 // A dead process leaves its session behind, but not its connection.
                 let connected = active.last_heartbeat.contains_key(&broker.id) && !active.lost.contains(&broker.id);
                 let replaces_living = connected && active.liveness.is_alive(broker.id, now.at);
+                if broker.epoch == FROM_OLDER_COPY {
+                    active.machine.expect_older_copy();
+                }
                 let last_stop = last_stop.verified(broker.epoch, active.machine.image().broker(broker.id));
                 let broker = Broker { epoch: controller_host.store.log_end_offset().0, ..broker };
                 Command::RegisterBroker(Box::new(Registration { broker, last_stop, replaces_living }))

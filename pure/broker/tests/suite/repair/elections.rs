@@ -363,7 +363,7 @@ fn an_older_copy_of_an_additional_disk_waits_for_the_other_replicas() {
 }
 
 /// Kills the leader with six records that only it has, and returns it and its followers.
-fn depose_with_uncommitted_tail(cluster: &mut Cluster) -> (i32, [i32; 2]) {
+pub(super) fn depose_with_uncommitted_tail(cluster: &mut Cluster) -> (i32, [i32; 2]) {
     let (leader, followers) = (cluster.leader(), cluster.followers());
     followers.into_iter().for_each(|node| cluster.kill(node));
     for _ in 0..6 {

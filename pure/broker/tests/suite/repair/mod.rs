@@ -9,6 +9,7 @@ mod elections;
 mod foreign_files;
 mod matrix;
 mod metadata_log;
+mod older_copies;
 mod scrubbing;
 mod stale_replicas;
 mod start_offsets;

@@ -17,6 +17,7 @@ pub enum Message {
     Response {
         token: u64,
         response: Response,
+        progress_report: Option<bytes::Bytes>,
     },
     Failed {
         token: u64,

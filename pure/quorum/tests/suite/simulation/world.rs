@@ -240,7 +240,12 @@ impl World {
     fn deliver(&mut self, to: NodeId, message: Message) {
         let input = match message {
             Message::Request { token, request } => Input::Request { token, request },
-            Message::Response { token, response } => Input::Response { token, response },
+            Message::Response { token, response, progress_report } => {
+                if let (Some(quorum), Some(report)) = (&mut self.node(to).quorum, progress_report) {
+                    quorum.note_progress_report(token, &response, &report);
+                }
+                Input::Response { token, response }
+            }
             Message::Failed { token } => Input::Failed { token },
             Message::Unsupported { token } => Input::Unsupported { token },
             Message::LinkClosed { node } => Input::LinkClosed { node },
@@ -293,6 +298,7 @@ impl World {
 
     pub fn outputs(&mut self, id: NodeId) {
         let Some(quorum) = &mut self.node(id).quorum else { return };
+        assert!(!quorum.take_older_copy(), "node {id} is mistaken for an older copy");
         let outputs = quorum.take_outputs();
         let (voters, high_watermark) = (quorum.voters().clone(), quorum.high_watermark());
         let node = self.node(id);
@@ -407,9 +413,11 @@ impl World {
             self.totals.truncations += u64::from(fetched.diverging.is_some());
         }
         let Some((incarnation, token)) = sent.by else { return };
+        let reporter = self.nodes[&by].quorum.as_ref().filter(|_| !self.kafka.nodes.contains(&by));
+        let report = reporter.map(quorum::Quorum::progress_report);
         self.kafka.rewrite(by, incarnation.0, &mut response);
         for wait in self.network.arrivals(&mut self.rng, by, incarnation.0) {
-            let message = Message::Response { token, response: response.clone() };
+            let message = Message::Response { token, response: response.clone(), progress_report: report.clone() };
             self.after(wait, Event::Deliver(incarnation, message));
         }
     }
