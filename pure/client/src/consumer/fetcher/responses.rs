@@ -188,10 +188,16 @@ impl Fetcher {
             }
             ErrorCode::NONE => self.buffered(partition, pending.at, data),
             // A follower may not have the offset yet, or any more. The leader is authoritative.
-            ErrorCode::OFFSET_OUT_OF_RANGE if from_replica => partition_state.preferred = None,
-            ErrorCode::OFFSET_OUT_OF_RANGE if !partition_state.queue.is_empty() => self.fail(context, partition),
+            ErrorCode::OFFSET_OUT_OF_RANGE | ErrorCode::CORRUPT_MESSAGE if from_replica => {
+                partition_state.preferred = None
+            }
+            ErrorCode::OFFSET_OUT_OF_RANGE | ErrorCode::CORRUPT_MESSAGE if !partition_state.queue.is_empty() => {
+                self.fail(context, partition)
+            }
             ErrorCode::OFFSET_OUT_OF_RANGE if reset != Reset::None => partition_state.state = State::Unknown(reset),
-            code @ (ErrorCode::OFFSET_OUT_OF_RANGE | ErrorCode::TOPIC_AUTHORIZATION_FAILED) => {
+            code @ (ErrorCode::OFFSET_OUT_OF_RANGE
+            | ErrorCode::TOPIC_AUTHORIZATION_FAILED
+            | ErrorCode::CORRUPT_MESSAGE) => {
                 partition_state.state = State::Stuck;
                 context.events.push_back(ConsumerEvent::Stuck { spot: partition.clone(), position: offset, code });
             }
