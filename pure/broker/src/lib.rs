@@ -62,7 +62,7 @@ pub use interface::security::{
 pub use interface::{
     ActiveController, ConnId, Frame, Input, Level, LinkId, LogFields, Message, Outbox, Output, Part, Ticket,
 };
-pub use log_dir::{CheckpointRow, MetaProperties, Missing, stored_topic_ids};
+pub use log_dir::{CheckpointRow, MetaProperties, Missing, stored_damaged_replicas, stored_topic_ids};
 pub use metadata::acl;
 pub use metadata::condition::MAINTENANCE_WAIT;
 pub use metadata::config;

@@ -1,12 +1,21 @@
 //! Former names of public items.
 
-use crate::{Disk, Log, names};
+use crate::{Disk, Log, SegmentList, names};
 use types::{ProducerEpoch, ProducerId};
 
 #[deprecated(note = "renamed to `DELETED_DIRECTORY_SUFFIX`")]
 pub const DELETED_FOLDER: &str = names::DELETED_DIRECTORY_SUFFIX;
 
+#[deprecated(note = "renamed to `SegmentList`")]
+pub type SegmentFingerprints = SegmentList;
+
 impl<D: Disk> Log<D> {
+    #[deprecated(note = "renamed to `segment_list`")]
+    #[must_use]
+    pub fn segment_fingerprints(&self) -> SegmentList {
+        self.segment_list()
+    }
+
     #[deprecated(note = "renamed to `recall_directory`")]
     #[must_use]
     pub fn recall_folder(&self) -> String {

@@ -1,6 +1,7 @@
 //! The leader epoch cache (the start offset of each epoch) and its `leader-epoch-checkpoint` file.
 
 use crate::recovery::summary::add_to_digest;
+use crate::segment::order;
 use record::Header;
 use std::ops::Range;
 use types::{LeaderEpoch, Offset};
@@ -89,7 +90,7 @@ impl Epochs {
     pub(crate) fn check_known(&self, from: Offset, header: &Header) -> Result<(), String> {
         let Header { base_offset, leader_epoch, .. } = *header;
         match base_offset >= from && self.contradicts(base_offset, leader_epoch) {
-            true => Err(format!("the batch at offset {base_offset} has the unexpected leader epoch {leader_epoch}")),
+            true => Err(order::unexpected_epoch(base_offset, leader_epoch)),
             false => Ok(()),
         }
     }

@@ -1,6 +1,6 @@
 //! Log errors. The replica maps them to Kafka error codes and goes offline on fatal ones.
 
-use crate::{DiskError, ErrorKind};
+use crate::{DiskError, ErrorKind, names};
 use record::Invalid;
 use std::fmt;
 use types::{ErrorCode, Offset};
@@ -47,6 +47,16 @@ impl Error {
     #[must_use]
     pub fn is_damage(&self) -> bool {
         matches!(self, Error::Corrupt { .. } | Error::Failed(DiskError { kind: ErrorKind::NotFound, .. }))
+    }
+
+    /// The base offset of the segment in the partition directory `folder` whose file is corrupt or has vanished.
+    pub(crate) fn damaged_segment(&self, folder: &str) -> Option<Offset> {
+        let (Error::Corrupt { path, .. } | Error::Failed(DiskError { kind: ErrorKind::NotFound, message: path })) =
+            self
+        else {
+            return None;
+        };
+        names::parse(path.rsplit_once(&format!("{folder}/"))?.1).map(|(base, _)| base)
     }
 
     pub(crate) fn refused(code: ErrorCode, message: String) -> Error {

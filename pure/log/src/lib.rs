@@ -48,6 +48,7 @@ pub use remote::export::{ChunkSummary, Export, Exported, ProducerReplay, fingerp
 pub use remote::has_remote_records;
 pub use remote::recall::Recall;
 pub use segment::legacy::has_legacy_messages;
+pub use segment::list::SegmentList;
 pub use segment::txn_index::AbortedRange;
 pub use write::append::{Appended, Origin};
 pub use write::sync::{SyncJob, Synced};

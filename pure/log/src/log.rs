@@ -276,6 +276,11 @@ impl<D: Disk> Log<D> {
         self.segments.partition_point(|segment| segment.base <= offset).saturating_sub(1)
     }
 
+    /// The offset that no batch of segment `at` reaches.
+    pub(crate) fn segment_end(&self, at: usize) -> Offset {
+        self.segments.get(at + 1).map_or(self.end, |next| next.base)
+    }
+
     pub(crate) fn partition_dir<'a>(disk: &'a D, identity: &'a Identity) -> PartitionDir<'a, D> {
         PartitionDir { disk, path: &identity.folder }
     }

@@ -150,10 +150,7 @@ impl<D: Disk> Log<D> {
     pub fn stop(&mut self) -> Result<(), Error> {
         self.active().note_time();
         self.write_indexes()?;
-        if self.producer_schedule.snapshot_offset() < self.end {
-            self.take_snapshot()?;
-        }
-        self.write_queued_snapshots()?;
+        self.save_producers()?;
         Ok(self.deletions.take_obsolete().iter().try_for_each(|path| self.disk.remove(path))?)
     }
 

@@ -17,6 +17,8 @@ pub(crate) const INHERITED: &str = "vltava_inherited";
 pub(crate) const RECALL: &str = "vltava_recall";
 /// An empty file that the operator creates: the next recovery accepts the loss of missing and damaged records, and removes it.
 pub(crate) const ACCEPT_LOSS: &str = "vltava_accept_loss";
+/// A backup of the segment, which the operator has put beside it.
+pub(crate) const RESTORE: &str = "vltava_restore";
 /// Batches that were taken out of the log and kept for the operator.
 pub(crate) const QUARANTINED: &str = ".quarantined";
 /// Waits for `file.delete.delay.ms` to be removed.

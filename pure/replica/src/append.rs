@@ -170,6 +170,9 @@ impl<D: Disk> Replica<D> {
         let appended = match appended {
             Ok(appended) => appended,
             Err(error) => {
+                if error.is_fatal() {
+                    self.go_offline_for(&error);
+                }
                 let mut failure = self.failure(error);
                 if failure.code == ErrorCode::NOT_ENOUGH_REPLICAS
                     && let Ok((_, leading)) = self.leading()

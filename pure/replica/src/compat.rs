@@ -13,4 +13,10 @@ impl<D: Disk> Replica<D> {
     pub fn is_in_doubt(&self) -> bool {
         self.is_checking_leadership()
     }
+
+    #[deprecated(note = "renamed to `segment_list`")]
+    #[must_use]
+    pub fn segment_fingerprints(&self) -> log::SegmentList {
+        self.segment_list()
+    }
 }

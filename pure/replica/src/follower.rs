@@ -72,7 +72,10 @@ impl<D: Disk> Replica<D> {
             leader_epoch: self.leader_epoch,
             offset: log.end_offset(),
             last_fetched_epoch: log.latest_epoch().unwrap_or(LeaderEpoch::NONE),
-            log_start_offset: self.checkpointed_start.map_or(log.start_offset(), |start| start.min(log.start_offset())),
+            log_start_offset: log
+                .checkpointed_start()
+                .filter(|_| self.awaits_start_checkpoint)
+                .map_or(log.start_offset(), |start| start.min(log.start_offset())),
             high_watermark: self.sends_high_watermark.then_some(self.high_watermark),
             is_full,
         })
@@ -103,7 +106,8 @@ impl<D: Disk> Replica<D> {
     pub fn take_new_evidence(&mut self) -> bool {
         let Some(log) = self.log() else { return false };
         let first_commit = log.epochs().iter().map(|(_, start)| start.next()).rfind(|end| *end <= self.high_watermark);
-        let evidence = [first_commit.unwrap_or(self.evidence[0]), log.purged_offset(), log.start_offset()];
+        let evidence =
+            [first_commit.unwrap_or(self.evidence[0]), log.purged_offset(), log.start_offset(), log.cleaned_offset()];
         std::mem::replace(&mut self.evidence, evidence) != evidence
     }
 
@@ -114,9 +118,10 @@ impl<D: Disk> Replica<D> {
         self.raise_start_offset(now, start, Reason::LeaderStart)
     }
 
-    /// Keeps reporting `previous` as the log start offset, because the leader confirms DeleteRecords by those reports.
+    /// Keeps reporting the checkpointed log start offset, or else `previous`, because the leader confirms DeleteRecords by those reports.
     pub fn await_start_checkpoint(&mut self, previous: Offset) {
-        self.checkpointed_start.get_or_insert(previous);
+        self.log.iter_mut().for_each(|log| log.set_checkpointed_start(log.checkpointed_start().unwrap_or(previous)));
+        self.awaits_start_checkpoint = true;
     }
 
     /// Returns the log start offset if the deletion of a segment waits for its checkpoint, and none is under way.
@@ -129,14 +134,14 @@ impl<D: Disk> Replica<D> {
 
     #[must_use]
     pub fn awaits_start_checkpoint(&self) -> bool {
-        self.checkpointed_start.is_some()
+        self.awaits_start_checkpoint
     }
 
     /// A checkpoint has this log start offset. Returns a later one that still needs its own.
     pub fn start_checkpointed(&mut self, start: Offset) -> Option<Offset> {
         self.log.iter_mut().for_each(|log| log.set_checkpointed_start(start));
         let later = self.log().map(log::Log::start_offset).filter(|current| *current > start);
-        self.checkpointed_start = later.map(|_| start);
+        self.awaits_start_checkpoint = later.is_some();
         later
     }
 

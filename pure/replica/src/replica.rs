@@ -4,8 +4,7 @@ use crate::leader::LeaderState;
 use crate::role::Role;
 use crate::waiters::{Fired, Waiters};
 use crate::{Following, Isolation, Leadership};
-use log::repair::SegmentFingerprints;
-use log::{Config, Discard, Disk, Error, Log, Summary};
+use log::{Config, Discard, Disk, Error, Log, SegmentList, Summary};
 use std::sync::Arc;
 use types::{ErrorCode, Instant, LeaderEpoch, NodeId, Offset, PartitionEpoch};
 
@@ -38,7 +37,7 @@ impl CheckpointOffsets {
 
 /// The state of a log that outlives it.
 struct Remains {
-    fingerprints: SegmentFingerprints,
+    segments: SegmentList,
     offsets: CheckpointOffsets,
     summary: Summary,
     discards: Vec<Discard>,
@@ -87,15 +86,15 @@ pub struct Replica<D: Disk = log::DynDisk> {
     pub(crate) high_watermark: Offset,
     /// As a follower, it includes its high watermark in fetches.
     pub(crate) sends_high_watermark: bool,
-    /// The log start offset that a restart would find, while a later one awaits its checkpoint.
-    pub(crate) checkpointed_start: Option<Offset>,
+    /// A checkpoint of the log start offset is under way.
+    pub(crate) awaits_start_checkpoint: bool,
     /// The log start offset in the last fetch response. This replica's own may be higher.
     pub(crate) leader_start_offset: Offset,
     /// See `sync_before_fetching` and `sync_before_joining`.
     pub(crate) required_sync: Offset,
     pub(crate) has_caught_up: bool,
     /// See `take_new_evidence`.
-    pub(crate) evidence: [Offset; 3],
+    pub(crate) evidence: [Offset; 4],
     pub(crate) waiters: Waiters,
     /// When the oldest unsynced append happened.
     pub(crate) unsynced_since: Option<Instant>,
@@ -142,7 +141,7 @@ impl<D: Disk> Replica<D> {
             role: Role::Follower(Following::default()),
             high_watermark,
             sends_high_watermark: false,
-            checkpointed_start: None,
+            awaits_start_checkpoint: false,
             leader_start_offset: Offset::NONE,
             required_sync: Offset::ZERO,
             has_caught_up: false,
@@ -320,18 +319,26 @@ impl<D: Disk> Replica<D> {
 
     /// Takes the partition offline if the error is fatal.
     pub fn fail(&mut self, error: &Error) {
+        if let (Ok(log), Role::Leader(_), true) = (&mut self.log, &self.role, error.is_damage()) {
+            // If this fails, recovery replays the producers, and refuses if the damage prevents that.
+            drop(log.save_producers());
+        }
         if error.is_fatal() {
             self.go_offline_for(error);
         }
     }
 
+    /// As `fail`, for an operation that may have left the producer state incomplete.
     pub(crate) fn go_offline_for(&mut self, error: &Error) {
-        self.end(Offline { reason: error.to_string(), is_of_disk: error.is_of_disk() }, error.is_damage());
+        self.end(
+            Offline { reason: error.to_string(), is_of_disk: error.is_of_disk() },
+            Some(error).filter(|error| error.is_damage()),
+        );
     }
 
     /// Takes the partition offline.
     pub fn go_offline(&mut self, reason: String) {
-        self.end(Offline { reason, is_of_disk: false }, false);
+        self.end(Offline { reason, is_of_disk: false }, None);
     }
 
     /// `None` if the log could not be opened.
@@ -348,9 +355,14 @@ impl<D: Disk> Replica<D> {
 
     /// Empty if the log could not be opened.
     #[must_use]
-    pub fn segment_fingerprints(&self) -> SegmentFingerprints {
-        let remaining = || self.remains.as_ref().map(|remains| remains.fingerprints.clone()).unwrap_or_default();
-        self.log.as_ref().map_or_else(|_| remaining(), Log::segment_fingerprints)
+    pub fn segment_list(&self) -> SegmentList {
+        let remaining = || self.remains.as_ref().map(|remains| remains.segments.clone()).unwrap_or_default();
+        self.log.as_ref().map_or_else(|_| remaining(), Log::segment_list)
+    }
+
+    /// See [`Log::adopt_digest`].
+    pub fn adopt_digest(&mut self, scrubbed: &log::repair::Scrubbed) {
+        self.log.iter_mut().for_each(|log| log.adopt_digest(scrubbed));
     }
 
     /// See [`Log::take_discards`]. Includes those from just before the replica went offline.
@@ -377,15 +389,15 @@ impl<D: Disk> Replica<D> {
         }
     }
 
-    fn end(&mut self, offline: Offline, is_damaged: bool) {
+    fn end(&mut self, offline: Offline, damage: Option<&Error>) {
         if let Ok(log) = &mut self.log {
             let (offsets, summary) = (CheckpointOffsets::of(log), log.summary().interrupted());
             self.remains = Some(Box::new(Remains {
-                fingerprints: log.segment_fingerprints(),
+                segments: damage.map_or_else(|| log.segment_list(), |error| log.segment_list_after(error)),
                 offsets,
                 summary,
                 discards: log.take_discards(),
-                is_damaged,
+                is_damaged: damage.is_some(),
             }));
             self.log = Err(offline);
             self.waiters.fail(ErrorCode::KAFKA_STORAGE_ERROR);

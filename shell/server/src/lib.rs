@@ -16,7 +16,10 @@ mod zookeeper;
 pub use broker::log::checkpoint;
 pub use broker::schemas;
 pub use broker::types::{limits, memory};
-pub use broker::{Found, LastUser, MetaProperties, PartitionFate, Recovery, acl, between_brokers, stored_topic_ids};
+pub use broker::{
+    Found, LastUser, MetaProperties, PartitionFate, Recovery, acl, between_brokers, stored_damaged_replicas,
+    stored_topic_ids,
+};
 pub use network::service;
 pub use observability::{diagnostics, extension, logging};
 pub use offline::inspect;

@@ -93,7 +93,7 @@ fn main() -> ExitCode {
     };
     let mut tally = Tally::default();
     arguments.kinds.iter().for_each(|kind| run_kind(&mut tally, &arguments, *kind));
-    if matches!(arguments.kinds[..], [Some(Kind::Combined | Kind::Damage | Kind::Headers)]) && tally.passed > 1 {
+    if matches!(arguments.kinds[..], [Some(kind)] if kind.is_combined()) && tally.passed > 1 {
         println!("{}", tally.coverage);
     }
     println!("{} passed, {} failed", tally.passed, tally.failed);

@@ -61,7 +61,7 @@ const FOREIGN: Tier = Tier {
     background: &[
         r#""$BIN"/vltava-sim --known"#,
         "cargo test --quiet --workspace --test suite -- matrices::",
-        r#""$BIN"/vltava-sim --kind calm,kill,power,full,bad,kafka,sasl,schemas,memory --count 15 ${VLTAVA_SIM_FROM:+--from $VLTAVA_SIM_FROM}"#,
+        r#""$BIN"/vltava-sim --kind calm,kill,power,full,bad,kafka,sasl,schemas,memory,local --count 15 ${VLTAVA_SIM_FROM:+--from $VLTAVA_SIM_FROM}"#,
         r#""$BIN"/vltava-sim --kind tiered --count 150 ${VLTAVA_SIM_FROM:+--from $VLTAVA_SIM_FROM}"#,
         r#""$BIN"/vltava-sim --kind liveness --count 100 ${VLTAVA_SIM_FROM:+--from $VLTAVA_SIM_FROM}"#,
         r#""$BIN"/vltava-sim --kind combined --count 50 --threads 2 ${VLTAVA_SIM_FROM:+--from $VLTAVA_SIM_FROM}"#,
@@ -102,7 +102,7 @@ const LONG: Tier = Tier {
         "VLTAVA_FUZZ_CASES=100000 cargo test --workspace --bin vltava kafka::tests",
         r#""$BIN"/vltava-fuzz --seconds 600"#,
         r#""$BIN"/../release/vltava-sim --seeds 0..1000"#,
-        r#""$BIN"/../release/vltava-sim --kind calm,kill,power,full,bad,cluster,exact,zookeeper,rights,kafka,sasl,schemas,memory,groups,tiered,combined,balancer,liveness --seconds 400"#,
+        r#""$BIN"/../release/vltava-sim --kind calm,kill,power,full,bad,cluster,exact,zookeeper,rights,kafka,sasl,schemas,memory,local,groups,tiered,combined,balancer,liveness --seconds 400"#,
         r#""$BIN"/../release/vltava-sim --kind combined --count 2000"#,
         r#""$BIN"/../release/vltava-sim --kind liveness --count 2000"#,
         "cargo xtask planted",

@@ -65,6 +65,19 @@ pub struct CompactionStep {
 pub struct Recover {
     pub(crate) recovery: Recovery,
     pub(crate) evidence: Evidence,
+    pub(crate) segments: log::SegmentList,
+    pub(crate) leader_epoch: Option<types::LeaderEpoch>,
+    /// See [`Recovery::run_despite_damage`].
+    pub(crate) serves_damaged: bool,
+}
+
+impl Recover {
+    fn run(self) -> Result<(Log, Report), log::Error> {
+        match self.serves_damaged {
+            true => self.recovery.run_despite_damage(self.evidence, &self.segments),
+            false => self.recovery.run_listed(self.evidence, &self.segments, self.leader_epoch),
+        }
+    }
 }
 
 impl std::ops::Deref for Recover {
@@ -264,7 +277,7 @@ impl<D: Disk> Job<D> {
 impl Job {
     pub(crate) fn execute(self) -> JobDone {
         match self {
-            Job::Recover(job) => JobDone::Recovered(job.recovery.run_with(job.evidence).map(Box::new)),
+            Job::Recover(job) => JobDone::Recovered(job.run().map(Box::new)),
             Job::Log(job) => JobDone::Log(job.run()),
             Job::Compact(step) => JobDone::Compacted(step.compaction.step(step.bytes_max)),
             Job::Warm(ranges) => {

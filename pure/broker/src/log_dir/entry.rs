@@ -1,6 +1,6 @@
 //! What a log directory stores about each of its replicas.
 
-use log::Summary;
+use log::{SegmentList, Summary};
 use types::{Offset, Text, TopicPartition};
 
 /// One replica's checkpointed offsets.
@@ -17,6 +17,8 @@ pub struct CheckpointRow {
     pub cleaned_to: Offset,
     /// Only the state file stores it.
     pub(crate) summary: Option<Summary>,
+    /// It counts only together with the summary.
+    pub(crate) segments: SegmentList,
     pub(crate) freshness: Freshness,
 }
 
@@ -47,6 +49,7 @@ impl CheckpointRow {
             high_watermark: Offset::ZERO,
             cleaned_to: Offset::ZERO,
             summary: None,
+            segments: SegmentList::default(),
             freshness: Freshness::Running,
         }
     }

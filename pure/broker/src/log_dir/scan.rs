@@ -183,3 +183,10 @@ pub fn stored_topic_ids<E>(read: impl Fn(&str) -> Result<Vec<u8>, E>) -> Result<
     let rows = file.state.replicas.into_iter().filter(|row| !row.partition.topic.is_zero());
     Ok(rows.map(|row| (row.topic, row.partition.topic)).collect())
 }
+
+/// The replicas of a stopped node that have unreadable offsets, as `TOPIC:PARTITION`. `read` returns a file of the log directory.
+pub fn stored_damaged_replicas(read: impl Fn(&str) -> Vec<u8>) -> Vec<String> {
+    let rows = StateFile::decode(&read(state::FILE)).map(|file| file.state.replicas).unwrap_or_default();
+    let damaged = rows.iter().filter(|row| row.segments.has_unreadable_offsets());
+    damaged.map(|row| format!("{}:{}", row.topic, row.partition.partition)).collect()
+}

@@ -3,7 +3,7 @@
 //! The file is text: a version line, one line per fact, and a last line with the CRC-32C of everything before it.
 
 use super::{CheckpointRow, Freshness, kafka_checkpoints, markers};
-use log::{DiskResult, DynDisk, Summary};
+use log::{DiskResult, DynDisk, SegmentList, Summary};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::str::Split;
@@ -109,11 +109,12 @@ impl State {
                 topic, partition, log_start_offset, recovery_point, high_watermark, cleaned_to, ..
             } = row;
             line(format_args!(
-                "replica {topic} {} {} {log_start_offset} {recovery_point} {high_watermark} {cleaned_to} {} {}",
+                "replica {topic} {} {} {log_start_offset} {recovery_point} {high_watermark} {cleaned_to} {} {} {}",
                 partition.partition,
                 partition.topic,
                 name(&FRESHNESS, row.freshness),
                 row.summary.map_or_else(|| "-".to_owned(), |summary| summary.encode()),
+                row.segments.encode(),
             ));
         }
         let checksum = checksum_line(text.as_bytes());
@@ -163,6 +164,8 @@ fn decode_row(mut words: Split<'_, char>) -> Option<CheckpointRow> {
         cleaned_to,
         freshness: named(&FRESHNESS, words.next()?)?,
         summary: Summary::decode(words.next()?),
+        // An earlier release ignores the list, and drops it before it changes the log.
+        segments: words.next().and_then(SegmentList::decode).unwrap_or_default(),
         ..CheckpointRow::empty(0, topic, partition)
     })
 }

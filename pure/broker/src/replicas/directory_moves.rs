@@ -138,12 +138,17 @@ impl Replicas {
             State::Waiting { .. } | State::Loading(_) | State::Deleting => {
                 return unavailable("the replica is still loading");
             }
-            State::Offline(_) => return Outcome::refused(ErrorCode::KAFKA_STORAGE_ERROR, "the replica is offline"),
+            State::Offline(_) | State::Repairing(..) => {
+                return Outcome::refused(ErrorCode::KAFKA_STORAGE_ERROR, "the replica is offline");
+            }
             State::Moving(_, moving) if moving.is_swapping() => {
                 return unavailable("the replica is completing another move; retry");
             }
             State::Moving(_, moving) if moving.destination() == to => return Outcome::Changed,
             State::Online(_) | State::Moving(..) => {}
+        }
+        if let Some(text) = self.describe_unreadable(context, partition).filter(|_| entry.directory() != to) {
+            return Outcome::refused(ErrorCode::KAFKA_STORAGE_ERROR, text);
         }
         let (from, stored) = (entry.directory(), CheckpointRow::empty(to, entry.topic().clone(), partition));
         self.cancel_move(context, partition);
@@ -280,6 +285,9 @@ impl Replicas {
                     context.start_job(owner, Job::Read(vec![range]));
                 }
                 Ok(None) => {}
+                Err(replica::Failure { code: code @ ErrorCode::CORRUPT_MESSAGE, message }) => {
+                    self.move_failed(context, partition, &log::Error::Refused { code, message })
+                }
                 Err(_) => self.note_offline(context, partition),
             };
         }

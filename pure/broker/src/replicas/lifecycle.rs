@@ -10,7 +10,7 @@ use crate::replicas::deletion::remove_replica_dir;
 use crate::replicas::futures::Future;
 use crate::replicas::metadata_updates::{Placed, placed_one};
 use crate::replicas::placement::{assigned, evidence_of_loss, is_only_replica};
-use crate::replicas::repair::Origin;
+use crate::replicas::repair::{Origin, is_uploaded, may_serve_damaged};
 use crate::replicas::state::{Cause, Loading, Missing, Offline, State, current_row};
 use crate::replicas::{Event, Phase, Replicas, retention_pause};
 use log::{Disk, Evidence, Identity, Log, Recovery, Report, Summary, Trust};
@@ -86,9 +86,9 @@ impl Replicas {
                 directory,
                 Offline { replica, cause: Cause::Damaged, stored: Some(stored), future },
             );
-            return self.begin_repair(context, partition, Origin::UnconfirmedStart(start));
+            return self.begin_repair(context, partition, Origin::UnconfirmedStart(start), None);
         }
-        self.load(context, Loading { parked: Vec::new(), stored, future, is_retry: false });
+        self.load(context, Loading::new(stored, future));
     }
 
     /// For a replica that an operator has brought back, or whose disk has returned after it was replaced.
@@ -147,7 +147,7 @@ impl Replicas {
         // Recovery reports the missing directory as damage, and its row stays as the evidence until another replica leads.
         let row = loss.and_then(|(_, row)| row).filter(|row| is_lost && row.summary.is_some());
         match future.and_then(|future| future.promote(context, &self.directories, &mut self.strays)).or(row) {
-            Some(stored) => self.load(context, Loading { parked: Vec::new(), stored, future: None, is_retry: false }),
+            Some(stored) => self.load(context, Loading::new(stored, None)),
             None => self.create(context, place, directory, is_lost),
         }
     }
@@ -189,7 +189,13 @@ impl Replicas {
 
     pub(super) fn load_with(&mut self, context: &mut Context, loading: Loading, trust: Trust) {
         let CheckpointRow { directory, topic, partition, .. } = loading.stored.clone();
-        let job = self.recovery(context, &loading.stored, &replica_dirs::name(&topic, partition.partition), trust);
+        let mut job = self.recovery(context, &loading.stored, &replica_dirs::name(&topic, partition.partition), trust);
+        job.serves_damaged = match &loading.repair {
+            Some(repair) => repair.is_unrepaired(),
+            None => {
+                may_serve_damaged(context, partition) && !context.compares_logs(partition) && !is_uploaded(&job.config)
+            }
+        };
         self.table.insert(partition, topic, directory, State::Loading(Box::new(loading)));
         context.start_job(JobFor::Partition(partition), Job::Recover(Box::new(job)));
     }
@@ -221,7 +227,8 @@ impl Replicas {
             is_final: row.is_final() && (row.summary.is_some() || !is_repairable),
             is_only_replica: is_only_replica(context, row.partition) && is_current,
         };
-        Recover { recovery, evidence }
+        let leader_epoch = context.image.partition(row.partition).map(|state| state.leader_epoch);
+        Recover { recovery, evidence, segments: row.segments.clone(), leader_epoch, serves_damaged: false }
     }
 
     pub(crate) fn partition_opened(
@@ -246,7 +253,7 @@ impl Replicas {
         &mut self,
         context: &mut Context,
         place: Placed,
-        Loading { parked, stored, future, is_retry }: Loading,
+        Loading { parked, stored, future, is_retry, repair }: Loading,
         opened: Result<(Log, Report), log::Error>,
     ) {
         let (partition, directory) = (place.partition, stored.directory);
@@ -263,8 +270,8 @@ impl Replicas {
                 if is_retry {
                     context.log_about(about, Level::Info, format!("{name} is online again"));
                 }
-                if let Some(state) = context.image.partition(partition) {
-                    self.repairs.note_rebuild(partition, state, &mut log);
+                if let Some((repair, state)) = repair.as_ref().zip(context.image.partition(partition)) {
+                    repair.note_rebuild(state, &mut log);
                 }
                 let mut replica = open_replica(context, log, stored.high_watermark);
                 // The row may be older than its return to the ISR.
@@ -274,7 +281,8 @@ impl Replicas {
                 }
                 self.table.insert(partition, place.topic, directory, State::Online(replica));
                 future.into_iter().for_each(|future| self.resume_move(context, future));
-                self.end_repair(context, partition);
+                let has_new_damage = self.note_unreadable(context, partition);
+                repair.into_iter().for_each(|repair| self.end_repair(context, partition, &repair, has_new_damage));
                 // It failed while it was online, and recovery does not read everything.
                 if stored.summary.is_some_and(|summary| summary.is_interrupted()) {
                     self.request_scrub(context, partition, ScrubRequest { max_age_ms: 0, from: Offset::ZERO });
@@ -305,7 +313,7 @@ impl Replicas {
                 };
                 self.table.insert(partition, place.topic, directory, State::Offline(Box::new(offline)));
                 match cause {
-                    Cause::Damaged => self.begin_repair(context, partition, Origin::Loading),
+                    Cause::Damaged => self.begin_repair(context, partition, Origin::Loading, repair),
                     _ => self.repairs.forget(partition),
                 }
                 if error.is_of_disk() {
@@ -331,7 +339,7 @@ impl Replicas {
             let Some((_, _, State::Offline(mut offline))) = self.table.remove(partition) else { continue };
             offline.replica.take_fired(&mut self.work.fired);
             let stored = offline.stored.expect("a replica that was loaded has a row");
-            self.load(context, Loading { parked: Vec::new(), stored, future: offline.future, is_retry: true });
+            self.load(context, Loading { is_retry: true, ..Loading::new(stored, offline.future) });
         }
     }
 
@@ -397,11 +405,11 @@ impl Replicas {
         self.touch(partition);
     }
 
-    fn close_for_repair(&mut self, context: &mut Context, partition: TopicPartition, origin: Origin) {
+    pub(super) fn close_for_repair(&mut self, context: &mut Context, partition: TopicPartition, origin: Origin) {
         self.take_offline(context, partition, Cause::Damaged);
         self.events.push(Event::Follows { partition, leader: None });
         self.forget_remote(partition);
-        self.begin_repair(context, partition, origin);
+        self.begin_repair(context, partition, origin, None);
     }
 
     /// For a replica that has lost its log. It keeps its last offsets, and the copy of its move.
@@ -470,7 +478,9 @@ impl Replicas {
             State::Waiting { .. } | State::Deleting => unreachable!("only a hosted partition is dropped"),
             State::Loading(loading) => (None, loading.parked, loading.future),
             State::Online(replica) => (Some(replica), Vec::new(), None),
-            State::Offline(offline) => (Some(offline.replica), Vec::new(), offline.future),
+            State::Offline(offline) | State::Repairing(offline, _) => {
+                (Some(offline.replica), Vec::new(), offline.future)
+            }
             State::Moving(replica, mut moving) => match moving.parked().map(std::mem::take) {
                 // A running swap removes its directories when it completes.
                 Some(parked) => (Some(replica), parked, None),
@@ -516,7 +526,7 @@ impl Replicas {
     }
 }
 
-fn can_repair(context: &Context) -> bool {
+pub(super) fn can_repair(context: &Context) -> bool {
     context.image.require(upgrade::REPLICA_REPAIR).is_ok()
 }
 

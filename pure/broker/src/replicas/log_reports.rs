@@ -1,5 +1,5 @@
 //! Reports logs to the controller (ReportLogs): those of leaderless partitions, those that have lost records but still count as
-//! complete, and those whose scrub a reassignment awaits.
+//! complete, those that serve with unreadable offsets, and those whose scrub a reassignment awaits.
 
 use crate::context::{Context, Deadline};
 use crate::interface::metrics::HealthIssue;
@@ -7,11 +7,13 @@ use crate::interface::operation::Outcome;
 use crate::interface::repair::{ScrubRequest, ScrubState};
 use crate::log_dir::{CheckpointRow, Freshness};
 use crate::replicas::Replicas;
+use crate::replicas::repair::{Repair, is_uploaded};
 use crate::replicas::state::Cause;
 use metadata::Broker;
 use metadata::controller::{Command, LogCondition, LogReport, Reply};
 use replica::Completeness;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use types::{Instant, LeaderEpoch, Offset, TopicPartition};
 
 const REPORTS_MAX: usize = 2_000;
@@ -157,23 +159,26 @@ impl Replicas {
             (Some(_), Completeness::Replaced) if may_be_unmounted() => LogCondition::Missing,
             (Some(_), Completeness::Replaced) => LogCondition::Replaced,
         };
-        let is_trusted = state.counts_on(context.node.id) || self.repairs.needs_new_epoch(partition, state);
+        let (repair, unreadable) = (self.table.peek_repair(partition), self.unreadable_offsets(partition));
+        let is_trusted = state.counts_on(context.node.id) || repair.is_some_and(|it| it.plan.needs_new_epoch(state));
         let is_needed = match context.image.compares_logs(state) {
             true => state.leader.is_none() || condition.has_lost_records() && is_trusted,
             false => state.leader.is_none() && is_damaged,
         };
-        let unread = is_needed.then(|| LogReport::unread(partition, state.leader_epoch, condition))?;
+        let unread = (is_needed || !unreadable.is_empty())
+            .then(|| LogReport::unread(partition, state.leader_epoch, condition))?;
         if let Some(log) = replica.log() {
             return Some(LogReport {
-                is_uploaded: log.config().remote.uploads || log.config().remote.is_tiered,
+                is_uploaded: is_uploaded(log.config()),
                 start_offset: log.start_offset(),
                 end_offset: log.end_offset(),
                 committed_offset: replica.high_watermark().max(log.committed_before_rebuild(state.unclean_epoch)),
                 epochs: last_epochs(log.epochs()),
+                damage: bounded(unreadable),
                 ..unread
             });
         }
-        let Some((survey, committed_offset)) = self.repairs.survey(partition).filter(|_| is_damaged) else {
+        let Some((survey, committed_offset)) = repair.and_then(Repair::survey).filter(|_| is_damaged) else {
             return Some(unread);
         };
         let mut damage: Vec<_> = survey.damage().collect();
@@ -184,19 +189,24 @@ impl Replicas {
             let doubted = damage.split_off(damage.partition_point(|hole| hole.end < *start));
             damage.extend(doubted.first().zip(doubted.last()).map(|(first, last)| first.start.min(*start)..last.end));
         }
-        if damage.len() > LogReport::ENTRIES_MAX {
-            damage[LogReport::ENTRIES_MAX - 1].end = damage[damage.len() - 1].end;
-            damage.truncate(LogReport::ENTRIES_MAX);
-        }
         let (start_offset, end_offset, epochs) = (
-            if self.repairs.is_start_in_doubt(partition) { Offset::ZERO } else { survey.start_offset() },
+            if repair.is_some_and(Repair::is_start_in_doubt) { Offset::ZERO } else { survey.start_offset() },
             survey.end_offset(),
             last_epochs(survey.epochs()),
         );
-        Some(LogReport { start_offset, end_offset, committed_offset, epochs, damage, ..unread })
+        Some(LogReport { start_offset, end_offset, committed_offset, epochs, damage: bounded(damage), ..unread })
     }
 }
 
 fn last_epochs(epochs: &[(LeaderEpoch, Offset)]) -> Vec<(LeaderEpoch, Offset)> {
     epochs[epochs.len().saturating_sub(LogReport::ENTRIES_MAX)..].to_vec()
+}
+
+/// The last range also covers those that do not fit into a report.
+fn bounded(mut damage: Vec<Range<Offset>>) -> Vec<Range<Offset>> {
+    if damage.len() > LogReport::ENTRIES_MAX {
+        damage[LogReport::ENTRIES_MAX - 1].end = damage[damage.len() - 1].end;
+        damage.truncate(LogReport::ENTRIES_MAX);
+    }
+    damage
 }

@@ -189,6 +189,7 @@ impl Replicas {
             return;
         }
         self.review_missing(context, partition);
+        self.review_unreadable(context, partition);
         let must_catch_up = self.note_election(context, partition);
         self.assume_role(context, partition, must_catch_up);
     }

@@ -248,7 +248,8 @@ impl Replicas {
         found.extend(self.directories.health_issues().filter(|_| context.me == ShardId(0)));
         found.extend(self.degraded.issues(context, self.space.is_refusing_writes(), self.table.offline()));
         found.extend(self.space.health_issue(context).filter(|_| context.me == context.node.first_data_shard()));
-        found.extend(self.repairs.health_issue(context));
+        found.extend(self.repair_issue(context));
+        found.extend(self.unreadable_issue(context));
         found.extend(self.producer_memory.health_issue(context));
         found.extend(self.reports.health_issue(context));
         found.extend(self.congestion_warnings(context.now.at));

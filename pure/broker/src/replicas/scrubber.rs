@@ -2,12 +2,13 @@
 
 use crate::context::{Context, Deadline};
 use crate::interface::job::{Job, JobFor};
+use crate::interface::operation::Outcome;
 use crate::interface::repair::{RepairJob, ScrubRequest, ScrubState};
 use crate::replicas::Replicas;
 use log::repair::{Progress, ScrubCursor, Scrubbed};
 use replica::Replica;
 use std::collections::BTreeMap;
-use types::{Instant, Offset, TopicPartition};
+use types::{ErrorCode, Instant, Offset, TopicPartition};
 
 /// A broker that has just started has its load to catch up with.
 const FIRST_PASS_MS: u64 = 600_000;
@@ -59,6 +60,20 @@ impl Scrubber {
 }
 
 impl Replicas {
+    /// As `request_scrub`, for a client or another broker. A pass over a log with unreadable offsets ends with an error.
+    pub(super) fn scrub_outcome(
+        &mut self,
+        context: &mut Context,
+        partition: TopicPartition,
+        request: ScrubRequest,
+    ) -> Outcome {
+        let state = self.request_scrub(context, partition, request);
+        match self.describe_unreadable(context, partition).filter(|_| state != ScrubState::Running) {
+            Some(text) => Outcome::refused(ErrorCode::CORRUPT_MESSAGE, text),
+            None => Outcome::Scrub(state),
+        }
+    }
+
     pub(crate) fn request_scrub(
         &mut self,
         context: &mut Context,
@@ -139,6 +154,12 @@ impl Replicas {
     pub(crate) fn scrubbed(&mut self, context: &mut Context, partition: TopicPartition, done: Scrubbed) {
         let (pass, bytes, now) = (self.scrubber.running.take(), done.bytes, context.now.at);
         context.metrics.repairs.scrubbed_bytes += bytes;
+        if done.has_new_digest()
+            && !self.is_held(partition)
+            && let Some(replica) = self.table.replica(partition)
+        {
+            replica.adopt_digest(&done);
+        }
         let log = self.table.peek(partition).and_then(Replica::log).filter(|_| !self.is_held(partition));
         match log.map(|log| log.scrubbed(done)) {
             Some(Progress::Continues(next)) => match self.scrubber.requested.get_mut(&partition) {

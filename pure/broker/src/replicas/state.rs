@@ -4,7 +4,7 @@
 //! Waiting --> Loading --> Online <--> Moving
 //!              |  ^         |           |
 //!              v  |         v           |
-//!              Offline <----+-----------+        any state but Waiting --> Deleting
+//!      Offline, Repairing <-+-----------+        any state but Waiting --> Deleting
 //! ```
 //!
 //! A replica without a directory skips `Loading`, and only a name that is still in use makes one wait.
@@ -13,6 +13,7 @@ use crate::interface::operation::{PartitionOp, ReplyTo};
 use crate::log_dir::{CheckpointRow, Freshness};
 use crate::replicas::directory_moves::Move;
 use crate::replicas::futures::Future;
+use crate::replicas::repair::Repair;
 use replica::{CheckpointOffsets, Completeness, Replica};
 use types::{Instant, Text, TopicPartition};
 
@@ -28,6 +29,8 @@ pub(super) enum State {
     /// As `Online`, while a future replica copies it to another log directory.
     Moving(Box<Replica>, Box<Move>),
     Offline(Box<Offline>),
+    /// As `Offline`, with `Cause::Damaged`.
+    Repairing(Box<Offline>, Box<Repair>),
     /// It is no longer hosted here. Its directory is removed once no job refers to it.
     Deleting,
 }
@@ -41,6 +44,14 @@ pub(super) struct Loading {
     pub future: Option<Future>,
     /// It was offline, and counts as that until it is online.
     pub is_retry: bool,
+    /// The repair that this ends, and that continues if it fails.
+    pub repair: Option<Box<Repair>>,
+}
+
+impl Loading {
+    pub fn new(stored: CheckpointRow, future: Option<Future>) -> Loading {
+        Loading { parked: Vec::new(), stored, future, is_retry: false, repair: None }
+    }
 }
 
 pub(super) struct Offline {
@@ -89,7 +100,7 @@ impl State {
     pub fn replica(&self) -> Option<&Replica> {
         match self {
             State::Online(replica) | State::Moving(replica, _) => Some(replica),
-            State::Offline(offline) => Some(&offline.replica),
+            State::Offline(offline) | State::Repairing(offline, _) => Some(&offline.replica),
             State::Waiting { .. } | State::Loading(_) | State::Deleting => None,
         }
     }
@@ -97,13 +108,13 @@ impl State {
     pub fn replica_mut(&mut self) -> Option<&mut Replica> {
         match self {
             State::Online(replica) | State::Moving(replica, _) => Some(replica),
-            State::Offline(offline) => Some(&mut offline.replica),
+            State::Offline(offline) | State::Repairing(offline, _) => Some(&mut offline.replica),
             State::Waiting { .. } | State::Loading(_) | State::Deleting => None,
         }
     }
 
     pub fn cause(&self) -> Option<Cause> {
-        if let State::Offline(offline) = self { Some(offline.cause) } else { None }
+        if let State::Offline(offline) | State::Repairing(offline, _) = self { Some(offline.cause) } else { None }
     }
 
     /// The rows of the replica in `directory` and of its future replica.
@@ -121,7 +132,9 @@ impl State {
             State::Moving(replica, moving) => {
                 [current_row(replica, directory, topic, partition), Some(moving.row(replica))]
             }
-            State::Offline(offline) => [offline.stored.clone(), future_row(&offline.future)],
+            State::Offline(offline) | State::Repairing(offline, _) => {
+                [offline.stored.clone(), future_row(&offline.future)]
+            }
         }
     }
 }
@@ -142,6 +155,7 @@ pub(super) fn current_row(
         cleaned_to,
         high_watermark: replica.high_watermark(),
         summary: replica.summary(),
+        segments: replica.segment_list(),
         ..CheckpointRow::empty(directory, topic.clone(), partition)
     })
 }

@@ -5,6 +5,7 @@ use crate::log_dir::CheckpointRow;
 use crate::replicas::activity::{Activity, Schedule};
 use crate::replicas::directory_moves::Move;
 use crate::replicas::partition_map::PartitionMap;
+use crate::replicas::repair::Repair;
 use crate::replicas::state::{Cause, State};
 use replica::Replica;
 use std::collections::{BTreeMap, BTreeSet};
@@ -44,7 +45,7 @@ impl Index {
         let set = match &entry.state {
             State::Waiting { .. } => &mut self.waiting,
             State::Moving(..) => &mut self.moving,
-            State::Offline(_) => &mut self.offline,
+            State::Offline(_) | State::Repairing(..) => &mut self.offline,
             State::Loading(loading) if loading.is_retry => &mut self.offline,
             State::Loading(_) => return count(&mut self.loading),
             State::Online(_) | State::Deleting => return,
@@ -157,7 +158,7 @@ impl Table {
     ) -> Option<Result<&mut Replica, &mut Vec<(PartitionOp, ReplyTo)>>> {
         match &mut self.entries.get_mut(partition)?.state {
             State::Online(replica) => Some(Ok(replica)),
-            State::Offline(offline) => Some(Ok(&mut offline.replica)),
+            State::Offline(offline) | State::Repairing(offline, _) => Some(Ok(&mut offline.replica)),
             State::Moving(replica, moving) => Some(moving.parked().map_or(Ok(replica), Err)),
             State::Loading(loading) => Some(Err(&mut loading.parked)),
             State::Waiting { .. } | State::Deleting => None,
@@ -186,6 +187,20 @@ impl Table {
         let entry = self.index.moving.get(&partition).and_then(|_| self.entries.get_mut(partition))?;
         self.schedule.activate(partition, &mut entry.activity);
         if let State::Moving(replica, moving) = &mut entry.state { Some((replica, moving)) } else { None }
+    }
+
+    pub fn peek_repair(&self, partition: TopicPartition) -> Option<&Repair> {
+        match self.get(partition)?.state() {
+            State::Repairing(_, repair) => Some(repair),
+            State::Loading(loading) => loading.repair.as_deref(),
+            State::Waiting { .. } | State::Online(_) | State::Moving(..) | State::Offline(_) | State::Deleting => None,
+        }
+    }
+
+    /// The repair of a closed replica, and its row.
+    pub fn repairing(&mut self, partition: TopicPartition) -> Option<(&mut Repair, &CheckpointRow)> {
+        let State::Repairing(offline, repair) = &mut self.entries.get_mut(partition)?.state else { return None };
+        Some((repair, offline.stored.as_ref()?))
     }
 
     pub fn all_moving(&self) -> Vec<TopicPartition> {
@@ -229,7 +244,9 @@ impl Table {
         let next = match &entry.state {
             State::Online(replica) => replica.next_tick(now),
             State::Moving(..) => Some(now.at),
-            State::Waiting { .. } | State::Loading(_) | State::Offline(_) | State::Deleting => None,
+            State::Waiting { .. } | State::Loading(_) | State::Offline(_) | State::Repairing(..) | State::Deleting => {
+                None
+            }
         };
         self.schedule.plan(now, partition, &mut entry.activity, next);
         entry.activity.is_active()

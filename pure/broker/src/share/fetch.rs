@@ -158,6 +158,8 @@ impl Hosted {
                     scan.warm = Some(self.cache.warm(self.key.partition, read));
                     break;
                 }
+                // The intact records before the damage are delivered first.
+                Err(failure) if failure.code == ErrorCode::CORRUPT_MESSAGE && !scan.pieces.is_empty() => break,
                 slice => slice?,
             };
             scan.warm = self.cache.require(self.key.partition, read, &slice);

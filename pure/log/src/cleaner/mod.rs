@@ -13,10 +13,13 @@ pub use passes::{CleanProgress, Compaction};
 use crate::epochs::KnownEpochs;
 use crate::producers::producer_table::ProducerTable;
 use crate::producers::read_marker;
+use crate::repair::walk;
 use crate::segment::batches::BatchReader;
+use crate::segment::fingerprints::Head;
 use crate::segment::index::{Entry, OffsetEntry, TimeEntry};
+use crate::segment::list::Digest;
 use crate::segment::txn_index::{self, Aborted};
-use crate::segment::{PartitionDir, Segment, log_path};
+use crate::segment::{PartitionDir, Segment, log_path, order};
 use crate::{Config, Disk, DiskFile, Error, Identity, Open, names};
 use key_map::KeyMap;
 use record::{Cleaning, Header};
@@ -24,7 +27,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 use types::limits::DECOMPRESSED_BATCH_BYTES_MAX;
-use types::{Offset, ProducerId, Timestamp};
+use types::{ErrorCode, Offset, ProducerId, Timestamp};
 
 /// Output is written in pieces of about this size.
 const WRITE_BYTES: usize = 256 << 10;
@@ -36,6 +39,7 @@ const UNWRITTEN_ENTRIES_MAX: u32 = 4096;
 pub(crate) struct Source {
     pub base: Offset,
     pub bytes: u32,
+    pub digest: Digest,
     /// The size of its larger index.
     pub index_bytes: u64,
     pub changed: Timestamp,
@@ -81,6 +85,8 @@ pub(crate) struct Group {
     pub base: Offset,
     pub sources: Vec<Offset>,
     pub bytes: u32,
+    pub digest: Digest,
+    pub head: Head,
     pub offsets: (u32, Option<OffsetEntry>),
     pub times: (u32, Option<TimeEntry>),
     pub first_timestamp: Timestamp,
@@ -114,11 +120,15 @@ struct Transactions {
 
 impl Transactions {
     fn advance(&mut self, offset: Offset) {
+        // Damage may have taken a marker, and its producer's later transactions must not pass for aborted.
+        self.aborted.retain(|_, (entry, _)| entry.last_offset >= offset);
         while let Some(first) = self.ahead.first_entry()
             && first.key().0 <= offset
         {
             let entry = first.remove();
-            self.aborted.entry(entry.producer_id).or_insert((entry, false));
+            if entry.last_offset >= offset {
+                self.aborted.entry(entry.producer_id).or_insert((entry, false));
+            }
         }
     }
 
@@ -245,21 +255,19 @@ impl<D: Disk> CleanJob<D> {
         }
     }
 
-    /// `left` is the rest of the segment's offsets. No checksum covers a base offset, and a wrong one would make the newest
-    /// record of a key look superseded.
+    /// `left` is the rest of the segment's offsets, and `digest` covers the batches before. No checksum covers a base offset, and
+    /// a wrong one would make the newest record of a key look superseded.
     fn next<'r>(
         &self,
         reader: &'r mut BatchReader<'_, D::File>,
-        base: Offset,
-        left: &mut Range<Offset>,
+        source: &Source,
+        (left, digest): (&mut Range<Offset>, &mut Digest),
     ) -> Result<Option<(Header, &'r [u8])>, Error> {
-        let (path, position) = (|| log_path(self.partition_dir(), base), reader.position().into());
+        let (path, position) = (|| log_path(self.partition_dir(), source.base), reader.position());
         let Some((header, batch)) = reader.next().map_err(|stop| stop.into_error(path))? else { return Ok(None) };
-        if !left.contains(&header.base_offset) || header.next_offset() > left.end {
-            let why = format!("the base offset {} of a batch is out of order", header.base_offset);
-            return Err(Error::Corrupt { path: path(), position, why });
-        }
-        self.epochs.check(&header).map_err(|why| Error::Corrupt { path: path(), position, why })?;
+        let checked = order::check_offsets(&header, left.clone()).and_then(|()| self.epochs.check(&header));
+        let checked = checked.and_then(|()| digest.extend_to(source.digest, position, &header));
+        checked.map_err(|why| Error::Corrupt { path: path(), position: position.into(), why })?;
         left.start = header.next_offset();
         Ok(Some((header, batch)))
     }
@@ -435,7 +443,7 @@ impl<D: Disk> Output<D> {
         Ok(())
     }
 
-    /// Flushes and syncs all files, because the segments that they replace will be deleted.
+    /// Syncs all files and reads the records back, because the segments that they replace will be deleted.
     fn finish(mut self, job: &CleanJob<D>) -> Result<Group, Error> {
         // The last batch is retained to preserve the segment's last offset.
         if let Some(header) = self.dropped.take() {
@@ -445,6 +453,12 @@ impl<D: Disk> Output<D> {
         self.file.sync()?;
         self.segment.note_time();
         let base = self.segment.base;
+        if !walk::holds(&self.file, self.segment.bytes, self.segment.digest) {
+            let path = job.disk.describe(&Self::path(job, base, names::LOG));
+            let message =
+                format!("discarded a compaction, because {path} differs from what was written; check the disk");
+            return Err(Error::refused(ErrorCode::CORRUPT_MESSAGE, message));
+        }
         self.write_indexes(job)?;
         let has_aborted = !self.aborted.is_empty();
         if has_aborted {
@@ -455,6 +469,8 @@ impl<D: Disk> Output<D> {
             base,
             sources: self.sources.iter().map(|source| source.base).collect(),
             bytes: self.segment.bytes,
+            digest: self.segment.digest,
+            head: self.segment.head(),
             offsets: summary(&self.segment.offsets),
             times: summary(&self.segment.times),
             first_timestamp: self.segment.first_timestamp,

@@ -2,6 +2,7 @@
 
 use super::{CleanJob, CleanMemory, Cleaned, Group, KeyMap, Map, Output, Source, Transactions};
 use crate::segment::batches::BatchReader;
+use crate::segment::list::Digest;
 use crate::{Disk, Error};
 use record::Header;
 use std::ops::{ControlFlow, Range};
@@ -52,6 +53,7 @@ struct Cursor {
     position: u32,
     /// The rest of the source's offsets. `None` until it is begun.
     left: Option<Range<Offset>>,
+    digest: Digest,
 }
 
 /// The bytes that a step has read and written.
@@ -69,7 +71,7 @@ enum End {
 
 impl Cursor {
     fn at(source: usize) -> Cursor {
-        Cursor { source, position: 0, left: None }
+        Cursor { source, position: 0, left: None, digest: Digest::default() }
     }
 }
 
@@ -116,7 +118,7 @@ impl<D: Disk> Compaction<D> {
                 },
                 Pass::Rewriting(mut rewriting) => match job.rewrite(&mut rewriting, io)? {
                     End::Step => Pass::Rewriting(rewriting),
-                    End::Source | End::Pass => return job.finish(*rewriting).map(Some),
+                    End::Source | End::Pass => return job.finish(*rewriting, io).map(Some),
                 },
             };
             if io.bytes >= io.bytes_max {
@@ -179,6 +181,7 @@ impl<D: Disk> CleanJob<D> {
             let end = sources.get(cursor.source + 1).map_or(self.end, |next| next.base);
             let is_new = cursor.left.is_none();
             if let Some(full) = output.take_if(|output| is_new && !output.fits(self, source, end)) {
+                io.bytes += u64::from(full.segment.bytes);
                 groups.push(full.finish(self)?);
             }
             let output = match output {
@@ -201,8 +204,9 @@ impl<D: Disk> CleanJob<D> {
         Ok(End::Pass)
     }
 
-    fn finish(&self, mut rewriting: Rewriting<D>) -> Result<Cleaned, Error> {
+    fn finish(&self, mut rewriting: Rewriting<D>, io: &mut Io) -> Result<Cleaned, Error> {
         if let Some(output) = rewriting.output {
+            io.bytes += u64::from(output.segment.bytes);
             rewriting.groups.push(output.finish(self)?);
             self.disk.sync_folder(&self.identity.folder)?;
         }
@@ -222,7 +226,7 @@ impl<D: Disk> CleanJob<D> {
         let mut reader = BatchReader::resume(&file, cursor.position..source.bytes, io.bytes_max.min(READ_BYTES));
         let left = cursor.left.get_or_insert(source.base..end);
         while io.bytes < io.bytes_max {
-            let Some((header, batch)) = self.next(&mut reader, source.base, left)? else {
+            let Some((header, batch)) = self.next(&mut reader, source, (left, &mut cursor.digest))? else {
                 *cursor = Cursor::at(cursor.source + 1);
                 return Ok(End::Source);
             };

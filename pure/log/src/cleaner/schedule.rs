@@ -72,6 +72,7 @@ impl<D: Disk> Log<D> {
         let sources = self.segments.iter().take_while(|segment| segment.base < end).map(|segment| Source {
             base: segment.base,
             bytes: segment.bytes,
+            digest: segment.digest,
             index_bytes: segment.offsets.bytes().max(segment.times.bytes()),
             changed: segment.changed,
         });
@@ -100,10 +101,10 @@ impl<D: Disk> Log<D> {
 
     /// `None` if no compaction may start until something else changes.
     fn earliest_cleaning(&self) -> Option<Instant> {
-        // Removing a tombstone would bring back the value of its key in the remote records.
+        // Removing a tombstone would bring back the value of its key in the remote records, or in a restored file.
         let is_all_local = !self.has_remote_records();
         let is_enabled = self.config.cleanup.compact && self.config.cleaner_enable;
-        if !is_enabled || self.verification.is_running() || !is_all_local {
+        if !is_enabled || self.verification.is_running() || !is_all_local || self.has_damaged_segment() {
             return None;
         }
         Some(self.cleaning.earliest_start()?.max(self.end_of_pause()?))
@@ -142,7 +143,7 @@ impl<D: Disk> Log<D> {
         let lag = i64::try_from(self.min_compaction_lag_ms()).unwrap_or(i64::MAX);
         let last = self.segments.len() - 1;
         for (at, segment) in self.segments.iter().enumerate() {
-            let end = self.segments.get(at + 1).map_or(self.end, |next| next.base);
+            let end = self.segment_end(at);
             let newest = segment.newest_time();
             let young =
                 lag > 0 && segment.bytes > 0 && segment.base >= first_dirty && newest.0 > now.0.saturating_sub(lag);
@@ -187,6 +188,9 @@ impl<D: Disk> Log<D> {
             Ok(cleaned) => cleaned,
             Err(error) => {
                 self.cleaning.fail(now.at);
+                if let Error::Refused { message, .. } = &error {
+                    self.warn(message.clone());
+                }
                 // A truncation changes and removes the files that the job reads.
                 let is_outdated =
                     matches!(error, Error::Corrupt { .. }) && generation != Some(self.durability.generation());
@@ -248,6 +252,8 @@ impl<D: Disk> Log<D> {
         }
         let segment = Segment {
             bytes: group.bytes,
+            digest: group.digest,
+            head: group.head,
             offsets: Index::in_file(group.offsets.0, group.offsets.1),
             times: Index::in_file(group.times.0, group.times.1),
             first_timestamp: group.first_timestamp,

@@ -16,6 +16,7 @@
 //! | `QuorumDiverged`, `FailedAppend` | an uncommitted suffix, which was never acknowledged | no |
 //! | `Crash` | during recovery, what follows the records that must exist | yes |
 //! | `AcceptedLoss` | during recovery, whatever is damaged | yes |
+//! | `Stale` | during recovery, a segment that the log had removed before | yes |
 //! | `Repair` | from a damaged log, whatever another replica replaces | yes |
 //! | `Move` | any part of a copy whose original remains | no |
 //!
@@ -84,6 +85,8 @@ pub enum Reason {
     },
     /// They are damaged, and the operator has accepted their loss.
     AcceptedLoss,
+    /// Retention or compaction had removed their segment, and a copy of the directory has brought it back.
+    Stale,
     /// They are damaged or cannot be joined with the repaired ones, and another replica has them.
     Repair,
     /// The log is a copy for a move between log directories, or from remote storage.
@@ -98,8 +101,8 @@ impl Reason {
 
     /// Whether the records may have been acknowledged, and nobody has requested their removal.
     fn quarantines(self) -> bool {
-        use Reason::{AcceptedLoss, Crash, Diverged, Repair, Unverified};
-        matches!(self, Unverified | Diverged | Crash { .. } | AcceptedLoss | Repair)
+        use Reason::{AcceptedLoss, Crash, Diverged, Repair, Stale, Unverified};
+        matches!(self, Unverified | Diverged | Crash { .. } | AcceptedLoss | Repair | Stale)
     }
 }
 
@@ -121,7 +124,8 @@ impl fmt::Display for Reason {
             Reason::FailedAppend => "a failed append",
             Reason::Crash { .. } => "crash recovery",
             Reason::AcceptedLoss => "a loss that the operator accepted",
-            Reason::Repair => "a repair from another replica",
+            Reason::Stale => "its absence from the segment list",
+            Reason::Repair => "a repair from another copy",
             Reason::Move => "a change of the log that it copies",
         })
     }
@@ -191,8 +195,8 @@ impl<D: Disk> Log<D> {
             Span::Before(offset) => Span::Before(offset.min(self.end)),
             Span::From(_) | Span::All { .. } => span,
         };
-        use Reason::{AcceptedLoss, Compaction, Crash, LocalRetention, Repair};
-        if matches!(reason, LocalRetention | Compaction | Crash { .. } | AcceptedLoss | Repair) {
+        use Reason::{AcceptedLoss, Compaction, Crash, LocalRetention, Repair, Stale};
+        if matches!(reason, LocalRetention | Compaction | Crash { .. } | AcceptedLoss | Repair | Stale) {
             // Only the log's own maintenance and recovery know which files these remove.
             return Err(self.refusal(span, reason));
         }
@@ -223,7 +227,7 @@ impl<D: Disk> Log<D> {
             (Reason::Crash { required_end }, Span::From(offset) | Span::All { restart_at: offset }) => {
                 offset >= required_end
             }
-            (Reason::AcceptedLoss | Reason::Repair | Reason::Move, _) => true,
+            (Reason::AcceptedLoss | Reason::Repair | Reason::Stale | Reason::Move, _) => true,
             // A reason permits nothing that is not listed above.
             (_, Span::Before(_) | Span::From(_) | Span::All { .. }) => false,
         })
@@ -279,6 +283,8 @@ impl<D: Disk> Log<D> {
             (Span::From(offset), Reason::Crash { .. } | Reason::AcceptedLoss) => {
                 format!("truncated a segment at offset {offset}")
             }
+            (Span::From(offset), Reason::Repair) => format!("replaced damaged records from offset {offset} on"),
+            (Span::From(offset), Reason::Stale) => format!("removed the outdated segment at offset {offset}"),
             (Span::From(offset), _) => format!("truncated the log from end offset {end} to {offset}"),
             (Span::All { restart_at }, _) => {
                 format!("restarted the log (start offset {start}, end offset {end}) at offset {restart_at}")
@@ -331,6 +337,10 @@ impl<D: Disk> Log<D> {
     #[must_use]
     pub fn retention_paused_until(&self) -> Instant {
         self.gate.paused_until
+    }
+
+    pub(crate) fn warn(&mut self, line: String) {
+        self.gate.journal.push(line, false);
     }
 
     /// The discards since the last call, oldest first.

@@ -87,7 +87,7 @@ impl<D: Disk> Log<D> {
         let path = self.path_of(&name);
         let copy = || {
             let to = self.disk.open(&path, Open::Create)?;
-            tail::copy(file, positions.start, positions.end, &to)?;
+            tail::copy(file, positions.clone(), &to, 0)?;
             to.sync()?;
             Ok(self.disk.sync_folder(&self.identity.folder)?)
         };
@@ -115,9 +115,9 @@ impl<D: Disk> Log<D> {
     /// Adopts the files that recovery found, in the order of their offsets. On a nearly full disk they are removed at once,
     /// because a log that cannot open would never evict them.
     pub(crate) fn load_quarantine(&mut self, names: &[String]) -> Result<(), Error> {
-        for name in names {
+        for (at, name) in names.iter().enumerate() {
             let bytes = self.disk.open(&self.path_of(name), Open::Read)?.length()?;
-            self.gate.quarantine.files.push((name.clone(), bytes));
+            self.gate.quarantine.files.insert(at, (name.clone(), bytes));
         }
         self.evict_for_space();
         Ok(self.deletions.take_obsolete().iter().try_for_each(|path| self.disk.remove(path))?)

@@ -91,6 +91,12 @@ impl<D: Disk> Log<D> {
         self.gate.checkpointed_start = Some(start.min(self.start));
     }
 
+    /// The log start offset that a restart would find, once the owner has reported one.
+    #[must_use]
+    pub fn checkpointed_start(&self) -> Option<Offset> {
+        self.gate.checkpointed_start
+    }
+
     /// The checkpointed log start offset, if a segment's deletion waits for a newer one.
     #[must_use]
     pub fn outdated_start_checkpoint(&self) -> Option<Offset> {
@@ -212,7 +218,7 @@ impl<D: Disk> Log<D> {
         let mut excess = retention_bytes.and_then(|bytes| self.size_bytes().checked_sub(bytes));
         let mut count = 0;
         for (at, segment) in self.segments.iter().enumerate() {
-            let end = self.segments.get(at + 1).map_or(self.end, |next| next.base);
+            let end = self.segment_end(at);
             let active = at + 1 == self.segments.len();
             if (active && segment.bytes == 0) || end > self.high_watermark {
                 break;

@@ -23,6 +23,11 @@ impl<D: Disk> Log<D> {
             // The log start offset must not rise: as the leader, this replica would delete the remote records below it.
             return self.truncate_fully(now, end.min(self.start), permit);
         }
+        let keep = self.segment_of(end.plus(-1)) + 1;
+        if self.segments[keep - 1].damage.is_some() {
+            let why = "the log cannot be truncated to a damaged segment".to_owned();
+            return Err(Error::Corrupt { path: self.describe_segment(end.plus(-1)), position: 0, why });
+        }
         // A damaged header would move the cut.
         if end > first {
             self.seek_intact(end.plus(-1))?;
@@ -30,7 +35,6 @@ impl<D: Disk> Log<D> {
         self.forget_uploads();
         self.producer_schedule.truncate(end);
         self.durability.begin_truncation();
-        let keep = self.segment_of(end.plus(-1)) + 1;
         let removed: Vec<Offset> = self.segments[keep..].iter().map(|segment| segment.base).collect();
         self.segments.truncate(keep);
         self.remove_segments(&removed, permit)?;
@@ -167,6 +171,7 @@ impl<D: Disk> Log<D> {
         file.truncate(u64::from(position))?;
         file.sync()?;
         active.bytes = position;
+        active.digest = Some(active.digest).filter(|digest| digest.bytes <= position).unwrap_or_default();
         active.trim(dir, end)
     }
 
@@ -175,7 +180,7 @@ impl<D: Disk> Log<D> {
         let dir = PartitionDir { disk: &self.disk, path: &self.identity.folder };
         let interval = self.config.index_interval_bytes;
         let active = self.segments.last_mut().expect("one segment is kept");
-        let (base, bytes, changed) = (active.base, active.bytes, active.changed);
+        let (base, bytes, changed, digest) = (active.base, active.bytes, active.changed, active.digest);
         let from = active.offsets.newest().map_or(0, |entry| entry.position);
         let file = active.open(dir, Open::Write)?.clone();
         let mut scan = Scan::new(&file, from, bytes);
@@ -186,6 +191,8 @@ impl<D: Disk> Log<D> {
             active.note(&found.header, interval, changed);
             end = found.header.next_offset();
         }
+        // Those headers were not verified.
+        active.digest = digest;
         Ok(end)
     }
 

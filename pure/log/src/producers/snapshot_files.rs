@@ -96,8 +96,11 @@ impl<D: Disk> Log<D> {
         }
     }
 
-    /// Writes the queued snapshots on this thread.
-    pub(crate) fn write_queued_snapshots(&mut self) -> Result<(), Error> {
+    /// Writes the producer state on this thread, for a log that closes. Recovery could not replay it from damaged batches.
+    pub fn save_producers(&mut self) -> Result<(), Error> {
+        if self.producer_schedule.snapshot_offset() < self.end {
+            self.take_snapshot()?;
+        }
         (0..self.producer_schedule.queued().count()).try_for_each(|_| self.write_oldest_snapshot())
     }
 

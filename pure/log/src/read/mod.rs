@@ -4,8 +4,8 @@ pub(crate) mod timestamps;
 pub(crate) mod unread;
 
 use crate::segment::batches::BatchReader;
-use crate::segment::scan::{Found, Scan, Stop};
-use crate::segment::{PartitionDir, first_batch, log_path};
+use crate::segment::scan::{Found, Stop};
+use crate::segment::{PartitionDir, first_batch, log_path, order};
 use crate::{Disk, DiskFile, Error, Log};
 use record::{Header, Invalid};
 use std::ops::ControlFlow;
@@ -57,7 +57,8 @@ impl<D: Disk> Log<D> {
             return self.read_remote(&Range { upper: upper.min(self.segments[0].base), ..*range });
         }
         let Some((at, position, batch_end)) = self.locate(range.from)? else { return Ok(None) };
-        let limit = self.limit(at, upper)?;
+        let intact_end = self.segments[at].intact_end(position);
+        let limit = self.limit(at, upper)?.min(intact_end);
         if position >= limit {
             return Ok(None);
         }
@@ -82,7 +83,7 @@ impl<D: Disk> Log<D> {
             length,
             first_length: first,
             ready_length: available.min(range.max_bytes).max(first),
-            is_sealed: at + 1 < self.segments.len() && limit == self.segments[at].bytes,
+            is_sealed: at + 1 < self.segments.len() && limit == intact_end,
             cached,
         }))
     }
@@ -148,15 +149,18 @@ impl<D: Disk> Log<D> {
     ) -> Result<(Offset, Offset), Error> {
         let Some((at, position, _)) = self.locate(from)? else { return Ok((from, from)) };
         let (segment, end) = (&self.segments[at], position + piece.length);
+        if let Some(range) = segment.damaged().iter().find(|range| range.bytes.start == end) {
+            return Ok((range.offsets.start, range.offsets.start));
+        }
         if end == segment.bytes {
-            let limit = self.segments.get(at + 1).map_or(self.end, |next| next.base);
+            let limit = self.segment_end(at);
             return Ok((limit, limit));
         }
         let dir = Self::partition_dir(&self.disk, &self.identity);
         // From a batch of the piece on, whose reader verifies it. Nothing verifies the base offset of the one after the piece.
         let last = segment.floor_offset(dir, |entry| entry.position <= end)?.map_or(0, |entry| entry.position);
         let indexed = segment.floor_offset(dir, |entry| entry.position < last)?.filter(|it| it.position > position);
-        let mut scan = Scan::new(&piece.file, indexed.map_or(position, |entry| entry.position), segment.bytes);
+        let mut scan = segment.scan(&piece.file, indexed.map_or(position, |entry| entry.position));
         let mut next = first_batch(dir, segment.base, &mut scan, indexed)?;
         let mut after = from;
         while let Some(found) = next {
@@ -200,12 +204,10 @@ impl<D: Disk> Log<D> {
         self.epochs.check_known(self.own_epochs_from, &found.header).map_err(|why| self.corrupt(at, &found, why))?;
         let is_neighbor = |it: &Found| it.end() == found.position || it.position == found.end();
         let mut neighbors = self.batches_around(at, offset)?.into_iter().filter(is_neighbor).map(|it| it.header);
-        if neighbors.any(|it| it.leader_epoch == leader_epoch && self.epochs.contradicts(it.base_offset, leader_epoch))
-        {
+        if neighbors.any(|it| order::confirms_epoch(&it, leader_epoch, &self.epochs)) {
             return Ok(());
         }
-        let why = format!("the batch at offset {base_offset} has the unexpected leader epoch {leader_epoch}");
-        Err(self.corrupt(at, &found, why))
+        Err(self.corrupt(at, &found, order::unexpected_epoch(base_offset, leader_epoch)))
     }
 
     /// Verifies the batches on both sides of each epoch change in `piece`, the result of a read at offset `from`. A reader that
@@ -235,6 +237,7 @@ impl<D: Disk> Log<D> {
         }
         let found = self.seek(offset)?;
         if offset < self.end {
+            self.check_readable(offset..found.map_or(self.end, |(_, found)| found.header.base_offset))?;
             self.check_around(offset, found)?;
         }
         Ok(found)
@@ -262,7 +265,7 @@ impl<D: Disk> Log<D> {
     }
 
     fn check_order(&mut self, at: usize, offset: Offset) -> Result<(), Error> {
-        let limit = self.segments.get(at + 1).map_or(self.end, |next| next.base);
+        let limit = self.segment_end(at);
         let (mut after, batches) = (self.segments[at].base, self.batches_around(at, offset)?);
         // A wrong length or last offset of the batch before a gap would hide records.
         let is_gap = batches.iter().all(|it| !(it.header.base_offset..it.header.next_offset()).contains(&offset));
@@ -270,10 +273,7 @@ impl<D: Disk> Log<D> {
             self.check_crc(at, before)?;
         }
         for found in batches {
-            if found.header.base_offset < after || found.header.next_offset() > limit {
-                let why = format!("the base offset {} of a batch is out of order", found.header.base_offset);
-                return Err(self.corrupt(at, &found, why));
-            }
+            order::check_offsets(&found.header, after..limit).map_err(|why| self.corrupt(at, &found, why))?;
             after = found.header.next_offset();
         }
         Ok(())
@@ -288,7 +288,7 @@ impl<D: Disk> Log<D> {
         let (segment, dir) = (&self.segments[at], Self::partition_dir(&self.disk, &self.identity));
         let floor = segment.floor_offset(dir, |entry| segment.base.plus(entry.relative.into()) <= offset)?;
         let earlier = segment.floor_offset(dir, |entry| floor.is_some_and(|floor| entry.position < floor.position))?;
-        let mut scan = Scan::new(&file, earlier.map_or(0, |entry| entry.position), segment.bytes);
+        let mut scan = segment.scan(&file, earlier.map_or(0, |entry| entry.position));
         let (mut batches, mut after) = (Vec::new(), segment.base);
         while let Some(found) = scan.next().map_err(|stop| stop.into_error(|| log_path(dir, segment.base)))? {
             batches.push(found);
@@ -305,13 +305,14 @@ impl<D: Disk> Log<D> {
         Error::Corrupt { path, position: found.position.into(), why }
     }
 
-    /// The first offset at or after `offset` that a batch covers, or the log end offset if there is none. Remote
-    /// offsets count as present.
+    /// The first offset at or after `offset` that a batch covers, or the log end offset if there is none. Remote and
+    /// damaged offsets count as present.
     pub fn next_batch(&mut self, offset: Offset) -> Result<Offset, Error> {
         if offset >= self.end || self.is_remote(offset) {
             return Ok(offset);
         }
-        Ok(self.seek(offset)?.map_or(self.end, |(_, found)| found.header.base_offset.max(offset)))
+        let intact = self.seek(offset)?.map_or(self.end, |(_, found)| found.header.base_offset.max(offset));
+        Ok(self.damaged_within(offset..intact).next().map_or(intact, |damaged| damaged.start))
     }
 
     pub(crate) fn seek(&mut self, offset: Offset) -> Result<Option<(usize, Found)>, Error> {

@@ -18,7 +18,8 @@ impl<D: Disk> Log<D> {
     /// The first local record whose timestamp is `timestamp` or later.
     pub fn offset_for_timestamp(&mut self, timestamp: Timestamp) -> Result<Option<Dated>, Error> {
         for at in self.segment_of(self.start)..self.segments.len() {
-            if self.segments[at].max_timestamp >= timestamp
+            let is_unknown = self.listed(at).bytes.is_none();
+            if (self.segments[at].max_timestamp >= timestamp || is_unknown)
                 && let Some(found) = self.first_from(at, timestamp)?
             {
                 return Ok(Some(found));
@@ -38,12 +39,17 @@ impl<D: Disk> Log<D> {
             }
         }
         // Records without timestamps are all equal.
-        let (timestamp, bytes) = (self.segments[best].max_timestamp, self.segments[best].bytes);
-        if bytes == 0 { Ok(None) } else { self.first_from(best, timestamp) }
+        self.first_from(best, self.segments[best].max_timestamp)
     }
 
-    /// As `offset_for_timestamp`, in segment `at`.
+    /// As `offset_for_timestamp`, in segment `at`. Fails if a damaged record may be the first.
     fn first_from(&mut self, at: usize, timestamp: Timestamp) -> Result<Option<Dated>, Error> {
+        let found = if self.segments[at].bytes == 0 { None } else { self.first_intact_from(at, timestamp)? };
+        let searched = self.segments[at].base.max(self.start)..found.map_or(self.segment_end(at), |found| found.offset);
+        self.check_readable(searched).map(|()| found)
+    }
+
+    fn first_intact_from(&mut self, at: usize, timestamp: Timestamp) -> Result<Option<Dated>, Error> {
         let file = self.file(at)?;
         let dir = PartitionDir { disk: &self.disk, path: &self.identity.folder };
         let segment = &mut self.segments[at];
@@ -61,7 +67,7 @@ impl<D: Disk> Log<D> {
         let Some(found) = segment.find(dir, offset)? else { return Ok(None) };
         let (base, mut after) = (segment.base, offset);
         // A group that starts at the result does not return to what a damaged header made it skip.
-        let mut reader = BatchReader::of_part(&file, found.position, segment.bytes);
+        let mut reader = BatchReader::of_part(&file, found.position, segment.intact_end(found.position));
         while let Some((header, batch)) = reader.next().map_err(|stop| stop.into_error(|| log_path(dir, base)))? {
             let previous_end = std::mem::replace(&mut after, header.next_offset());
             if header.max_timestamp < timestamp {

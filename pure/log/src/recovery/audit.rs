@@ -1,94 +1,244 @@
-//! The part of recovery that detects lost segments, by comparing the directory with the log's summary.
+//! Classifies each segment file by looking it up in the log's segment list. Startup, moves and repair all begin here.
 //!
-//! A final summary must match exactly. Any other may be older than a removal, so a missing segment counts only where the
-//! directory itself shows that the log did not remove it. The checks change no file, so every start fails in the same way.
+//! The list is from the last checkpoint, and [`Certainty`] says what may have happened since. The first matching row decides:
+//!
+//! | Listed | File | Certainty | Verdict |
+//! |---|---|---|---|
+//! | no | within a listed segment that is unchanged and reaches past it | any | `Stale` |
+//! | no | before an unchanged first segment, or behind an unchanged last one that no file continues | `Exact`, `Closed` | `Stale` |
+//! | any | damage was found in it, and is not an accepted loss of bytes | any | `Suspect` |
+//! | yes | has the listed size | any | `Unchanged` |
+//! | any | any | `Outdated`, `LossAccepted` | `Changed` |
+//! | any | its records were deleted, or the list has no size for them | any | `Changed` |
+//! | yes | is the last, and has grown | `Closed`, `Failed` | `Changed` |
+//! | yes | is missing, or has another size | any | `Suspect` |
+//! | no | is empty | any | `Changed` |
+//! | no | follows the last listed segment | `Failed` | `Changed` |
+//! | no | any | any | `Unexpected` |
+//!
+//! | Verdict | Action |
+//! |---|---|
+//! | `Unchanged` | Loaded without a scan. Only its first batch is compared; a scrub compares its digest later |
+//! | `Changed` | The `loader` checks that it ends where the next one begins, and cuts off what a crash has torn |
+//! | `Stale` | Quarantined, or deleted if it is below the log start offset |
+//! | `Suspect` | Read completely (`inspection`). If it is damaged, the log is repaired or serves its other records |
+//! | `Unexpected` | The log stays closed |
+//!
+//! For example, a node is copied while it runs and again after it has stopped, and the second copy deletes nothing. In between,
+//! compaction has merged the segments 0 and 40. The copy also cuts segment 80 short.
+//!
+//! ```text
+//! list (Exact)   0..80: 900 bytes            80..120: 4000 bytes   120..130: 1000 bytes
+//! files          0: 900      40: 4000        80: 3000              120: 1000
+//! verdicts       Unchanged   Stale           Suspect               Unchanged
+//! ```
+//!
+//! Segment 40 is quarantined. The inspection of segment 80 finds intact batches up to offset 110, so 110 to 119 are damaged.
+//! A repair fetches those from another replica or the bucket. Without one the log opens, and only reads of them fail.
 
-use crate::recovery::leftovers::Contents;
-use crate::recovery::summary::Layout;
+use crate::epochs::Epochs;
+use crate::recovery::leftovers::{self, Contents};
+use crate::segment::fingerprints::{FOREIGN, Fingerprint};
+use crate::segment::list::{Digest, Listed};
 use crate::segment::{PartitionDir, log_path};
-use crate::{Disk, DiskFile, Error, Evidence, Log, Open, Reason, Recovery, Summary, Trust, names};
+use crate::{Disk, DiskFile, Error, Evidence, Log, Open, Reason, Recovery, SegmentList, Summary, Trust, names};
+use record::Header;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use types::Offset;
 
-/// How closely the segments must match the summary.
+/// How far the segment list binds the files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Strictness {
+pub(crate) enum Certainty {
+    /// The log was closed cleanly, and nothing has followed.
     Exact,
-    /// The log may have changed since.
+    /// As `Exact`, for a log that opens with its damage. It may have done so before, and appended until a crash.
+    Closed,
+    /// As `Closed`, with the list from the moment at which the damage was found.
+    Failed,
+    /// Appends, truncation, retention and compaction may have followed.
     Outdated,
     /// The operator has accepted the loss of whatever is missing or damaged.
     LossAccepted,
 }
 
-/// What recovery expects of a log.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    Unchanged,
+    Changed,
+    Stale,
+    Suspect,
+    Unexpected,
+}
+
+/// What recovery expects of a log, and how its files compare.
+#[derive(Debug)]
 pub(crate) struct Audit {
     pub is_takeover: bool,
     /// Another replica can replace what is damaged, so nothing is cut off that a crash does not explain.
     pub is_repairable: bool,
+    /// The log opens even if its suspect segments are damaged.
+    pub serves_damaged: bool,
     is_compacted: bool,
     pub summary: Option<Summary>,
-    pub strictness: Strictness,
+    pub list: SegmentList,
+    pub certainty: Certainty,
     /// The log must reach this offset.
     pub required_end: Offset,
-    /// The segments that were found in the place of the summary's sealed ones.
-    sealed: Layout,
-    /// The summary is final, and the segments differ from it in a way that no single file explains.
-    is_layout_wrong: bool,
+    sizes: BTreeMap<Offset, u64>,
+    /// For each listed segment and each file.
+    verdicts: BTreeMap<Offset, Verdict>,
 }
 
 impl Audit {
-    /// Fails if a segment file is known to be lost or replaced.
-    pub(crate) fn begin<D: Disk>(
+    /// Changes no file. `damaged` is set for a log that is to open despite damage, and names the segments that have failed so far.
+    pub(crate) fn new<D: Disk>(
+        recovery: &Recovery<D>,
+        (evidence, list): (Evidence, &SegmentList),
+        contents: &Contents,
+        damaged: Option<&BTreeSet<Offset>>,
+    ) -> Result<Audit, Error> {
+        let (dir, summary) = (recovery.partition_dir(), evidence.summary);
+        let size = |base| dir.disk.open(&names::path(dir.path, base, names::LOG), Open::Read)?.length();
+        let sizes = contents.segments.iter().map(|base| Ok((*base, size(*base)?))).collect::<Result<_, Error>>()?;
+        let has_failed = summary.is_some_and(|summary| summary.is_interrupted);
+        let certainty = match (exact_summary(evidence).is_some(), damaged.is_some()) {
+            _ if contents.accepts_loss => Certainty::LossAccepted,
+            (true, false) => Certainty::Exact,
+            (true, true) => Certainty::Closed,
+            (false, true) if has_failed => Certainty::Failed,
+            (false, _) => Certainty::Outdated,
+        };
+        let mut audit = Audit {
+            is_takeover: evidence.is_takeover,
+            is_repairable: evidence.committed_offset.is_some() && !contents.accepts_loss,
+            serves_damaged: damaged.is_some(),
+            is_compacted: recovery.config.cleanup.compact,
+            summary,
+            list: summary.map(|it| it.segment_list(list, (dir, &sizes), evidence.is_final)).unwrap_or_default(),
+            certainty,
+            required_end: match certainty {
+                Certainty::Exact | Certainty::Closed | Certainty::Outdated => required_end(recovery, evidence),
+                Certainty::Failed => summary.map_or(Offset::ZERO, |summary| summary.end),
+                Certainty::LossAccepted => Offset::ZERO,
+            },
+            sizes,
+            verdicts: BTreeMap::new(),
+        };
+        // A repair may have followed the failure. The owner scrubs such a log instead.
+        let is_current = !(has_failed && audit.is_repairable) || evidence.is_only_replica;
+        let listed = audit.list.0.iter().filter(|it| it.is_suspect && is_current).map(|it| it.base);
+        let suspects = BTreeSet::from_iter(listed.chain(damaged.into_iter().flatten().copied()));
+        let bases = audit.list.0.iter().map(|it| &it.base).chain(audit.sizes.keys()).chain(&suspects);
+        audit.verdicts = bases.map(|base| (*base, audit.classify(recovery, *base, suspects.contains(base)))).collect();
+        Ok(audit)
+    }
+
+    fn classify<D: Disk>(&self, recovery: &Recovery<D>, base: Offset, is_damaged: bool) -> Verdict {
+        let (listed, size) = (self.list.get(base), self.sizes.get(&base).copied().unwrap_or(0));
+        let (active, end) = self.summary.map(|summary| (summary.active, summary.end)).unwrap_or_default();
+        let is_unchanged = listed.is_some_and(|listed| self.has_size(listed));
+        match (listed, self.certainty) {
+            (None, _) if self.exists(base) && self.is_stale(recovery.partition_dir(), base) => Verdict::Stale,
+            _ if is_damaged && (is_unchanged || !self.accepts_loss()) => Verdict::Suspect,
+            _ if is_unchanged => Verdict::Unchanged,
+            (_, Certainty::Outdated | Certainty::LossAccepted) => Verdict::Changed,
+            (Some(listed), _) if listed.end <= recovery.start_offset && base < active => Verdict::Changed,
+            _ if self.exists(base) && self.list.floor(base).is_none_or(|it| it.bytes.is_none()) => Verdict::Changed,
+            (Some(_), Certainty::Closed | Certainty::Failed)
+                if base == active && size > 0 && !self.has_active_shrunk() =>
+            {
+                Verdict::Changed
+            }
+            (Some(_), _) => Verdict::Suspect,
+            (None, _) if size == 0 => Verdict::Changed,
+            (None, Certainty::Failed) if base >= end => Verdict::Changed,
+            (None, _) => Verdict::Unexpected,
+        }
+    }
+
+    fn was_closed(&self) -> bool {
+        matches!(self.certainty, Certainty::Exact | Certainty::Closed)
+    }
+
+    /// Whether the sizes contradict a summary of an earlier release, which does not say where.
+    fn has_unlocated_change(&self) -> bool {
+        self.was_closed() && self.list.0.iter().any(|listed| listed.bytes.is_none() && !listed.is_suspect)
+    }
+
+    pub(crate) fn exists(&self, base: Offset) -> bool {
+        self.sizes.contains_key(&base)
+    }
+
+    /// An empty segment may have no file.
+    fn has_size(&self, listed: &Listed) -> bool {
+        listed.bytes.map(u64::from) == Some(self.sizes.get(&listed.base).copied().unwrap_or(0))
+    }
+
+    /// Whether the unlisted segment at `base` was removed before the list was written.
+    fn is_stale<D: Disk>(&self, dir: PartitionDir<'_, D>, base: Offset) -> bool {
+        let nearest = self.list.floor(base).or(self.list.0.first());
+        let Some(listed) = nearest.filter(|it| self.exists(it.base) && self.has_size(it)) else { return false };
+        let next = self.list.get(listed.end).filter(|next| next.base > listed.base);
+        match next {
+            _ if base < listed.base => self.was_closed(),
+            // A file that continues the log means that the list may be the outdated one.
+            None => self.was_closed() && (listed.base == listed.end || !self.exists(listed.end)),
+            // It may be the next segment under a wrong name.
+            Some(next) if !self.exists(next.base) && !self.has_size(next) => false,
+            // A power loss can undo a compaction whose output has the size of its first source.
+            Some(_) => {
+                self.was_closed() || leftovers::end_offset(dir, listed.base, names::LOG).is_ok_and(|end| end > base)
+            }
+        }
+    }
+
+    pub(crate) fn verdict(&self, base: Offset) -> Verdict {
+        self.verdicts.get(&base).copied().unwrap_or(Verdict::Changed)
+    }
+
+    pub(crate) fn with_verdict(&self, verdict: Verdict) -> impl Iterator<Item = Offset> {
+        self.verdicts.iter().filter(move |(_, it)| **it == verdict).map(|(base, _)| *base)
+    }
+
+    /// Fails if the names and sizes alone show a loss. It changes no file, so every start fails in the same way.
+    pub(crate) fn check<D: Disk>(
+        &self,
         recovery: &Recovery<D>,
         evidence: Evidence,
         contents: &Contents,
-    ) -> Result<Audit, Error> {
-        let Evidence { is_takeover, summary, is_only_replica, .. } = evidence;
-        let (strictness, required_end) = match exact_summary(evidence) {
-            _ if contents.accepts_loss => (Strictness::LossAccepted, Offset::ZERO),
-            Some(_) => (Strictness::Exact, required_end(recovery, evidence)),
-            None => (Strictness::Outdated, required_end(recovery, evidence)),
-        };
-        let mut audit = Audit {
-            is_takeover,
-            is_repairable: evidence.committed_offset.is_some() && !contents.accepts_loss,
-            is_compacted: recovery.config.cleanup.compact,
-            summary,
-            strictness,
-            required_end,
-            sealed: Layout::default(),
-            is_layout_wrong: false,
-        };
-        let dir = recovery.partition_dir();
-        if let Some(base) = lost_head(recovery, evidence, contents).filter(|_| audit.is_repairable) {
-            return Err(loss(dir, base, 0, "the file is missing, and no deletion of it was recorded"));
+    ) -> Result<(), Error> {
+        let fail = |base, what: &str| Err(loss(recovery.partition_dir(), base, 0, what));
+        if let Some(base) = lost_head(recovery, evidence, contents).filter(|_| self.is_repairable) {
+            return fail(base, "the file is missing, and no deletion of it was recorded");
         }
-        let Some(summary) = summary else { return Ok(audit) };
-        // Earlier segments were deleted, and a power loss has brought them back.
-        let sizes = sizes(dir, &contents.segments[contents.segments.partition_point(|base| *base < summary.first)..])?;
-        let sealed = sizes.iter().copied().filter(|(base, _)| *base < summary.active);
-        audit.sealed = sealed.fold(Layout::default(), Layout::with);
-        let lost = match strictness {
-            Strictness::Exact => {
-                audit.is_layout_wrong = !matches_exactly(dir, &summary, &sizes, contents)?;
-                contents.orphans.iter().find(|base| audit.is_layout_wrong && **base >= summary.first)
+        let Some(summary) = self.summary.filter(|_| !self.accepts_loss()) else { return Ok(()) };
+        for listed in self.with_verdict(Verdict::Suspect).filter_map(|base| self.list.get(base)) {
+            if let Some(before) = listed.bytes.filter(|_| self.certainty == Certainty::Exact && !self.has_size(listed))
+            {
+                let state =
+                    self.sizes.get(&listed.base).map_or("is missing".to_owned(), |it| format!("has {it} bytes"));
+                return fail(listed.base, &format!("the file {state}, but had {before} bytes when the node stopped"));
             }
-            Strictness::Outdated => contents.orphans.iter().find(|base| {
-                let next = contents.segments.iter().find(|next| next > base);
-                // A power loss can keep a new segment's index without its log file.
-                let has_existed = recovery.trust != Trust::PowerLost
-                    || **base < recovery.recovery_point && (is_only_replica || next.is_some());
-                let is_needed = **base >= summary.first && next.is_none_or(|next| *next > recovery.start_offset);
-                let may_be_replaced = audit.is_repairable && audit.is_compacted;
-                (has_existed || may_be_replaced && next.is_some())
-                    && is_needed
-                    && !audit.has_removed(contents, **base..base.next())
-                    && !audit.confirms_below(base.next())
-            }),
-            Strictness::LossAccepted => None,
-        };
-        lost.map_or(Ok(audit), |base| Err(loss(dir, *base, 0, "the file is missing, although its indexes exist")))
+        }
+        if let Some(base) = self.with_verdict(Verdict::Unexpected).next() {
+            return fail(base, "the log had no such segment when it was closed");
+        }
+        // A segment may be newer than the list.
+        let may_be_unlisted = self.certainty == Certainty::Outdated || self.has_unlocated_change();
+        let lost = contents.orphans.iter().copied().filter(|_| may_be_unlisted).find(|base| {
+            let next = contents.segments.iter().find(|next| *next > base);
+            // A power loss can keep a new segment's index without its log file.
+            let has_existed = recovery.trust != Trust::PowerLost
+                || *base < recovery.recovery_point && (evidence.is_only_replica || next.is_some());
+            let is_needed = *base >= summary.first && next.is_none_or(|next| *next > recovery.start_offset);
+            (has_existed || self.is_repairable && self.is_compacted && next.is_some())
+                && is_needed
+                && self.verdict(*base) != Verdict::Suspect
+                && !self.has_removed(contents, *base..base.next())
+                && !self.list.floor(*base).is_some_and(|it| *base < it.end && self.confirms(it.base..it.end))
+        });
+        lost.map_or(Ok(()), |base| fail(base, "the file is missing, although its indexes exist"))
     }
 
     /// Whether the log itself has removed a segment that begins within `bases`. Compaction leaves deleted files too, beside the
@@ -98,28 +248,68 @@ impl Audit {
         !(self.is_repairable && self.is_compacted) && removed.range(bases).next().is_some()
     }
 
-    /// Whether the segments below `offset` have the sizes that they had in the running log.
-    pub(crate) fn confirms_below(&self, offset: Offset) -> bool {
-        self.confirms_sealed() && self.summary.is_some_and(|summary| summary.first < offset && offset <= summary.active)
+    /// Whether `offsets` are those of sealed segments that are all unchanged.
+    pub(crate) fn confirms(&self, offsets: Range<Offset>) -> bool {
+        let is_listed = self.list.get(offsets.start).and(self.list.get(offsets.end)).is_some();
+        is_listed && self.verdicts.range(offsets).all(|(_, it)| matches!(it, Verdict::Unchanged | Verdict::Stale))
     }
 
-    /// Whether the summary's sealed segments all have their sizes.
     pub(crate) fn confirms_sealed(&self) -> bool {
-        self.summary.is_some_and(|summary| summary.sealed == self.sealed)
+        self.summary.is_some_and(|summary| self.confirms(summary.first..summary.active))
     }
 
-    /// Whether the sealed segment at `base` has shrunk or vanished, and no other has changed.
-    pub(crate) fn has_shrunk(&self, base: Offset) -> bool {
-        self.summary.and_then(|summary| self.sealed.growth_of(base, summary.sealed)).is_some_and(|growth| growth < 0)
+    /// By how many bytes the listed sealed segments that begin within `bases` have grown.
+    pub(crate) fn growth(&self, bases: Range<Offset>) -> i64 {
+        let sealed = self.list.sealed();
+        let within =
+            sealed[sealed.partition_point(|it| it.base < bases.start)..].iter().take_while(|it| it.base < bases.end);
+        let size = |base| self.sizes.get(&base).map_or(0, |size| size.cast_signed());
+        within.filter_map(|listed| Some(size(listed.base) - i64::from(listed.bytes?))).sum()
     }
 
-    /// Whether the sealed segment at `base` has shrunk, although compaction cannot have left a gap in it.
+    pub(crate) fn has_active_shrunk(&self) -> bool {
+        self.summary.is_some_and(|it| self.sizes.get(&it.active).is_some_and(|size| *size < it.active_bytes.into()))
+    }
+
+    /// Whether only the sealed segment at `base` has changed and it has shrunk, although compaction cannot have left a gap in it.
     pub(crate) fn is_short(&self, base: Offset) -> bool {
-        self.is_repairable && !self.is_compacted && self.has_shrunk(base)
+        self.is_repairable && !self.is_compacted && self.growth(base..base.next()) < 0 && self.resized().count() == 1
+    }
+
+    pub(crate) fn resized(&self) -> impl Iterator<Item = &Listed> {
+        self.list.sealed().iter().filter(|listed| !self.has_size(listed))
+    }
+
+    /// What is certain about the suspect segment at `base`.
+    pub(crate) fn expected(&self, base: Offset) -> Listed {
+        match self.list.get(base) {
+            Some(listed) if listed.is_suspect || self.certainty != Certainty::Outdated => *listed,
+            Some(&Listed { end, max_timestamp, .. }) => Listed { max_timestamp, ..Listed::unknown(base, end) },
+            None => Listed::unknown(base, base),
+        }
+    }
+
+    /// The listed digest of each segment, unless the log may have rewritten the segment since: compaction can keep its size, and
+    /// the records that follow a truncation have other `epochs`.
+    pub(crate) fn digests<D: Disk>(
+        &self,
+        recovery: &Recovery<D>,
+        epochs: &Epochs,
+    ) -> impl Fn(Offset) -> Digest + use<'_, D> {
+        let is_compacted = self.is_compacted || recovery.cleaned_to > recovery.start_offset;
+        let is_unchanged = !is_compacted && self.summary.is_some_and(|summary| summary.confirms(epochs));
+        let is_binding = move |listed: &&Listed| match self.certainty {
+            Certainty::Exact | Certainty::Closed | Certainty::Failed if self.has_size(listed) => true,
+            _ => {
+                let has_grown = self.list.0.last() == Some(listed) && !self.has_active_shrunk();
+                is_unchanged && listed.end <= self.required_end && (self.confirms(listed.base..listed.end) || has_grown)
+            }
+        };
+        move |base| self.list.get(base).filter(is_binding).map(|listed| listed.digest).unwrap_or_default()
     }
 
     pub(crate) fn accepts_loss(&self) -> bool {
-        self.strictness == Strictness::LossAccepted
+        self.certainty == Certainty::LossAccepted
     }
 
     /// The reason for whatever recovery removes.
@@ -127,54 +317,49 @@ impl Audit {
         if self.accepts_loss() { Reason::AcceptedLoss } else { Reason::Crash { required_end: self.required_end } }
     }
 
-    /// Checks where the loaded segments end. `last` is the base offset of the last one.
-    pub(crate) fn finish<D: Disk>(&self, dir: PartitionDir<'_, D>, last: Offset, end: Offset) -> Result<(), Error> {
+    /// Checks where the loaded segments end, and that they belong to this log.
+    pub(crate) fn finish<D: Disk>(&self, dir: PartitionDir<'_, D>, log: &mut Log<D>) -> Result<(), Error> {
+        let (active, end) = (log.segments.last().map(|it| (it.base, it.bytes)), log.end);
+        let last = active.map_or(self.summary.map_or(end, |it| it.first), |(base, _)| base);
         if end < self.required_end {
             let is_last_missing = self.summary.is_some_and(|summary| summary.active > last);
             return Err(self.flushed_loss(dir, if is_last_missing { end } else { last }, 0, end));
         }
-        match self.summary.filter(|_| self.strictness == Strictness::Exact) {
-            Some(summary) if end > summary.end => {
-                let what = format!("the log ends at offset {end}, but ended at {} when the node stopped", summary.end);
-                Err(loss(dir, last, 0, &what))
-            }
-            Some(summary) if self.is_layout_wrong => {
-                let what = "this or later segments were removed, added or replaced while the node was stopped";
-                Err(loss(dir, summary.first, 0, what))
-            }
-            Some(_) | None => Ok(()),
+        let Some(summary) = self.summary else { return Ok(()) };
+        // No checksum covers the base offset of the last batch, and no later batch contradicts it.
+        let is_unchanged = active == Some((summary.active, summary.active_bytes)) && summary.active_bytes > 0;
+        let is_binding = self.is_repairable || matches!(self.certainty, Certainty::Closed | Certainty::Failed);
+        if is_binding && is_unchanged && end != summary.end || self.certainty == Certainty::Exact && end > summary.end {
+            return Err(loss(dir, last, 0, &format!("the log ends at offset {end}, but ended at {}", summary.end)));
         }
+        if self.has_unlocated_change() && !log.has_damaged_segment() {
+            let what = "this or later segments were removed, added or replaced while the node was stopped";
+            return Err(loss(dir, summary.first, 0, what));
+        }
+        self.check_fingerprints(dir, log)?;
+        self.check_active_bytes(log)
     }
 
-    /// No checksum covers the base offset of the last batch, and no later batch contradicts it. `last` is the base offset and
-    /// the size of its segment.
-    pub(crate) fn check_last_offset<D: Disk>(
-        &self,
-        dir: PartitionDir<'_, D>,
-        last: Option<(Offset, u32)>,
-        end: Offset,
-    ) -> Result<(), Error> {
-        let is_unchanged = |it: &Summary| self.is_repairable && last == Some((it.active, it.active_bytes));
-        match self.summary.filter(|summary| is_unchanged(summary) && summary.active_bytes > 0 && summary.end != end) {
-            Some(it) => Err(loss(dir, it.active, 0, &format!("it ends at offset {end}, but ended at {}", it.end))),
-            None => Ok(()),
-        }
+    /// Whether a batch is the listed one; `None` if the list has no fingerprint of it.
+    pub(crate) fn recognizes(&self, header: &Header) -> Option<bool> {
+        let mut known = self.list.floor(header.last_offset())?.head.below(self.required_end);
+        known.find_map(|(offset, expected)| Fingerprint::at(offset, header).matches(expected))
     }
 
-    /// The segments must begin with the batches that the summary knows.
-    pub(crate) fn check_fingerprints<D: Disk>(&self, log: &mut Log<D>) -> Result<(), Error> {
-        let Some(summary) = &self.summary else { return Ok(()) };
-        if let Some(base) = log.find_foreign_segment(summary, self.required_end) {
-            let what = "this or a later segment has the records of another log";
-            return Err(loss(Log::partition_dir(&log.disk, &log.identity), base, 0, what));
+    fn check_fingerprints<D: Disk>(&self, dir: PartitionDir<'_, D>, log: &mut Log<D>) -> Result<(), Error> {
+        let Some(first) = log.segments.first().map(|segment| segment.base) else { return Ok(()) };
+        let known = self.list.0.iter().flat_map(|listed| listed.head.below(self.required_end));
+        for (offset, expected) in known.filter(|(offset, _)| *offset >= first) {
+            let at = log.segment_of(offset);
+            if log.segments[at].fingerprint_at(dir, offset).matches(expected) == Some(false) {
+                return Err(loss(dir, log.segments[at].base, 0, FOREIGN));
+            }
         }
-        // If damage and not compaction explains one, the comparison is repeated after its repair.
-        let mut lost = log.lost_fingerprints(summary, self.required_end).into_iter().filter(|_| self.is_repairable);
-        lost.try_for_each(|at| log.verify_first_batch(at))
+        Ok(())
     }
 
     /// The committed records of the summary's active segment must still take as many bytes, unless compaction may have followed.
-    pub(crate) fn check_active_bytes<D: Disk>(&self, log: &mut Log<D>) -> Result<(), Error> {
+    fn check_active_bytes<D: Disk>(&self, log: &mut Log<D>) -> Result<(), Error> {
         let is_binding = |it: &Summary| {
             self.is_repairable && !it.is_interrupted && it.active_bytes > 0 && it.end <= self.required_end
         };
@@ -234,57 +419,11 @@ pub(crate) fn lost_head<D: Disk>(recovery: &Recovery<D>, evidence: Evidence, con
 /// The error for records that are missing from the segment at `base`, with the remedy.
 pub(crate) fn loss<D: Disk>(dir: PartitionDir<'_, D>, base: Offset, position: u32, what: &str) -> Error {
     let marker = dir.disk.describe(&format!("{}/{}", dir.path, names::ACCEPT_LOSS));
+    let (topic, partition) = dir.path.rsplit_once('-').unwrap_or_default();
     let why = format!(
         "{what}; see \"Repair a damaged replica\" in docs/disks.md. If there is no other replica, restore the file, or \
-         create the empty file {marker} and restart the node to accept the loss"
+         accept the loss with `vltava cluster elect-leaders {topic}:{partition} --unclean`. Below vltava.version 4, \
+         create the empty file {marker} and restart the node instead"
     );
     Error::Corrupt { path: log_path(dir, base), position: position.into(), why }
-}
-
-/// The segments that are in the place of the summary's sealed ones.
-pub(crate) fn sealed_layout<D: Disk>(
-    dir: PartitionDir<'_, D>,
-    summary: &Summary,
-    contents: &Contents,
-) -> Result<Layout, Error> {
-    let index = |offset| contents.segments.partition_point(|base| *base < offset);
-    let sealed = &contents.segments[index(summary.first.min(summary.active))..index(summary.active)];
-    Ok(sizes(dir, sealed)?.into_iter().fold(Layout::default(), Layout::with))
-}
-
-pub(crate) fn has_active_shrunk<D: Disk>(
-    dir: PartitionDir<'_, D>,
-    summary: &Summary,
-    contents: &Contents,
-) -> Result<bool, Error> {
-    let found = Vec::from_iter(contents.segments.iter().copied().filter(|base| *base == summary.active));
-    Ok(sizes(dir, &found)?.iter().any(|(_, bytes)| *bytes < summary.active_bytes.into()))
-}
-
-fn sizes<D: Disk>(dir: PartitionDir<'_, D>, bases: &[Offset]) -> Result<Vec<(Offset, u64)>, Error> {
-    let size =
-        |base: &Offset| Ok((*base, dir.disk.open(&names::path(dir.path, *base, names::LOG), Open::Read)?.length()?));
-    bases.iter().map(size).collect()
-}
-
-/// Fails if a single file explains the difference. Otherwise the loader may still find the place.
-fn matches_exactly<D: Disk>(
-    dir: PartitionDir<'_, D>,
-    summary: &Summary,
-    sizes: &[(Offset, u64)],
-    contents: &Contents,
-) -> Result<bool, Error> {
-    let expected = summary.sealed.with((summary.active, summary.active_bytes.into()));
-    let found = sizes.iter().copied().fold(Layout::default(), Layout::with);
-    if found == expected {
-        return Ok(true);
-    }
-    for base in contents.segments.iter().chain(&contents.orphans).chain([&summary.first, &summary.active]) {
-        let Some(growth) = found.growth_of(*base, expected) else { continue };
-        let bytes = sizes.iter().find(|(other, _)| other == base).map(|(_, bytes)| *bytes);
-        let before = bytes.unwrap_or(0).wrapping_sub(growth.cast_unsigned());
-        let state = bytes.map_or("is missing".to_owned(), |bytes| format!("has {bytes} bytes"));
-        return Err(loss(dir, *base, 0, &format!("the file {state}, but had {before} bytes when the node stopped")));
-    }
-    Ok(false)
 }

@@ -15,6 +15,8 @@ pub(crate) struct Contents {
     pub aborted: BTreeSet<Offset>,
     /// Segments that follow a marked gap.
     pub gaps: BTreeSet<Offset>,
+    /// Segments whose backup the operator has provided.
+    pub backups: Vec<Offset>,
     /// The offset of the remote marker.
     pub remote_start: Option<Offset>,
     pub has_metadata: bool,
@@ -31,6 +33,17 @@ pub(crate) struct Contents {
     /// The files that `remove_remains` deletes: first those of segments without a `.log` file, then the deleted ones.
     orphaned_files: Vec<String>,
     deleted_files: Vec<String>,
+}
+
+impl Contents {
+    /// Adds a segment that had no `.log` file, so that its other files stay.
+    pub(crate) fn include(&mut self, base: Offset) {
+        if let Err(at) = self.segments.binary_search(&base) {
+            self.segments.insert(at, base);
+            self.orphans.remove(&base);
+            self.orphaned_files.retain(|name| names::parse(name).is_none_or(|(other, _)| other != base));
+        }
+    }
 }
 
 /// Completes or rolls back interrupted operations, and returns the resulting contents. The remains of segments stay, because
@@ -132,7 +145,7 @@ fn finish_swap<D: Disk>(
 }
 
 /// The offset after the last batch of a segment file.
-fn end_offset<D: Disk>(dir: PartitionDir<'_, D>, base: Offset, suffix: &str) -> Result<Offset, Error> {
+pub(crate) fn end_offset<D: Disk>(dir: PartitionDir<'_, D>, base: Offset, suffix: &str) -> Result<Offset, Error> {
     let path = names::path(dir.path, base, suffix);
     let file = dir.disk.open(&path, Open::Read)?;
     let length = u32::try_from(file.length()?).unwrap_or(u32::MAX);
@@ -153,6 +166,7 @@ fn contents<D: Disk>(dir: PartitionDir<'_, D>, notes: &mut Vec<String>) -> Resul
             Some((offset, names::SNAPSHOT)) => contents.snapshots.push(offset),
             Some((base, names::TXNINDEX)) => drop(contents.aborted.insert(base)),
             Some((base, names::GAP)) => drop(contents.gaps.insert(base)),
+            Some((base, names::RESTORE)) => contents.backups.push(base),
             Some((start, names::REMOTE)) => contents.remote_start = Some(start),
             Some((base, _)) if name.ends_with(names::QUARANTINED) => {
                 notes.push(format!("{name} was quarantined earlier; delete it if it is not needed"));

@@ -2,9 +2,11 @@
 //! tails and corruption apart.
 
 use crate::discard::Permit;
+use crate::epochs::Epochs;
 use crate::read::timestamps::read_batch;
-use crate::recovery::audit::{self, Audit, Strictness};
+use crate::recovery::audit::{self, Audit, Certainty, Verdict};
 use crate::recovery::index_check::StoredIndexes;
+use crate::recovery::inspection::Inspection;
 use crate::recovery::leftovers::Contents;
 use crate::recovery::tail;
 use crate::segment::index::Index;
@@ -16,7 +18,7 @@ use types::{Offset, Timestamp};
 
 pub(crate) struct Loader<'a, D: Disk> {
     recovery: &'a Recovery<D>,
-    audit: Audit,
+    audit: &'a Audit,
     dir: PartitionDir<'a, D>,
     contents: &'a Contents,
     log: &'a mut Log<D>,
@@ -40,7 +42,7 @@ struct Current<'a, F> {
 impl<'a, D: Disk> Loader<'a, D> {
     pub(crate) fn new(
         recovery: &'a Recovery<D>,
-        audit: Audit,
+        audit: &'a Audit,
         contents: &'a Contents,
         log: &'a mut Log<D>,
         report: &'a mut Report,
@@ -49,14 +51,23 @@ impl<'a, D: Disk> Loader<'a, D> {
         Loader { recovery, audit, dir: recovery.partition_dir(), contents, log, report, after, behind_gap: None }
     }
 
-    pub(crate) fn run(mut self) -> Result<(), Error> {
+    /// `epochs` is the leader epoch checkpoint.
+    pub(crate) fn run(mut self, epochs: &Epochs) -> Result<(), Error> {
         self.log.segments.clear();
         self.log.end = self.after;
         let bases = &self.contents.segments;
         for (at, base) in bases.iter().enumerate() {
             self.log.end = self.log.end.max(*base);
+            if !self.audit.exists(*base) {
+                let segment = self.inspect(*base, None, bases.get(at + 1).copied(), epochs)?;
+                self.log.segments.push(segment);
+                continue;
+            }
             let mut current = self.open(*base, &bases[at + 1..])?;
-            let complete = self.load(&mut current)?;
+            let complete = match self.audit.verdict(*base) == Verdict::Suspect {
+                true => self.load_suspect(&mut current, epochs)?,
+                false => self.load(&mut current)?,
+            };
             let Current { mut segment, indexes, later, .. } = current;
             if complete && !later.is_empty() {
                 segment.note_time();
@@ -101,6 +112,45 @@ impl<'a, D: Disk> Loader<'a, D> {
             indexes.attach(&mut segment, length);
         }
         Ok(Current { segment, file, length, indexes, later })
+    }
+
+    /// As `load`.
+    fn load_suspect(&mut self, current: &mut Current<'_, D::File>, epochs: &Epochs) -> Result<bool, Error> {
+        let (base, length, next) = (current.segment.base, current.length, current.later.first().copied());
+        current.segment = self.inspect(base, Some((&current.file, length)), next, epochs)?;
+        self.report.scanned_bytes += u64::from(length);
+        let found = (length - current.segment.bytes) as usize;
+        match next.is_none() && found > 0 {
+            true => self.cut(current, &Invalid::Truncated { needed: found + 1, found }),
+            false => Ok(true),
+        }
+    }
+
+    fn inspect(
+        &mut self,
+        base: Offset,
+        file: Option<(&D::File, u32)>,
+        next: Option<Offset>,
+        epochs: &Epochs,
+    ) -> Result<Segment<D::File>, Error> {
+        let has_aborted = self.contents.aborted.contains(&base);
+        let segment = Segment { has_aborted, ..Segment::new(base, self.recovery.now.wall) };
+        let (mut inspection, length) = (Inspection::new(self.dir, self.audit, segment), file.map_or(0, |it| it.1));
+        let end = inspection.end(length, next)?;
+        match file {
+            Some(file) => inspection.read(file, end, epochs, self.log)?,
+            None if end.is_none() => return Err(audit::loss(self.dir, base, 0, "the last segment is missing")),
+            None => {}
+        }
+        (self.log.end, self.after) = (end.unwrap_or(inspection.after), inspection.after);
+        // A marker of an earlier release does not say where its gap begins.
+        let marked = gaps::marked_start(self.dir, self.contents, self.log.end)?.filter(|start| *start > Offset::ZERO);
+        let segment =
+            inspection.finish(length, end.map(|end| marked.unwrap_or(end).min(end)..end), &mut self.report.notes)?;
+        for (range, (file, _)) in segment.damaged().iter().filter_map(|range| Some((range, file?))) {
+            self.refuse_legacy_messages(file, base, range.bytes.start.into())?;
+        }
+        Ok(segment)
     }
 
     /// Finds the end of a segment. Returns false if the log was truncated there.
@@ -154,7 +204,7 @@ impl<'a, D: Disk> Loader<'a, D> {
         segment.bytes = *length;
         let last = next.plus(-1);
         let is_size_trusted =
-            !self.audit.accepts_loss() && (self.audit.summary.is_none() || self.audit.confirms_below(next));
+            !self.audit.accepts_loss() && (self.audit.summary.is_none() || self.audit.confirms(segment.base..next));
         (self.recovery.trust != Trust::PowerLost && is_size_trusted && segment.max_timestamp_offset == last)
             || matches!(segment.find(self.dir, last), Ok(Some(found)) if found.end() == *length)
     }
@@ -258,11 +308,12 @@ impl<'a, D: Disk> Loader<'a, D> {
         let Recovery { trust, recovery_point, start_offset, cleaned_to, .. } = *self.recovery;
         let (base, end) = (current.segment.base, self.log.end);
         let marked_start = gaps::marked_start(self.dir, self.contents, next)?;
-        let (marked, confirmed) = (marked_start.is_some(), self.audit.confirms_below(next));
+        let (marked, confirmed) = (marked_start.is_some(), self.audit.confirms(base..next));
         let durable = marked || confirmed || trust != Trust::PowerLost || next <= recovery_point.max(cleaned_to);
         let was_longer = !confirmed && current.indexes.reach(base, end);
         // An old marker does not say where its gap begins, so it could hide the loss of the segment before it.
-        let is_covered = marked_start.is_some_and(|start| start <= end) && !(end > base && self.audit.has_shrunk(end));
+        let is_covered =
+            marked_start.is_some_and(|start| start <= end) && (end == base || self.audit.growth(end..end.next()) >= 0);
         let is_explained = is_covered || confirmed || next <= start_offset;
         // A log that has a summary was recovered before, which has marked all its gaps.
         let is_lost =
@@ -319,7 +370,7 @@ impl<'a, D: Disk> Loader<'a, D> {
         self.refuse_legacy_messages(file, segment.base, position.into())?;
         let promised = self.recovery.trust != Trust::PowerLost || end < synced;
         let has_batches = tail::batch_follows(file, position + 1, length, end)?;
-        if self.audit.strictness == Strictness::Exact {
+        if self.audit.certainty == Certainty::Exact {
             return Err(audit::loss(
                 self.dir,
                 segment.base,

@@ -1,31 +1,32 @@
-//! Log recovery at startup. How much is scanned depends on how the previous run ended.
+//! Log recovery at startup. How much is scanned depends on how the previous run ended; `audit` explains the decisions.
 
 pub(crate) mod audit;
-pub(crate) mod fingerprints;
 pub(crate) mod index_check;
+mod inspection;
 pub(crate) mod leftovers;
 pub(crate) mod loader;
 mod rebuild;
+mod replay;
+mod restore;
 pub(crate) mod summary;
 pub(crate) mod tail;
 pub(crate) mod verify;
 
 use crate::discard::Permit;
 use crate::epochs::Epochs;
-use crate::producers::{BATCHES_KEPT, Producers, producer_snapshot, read_marker};
-use crate::read::timestamps::read_batch;
-use crate::segment::scan::{Found, Scan};
-use crate::segment::txn_index::{self, Aborted};
-use crate::segment::{PartitionDir, log_path};
+use crate::segment::scan::Found;
+use crate::segment::{PartitionDir, log_path, order};
 use crate::state::Verification;
-use crate::{Config, Disk, Error, ErrorKind, Evidence, Identity, Log, Open, Span, Summary, checkpoint, names};
-use audit::Audit;
+use crate::{
+    Config, Disk, Error, ErrorKind, Evidence, Identity, Log, Open, Reason, SegmentList, Span, Summary, checkpoint,
+    names,
+};
+use audit::{Audit, Certainty, Verdict};
 use leftovers::Contents;
 use loader::Loader;
-use std::collections::{BTreeMap, VecDeque};
-use std::ops::Range;
+use std::collections::BTreeSet;
 use std::sync::Arc;
-use types::{LeaderEpoch, Now, Offset, ProducerId};
+use types::{LeaderEpoch, Now, Offset};
 
 /// How the previous run ended, which determines how much data recovery can trust.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,9 +65,6 @@ pub struct Report {
     pub notes: Vec<String>,
 }
 
-/// A replay remembers the last batches of this many producers before it verifies them.
-const UNVERIFIED_PRODUCERS_MAX: usize = 4096;
-
 /// A larger leader epoch checkpoint is invalid.
 const EPOCHS_BYTES_MAX: usize = 16 << 20;
 const METADATA_BYTES_MAX: usize = 4096;
@@ -78,8 +76,46 @@ impl<D: Disk> Recovery<D> {
         self.run_with(Evidence { is_takeover, ..Evidence::default() })
     }
 
-    /// Fails if records that `evidence` vouches for are missing, and rebuilds the derived files that contradict it.
+    /// As `run_listed`, without a segment list.
     pub fn run_with(self, evidence: Evidence) -> Result<(Log<D>, Report), Error> {
+        self.run_listed(evidence, &SegmentList::default(), None)
+    }
+
+    /// Fails if records that `evidence` and `list` vouch for are missing, and rebuilds the derived files that contradict them.
+    /// `epoch` is the partition's current leader epoch.
+    pub fn run_listed(
+        self,
+        evidence: Evidence,
+        list: &SegmentList,
+        epoch: Option<LeaderEpoch>,
+    ) -> Result<(Log<D>, Report), Error> {
+        self.attempt((evidence, list), epoch, None)
+    }
+
+    /// As `run_listed`, for a log without another copy. It opens with [`Log::damaged_offsets`], unless serving the others could give
+    /// a wrong result: if its end or the outcome of a transaction is unknown, or it has the files of another log.
+    pub fn run_despite_damage(self, evidence: Evidence, list: &SegmentList) -> Result<(Log<D>, Report), Error> {
+        let evidence = Evidence { committed_offset: None, ..evidence };
+        let mut damaged = list.has_damage().then(BTreeSet::new);
+        loop {
+            let result = self.attempt((evidence, list), None, damaged.as_ref());
+            let Some(base) = result.as_ref().err().and_then(|error| error.damaged_segment(&self.identity.folder))
+            else {
+                return result;
+            };
+            // Nothing says yet what a log from Kafka should hold, and Kafka can still take it back unchanged.
+            if evidence.is_takeover && evidence.summary.is_none() || !damaged.get_or_insert_default().insert(base) {
+                return result;
+            }
+        }
+    }
+
+    fn attempt(
+        &self,
+        (evidence, list): (Evidence, &SegmentList),
+        epoch: Option<LeaderEpoch>,
+        damaged: Option<&BTreeSet<Offset>>,
+    ) -> Result<(Log<D>, Report), Error> {
         let mut log = Log::create(self.disk.clone(), self.identity.clone(), self.config.clone(), self.now);
         log.start = self.start_offset;
         log.rebuilt = evidence.summary.and_then(|summary| summary.rebuilt);
@@ -98,7 +134,23 @@ impl<D: Disk> Recovery<D> {
             self.disk.remove(&log.path_of(names::ACCEPT_LOSS))?;
             report.notes.push(format!("removed {}, because other replicas can repair this one", names::ACCEPT_LOSS));
         }
-        let audit = Audit::begin(&self, evidence, &contents)?;
+        for base in contents.backups.clone() {
+            report.notes.push(log.restore_segment(self.now, base, list)?);
+            if self.disk.exists(&names::path(dir.path, base, names::LOG)) {
+                contents.include(base);
+            }
+        }
+        let audit = Audit::new(self, (evidence, list), &contents, damaged)?;
+        self.remove_stale_segments(&mut log, &audit, &mut contents, &mut report)?;
+        audit.check(self, evidence, &contents)?;
+        // Retention may have deleted a damaged segment since.
+        let local_start = contents
+            .remote_start
+            .and(contents.segments.first().copied())
+            .filter(|_| audit.certainty == Certainty::Outdated);
+        let start = self.start_offset.max(local_start.unwrap_or_default());
+        let is_retained = |base: &Offset| !audit.list.get(*base).is_some_and(|it| it.is_suspect && it.end <= start);
+        audit.with_verdict(Verdict::Suspect).filter(is_retained).for_each(|base| contents.include(base));
         leftovers::remove_remains(dir, &contents, &mut report.notes)?;
         log.load_quarantine(&contents.quarantined)?;
         self.restore_remote_marker(&audit, &mut contents, &mut report)?;
@@ -107,12 +159,30 @@ impl<D: Disk> Recovery<D> {
         if epochs.is_some() {
             log.durability.epochs_written();
         }
-        self.load_segments(&mut log, audit, &contents, epochs.as_ref(), &mut report)?;
+        self.load_segments(&mut log, &audit, &contents, epochs.as_ref(), &mut report)?;
+        if let Some((wrong, start)) = self.find_wrong_epoch(&mut log, &audit, epochs.as_ref(), epoch)? {
+            return Err(audit::loss(
+                dir,
+                log.segments[log.segment_of(start)].base,
+                0,
+                &order::unexpected_epoch(start, wrong),
+            ));
+        }
         self.settle_offsets(&mut log, &audit, contents.remote_start, &mut report)?;
         log.own_epochs_from = evidence.summary.map_or(log.end, |summary| summary.own_epochs_from.min(log.end));
         log.limit_quarantine();
         log.check_time_indexes(&audit, &mut report)?;
         self.load_producers(&mut log, &audit, &contents, &mut report)?;
+        let digest_of = audit.digests(self, &log.epochs);
+        for segment in &mut log.segments {
+            segment.digest = Some(digest_of(segment.base)).filter(|it| it.bytes <= segment.bytes).unwrap_or_default();
+        }
+        if log.active_ref().damage.is_some() {
+            // The name of the new segment keeps the damaged offsets from being used again.
+            log.roll(self.now.wall)?;
+            log.active().open(dir, Open::Create)?;
+            self.disk.sync_folder(dir.path)?;
+        }
         self.write_derived_files(&mut log, &epochs.unwrap_or_default())?;
         self.remove_markers(&log, &contents, &mut report)?;
         if self.trust == Trust::Killed {
@@ -131,11 +201,33 @@ impl<D: Disk> Recovery<D> {
         PartitionDir { disk: &self.disk, path: &self.identity.folder }
     }
 
+    fn remove_stale_segments(
+        &self,
+        log: &mut Log<D>,
+        audit: &Audit,
+        contents: &mut Contents,
+        report: &mut Report,
+    ) -> Result<(), Error> {
+        for base in audit.with_verdict(Verdict::Stale) {
+            let first = audit.summary.map(|summary| summary.first).filter(|first| base < *first);
+            let permit = match first.and_then(|first| log.permit_below_start(first)) {
+                Some(permit) => permit,
+                None => log.authorize(self.now, Span::From(base), Reason::Stale)?,
+            };
+            let kept = log.remove_segment(base, &permit)?;
+            report
+                .notes
+                .extend(kept.map(|path| format!("quarantined a segment that the log had already removed as {path}")));
+        }
+        contents.segments.retain(|base| audit.verdict(*base) != Verdict::Stale);
+        Ok(())
+    }
+
     /// Loads the segments and their leader epochs. `stored` is the checkpoint, if it is valid.
     fn load_segments(
         &self,
         log: &mut Log<D>,
-        audit: Audit,
+        audit: &Audit,
         contents: &Contents,
         stored: Option<&Epochs>,
         report: &mut Report,
@@ -146,12 +238,8 @@ impl<D: Disk> Recovery<D> {
             let local_start = contents.remote_start.and(contents.segments.first().copied());
             log.epochs.mark_unconfirmed(self.recovery_point.max(local_start.unwrap_or_default()));
         }
-        Loader::new(self, audit, contents, log, report).run()?;
-        let last = log.segments.last().map_or(audit.summary.map_or(log.end, |it| it.first), |segment| segment.base);
-        audit.finish(self.partition_dir(), last, log.end)?;
-        audit.check_last_offset(self.partition_dir(), log.segments.last().map(|it| (it.base, it.bytes)), log.end)?;
-        audit.check_fingerprints(log)?;
-        audit.check_active_bytes(log)?;
+        Loader::new(self, audit, contents, log, report).run(stored.unwrap_or(&Epochs::default()))?;
+        audit.finish(self.partition_dir(), log)?;
         log.epochs.drop_unconfirmed();
         if stored.is_none() {
             log.epochs.clear();
@@ -159,35 +247,40 @@ impl<D: Disk> Recovery<D> {
         let is_wrong = stored.is_none() || audit.summary.map_or(Ok(false), |summary| log.has_wrong_epochs(&summary))?;
         if is_wrong
             && log.rebuild_epochs()?
-            && let Some(summary) = audit.summary.filter(|it| log.must_have_epochs_of(it, &audit))
+            && let Some(summary) = audit.summary.filter(|it| log.must_have_epochs_of(it, audit))
             && !summary.confirms(&log.epochs)
         {
             let what = "the leader epochs of this or a later segment differ from the last checkpoint";
             return Err(audit::loss(self.partition_dir(), summary.first, 0, what));
         }
-        match self.find_wrong_epoch(log, &audit, stored)? {
-            Some((epoch, start)) => {
-                let what = format!("the batch at offset {start} has the unexpected leader epoch {epoch}");
-                Err(audit::loss(self.partition_dir(), log.segments[log.segment_of(start)].base, 0, &what))
-            }
-            None => Ok(()),
-        }
+        Ok(())
     }
 
     /// No checksum covers the leader epoch of a batch, and a wrong one would win elections. An epoch is written to the checkpoint before
-    /// its records. If that may be lost or outdated, only the next batch can contradict the epoch.
+    /// its records. If that may be lost or outdated, only the next batch can contradict the epoch, or without one the `current` epoch.
     fn find_wrong_epoch(
         &self,
         log: &mut Log<D>,
         audit: &Audit,
         stored: Option<&Epochs>,
+        current: Option<LeaderEpoch>,
     ) -> Result<Option<(LeaderEpoch, Offset)>, Error> {
         let is_new = |entry: &(LeaderEpoch, Offset)| stored.is_none_or(|it| it.entries().binary_search(entry).is_err());
-        let new = Vec::from_iter(log.epochs.entries().iter().copied().filter(|it| audit.is_repairable && is_new(it)));
+        let mut new = Vec::from_iter(log.epochs.entries().iter().copied().filter(is_new));
+        if !audit.is_repairable {
+            // Only what is certain counts, because no repair follows.
+            let known = stored.zip(audit.summary).filter(|(stored, summary)| summary.confirms(stored));
+            new.retain(|(epoch, start)| {
+                known.is_some_and(|(stored, it)| {
+                    Some(*epoch) > stored.latest() && *start < it.end.min(audit.required_end)
+                })
+            });
+            return Ok(new.first().copied());
+        }
         if let Some(stored) = stored.filter(|_| self.trust != Trust::PowerLost) {
             return Ok(new.into_iter().find(|(epoch, _)| Some(*epoch) > stored.latest()));
         }
-        if let Some((stored, summary)) = stored.zip(audit.summary.filter(|_| audit.is_repairable))
+        if let Some((stored, summary)) = stored.zip(audit.summary)
             && summary.confirms(stored)
             && let Some(wrong) = log.find_moved_epoch_start(stored, summary.end)?
         {
@@ -196,7 +289,8 @@ impl<D: Disk> Recovery<D> {
         let summary = audit.summary.filter(|it| it.end <= log.end && it.confirms(&log.epochs));
         for (epoch, start) in new.into_iter().filter(|(_, start)| summary.is_none_or(|it| it.end <= *start)) {
             let Some((_, first)) = log.seek(start)? else { continue };
-            if log.seek(first.header.next_offset())?.is_some_and(|(_, next)| next.header.leader_epoch < epoch) {
+            let next = log.seek(first.header.next_offset())?.map(|(_, next)| next.header.leader_epoch);
+            if next.or(current).is_some_and(|later| later < epoch) {
                 return Ok(Some((epoch, start)));
             }
         }
@@ -229,9 +323,9 @@ impl<D: Disk> Recovery<D> {
             segment.times.release();
         }
         log.segments.shrink_to_fit();
-        if self.trust == Trust::PowerLost || self.config.flush_messages == 1 {
+        if self.trust == Trust::PowerLost || self.config.flush_messages == 1 || log.has_damaged_segment() {
             // Truncated data must not reappear after the next power loss, and records whose commit requires a sync must
-            // not appear uncommitted again.
+            // not appear uncommitted again. Nor may damaged ones pass for a torn write.
             let job = log.start_sync();
             log.sync_done(job.run())?;
         }
@@ -350,7 +444,9 @@ impl<D: Disk> Recovery<D> {
         }
         log.durability.reset(self.recovery_point.clamp(log.segments[0].base.min(log.end), log.end));
         // A repair or an older copy may have brought back values, which would outlive their tombstones below the cleaner offset.
-        let is_clean = self.cleaned_to <= log.end && (audit.summary.is_none() || audit.confirms_below(self.cleaned_to));
+        let is_confirmed =
+            |it: Summary| audit.confirms_sealed() && it.first < self.cleaned_to && self.cleaned_to <= it.active;
+        let is_clean = self.cleaned_to <= log.end && audit.summary.is_none_or(is_confirmed);
         log.cleaning.reset(if is_clean { self.cleaned_to.max(log.start) } else { log.start });
         if self.recovery_point > Offset::ZERO {
             log.durability.directory_synced();
@@ -421,150 +517,4 @@ impl<D: Disk> Log<D> {
         }
         Ok(())
     }
-
-    /// The newest valid producer snapshot at or below `below`, and its offset. Without one, returns an empty state at
-    /// the first segment's base offset.
-    pub(crate) fn newest_snapshot(&self, below: Offset) -> Result<(Producers, Offset), Error> {
-        let first = self.segments[0].base;
-        let names = match self.disk.list(&self.identity.folder) {
-            Ok(names) => names,
-            Err(error) if error.kind == ErrorKind::NotFound => Vec::new(),
-            Err(error) => return Err(error.into()),
-        };
-        for name in names.iter().rev() {
-            let Some((offset, names::SNAPSHOT)) = names::parse(name) else { continue };
-            if offset < first || offset > below {
-                continue;
-            }
-            let path = format!("{}/{name}", self.identity.folder);
-            if let Some(producers) =
-                producer_snapshot::decode(self.disk.read_small(&path, producer_snapshot::BYTES_MAX)?)
-            {
-                return Ok((producers, offset));
-            }
-        }
-        Ok((Producers::default(), first))
-    }
-
-    /// Replays the batches from `from` on into the producer state and the transaction indexes. Without `verifies`, it verifies only
-    /// the markers.
-    pub(crate) fn replay(&mut self, from: Offset, verifies: bool, report: &mut Report) -> Result<(), Error> {
-        self.forget_compacted_transactions(from)?;
-        for at in self.segment_of(from)..self.segments.len() {
-            if verifies && self.segments[at].base > from {
-                self.replace_lost_snapshot(at);
-            }
-            let dir = PartitionDir { disk: &self.disk, path: &self.identity.folder };
-            let segment = &mut self.segments[at];
-            let base = segment.base;
-            let position = match segment.find(dir, from)? {
-                Some(first) => first.position,
-                // The transaction index may still list markers that were truncated.
-                None if segment.has_aborted => segment.bytes,
-                None => continue,
-            };
-            let file = segment.open(dir, Open::Read)?.clone();
-            let (before, torn) =
-                if segment.has_aborted { txn_index::read_all(dir, base)? } else { (Vec::new(), false) };
-            let mut aborted: Vec<Aborted> = before.clone();
-            aborted.retain(|entry| entry.last_offset < from);
-            let mut scan = Scan::new(&file, position, segment.bytes);
-            report.scanned_bytes += u64::from(segment.bytes - position);
-            let mut newest: BTreeMap<ProducerId, VecDeque<Found>> = BTreeMap::new();
-            // A damaged sequence would make a new batch pass for a retry.
-            let verify = |newest: &BTreeMap<ProducerId, VecDeque<Found>>| {
-                let mut batches = newest.values().flatten().filter(|_| verifies);
-                batches.try_for_each(|found| read_verified(dir, base, &file, found).map(drop))
-            };
-            while let Some(found) = scan.next().map_err(|stop| stop.into_error(|| log_path(dir, base)))? {
-                let header = &found.header;
-                if header.base_offset < from || header.producer_id == ProducerId::NONE {
-                    continue;
-                }
-                if !header.attributes.is_control() {
-                    // Without a sequence, it may be a marker that has lost its control bit.
-                    if verifies && (!header.has_producer() || header.base_sequence.0 < 0) {
-                        read_verified(dir, base, &file, &found)?;
-                    }
-                    if header.has_producer() {
-                        self.producers.note(header);
-                        if newest.len() >= UNVERIFIED_PRODUCERS_MAX {
-                            verify(&std::mem::take(&mut newest))?;
-                        }
-                        let kept = newest.entry(header.producer_id).or_default();
-                        kept.push_front(found);
-                        kept.truncate(BATCHES_KEPT);
-                    }
-                } else if let Some(marker) = read_marker(&read_verified(dir, base, &file, &found)?)
-                    && header.has_producer()
-                    && let Some(completed) = self.producers.note_marker(header, marker)
-                {
-                    aborted.extend(completed.aborted(&self.producers));
-                }
-            }
-            verify(&newest)?;
-            if torn || aborted != before {
-                txn_index::write(dir, base, &aborted)?;
-                segment.sealed_synced = false;
-                self.durability.sealed_changed();
-            }
-            (segment.has_aborted, segment.aborted_digest) = (!aborted.is_empty(), txn_index::digest(&aborted));
-            if at + 1 < self.segments.len() {
-                self.segments[at].file = None;
-            }
-        }
-        Ok(())
-    }
-
-    /// A transaction that is open in the snapshot at `from` may have been compacted away since, together with its marker.
-    fn forget_compacted_transactions(&mut self, from: Offset) -> Result<(), Error> {
-        let base = self.segments[0].base;
-        // Compaction removes a first segment that has become empty.
-        let is_complete = self.config.cleanup.compact && !self.has_remote_records();
-        let local = if is_complete { Offset::ZERO } else { base }..from;
-        let open = self.producers.open().map(|(start, id)| (id, start));
-        for (id, start) in Vec::from_iter(open.filter(|(_, start)| local.contains(start))) {
-            if !self.has_batch_of(id, start..from)? {
-                self.producers.forget_transaction(id);
-            }
-        }
-        Ok(())
-    }
-
-    /// `offsets` begins where the producer has written a batch.
-    fn has_batch_of(&mut self, producer: ProducerId, offsets: Range<Offset>) -> Result<bool, Error> {
-        let Some((first, found)) = self.seek_in_order(offsets.start.max(self.segments[0].base))? else {
-            return Ok(false);
-        };
-        if found.header.base_offset <= offsets.start {
-            return Ok(true);
-        }
-        let dir = PartitionDir { disk: &self.disk, path: &self.identity.folder };
-        for (at, segment) in self.segments.iter().enumerate().skip(first).filter(|(_, it)| it.bytes > 0) {
-            let file = dir.disk.open(&names::path(dir.path, segment.base, names::LOG), Open::Read)?;
-            let mut scan = Scan::new(&file, if at == first { found.position } else { 0 }, segment.bytes);
-            while let Some(found) = scan.next().map_err(|stop| stop.into_error(|| log_path(dir, segment.base)))? {
-                if found.header.base_offset >= offsets.end || found.header.producer_id == producer {
-                    return Ok(found.header.base_offset < offsets.end);
-                }
-            }
-        }
-        Ok(false)
-    }
-}
-
-/// A damaged transaction marker, for example, could turn an abort into a commit.
-fn read_verified<D: Disk>(
-    dir: PartitionDir<'_, D>,
-    base: Offset,
-    file: &D::File,
-    found: &Found,
-) -> Result<Vec<u8>, Error> {
-    let batch = read_batch(file, found.position, &found.header)?;
-    if record::crc_matches(&batch) {
-        return Ok(batch);
-    }
-    let what = if found.header.attributes.is_control() { "a transaction marker" } else { "a producer's batch" };
-    let why = format!("the checksum of {what} does not match");
-    Err(Error::Corrupt { path: log_path(dir, base), position: found.position.into(), why })
 }

@@ -5,10 +5,11 @@
 
 use crate::producers::read_marker;
 use crate::read::timestamps::read_batch;
-use crate::recovery::audit::{Audit, Strictness};
+use crate::recovery::audit::{Audit, Certainty, Verdict};
 use crate::recovery::summary::{aborted_digest, times_digest};
 use crate::segment::batches::BatchReader;
-use crate::segment::scan::{Found, Scan};
+use crate::segment::list::Listed;
+use crate::segment::scan::Found;
 use crate::segment::{PartitionDir, Segment, log_path, txn_index};
 use crate::{Disk, DiskFile, Error, Log, Open, Report, Summary, names};
 use std::ops::Range;
@@ -52,9 +53,9 @@ impl<D: Disk> Log<D> {
         let dir = PartitionDir { disk: &self.disk, path: &self.identity.folder };
         self.epochs.mark_unconfirmed(Offset(i64::MIN));
         let mut after = self.segments.first().map_or(self.start, |segment| segment.base);
-        for segment in &self.segments {
+        for segment in self.segments.iter().filter(|segment| segment.bytes > 0) {
             let file = dir.disk.open(&names::path(dir.path, segment.base, names::LOG), Open::Read)?;
-            let mut scan = Scan::new(&file, 0, segment.bytes);
+            let mut scan = segment.scan(&file, 0);
             while let Some(found) = scan.next().map_err(|stop| stop.into_error(|| log_path(dir, segment.base)))? {
                 let header = &found.header;
                 self.epochs.observe(header.leader_epoch, after, header.base_offset);
@@ -118,7 +119,7 @@ impl<D: Disk> Log<D> {
     /// Whether the batch with the segment's largest timestamp has it, and the last batch has no larger one.
     fn has_plausible_timestamp(&mut self, at: usize) -> Result<bool, Error> {
         let dir = PartitionDir { disk: &self.disk, path: &self.identity.folder };
-        let last = self.segments.get(at + 1).map_or(self.end, |next| next.base).plus(-1);
+        let last = self.segment_end(at).plus(-1);
         let segment = &mut self.segments[at];
         let (largest, offset) = (segment.max_timestamp, segment.max_timestamp_offset);
         let mut timestamp_at = |offset| segment.find(dir, offset).map(|found| found.map(|it| it.header.max_timestamp));
@@ -136,6 +137,10 @@ impl<D: Disk> Log<D> {
         let dir = PartitionDir { disk: &self.disk, path: &self.identity.folder };
         let is_sealed = at + 1 < self.segments.len();
         let old = &mut self.segments[at];
+        // Its inspection has rebuilt them.
+        if old.damage.is_some() || old.bytes == 0 && !dir.disk.exists(&names::path(dir.path, old.base, names::LOG)) {
+            return Ok(());
+        }
         let Segment { base, created, changed, has_aborted, aborted_digest, names_synced, .. } = *old;
         let mut new = Segment { changed, has_aborted, aborted_digest, names_synced, ..Segment::new(base, created) };
         let file = dir.disk.open(&names::path(dir.path, base, names::LOG), Open::Read)?;
@@ -183,17 +188,22 @@ impl<D: Disk> Log<D> {
                 recent_digest = recent_digest.wrapping_add(txn_index::digest(known));
             }
         }
-        let Some(summary) = audit.summary else { return Ok(()) };
-        let sealed = self.sealed_in(&summary);
-        let from = if aborted_digest(&self.segments[sealed]) != summary.sealed_aborted {
-            self.segments[0].base
-        } else if recent_digest != summary.active_aborted
-            || audit.strictness != Strictness::Exact && self.has_unchecked_abort(summary.end, replayed_below)?
-        {
-            self.segments[self.segment_of(summary.active)].base
-        } else {
-            return Ok(());
+        // The indexes from a suspect segment on may have been built without its damaged batches.
+        let is_unlisted = |it: &Segment<D::File>| audit.expected(it.base).aborted_digest != Some(it.aborted_digest);
+        let mut suspects = self.segments.iter().filter(|it| audit.verdict(it.base) == Verdict::Suspect);
+        let suspect = suspects.find(|it| it.damage.is_none() || is_unlisted(it)).map(|it| it.base);
+        let changed = match audit.summary {
+            Some(summary) if let Some(base) = self.first_changed_index(&summary, audit) => Some(base),
+            Some(summary)
+                if recent_digest != summary.active_aborted
+                    || audit.certainty != Certainty::Exact
+                        && self.has_unchecked_abort(summary.end, replayed_below)? =>
+            {
+                Some(self.segments[self.segment_of(summary.active)].base)
+            }
+            Some(_) | None => None,
         };
+        let Some(from) = suspect.into_iter().chain(changed).min() else { return Ok(()) };
         let before: Vec<u32> = self.segments.iter().map(|segment| segment.aborted_digest).collect();
         let (producers, from) = self.newest_snapshot(from)?;
         self.producers = producers;
@@ -203,6 +213,18 @@ impl<D: Disk> Log<D> {
             report.notes.push(format!("rebuilt {path}, which did not match its segment"));
         }
         Ok(())
+    }
+
+    /// The first sealed segment whose transaction index the list does not confirm.
+    fn first_changed_index(&self, summary: &Summary, audit: &Audit) -> Option<Offset> {
+        let mut sealed = self.sealed_in(summary);
+        if aborted_digest(&self.segments[sealed.clone()]) == summary.sealed_aborted {
+            return None;
+        }
+        let key = |listed: &Listed| (listed.end, listed.bytes, listed.aborted_digest);
+        let changed =
+            sealed.find(|at| audit.list.get(self.segments[*at].base).map(key) != Some(key(&self.listed(*at))));
+        changed.map(|at| self.segments[at].base)
     }
 
     /// Whether a transaction was aborted after the summary, which ends at `from`, and before the producer snapshot from
@@ -220,7 +242,7 @@ impl<D: Disk> Log<D> {
         for segment in self.segments[first..].iter_mut().take_while(|segment| segment.base < to) {
             let Some(found) = segment.find(dir, from)? else { continue };
             let file = segment.file.take().expect("the search has opened it");
-            let mut scan = Scan::new(&file, found.position, segment.bytes);
+            let mut scan = segment.scan(&file, found.position);
             while let Some(found) = scan.next().map_err(|stop| stop.into_error(|| log_path(dir, segment.base)))? {
                 if found.header.attributes.is_control()
                     && read_marker(&read_batch(&file, found.position, &found.header)?).is_some_and(|it| !it.commit)

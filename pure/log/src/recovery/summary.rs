@@ -1,12 +1,14 @@
 //! What a log directory's state file keeps about a log, so that recovery can detect damage.
 //!
-//! The sealed segments and the active one are described apart, because only the active one changes between most
-//! checkpoints.
+//! It also has sums over the segments, because earlier releases store no segment list and go by those.
 
 use crate::epochs::Epochs;
-use crate::recovery::fingerprints::{AfterMarkers, Combined, Fingerprint, Fingerprints};
-use crate::segment::Segment;
-use crate::{Disk, Log};
+use crate::recovery::leftovers;
+use crate::segment::fingerprints::Fingerprint;
+use crate::segment::list::Listed;
+use crate::segment::{PartitionDir, Segment};
+use crate::{Disk, Log, SegmentList, names};
+use std::collections::BTreeMap;
 use types::{LeaderEpoch, Offset, Timestamp};
 
 const VERSION: &str = "3";
@@ -18,7 +20,7 @@ pub struct Summary {
     pub(crate) first: Offset,
     pub(crate) active: Offset,
     pub(crate) end: Offset,
-    pub(crate) sealed: Layout,
+    sealed: Layout,
     /// Digests of the sealed segments' largest timestamps and transaction indexes.
     pub(crate) sealed_times: u32,
     pub(crate) sealed_aborted: u32,
@@ -29,7 +31,8 @@ pub struct Summary {
     pub(crate) epochs: u32,
     /// See `Log::own_epochs_from`.
     pub(crate) own_epochs_from: Offset,
-    pub(crate) fingerprints: Fingerprints,
+    /// Those of the first and the active segment.
+    fingerprints: [Fingerprint; 2],
     pub(crate) purged: Offset,
     /// See `Log::rebuilt`. Absent once the log has those records again.
     pub(crate) rebuilt: Option<(Offset, LeaderEpoch)>,
@@ -48,7 +51,6 @@ impl Summary {
     /// Printable ASCII without spaces.
     #[must_use]
     pub fn encode(&self) -> String {
-        let after_markers = Some(self.fingerprints.after_markers).filter(|it| *it != AfterMarkers::default());
         let fields = [
             self.first.0.cast_unsigned(),
             self.active.0.cast_unsigned(),
@@ -63,22 +65,17 @@ impl Summary {
             self.active_aborted.into(),
             self.epochs.into(),
             self.own_epochs_from.0.cast_unsigned(),
-            self.fingerprints.first.0.into(),
-            self.fingerprints.active.0.into(),
-            self.fingerprints.sealed.bases.into(),
-            self.fingerprints.sealed.xor.0.into(),
+            self.fingerprints[0].0.into(),
+            self.fingerprints[1].0.into(),
+            // The combined fingerprints, which earlier releases take for unknown.
+            0,
+            0,
             self.purged.0.cast_unsigned(),
-            u64::from(self.has_remote_records)
-                | u64::from(self.is_interrupted) << 1
-                | u64::from(after_markers.is_some()) << 2,
+            u64::from(self.has_remote_records) | u64::from(self.is_interrupted) << 1,
         ];
-        let after_markers = after_markers.map(|AfterMarkers { active, sealed }| {
-            [active.0.0.cast_unsigned(), active.1.0.into(), sealed.bases.into(), sealed.xor.0.into()]
-        });
         let rebuilt = self.rebuilt.map(|(offset, epoch)| [offset.0.cast_unsigned(), epoch.0.cast_unsigned().into()]);
         fields
             .iter()
-            .chain(after_markers.iter().flatten())
             .chain(rebuilt.iter().flatten())
             .fold(VERSION.to_owned(), |text, field| text + &format!(":{field:x}"))
     }
@@ -102,28 +99,59 @@ impl Summary {
             active_aborted: next()?.try_into().ok()?,
             epochs: next()?.try_into().ok()?,
             own_epochs_from: offset(next()?)?,
-            fingerprints: Fingerprints {
-                first: Fingerprint(next()?.try_into().ok()?),
-                active: Fingerprint(next()?.try_into().ok()?),
-                sealed: Combined { bases: next()?.try_into().ok()?, xor: Fingerprint(next()?.try_into().ok()?) },
-                after_markers: AfterMarkers::default(),
-            },
-            purged: offset(next()?)?,
+            fingerprints: [Fingerprint(next()?.try_into().ok()?), Fingerprint(next()?.try_into().ok()?)],
+            purged: offset(next().and(next()).and(next())?)?,
             ..Summary::default()
         };
         let flags = next().filter(|flags| *flags < 8)?;
         (summary.has_remote_records, summary.is_interrupted) = (flags & 1 != 0, flags & 2 != 0);
         if flags & 4 != 0 {
-            summary.fingerprints.after_markers = AfterMarkers {
-                active: (offset(next()?)?, Fingerprint(next()?.try_into().ok()?)),
-                sealed: Combined { bases: next()?.try_into().ok()?, xor: Fingerprint(next()?.try_into().ok()?) },
-            };
+            // More fingerprints of an earlier release.
+            fields.nth(3)?;
         }
         if let Some(committed) = fields.next() {
             let (committed, epoch) = (u64::from_str_radix(committed, 16), i32::from_str_radix(fields.next()?, 16));
             summary.rebuilt = Some((offset(committed.ok()?)?, LeaderEpoch(epoch.ok()?)));
         }
         fields.next().is_none().then_some(summary)
+    }
+
+    /// `stored`, if that was written with this summary. Otherwise the files make the list, with their sizes if the sums confirm those.
+    pub(crate) fn segment_list<D: Disk>(
+        &self,
+        stored: &SegmentList,
+        (dir, sizes): (PartitionDir<'_, D>, &BTreeMap<Offset, u64>),
+        is_final: bool,
+    ) -> SegmentList {
+        let bounds = stored.0.first().zip(stored.0.last()).map(|(first, last)| (first.base, last.base, last.end));
+        if bounds == Some((self.first, self.active, self.end)) {
+            return stored.clone();
+        }
+        let sealed = self.first.min(self.active)..self.active;
+        let mut files = BTreeMap::from_iter((!sealed.is_empty()).then_some((self.first, 0)));
+        files.extend(sizes.range(sealed));
+        let is_confirmed =
+            |files: &BTreeMap<Offset, u64>| Layout::of(files.iter().map(|it| (*it.0, *it.1))) == self.sealed;
+        if is_final && !is_confirmed(&files) {
+            // The sources of a compaction may have come back beside its output.
+            let (mut kept, mut end) = (files.clone(), self.first);
+            kept.retain(|base, _| {
+                let is_kept = *base >= end;
+                end = end.max(leftovers::end_offset(dir, *base, names::LOG).unwrap_or(end));
+                is_kept
+            });
+            files = Some(kept).filter(is_confirmed).unwrap_or(files);
+        }
+        let (is_known, ends) = (is_confirmed(&files), files.keys().skip(1).chain([&self.active]));
+        let sealed = files.iter().zip(ends).map(|((base, bytes), end)| Listed {
+            bytes: u32::try_from(*bytes).ok().filter(|_| is_known),
+            ..Listed::unknown(*base, *end)
+        });
+        let mut active = Listed { bytes: Some(self.active_bytes), ..Listed::unknown(self.active, self.end) };
+        (active.head.first, active.max_timestamp) = (self.fingerprints[1], self.active_max_timestamp);
+        let mut list = Vec::from_iter(sealed.chain([active]));
+        list[0].head.first = self.fingerprints[0];
+        SegmentList(list)
     }
 
     /// Whether these are the leader epochs of the records that it describes.
@@ -174,28 +202,19 @@ pub struct Evidence {
 
 /// A digest of the base offsets and sizes of segments. Empty ones do not count, because they may have no file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Layout {
+struct Layout {
     bytes: u64,
     /// The sum of each size times a hash of its base offset.
     weighted_bytes: u64,
 }
 
 impl Layout {
-    pub(crate) fn with(self, (base, bytes): (Offset, u64)) -> Layout {
-        let weighted_bytes = self.weighted_bytes.wrapping_add(bytes.wrapping_mul(weight(base)));
-        Layout { bytes: self.bytes.wrapping_add(bytes), weighted_bytes }
+    fn of(sizes: impl Iterator<Item = (Offset, u64)>) -> Layout {
+        sizes.fold(Layout::default(), |sum, (base, bytes)| Layout {
+            bytes: sum.bytes.wrapping_add(bytes),
+            weighted_bytes: sum.weighted_bytes.wrapping_add(bytes.wrapping_mul(hash(&[base.0]) | 1)),
+        })
     }
-
-    /// By how many bytes the segment at `base` has grown since `before`, if that is the only difference.
-    pub(crate) fn growth_of(self, base: Offset, before: Layout) -> Option<i64> {
-        let growth = self.bytes.wrapping_sub(before.bytes);
-        let explains = growth.wrapping_mul(weight(base)) == self.weighted_bytes.wrapping_sub(before.weighted_bytes);
-        (growth != 0 && explains).then_some(growth.cast_signed())
-    }
-}
-
-fn weight(base: Offset) -> u64 {
-    hash(&[base.0]) | 1
 }
 
 /// Part of the stored format. It uses the mixing steps of SplitMix64.
@@ -244,7 +263,10 @@ impl<D: Disk> Log<D> {
             first,
             active: active.base,
             end: self.end,
-            sealed: sealed.iter().map(|it| (it.base, it.bytes.into())).fold(Layout::default(), Layout::with),
+            // With the size that a damaged segment should have, an earlier release finds the loss too.
+            sealed: Layout::of(
+                (0..sealed.len()).map(|at| self.listed(at)).map(|it| (it.base, it.bytes.unwrap_or(u32::MAX).into())),
+            ),
             sealed_times: times_digest(sealed),
             sealed_aborted: aborted_digest(sealed),
             active_bytes: active.bytes,
@@ -252,7 +274,7 @@ impl<D: Disk> Log<D> {
             active_aborted: active.aborted_digest,
             epochs: self.epochs.digest(first..self.end),
             own_epochs_from: self.own_epochs_from,
-            fingerprints: Fingerprints::of(sealed, active),
+            fingerprints: [self.segments[0].head().first, active.head().first],
             purged: self.purged_offset(),
             rebuilt: self.rebuilt.filter(|(committed, _)| *committed > self.high_watermark),
             has_remote_records: self.has_remote_records(),
@@ -267,14 +289,12 @@ mod tests {
 
     #[test]
     fn the_text_round_trips_and_rejects_other_forms() {
-        let sealed = Layout::default().with((Offset(3), 700));
+        let sealed = Layout::of([(Offset(3), 700)].into_iter());
         let summary = Summary { end: Offset(17), active_max_timestamp: Timestamp::NONE, sealed, ..Summary::default() };
         let rebuilt = Summary { rebuilt: Some((Offset(40), LeaderEpoch(2))), ..summary };
-        let after_markers =
-            AfterMarkers { active: (Offset(9), Fingerprint(5)), sealed: Combined { bases: 1, xor: Fingerprint(2) } };
-        let fingerprints = Fingerprints { after_markers, ..Default::default() };
-        let with_markers = Summary { fingerprints, ..rebuilt };
-        for summary in [Summary::default(), summary, summary.interrupted(), rebuilt, with_markers] {
+        let with_markers = rebuilt.encode().replace(":0:28:2", ":4:9:5:1:2:28:2");
+        assert!(with_markers != rebuilt.encode() && Summary::decode(&with_markers) == Some(rebuilt));
+        for summary in [Summary::default(), summary, summary.interrupted(), rebuilt] {
             let text = summary.encode();
             assert_eq!(Summary::decode(&text), Some(summary));
             for bad in [&text[..text.len() - 2], &format!("{text}:0"), &format!("9{}", &text[1..]), ""] {

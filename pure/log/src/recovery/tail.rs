@@ -49,12 +49,13 @@ pub(crate) fn is_padding<F: DiskFile>(file: &F, position: u32, length: u32) -> R
     Ok(true)
 }
 
-/// Copies the bytes from `position` to `length` to the start of `to`.
-pub(crate) fn copy<F: DiskFile>(file: &F, position: u32, length: u32, to: &F) -> Result<(), Error> {
+/// Copies the bytes at `positions` to `start` in `to`.
+pub(crate) fn copy<F: DiskFile>(file: &F, positions: std::ops::Range<u32>, to: &F, start: u32) -> Result<(), Error> {
+    let (position, length) = (positions.start, positions.end);
     let mut buffer = window(position, length);
     for at in (position..length).step_by(WINDOW_BYTES) {
         let read = file.read_at(u64::from(at), &mut buffer)?;
-        to.write_at(u64::from(at - position), &[&buffer[..read]])?;
+        to.write_at(u64::from(at - position + start), &[&buffer[..read]])?;
     }
     Ok(())
 }

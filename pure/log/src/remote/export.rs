@@ -2,7 +2,7 @@
 
 use crate::epochs::KnownEpochs;
 use crate::producers::{Completed, Producers, producer_snapshot, read_marker};
-use crate::segment::{log_path, txn_index};
+use crate::segment::{log_path, order, txn_index};
 use crate::{AbortedRange, Disk, DiskFile, Error, Log, Producer, Range};
 use record::{Batches, EndTransaction, HEADER_BYTES, Header};
 use types::{LeaderEpoch, Offset, ProducerId, Timestamp};
@@ -151,8 +151,8 @@ impl<F: DiskFile> Export<F> {
             position += u64::from(chunk.bytes);
             chunks.push(chunk);
         }
-        if let Some(offset) = stray_epoch {
-            return Err(self.wrong_epoch(position, offset));
+        if let Some(why) = stray_epoch {
+            return Err(self.corrupt(position, why));
         }
         if chunks.is_empty() {
             return Err(self.corrupt(position, "the batch is incomplete".to_owned()));
@@ -172,30 +172,25 @@ impl<F: DiskFile> Export<F> {
         })
     }
 
-    /// Checks the fields that no checksum covers, because the upload may become the only copy. `stray_epoch` is the offset of
+    /// Checks the fields that no checksum covers, because the upload may become the only copy. `stray_epoch` describes
     /// a batch whose epoch is not the checkpoint's, until its successor differs from the checkpoint in the same way.
     fn check_unprotected(
         &self,
         position: u64,
         last: Option<&Header>,
         header: &Header,
-        stray_epoch: &mut Option<Offset>,
+        stray_epoch: &mut Option<String>,
     ) -> Result<(), Error> {
-        let offset = header.base_offset;
-        if last.is_some_and(|last| offset < last.next_offset()) || header.next_offset() > self.upper {
-            return Err(self.corrupt(position, format!("the base offset {offset} of a batch is out of order")));
+        let (Header { base_offset, leader_epoch, .. }, epochs) = (*header, &self.epochs.all);
+        let corrupt = |why| self.corrupt(position, why);
+        order::check_offsets(header, last.map_or(base_offset, Header::next_offset)..self.upper).map_err(corrupt)?;
+        let is_unexpected = epochs.contradicts(base_offset, leader_epoch);
+        let is_confirmed = last.is_some_and(|last| order::confirms_epoch(last, leader_epoch, epochs));
+        if let Some(why) = stray_epoch.take().filter(|_| !is_confirmed || !is_unexpected) {
+            return Err(corrupt(why));
         }
-        let is_unexpected = |it: &Header| self.epochs.all.contradicts(it.base_offset, it.leader_epoch);
-        let is_confirmed = last.is_some_and(|it| it.leader_epoch == header.leader_epoch && is_unexpected(it));
-        if let Some(stray) = stray_epoch.filter(|_| !is_confirmed || !is_unexpected(header)) {
-            return Err(self.wrong_epoch(position, stray));
-        }
-        *stray_epoch = (is_unexpected(header) && !is_confirmed).then_some(offset);
-        self.epochs.check(header).map_err(|why| self.corrupt(position, why))
-    }
-
-    fn wrong_epoch(&self, position: u64, offset: Offset) -> Error {
-        self.corrupt(position, format!("the batch at offset {offset} has an unexpected leader epoch"))
+        *stray_epoch = (is_unexpected && !is_confirmed).then(|| order::unexpected_epoch(base_offset, leader_epoch));
+        self.epochs.check(header).map_err(corrupt)
     }
 
     /// Reads `chunk_bytes`, or one batch if that is larger. Returns false if no whole batch is left.

@@ -4,15 +4,17 @@
 //! [`Salvage`], which only reads and tolerates concurrent changes. Each step leaves files that the next survey understands,
 //! so a crash needs no marker.
 
+mod filler;
 mod hole;
 mod neighbors;
 mod rewrite;
 mod salvage;
 mod scrub;
 mod survey;
-mod walk;
+pub(crate) mod walk;
 
-pub use crate::recovery::fingerprints::SegmentFingerprints;
+#[expect(deprecated, reason = "it stays exported for existing callers")]
+pub use crate::compat::SegmentFingerprints;
 pub use hole::{Anchor, Patch};
 pub use neighbors::Neighbors;
 pub use rewrite::Ending;
@@ -20,15 +22,15 @@ pub use salvage::{Salvage, Salvaged, Wanted};
 pub use scrub::{Progress, Scrub, ScrubCursor, Scrubbed};
 pub use survey::Survey;
 
-use crate::{Disk, DynDisk, Error, Evidence, Recovery};
+use crate::{Disk, DynDisk, Error, Evidence, Recovery, SegmentList};
 
 /// A step in the repair of a closed log.
 pub struct Step<D: Disk = DynDisk> {
     /// What the log would be recovered with.
     pub recovery: Recovery<D>,
     pub evidence: Evidence,
-    /// Known if the log was online before.
-    pub fingerprints: SegmentFingerprints,
+    /// The list that belongs to the summary in `evidence`.
+    pub fingerprints: SegmentList,
     pub action: Action,
 }
 
@@ -55,7 +57,9 @@ impl<D: Disk> Step<D> {
         let survey = match self.action {
             Action::Survey => Survey::take(&self.recovery, self.evidence, &self.fingerprints, &mut notes)?,
             Action::Patch(survey, patch) => rewrite::patch(&self.recovery, survey, &patch, &mut notes)?,
-            Action::Finish(survey, ending) => rewrite::finish(&self.recovery, survey, ending, &mut notes)?,
+            Action::Finish(survey, ending) => {
+                rewrite::finish((&self.recovery, self.evidence), survey, ending, &mut notes)?
+            }
         };
         Ok(Stepped { survey, notes })
     }

@@ -1,7 +1,7 @@
 //! Identifies the intact batches around a hole. A misdirected write can leave those of another log next to the damage that it causes.
 
 use super::Wanted;
-use crate::recovery::fingerprints::Fingerprint;
+use crate::segment::fingerprints::Fingerprint;
 use record::Header;
 use types::Offset;
 

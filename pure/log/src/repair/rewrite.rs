@@ -1,10 +1,10 @@
 //! Changes the files of a damaged log. Whatever it replaces or removes is quarantined first.
 
 use super::hole::Hole;
-use super::{Neighbors, Patch, Survey};
+use super::{Neighbors, Patch, Survey, filler};
 use crate::discard::Permit;
 use crate::recovery::leftovers::{self, Contents};
-use crate::{Disk, DiskFile, Error, Log, Open, Reason, Recovery, Span, names};
+use crate::{Disk, DiskFile, Error, Evidence, Log, Open, Reason, Recovery, Span, names};
 use record::Batches;
 use types::Offset;
 
@@ -53,8 +53,8 @@ pub(super) fn patch<D: Disk>(
 }
 
 pub(super) fn finish<D: Disk>(
-    recovery: &Recovery<D>,
-    survey: Survey,
+    (recovery, evidence): (&Recovery<D>, Evidence),
+    mut survey: Survey,
     ending: Ending,
     notes: &mut Vec<String>,
 ) -> Result<Survey, Error> {
@@ -68,7 +68,14 @@ pub(super) fn finish<D: Disk>(
     if is_emptied {
         rewriter.remove_all()?;
     } else {
-        rewriter.remove_damage(&survey)?;
+        // An only replica that has served with a damaged tail has sealed it, and its consumers may be past those offsets.
+        let is_sealed = |base: &mut Offset| {
+            let is_empty = evidence.summary.is_some_and(|it| (it.active, it.end) == (*base, *base));
+            ending == Ending::GivenUp && evidence.is_only_replica && is_empty && *base > survey.end
+        };
+        let end = rewriter.contents.segments.pop_if(is_sealed).unwrap_or(survey.end);
+        rewriter.remove_damage(&survey, end, ending)?;
+        survey.end = end;
     }
     rewriter.log.limit_quarantine();
     if ending == Ending::GivenUp && !is_emptied {
@@ -148,27 +155,38 @@ impl<'a, D: Disk> Rewriter<'a, D> {
         Ok(derived.filter(is_ours).try_for_each(|name| disk.remove(&self.log.path_of(&name)))?)
     }
 
-    fn remove_damage(&mut self, survey: &Survey) -> Result<(), Error> {
-        let segments = self.contents.segments.clone();
-        let first = segments[..segments.partition_point(|base| *base <= survey.start)].last().copied();
+    /// The log ends at `end` afterwards.
+    fn remove_damage(&mut self, survey: &Survey, end: Offset, ending: Ending) -> Result<(), Error> {
         let tail = survey.tail.map(|(segment, position)| Hole {
             segment,
             bytes: position..u32::MAX,
             is_at_end: true,
-            offsets: survey.end..survey.end,
+            offsets: survey.end..end,
             anchor: None,
             neighbors: Neighbors::default(),
             lost_bytes: 0,
         });
+        let mut all = Vec::from_iter(survey.holes.iter().chain(&tail).map(|hole| (hole, Vec::new())));
+        for (hole, filler) in
+            all.iter_mut().filter(|(hole, _)| ending == Ending::GivenUp && hole.offsets.end > survey.start)
+        {
+            *filler = filler::batches((self.recovery, &self.contents), survey, hole.segment, hole.offsets.clone())?;
+            if !filler.is_empty() {
+                self.contents.include(hole.segment);
+            }
+        }
+        let segments = self.contents.segments.clone();
+        let first = segments[..segments.partition_point(|base| *base <= survey.start)].last().copied();
         self.remove_segments(|base| tail.as_ref().is_some_and(|tail| base > tail.segment))?;
         for base in segments.iter().copied().filter(|base| tail.as_ref().is_none_or(|tail| *base <= tail.segment)) {
-            let holes: Vec<&Hole> = survey.holes.iter().chain(&tail).filter(|hole| hole.segment == base).collect();
+            let holes = Vec::from_iter(all.iter().filter(|(hole, _)| hole.segment == base));
             if Some(base) < first {
                 self.log.remove_segment(base, &self.permit)?;
             } else if !holes.is_empty() || !survey.has_findings() {
                 // A hole among the deleted records may have held a marker. Whatever precedes it would open that transaction for good.
-                let deleted = holes.partition_point(|hole| hole.anchor.is_some() && hole.offsets.end <= survey.start);
-                let from = holes[..deleted].last().map_or(0, |hole| hole.bytes.start);
+                let deleted =
+                    holes.partition_point(|(hole, _)| hole.anchor.is_some() && hole.offsets.end <= survey.start);
+                let from = holes[..deleted].last().map_or(0, |(hole, _)| hole.bytes.start);
                 if deleted > 0 {
                     self.recovery.disk.remove(&self.path(base, names::SNAPSHOT))?;
                 }
@@ -179,32 +197,38 @@ impl<'a, D: Disk> Rewriter<'a, D> {
         leftovers::remove_remains(self.recovery.partition_dir(), &self.contents, self.notes)
     }
 
-    /// Takes the bytes before `from` and those of the holes out of a segment.
-    fn excise(&mut self, base: Offset, mut from: u32, holes: &[&Hole]) -> Result<(), Error> {
+    /// Takes the bytes before `from` and those of the holes out of a segment, and inserts the batches that come with each hole.
+    fn excise(&mut self, base: Offset, mut from: u32, holes: &[&(&Hole, Vec<u8>)]) -> Result<(), Error> {
         let (disk, path) = (&self.recovery.disk, self.path(base, names::LOG));
-        let file = disk.open(&path, Open::Write)?;
+        let file = disk.open(&path, Open::Create)?;
         let length = u32::try_from(file.length()?).unwrap_or(u32::MAX);
         let mut kept = Vec::new();
-        for hole in holes {
+        for (hole, filler) in holes {
             let end = hole.bytes.end.min(length);
             self.log.quarantine_tail(&file, hole.bytes.start..end, hole.offsets.start, &self.permit)?;
-            kept.push(from..hole.bytes.start);
+            kept.push((from..hole.bytes.start, &filler[..]));
             from = end;
         }
-        kept.extend((from < length).then_some(from..length));
-        if kept.len() <= 1 {
-            file.truncate(kept.first().filter(|bytes| bytes.start == 0).map_or(0, |bytes| bytes.end).into())?;
+        kept.extend((from < length).then_some((from..length, &[][..])));
+        if let [] | [(_, [])] = kept[..] {
+            file.truncate(
+                kept.first().map(|it| &it.0).filter(|bytes| bytes.start == 0).map_or(0, |bytes| bytes.end).into(),
+            )?;
             return Ok(file.sync()?);
         }
         let temporary = format!("{path}.tmp");
         let (copy, mut written, mut buffer) = (disk.open(&temporary, Open::Create)?, 0, Vec::new());
-        for (at, end) in
-            kept.into_iter().flat_map(|bytes| bytes.clone().step_by(COPY_BYTES as usize).map(move |at| (at, bytes.end)))
-        {
-            buffer.resize((end - at).min(COPY_BYTES) as usize, 0);
-            let read = file.read_at(at.into(), &mut buffer)?;
-            copy.write_at(written, &[&buffer[..read]])?;
-            written += read as u64;
+        for (bytes, filler) in kept {
+            for at in bytes.clone().step_by(COPY_BYTES as usize) {
+                buffer.resize((bytes.end - at).min(COPY_BYTES) as usize, 0);
+                let read = file.read_at(at.into(), &mut buffer)?;
+                copy.write_at(written, &[&buffer[..read]])?;
+                written += read as u64;
+            }
+            if !filler.is_empty() {
+                copy.write_at(written, &[filler])?;
+                written += filler.len() as u64;
+            }
         }
         copy.sync()?;
         Ok(disk.rename(&temporary, &path)?)

@@ -4,10 +4,9 @@ use super::Anchor;
 use super::neighbors::{BATCHES_MAX, Neighbors};
 use super::walk::{Part, Place, Walk, reach};
 use crate::epochs::{Epochs, KnownEpochs};
-use crate::recovery::fingerprints::SegmentFingerprints;
 use crate::recovery::index_check;
 use crate::segment::index::{Entry, Index, OffsetEntry};
-use crate::{Disk, DiskFile, DiskResult, DynDisk, Error, ErrorKind, Identity, Open, checkpoint, names};
+use crate::{Disk, DiskFile, DiskResult, DynDisk, Error, ErrorKind, Identity, Open, SegmentList, checkpoint, names};
 use bytes::Bytes;
 use record::Header;
 use std::ops::{ControlFlow, Range};
@@ -45,7 +44,7 @@ pub struct Salvage<D: Disk = DynDisk> {
     /// This replica may have lost some of the wanted records without leaving damaged bytes.
     pub may_lack_records: bool,
     pub epochs: KnownEpochs,
-    pub fingerprints: SegmentFingerprints,
+    pub fingerprints: SegmentList,
     pub wanted: Wanted,
 }
 
@@ -136,7 +135,7 @@ impl<D: Disk> Salvage<D> {
             let length = u32::try_from(file.length()?).unwrap_or(u32::MAX);
             let limit = segments.get(at + 1).copied().unwrap_or(reach(*base));
             let mut walk = Walk::new((&file, length), limit, &epochs, Place::start_of(*base));
-            if self.fingerprints.contradict(&walk.head(*base)) {
+            if self.fingerprints.contradicts(&walk.head(*base)) {
                 if has_begun {
                     break;
                 }
@@ -148,17 +147,17 @@ impl<D: Disk> Salvage<D> {
             if let Some(found) = indexed.filter(|found| (*base..=from).contains(&found.header.base_offset)) {
                 walk.place.position = found.position;
             }
-            while let Some(part) = walk.next() {
+            while let Some(part) = walk.next_known(&self.epochs) {
                 match part {
-                    Part::Intact(found) if self.epochs.check(&found.header).is_ok() => {
+                    Part::Intact(found) => {
                         begins_whole |= found.header.base_offset <= from;
                         has_begun = found.header.next_offset() > from;
                         if has_begun && visit(&found.header, walk.bytes_of(&found)).is_break() {
                             return Ok(begins_whole);
                         }
                     }
-                    Part::Intact(_) | Part::Damaged { .. } if has_begun => return Ok(begins_whole),
-                    Part::Intact(_) | Part::Damaged { .. } => begins_whole = false,
+                    Part::Damaged { .. } if has_begun => return Ok(begins_whole),
+                    Part::Damaged { .. } => begins_whole = false,
                 }
             }
         }

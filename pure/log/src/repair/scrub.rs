@@ -1,8 +1,10 @@
-//! Verifies an open log piece by piece: checksums, the order of offsets, leader epochs, file sizes and transaction indexes.
+//! Verifies an open log piece by piece: checksums, the order of offsets, leader epochs, digests, file sizes and transaction indexes.
 
 use super::walk::{Part, Place, Walk};
-use crate::epochs::{Epochs, KnownEpochs};
-use crate::recovery::fingerprints::Head;
+use crate::epochs::KnownEpochs;
+use crate::segment::damage::DamagedRange;
+use crate::segment::fingerprints::{FOREIGN, Head};
+use crate::segment::list::Digest;
 use crate::segment::{PartitionDir, txn_index};
 use crate::state::Generation;
 use crate::{Disk, DiskFile, DynDisk, Error, ErrorKind, Log, Open, names};
@@ -35,7 +37,7 @@ impl ScrubCursor {
 struct Version {
     base: Offset,
     generation: Generation,
-    sealed_bytes: Option<u32>,
+    sealed: Option<(u32, Digest)>,
 }
 
 /// Verifies one piece of a segment.
@@ -51,6 +53,9 @@ pub struct Scrub<D: Disk = DynDisk> {
     directory: Arc<str>,
     aborted_digest: u32,
     head: Head,
+    digest: Digest,
+    /// The damage that is known already.
+    damaged: Vec<DamagedRange>,
 }
 
 #[derive(Debug)]
@@ -58,10 +63,18 @@ pub struct Scrubbed {
     pub bytes: u64,
     cursor: ScrubCursor,
     version: Version,
+    /// Set if it covers the whole segment, and the log's own does not.
+    digest: Option<Digest>,
     result: Result<ScrubCursor, Error>,
 }
 
 impl Scrubbed {
+    /// Whether [`Log::adopt_digest`] has anything to do.
+    #[must_use]
+    pub fn has_new_digest(&self) -> bool {
+        self.digest.is_some()
+    }
+
     /// Whether it has failed for a reason that may pass, such as a lack of file descriptors.
     #[must_use]
     pub fn has_stalled(&self) -> bool {
@@ -82,12 +95,13 @@ impl<D: Disk> Scrub<D> {
         let mut place = self.place;
         let result = self.verify(&mut place).map(|()| match place.position < self.bytes {
             true => ScrubCursor { within: Some((self.version, place)), ..ScrubCursor::at(place.after) },
-            false if self.version.sealed_bytes.is_some() => ScrubCursor::at(self.limit),
+            false if self.version.sealed.is_some() => ScrubCursor::at(self.limit),
             // A busy log has always grown meanwhile.
             false => ScrubCursor::at(Offset(i64::MAX)),
         });
         let bytes = u64::from(place.position - self.place.position);
-        Scrubbed { bytes, cursor: self.cursor, version: self.version, result }
+        let digest = Some(place.digest).filter(|it| result.is_ok() && it.bytes == self.bytes && *it != self.digest);
+        Scrubbed { bytes, cursor: self.cursor, version: self.version, digest, result }
     }
 
     fn verify(&self, place: &mut Place) -> Result<(), Error> {
@@ -110,16 +124,17 @@ impl<D: Disk> Scrub<D> {
             let dir = PartitionDir { disk: &self.disk, path: &self.directory };
             txn_index::read_verified(dir, self.version.base, self.aborted_digest)?;
         }
-        let mut walk = Walk::new((&file, self.bytes), self.limit, &self.epochs.all, *place);
+        let mut walk = Walk::new((&file, self.bytes), self.limit, &self.epochs.all, *place).expecting(self.digest);
         if place.position == 0 && self.head.contradicts(&walk.head(self.version.base)) {
-            return Err(corrupt(0, "the file has the records of another log".to_owned()));
+            return Err(corrupt(0, FOREIGN.to_owned()));
         }
         while walk.place.position - self.place.position < PIECE_BYTES {
-            match walk.next() {
-                Some(Part::Intact(found)) => {
-                    self.epochs.check(&found.header).map_err(|why| corrupt(found.position, why))?;
-                    *place = walk.place;
-                }
+            if let Some(known) = self.damaged.iter().find(|known| known.bytes.contains(&place.position)) {
+                *place = Place { position: known.bytes.end, after: known.offsets.end, ..*place };
+                walk.place = *place;
+            }
+            match walk.next_known(&self.epochs) {
+                Some(Part::Intact(_)) => *place = walk.place,
                 Some(Part::Damaged { bytes, why }) => return Err(corrupt(bytes.start, why)),
                 None => break,
             }
@@ -143,11 +158,13 @@ impl<D: Disk> Log<D> {
             version,
             place: within.map_or(Place::start_of(segment.base), |(_, place)| place),
             bytes: segment.bytes,
-            limit: self.segments.get(at + 1).map_or(self.end, |next| next.base),
+            limit: self.segment_end(at),
             epochs: self.known_epochs(),
             directory: self.identity.folder.clone(),
             aborted_digest: segment.aborted_digest,
             head: segment.head(),
+            digest: segment.digest,
+            damaged: segment.damaged().to_vec(),
         })
     }
 
@@ -162,22 +179,22 @@ impl<D: Disk> Log<D> {
         }
     }
 
-    /// Verifies the checksum and the offsets of a segment's first batch.
-    pub(crate) fn verify_first_batch(&self, at: usize) -> Result<(), Error> {
-        let (segment, limit) = (&self.segments[at], self.segments.get(at + 1).map_or(self.end, |next| next.base));
-        let path = names::path(&self.identity.folder, segment.base, names::LOG);
-        let (file, epochs) = (self.disk.open(&path, Open::Read)?, Epochs::default());
-        match Walk::new((&file, segment.bytes), limit, &epochs, Place::start_of(segment.base)).next() {
-            Some(Part::Damaged { why, .. }) => {
-                Err(Error::Corrupt { path: self.disk.describe(&path), position: 0, why })
-            }
-            Some(Part::Intact(_)) | None => Ok(()),
+    /// Completes the digest of a segment that Kafka or an earlier release has written, or that a crash or a truncation has left
+    /// without one.
+    pub fn adopt_digest(&mut self, scrubbed: &Scrubbed) {
+        let at = self.segment_of(scrubbed.version.base);
+        let is_current = self.version_of(at) == scrubbed.version;
+        let segment = &mut self.segments[at];
+        if let Some(digest) =
+            scrubbed.digest.filter(|it| is_current && (segment.digest.bytes..=segment.bytes).contains(&it.bytes))
+        {
+            segment.digest = digest;
         }
     }
 
     fn version_of(&self, at: usize) -> Version {
         let segment = &self.segments[at];
-        let sealed_bytes = (at + 1 < self.segments.len()).then_some(segment.bytes);
-        Version { base: segment.base, generation: self.durability.generation(), sealed_bytes }
+        let sealed = (at + 1 < self.segments.len()).then_some((segment.bytes, segment.digest));
+        Version { base: segment.base, generation: self.durability.generation(), sealed }
     }
 }

@@ -5,11 +5,12 @@ use super::neighbors::{self, Neighbors};
 use super::walk::{Part, Place, Walk, reach};
 use super::{Salvaged, Wanted};
 use crate::epochs::{Epochs, KnownEpochs};
-use crate::recovery::audit;
-use crate::recovery::fingerprints::{Fingerprint, SegmentFingerprints};
+use crate::recovery::audit::{self, Audit};
 use crate::recovery::leftovers::{self, Contents};
+use crate::segment::fingerprints::FOREIGN;
+use crate::segment::list::Digest;
 use crate::segment::{gaps, log_path};
-use crate::{Disk, DiskFile, Error, Evidence, Open, Recovery, Summary, Trust, has_legacy_messages, names};
+use crate::{Disk, DiskFile, Error, Evidence, Open, Recovery, SegmentList, Summary, Trust, has_legacy_messages, names};
 use record::Header;
 use std::ops::Range;
 use types::{LeaderEpoch, Offset};
@@ -31,7 +32,7 @@ pub struct Survey {
     pub(super) last: Option<Anchor>,
     /// The offset after the last records that compaction may have removed.
     pub(super) compacted_to: Offset,
-    epochs: Epochs,
+    pub(super) epochs: Epochs,
     /// From the leader epoch checkpoint, and known as far as the summary confirms that.
     pub(super) stored_epochs: KnownEpochs,
     pub(super) is_compacted: bool,
@@ -48,7 +49,7 @@ impl Survey {
     pub(super) fn take<D: Disk>(
         recovery: &Recovery<D>,
         evidence: Evidence,
-        fingerprints: &SegmentFingerprints,
+        list: &SegmentList,
         notes: &mut Vec<String>,
     ) -> Result<Survey, Error> {
         let (start, required_end) = (recovery.start_offset, audit::required_end(recovery, evidence));
@@ -74,10 +75,11 @@ impl Survey {
         // A truncation may have replaced the later batches, and a power loss the checkpoint that lists their epoch.
         survey.stored_epochs.offsets =
             confirmed.map(|it| it.first.max(it.own_epochs_from)..it.end.min(required_end)).unwrap_or_default();
+        let audit = Audit::new(recovery, (evidence, list), &contents, None)?;
         Surveyor {
             recovery,
             evidence,
-            fingerprints,
+            audit: &audit,
             contents: &contents,
             has_own_batch: false,
             recent: Vec::new(),
@@ -96,49 +98,33 @@ impl Survey {
         let has_shrunk = evidence.summary.is_some_and(|summary| summary.is_interrupted && survey.end < summary.end);
         survey.has_findings = !survey.holes.is_empty() || has_shrunk;
         survey.holes.truncate(unanchored);
-        survey.compare_sizes(recovery, evidence, &contents)?;
+        survey.compare_sizes(&audit, evidence);
         Ok(survey)
     }
 
-    /// The summary's segment sizes show how many bytes each hole has lost, and losses that no hole explains.
-    fn compare_sizes<D: Disk>(
-        &mut self,
-        recovery: &Recovery<D>,
-        evidence: Evidence,
-        contents: &Contents,
-    ) -> Result<(), Error> {
-        let sealed = evidence
-            .summary
-            .map(|it| Ok::<_, Error>((audit::sealed_layout(recovery.partition_dir(), &it, contents)?, it.sealed)));
-        let sealed = sealed.transpose()?;
-        let growth_of = |base| sealed.and_then(|(found, expected)| found.growth_of(base, expected));
-        for hole in self.holes.iter_mut().filter(|hole| hole.is_at_end) {
-            // A missing segment without indexes shows as a hole at the end of the previous one.
-            let growth = [hole.segment, hole.offsets.start].into_iter().find_map(growth_of);
-            hole.lost_bytes = growth.and_then(|growth| growth.checked_neg()?.try_into().ok()).unwrap_or(0);
+    /// The listed sizes show how many bytes each hole has lost, and losses that no hole explains.
+    fn compare_sizes(&mut self, audit: &Audit, evidence: Evidence) {
+        // Compaction may have followed any list but a final one.
+        let is_comparable = evidence.is_final || !self.is_compacted;
+        let is_size_known = is_comparable || audit.resized().count() == 1;
+        for hole in self.holes.iter_mut().filter(|hole| hole.is_at_end && is_size_known) {
+            hole.lost_bytes = (-audit.growth(hole.segment..hole.offsets.end)).try_into().unwrap_or(0);
         }
-        // Compaction may have followed any summary but a final one.
-        let is_comparable = evidence.is_final || !recovery.config.cleanup.compact;
-        let hides_loss =
-            |base: &Offset| growth_of(*base).is_some_and(|growth| growth < 0) && self.has_only_gaps_in(*base);
+        let growth_of = |base: Offset| audit.growth(base..base.next());
+        let hides_loss = |base: Offset| growth_of(base) < 0 && self.has_only_gaps_in(base);
         // Damaged bytes between consecutive offsets were either added, or a base offset or the name of a segment is wrong.
         let is_misplaced = |hole: &Hole| {
-            let was_added = growth_of(hole.segment) == Some(i64::from(hole.bytes.end - hole.bytes.start));
+            let was_added =
+                !hole.bytes.is_empty() && growth_of(hole.segment) == i64::from(hole.bytes.end - hole.bytes.start);
             hole.offsets.is_empty() && hole.offsets.end >= self.start && !was_added
         };
-        // A log that failed has not changed since its summary, so whole batches are gone if no hole explains other sizes.
+        // A log that failed has not changed since its list, so whole batches are gone if no hole explains other sizes.
         let is_explained = self.tail.is_some() || self.holes.iter().any(|hole| hole.is_at_end);
-        let is_resized = match evidence.summary.filter(|it| it.is_interrupted && it.end <= self.end && !is_explained) {
-            Some(summary) => {
-                sealed.is_some_and(|(found, expected)| found != expected)
-                    || audit::has_active_shrunk(recovery.partition_dir(), &summary, contents)?
-            }
-            None => false,
-        };
-        self.has_unlocated_damage |= is_resized
-            || is_comparable && contents.segments.iter().any(hides_loss)
+        let is_frozen = evidence.summary.is_some_and(|it| it.is_interrupted && it.end <= self.end && !is_explained);
+        self.has_unlocated_damage |= is_frozen && (audit.resized().next().is_some() || audit.has_active_shrunk())
+            || is_comparable
+                && audit.resized().any(|it| it.end > self.start && audit.exists(it.base) && hides_loss(it.base))
             || self.holes.iter().any(is_misplaced);
-        Ok(())
     }
 
     /// Whether nothing but a gap can explain that the segment at `base` has shrunk.
@@ -284,7 +270,7 @@ impl Survey {
 struct Surveyor<'a, D: Disk> {
     recovery: &'a Recovery<D>,
     evidence: Evidence,
-    fingerprints: &'a SegmentFingerprints,
+    audit: &'a Audit,
     contents: &'a Contents,
     has_own_batch: bool,
     /// The last intact data batch and the markers after it.
@@ -300,11 +286,12 @@ impl<D: Disk> Surveyor<'_, D> {
         if let Some(from) = audit::lost_head(self.recovery, self.evidence, self.contents) {
             self.add(from, 0..0, from..segments[0], "the file is missing");
         }
+        let digest_of = self.audit.digests(self.recovery, &self.survey.stored_epochs.all);
         for (at, base) in segments.iter().enumerate().skip(deleted) {
             if !self.is_open() {
                 self.survey.end = self.survey.end.max(*base);
             }
-            if !self.walk(*base, segments.get(at + 1).copied())? {
+            if !self.walk(*base, segments.get(at + 1).copied(), digest_of(*base))? {
                 break;
             }
         }
@@ -312,7 +299,7 @@ impl<D: Disk> Surveyor<'_, D> {
     }
 
     /// Returns false if the rest of the log is to be cut off.
-    fn walk(&mut self, base: Offset, next: Option<Offset>) -> Result<bool, Error> {
+    fn walk(&mut self, base: Offset, next: Option<Offset>, digest: Digest) -> Result<bool, Error> {
         let dir = self.recovery.partition_dir();
         let file = dir.disk.open(&names::path(dir.path, base, names::LOG), Open::Read)?;
         let length = u32::try_from(file.length()?).unwrap_or(u32::MAX);
@@ -325,22 +312,27 @@ impl<D: Disk> Surveyor<'_, D> {
         let limit = next.or(final_end).unwrap_or(reach(base));
         let is_unbounded = next.or(final_end).is_none();
         let epochs = self.survey.stored_epochs.clone();
-        let mut walk = Walk::new((&file, length), limit, &epochs.all, Place::start_of(base));
-        let mut after = base;
-        let is_replaced = self.fingerprints.contradict(&walk.head(base));
+        let suspect = self.audit.list.get(base).filter(|listed| listed.is_suspect);
+        let suspect = suspect.filter(|listed| listed.bytes == Some(length) || self.evidence.is_only_replica);
+        let digest = suspect.map_or(digest, |listed| listed.digest);
+        let mut walk = Walk::new((&file, length), limit, &epochs.all, Place::start_of(base)).expecting(digest);
+        let (mut after, before) = (base, self.survey.clone());
+        let has_failed = self.evidence.summary.is_some_and(|summary| summary.is_interrupted);
+        let is_replaced = has_failed && self.audit.list.contradicts(&walk.head(base));
         while let Some(part) = walk.next() {
             match part {
                 _ if is_replaced => {
-                    self.add(base, 0..length, base..limit, "the file has the records of another log");
+                    self.add(base, 0..length, base..limit, FOREIGN);
                     break;
                 }
                 Part::Intact(found) if self.compare(&found.header) == Some(false) => {
-                    self.add(base, found.position..length, after..limit, "the file has the records of another log");
+                    self.add(base, found.position..length, after..limit, FOREIGN);
                     break;
                 }
                 // The walk accepts a wrong epoch that several batches share. Such batches were truncated from this log.
                 Part::Intact(found) if let Err(why) = epochs.check(&found.header) => {
                     self.add(base, found.position..found.end(), after..limit, &why);
+                    walk.ignore_digest();
                     // The file may be an older copy, which has missed a compaction.
                     self.survey.has_unlocated_damage |= self.survey.is_compacted;
                 }
@@ -358,6 +350,11 @@ impl<D: Disk> Surveyor<'_, D> {
                     );
                 }
                 Part::Intact(found) => self.note(&found.header, after),
+                Part::Damaged { bytes, why } if bytes.start == 0 && after > base => {
+                    self.survey.clone_from(&before);
+                    self.recent.clear();
+                    self.add(base, bytes, base..limit, &why);
+                }
                 Part::Damaged { bytes, why } => self.add(base, bytes, after..limit, &why),
             }
             if self.is_open() && self.is_beyond_repair() {
@@ -372,10 +369,9 @@ impl<D: Disk> Surveyor<'_, D> {
         Ok(!(self.is_open() && self.is_beyond_repair()))
     }
 
-    /// Whether the summary knows this batch. One that it knows shows that the directory as a whole is the right one.
+    /// Whether the list knows this batch. One that it knows shows that the directory as a whole is the right one.
     fn compare(&mut self, header: &Header) -> Option<bool> {
-        let mut expected = self.evidence.summary?.fingerprints_below(self.survey.required_end);
-        let is_own = expected.find_map(|(offset, expected)| Fingerprint::at(offset, header).matches(expected))?;
+        let is_own = self.audit.recognizes(header)?;
         self.has_own_batch |= is_own;
         self.survey.is_foreign = !self.has_own_batch;
         Some(is_own)
@@ -384,7 +380,7 @@ impl<D: Disk> Surveyor<'_, D> {
     fn cross_gap(&mut self, (base, length): (Offset, u32), gap: Range<Offset>) -> Result<(), Error> {
         let has_orphans = self.contents.orphans.range(gap.clone()).next().is_some();
         let marked_start = gaps::marked_start(self.recovery.partition_dir(), self.contents, gap.end)?;
-        if marked_start.is_some_and(|start| start <= gap.start) && !has_orphans {
+        if marked_start.is_some_and(|start| start <= gap.start) && !has_orphans && self.audit.growth(gap.clone()) >= 0 {
             self.survey.compacted_to = gap.end;
         } else if self.contents.orphans.contains(&gap.start) {
             self.add(gap.start, 0..0, gap, "the file is missing");

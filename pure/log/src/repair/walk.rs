@@ -1,10 +1,17 @@
-//! Walks a segment file past the page cache, and tells intact batches from damaged bytes.
+//! Walks a segment file past the page cache, and tells intact batches from damaged bytes. Scrubs, the inspection at startup, and
+//! both sides of a repair classify batches here.
 //!
-//! A batch's checksum covers neither its base offset nor its leader epoch, so those are checked against its neighbors.
+//! | Finding | Damaged |
+//! |---|---|
+//! | A header or length is invalid, a CRC does not match, or a sector cannot be read | up to the next intact batch |
+//! | A base offset or leader epoch does not fit the neighbors or the epoch checkpoint | that batch, or both if either may be wrong |
+//! | Every batch passes, but their digest is not the listed one | the whole segment |
 
 use crate::DiskFile;
-use crate::epochs::Epochs;
-use crate::recovery::fingerprints::Head;
+use crate::epochs::{Epochs, KnownEpochs};
+use crate::segment::fingerprints::Head;
+use crate::segment::list::Digest;
+use crate::segment::order;
 use crate::segment::scan::Found;
 use record::{HEADER_BYTES, Header};
 use std::ops::Range;
@@ -16,30 +23,33 @@ const PLAUSIBLE_BYTES_MAX: usize = 8 << 20;
 
 /// A position between two batches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Place {
+pub(crate) struct Place {
     pub position: u32,
     /// The offset after the last intact batch, and its epoch.
     pub after: Offset,
     pub epoch: LeaderEpoch,
+    /// That of the batches before the first damage.
+    pub digest: Digest,
 }
 
 impl Place {
     pub fn start_of(base: Offset) -> Place {
-        Place { position: 0, after: base, epoch: LeaderEpoch::NONE }
+        Place { position: 0, after: base, epoch: LeaderEpoch::NONE, digest: Digest::default() }
     }
 }
 
-pub(super) enum Part {
+pub(crate) enum Part {
     Intact(Found),
     Damaged { bytes: Range<u32>, why: String },
 }
 
-pub(super) struct Walk<'a, F> {
+pub(crate) struct Walk<'a, F> {
     file: &'a F,
     length: u32,
     /// No batch of the segment reaches this offset.
     limit: Offset,
     epochs: &'a Epochs,
+    expected: Digest,
     pub place: Place,
     buffer: Vec<u8>,
     buffer_at: u32,
@@ -47,7 +57,28 @@ pub(super) struct Walk<'a, F> {
 
 impl<'a, F: DiskFile> Walk<'a, F> {
     pub fn new((file, length): (&'a F, u32), limit: Offset, epochs: &'a Epochs, place: Place) -> Walk<'a, F> {
-        Walk { file, length, limit, epochs, place, buffer: Vec::new(), buffer_at: 0 }
+        Walk { file, length, limit, epochs, expected: Digest::default(), place, buffer: Vec::new(), buffer_at: 0 }
+    }
+
+    /// A mismatch is reported as damage from position 0, which overrules the batches that were reported intact.
+    pub fn expecting(self, expected: Digest) -> Walk<'a, F> {
+        Walk { expected, ..self }
+    }
+
+    /// That mismatch is explained by damage that the caller has found.
+    pub fn ignore_digest(&mut self) {
+        self.expected = Digest::default();
+    }
+
+    /// As `next`, which accepts a wrong epoch that several batches share.
+    pub fn next_known(&mut self, epochs: &KnownEpochs) -> Option<Part> {
+        Some(match self.next()? {
+            Part::Intact(found) if let Err(why) = epochs.check(&found.header) => {
+                self.ignore_digest();
+                Part::Damaged { bytes: found.position..found.end(), why }
+            }
+            part => part,
+        })
     }
 
     pub fn next(&mut self) -> Option<Part> {
@@ -62,7 +93,11 @@ impl<'a, F: DiskFile> Walk<'a, F> {
         Some(match checked {
             Ok(found) => {
                 let (after, epoch) = (found.header.next_offset(), found.header.leader_epoch);
-                self.place = Place { position: found.end(), after, epoch };
+                self.place = Place { position: found.end(), after, epoch, ..self.place };
+                if let Err(why) = self.place.digest.extend_to(self.expected, position, &found.header) {
+                    self.place.position = self.length;
+                    return Some(Part::Damaged { bytes: 0..self.length, why });
+                }
                 Part::Intact(found)
             }
             Err((end, why)) => {
@@ -109,7 +144,7 @@ impl<'a, F: DiskFile> Walk<'a, F> {
     /// Fails with the end of the damaged bytes.
     fn check_neighbors(&mut self, found: &Found) -> Result<(), (u32, String)> {
         let (header, after) = (&found.header, self.place.after);
-        let misplaced = || format!("the base offset {} of a batch is out of order", header.base_offset);
+        let misplaced = || order::misplaced(header);
         if !self.is_in_range(header) {
             return Err((found.end(), misplaced()));
         }
@@ -126,20 +161,19 @@ impl<'a, F: DiskFile> Walk<'a, F> {
             let fills_gap = next.header.base_offset.minus(after) == header.next_offset().minus(header.base_offset);
             return Err((if fills_gap { found.end() } else { next.end() }, misplaced()));
         }
-        let confirms = |next: &Header| next.leader_epoch == epoch && self.epochs.contradicts(next.base_offset, epoch);
+        let confirms = |next: &Header| order::confirms_epoch(next, epoch, self.epochs);
         let neighbors = next
             .filter(|_| self.place.epoch != LeaderEpoch::NONE)
             .map(|next| self.place.epoch..=next.header.leader_epoch);
         let is_out_of_order = neighbors.is_some_and(|neighbors| !neighbors.is_empty() && !neighbors.contains(&epoch));
         if is_out_of_order || is_unexpected && !next.is_some_and(|next| confirms(&next.header)) {
-            let why = format!("the batch at offset {} has the unexpected leader epoch {epoch}", header.base_offset);
-            return Err((found.end(), why));
+            return Err((found.end(), order::unexpected_epoch(header.base_offset, epoch)));
         }
         Ok(())
     }
 
     fn is_in_range(&self, header: &Header) -> bool {
-        header.base_offset >= self.place.after && header.next_offset() <= self.limit
+        order::check_offsets(header, self.place.after..self.limit).is_ok()
     }
 
     /// Where the damage that begins at `position` ends. Its own length is tried first, because a record may contain a batch.
@@ -171,7 +205,19 @@ impl<'a, F: DiskFile> Walk<'a, F> {
     }
 }
 
+/// Whether the disk returns `length` bytes of intact batches that begin with those of `expected`.
+pub(crate) fn holds(file: &impl DiskFile, length: u32, expected: Digest) -> bool {
+    let (epochs, mut digest) = (Epochs::default(), Digest::default());
+    let mut walk = Walk::new((file, length), Offset(i64::MAX), &epochs, Place::start_of(Offset::ZERO));
+    let mut has_begun = digest == expected;
+    while let Ok(found) = walk.batch_at(digest.bytes) {
+        digest.extend(found.position, &found.header);
+        has_begun |= digest == expected;
+    }
+    has_begun && digest.bytes == length
+}
+
 /// The highest offset that the segment at `base` can reach.
-pub(super) fn reach(base: Offset) -> Offset {
+pub(crate) fn reach(base: Offset) -> Offset {
     Offset(base.0.saturating_add(i64::from(i32::MAX) + 1))
 }

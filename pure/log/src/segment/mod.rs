@@ -1,15 +1,21 @@
 //! A log segment: its data file, indexes and timestamps.
 
 pub(crate) mod batches;
+pub(crate) mod damage;
+pub(crate) mod fingerprints;
 pub(crate) mod gaps;
 pub(crate) mod index;
 pub(crate) mod legacy;
+pub(crate) mod list;
+pub(crate) mod order;
 pub(crate) mod scan;
 pub(crate) mod txn_index;
 
-use crate::recovery::fingerprints::Head;
 use crate::{Disk, DiskFile, Error, Open, names};
+use damage::Damage;
+use fingerprints::Head;
 use index::{Entry, Index, OffsetEntry, TimeEntry};
+use list::Digest;
 use record::Header;
 use scan::{Found, Scan, Stop};
 use types::{Instant, Offset, Timestamp};
@@ -29,6 +35,9 @@ pub(crate) struct Segment<F> {
     pub first_timestamp: Timestamp,
     /// Outdated while the segment is empty; see `head()`.
     pub head: Head,
+    pub digest: Digest,
+    /// Only a sealed segment has any.
+    pub damage: Option<Box<Damage>>,
     pub max_timestamp: Timestamp,
     /// The last offset of the batch that has `max_timestamp`.
     pub max_timestamp_offset: Offset,
@@ -80,6 +89,8 @@ impl<F: DiskFile> Segment<F> {
             unindexed_bytes: 0,
             first_timestamp: Timestamp::NONE,
             head: Head::empty(base),
+            digest: Digest::default(),
+            damage: None,
             max_timestamp: Timestamp::NONE,
             max_timestamp_offset: Offset::NONE,
             created: now,
@@ -129,6 +140,7 @@ impl<F: DiskFile> Segment<F> {
             (self.first_timestamp, self.head) = (header.max_timestamp, Head::empty(self.base));
         }
         self.head.note(self.bytes, header);
+        self.digest.extend(self.bytes, header);
         if header.max_timestamp > self.max_timestamp {
             self.max_timestamp = header.max_timestamp;
             self.max_timestamp_offset = header.last_offset();
@@ -203,9 +215,9 @@ impl<F: DiskFile> Segment<F> {
         let base = self.base;
         let below = |entry: &OffsetEntry| base.plus(i64::from(entry.relative)) <= offset;
         let entry = self.floor_offset(dir, below)?;
-        let end = self.bytes;
-        let file = self.open(dir, Open::Read)?;
-        let mut scan = Scan::new(file, entry.map_or(0, |entry| entry.position), end);
+        self.open(dir, Open::Read)?;
+        let file = self.file.as_ref().expect("it was just opened");
+        let mut scan = self.scan(file, entry.map_or(0, |entry| entry.position));
         let mut next = first_batch(dir, base, &mut scan, entry)?;
         let mut after = entry.is_none().then_some(base);
         while let Some(found) = next.filter(|found| found.header.last_offset() < offset) {

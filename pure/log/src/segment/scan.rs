@@ -1,5 +1,6 @@
 //! Walks the batch headers of a segment file without reading the bodies.
 
+use super::damage::DamagedRange;
 use crate::{DiskFile, Error};
 use record::{HEADER_BYTES, Header, Invalid};
 
@@ -50,16 +51,26 @@ pub(crate) struct Scan<'a, F> {
     buffer: Vec<u8>,
     buffer_at: u32,
     last_bytes: usize,
+    damaged: &'a [DamagedRange],
 }
 
 impl<'a, F: DiskFile> Scan<'a, F> {
     /// The batches of `file` from position `at`, where one begins, to `end`.
     pub(crate) fn new(file: &'a F, at: u32, end: u32) -> Scan<'a, F> {
-        Scan { file, at, end, buffer: Vec::new(), buffer_at: at, last_bytes: 0 }
+        Scan { file, at, end, buffer: Vec::new(), buffer_at: at, last_bytes: 0, damaged: &[] }
+    }
+
+    pub(crate) fn skipping(self, damaged: &'a [DamagedRange]) -> Scan<'a, F> {
+        Scan { damaged, ..self }
     }
 
     /// The next batch; `None` at the end.
     pub(crate) fn next(&mut self) -> Result<Option<Found>, Stop> {
+        while let [range, later @ ..] = self.damaged
+            && range.bytes.start <= self.at
+        {
+            (self.at, self.damaged) = (self.at.max(range.bytes.end), later);
+        }
         if self.at >= self.end {
             return Ok(None);
         }

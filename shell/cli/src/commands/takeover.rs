@@ -282,6 +282,15 @@ impl Report {
         }
         self.blockers.extend(found.refuse_remote().err());
         self.blockers.extend(found.refuse_unfinished_moves().err());
+        let damaged_in =
+            |path: &PathBuf| server::stored_damaged_replicas(|name| std::fs::read(path.join(name)).unwrap_or_default());
+        let damaged = Vec::from_iter(config.data_dirs.iter().flat_map(damaged_in)).join(" ");
+        if !damaged.is_empty() && found.last_user != LastUser::Kafka {
+            self.blockers.push(format!(
+                "Kafka could skip damaged records without an error. Start Vltava, restore them or give them up with `vltava \
+                 cluster elect-leaders {damaged} --unclean`, and stop it again"
+            ));
+        }
         if !found.tiered.is_empty() && found.last_user != LastUser::Kafka {
             self.notes.push(format!(
                 "if an earlier release of Vltava has served the tiered topics {}, it has raised their log start offsets and KAFKA \

@@ -71,7 +71,9 @@ fn remedy(kind: &str) -> &'static str {
         "slow_replication" => "Check the broker or the disk that it names.",
         "refused_writes" | "low_space" => "Free disk space: lower the retention of large topics, or delete records.",
         "offline_replicas" => "The broker's log names the cause; see the manual's page on disks.",
-        "damaged_replicas" => "Start the brokers of the other replicas, and wait for the repair.",
+        "damaged_replicas" => {
+            "Start the brokers of the other replicas, and wait for the repair. Without another copy, follow the message."
+        }
         "election_waiting" => "Start the broker that it waits for, or accept a loss with an unclean election.",
         "stuck" | "slow_disk" => "Check the disk, and what else uses it.",
         "congested_disk" => "Limit the producers with a quota, or move partitions to other disks.",

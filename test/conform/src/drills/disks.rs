@@ -32,12 +32,7 @@ pub const DRILLS: &[Drill] = &[
         is_quick: true,
         run: unmounted,
     },
-    Drill {
-        name: "damaged-replica",
-        covers: &[REPLACE, ("durability.md", "Accept a loss")],
-        is_quick: false,
-        run: damaged,
-    },
+    Drill { name: "damaged-replica", covers: &[REPLACE, (PAGE, "Accept a loss")], is_quick: false, run: damaged },
     Drill { name: "empty-leader-disk", covers: &[REPLACE, RECOVER], is_quick: true, run: empty_disk },
     Drill { name: "empty-leader-directory", covers: &[REPLACE, RECOVER], is_quick: false, run: missing_directory },
     Drill { name: "full-disk", covers: &[VERIFY, (PAGE, "Free a full disk")], is_quick: false, run: full },

@@ -34,7 +34,7 @@ pub(super) fn is_drawn(scenario: &Scenario, seed: u64) -> bool {
 
 /// The last broker does not vote, so that the other faults can count on the voters.
 pub(super) fn decommissions(scenario: &Scenario, seed: u64, voters: usize) -> bool {
-    matches!(scenario.kind, Kind::Combined | Kind::Damage | Kind::Headers)
+    scenario.kind.is_combined()
         && scenario.hosts.len() > voters
         && ![Part::Balancing, Part::Upgrade].into_iter().any(|part| scenario.mix.has(part))
         && Rng::new(!seed ^ SALT).one_in(2)

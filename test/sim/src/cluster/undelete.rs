@@ -7,7 +7,7 @@ use super::exactly_once::TOPICS;
 use super::{Cluster, RECOVERY_MS};
 use crate::actors::{NewTopic, Undeleter, Unread, options};
 use crate::mix::Part;
-use crate::scenario::{Kind, Scenario, Sim};
+use crate::scenario::{Scenario, Sim};
 use crate::tiered::entries;
 use broker::remote::{MemoryBucket, PartitionKeys, View, offline};
 use broker::restore::{Options, Restore, Selection, StoredPartition, StoredTopic, TopicState};
@@ -33,7 +33,7 @@ impl Undelete {
     /// A copy leaves damaged objects out, and older nodes adopt none.
     pub fn draw(Scenario { kind, mix, .. }: &Scenario, seed: u64) -> Undelete {
         let mut rng = Rng::new(seed ^ SALT);
-        let is_possible = matches!(kind, Kind::Combined | Kind::Damage | Kind::Headers)
+        let is_possible = kind.is_combined()
             && [Part::Records, Part::Tiering].into_iter().all(|part| mix.has(part))
             && ![Part::ObjectDamage, Part::Upgrade].into_iter().any(|part| mix.has(part));
         if is_possible && !rng.one_in(3) { Undelete::Planned(rng) } else { Undelete::Never }

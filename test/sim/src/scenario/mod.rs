@@ -2,6 +2,7 @@
 
 mod kafka_logs;
 mod memory;
+mod only_replica;
 mod sasl;
 mod schemas;
 
@@ -61,6 +62,8 @@ pub enum Kind {
     Schemas,
     /// As `Kills`, with a small memory budget whose pools others fill and free.
     Memory,
+    /// The files of an only replica are damaged, and the damage must stay local.
+    Local,
     /// Consumer, share and streams groups on one or three brokers.
     Groups,
     /// Tiered storage and restores on one or three brokers, with a bucket that fails.
@@ -79,7 +82,7 @@ pub enum Kind {
 
 impl Kind {
     /// Every kind, with its name on the command line.
-    pub const ALL: [(Kind, &str); 20] = [
+    pub const ALL: [(Kind, &str); 21] = [
         (Kind::Calm, "calm"),
         (Kind::Kills, "kill"),
         (Kind::PowerLosses, "power"),
@@ -93,6 +96,7 @@ impl Kind {
         (Kind::Sasl, "sasl"),
         (Kind::Schemas, "schemas"),
         (Kind::Memory, "memory"),
+        (Kind::Local, "local"),
         (Kind::Groups, "groups"),
         (Kind::Tiered, "tiered"),
         (Kind::Combined, "combined"),
@@ -118,7 +122,8 @@ impl Kind {
             | Kind::Kafka
             | Kind::Sasl
             | Kind::Schemas
-            | Kind::Memory => Mix::default(),
+            | Kind::Memory
+            | Kind::Local => Mix::default(),
             Kind::Cluster => Mix::of(&[Part::Records]),
             Kind::Exact => Mix::of(&[Part::Transactions]),
             Kind::ZooKeeper => Mix::of(&[Part::Records, Part::ZooKeeper]),
@@ -132,6 +137,12 @@ impl Kind {
             Kind::Balancer => Mix::of(&[Part::Records, Part::Balancing]).with(Part::Transactions, rng.one_in(3)),
             Kind::Liveness => Mix::of(&[Part::Records]).with(Part::ZooKeeper, rng.one_in(7)),
         }
+    }
+
+    /// Whether its seeds draw their workloads.
+    #[must_use]
+    pub fn is_combined(self) -> bool {
+        self == Kind::Combined || self.flips_bits()
     }
 
     pub(crate) fn flips_bits(self) -> bool {
@@ -193,6 +204,9 @@ pub fn run(seed: u64, kind: Option<Kind>, print: bool) -> Outcome {
     let mut scenario = Scenario { kind, mix, rng, oracle, topics: Vec::new(), fleeting: Vec::new(), hosts };
     if kind == Kind::Tiered {
         return cluster::tiered::run(scenario, seed, print);
+    }
+    if kind == Kind::Local {
+        return only_replica::run(scenario, print);
     }
     if kind == Kind::Liveness {
         return cluster::liveness::run(scenario, seed, print);
@@ -343,7 +357,7 @@ impl Scenario {
             let options = self.producer_options();
             let sender = Sender::new(number, options, self.oracle.clone(), topics, self.rng.next_u64());
             world.add_actor(Box::new(
-                if matches!(self.kind, Kind::Cluster | Kind::Combined | Kind::Damage | Kind::Headers | Kind::Balancer) {
+                if self.kind.is_combined() || matches!(self.kind, Kind::Cluster | Kind::Balancer) {
                     sender.lasting()
                 } else {
                     sender
@@ -403,10 +417,8 @@ impl Scenario {
             acks,
             // A record acknowledged only by the leader may be lost with it, which leaves a gap in the sequence numbers.
             idempotent: idempotent
-                && (!matches!(
-                    self.kind,
-                    Kind::Cluster | Kind::Combined | Kind::Damage | Kind::Headers | Kind::Balancer
-                ) || acks == Acks::All),
+                && (!(self.kind.is_combined() || matches!(self.kind, Kind::Cluster | Kind::Balancer))
+                    || acks == Acks::All),
             linger_ms: rng.below(20),
             batch_bytes: usize::try_from(200 + rng.below(2000)).expect("small"),
             delivery_timeout_ms: 15_000 + rng.below(10_000),
@@ -542,7 +554,7 @@ impl Scenario {
         }
         // One more crash, which the data must survive.
         let last = match self.kind {
-            Kind::Calm | Kind::FullDisk => None,
+            Kind::Calm | Kind::FullDisk | Kind::Local => None,
             Kind::Kills | Kind::Sasl | Kind::Schemas | Kind::Memory | Kind::BadDisk => Some(Crash::Kill),
             Kind::PowerLosses | Kind::Kafka => Some(Crash::PowerLoss),
             Kind::Cluster

@@ -179,7 +179,7 @@ impl Replicas {
                 PartitionOp::AwaitLogStart { offset, until } => {
                     waiters::await_log_start(context, (partition, replica), offset, until, to)
                 }
-                PartitionOp::Scrub(request) => Some(Outcome::Scrub(self.request_scrub(context, partition, request))),
+                PartitionOp::Scrub(request) => Some(self.scrub_outcome(context, partition, request)),
                 other => Some(self.perform_immediate(context, partition, other)),
             },
         }

@@ -1,8 +1,10 @@
 //! Runs the repairs of this shard's damaged replicas, and reads records for those of other brokers.
 
 mod plan;
+mod unreadable;
 
 pub(super) use plan::Origin;
+pub(super) use unreadable::may_serve_damaged;
 
 use crate::context::{Context, Deadline};
 use crate::interface::Level;
@@ -13,7 +15,8 @@ use crate::interface::repair::{PeerRequest, PeerResponse, RepairJob};
 use crate::log_dir::{CheckpointRow, Freshness, replica_dirs};
 use crate::replicas::Replicas;
 use crate::replicas::lifecycle::committed_offset;
-use crate::replicas::state::{Cause, Loading, State};
+use crate::replicas::placement::is_only_replica;
+use crate::replicas::state::{Cause, Loading, Offline, State};
 use log::repair::{Action, Ending, Salvage, Step, Stepped, Survey, Wanted};
 use log::{Evidence, Identity, Summary, Trust};
 use metadata::Partition;
@@ -29,7 +32,8 @@ const RELAPSE_MS: u64 = 600_000;
 
 #[derive(Default)]
 pub(super) struct Repairs {
-    all: BTreeMap<TopicPartition, Repair>,
+    /// The replicas that were last loaded with damaged offsets, and how many those were.
+    unreadable: BTreeMap<TopicPartition, i64>,
     due: BTreeSet<TopicPartition>,
     /// The number of jobs and requests, including those of repairs that have ended.
     running: usize,
@@ -39,8 +43,10 @@ pub(super) struct Repairs {
     retry_at: Option<Instant>,
 }
 
-struct Repair {
-    plan: Plan,
+pub(super) struct Repair {
+    pub plan: Plan,
+    /// It could not be loaded with its damage.
+    is_unservable: bool,
     /// How the files are read.
     trust: Trust,
     committed_offset: Offset,
@@ -59,75 +65,86 @@ enum Stage {
     Finishing(u64, Ending),
     /// The log is being opened again.
     Loading(Ending),
+    /// The log is being opened with its damage.
+    Unrepaired,
 }
 
-impl Repairs {
-    /// What the repair has found, and the offset below which the replica's records were committed.
-    pub fn survey(&self, partition: TopicPartition) -> Option<(&Survey, Offset)> {
-        let repair = self.all.get(&partition).filter(|repair| !matches!(repair.stage, Stage::Finishing(..)))?;
-        Some((repair.plan.survey.as_ref()?, repair.committed_offset))
+impl Repair {
+    /// What it has found, and the offset below which the replica's records were committed.
+    pub fn survey(&self) -> Option<(&Survey, Offset)> {
+        let survey = self.plan.survey.as_ref().filter(|_| !matches!(self.stage, Stage::Finishing(..)))?;
+        Some((survey, self.committed_offset))
     }
 
-    pub fn is_start_in_doubt(&self, partition: TopicPartition) -> bool {
-        self.all.get(&partition).is_some_and(|repair| matches!(repair.plan.origin, Origin::UnconfirmedStart(_)))
+    pub fn is_start_in_doubt(&self) -> bool {
+        matches!(self.plan.origin, Origin::UnconfirmedStart(_))
     }
 
-    /// See [`Plan::needs_new_epoch`].
-    pub fn needs_new_epoch(&self, partition: TopicPartition, state: &Partition) -> bool {
-        self.all.get(&partition).is_some_and(|repair| repair.plan.needs_new_epoch(state))
-    }
-
-    pub fn repaired_at(&self, partition: TopicPartition) -> Option<Instant> {
-        self.history.get(&partition).map(|(at, _)| *at)
+    pub fn is_unrepaired(&self) -> bool {
+        self.stage == Stage::Unrepaired
     }
 
     /// If a repair has emptied `log`, now or before it was damaged again, tells it which committed records it had.
-    pub fn note_rebuild(&self, partition: TopicPartition, state: &Partition, log: &mut log::Log) {
-        let Some(repair) = self.all.get(&partition) else { return };
+    pub fn note_rebuild(&self, state: &Partition, log: &mut log::Log) {
         let is_current =
             |survey: &&Survey| survey.epochs().last().is_some_and(|(epoch, _)| *epoch >= state.unclean_epoch);
-        let emptied = repair.plan.survey.as_ref().filter(|_| repair.stage == Stage::Loading(Ending::Rebuilt));
-        let committed = emptied.filter(is_current).map(|survey| repair.committed_offset.min(survey.end_offset()));
-        let earlier = repair.summary.map(|summary| summary.committed_before_rebuild(state.unclean_epoch));
+        let emptied = self.plan.survey.as_ref().filter(|_| self.stage == Stage::Loading(Ending::Rebuilt));
+        let committed = emptied.filter(is_current).map(|survey| self.committed_offset.min(survey.end_offset()));
+        let earlier = self.summary.map(|summary| summary.committed_before_rebuild(state.unclean_epoch));
         if let Some(offset) = committed.max(earlier).filter(|offset| *offset > Offset::ZERO) {
             log.set_rebuilt(offset, state.leader_epoch);
         }
     }
+}
+
+impl Repairs {
+    pub fn repaired_at(&self, partition: TopicPartition) -> Option<Instant> {
+        self.history.get(&partition).map(|(at, _)| *at)
+    }
 
     /// The partition's metadata has changed.
     pub fn reconsider(&mut self, partition: TopicPartition) {
-        self.due.extend(self.all.contains_key(&partition).then_some(partition));
+        self.due.insert(partition);
     }
 
     pub fn forget(&mut self, partition: TopicPartition) {
-        self.all.remove(&partition);
+        self.unreadable.remove(&partition);
         self.history.remove(&partition);
-    }
-
-    pub fn health_issue(&self, context: &Context) -> Option<HealthIssue> {
-        let (partition, repair) = self.all.first_key_value()?;
-        let damage = repair.plan.survey.iter().flat_map(Survey::damage).take(3);
-        let damage: Vec<String> =
-            damage.map(|offsets| format!("{} to {}", offsets.start, offsets.end.plus(-1))).collect();
-        let offsets = if damage.is_empty() { String::new() } else { format!(" at offsets {}", damage.join(", ")) };
-        let progress = repair.waits_for.unwrap_or("it is being repaired");
-        let others: Vec<TopicPartition> = self.all.keys().skip(1).copied().collect();
-        let others =
-            if others.is_empty() { String::new() } else { format!(" Also damaged: {}.", context.titles(&others)) };
-        let text = format!(
-            "{} is damaged{offsets}, and {progress}.{others} See \"Repair a damaged replica\" in docs/disks.md",
-            context.title(*partition)
-        );
-        Some(HealthIssue::note("damaged_replicas", text))
     }
 }
 
+pub(super) fn is_uploaded(config: &log::Config) -> bool {
+    config.remote.uploads || config.remote.is_tiered
+}
+
 impl Replicas {
-    /// For a replica that has just become `Cause::Damaged`.
-    pub(super) fn begin_repair(&mut self, context: &mut Context, partition: TopicPartition, origin: Origin) {
-        let Some(row) = self.stored_row(partition) else { return };
-        let (repairs, now) = (&mut self.repairs, context.now.at);
-        let earlier = repairs.all.remove(&partition);
+    pub(super) fn repair_issue(&self, context: &Context) -> Option<HealthIssue> {
+        let mut all = self.table.offline().iter().filter_map(|it| Some((*it, self.table.peek_repair(*it)?)));
+        let (partition, repair) = all.next()?;
+        let damage = Vec::from_iter(repair.plan.survey.iter().flat_map(Survey::damage));
+        let progress = repair.waits_for.unwrap_or("it is being repaired");
+        let is_stuck =
+            repair.waits_for.is_some() && repair.plan.survey.is_some() && is_only_replica(context, partition);
+        let remedy = if is_stuck {
+            unreadable::remedy(context, partition)
+        } else {
+            "See \"Repair a damaged replica\" in docs/disks.md.".to_owned()
+        };
+        let text = format!("{}, and {progress}. {remedy}", unreadable::describe(context, partition, &damage));
+        Some(unreadable::issue(context, &text, &Vec::from_iter(all.map(|(other, _)| other))))
+    }
+
+    /// For a replica that has just gone offline with `Cause::Damaged`. `earlier` is the repair that did not help.
+    pub(super) fn begin_repair(
+        &mut self,
+        context: &mut Context,
+        partition: TopicPartition,
+        origin: Origin,
+        earlier: Option<Box<Repair>>,
+    ) {
+        let Some(State::Offline(offline)) = self.table.get(partition).map(|entry| entry.state()) else { return };
+        let Some(row) = offline.stored.as_ref().filter(|_| offline.cause == Cause::Damaged) else { return };
+        let now = context.now.at;
         context.metrics.repairs.findings += u64::from(earlier.is_none());
         let trust = match origin {
             Origin::Online | Origin::Outdated => Trust::Killed,
@@ -135,45 +152,60 @@ impl Replicas {
                 earlier.as_ref().map_or(self.directories[row.directory].last_run.trust, |it| it.trust)
             }
         };
-        let summary = row.summary.or(earlier.as_ref().and_then(|it| it.summary));
-        let relapses = repairs.history.get(&partition).filter(|(at, _)| now.ms_since(*at) < RELAPSE_MS);
-        let attempts = earlier.map_or(relapses.map_or(0, |(_, count)| *count), |it| it.plan.attempts + 1);
+        let relapses = self.repairs.history.get(&partition).filter(|(at, _)| now.ms_since(*at) < RELAPSE_MS);
+        let attempts = earlier
+            .as_ref()
+            .map_or(relapses.map_or(0, |(_, count)| *count), |it| it.plan.attempts + u32::from(!it.is_unrepaired()));
         let leader_epoch = context.image.partition(partition).map_or(LeaderEpoch::NONE, |state| state.leader_epoch);
-        let (plan, stage) = (Plan::new(origin, now, leader_epoch, attempts), Stage::Waiting);
-        repairs.all.insert(
-            partition,
-            Repair { plan, trust, committed_offset: committed_offset(&row, trust), summary, stage, waits_for: None },
-        );
-        repairs.due.insert(partition);
+        let repair = Box::new(Repair {
+            plan: Plan::new(origin, now, leader_epoch, attempts),
+            is_unservable: earlier.as_ref().is_some_and(|it| it.is_unrepaired()),
+            trust,
+            committed_offset: committed_offset(row, trust),
+            summary: row.summary.or(earlier.and_then(|it| it.summary)),
+            stage: Stage::Waiting,
+            waits_for: None,
+        });
+        self.table.transition(partition, |state| match state {
+            State::Offline(offline) => (State::Repairing(offline, repair), ()),
+            other => (other, ()),
+        });
+        self.repairs.due.insert(partition);
         self.reports.consider(partition);
     }
 
-    /// For a replica that is online. Does nothing unless it was being repaired.
-    pub(super) fn end_repair(&mut self, context: &mut Context, partition: TopicPartition) {
-        let Some(Repair { plan, stage: Stage::Loading(ending), .. }) = self.repairs.all.remove(&partition) else {
-            return;
+    /// For a replica that is online again.
+    pub(super) fn end_repair(
+        &mut self,
+        context: &mut Context,
+        partition: TopicPartition,
+        Repair { plan, stage, .. }: &Repair,
+        has_new_damage: bool,
+    ) {
+        let has_cause = match stage {
+            Stage::Unrepaired => has_new_damage,
+            _ => plan.origin == Origin::Outdated || plan.survey.as_ref().is_some_and(Survey::has_findings),
         };
-        let has_cause = plan.origin == Origin::Outdated || plan.survey.is_some_and(|survey| survey.has_findings());
         let relapses = if has_cause { 0 } else { plan.attempts + 1 };
         self.repairs.history.insert(partition, (context.now.at, relapses));
-        context.metrics.repairs.repairs += 1;
-        let (level, outcome) = match ending {
-            Ending::Repaired => (Level::Info, "is repaired"),
-            Ending::Rebuilt => (Level::Info, "is being copied from its leader, and its old segments are quarantined"),
-            Ending::GivenUp => (Level::Warn, "has given up its damaged records after an unclean election"),
-        };
-        context.log_about(context.about(partition), level, format!("{} {outcome}", context.title(partition)));
         self.checkpoint_soon(context);
-    }
-
-    fn stored_row(&self, partition: TopicPartition) -> Option<CheckpointRow> {
-        let State::Offline(offline) = self.table.get(partition)?.state() else { return None };
-        offline.stored.clone().filter(|_| offline.cause == Cause::Damaged)
+        let (level, outcome) = match stage {
+            Stage::Loading(Ending::Rebuilt) => {
+                (Level::Info, "is being copied from its leader, and its old segments are quarantined")
+            }
+            Stage::Loading(Ending::GivenUp) => {
+                (Level::Warn, "has given up its damaged records after an unclean election")
+            }
+            _ if self.repairs.unreadable.contains_key(&partition) => return,
+            _ => (Level::Info, "is repaired"),
+        };
+        context.metrics.repairs.repairs += 1;
+        context.log_about(context.about(partition), level, format!("{} {outcome}", context.title(partition)));
     }
 
     pub(crate) fn retry_repairs(&mut self) {
         self.repairs.retry_at = None;
-        self.repairs.due.extend(self.repairs.all.keys());
+        self.repairs.due.extend(self.table.offline());
     }
 
     /// Starts the steps that are due, and returns those that are requests to other brokers.
@@ -188,13 +220,12 @@ impl Replicas {
     }
 
     fn step_repair(&mut self, context: &mut Context, partition: TopicPartition) {
+        let waiting = self.table.repairing(partition).filter(|(repair, _)| repair.stage == Stage::Waiting);
+        let Some((repair, row)) = waiting.map(|(repair, row)| (repair, row.clone())) else { return };
         let (image, id) = (context.image.clone(), context.next_id());
-        let Some((state, row)) = image.partition(partition).zip(self.stored_row(partition)) else { return };
-        let config = self.configs.get(context, partition.topic, &row.topic).remote;
-        let bucket = self.remote.as_ref().filter(|_| config.uploads || config.is_tiered).and_then(|it| it.manager());
-        let Some(repair) = self.repairs.all.get_mut(&partition).filter(|it| it.stage == Stage::Waiting) else {
-            return;
-        };
+        let Some(state) = image.partition(partition) else { return };
+        let config = self.configs.get(context, partition.topic, &row.topic);
+        let bucket = self.remote.as_ref().filter(|_| is_uploaded(&config)).and_then(|it| it.manager());
         let next = if !self.directories.is_online(row.directory) {
             Next::Wait("its log directory is offline")
         } else if context.has_running_job(partition) {
@@ -205,13 +236,15 @@ impl Replicas {
                 state,
                 me: context.node.id,
                 has_bucket: bucket.is_some(),
+                may_serve: !repair.is_unservable && may_serve_damaged(context, partition),
                 committed_offset: repair.committed_offset,
                 unsynced_from: (repair.trust == Trust::PowerLost).then_some(row.recovery_point),
             };
             repair.plan.next(&situation, context.now.at)
         };
         match next {
-            Next::Load { start_offset } => self.load_confirmed(context, partition, start_offset),
+            Next::Load { start_offset } => self.load_confirmed(context, row, start_offset),
+            Next::ServeIntact => self.load_again(context, row, Some(Stage::Unrepaired)),
             Next::Wait(why) => self.pause_repair(context, partition, why),
             Next::Send(to, kind) => {
                 (repair.stage, self.repairs.running) = (Stage::Running(id), self.repairs.running + 1);
@@ -231,9 +264,8 @@ impl Replicas {
                 self.repairs.running += 1;
                 let (trust, committed_offset) = (repair.trust, Some(repair.committed_offset));
                 let name = replica_dirs::name(&row.topic, partition.partition);
-                let Recover { recovery, evidence } = self.recovery(context, &row, &name, trust);
-                let replica = self.table.hosted(partition).and_then(|entry| entry.state().replica());
-                let fingerprints = replica.map(|it| it.segment_fingerprints()).unwrap_or_default();
+                let Recover { recovery, evidence, segments: fingerprints, .. } =
+                    self.recovery(context, &row, &name, trust);
                 let step = Step { recovery, evidence: Evidence { committed_offset, ..evidence }, fingerprints, action };
                 context.start_job(JobFor::Repair { partition, id }, Job::Repair(Box::new(RepairJob::Step(step))));
             }
@@ -241,7 +273,7 @@ impl Replicas {
     }
 
     fn pause_repair(&mut self, context: &mut Context, partition: TopicPartition, why: &'static str) {
-        if let Some(repair) = self.repairs.all.get_mut(&partition) {
+        if let Some((repair, _)) = self.table.repairing(partition) {
             (repair.stage, repair.waits_for) = (Stage::Waiting, Some(why));
             repair.plan.end_round();
         }
@@ -258,7 +290,7 @@ impl Replicas {
         response: &PeerResponse,
     ) {
         self.repairs.running -= 1;
-        if let Some(repair) = self.repairs.all.get_mut(&partition).filter(|it| it.stage == Stage::Running(id)) {
+        if let Some((repair, _)) = self.table.repairing(partition).filter(|(it, _)| it.stage == Stage::Running(id)) {
             let leader = context.image.partition(partition).and_then(|state| state.leader);
             context.metrics.repairs.fetched_bytes += repair.plan.receive(response, leader) as u64;
             repair.stage = Stage::Waiting;
@@ -273,7 +305,7 @@ impl Replicas {
         stepped: Result<Stepped, log::Error>,
     ) {
         self.repairs.running -= 1;
-        let Some(repair) = self.repairs.all.get_mut(&partition) else { return };
+        let Some((repair, row)) = self.table.repairing(partition) else { return };
         let ending = match repair.stage {
             Stage::Running(current) if current == id => None,
             Stage::Finishing(current, ending) if current == id => Some(ending),
@@ -286,9 +318,8 @@ impl Replicas {
         };
         notes.iter().for_each(|note| context.log_about(about.clone(), Level::Warn, format!("{title}: {note}")));
         if let Some(ending) = ending {
-            repair.stage = Stage::Loading(ending);
-            let trust = repair.trust;
-            return self.load_repaired(context, partition, &survey, trust);
+            let row = row.clone();
+            return self.load_repaired(context, row, &survey, ending);
         }
         (repair.plan.survey, repair.stage, repair.waits_for) = (Some(survey), Stage::Waiting, None);
         self.repairs.due.insert(partition);
@@ -299,28 +330,27 @@ impl Replicas {
     fn repair_failed(&mut self, context: &mut Context, partition: TopicPartition, error: &log::Error) {
         let text = format!("failed to repair {}: {error}", context.title(partition));
         context.log_about(context.about(partition), Level::Error, text);
-        if let Some(repair) = self.repairs.all.get_mut(&partition) {
+        if let Some((repair, _)) = self.table.repairing(partition) {
             repair.plan.survey = None;
         }
         self.pause_repair(context, partition, "its repair has failed and will be retried");
         if !error.is_fatal() {
             return;
         }
-        self.repairs.all.remove(&partition);
         let directory = self.table.get(partition).map(|entry| entry.directory());
-        self.table.transition(partition, |mut state| {
-            if let State::Offline(offline) = &mut state {
-                offline.cause = Cause::Unrecovered;
+        self.table.transition(partition, |state| match state {
+            State::Repairing(offline, _) => {
+                (State::Offline(Box::new(Offline { cause: Cause::Unrecovered, ..*offline })), ())
             }
-            (state, ())
+            other => (other, ()),
         });
         if let Some(directory) = directory.filter(|_| error.is_of_disk()) {
             self.disk_failed(context, directory, &error.to_string());
         }
     }
 
-    fn load_confirmed(&mut self, context: &mut Context, partition: TopicPartition, log_start_offset: Offset) {
-        let Some((row, repair)) = self.stored_row(partition).zip(self.repairs.all.remove(&partition)) else { return };
+    fn load_confirmed(&mut self, context: &mut Context, row: CheckpointRow, log_start_offset: Offset) {
+        let partition = row.partition;
         context.metrics.repairs.repairs += 1;
         if log_start_offset < row.log_start_offset {
             let text = format!(
@@ -330,21 +360,21 @@ impl Replicas {
             );
             context.log_about(context.about(partition), Level::Warn, text);
         }
-        self.load_again(
-            context,
-            CheckpointRow { log_start_offset, freshness: Freshness::Running, ..row },
-            repair.trust,
-        );
+        self.load_again(context, CheckpointRow { log_start_offset, freshness: Freshness::Running, ..row }, None);
     }
 
-    fn load_again(&mut self, context: &mut Context, stored: CheckpointRow, trust: Trust) {
-        let Some((_, _, State::Offline(mut offline))) = self.table.remove(stored.partition) else { return };
+    /// Without a `stage`, the repair ends here.
+    fn load_again(&mut self, context: &mut Context, stored: CheckpointRow, stage: Option<Stage>) {
+        let Some((_, _, State::Repairing(mut offline, repair))) = self.table.remove(stored.partition) else { return };
         offline.replica.take_fired(&mut self.work.fired);
-        self.load_with(context, Loading { parked: Vec::new(), stored, future: offline.future, is_retry: true }, trust);
+        let (trust, repair) = (repair.trust, stage.map(|stage| Box::new(Repair { stage, ..*repair })));
+        self.load_with(context, Loading { is_retry: true, repair, ..Loading::new(stored, offline.future) }, trust);
     }
 
-    fn load_repaired(&mut self, context: &mut Context, partition: TopicPartition, survey: &Survey, trust: Trust) {
-        let (Some(row), false) = (self.stored_row(partition), context.stopping) else { return };
+    fn load_repaired(&mut self, context: &mut Context, row: CheckpointRow, survey: &Survey, ending: Ending) {
+        if context.stopping {
+            return;
+        }
         let end = survey.end_offset();
         let stored = CheckpointRow {
             log_start_offset: survey.start_offset(),
@@ -353,10 +383,11 @@ impl Replicas {
             cleaned_to: row.cleaned_to.min(end),
             // It still shows which derived files are wrong.
             summary: row.summary.filter(|_| survey.has_records()).map(Summary::interrupted),
+            segments: row.segments.repaired(),
             freshness: Freshness::Running,
             ..row
         };
-        self.load_again(context, stored, trust);
+        self.load_again(context, stored, Some(Stage::Loading(ending)));
     }
 
     /// Reads records for another broker's repair. `None` if the outcome comes later.
@@ -368,7 +399,7 @@ impl Replicas {
         to: ReplyTo,
     ) -> Option<Outcome> {
         let entry = self.table.hosted(partition).filter(|entry| self.directories.is_online(entry.directory()));
-        let plan = self.repairs.all.get(&partition).map(|repair| &repair.plan);
+        let plan = self.table.peek_repair(partition).map(|repair| &repair.plan);
         let entry = entry.filter(|_| !plan.is_some_and(Plan::may_be_foreign));
         let Some(entry) = entry.filter(|entry| !self.is_held(partition) && entry.state().replica().is_some()) else {
             return Some(Outcome::refused(ErrorCode::REPLICA_NOT_AVAILABLE, ""));
@@ -380,14 +411,18 @@ impl Replicas {
         let job = Salvage {
             disk: self.directories.disk(entry.directory()).clone(),
             identity: Identity { folder: name.into(), topic: partition.topic },
-            start_offset: row.map_or(Offset::ZERO, |row| row.log_start_offset),
+            start_offset: row.as_ref().map_or(Offset::ZERO, |row| row.log_start_offset),
             is_start_outdated: plan.is_some_and(|plan| plan.origin == Origin::Loading) && !is_final,
-            may_lack_records: plan.is_some_and(|plan| plan.may_lack(&wanted.offsets)),
+            may_lack_records: plan.is_some_and(|plan| plan.may_lack(&wanted.offsets))
+                || self.repairs.unreadable.contains_key(&partition),
             epochs: match plan.and_then(|plan| plan.survey.as_ref()) {
                 Some(survey) => survey.known_epochs(),
                 None => replica.and_then(|it| Some(it.log()?.known_epochs())).unwrap_or_default(),
             },
-            fingerprints: replica.map(|it| it.segment_fingerprints()).unwrap_or_default(),
+            fingerprints: row
+                .filter(|row| row.is_final() || replica.is_some_and(|it| it.summary().is_some()))
+                .map(|row| row.segments)
+                .unwrap_or_default(),
             wanted,
         };
         context.start_job(JobFor::Salvage(to), Job::Repair(Box::new(RepairJob::Salvage(job))));

@@ -1,8 +1,8 @@
 //! Decides the next step in the repair of one damaged replica.
 //!
 //! In the order of preference, it fills each hole from any other replica or the bucket, cuts off a damaged tail that the leader can replace, or
-//! starts again as a copy of a leader that has been scrubbed. Its files stay unchanged for as long as the metadata counts on it,
-//! because they are the only evidence of its loss.
+//! starts again as a copy of a leader that has been scrubbed. An only replica that none of these can help serves its intact records.
+//! Its files stay unchanged for as long as the metadata counts on it, because they are the only evidence of its loss.
 
 use crate::interface::repair::{PeerRequestKind, PeerResponse, ScrubRequest, ScrubState};
 use log::repair::{Action, Ending, Patch, Survey, Wanted};
@@ -22,6 +22,8 @@ pub(super) enum Next {
     Load {
         start_offset: Offset,
     },
+    /// Nothing can repair it, so it is loaded with its damage.
+    ServeIntact,
     Wait(&'static str),
 }
 
@@ -31,6 +33,8 @@ pub(super) struct Situation<'a> {
     pub me: NodeId,
     /// The partition is uploaded.
     pub has_bucket: bool,
+    /// `Next::ServeIntact` is possible, and has not failed yet.
+    pub may_serve: bool,
     /// The replica's records below this offset are known to be committed.
     pub committed_offset: Offset,
     /// A power loss explains that no replica has the records from here on.
@@ -48,7 +52,7 @@ pub(in crate::replicas) enum Origin {
     UnconfirmedStart(Offset),
 }
 
-pub(super) struct Plan {
+pub(in crate::replicas) struct Plan {
     pub origin: Origin,
     since: Instant,
     /// The last one in which the replica may have fetched.
@@ -68,6 +72,8 @@ struct Round {
     asked: Vec<(NodeId, Option<Peer>)>,
     bucket: Bucket,
     has_patched: bool,
+    /// A source has not responded, and may have an intact copy.
+    has_missed_source: bool,
     sent: Option<Request>,
     patch: Option<Patch>,
     /// The earliest records that any source has within the current hole.
@@ -153,12 +159,17 @@ impl Plan {
         self.survey.as_ref().is_none_or(|survey| survey.damage().any(overlaps))
     }
 
-    pub fn next(&mut self, situation: &Situation, now: Instant) -> Next {
+    pub(super) fn next(&mut self, situation: &Situation, now: Instant) -> Next {
         let Situation { image, state, me, has_bucket, committed_offset, .. } = *situation;
         if let Origin::UnconfirmedStart(start) = self.origin
             && let Some(next) = self.round.confirm_start(start, situation)
         {
             return next;
+        }
+        let has_peers = image.compares_logs(state);
+        let may_serve = situation.may_serve && self.attempts < ATTEMPTS_MAX && state.directory(me) != Some(GIVEN_UP);
+        if may_serve && !has_peers && !has_bucket {
+            return Next::ServeIntact;
         }
         let is_trusted = state.counts_on(me) || self.needs_new_epoch(state);
         let Some(survey) = &mut self.survey else { return Next::Run(Action::Survey) };
@@ -185,7 +196,6 @@ impl Plan {
         if is_usable && !survey.has_findings() && !survey.is_foreign() {
             return finish(survey, Ending::Repaired);
         }
-        let has_peers = image.compares_logs(state);
         if !has_peers && !has_bucket {
             return Next::Wait("it has no other replica on a Vltava broker");
         }
@@ -210,6 +220,9 @@ impl Plan {
         };
         if is_whole && !survey.is_foreign() && may_end {
             return finish(survey, Ending::Repaired);
+        }
+        if may_serve && !self.round.has_missed_source && (!has_peers || state.leader.is_none()) {
+            return Next::ServeIntact;
         }
         if !has_peers {
             return Next::Wait("it has no other replica on a Vltava broker, and the bucket cannot repair it");
@@ -273,6 +286,7 @@ impl Plan {
             let remainders = round.remainder.take().into_iter().chain(survey.accept_remainder(wanted, salvaged));
             round.remainder = remainders.min_by_key(Patch::first_offset);
         }
+        round.has_missed_source |= !matches!(response, PeerResponse::Read(_));
         match (sent, response) {
             (Some(Request::Uploaded(wanted)), PeerResponse::Read(salvaged)) if survey.is_covered(&wanted, salvaged) => {
                 round.leader = Leader::Complete

@@ -78,10 +78,21 @@ fn equally_compacted_replicas_restore_each_others_segments() {
     assert_every_key(&mut cluster, &NODES);
 }
 
-/// Two segments are lost, so their sizes are unknown and the replica must be copied again.
+/// Two segments are lost after a crash, so their sizes are unknown and the replica must be copied again.
 fn lose_segments(cluster: &mut Cluster, node: i32) {
-    cluster.stop(node);
+    cluster.kill(node);
     [10, 30].into_iter().for_each(|base| cluster.remove_segment(node, base));
+}
+
+#[test]
+fn several_segments_that_are_lost_after_a_shutdown_are_fetched_alone() {
+    let mut cluster = compact(start());
+    let [follower, _] = cluster.followers();
+    cluster.stop(follower);
+    lose_segments(&mut cluster, follower);
+    cluster.start_all(&[follower]);
+    assert_every_key(&mut cluster, &NODES);
+    assert!(!was_copied(&cluster));
 }
 
 #[test]

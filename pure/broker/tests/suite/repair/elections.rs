@@ -526,13 +526,13 @@ fn lose_power_after_write_back(cluster: &mut Cluster, damage: impl FnOnce(&Clust
 
 #[test]
 fn a_flipped_leader_epoch_after_a_power_loss_neither_wins_nor_blocks_an_election() {
-    // To the next epoch or far beyond. Nothing shows it in the last batch (F20).
-    for bit in [1, 64] {
+    // To the next epoch or far beyond. In the last batch, only the partition's epoch shows it (F20).
+    for (offset, bit) in [(26, 1), (26, 64), (27, 64)] {
         let mut cluster = Cluster::start(true, &[]);
         cluster.write(4);
         lose_power_after_write_back(&mut cluster, |cluster| {
             cut(cluster, 1, 28);
-            let (path, position) = cluster.locate(1, 26);
+            let (path, position) = cluster.locate(1, offset);
             cluster.disk(1).rot(&path, position + 15, bit);
         });
         cluster.assert_whole();
@@ -580,8 +580,9 @@ fn a_replica_whose_last_leader_epoch_is_ahead_of_the_metadata_says_so() {
     let mut cluster = Cluster::start(true, &[]);
     cluster.write(4);
     lose_power_after_write_back(&mut cluster, |cluster| {
-        let (path, position) = cluster.locate(1, 28);
-        cluster.disk(1).rot(&path, position + 15, 64);
+        for (path, position) in [27, 28].map(|offset| cluster.locate(1, offset)) {
+            cluster.disk(1).rot(&path, position + 15, 64);
+        }
     });
     let issue = cluster.issue(1, "offline_replicas");
     assert!(issue.contains("later leader epoch than the metadata") && issue.ends_with("t-0"), "{issue}");

@@ -10,6 +10,7 @@ mod foreign_files;
 mod matrix;
 mod metadata_log;
 mod older_copies;
+mod only_replica;
 mod scrubbing;
 mod stale_replicas;
 mod start_offsets;

@@ -1,9 +1,7 @@
 //! Damage that no start notices is found by scrubs, followers and reads, and is repaired while the broker runs.
 
 use super::cluster::{Cluster, NODES, VALUE_BYTES};
-use crate::brokers::Brokers;
-use crate::directories::{create, fetch, fetch_from, partitions, produce, produce_record};
-use crate::missing_replicas::elect_unclean;
+use crate::directories::{fetch, fetch_from, partitions, produce_record};
 use crate::share_partitions::queue::message;
 use crate::storage::reassign;
 use log::{Disk, DiskFile, Open};
@@ -189,37 +187,6 @@ fn an_unclean_election_keeps_what_another_replica_has_within_the_winners_damage(
     let offsets = Vec::from_iter(record::Batches::new(&cluster.log(1)).flatten().map(|(it, _)| it.base_offset.0));
     assert_eq!(offsets, Vec::from_iter((0..25).filter(|offset| *offset != 10)));
     assert!(NODES.into_iter().all(|node| cluster.log(node) == cluster.log(1)), "{:#?}", cluster.lines);
-}
-
-#[test]
-fn an_only_replica_stops_until_its_damaged_batch_is_given_up() {
-    let mut brokers = Brokers::start(1, 1, 1, &[("vltava.log.scrub.interval.ms", "1000")]);
-    create(&mut brokers, "t", 1, 1);
-    ["a", "b", "c"].into_iter().for_each(|value| assert_eq!(produce(&mut brokers, 1, "t", 0, value), ErrorCode::NONE));
-    let (path, bytes) = brokers.disks[0][0]
-        .files()
-        .into_iter()
-        .find(|(path, _)| path.starts_with("t-0/") && path.ends_with(".log"))
-        .expect("a segment");
-    brokers.disks[0][0].rot(&path, bytes.len() as u64 / 2, 1);
-    for _ in 0..2 {
-        brokers.sleep_ms(10_000);
-        assert_eq!(fetch_from(&mut brokers, 1, "t", 0, 0), Err(ErrorCode::KAFKA_STORAGE_ERROR));
-        brokers.restart(1, &[0]);
-    }
-    brokers.sleep_ms(10_000);
-    elect_unclean(&mut brokers);
-    for _ in 0..2 {
-        assert_eq!(
-            fetch_from(&mut brokers, 1, "t", 0, 0),
-            Ok(vec!["a".to_owned(), "c".to_owned()]),
-            "{:#?}",
-            brokers.lines
-        );
-        assert_eq!(brokers.health_issues(1), []);
-        brokers.restart(1, &[0]);
-        brokers.sleep_ms(10_000);
-    }
 }
 
 #[test]

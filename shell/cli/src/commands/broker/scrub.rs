@@ -22,7 +22,7 @@ const REPAIR_WAIT: Duration = Duration::from_secs(10);
 #[derive(Debug, Args)]
 #[command(
     after_help = "Brokers also do this in the background. This command reads at full speed, and lists the replicas that \
-were not intact. It fails if one is still offline or could not be read.
+were not intact. It fails if one is still damaged or offline, or could not be read.
 
 Examples:
   vltava broker scrub
@@ -108,6 +108,9 @@ impl Results {
                     }
                     Some(("offline", why.clone()))
                 }
+                Err(refused) if refused.code == ErrorCode::CORRUPT_MESSAGE => {
+                    Some(("damaged", refused.message.unwrap_or_default()))
+                }
                 Err(refused) => Some(("unread", refused.to_string())),
             };
             self.pending.remove(&replica);
@@ -124,9 +127,10 @@ impl Results {
         session.show(&table, &format!("found no damage in {}", count(total, "replica")))?;
         match self.findings.values().filter(|(state, _)| *state != "repaired").count() {
             0 => Ok(()),
-            failed => {
-                Err(CliError::failed(format!("{} offline or unread; see `vltava doctor`", count(failed, "replica"))))
-            }
+            failed => Err(CliError::failed(format!(
+                "{} offline, damaged or unread; see `vltava doctor`",
+                count(failed, "replica")
+            ))),
         }
     }
 }

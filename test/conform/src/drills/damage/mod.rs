@@ -12,6 +12,7 @@ use super::disks::VERIFY;
 use super::{Drill, Outcome, ensure, zookeeper};
 
 const REPAIR: (&str, &str) = ("disks.md", "Repair a damaged replica");
+const ONLY: (&str, &str) = ("disks.md", "Recover an only replica");
 const RECOVER: (&str, &str) = ("disks.md", "Recover a partition without a leader");
 
 pub const DRILLS: &[Drill] = &[
@@ -37,6 +38,12 @@ pub const DRILLS: &[Drill] = &[
         covers: &[],
         is_quick: false,
         run: |it| on_three(it, repairs::internal_logs),
+    },
+    Drill {
+        name: "damage-only-replica",
+        covers: &[ONLY],
+        is_quick: true,
+        run: |it| on_three(it, repairs::only_replica),
     },
     Drill { name: "damage-wrong-clock", covers: &[], is_quick: true, run: expiry::wrong_clock },
     Drill { name: "damage-stale-follower", covers: &[], is_quick: false, run: expiry::stale_follower },

@@ -75,6 +75,38 @@ pub fn all_copies(cluster: &mut Cluster) -> Outcome {
     cluster.wait_output("vltava broker scrub ponds", "found no damage")
 }
 
+/// An only replica loses its first segment, which is restored. Then a bit flips, and the operator gives that batch up.
+pub fn only_replica(cluster: &mut Cluster) -> Outcome {
+    cluster.admin("vltava topic create ponds --replica-assignment 3 --config segment.bytes=1048576")?;
+    cluster.admin(&format!("seq -f %01000g {} | vltava produce ponds -X batch.size=16384", RECORDS - 1))?;
+    cluster.run("mkdir backup && mv data/3/ponds-0/00000000000000000000.* backup")?;
+    let scrub = cluster.documented("broker scrub")?;
+    cluster.refuse(&scrub, "is damaged at offsets 0 to")?;
+    cluster.admin(&format!("printf '%01000d\\n' {RECORDS} | vltava produce ponds"))?;
+    cluster.stop(&[3])?;
+    cluster.refuse(
+        "echo log.dirs=data/3 >back.properties && vltava takeover --back back.properties",
+        "elect-leaders ponds:0 --unclean",
+    )?;
+    cluster.step("cp backup")?;
+    cluster.start(3)?;
+    check_numbers(cluster, "ponds", &format!("seq -f %01000g {RECORDS}"))?;
+
+    let batch = Batch::containing(cluster, 3, "ponds", 400)?;
+    batch.flip_bit(Field::Records)?;
+    let ((first, last), give_up) = (batch.offsets.into_inner(), cluster.documented("--unclean$")?);
+    cluster.refuse(&scrub, &give_up)?;
+    cluster.refuse("vltava consume ponds --from-beginning --exit-at-end >/dev/null", &first.to_string())?;
+    cluster.wait_output(&cluster.documented("--dry-run")?, &format!("loses offsets {first} to {last}\n"))?;
+    cluster.run(&give_up)?;
+    cluster.wait_healthy()?;
+    check_numbers(cluster, "ponds", &format!("seq -f %01000g {RECORDS} | sed {},{}d", first + 1, last + 1))?;
+    cluster.wait_output(&scrub, "found no damage")?;
+    // The final checks stop a node, and expect every topic to stay available.
+    cluster.admin("vltava topic delete ponds")?;
+    cluster.accept_changes(&["ponds"])
+}
+
 /// Each node in turn has flipped bits in the metadata log and in the coordinators' logs.
 pub fn internal_logs(cluster: &mut Cluster) -> Outcome {
     for id in [3, 2, 1] {

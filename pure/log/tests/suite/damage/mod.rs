@@ -4,11 +4,13 @@
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod segment_list;
+
 use expect_test::expect;
 use log::repair::{Progress, ScrubCursor};
 use log::{
     Cleanup, Config, Disk, DiskFile, Error, ErrorKind, Evidence, Fault, Identity, Log, MemoryDisk, Operation, Origin,
-    Range, Reason, Recovery, Resume, Span, Summary, Trust,
+    Range, Reason, Recovery, Resume, SegmentList, Span, Summary, Trust,
 };
 use record::{Batches, Builder, EndTransaction, Rules, Template};
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,8 +31,9 @@ fn config() -> Config {
 }
 
 /// What the log directory's state file holds.
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 struct Checkpoint {
+    list: SegmentList,
     recovery_point: Offset,
     start_offset: Offset,
     cleaned_to: Offset,
@@ -41,11 +44,18 @@ impl Checkpoint {
     fn of(log: &Log<MemoryDisk>, is_final: bool) -> Checkpoint {
         let summary = Some(Summary::decode(&log.summary().encode()).unwrap());
         Checkpoint {
+            list: SegmentList::decode(&log.segment_list().encode()).unwrap(),
             recovery_point: log.synced_offset(),
             start_offset: log.start_offset(),
             cleaned_to: log.cleaned_synced(),
             evidence: Evidence { summary, is_final, is_only_replica: true, ..Evidence::default() },
         }
+    }
+
+    fn recovery(&self, disk: &MemoryDisk, config: Config, trust: Trust) -> Recovery<MemoryDisk> {
+        let Checkpoint { recovery_point, start_offset, cleaned_to, .. } = *self;
+        let (disk, config) = (disk.clone(), Arc::new(config));
+        Recovery { disk, identity: identity(), config, now: NOW, trust, recovery_point, start_offset, cleaned_to }
     }
 
     fn recover(
@@ -54,11 +64,7 @@ impl Checkpoint {
         config: Config,
         trust: Trust,
     ) -> Result<(Log<MemoryDisk>, log::Report), Error> {
-        let Checkpoint { recovery_point, start_offset, cleaned_to, evidence } = *self;
-        let (disk, config) = (disk.clone(), Arc::new(config));
-        let recovery =
-            Recovery { disk, identity: identity(), config, now: NOW, trust, recovery_point, start_offset, cleaned_to };
-        let (mut log, report) = recovery.run_with(evidence)?;
+        let (mut log, report) = self.recovery(disk, config, trust).run_listed(self.evidence, &self.list, None)?;
         log.set_high_watermark(log.end_offset());
         Ok((log, report))
     }
@@ -298,21 +304,11 @@ impl View {
         let (start, end) = (log.start_offset(), log.end_offset());
         let mut view = View { offsets: (start, log.first_unstable_offset(), end), ..View::default() };
         for from in (start.0..end.0).map(Offset) {
-            let Some(piece) = log.read(&Range { from, upper: end, max_bytes: 250, min_one_batch: true })? else {
-                continue;
-            };
-            let mut batch = vec![0; piece.first_length.min(piece.length) as usize];
-            piece.file.read_at(piece.position, &mut batch).unwrap();
-            let aborted = log.aborted_in(from, &piece)?;
-            let is_aborted = record::Header::parse(&batch).is_ok_and(|header| {
-                let covers =
-                    |(id, first): &(ProducerId, Offset)| *id == header.producer_id && *first <= header.base_offset;
-                !header.attributes.is_control() && aborted.iter().any(covers)
-            });
-            view.fetches.push((batch, is_aborted));
+            let Some(fetched) = fetch(log, from)? else { continue };
+            view.fetches.push(fetched);
             view.epochs.push(log.epoch_at(from));
         }
-        let times = (1000..2300).step_by(20).map(Timestamp);
+        let times = times();
         view.by_time = times.clone().map(|time| log.offset_for_timestamp(time)).collect::<Result<_, _>>()?;
         view.by_time.push(log.max_timestamp()?);
         view.sequences = log.producers().map(|(id, producer)| (id, producer.last_sequence())).collect();
@@ -323,6 +319,25 @@ impl View {
         }
         Ok(view)
     }
+}
+
+fn times() -> impl Iterator<Item = Timestamp> + Clone {
+    (1000..2300).step_by(20).map(Timestamp)
+}
+
+/// An entry of `View::fetches`.
+fn fetch(log: &mut Log<MemoryDisk>, from: Offset) -> Result<Option<(Vec<u8>, bool)>, Error> {
+    let Some(piece) = log.read(&Range { from, upper: log.end_offset(), max_bytes: 250, min_one_batch: true })? else {
+        return Ok(None);
+    };
+    let mut batch = vec![0; piece.first_length.min(piece.length) as usize];
+    piece.file.read_at(piece.position, &mut batch).unwrap();
+    let aborted = log.aborted_in(from, &piece)?;
+    let is_aborted = record::Header::parse(&batch).is_ok_and(|header| {
+        let covers = |(id, first): &(ProducerId, Offset)| *id == header.producer_id && *first <= header.base_offset;
+        !header.attributes.is_control() && aborted.iter().any(covers)
+    });
+    Ok(Some((batch, is_aborted)))
 }
 
 /// The kinds of damage of which at least one instance goes unnoticed.
@@ -519,7 +534,7 @@ fn a_clean_restart_reads_only_the_end_of_the_log() {
         let disk = disk_with(&subject.files);
         let before = disk.counts();
         let (_, report) =
-            Checkpoint { evidence, ..subject.checkpoint }.recover(&disk, config(), Trust::Stopped).unwrap();
+            Checkpoint { evidence, ..subject.checkpoint.clone() }.recover(&disk, config(), Trust::Stopped).unwrap();
         assert_eq!((report.notes, files(&disk)), (Vec::new(), subject.files.clone()));
         (report.scanned_bytes, disk.counts().reads - before.reads)
     };
@@ -612,10 +627,12 @@ fn an_outdated_summary_raises_no_false_alarm() {
         if trust == Trust::PowerLost {
             disk.lose_power();
         }
-        let without = Checkpoint { evidence: Evidence::default(), ..checkpoint };
+        let without = Checkpoint { evidence: Evidence::default(), ..checkpoint.clone() };
         let view = |checkpoint: Checkpoint| {
             let recovered = checkpoint.recover(&disk_with(&files(&disk)), config(), trust);
-            View::of(&mut recovered.unwrap_or_else(|error| panic!("seed {seed}: {error}")).0).unwrap()
+            let (mut log, _) = recovered.unwrap_or_else(|error| panic!("seed {seed}: {error}"));
+            assert_eq!(scrub_error(&log), None, "seed {seed}");
+            View::of(&mut log).unwrap()
         };
         assert_eq!(view(checkpoint), view(without), "seed {seed}");
     }

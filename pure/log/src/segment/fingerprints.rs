@@ -2,12 +2,13 @@
 //!
 //! Nothing else does: `partition.metadata` names only the topic, and a segment names neither topic nor partition.
 
-use crate::recovery::summary::add_to_digest;
 use crate::segment::scan::Found;
-use crate::segment::{Segment, log_path};
-use crate::{Disk, DiskFile, Error, Log, Summary};
+use crate::segment::{PartitionDir, Segment, log_path};
+use crate::{Disk, DiskFile, Error, Log};
 use record::{HEADER_BYTES, Header};
 use types::Offset;
+
+pub(crate) const FOREIGN: &str = "the file has the records of another log";
 
 /// How many transaction markers at the start of a segment are skipped to reach a data batch.
 const LEADING_MARKERS_MAX: i64 = 64;
@@ -39,10 +40,10 @@ impl Fingerprint {
 /// A marker alone does not identify a log, because a transaction writes the same one to each of its partitions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Head {
-    base: Offset,
-    first: Fingerprint,
-    markers_end: Offset,
-    after_markers: Fingerprint,
+    pub base: Offset,
+    pub first: Fingerprint,
+    pub markers_end: Offset,
+    pub after_markers: Fingerprint,
 }
 
 impl Head {
@@ -102,127 +103,38 @@ impl Head {
         }
     }
 
+    /// The known fingerprints with their offsets. A truncation may have replaced the batches from `end` on.
+    pub(crate) fn below(self, end: Offset) -> impl Iterator<Item = (Offset, Fingerprint)> {
+        let all = [(self.base, self.first), (self.markers_end, self.after_markers)];
+        all.into_iter().filter(move |(offset, fingerprint)| *offset < end && fingerprint.is_known())
+    }
+
     /// Whether the two cannot be of the same segment.
     pub(crate) fn contradicts(&self, other: &Head) -> bool {
         [self.first.matches(other.first), self.after_markers.matches(other.after_markers)].contains(&Some(false))
     }
 }
 
-/// Those of a summary's segments.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Fingerprints {
-    pub first: Fingerprint,
-    pub active: Fingerprint,
-    pub sealed: Combined,
-    pub after_markers: AfterMarkers,
-}
-
-/// The fingerprints of the batches that follow leading markers.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct AfterMarkers {
-    pub active: (Offset, Fingerprint),
-    pub sealed: Combined,
-}
-
-impl Fingerprints {
-    pub(crate) fn of<F>(sealed: &[Segment<F>], active: &Segment<F>) -> Fingerprints {
-        let head = active.head();
-        let after_markers = Some((head.markers_end, head.after_markers)).filter(|(_, it)| it.is_known());
-        Fingerprints {
-            first: sealed.first().unwrap_or(active).head().first,
-            active: head.first,
-            sealed: Combined::of(sealed, |head| head.first),
-            after_markers: AfterMarkers {
-                active: after_markers.unwrap_or_default(),
-                sealed: Combined::of(sealed, |head| head.after_markers),
-            },
-        }
-    }
-}
-
-/// One fingerprint of each of several segments.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Combined {
-    /// A digest of the base offsets of the segments for which it is known.
-    pub bases: u32,
-    pub xor: Fingerprint,
-}
-
-impl Combined {
-    fn of<F>(segments: &[Segment<F>], fingerprint: fn(&Head) -> Fingerprint) -> Combined {
-        let known = segments.iter().map(Segment::head).filter(|head| fingerprint(head).is_known());
-        known.fold(Combined::default(), |all, head| Combined {
-            bases: add_to_digest(all.bases, &[head.base.0]),
-            xor: Fingerprint(all.xor.0 ^ fingerprint(&head).0),
-        })
-    }
-
-    fn contradicts(self, other: Combined) -> bool {
-        self.bases == other.bases && self.xor.matches(other.xor) == Some(false)
-    }
-}
-
-impl Summary {
-    /// The fingerprints that it has for single offsets. A truncation may have replaced the batches from `required_end` on.
-    pub(crate) fn fingerprints_below(
-        &self,
-        required_end: Offset,
-    ) -> impl Iterator<Item = (Offset, Fingerprint)> + use<> {
-        let Fingerprints { first, active, after_markers, .. } = self.fingerprints;
-        let all = [(self.first, first), (self.active, active), after_markers.active];
-        all.into_iter().filter(move |(offset, fingerprint)| *offset < required_end && fingerprint.is_known())
-    }
-}
-
-impl<D: Disk> Log<D> {
-    /// The base offset of the first segment that may belong to another log than the summary's, if any does.
-    pub(crate) fn find_foreign_segment(&mut self, summary: &Summary, required_end: Offset) -> Option<Offset> {
-        let first = self.segments.first()?.base;
-        for (offset, expected) in summary.fingerprints_below(required_end).filter(|(offset, _)| *offset >= first) {
-            let (dir, at) = (Self::partition_dir(&self.disk, &self.identity), self.segment_of(offset));
-            let segment = &mut self.segments[at];
-            let found = match segment.base == offset {
-                true => Some(segment.head().first),
-                // The other checks report an unreadable file.
-                false => segment.find(dir, offset).ok().flatten().map(|found| Fingerprint::at(offset, &found.header)),
-            };
-            if found.and_then(|found| found.matches(expected)) == Some(false) {
-                return Some(segment.base);
+impl<F: DiskFile> Segment<F> {
+    /// Unknown if the file is unreadable, which the other checks report.
+    pub(crate) fn fingerprint_at<D: Disk<File = F>>(
+        &mut self,
+        dir: PartitionDir<'_, D>,
+        offset: Offset,
+    ) -> Fingerprint {
+        match self.head() {
+            head if offset == head.base => head.first,
+            head if offset == head.markers_end => head.after_markers,
+            _ => {
+                let found = self.find(dir, offset).ok().flatten();
+                self.file = None;
+                found.map(|found| Fingerprint::at(offset, &found.header)).unwrap_or_default()
             }
         }
-        let (sealed, expected) = (&self.segments[self.sealed_in(summary)], summary.fingerprints);
-        let differs = Combined::of(sealed, |head| head.first).contradicts(expected.sealed)
-            || Combined::of(sealed, |head| head.after_markers).contradicts(expected.after_markers.sealed);
-        (summary.active <= required_end && differs).then_some(first)
-    }
-
-    /// The sealed segments that have lost their fingerprints since the summary, which keeps `find_foreign_segment` from
-    /// comparing the others.
-    pub(crate) fn lost_fingerprints(&self, summary: &Summary, required_end: Offset) -> Vec<usize> {
-        let sealed = self.sealed_in(summary).filter(|at| self.segments[*at].bytes > 0);
-        let bases = sealed.clone().fold(0, |bases, at| add_to_digest(bases, &[self.segments[at].base.0]));
-        let had_all = summary.active <= required_end && bases == summary.fingerprints.sealed.bases;
-        sealed.filter(|at| had_all && !self.segments[*at].head().first.is_known()).collect()
-    }
-}
-
-/// The fingerprints of a log's segments by their base offsets, for a job that reads its files.
-#[derive(Clone, Debug, Default)]
-pub struct SegmentFingerprints(Vec<Head>);
-
-impl SegmentFingerprints {
-    /// Whether a segment does not begin with the batches that it was written with.
-    pub(crate) fn contradict(&self, found: &Head) -> bool {
-        self.0.binary_search_by_key(&found.base, |head| head.base).is_ok_and(|at| self.0[at].contradicts(found))
     }
 }
 
 impl<D: Disk> Log<D> {
-    #[must_use]
-    pub fn segment_fingerprints(&self) -> SegmentFingerprints {
-        SegmentFingerprints(self.segments.iter().map(Segment::head).collect())
-    }
-
     /// Verifies a segment before any of its records is copied, because the copy would have a fingerprint of its own.
     pub(crate) fn check_fingerprint(&mut self, at: usize) -> Result<(), Error> {
         let (known, length) = (self.segments[at].head(), self.segments[at].bytes);

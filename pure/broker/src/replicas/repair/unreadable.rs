@@ -1,0 +1,96 @@
+//! Only replicas that serve their intact records, while their damaged offsets are unreadable. That ends when retention or
+//! DeleteRecords passes those offsets, the files are restored, or the operator gives them up.
+
+use super::Origin;
+use crate::context::Context;
+use crate::interface::Level;
+use crate::interface::metrics::HealthIssue;
+use crate::replicas::Replicas;
+use crate::replicas::lifecycle::can_repair;
+use crate::replicas::placement::is_only_replica;
+use log::Log;
+use metadata::{GIVEN_UP, names};
+use std::ops::Range;
+use types::{Offset, TopicPartition};
+
+/// The most ranges in a message.
+const NAMED_MAX: usize = 3;
+
+/// A follower could not copy past the damage, and a coordinator would load a wrong state.
+pub(in crate::replicas) fn may_serve_damaged(context: &Context, partition: TopicPartition) -> bool {
+    let is_internal = context.image.topic(partition.topic).is_none_or(|topic| names::is_internal(&topic.name));
+    !is_internal && is_only_replica(context, partition) && can_repair(context)
+}
+
+impl Replicas {
+    pub(in crate::replicas) fn unreadable_offsets(&self, partition: TopicPartition) -> Vec<Range<Offset>> {
+        let log = self.repairs.unreadable.get(&partition).and_then(|_| self.table.peek(partition)?.log());
+        log.map(Log::damaged_offsets).unwrap_or_default()
+    }
+
+    /// For a replica that has just been loaded. Returns whether it has found more damage.
+    pub(in crate::replicas) fn note_unreadable(&mut self, context: &mut Context, partition: TopicPartition) -> bool {
+        let damaged = self.table.peek(partition).and_then(|it| it.log()).map(Log::damaged_offsets).unwrap_or_default();
+        let count = damaged.iter().map(|offsets| offsets.end.minus(offsets.start)).sum();
+        let before = self.repairs.unreadable.remove(&partition);
+        self.repairs.unreadable.extend((count > 0).then_some((partition, count)));
+        let Some(text) = self.describe_unreadable(context, partition) else { return false };
+        context.log_about(context.about(partition), Level::Error, text);
+        self.checkpoint_soon(context);
+        before != Some(count)
+    }
+
+    /// Closes the log for a repair once the operator has given its damage up, or another replica has the records.
+    pub(in crate::replicas) fn review_unreadable(&mut self, context: &mut Context, partition: TopicPartition) {
+        if self.unreadable_offsets(partition).is_empty() {
+            return;
+        }
+        self.reports.consider(partition);
+        let directory = context.image.partition(partition).and_then(|state| state.directory(context.node.id));
+        if (directory == Some(GIVEN_UP) || !is_only_replica(context, partition))
+            && let Some(replica) = self.table.replica(partition)
+        {
+            replica.go_offline("its damaged records are being replaced or given up".to_owned());
+            self.close_for_repair(context, partition, Origin::Online);
+        }
+    }
+
+    pub(in crate::replicas) fn describe_unreadable(
+        &self,
+        context: &Context,
+        partition: TopicPartition,
+    ) -> Option<String> {
+        let damaged = Some(self.unreadable_offsets(partition)).filter(|damaged| !damaged.is_empty())?;
+        let (what, remedy) = (describe(context, partition, &damaged), remedy(context, partition));
+        Some(format!(
+            "{what}, and has no other copy. Reads of those offsets fail; other reads and writes continue. {remedy}"
+        ))
+    }
+
+    pub(in crate::replicas) fn unreadable_issue(&self, context: &Context) -> Option<HealthIssue> {
+        let mut all = self.repairs.unreadable.keys().copied().filter(|it| !self.unreadable_offsets(*it).is_empty());
+        let text = self.describe_unreadable(context, all.next()?)?;
+        Some(issue(context, &text, &Vec::from_iter(all)))
+    }
+}
+
+pub(super) fn describe(context: &Context, partition: TopicPartition, damage: &[Range<Offset>]) -> String {
+    let named = Vec::from_iter(damage.iter().take(NAMED_MAX).map(|it| format!("{} to {}", it.start, it.end.plus(-1))));
+    let offsets = if damage.is_empty() { String::new() } else { format!(" at offsets {}", named.join(", ")) };
+    let more = if damage.len() > NAMED_MAX { " and others" } else { "" };
+    format!("{} is damaged{offsets}{more}", context.title(partition))
+}
+
+pub(super) fn remedy(context: &Context, partition: TopicPartition) -> String {
+    let topic = context.image.topic(partition.topic).map_or("", |topic| &topic.name);
+    format!(
+        "Restore its files as in \"Recover an only replica\" in docs/disks.md, or give up the damaged records with \
+         `vltava cluster elect-leaders {topic}:{} --unclean`.",
+        partition.partition
+    )
+}
+
+pub(super) fn issue(context: &Context, text: &str, others: &[TopicPartition]) -> HealthIssue {
+    let others = if others.is_empty() { String::new() } else { format!(" Also damaged: {}.", context.titles(others)) };
+    HealthIssue::note("damaged_replicas", format!("{text}{others}"))
+}

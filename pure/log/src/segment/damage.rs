@@ -1,0 +1,70 @@
+//! The damaged ranges of a log that serves its other records. The files keep the damaged bytes, so that they can still be
+//! restored. Scans step over them, and a read that reaches one fails.
+
+use super::Segment;
+use super::list::Listed;
+use super::scan::Scan;
+use crate::{Disk, DiskFile, Error, Log};
+use std::ops::Range;
+use types::{ErrorCode, Offset};
+
+#[derive(Debug)]
+pub(crate) struct Damage {
+    /// Ascending, and not empty.
+    pub ranges: Vec<DamagedRange>,
+    /// What the segment should hold.
+    pub intact: Listed,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct DamagedRange {
+    /// Empty if the file ends early or is missing.
+    pub bytes: Range<u32>,
+    pub offsets: Range<Offset>,
+}
+
+impl<F: DiskFile> Segment<F> {
+    pub(crate) fn damaged(&self) -> &[DamagedRange] {
+        self.damage.as_ref().map_or(&[], |damage| &damage.ranges)
+    }
+
+    /// The intact batches from `position` on.
+    pub(crate) fn scan<'a>(&'a self, file: &'a F, position: u32) -> Scan<'a, F> {
+        Scan::new(file, position, self.bytes).skipping(self.damaged())
+    }
+
+    /// Where the run of intact batches at `position` ends.
+    pub(crate) fn intact_end(&self, position: u32) -> u32 {
+        self.damaged().iter().map(|range| range.bytes.start).find(|start| *start >= position).unwrap_or(self.bytes)
+    }
+}
+
+impl<D: Disk> Log<D> {
+    /// The retained offsets that cannot be read, in ascending order. Adjacent ranges are merged. In a compacted log the
+    /// deleted ones count too while their segment exists, because they keep it from being compacted.
+    #[must_use]
+    pub fn damaged_offsets(&self) -> Vec<Range<Offset>> {
+        let start = if self.config.cleanup.compact { Offset::ZERO } else { self.start };
+        let all = Vec::from_iter(self.damaged_within(start..self.end));
+        all.chunk_by(|it, next| it.end == next.start).map(|run| run[0].start..run[run.len() - 1].end).collect()
+    }
+
+    pub(crate) fn has_damaged_segment(&self) -> bool {
+        self.segments.iter().any(|segment| segment.damage.is_some())
+    }
+
+    pub(crate) fn damaged_within(&self, offsets: Range<Offset>) -> impl Iterator<Item = Range<Offset>> {
+        let Range { start, end } = offsets;
+        let segments = self.segments[self.segment_of(start)..].iter().take_while(move |segment| segment.base < end);
+        let ranges =
+            segments.flat_map(Segment::damaged).map(move |it| it.offsets.start.max(start)..it.offsets.end.min(end));
+        ranges.filter(|offsets| !offsets.is_empty())
+    }
+
+    /// Fails the request, but not the log, if any of these offsets is damaged.
+    pub(crate) fn check_readable(&self, offsets: Range<Offset>) -> Result<(), Error> {
+        let Some(Range { start, end }) = self.damaged_within(offsets).next() else { return Ok(()) };
+        let message = format!("offsets {start} to {} of {} are damaged", end.plus(-1), self.describe_segment(start));
+        Err(Error::refused(ErrorCode::CORRUPT_MESSAGE, message))
+    }
+}

@@ -1,0 +1,265 @@
+//! The segment list: what each segment of a log holds. The log's owner stores it beside the [`Summary`](crate::Summary), outside
+//! the partition directory, so that whatever replaces the segments does not replace their description too.
+
+use super::Segment;
+use super::fingerprints::{Fingerprint, Head};
+use crate::recovery::summary::add_to_digest;
+use crate::{Disk, Error, Log};
+use record::Header;
+use std::fmt::Write;
+use types::{Offset, Timestamp};
+
+const VERSION: &str = "1";
+
+/// A digest of the batch headers in the first `bytes` of a segment. It covers the records through their CRCs, and also the base
+/// offsets, lengths and leader epochs, which the CRCs omit. Appends extend it, and a scrub completes one that has fallen behind.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Digest {
+    pub bytes: u32,
+    /// Its lowest bit says that compaction has rewritten one of the batches.
+    value: u32,
+}
+
+impl Digest {
+    /// No effect unless the batch follows those that it covers.
+    pub(crate) fn extend(&mut self, position: u32, header: &Header) {
+        if position == self.bytes {
+            self.bytes += u32::try_from(header.size_bytes()).expect("a batch fits a segment");
+            let place = header.base_offset.0 ^ i64::from(self.bytes) << 32;
+            let content = i64::from(header.leader_epoch.0) << 32 | i64::from(header.crc);
+            let sum = self.value.wrapping_add(add_to_digest(0, &[place, content]) << 1);
+            self.value = sum | u32::from(crate::fingerprint(header).is_none());
+        }
+    }
+
+    /// As `extend`. Fails at the batch with which it should have become `expected`.
+    pub(crate) fn extend_to(&mut self, expected: Digest, position: u32, header: &Header) -> Result<(), String> {
+        self.extend(position, header);
+        // A crash can lose the checkpoint after a segment's first compaction, which may have kept its size.
+        let is_comparable = self.value & 1 <= expected.value & 1;
+        match is_comparable && position < expected.bytes && self.bytes >= expected.bytes && *self != expected {
+            true => Err("its batches are not those that were written".to_owned()),
+            false => Ok(()),
+        }
+    }
+}
+
+/// One entry of a [`SegmentList`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Listed {
+    pub base: Offset,
+    /// The base offset of the next segment, or the log end offset.
+    pub end: Offset,
+    /// `None` if the segment was never seen intact, like `aborted_digest`.
+    pub bytes: Option<u32>,
+    pub digest: Digest,
+    pub head: Head,
+    pub max_timestamp: Timestamp,
+    pub aborted_digest: Option<u32>,
+    /// Damage was found in it. The other fields still describe the intact segment.
+    pub is_suspect: bool,
+    /// The log was serving, and reads of some of its retained offsets failed.
+    pub is_unreadable: bool,
+}
+
+impl Listed {
+    pub(crate) fn unknown(base: Offset, end: Offset) -> Listed {
+        let (digest, head, max_timestamp) = (Digest::default(), Head::empty(base), Timestamp::NONE);
+        Listed {
+            base,
+            end,
+            bytes: None,
+            digest,
+            head,
+            max_timestamp,
+            aborted_digest: None,
+            is_suspect: false,
+            is_unreadable: false,
+        }
+    }
+
+    fn fields(&self) -> [u64; 12] {
+        let optional = |field: Option<u32>| field.map_or(0, |it| u64::from(it) + 1);
+        [
+            self.base.0.cast_unsigned(),
+            self.end.minus(self.base).cast_unsigned(),
+            optional(self.bytes),
+            self.digest.bytes.into(),
+            self.digest.value.into(),
+            self.head.first.0.into(),
+            self.head.markers_end.minus(self.base).cast_unsigned(),
+            self.head.after_markers.0.into(),
+            self.max_timestamp.0.wrapping_add(1).cast_unsigned(),
+            optional(self.aborted_digest),
+            self.is_suspect.into(),
+            self.is_unreadable.into(),
+        ]
+    }
+
+    fn decode(text: &str) -> Option<Listed> {
+        let mut fields = text.split(':');
+        let mut next = || u64::from_str_radix(fields.next()?, 16).ok();
+        let base = Offset(next()?.try_into().ok()?);
+        let relative = |field: u64| base.0.checked_add_unsigned(field).map(Offset);
+        let optional = |field: u64| field.checked_sub(1).map(u32::try_from).transpose().ok();
+        let listed = Listed {
+            base,
+            end: relative(next()?)?,
+            bytes: optional(next()?)?,
+            digest: Digest { bytes: next()?.try_into().ok()?, value: next()?.try_into().ok()? },
+            head: Head {
+                base,
+                first: Fingerprint(next()?.try_into().ok()?),
+                markers_end: relative(next()?)?,
+                after_markers: Fingerprint(next()?.try_into().ok()?),
+            },
+            max_timestamp: Timestamp(next()?.cast_signed().wrapping_sub(1)),
+            aborted_digest: optional(next()?)?,
+            is_suspect: next().filter(|flag| *flag < 2)? == 1,
+            is_unreadable: next().filter(|flag| *flag < 2)? == 1,
+        };
+        fields.next().is_none().then_some(listed)
+    }
+}
+
+/// The segments of a log in order, ending with the active one. Empty if they are unknown, or the log was never written.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SegmentList(pub(crate) Vec<Listed>);
+
+impl SegmentList {
+    /// Printable ASCII without spaces.
+    #[must_use]
+    pub fn encode(&self) -> String {
+        let mut text = VERSION.to_owned();
+        for (at, field) in self.0.iter().flat_map(|listed| listed.fields().into_iter().enumerate()) {
+            write!(text, "{}{field:x}", if at == 0 { ',' } else { ':' }).expect("a string accepts every write");
+        }
+        text
+    }
+
+    /// `None` if the text is invalid or of an unknown version.
+    #[must_use]
+    pub fn decode(text: &str) -> Option<SegmentList> {
+        let mut entries = text.split(',');
+        entries.next().filter(|version| *version == VERSION)?;
+        let list: Vec<Listed> = entries.map(Listed::decode).collect::<Option<_>>()?;
+        list.is_sorted_by(|it, next| it.base < it.end && it.end == next.base).then_some(SegmentList(list))
+    }
+
+    /// See [`Log::damaged_offsets`].
+    #[must_use]
+    pub fn has_unreadable_offsets(&self) -> bool {
+        self.0.iter().any(|listed| listed.is_unreadable)
+    }
+
+    pub(crate) fn has_damage(&self) -> bool {
+        self.0.iter().any(|listed| listed.is_suspect)
+    }
+
+    /// A repair has rewritten the damaged segments.
+    #[must_use]
+    pub fn repaired(mut self) -> SegmentList {
+        for listed in self.0.iter_mut().filter(|listed| listed.is_suspect) {
+            (listed.is_suspect, listed.is_unreadable, listed.digest) = (false, false, Digest::default());
+        }
+        self
+    }
+
+    pub(crate) fn get(&self, base: Offset) -> Option<&Listed> {
+        self.floor(base).filter(|listed| listed.base == base)
+    }
+
+    /// The last segment that begins at or below `offset`.
+    pub(crate) fn floor(&self, offset: Offset) -> Option<&Listed> {
+        self.0[..self.0.partition_point(|listed| listed.base <= offset)].last()
+    }
+
+    pub(crate) fn sealed(&self) -> &[Listed] {
+        self.0.split_last().map_or(&[], |(_, sealed)| sealed)
+    }
+
+    /// Whether a segment does not begin with the batches that it was written with.
+    pub(crate) fn contradicts(&self, found: &Head) -> bool {
+        self.get(found.base).is_some_and(|listed| listed.head.contradicts(found))
+    }
+}
+
+impl<D: Disk> Log<D> {
+    /// Reads no file.
+    #[must_use]
+    pub fn segment_list(&self) -> SegmentList {
+        let count = if self.end == Offset::ZERO { 0 } else { self.segments.len() };
+        SegmentList((0..count).map(|at| self.listed(at)).collect())
+    }
+
+    /// As `segment_list`, for a log that has failed. The next recovery inspects the segment that `error` names.
+    #[must_use]
+    pub fn segment_list_after(&self, error: &Error) -> SegmentList {
+        let (mut list, damaged) = (self.segment_list(), error.damaged_segment(&self.identity.folder));
+        list.0.iter_mut().for_each(|listed| listed.is_suspect |= damaged == Some(listed.base));
+        list
+    }
+
+    pub(crate) fn listed(&self, at: usize) -> Listed {
+        let (segment, end) = (&self.segments[at], self.segment_end(at));
+        if let Some(damage) = &segment.damage {
+            let is_unreadable = damage.ranges.iter().any(|range| range.offsets.end > self.start);
+            return Listed { end, is_suspect: true, is_unreadable, ..damage.intact };
+        }
+        let Segment { base, bytes, digest, max_timestamp, aborted_digest, .. } = *segment;
+        let (bytes, head, aborted_digest) = (Some(bytes), segment.head(), Some(aborted_digest));
+        Listed {
+            base,
+            end,
+            bytes,
+            digest,
+            head,
+            max_timestamp,
+            aborted_digest,
+            is_suspect: false,
+            is_unreadable: false,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use types::Rng;
+
+    fn random(rng: &mut Rng) -> SegmentList {
+        let mut end = Offset(rng.below(1 << 60).cast_signed());
+        let entry = |_| {
+            let mut word =
+                || [0, u32::MAX, rng.below(1 << 32).try_into().unwrap()][usize::try_from(rng.below(3)).unwrap()];
+            let base = end;
+            end = base.plus(1 + i64::from(word()));
+            Listed {
+                base,
+                end,
+                bytes: (word() > 0).then(&mut word),
+                digest: Digest { bytes: word(), value: word() },
+                head: Head { base, first: Fingerprint(word()), markers_end: end, after_markers: Fingerprint(word()) },
+                max_timestamp: Timestamp(i64::from(word()) - 1),
+                aborted_digest: (word() > 0).then(&mut word),
+                is_suspect: word() == 0,
+                is_unreadable: word() == 0,
+            }
+        };
+        SegmentList((0..3).map(entry).collect())
+    }
+
+    #[test]
+    fn the_text_round_trips_and_rejects_other_forms() {
+        for seed in 0..300 {
+            let mut list = random(&mut Rng::new(seed));
+            let text = list.encode();
+            assert_eq!(SegmentList::decode(&text).as_ref(), Some(&list));
+            list.0.remove(1);
+            for bad in [&text[..text.len() - 2], &format!("{text}:0"), &format!("2{}", &text[1..]), &list.encode(), ""]
+            {
+                assert_eq!(SegmentList::decode(bad), None, "{bad}");
+            }
+        }
+    }
+}
