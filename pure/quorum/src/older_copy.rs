@@ -10,13 +10,40 @@
 
 use crate::acknowledged::{Acknowledged, decode_entry, encode_entry};
 use crate::interface::Output;
-use crate::message::{Call, Fetch, Response};
+use crate::message::{Call, Fetch, ReplicaKey, Response};
 use crate::quorum::{Purpose, Quorum, Standing};
 use crate::role::Role;
 use bytes::{Buf, Bytes};
 use log::Disk;
 use std::collections::BTreeSet;
-use types::{ErrorCode, NodeId};
+use types::{ErrorCode, NodeId, Offset};
+
+/// A note with this text needs the operator's attention.
+pub const OLDER_COPY: &str = "runs on an older copy of its directory";
+
+#[derive(Debug, PartialEq, Eq)]
+pub struct ProgressReport {
+    is_older_copy: bool,
+    key: ReplicaKey,
+    end: Offset,
+    acknowledged: Acknowledged,
+}
+
+impl ProgressReport {
+    #[must_use]
+    pub fn encode(&self) -> Bytes {
+        let mut bytes = vec![u8::from(self.is_older_copy)];
+        encode_entry(&mut bytes, self.key, self.end);
+        self.acknowledged.encode(&mut bytes);
+        bytes.into()
+    }
+
+    #[must_use]
+    pub fn decode(mut bytes: &[u8]) -> Option<ProgressReport> {
+        let (is_older_copy, (key, end)) = (bytes.try_get_u8().ok()? != 0, decode_entry(&mut bytes)?);
+        Some(ProgressReport { is_older_copy, key, end, acknowledged: Acknowledged::decode(&mut bytes)? })
+    }
+}
 
 #[derive(Default)]
 pub(crate) struct OlderCopies {
@@ -39,17 +66,15 @@ impl<D: Disk> Quorum<D> {
 
     #[must_use]
     pub fn progress_report(&self) -> Bytes {
-        let mut bytes = vec![u8::from(self.older_copies.nodes.contains(&self.config.node))];
-        encode_entry(&mut bytes, self.key(), self.storage.end());
-        self.older_copies.acknowledged.encode(&mut bytes);
-        bytes.into()
+        let (is_older_copy, acknowledged) =
+            (self.older_copies.nodes.contains(&self.config.node), self.older_copies.acknowledged.clone());
+        ProgressReport { is_older_copy, key: self.key(), end: self.storage.end(), acknowledged }.encode()
     }
 
     /// Precedes the `Input::Response` that the report came with. A malformed report is ignored.
-    pub fn note_progress_report(&mut self, token: u64, response: &Response, mut report: &[u8]) {
+    pub fn note_progress_report(&mut self, token: u64, response: &Response, report: &[u8]) {
         let Some(sent) = self.sent.get(&token).copied() else { return };
-        let (Ok(flag), Some((key, end)), Some(theirs)) =
-            (report.try_get_u8(), decode_entry(&mut report), Acknowledged::decode(&mut report))
+        let Some(ProgressReport { is_older_copy, key, end, acknowledged: theirs }) = ProgressReport::decode(report)
         else {
             return;
         };
@@ -64,12 +89,14 @@ impl<D: Disk> Quorum<D> {
             copies.acknowledged.limit_to(end);
             copies.has_leader_report = true;
         } else if matches!(response, Response::Vote(vote) if vote.granted) && sent.node == Some(key.id) {
-            if flag == 0 && end >= copies.acknowledged.of(key) {
+            if !is_older_copy && end >= copies.acknowledged.of(key) {
                 copies.nodes.remove(&key.id);
             } else if copies.nodes.insert(key.id) {
                 self.push(Output::Note(format!(
-                    "voter {} runs on an older copy of its directory, so its vote counts only if all voters are running. If one is \
-                     lost for good, run `vltava cluster recover` on the most recent voter", key.id)));
+                    "voter {} {OLDER_COPY}, so its vote counts only if all voters are running. If one is \
+                     lost for good, run `vltava cluster recover` on the most recent voter",
+                    key.id
+                )));
             }
         }
         self.check_own_progress();
@@ -86,8 +113,9 @@ impl<D: Disk> Quorum<D> {
         {
             self.older_copies.is_unreported = true;
             self.push(Output::Note(format!(
-                "this node runs on an older copy of its directory: its metadata log ends at offset {end}, but it had acknowledged \
-                 offset {acknowledged}. Its vote and its replicas are not trusted until they have caught up"
+                "this node {OLDER_COPY}: its metadata log ends at offset {end}, but it had acknowledged \
+                 offset {acknowledged}. Its vote and its replicas are not trusted until they have caught up. Partitions without another \
+                 replica have lost the records since that copy, and will reuse their offsets"
             )));
         }
     }

@@ -130,7 +130,7 @@ fn hint(code: ErrorCode, has_message: bool) -> String {
         ErrorCode::NOT_ENOUGH_REPLICAS | ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND => {
             "the ISR is smaller than the topic's min.insync.replicas: see `vltava cluster describe`"
         }
-        ErrorCode::KAFKA_STORAGE_ERROR => "the broker has a disk error: check its log",
+        ErrorCode::KAFKA_STORAGE_ERROR => "the broker has a disk error or a damaged replica: check its log",
         ErrorCode::OFFSET_OUT_OF_RANGE => "`vltava topic describe TOPIC` shows the valid offset range",
         code if is_denial(code) => "check the principal's ACLs with `vltava acl why`",
         _ => return String::new(),

@@ -14,6 +14,7 @@ mod legacy_messages;
 mod local_copy;
 mod log_directory;
 mod placeholders;
+mod progress_reports;
 mod properties;
 mod sasl;
 mod schemas;
@@ -63,6 +64,7 @@ impl Tally {
             log_directory::run(&mut Rng::new(case));
             bucket_objects::run(case);
             placeholders::run(&mut Rng::new(case));
+            progress_reports::run(&mut Rng::new(case));
             properties::run(&mut Rng::new(case));
         }
         let mut rng = Rng::new(case);

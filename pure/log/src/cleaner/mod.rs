@@ -453,7 +453,7 @@ impl<D: Disk> Output<D> {
         self.file.sync()?;
         self.segment.note_time();
         let base = self.segment.base;
-        if !walk::holds(&self.file, self.segment.bytes, self.segment.digest) {
+        if !walk::holds(&self.file, self.segment.bytes, base..job.end, self.segment.digest) {
             let path = job.disk.describe(&Self::path(job, base, names::LOG));
             let message =
                 format!("discarded a compaction, because {path} differs from what was written; check the disk");

@@ -244,7 +244,9 @@ impl Audit {
     /// Whether the log itself has removed a segment that begins within `bases`. Compaction leaves deleted files too, beside the
     /// segment that has replaced them.
     pub(crate) fn has_removed(&self, contents: &Contents, bases: Range<Offset>) -> bool {
-        let removed = if self.is_repairable { &contents.deleted } else { &contents.removed };
+        // A quarantined file may be that of an earlier repair.
+        let removed =
+            if self.is_repairable || bases.end <= self.required_end { &contents.deleted } else { &contents.removed };
         !(self.is_repairable && self.is_compacted) && removed.range(bases).next().is_some()
     }
 

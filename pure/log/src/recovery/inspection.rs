@@ -112,7 +112,7 @@ impl<'a, D: Disk> Inspection<'a, D> {
         let (position, why) = self.why.take().unwrap_or_else(|| match listed {
             _ if length == 0 => (0, "the file is missing or empty".to_owned()),
             Some(bytes) => (0, format!("the file has {length} bytes instead of {bytes}")),
-            None => (length, "records are missing at the end of the file".to_owned()),
+            None => (length, format!("records are missing at its end, or {} is", log_path(self.dir, self.after))),
         });
         if !self.audit.serves_damaged || self.is_unlocated && gap.is_none() {
             return Err(loss(self.dir, base, position, &why));

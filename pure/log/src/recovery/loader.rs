@@ -165,7 +165,7 @@ impl<'a, D: Disk> Loader<'a, D> {
         }
         self.check_last_entry(current)?;
         let flaw = self.scan_tail(current)?;
-        self.check_last_base_offset(current.segment.base, next)?;
+        self.check_last_base_offset(current.segment.base, next, flaw.as_ref())?;
         if let Some(why) = flaw {
             if self.is_preallocated(current)? {
                 current.file.truncate(u64::from(current.segment.bytes))?;
@@ -181,13 +181,15 @@ impl<'a, D: Disk> Loader<'a, D> {
     }
 
     /// No checksum covers a base offset, and no batch follows the last one of a segment. A wrong one would win elections.
-    fn check_last_base_offset(&self, base: Offset, next: Option<Offset>) -> Result<(), Error> {
+    fn check_last_base_offset(&self, base: Offset, next: Option<Offset>, flaw: Option<&Invalid>) -> Result<(), Error> {
         let end = self.log.end;
         let is_confirmed = match next {
             Some(next) => end <= next && !self.audit.is_short(base),
             None => self.audit.summary.is_some_and(|summary| summary.end == end),
         };
-        match self.behind_gap.filter(|_| self.audit.is_repairable && !is_confirmed) {
+        let overlaps = next.is_some_and(|next| end > next) || matches!(flaw, Some(Invalid::BadOffsets { .. }));
+        let is_certain = overlaps && base < self.audit.required_end;
+        match self.behind_gap.filter(|_| self.audit.is_repairable && !is_confirmed || is_certain) {
             Some(position) => {
                 Err(audit::loss(self.dir, base, position, "the base offset of the last batch leaves a gap"))
             }
@@ -315,9 +317,10 @@ impl<'a, D: Disk> Loader<'a, D> {
         let is_covered =
             marked_start.is_some_and(|start| start <= end) && (end == base || self.audit.growth(end..end.next()) >= 0);
         let is_explained = is_covered || confirmed || next <= start_offset;
-        // A log that has a summary was recovered before, which has marked all its gaps.
-        let is_lost =
-            self.audit.summary.is_some() && !is_explained && !self.audit.has_removed(self.contents, end..next);
+        // A log that has a summary was recovered before, which has marked all its gaps. Its own compaction leaves none.
+        let may_be_removed = self.recovery.config.cleanup.delete || next > self.audit.required_end;
+        let is_removed = may_be_removed && self.audit.has_removed(self.contents, end..next);
+        let is_lost = self.audit.summary.is_some() && !is_explained && !is_removed;
         let path = log_path(self.dir, base);
         if self.audit.accepts_loss() && was_longer {
             // The indexes must not report the loss again.

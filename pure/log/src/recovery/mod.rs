@@ -134,12 +134,7 @@ impl<D: Disk> Recovery<D> {
             self.disk.remove(&log.path_of(names::ACCEPT_LOSS))?;
             report.notes.push(format!("removed {}, because other replicas can repair this one", names::ACCEPT_LOSS));
         }
-        for base in contents.backups.clone() {
-            report.notes.push(log.restore_segment(self.now, base, list)?);
-            if self.disk.exists(&names::path(dir.path, base, names::LOG)) {
-                contents.include(base);
-            }
-        }
+        log.restore_segments(self.now, list, &mut contents, &mut report.notes);
         let audit = Audit::new(self, (evidence, list), &contents, damaged)?;
         self.remove_stale_segments(&mut log, &audit, &mut contents, &mut report)?;
         audit.check(self, evidence, &contents)?;

@@ -1,14 +1,43 @@
 //! Replaces a damaged segment with the copy that the operator has put beside it, once the segment list confirms that copy.
 //! Overwriting the segment with an older backup would lose the records that were appended since.
 
+use crate::recovery::leftovers::Contents;
 use crate::recovery::tail;
 use crate::repair::walk;
+use crate::segment::fingerprints::Head;
+use crate::segment::list::Listed;
 use crate::{Disk, DiskFile, Error, Log, Open, Reason, SegmentList, Span, names};
-use types::{Now, Offset};
+use types::Now;
 
 impl<D: Disk> Log<D> {
-    /// Returns a line for the operator.
-    pub(crate) fn restore_segment(&mut self, now: Now, base: Offset, list: &SegmentList) -> Result<String, Error> {
+    pub(crate) fn restore_segments(
+        &mut self,
+        now: Now,
+        list: &SegmentList,
+        contents: &mut Contents,
+        notes: &mut Vec<String>,
+    ) {
+        for base in std::mem::take(&mut contents.backups) {
+            let end = contents.segments.iter().copied().find(|next| *next > base).unwrap_or(walk::reach(base));
+            let expected = Listed { end, ..list.get(base).copied().unwrap_or(Listed::unknown(base, end)) };
+            let is_sealed = list.0.last().is_some_and(|last| last.base > base);
+            let backup = self.disk.describe(&names::path(&self.identity.folder, base, names::RESTORE));
+            notes.push(match self.restore_segment(now, &expected, is_sealed) {
+                Ok(true) => {
+                    contents.include(base);
+                    format!("restored a segment from {backup}")
+                }
+                Ok(false) => format!(
+                    "ignored {backup}: it lacks the damaged records, or is from before a compaction or from another log"
+                ),
+                Err(error) => format!("ignored {backup}: {error}"),
+            });
+        }
+    }
+
+    /// Returns false if the backup is not confirmed.
+    fn restore_segment(&mut self, now: Now, expected: &Listed, is_sealed: bool) -> Result<bool, Error> {
+        let base = expected.base;
         let [path, backup] =
             [names::LOG, names::RESTORE].map(|suffix| names::path(&self.identity.folder, base, suffix));
         let length = |file: &D::File| Ok::<_, Error>(u32::try_from(file.length()?).unwrap_or(u32::MAX));
@@ -18,20 +47,18 @@ impl<D: Disk> Log<D> {
         damaged.iter().try_for_each(|damaged| tail::copy(damaged, copied..found, &copy, copied))?;
         copy.sync()?;
         let bytes = copied.max(found);
-        let is_confirmed = list.get(base).is_some_and(|listed| {
-            let fits = |size| size == bytes || size < bytes && list.0.last() == Some(listed);
-            listed.bytes.is_none_or(fits) && walk::holds(&copy, bytes, listed.digest)
-        });
+        let is_confirmed = expected.bytes.is_none_or(|size| size == bytes || size < bytes && !is_sealed)
+            && !expected.head.contradicts(&Head::read(base, &copy, bytes)?)
+            && walk::holds(&copy, bytes, base..expected.end, expected.digest);
         if !is_confirmed {
             copy.truncate(copied.into())?;
-            let why = "it lacks the damaged records, or is from before a compaction or from another log";
-            return Ok(format!("ignored {}: {why}", self.disk.describe(&backup)));
+            return Ok(false);
         }
         let permit = self.authorize(now, Span::From(base), Reason::Repair)?;
         // The replacement is verified, and the old bytes may be unreadable.
         damaged.iter().for_each(|damaged| drop(self.quarantine_tail(damaged, 0..found, base, &permit)));
         self.disk.rename(&backup, &path)?;
         self.disk.sync_folder(&self.identity.folder)?;
-        Ok(format!("restored {} from its backup", self.disk.describe(&path)))
+        Ok(true)
     }
 }

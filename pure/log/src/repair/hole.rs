@@ -33,8 +33,11 @@ pub(super) struct Hole {
     /// The next intact batch, if there is one.
     pub anchor: Option<Anchor>,
     pub neighbors: Neighbors,
-    /// By how much the file has shrunk, if the log's summary shows it.
+    /// By how much the file has shrunk, if the segment list shows it.
     pub lost_bytes: usize,
+    /// The last batch before it of each transaction that no marker ends before the next hole, and of each that an abort marker ends.
+    pub transactions: Vec<Header>,
+    pub before_abort: Vec<Header>,
 }
 
 /// Verified records for the beginning of a hole.

@@ -1,7 +1,7 @@
 //! Changes the files of a damaged log. Whatever it replaces or removes is quarantined first.
 
 use super::hole::Hole;
-use super::{Neighbors, Patch, Survey, filler};
+use super::{Patch, Survey, filler};
 use crate::discard::Permit;
 use crate::recovery::leftovers::{self, Contents};
 use crate::{Disk, DiskFile, Error, Evidence, Log, Open, Reason, Recovery, Span, names};
@@ -157,20 +157,16 @@ impl<'a, D: Disk> Rewriter<'a, D> {
 
     /// The log ends at `end` afterwards.
     fn remove_damage(&mut self, survey: &Survey, end: Offset, ending: Ending) -> Result<(), Error> {
-        let tail = survey.tail.map(|(segment, position)| Hole {
-            segment,
-            bytes: position..u32::MAX,
-            is_at_end: true,
+        let tail = survey.tail.as_deref().map(|tail| Hole {
+            bytes: tail.bytes.start..u32::MAX,
             offsets: survey.end..end,
-            anchor: None,
-            neighbors: Neighbors::default(),
-            lost_bytes: 0,
+            ..tail.clone()
         });
         let mut all = Vec::from_iter(survey.holes.iter().chain(&tail).map(|hole| (hole, Vec::new())));
         for (hole, filler) in
             all.iter_mut().filter(|(hole, _)| ending == Ending::GivenUp && hole.offsets.end > survey.start)
         {
-            *filler = filler::batches((self.recovery, &self.contents), survey, hole.segment, hole.offsets.clone())?;
+            *filler = filler::batches((self.recovery, &self.contents), survey, hole, &self.log.newest_snapshot(end)?)?;
             if !filler.is_empty() {
                 self.contents.include(hole.segment);
             }

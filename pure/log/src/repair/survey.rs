@@ -5,6 +5,7 @@ use super::neighbors::{self, Neighbors};
 use super::walk::{Part, Place, Walk, reach};
 use super::{Salvaged, Wanted};
 use crate::epochs::{Epochs, KnownEpochs};
+use crate::producers::read_marker;
 use crate::recovery::audit::{self, Audit};
 use crate::recovery::leftovers::{self, Contents};
 use crate::segment::fingerprints::FOREIGN;
@@ -12,11 +13,14 @@ use crate::segment::list::Digest;
 use crate::segment::{gaps, log_path};
 use crate::{Disk, DiskFile, Error, Evidence, Open, Recovery, SegmentList, Summary, Trust, has_legacy_messages, names};
 use record::Header;
+use std::collections::BTreeMap;
 use std::ops::Range;
-use types::{LeaderEpoch, Offset};
+use types::{LeaderEpoch, Offset, ProducerId};
 
 /// The rest of a log with more holes counts as a damaged tail.
 const HOLES_MAX: usize = 10_000;
+/// The most open transactions that all holes together remember.
+const TRANSACTIONS_MAX: usize = 10_000;
 
 /// The state of a damaged log's files.
 #[derive(Clone, Debug, Default)]
@@ -27,8 +31,8 @@ pub struct Survey {
     pub(super) required_end: Offset,
     /// Those before the last intact batch, in the order of their offsets.
     pub(super) holes: Vec<Hole>,
-    /// The segment and the position at which the damage after the last intact batch begins.
-    pub(super) tail: Option<(Offset, u32)>,
+    /// The first hole after the last intact batch.
+    pub(super) tail: Option<Box<Hole>>,
     pub(super) last: Option<Anchor>,
     /// The offset after the last records that compaction may have removed.
     pub(super) compacted_to: Offset,
@@ -83,6 +87,7 @@ impl Survey {
             contents: &contents,
             has_own_batch: false,
             recent: Vec::new(),
+            open: audit.list.has_unreadable_offsets().then(BTreeMap::new),
             survey: &mut survey,
             notes,
         }
@@ -93,7 +98,7 @@ impl Survey {
         survey.may_be_stale =
             survey.lacks_tail() && confirms(&survey.stored_epochs.all).or(confirms(&survey.epochs)).is_none();
         let unanchored = survey.holes.partition_point(|hole| hole.anchor.is_some());
-        survey.tail = survey.holes.get(unanchored).map(|hole| (hole.segment, hole.bytes.start));
+        survey.tail = survey.holes.get(unanchored).cloned().map(Box::new);
         // A follower has acknowledged records beyond its high watermark.
         let has_shrunk = evidence.summary.is_some_and(|summary| summary.is_interrupted && survey.end < summary.end);
         survey.has_findings = !survey.holes.is_empty() || has_shrunk;
@@ -131,7 +136,7 @@ impl Survey {
     fn has_only_gaps_in(&self, base: Offset) -> bool {
         self.compacted_to > base
             && self.holes.iter().all(|hole| hole.segment != base || !hole.is_at_end)
-            && self.tail.is_none_or(|(segment, _)| segment > base)
+            && self.tail.as_ref().is_none_or(|tail| tail.segment > base)
     }
 
     #[must_use]
@@ -275,6 +280,8 @@ struct Surveyor<'a, D: Disk> {
     has_own_batch: bool,
     /// The last intact data batch and the markers after it.
     recent: Vec<Header>,
+    /// The last batch of each open transaction. Only a log that has served with its damage is certain to know their outcomes.
+    open: Option<BTreeMap<ProducerId, Header>>,
     survey: &'a mut Survey,
     notes: &'a mut Vec<String>,
 }
@@ -316,7 +323,7 @@ impl<D: Disk> Surveyor<'_, D> {
         let suspect = suspect.filter(|listed| listed.bytes == Some(length) || self.evidence.is_only_replica);
         let digest = suspect.map_or(digest, |listed| listed.digest);
         let mut walk = Walk::new((&file, length), limit, &epochs.all, Place::start_of(base)).expecting(digest);
-        let (mut after, before) = (base, self.survey.clone());
+        let (mut after, before) = (base, (self.survey.clone(), self.open.clone()));
         let has_failed = self.evidence.summary.is_some_and(|summary| summary.is_interrupted);
         let is_replaced = has_failed && self.audit.list.contradicts(&walk.head(base));
         while let Some(part) = walk.next() {
@@ -349,9 +356,12 @@ impl<D: Disk> Surveyor<'_, D> {
                         "the base offset of the last batch leaves a gap",
                     );
                 }
-                Part::Intact(found) => self.note(&found.header, after),
+                Part::Intact(found) => {
+                    self.note(&found.header, after);
+                    self.note_transaction(&found.header, walk.bytes_of(&found));
+                }
                 Part::Damaged { bytes, why } if bytes.start == 0 && after > base => {
-                    self.survey.clone_from(&before);
+                    (*self.survey, self.open) = before.clone();
                     self.recent.clear();
                     self.add(base, bytes, base..limit, &why);
                 }
@@ -420,6 +430,8 @@ impl<D: Disk> Surveyor<'_, D> {
             self.notes.push(format!("{path} is damaged at position {}, offset {}: {why}", bytes.start, offsets.start));
         }
         let neighbors = Neighbors { before: neighbors::before(&self.recent, offsets.start), after: 0 };
+        let left = TRANSACTIONS_MAX
+            - self.survey.holes.iter().map(|hole| hole.transactions.len() + hole.before_abort.len()).sum::<usize>();
         self.survey.holes.push(Hole {
             segment,
             bytes,
@@ -428,6 +440,8 @@ impl<D: Disk> Surveyor<'_, D> {
             anchor: None,
             neighbors,
             lost_bytes: 0,
+            transactions: self.open.iter().flat_map(BTreeMap::values).copied().take(left).collect(),
+            before_abort: Vec::new(),
         });
     }
 
@@ -447,6 +461,20 @@ impl<D: Disk> Surveyor<'_, D> {
         survey.epochs.assign(header.leader_epoch, base);
         (survey.end, survey.last) = (header.next_offset().max(survey.start), Some(Anchor::of(header)));
         self.note_neighbor(header);
+    }
+
+    fn note_transaction(&mut self, header: &Header, batch: &[u8]) {
+        let Some(open) = self.open.as_mut().filter(|_| header.attributes.is_transactional()) else { return };
+        if !header.attributes.is_control() {
+            open.insert(header.producer_id, *header);
+        } else if open.remove(&header.producer_id).is_some()
+            && let Some(hole) = self.survey.holes.last_mut()
+        {
+            // A later commit has the same effect as a lost one.
+            let commits = read_marker(batch).is_none_or(|marker| marker.commit);
+            let is_ended = |it: &mut Header| it.producer_id == header.producer_id;
+            hole.before_abort.extend(hole.transactions.extract_if(.., is_ended).filter(|_| !commits));
+        }
     }
 
     fn note_neighbor(&mut self, header: &Header) {

@@ -205,12 +205,14 @@ impl<'a, F: DiskFile> Walk<'a, F> {
     }
 }
 
-/// Whether the disk returns `length` bytes of intact batches that begin with those of `expected`.
-pub(crate) fn holds(file: &impl DiskFile, length: u32, expected: Digest) -> bool {
+/// Whether the disk returns `length` bytes of intact batches within `offsets`, which begin with those of `expected`.
+pub(crate) fn holds(file: &impl DiskFile, length: u32, offsets: Range<Offset>, expected: Digest) -> bool {
     let (epochs, mut digest) = (Epochs::default(), Digest::default());
-    let mut walk = Walk::new((file, length), Offset(i64::MAX), &epochs, Place::start_of(Offset::ZERO));
+    let mut walk = Walk::new((file, length), offsets.end, &epochs, Place::start_of(offsets.start));
     let mut has_begun = digest == expected;
-    while let Ok(found) = walk.batch_at(digest.bytes) {
+    while let Ok(found) = walk.batch_at(digest.bytes)
+        && walk.is_in_range(&found.header)
+    {
         digest.extend(found.position, &found.header);
         has_begun |= digest == expected;
     }

@@ -221,7 +221,10 @@ impl Plan {
         if is_whole && !survey.is_foreign() && may_end {
             return finish(survey, Ending::Repaired);
         }
-        if may_serve && !self.round.has_missed_source && (!has_peers || state.leader.is_none()) {
+        // Only an unclean election takes a lost tail from the bucket, and it cannot once the log has grown.
+        let may_have_copy =
+            self.round.has_missed_source || has_bucket && (survey.lacks_tail() || survey.has_damaged_tail());
+        if may_serve && !may_have_copy && (!has_peers || state.leader.is_none()) {
             return Next::ServeIntact;
         }
         if !has_peers {

@@ -225,7 +225,8 @@ fn giving_up_loses_only_the_damaged_records_and_changes_no_transaction() {
             files.remove(path);
             files.extend(bytes.map(|bytes| (path.clone(), bytes)));
             let lost = subject.checkpoint.serve(&disk_with(&files), Trust::Stopped).unwrap().damaged_offsets();
-            let mut log = subject.checkpoint.give_up(&disk_with(&files));
+            let disk = disk_with(&files);
+            let mut log = subject.checkpoint.give_up(&disk);
             let mut expected = before.clone();
             expected.retain(|offset| !lost.iter().any(|lost| lost.contains(offset)));
             assert_eq!(
@@ -234,6 +235,16 @@ fn giving_up_loses_only_the_damaged_records_and_changes_no_transaction() {
                 "{path} {damage} {lost:?}"
             );
             assert_eq!(committed(&mut log), expected, "{path} {damage} {lost:?}");
+            assert_eq!(log.offset_for_timestamp(Timestamp(5000)), Ok(None));
+            // A new replica has only the batches to go by.
+            let mut copy = self::files(&disk);
+            copy.retain(|path, _| !path.ends_with(".snapshot") && !path.ends_with(".txnindex"));
+            let mut copy = Checkpoint::of(&log, true).recover(&disk_with(&copy), config(), Trust::Stopped).unwrap().0;
+            assert_eq!(committed(&mut copy), expected, "a copy of {path} {damage} {lost:?}");
+            assert!(
+                copy.first_unstable_offset().is_none_or(|open| Some(open) == subject.view.offsets.1),
+                "{path} {lost:?}"
+            );
         }
     }
 }
@@ -272,7 +283,15 @@ fn the_summary_of_an_earlier_release_keeps_a_lost_segment_local() {
     for (base, suffix) in [(0, ""), (11, ""), (11, "log"), (22, "")] {
         let mut files = files(&writer.disk);
         files.retain(|path, _| !path.starts_with(&format!("t-0/{base:020}.{suffix}")));
-        let damaged = checkpoint.serve(&disk_with(&files), Trust::Stopped).unwrap().damaged_offsets();
-        assert_eq!(damaged, Vec::from_iter([Offset(base)].map(|base| base..base.plus(11))));
+        let disk = disk_with(&files);
+        let mut log = checkpoint.serve(&disk, Trust::Stopped).unwrap();
+        // The first backup is that of another segment.
+        for source in [(base + 11) % 33, base] {
+            assert_eq!(log.damaged_offsets(), [Offset(base)].map(|base| base..base.plus(11)));
+            let backup = writer.disk.read_small(&format!("t-0/{source:020}.log"), usize::MAX).unwrap();
+            disk.write_small(&format!("t-0/{base:020}.vltava_restore"), &backup, true).unwrap();
+            log = Checkpoint::of(&log, true).serve(&disk, Trust::Stopped).unwrap();
+        }
+        assert_eq!(log.damaged_offsets(), []);
     }
 }
