@@ -42,9 +42,9 @@ fn the_partitions_of_all_shards_share_the_rate() {
             );
         }
     }
-    // Each partition takes 11.4 s.
+    // Each partition takes 12.4 s, including the read of its output.
     let ms = fixture.ms_until(|fixture| batches(fixture, "t-") == 8);
-    assert!((44_000..48_000).contains(&ms), "{ms}");
+    assert!((48_000..52_000).contains(&ms), "{ms}");
 }
 
 #[test]
