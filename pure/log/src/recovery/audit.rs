@@ -209,7 +209,12 @@ impl Audit {
         contents: &Contents,
     ) -> Result<(), Error> {
         let fail = |base, what: &str| Err(loss(recovery.partition_dir(), base, 0, what));
-        if let Some(base) = lost_head(recovery, evidence, contents).filter(|_| self.is_repairable) {
+        // Without retention, nothing explains that an only replica's first segment is gone.
+        let is_required =
+            |base: Offset| !recovery.config.cleanup.delete && self.summary.is_some() && base < self.required_end;
+        let is_lost =
+            |base: &Offset| self.is_repairable || is_required(*base) && self.verdict(*base) != Verdict::Suspect;
+        if let Some(base) = lost_head(recovery, evidence, contents).filter(is_lost) {
             return fail(base, "the file is missing, and no deletion of it was recorded");
         }
         let Some(summary) = self.summary.filter(|_| !self.accepts_loss()) else { return Ok(()) };
