@@ -109,6 +109,8 @@ pub struct Oracle {
     groups: BTreeMap<Text, GroupState>,
     /// The faults have ended, and the workloads start nothing new.
     pub is_healing: bool,
+    /// The partitions for which the operator has tried to cancel a reassignment.
+    pub cancelled: Vec<(Text, i32)>,
     /// Until then, a fault that outlasts or follows the healing may keep metadata changes from that running broker.
     pub metadata_blocked_until: BTreeMap<NodeId, Instant>,
     /// The number of records without a delivery result, by producer.
@@ -206,6 +208,7 @@ impl Oracle {
             facts: BTreeMap::new(),
             groups: BTreeMap::new(),
             is_healing: false,
+            cancelled: Vec::new(),
             metadata_blocked_until: BTreeMap::new(),
             security_changes_seen: 0,
             open: BTreeMap::new(),

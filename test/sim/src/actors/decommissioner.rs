@@ -6,11 +6,16 @@ use client::{Admin, Options, Target};
 use metadata::balancer::DECOMMISSIONED;
 use metadata::config::ResourceKind;
 use types::{Instant, NodeId, Now, Rng, Text};
+use wire::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
 use wire::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use wire::{AlterPartitionReassignmentsRequest, ListPartitionReassignmentsRequest, MetadataResponse};
 use wire::{IncrementalAlterConfigsRequest, MetadataRequest, Response};
 
 pub const SUBJECT: &str = "decommission";
 const TIMEOUT_MS: u64 = 1000;
+
+/// After this many polls in a row, a partition that is in sync on every broker is not just finishing a move.
+const BLOCKED_POLLS: u32 = 8;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
@@ -28,13 +33,29 @@ pub struct Decommissioner {
     nodes: Vec<NodeId>,
     stage: Stage,
     next_act: Instant,
+    /// A reassignment that was replaced and then cancelled, or cancelled twice, can leave a partition on every broker, which blocks
+    /// a decommission. These requests remove one of its other replicas, as an operator would.
+    shrinks: Vec<ReassignableTopic>,
+    blocked_polls: u32,
+    /// The controller has confirmed that no reassignment is in progress.
+    may_shrink: bool,
 }
 
 impl Decommissioner {
     #[must_use]
     pub fn new(options: Options, oracle: SharedOracle, nodes: Vec<NodeId>) -> Decommissioner {
         let (rng, host) = (Rng::new(!options.seed), Host::new(Admin::new(options)));
-        Decommissioner { host, oracle, rng, nodes, stage: Stage::Emptying, next_act: Instant(0) }
+        Decommissioner {
+            host,
+            oracle,
+            rng,
+            nodes,
+            stage: Stage::Emptying,
+            next_act: Instant(0),
+            shrinks: Vec::new(),
+            blocked_polls: 0,
+            may_shrink: false,
+        }
     }
 
     fn node(&self) -> NodeId {
@@ -53,6 +74,7 @@ impl Decommissioner {
         match self.stage {
             Stage::Emptying if is_healing => {
                 self.alter(now, true);
+                self.unblock(now);
                 let all = MetadataRequest { topics: None, allow_auto_topic_creation: false, ..Default::default() };
                 self.host.engine.send_once(now.at, Target::Any, all, TIMEOUT_MS);
             }
@@ -62,6 +84,37 @@ impl Decommissioner {
             }
             Stage::Cancelling(_) => self.stage = Stage::Cancelling(Some(self.alter(now, false))),
             Stage::Done => {}
+        }
+    }
+
+    fn note_blocked(&mut self, response: &MetadataResponse) {
+        let replicas = Some(Vec::from_iter(self.nodes[1..].iter().map(|node| node.0)));
+        self.shrinks.clear();
+        for topic in &response.topics {
+            let blocked = topic.partitions.iter().filter(|it| it.isr_nodes.len() == self.nodes.len());
+            let was_cancelled =
+                |index| topic.name.clone().is_some_and(|name| self.oracle.borrow().cancelled.contains(&(name, index)));
+            let blocked = blocked.filter(|it| was_cancelled(it.partition_index));
+            let partitions = Vec::from_iter(blocked.map(|it| ReassignablePartition {
+                partition_index: it.partition_index,
+                replicas: replicas.clone(),
+                ..Default::default()
+            }));
+            let name = topic.name.clone().filter(|_| !partitions.is_empty());
+            self.shrinks.extend(name.map(|name| ReassignableTopic { name, partitions, ..Default::default() }));
+        }
+        self.blocked_polls = if self.shrinks.is_empty() { 0 } else { self.blocked_polls + 1 };
+    }
+
+    fn unblock(&mut self, now: Now) {
+        if std::mem::take(&mut self.may_shrink) {
+            self.blocked_polls = 0;
+            let request =
+                AlterPartitionReassignmentsRequest { topics: std::mem::take(&mut self.shrinks), ..Default::default() };
+            self.host.engine.send_once(now.at, Target::Controller, request, TIMEOUT_MS);
+        } else if self.blocked_polls >= BLOCKED_POLLS {
+            let all = ListPartitionReassignmentsRequest { topics: None, ..Default::default() };
+            self.host.engine.send_once(now.at, Target::Controller, all, TIMEOUT_MS);
         }
     }
 
@@ -82,10 +135,14 @@ impl Decommissioner {
         while let Some((number, result)) = self.host.engine.poll() {
             match (result, self.stage) {
                 (Ok(Response::Metadata(response)), Stage::Emptying) if !response.topics.is_empty() => {
+                    self.note_blocked(&response);
                     let mut partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
                     if partitions.all(|it| !it.replica_nodes.contains(&self.node().0)) {
                         self.stage = Stage::Cancelling(None);
                     }
+                }
+                (Ok(Response::ListPartitionReassignments(response)), Stage::Emptying) => {
+                    self.may_shrink = response.error_code.is_ok() && response.topics.is_empty();
                 }
                 (Ok(Response::IncrementalAlterConfigs(response)), Stage::Cancelling(Some(sent)))
                     if number == sent && response.responses[0].error_code.is_ok() =>

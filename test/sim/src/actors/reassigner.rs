@@ -45,6 +45,7 @@ impl Reassigner {
         }
         for (name, index, _) in partitions {
             let replicas = (is_healing || !self.rng.one_in(8)).then(|| self.draw_replicas(is_healing));
+            self.oracle.borrow_mut().cancelled.extend(replicas.is_none().then(|| (name.clone(), index.0)));
             let partitions = vec![ReassignablePartition { partition_index: index.0, replicas, ..Default::default() }];
             let topics = vec![ReassignableTopic { name, partitions, ..Default::default() }];
             let request = AlterPartitionReassignmentsRequest { topics, ..Default::default() };
