@@ -17,6 +17,7 @@ use std::sync::Arc;
 use types::{Offset, Rng, Text, TopicId, TopicPartition};
 
 const SALT: u64 = 0x756e_646f;
+const YEAR_MS: u64 = 365 * 86_400_000;
 const NAME: Text = Text::from_static("undeleted");
 /// The sweep may delete a copy that no topic has adopted within the grace period.
 pub(super) const GRACE_MS: u64 = 600_000;
@@ -68,7 +69,10 @@ impl Cluster {
             .copy_configs(&partitions, false)
             .into_iter()
             .map(|(name, value)| (name.to_string(), value.to_string()));
-        let configs = configs.chain([(REMOTE_TOPIC_ID.to_owned(), id.to_string())]).collect();
+        // The reader expects every record of the source, so the copy must not be compacted before it is read.
+        let added =
+            [(REMOTE_TOPIC_ID.to_owned(), id.to_string()), ("min.compaction.lag.ms".to_owned(), YEAR_MS.to_string())];
+        let configs = configs.filter(|(name, _)| !name.ends_with(".compaction.lag.ms")).chain(added).collect();
         let options = client::Options { version_caps: BTreeMap::new(), ..options(rng, &self.scenario.hosts) };
         let topic = NewTopic { name: NAME, partitions: topic.partition_count, replicas: self.replicas(), configs };
         world.add_actor(Box::new(Undeleter::new(options, self.scenario.oracle.clone(), topic, unread.clone())));
