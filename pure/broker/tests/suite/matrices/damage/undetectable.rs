@@ -46,20 +46,13 @@ const LIST: &[Entry] = &[
         damages: &["flip-middle"],
         class: Class::LostRecords,
     },
-    Entry { stops: &["killed"], targets: &["events-0/last.log"], damages: &["flip-7"], class: Class::LostRecords },
     Entry { stops: &["killed"], targets: &["orders-0/last.log"], damages: &["flip-7"], class: Class::Stalled },
     // All files of the first segment. Retention may have removed them after the last checkpoint.
     Entry {
         stops: &["killed"],
-        targets: &["events-0/first-segment", "orders-0/first-segment", "table-0/first-segment"],
+        targets: &["events-0/first-segment", "orders-0/first-segment"],
         damages: &["missing"],
         class: Class::LostRecords,
-    },
-    Entry {
-        stops: &["killed"],
-        targets: &["__consumer_offsets-0/first-segment", "__transaction_state-0/first-segment"],
-        damages: &["missing"],
-        class: Class::ChangedState,
     },
     // A consistent older copy of the only voter's metadata.
     Entry { stops: BOTH, targets: &["__cluster_metadata-0"], damages: &["older0"], class: Class::LostRecords },
