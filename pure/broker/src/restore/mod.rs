@@ -321,10 +321,8 @@ impl Restore {
     /// The brokers that must be started, because they get replicas.
     #[must_use]
     pub fn brokers(&self) -> BTreeSet<NodeId> {
-        let assigned = self
-            .topics()
-            .flat_map(|topic| &topic.partitions)
-            .flat_map(|partition| snapshot::target_replicas(partition));
+        let assigned =
+            self.topics().flat_map(|topic| &topic.partitions).flat_map(|partition| partition.target_replicas());
         if self.selection.brokers.is_empty() {
             assigned.collect()
         } else {

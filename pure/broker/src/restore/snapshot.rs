@@ -3,9 +3,9 @@
 use super::{PartitionReport, Restore};
 use crate::recovery::skip_ahead;
 use metadata::config::{METADATA_HOME, RETENTION_PAUSED, ResourceKind};
-use metadata::{Partition, PartitionRecord, Record, backup_history, config_record, remote_storage};
+use metadata::{PartitionRecord, Record, backup_history, config_record, remote_storage};
 use std::collections::{BTreeMap, BTreeSet};
-use types::{NodeId, TopicId};
+use types::TopicId;
 
 /// `backup` is the one that the restore writes, unless it is read-only.
 pub(super) fn records(
@@ -53,15 +53,11 @@ pub(super) fn records(
     records
 }
 
-/// A reassignment counts as complete, because its new replicas are no emptier than the old ones.
-pub(super) fn target_replicas(partition: &Partition) -> impl Iterator<Item = NodeId> {
-    partition.replicas.iter().copied().filter(|id| !partition.removing_replicas.contains(id))
-}
-
 /// `number` spreads the partitions over the chosen brokers.
 fn partition(restore: &Restore, report: &PartitionReport, number: usize) -> Record {
     let state = restore.image.partition(report.partition).expect("the partition is from the backup");
-    let mut replicas: Vec<i32> = target_replicas(state).map(|id| id.0).collect();
+    // A reassignment counts as complete, because its new replicas are no emptier than the old ones.
+    let mut replicas: Vec<i32> = state.target_replicas().map(|id| id.0).collect();
     let brokers = &restore.selection.brokers;
     if !brokers.is_empty() {
         replicas = brokers

@@ -188,7 +188,7 @@ impl Restore {
                 .unwrap_or(0),
             replication_factor: known
                 .and_then(|it| it.partition(PartitionIndex(0)))
-                .map(|it| super::snapshot::target_replicas(it).count()),
+                .map(|it| it.target_replicas().count()),
             configs: configs.map(|(name, value)| (name.clone(), value.clone())).collect(),
             inventory: inventory.of_topic(id),
             name,

@@ -79,9 +79,8 @@ pub(super) fn on_create(
 
 /// Records the operator's choice if a reassignment, or its cancellation, changes the replication factor.
 pub(super) fn on_reassign(before: &Image, after: &Image) -> Vec<Record> {
-    let factors = |topic: &Topic| -> Vec<usize> {
-        topic.partitions.iter().map(|it| it.replicas.len().saturating_sub(it.removing_replicas.len())).collect()
-    };
+    let factors =
+        |topic: &Topic| -> Vec<usize> { topic.partitions.iter().map(|it| it.target_replicas().count()).collect() };
     let changed = |(name, _): &(&str, &str)| {
         let (old, new) = (before.topic_by_name(name)?, after.topic_by_name(name)?);
         let (_, factor) = factors(old).into_iter().zip(factors(new)).find(|(old, new)| old != new)?;

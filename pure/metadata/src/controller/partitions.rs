@@ -52,7 +52,7 @@ fn grow(
     }
     let added = count - current;
     budget.take(count, added)?;
-    let replicas = topic.partitions.first().map_or(1, |first| first.replicas.len());
+    let replicas = topic.partitions.first().map_or(1, |first| first.target_replicas().count());
     let partitions: Vec<Partition> = match &request.assignments {
         Some(chosen) if i32::try_from(chosen.len()) != Ok(added) => {
             let message = format!("The request adds {added} partition(s), but assigns replicas for {}.", chosen.len());

@@ -43,7 +43,7 @@ fn alter_one(rules: &Rules<'_>, request: &Reassignment, allow_other_factor: bool
         None => cancel(&mut change, rules, request, topic_rules.unclean)?,
         Some(target) => {
             check_replicas(rules.image, target)?;
-            let current = partition.replicas.len().saturating_sub(partition.removing_replicas.len());
+            let current = partition.target_replicas().count();
             if !allow_other_factor && target.len() != current {
                 let message = format!(
                     "The replication factor is changed from {current} to {}, which the request does not allow.",

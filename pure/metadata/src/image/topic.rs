@@ -69,15 +69,19 @@ impl Partition {
         !self.adding_replicas.is_empty() || !self.removing_replicas.is_empty()
     }
 
+    /// The replicas that remain once a reassignment is complete. Their number is the replication factor.
+    pub fn target_replicas(&self) -> impl Iterator<Item = NodeId> {
+        self.replicas.iter().copied().filter(|node| !self.removing_replicas.contains(node))
+    }
+
     /// Whether it is being reassigned, and all adding replicas and at least one target replica are in sync. If that lowers
     /// the replication factor, all target replicas must be, or it would remove some of the few up-to-date copies.
     pub(crate) fn is_ready_to_complete(&self) -> bool {
-        let target = || self.replicas.iter().filter(|node| !self.removing_replicas.contains(node));
         let reduces = self.adding_replicas.len() < self.removing_replicas.len();
-        let mut awaited = target().filter(|node| reduces || self.adding_replicas.contains(node));
+        let mut awaited = self.target_replicas().filter(|node| reduces || self.adding_replicas.contains(node));
         self.is_reassigning()
-            && target().any(|node| self.isr.contains(node))
-            && awaited.all(|node| self.isr.contains(node))
+            && self.target_replicas().any(|node| self.isr.contains(&node))
+            && awaited.all(|node| self.isr.contains(&node))
     }
 
     /// Whether the replica counts as having all committed records: it is in the ISR, or an eligible leader replica.

@@ -592,6 +592,17 @@ fn leadership_returns_to_preferred_replicas() {
 }
 
 #[test]
+fn a_partition_that_is_added_during_a_reassignment_gets_the_target_replication_factor() {
+    for (target, factor) in [("3,4", 2), ("2,3,4 any-factor", 3), ("3 any-factor", 1)] {
+        let mut scenario = Scenario::of(4);
+        scenario.play(&format!("create t 1,2; reassign t-0 {target}"));
+        let topics = vec![NewPartitions { topic: Text::from("t"), count: 2, assignments: None }];
+        scenario.decide(Command::CreatePartitions { topics, validate_only: false });
+        assert_eq!(scenario.find("t-1").2.replicas.len(), factor, "{target}");
+    }
+}
+
+#[test]
 fn replicas_move_once_the_new_ones_are_in_sync() {
     check(
         Scenario::of(5),
