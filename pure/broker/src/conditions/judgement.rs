@@ -101,8 +101,10 @@ fn judge(node: NodeId, own: &[Observation], others: &[Observation], policy: &Pol
     let (_, recent_ms) = worst(others.iter().filter(|it| it.delay.is_recent));
     let is_confirmed =
         |it: &Observation| it.observer == it.delay.node || it.delay.delayed_ms >= OBSERVED_MS_MIN.min(wait_ms / 2);
+    // Where all brokers are slow, the longest of their waits can reach the timeout just after the others have ended.
+    let margin_ms = recent_ms.min(policy.timeout_ms / 4);
     let is_stalled = own.iter().any(is_confirmed)
-        && wait_ms >= policy.timeout_ms
+        && wait_ms >= policy.timeout_ms.saturating_add(margin_ms)
         && wait_ms >= usual_wait_ms.saturating_mul(FACTOR)
         && delayed_ms >= recent_ms;
     let stands_out = delayed_ms >= usual_ms.saturating_mul(FACTOR) && own.iter().any(|it| it.delay.is_recent);
@@ -146,6 +148,7 @@ mod tests {
         check(3, &[(1, 1, 0, 9000), (2, 2, 0, 9000), (3, 3, 0, 4000)], &[]);
         check(3, &[(1, 3, 2500, 2100), (1, 2, 200, 2000)], &[(3, Severity::Stalled)]);
         check(3, &[(1, 3, 2000, 1600), (1, 2, 2000, 1600)], &[]);
+        check(3, &[(1, 3, 1540, 1500), (2, 3, 0, 1100), (1, 2, 0, 900)], &[]);
         check(2, &[(1, 2, 400, 4000), (2, 1, 300, 3000)], &[]);
         check(3, &[(1, 3, 1890, 500)], &[(3, Severity::Noticeable)]);
         check(2, &[(1, 2, 400, 4000)], &[(2, Severity::Slow)]);

@@ -41,6 +41,8 @@ struct Watched {
     epoch: i64,
     report: Option<(Instant, ConditionReport)>,
     heartbeat_at: Instant,
+    /// Its last heartbeat before it served, if this controller has seen one.
+    fenced_at: Option<Instant>,
     /// A metadata offset that it is yet to reach, and when that was committed at the latest.
     metadata_target: Option<(Offset, Instant)>,
     slow_since: Option<Instant>,
@@ -71,6 +73,7 @@ impl Supervisor {
             let missed = watched.metadata_target.filter(|(offset, _)| heartbeat.metadata_offset < *offset);
             watched.metadata_target = missed.or(Some((Offset(image.offset), now))).filter(|_| is_serving);
             watched.heartbeat_at = now;
+            watched.fenced_at = if is_serving { watched.fenced_at } else { Some(now) };
         }
     }
 
@@ -149,11 +152,17 @@ impl Supervisor {
         stalled.filter(|it| !image.lags(it.observer)).map(|it| it.delay.node).collect()
     }
 
-    /// Only those among running brokers.
+    /// Only those among running brokers. A wait for one counts from its return, because it may have begun with its previous run.
     fn observations(&self, image: &Image, now: Instant) -> Vec<Observation> {
         let is_running = |node: NodeId| image.broker(node).is_some_and(Broker::is_alive);
         let all = self.brokers.iter().flat_map(|(node, watched)| watched.observations(*node, now));
-        all.filter(|it| is_running(it.observer) && is_running(it.delay.node)).collect()
+        let since_return = |it: Observation| {
+            let fenced_at = self.brokers.get(&it.delay.node).and_then(|watched| watched.fenced_at);
+            let served_ms = fenced_at.map_or(u64::MAX, |at| now.ms_since(at));
+            let (wait_ms, delayed_ms) = (it.delay.wait_ms.min(served_ms), it.delay.delayed_ms.min(served_ms));
+            Observation { delay: Delay { wait_ms, delayed_ms, ..it.delay }, ..it }
+        };
+        all.filter(|it| is_running(it.observer) && is_running(it.delay.node)).map(since_return).collect()
     }
 }
 
