@@ -643,6 +643,20 @@ fn the_move_of_a_damaged_replica_ends_and_names_it() {
 }
 
 #[test]
+fn a_move_does_not_turn_known_damage_into_a_gap() {
+    let mut brokers = Brokers::start(1, 2, 1, &[("vltava.log.scrub.interval.ms", "1000")]);
+    let (values, here, there) = with_partition(&mut brokers, 3, 100);
+    brokers.disks[0][here].rot("t-0/00000000000000000000.log", 260, 5);
+    brokers.sleep_ms(10_000);
+    assert_eq!(move_to(&mut brokers, 1, "t", &[0], &path(there)), [ErrorCode::NONE]);
+    brokers.sleep_ms(10_000);
+    assert!(places(&mut brokers, 1, "t", true).is_empty(), "{:#?}", brokers.lines);
+    assert_eq!(places(&mut brokers, 1, "t", false)[&0], path(here));
+    assert_eq!(fetch_from(&mut brokers, 1, "t", 0, 1), Err(ErrorCode::CORRUPT_MESSAGE));
+    assert_eq!(fetch_from(&mut brokers, 1, "t", 0, 2), Ok(values[2..].to_vec()));
+}
+
+#[test]
 fn invalid_moves_are_rejected() {
     let mut brokers = Brokers::start(2, 2, 2, &[]);
     let (_, here, there) = with_partition(&mut brokers, 1, 10);

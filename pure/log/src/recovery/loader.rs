@@ -119,9 +119,8 @@ impl<'a, D: Disk> Loader<'a, D> {
         let (base, length, next) = (current.segment.base, current.length, current.later.first().copied());
         current.segment = self.inspect(base, Some((&current.file, length)), next, epochs)?;
         self.report.scanned_bytes += u64::from(length);
-        let found = (length - current.segment.bytes) as usize;
-        match next.is_none() && found > 0 {
-            true => self.cut(current, &Invalid::Truncated { needed: found + 1, found }),
+        match next.is_none() && current.segment.bytes < length {
+            true => self.cut(current, None),
             false => Ok(true),
         }
     }
@@ -170,7 +169,7 @@ impl<'a, D: Disk> Loader<'a, D> {
             if self.is_preallocated(current)? {
                 current.file.truncate(u64::from(current.segment.bytes))?;
                 current.segment.trim(self.dir, self.log.end)?;
-            } else if !self.cut(current, &why)? {
+            } else if !self.cut(current, Some(&why))? {
                 return Ok(false);
             }
         }
@@ -365,8 +364,9 @@ impl<'a, D: Disk> Loader<'a, D> {
     }
 
     /// Truncates the segment after its last valid batch, or refuses if that would drop durable records. Returns whether the
-    /// later segments remain.
-    fn cut(&mut self, current: &mut Current<'_, D::File>, why: &Invalid) -> Result<bool, Error> {
+    /// later segments remain. `flaw` is absent after an inspection, which has found every listed batch before these bytes.
+    fn cut(&mut self, current: &mut Current<'_, D::File>, flaw: Option<&Invalid>) -> Result<bool, Error> {
+        let why = flaw.map_or("the file does not end with an intact batch".to_owned(), Invalid::to_string);
         let Current { segment, file, length, later, .. } = current;
         let (position, length) = (segment.bytes, *length);
         let (path, end, synced) = (log_path(self.dir, segment.base), self.log.end, self.recovery.recovery_point);
@@ -382,7 +382,7 @@ impl<'a, D: Disk> Loader<'a, D> {
             ));
         }
         // A killed process leaves only an incomplete batch.
-        let is_torn = self.recovery.trust == Trust::PowerLost || matches!(why, Invalid::Truncated { .. });
+        let is_torn = self.recovery.trust == Trust::PowerLost || matches!(flaw, None | Some(Invalid::Truncated { .. }));
         if self.audit.is_repairable && !is_torn && !has_batches && later.is_empty() {
             return Err(audit::loss(self.dir, segment.base, position, &format!("{why}, which a crash cannot explain")));
         }

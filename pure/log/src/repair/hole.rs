@@ -35,9 +35,6 @@ pub(super) struct Hole {
     pub neighbors: Neighbors,
     /// By how much the file has shrunk, if the segment list shows it.
     pub lost_bytes: usize,
-    /// The last batch before it of each transaction that no marker ends before the next hole, and of each that an abort marker ends.
-    pub transactions: Vec<Header>,
-    pub before_abort: Vec<Header>,
 }
 
 /// Verified records for the beginning of a hole.

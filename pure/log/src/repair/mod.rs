@@ -58,7 +58,7 @@ impl<D: Disk> Step<D> {
             Action::Survey => Survey::take(&self.recovery, self.evidence, &self.fingerprints, &mut notes)?,
             Action::Patch(survey, patch) => rewrite::patch(&self.recovery, survey, &patch, &mut notes)?,
             Action::Finish(survey, ending) => {
-                rewrite::finish((&self.recovery, self.evidence), survey, ending, &mut notes)?
+                rewrite::finish((&self.recovery, self.evidence, &self.fingerprints), survey, ending, &mut notes)?
             }
         };
         Ok(Stepped { survey, notes })

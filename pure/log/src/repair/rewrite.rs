@@ -1,10 +1,11 @@
 //! Changes the files of a damaged log. Whatever it replaces or removes is quarantined first.
 
+use super::filler::Filler;
 use super::hole::Hole;
-use super::{Patch, Survey, filler};
+use super::{Patch, Survey};
 use crate::discard::Permit;
 use crate::recovery::leftovers::{self, Contents};
-use crate::{Disk, DiskFile, Error, Evidence, Log, Open, Reason, Recovery, Span, names};
+use crate::{Disk, DiskFile, Error, Evidence, Log, Open, Reason, Recovery, SegmentList, Span, names};
 use record::Batches;
 use types::Offset;
 
@@ -53,7 +54,7 @@ pub(super) fn patch<D: Disk>(
 }
 
 pub(super) fn finish<D: Disk>(
-    (recovery, evidence): (&Recovery<D>, Evidence),
+    (recovery, evidence, list): (&Recovery<D>, Evidence, &SegmentList),
     mut survey: Survey,
     ending: Ending,
     notes: &mut Vec<String>,
@@ -74,7 +75,7 @@ pub(super) fn finish<D: Disk>(
             ending == Ending::GivenUp && evidence.is_only_replica && is_empty && *base > survey.end
         };
         let end = rewriter.contents.segments.pop_if(is_sealed).unwrap_or(survey.end);
-        rewriter.remove_damage(&survey, end, ending)?;
+        rewriter.remove_damage(&survey, list, end, ending)?;
         survey.end = end;
     }
     rewriter.log.limit_quarantine();
@@ -156,21 +157,21 @@ impl<'a, D: Disk> Rewriter<'a, D> {
     }
 
     /// The log ends at `end` afterwards.
-    fn remove_damage(&mut self, survey: &Survey, end: Offset, ending: Ending) -> Result<(), Error> {
+    fn remove_damage(&mut self, survey: &Survey, list: &SegmentList, end: Offset, ending: Ending) -> Result<(), Error> {
         let tail = survey.tail.as_deref().map(|tail| Hole {
             bytes: tail.bytes.start..u32::MAX,
             offsets: survey.end..end,
             ..tail.clone()
         });
-        let mut all = Vec::from_iter(survey.holes.iter().chain(&tail).map(|hole| (hole, Vec::new())));
-        for (hole, filler) in
-            all.iter_mut().filter(|(hole, _)| ending == Ending::GivenUp && hole.offsets.end > survey.start)
-        {
-            *filler = filler::batches((self.recovery, &self.contents), survey, hole, &self.log.newest_snapshot(end)?)?;
-            if !filler.is_empty() {
-                self.contents.include(hole.segment);
-            }
-        }
+        let holes = Vec::from_iter(survey.holes.iter().chain(&tail).cloned());
+        let filler = Filler { recovery: self.recovery, contents: &self.contents, list, survey, holes: &holes };
+        let batches = if ending == Ending::GivenUp { filler.batches(end, self.notes)? } else { Default::default() };
+        let within = |hole: &Hole| {
+            let own = batches.range(hole.offsets.start..).take_while(|(at, _)| **at < hole.offsets.end);
+            Vec::from_iter(own.flat_map(|(_, batch)| batch).copied())
+        };
+        let all = Vec::from_iter(holes.iter().map(|hole| (hole, within(hole))));
+        all.iter().filter(|(_, batches)| !batches.is_empty()).for_each(|(hole, _)| self.contents.include(hole.segment));
         let segments = self.contents.segments.clone();
         let first = segments[..segments.partition_point(|base| *base <= survey.start)].last().copied();
         self.remove_segments(|base| tail.as_ref().is_some_and(|tail| base > tail.segment))?;

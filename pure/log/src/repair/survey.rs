@@ -5,7 +5,6 @@ use super::neighbors::{self, Neighbors};
 use super::walk::{Part, Place, Walk, reach};
 use super::{Salvaged, Wanted};
 use crate::epochs::{Epochs, KnownEpochs};
-use crate::producers::read_marker;
 use crate::recovery::audit::{self, Audit};
 use crate::recovery::leftovers::{self, Contents};
 use crate::segment::fingerprints::FOREIGN;
@@ -13,14 +12,11 @@ use crate::segment::list::Digest;
 use crate::segment::{gaps, log_path};
 use crate::{Disk, DiskFile, Error, Evidence, Open, Recovery, SegmentList, Summary, Trust, has_legacy_messages, names};
 use record::Header;
-use std::collections::BTreeMap;
 use std::ops::Range;
-use types::{LeaderEpoch, Offset, ProducerId};
+use types::{LeaderEpoch, Offset};
 
 /// The rest of a log with more holes counts as a damaged tail.
 const HOLES_MAX: usize = 10_000;
-/// The most open transactions that all holes together remember.
-const TRANSACTIONS_MAX: usize = 10_000;
 
 /// The state of a damaged log's files.
 #[derive(Clone, Debug, Default)]
@@ -87,7 +83,6 @@ impl Survey {
             contents: &contents,
             has_own_batch: false,
             recent: Vec::new(),
-            open: audit.list.has_unreadable_offsets().then(BTreeMap::new),
             survey: &mut survey,
             notes,
         }
@@ -280,8 +275,6 @@ struct Surveyor<'a, D: Disk> {
     has_own_batch: bool,
     /// The last intact data batch and the markers after it.
     recent: Vec<Header>,
-    /// The last batch of each open transaction. Only a log that has served with its damage is certain to know their outcomes.
-    open: Option<BTreeMap<ProducerId, Header>>,
     survey: &'a mut Survey,
     notes: &'a mut Vec<String>,
 }
@@ -323,7 +316,7 @@ impl<D: Disk> Surveyor<'_, D> {
         let suspect = suspect.filter(|listed| listed.bytes == Some(length) || self.evidence.is_only_replica);
         let digest = suspect.map_or(digest, |listed| listed.digest);
         let mut walk = Walk::new((&file, length), limit, &epochs.all, Place::start_of(base)).expecting(digest);
-        let (mut after, before) = (base, (self.survey.clone(), self.open.clone()));
+        let (mut after, before) = (base, self.survey.clone());
         let has_failed = self.evidence.summary.is_some_and(|summary| summary.is_interrupted);
         let is_replaced = has_failed && self.audit.list.contradicts(&walk.head(base));
         while let Some(part) = walk.next() {
@@ -356,12 +349,9 @@ impl<D: Disk> Surveyor<'_, D> {
                         "the base offset of the last batch leaves a gap",
                     );
                 }
-                Part::Intact(found) => {
-                    self.note(&found.header, after);
-                    self.note_transaction(&found.header, walk.bytes_of(&found));
-                }
+                Part::Intact(found) => self.note(&found.header, after),
                 Part::Damaged { bytes, why } if bytes.start == 0 && after > base => {
-                    (*self.survey, self.open) = before.clone();
+                    self.survey.clone_from(&before);
                     self.recent.clear();
                     self.add(base, bytes, base..limit, &why);
                 }
@@ -430,8 +420,6 @@ impl<D: Disk> Surveyor<'_, D> {
             self.notes.push(format!("{path} is damaged at position {}, offset {}: {why}", bytes.start, offsets.start));
         }
         let neighbors = Neighbors { before: neighbors::before(&self.recent, offsets.start), after: 0 };
-        let left = TRANSACTIONS_MAX
-            - self.survey.holes.iter().map(|hole| hole.transactions.len() + hole.before_abort.len()).sum::<usize>();
         self.survey.holes.push(Hole {
             segment,
             bytes,
@@ -440,8 +428,6 @@ impl<D: Disk> Surveyor<'_, D> {
             anchor: None,
             neighbors,
             lost_bytes: 0,
-            transactions: self.open.iter().flat_map(BTreeMap::values).copied().take(left).collect(),
-            before_abort: Vec::new(),
         });
     }
 
@@ -461,20 +447,6 @@ impl<D: Disk> Surveyor<'_, D> {
         survey.epochs.assign(header.leader_epoch, base);
         (survey.end, survey.last) = (header.next_offset().max(survey.start), Some(Anchor::of(header)));
         self.note_neighbor(header);
-    }
-
-    fn note_transaction(&mut self, header: &Header, batch: &[u8]) {
-        let Some(open) = self.open.as_mut().filter(|_| header.attributes.is_transactional()) else { return };
-        if !header.attributes.is_control() {
-            open.insert(header.producer_id, *header);
-        } else if open.remove(&header.producer_id).is_some()
-            && let Some(hole) = self.survey.holes.last_mut()
-        {
-            // A later commit has the same effect as a lost one.
-            let commits = read_marker(batch).is_none_or(|marker| marker.commit);
-            let is_ended = |it: &mut Header| it.producer_id == header.producer_id;
-            hole.before_abort.extend(hole.transactions.extract_if(.., is_ended).filter(|_| !commits));
-        }
     }
 
     fn note_neighbor(&mut self, header: &Header) {

@@ -161,6 +161,12 @@ impl<'a, F: DiskFile> Walk<'a, F> {
             let fills_gap = next.header.base_offset.minus(after) == header.next_offset().minus(header.base_offset);
             return Err((if fills_gap { found.end() } else { next.end() }, misplaced()));
         }
+        // Without a checkpoint, only the second batch can contradict the first.
+        let is_unchecked = found.position == 0 && self.epochs.at(header.base_offset).is_none();
+        if let Some(next) = next.filter(|it| is_unchecked && (LeaderEpoch(0)..epoch).contains(&it.header.leader_epoch))
+        {
+            return Err((next.end(), order::unexpected_epoch(header.base_offset, epoch)));
+        }
         let confirms = |next: &Header| order::confirms_epoch(next, epoch, self.epochs);
         let neighbors = next
             .filter(|_| self.place.epoch != LeaderEpoch::NONE)

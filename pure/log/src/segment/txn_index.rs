@@ -70,6 +70,15 @@ pub(crate) fn digest<'a>(entries: impl IntoIterator<Item = &'a Aborted>) -> u32 
     })
 }
 
+/// Whether `expected` is the digest of the first entries.
+pub(crate) fn begins_with(entries: &[Aborted], expected: u32) -> bool {
+    let mut digests = entries.iter().scan(0, |sum: &mut u32, entry| {
+        *sum = sum.wrapping_add(digest([entry]));
+        Some(*sum)
+    });
+    expected == 0 || digests.any(|sum| sum == expected)
+}
+
 /// The entries of a segment's `.txnindex` up to the first invalid one, and whether there is such an entry.
 pub(crate) fn read_all<D: Disk>(dir: PartitionDir<'_, D>, base: Offset) -> Result<(Vec<Aborted>, bool), Error> {
     let bytes = match dir.disk.read_small(&names::path(dir.path, base, names::TXNINDEX), BYTES_MAX) {
@@ -110,12 +119,7 @@ pub(crate) fn read_verified<D: Disk>(
     expected: u32,
 ) -> Result<Vec<Aborted>, Error> {
     let entries = read(dir, base)?;
-    let mut digests = entries.iter().scan(0, |sum: &mut u32, entry| {
-        *sum = sum.wrapping_add(digest([entry]));
-        Some(*sum)
-    });
-    if expected == 0 || digests.any(|sum| sum == expected) || !dir.disk.exists(&names::path(dir.path, base, names::LOG))
-    {
+    if begins_with(&entries, expected) || !dir.disk.exists(&names::path(dir.path, base, names::LOG)) {
         return Ok(entries);
     }
     let path = dir.disk.describe(&names::path(dir.path, base, names::TXNINDEX));

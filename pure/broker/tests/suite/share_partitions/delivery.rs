@@ -41,6 +41,22 @@ fn a_response_has_only_the_batches_of_its_records() {
 }
 
 #[test]
+fn a_group_gets_the_records_before_a_damaged_batch_and_does_not_skip_it() {
+    let mut brokers = cluster(1, &[("vltava.log.scrub.interval.ms", "1000")]);
+    let mut queue = Queue::create(&mut brokers, &[&[1]]);
+    queue.produce(&[3, 3, 3]);
+    let second_end = 2 * queue.batch(Template::default(), 3).len();
+    queue.disks[0][0].rot("t-0/00000000000000000000.log", second_end - 1, 1);
+    queue.sleep_ms(10_000);
+    let mut consumer = queue.consumer("a", 0);
+    assert_eq!(queue.fetch(&mut consumer, 9), "0-2x1");
+    queue.acknowledge(&mut consumer, &[(0, 2, ACCEPT)]);
+    (0..7).for_each(|_| assert_eq!(queue.fetch(&mut consumer, 9), "CORRUPT_MESSAGE"));
+    queue.delete_records(6);
+    assert_eq!(queue.fetch(&mut consumer, 9), "6-8x1");
+}
+
+#[test]
 fn limits_apply_across_partitions_and_shards() {
     let mut brokers = cluster(1, &[]);
     let mut queue = Queue::create(&mut brokers, &[&[1], &[1], &[1]]);

@@ -54,15 +54,16 @@ impl Checkpoint {
     fn give_up(&self, disk: &MemoryDisk) -> Log<MemoryDisk> {
         let mut closed = Checkpoint::of(&self.serve(disk, Trust::Stopped).unwrap(), false);
         closed.evidence.summary = closed.evidence.summary.map(Summary::interrupted);
+        closed.give_up_offline(disk)
+    }
+
+    fn give_up_offline(self, disk: &MemoryDisk) -> Log<MemoryDisk> {
         let step = |action| {
-            let recovery = closed.recovery(disk, config(), Trust::Killed);
-            Step { recovery, evidence: closed.evidence, fingerprints: closed.list.clone(), action }
-                .run()
-                .unwrap()
-                .survey
+            let recovery = self.recovery(disk, config(), Trust::Killed);
+            Step { recovery, evidence: self.evidence, fingerprints: self.list.clone(), action }.run().unwrap().survey
         };
         step(Action::Finish(step(Action::Survey), repair::Ending::GivenUp));
-        Checkpoint { list: closed.list.repaired(), ..closed }.recover(disk, config(), Trust::Killed).unwrap().0
+        Checkpoint { list: self.list.repaired(), ..self }.recover(disk, config(), Trust::Killed).unwrap().0
     }
 }
 
@@ -247,6 +248,68 @@ fn giving_up_loses_only_the_damaged_records_and_changes_no_transaction() {
             );
         }
     }
+}
+
+/// Four producers interleave their transactions at random. Returns the offset of the marker of each record.
+fn random_transactions(writer: &mut Writer, rng: &mut Rng) -> BTreeMap<Offset, Offset> {
+    let (mut open, mut records) = (BTreeMap::<i64, Vec<Offset>>::new(), BTreeMap::new());
+    for step in 0..84 {
+        let (producer, offset) =
+            (if step < 80 { rng.below(4).cast_signed() } else { step % 4 }, writer.log.end_offset());
+        if step < 80 && !rng.one_in(3) {
+            writer.produce(producer, true);
+            open.entry(producer).or_default().push(offset);
+        } else if let Some(own) = open.remove(&producer) {
+            writer.end_transaction(producer, rng.one_in(2));
+            records.extend(own.iter().map(|it| (*it, offset)));
+        }
+    }
+    writer.update(15, 5);
+    records
+}
+
+#[test]
+fn giving_up_exposes_no_aborted_record_and_hides_only_transactions_whose_outcome_is_lost() {
+    let mut aborted = 0;
+    for seed in 0..400 {
+        let (mut writer, mut rng) = (Writer::new(seed), Rng::new(seed));
+        let transactions = random_transactions(&mut writer, &mut rng);
+        let (checkpoint, before, mut files) = (writer.close(), committed(&mut writer.log), files(&writer.disk));
+        let logs = Vec::from_iter(files.keys().filter(|path| path.ends_with(".log")).cloned());
+        let (mut lost, mut unindexed) = (BTreeSet::new(), BTreeSet::new());
+        for path in &logs[..logs.len() - 1] {
+            let headers = Vec::from_iter(Batches::new(&files[path]).map(|batch| batch.unwrap().0));
+            if rng.one_in(6) {
+                lost.extend(headers.iter().map(|it| it.base_offset));
+                files.remove(path);
+                if seed % 2 == 0 && files.remove(&path.replace(".log", ".txnindex")).is_some() {
+                    unindexed.extend(headers.iter().map(|it| it.base_offset));
+                }
+                continue;
+            }
+            let mut end = 0;
+            for header in headers {
+                end += header.size_bytes();
+                if rng.one_in(8) && lost.insert(header.base_offset) {
+                    files.get_mut(path).unwrap()[end - 1] ^= 1;
+                }
+            }
+        }
+        let disk = disk_with(&files);
+        let mut log = checkpoint.give_up_offline(&disk);
+        // A new replica has only the batches to go by.
+        let mut copy = self::files(&disk);
+        copy.retain(|path, _| !path.ends_with(".snapshot") && !path.ends_with(".txnindex"));
+        let mut copy = Checkpoint::of(&log, true).recover(&disk_with(&copy), config(), Trust::Stopped).unwrap().0;
+        let after = committed(&mut log);
+        assert_eq!((committed(&mut copy), copy.first_unstable_offset()), (after.clone(), None), "seed {seed}");
+        assert!(after.is_subset(&before), "seed {seed}: {:?}", Vec::from_iter(after.difference(&before)));
+        for hidden in before.difference(&after).filter(|offset| !lost.contains(offset)) {
+            assert!(unindexed.contains(&transactions[hidden]), "seed {seed}: {hidden}");
+            aborted += 1;
+        }
+    }
+    assert!(aborted > 0, "no outcome was lost");
 }
 
 #[test]
