@@ -7,7 +7,7 @@ use std::sync::{Mutex, mpsc};
 use std::time::{Duration, Instant, SystemTime};
 
 const USAGE: &str = "usage: vltava-sim [--kind KIND,...|all] \
-    (--seed N [--trace | --log] | --seeds A..B | (--seconds N | --count N) [--from N] | --known) [--threads N]
+    (--seed N [--trace | --log] | --seeds A..B | (--seconds N | --count N) [--from N] | --known | --newest N) [--threads N]
 test/sim/README.md lists the kinds.";
 
 #[derive(Clone, Copy)]
@@ -16,8 +16,8 @@ enum Mode {
     Range(u64, u64),
     Seconds(u64),
     Count(usize),
-    /// Those in `seeds.txt`.
-    Known,
+    /// At most this many of the last seeds in `seeds.txt`.
+    Known(usize),
 }
 
 struct Arguments {
@@ -46,7 +46,8 @@ fn arguments() -> Option<Arguments> {
             "--threads" => threads = words.next()?.parse().ok()?,
             "--seconds" => mode = Mode::Seconds(words.next()?.parse().ok()?),
             "--count" => mode = Mode::Count(words.next()?.parse().ok()?),
-            "--known" => mode = Mode::Known,
+            "--known" => mode = Mode::Known(usize::MAX),
+            "--newest" => mode = Mode::Known(words.next()?.parse().ok()?),
             "--kind" => {
                 kinds = match words.next()?.as_str() {
                     "all" => Kind::ALL.map(|(kind, _)| Some(kind)).to_vec(),
@@ -116,7 +117,10 @@ fn run_kind(tally: &mut Tally, arguments: &Arguments, kind: Option<Kind>) {
             run_all(tally, arguments, fresh.take_while(|_| Instant::now() < end));
         }
         Mode::Count(count) => run_all(tally, arguments, fresh.take(count)),
-        Mode::Known => run_all(tally, arguments, known_seeds().into_iter().filter(|it| kind.is_none() || it.1 == kind)),
+        Mode::Known(count) => {
+            let newest = known_seeds().into_iter().rev().filter(|it| kind.is_none() || it.1 == kind);
+            run_all(tally, arguments, newest.take(count));
+        }
     }
 }
 

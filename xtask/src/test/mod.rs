@@ -59,7 +59,8 @@ const FOREIGN: Tier = Tier {
     ],
     // Most faults are found by clusters, so their seeds get most of the time.
     background: &[
-        r#""$BIN"/vltava-sim --known"#,
+        // Every change of the broker shifts the runs, so the newest regression seeds are the likeliest to meet their fault again.
+        r#""$BIN"/vltava-sim --newest 50"#,
         "cargo test --quiet --workspace --test suite -- matrices::",
         r#""$BIN"/vltava-sim --kind calm,kill,power,full,bad,kafka,sasl,schemas,memory,local --count 15 ${VLTAVA_SIM_FROM:+--from $VLTAVA_SIM_FROM}"#,
         r#""$BIN"/vltava-sim --kind tiered --count 150 ${VLTAVA_SIM_FROM:+--from $VLTAVA_SIM_FROM}"#,
@@ -101,6 +102,7 @@ const LONG: Tier = Tier {
         "cargo test --quiet --workspace --lib -- --ignored simulation::",
         "VLTAVA_FUZZ_CASES=100000 cargo test --workspace --bin vltava kafka::tests",
         r#""$BIN"/vltava-fuzz --seconds 600"#,
+        r#""$BIN"/../release/vltava-sim --known"#,
         r#""$BIN"/../release/vltava-sim --seeds 0..1000"#,
         r#""$BIN"/../release/vltava-sim --kind calm,kill,power,full,bad,cluster,exact,zookeeper,rights,kafka,sasl,schemas,memory,local,groups,tiered,combined,balancer,liveness --seconds 400"#,
         r#""$BIN"/../release/vltava-sim --kind combined --count 2000"#,
