@@ -19,6 +19,8 @@ pub(crate) const RECALL: &str = "vltava_recall";
 pub(crate) const ACCEPT_LOSS: &str = "vltava_accept_loss";
 /// A backup of the segment, which the operator has put beside it.
 pub(crate) const RESTORE: &str = "vltava_restore";
+/// The segment list may predate a rewrite of the segment.
+pub(crate) const REWRITTEN: &str = "vltava_rewritten";
 /// Batches that were taken out of the log and kept for the operator.
 pub(crate) const QUARANTINED: &str = ".quarantined";
 /// Waits for `file.delete.delay.ms` to be removed.

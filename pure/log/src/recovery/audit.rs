@@ -40,7 +40,7 @@ use crate::epochs::Epochs;
 use crate::recovery::leftovers::{self, Contents};
 use crate::segment::fingerprints::{FOREIGN, Fingerprint};
 use crate::segment::list::{Digest, Listed};
-use crate::segment::{PartitionDir, log_path};
+use crate::segment::{PartitionDir, log_path, rewritten};
 use crate::{Disk, DiskFile, Error, Evidence, Log, Open, Reason, Recovery, SegmentList, Summary, Trust, names};
 use record::Header;
 use std::collections::{BTreeMap, BTreeSet};
@@ -104,6 +104,7 @@ impl Audit {
         let has_failed = summary.is_some_and(|summary| summary.is_interrupted);
         let certainty = match (exact_summary(evidence).is_some(), damaged.is_some()) {
             _ if contents.accepts_loss => Certainty::LossAccepted,
+            _ if !contents.rewritten.is_empty() => Certainty::Outdated,
             (true, false) => Certainty::Exact,
             (true, true) => Certainty::Closed,
             (false, true) if has_failed => Certainty::Failed,
@@ -125,6 +126,7 @@ impl Audit {
             sizes,
             verdicts: BTreeMap::new(),
         };
+        rewritten::amend(dir, contents, &mut audit.list);
         // A repair may have followed the failure. The owner scrubs such a log instead.
         let is_current = !(has_failed && audit.is_repairable) || evidence.is_only_replica;
         let listed = audit.list.0.iter().filter(|it| it.is_suspect && is_current).map(|it| it.base);

@@ -17,6 +17,8 @@ pub(crate) struct Contents {
     pub gaps: BTreeSet<Offset>,
     /// Segments whose backup the operator has provided.
     pub backups: Vec<Offset>,
+    /// Segments that the segment list may describe wrongly.
+    pub rewritten: BTreeSet<Offset>,
     /// The offset of the remote marker.
     pub remote_start: Option<Offset>,
     pub has_metadata: bool,
@@ -61,6 +63,9 @@ pub(crate) fn clear<D: Disk>(dir: PartitionDir<'_, D>, notes: &mut Vec<String>) 
         }
     }
     for name in &list {
+        if let Some((base, "log.tmp")) = names::parse(name) {
+            dir.disk.remove(&names::path(dir.path, base, names::REWRITTEN))?;
+        }
         if [names::DELETED, names::CLEANED, ".tmp"].iter().any(|suffix| name.ends_with(suffix)) && !is_deleted_log(name)
         {
             remove(name)?;
@@ -167,6 +172,7 @@ fn contents<D: Disk>(dir: PartitionDir<'_, D>, notes: &mut Vec<String>) -> Resul
             Some((base, names::TXNINDEX)) => drop(contents.aborted.insert(base)),
             Some((base, names::GAP)) => drop(contents.gaps.insert(base)),
             Some((base, names::RESTORE)) => contents.backups.push(base),
+            Some((base, names::REWRITTEN)) => drop(contents.rewritten.insert(base)),
             Some((start, names::REMOTE)) => contents.remote_start = Some(start),
             Some((base, _)) if name.ends_with(names::QUARANTINED) => {
                 notes.push(format!("{name} was quarantined earlier; delete it if it is not needed"));

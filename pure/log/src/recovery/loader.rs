@@ -383,7 +383,11 @@ impl<'a, D: Disk> Loader<'a, D> {
         }
         // A killed process leaves only an incomplete batch.
         let is_torn = self.recovery.trust == Trust::PowerLost || matches!(flaw, None | Some(Invalid::Truncated { .. }));
-        if self.audit.is_repairable && !is_torn && !has_batches && later.is_empty() {
+        // Without its marker, a transaction would share the outcome of its producer's next one.
+        let is_marker =
+            matches!(Scan::new(file, position, length).next(), Ok(Some(it)) if it.header.attributes.is_control());
+        let loses_marker = is_marker && promised && self.audit.summary.is_some() && !self.audit.accepts_loss();
+        if (self.audit.is_repairable && !is_torn || loses_marker) && !has_batches && later.is_empty() {
             return Err(audit::loss(self.dir, segment.base, position, &format!("{why}, which a crash cannot explain")));
         }
         if promised && (has_batches || !later.is_empty()) && !self.audit.accepts_loss() {

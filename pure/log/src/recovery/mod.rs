@@ -15,7 +15,7 @@ pub(crate) mod verify;
 use crate::discard::Permit;
 use crate::epochs::Epochs;
 use crate::segment::scan::Found;
-use crate::segment::{PartitionDir, log_path, order};
+use crate::segment::{PartitionDir, log_path, order, rewritten};
 use crate::state::Verification;
 use crate::{
     Config, Disk, Error, ErrorKind, Evidence, Identity, Log, Open, Reason, SegmentList, Span, Summary, checkpoint,
@@ -134,6 +134,7 @@ impl<D: Disk> Recovery<D> {
             self.disk.remove(&log.path_of(names::ACCEPT_LOSS))?;
             report.notes.push(format!("removed {}, because other replicas can repair this one", names::ACCEPT_LOSS));
         }
+        rewritten::expire(dir, &mut contents, (evidence, list))?;
         log.restore_segments(self.now, list, &mut contents, &mut report.notes);
         let audit = Audit::new(self, (evidence, list), &contents, damaged)?;
         self.remove_stale_segments(&mut log, &audit, &mut contents, &mut report)?;

@@ -43,6 +43,8 @@ impl<D: Disk> Log<D> {
     /// the markers.
     pub(crate) fn replay(&mut self, from: Offset, verifies: bool, report: &mut Report) -> Result<(), Error> {
         self.forget_compacted_transactions(from)?;
+        // They are written at the end. After a failure, the segment list must still confirm the old ones.
+        let mut indexes = Vec::new();
         for at in self.segment_of(from)..self.segments.len() {
             if verifies && self.segments[at].base > from {
                 self.replace_lost_snapshot(at);
@@ -103,15 +105,16 @@ impl<D: Disk> Log<D> {
             }
             check_no_marker_lost(dir, segment, after..self.end, &self.producers)?;
             verify(&newest)?;
-            if torn || aborted != before {
-                txn_index::write(dir, base, &aborted)?;
-                segment.sealed_synced = false;
-                self.durability.sealed_changed();
-            }
             (segment.has_aborted, segment.aborted_digest) = (!aborted.is_empty(), txn_index::digest(&aborted));
+            indexes.extend((torn || aborted != before).then_some((at, aborted)));
             if at + 1 < self.segments.len() {
                 self.segments[at].file = None;
             }
+        }
+        for (at, aborted) in indexes {
+            txn_index::write(Self::partition_dir(&self.disk, &self.identity), self.segments[at].base, &aborted)?;
+            self.segments[at].sealed_synced = false;
+            self.durability.sealed_changed();
         }
         Ok(())
     }

@@ -9,6 +9,8 @@ use crate::segment::list::Listed;
 use crate::{Disk, DiskFile, Error, Log, Open, Reason, SegmentList, Span, names};
 use types::Now;
 
+const TEMPORARY: &str = "tmp";
+
 impl<D: Disk> Log<D> {
     pub(crate) fn restore_segments(
         &mut self,
@@ -32,18 +34,22 @@ impl<D: Disk> Log<D> {
                 ),
                 Err(error) => format!("ignored {backup}: {error}"),
             });
+            // The next start removes it otherwise.
+            drop(self.disk.remove(&names::path(&self.identity.folder, base, TEMPORARY)));
         }
     }
 
     /// Returns false if the backup is not confirmed.
     fn restore_segment(&mut self, now: Now, expected: &Listed, is_sealed: bool) -> Result<bool, Error> {
         let base = expected.base;
-        let [path, backup] =
-            [names::LOG, names::RESTORE].map(|suffix| names::path(&self.identity.folder, base, suffix));
+        let [path, backup, temporary] =
+            [names::LOG, names::RESTORE, TEMPORARY].map(|suffix| names::path(&self.identity.folder, base, suffix));
         let length = |file: &D::File| Ok::<_, Error>(u32::try_from(file.length()?).unwrap_or(u32::MAX));
-        let copy = self.disk.open(&backup, Open::Write)?;
+        // The backup may be read-only, or a link to the original.
+        let (source, copy) = (self.disk.open(&backup, Open::Read)?, self.disk.open(&temporary, Open::Create)?);
         let damaged = self.disk.exists(&path).then(|| self.disk.open(&path, Open::Read)).transpose()?;
-        let (copied, found) = (length(&copy)?, damaged.as_ref().map_or(Ok(0), length)?);
+        let (copied, found) = (length(&source)?, damaged.as_ref().map_or(Ok(0), length)?);
+        tail::copy(&source, 0..copied, &copy, 0)?;
         damaged.iter().try_for_each(|damaged| tail::copy(damaged, copied..found, &copy, copied))?;
         copy.sync()?;
         let bytes = copied.max(found);
@@ -51,14 +57,14 @@ impl<D: Disk> Log<D> {
             && !expected.head.contradicts(&Head::read(base, &copy, bytes)?)
             && walk::holds(&copy, bytes, base..expected.end, expected.digest);
         if !is_confirmed {
-            copy.truncate(copied.into())?;
             return Ok(false);
         }
         let permit = self.authorize(now, Span::From(base), Reason::Repair)?;
         // The replacement is verified, and the old bytes may be unreadable.
         damaged.iter().for_each(|damaged| drop(self.quarantine_tail(damaged, 0..found, base, &permit)));
-        self.disk.rename(&backup, &path)?;
+        self.disk.rename(&temporary, &path)?;
         self.disk.sync_folder(&self.identity.folder)?;
+        self.disk.remove(&backup)?;
         Ok(true)
     }
 }

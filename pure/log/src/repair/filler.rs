@@ -9,10 +9,11 @@
 //! | Is in a transaction index | An abort at its old offset, if the hole has that |
 //! | May have ended in the hole, whose transaction index is lost | An abort, because aborted records must stay invisible |
 //! | Has ended otherwise | A commit, unless the producer's next batch is committed too |
-//! | Is open in all later snapshots, or there is none | None |
+//! | Is not known to have ended | None |
 
 use super::Survey;
 use super::hole::Hole;
+use super::walk::reach;
 use crate::producers::{producer_snapshot, read_marker};
 use crate::read::timestamps::read_batch;
 use crate::recovery::leftovers::Contents;
@@ -28,6 +29,7 @@ use types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Timestamp};
 
 /// It neither delays retention nor ends a search by timestamp.
 const OLDEST: Timestamp = Timestamp(0);
+const NEXT_DECIDES: &str = "that producer's next marker decides it";
 
 pub(super) struct Filler<'a, D: Disk> {
     pub recovery: &'a Recovery<D>,
@@ -86,22 +88,33 @@ impl<D: Disk> Filler<'_, D> {
                 }
                 Outcome::Lost { from } => (from, false),
                 Outcome::Committed if !it.is_followed_by_commit => (it.batch.next_offset(), true),
-                Outcome::Committed | Outcome::Open => continue,
+                Outcome::Committed => continue,
+                Outcome::Open => {
+                    notes.push(format!("{} is open or has lost its marker, so {NEXT_DECIDES}", describe(&it.batch)));
+                    continue;
+                }
             };
             let offsets = || self.given_up(from..it.limit).flat_map(|hole| hole.start.0..hole.end.0).map(Offset);
             let free = offsets().find(|at| !batches.contains_key(at));
             batches.extend(free.map(|at| (at, self.marker(at, id, Some(&it.batch), commit))));
             if !commit && offsets().next().is_some() {
-                let effect = if free.is_some() { "it was aborted" } else { "the producer's next marker decides it" };
-                let last = it.batch.last_offset();
-                notes.push(format!(
-                    "the outcome of the transaction of producer {id} at offset {last} is lost, so {effect}"
-                ));
+                let effect = if free.is_some() { "it was aborted" } else { NEXT_DECIDES };
+                notes.push(format!("{} has lost its outcome, so {effect}", describe(&it.batch)));
             }
         }
-        // As after a compaction, an empty batch lets readers reach the end of the log.
-        if end > self.survey.end {
-            let mut builder = Builder::new(self.template(end.plus(-1)));
+        // As after a compaction, an empty batch lets a segment reach the next one, and readers the end of the log.
+        for Hole { segment, offsets, bytes, .. } in self.holes.iter().filter(|hole| hole.is_at_end) {
+            // The log can simply start behind missing first segments.
+            let is_head = || {
+                *bytes == (0..0)
+                    && offsets.start <= self.survey.start
+                    && offsets.end < end
+                    && batches.range(..offsets.end).next().is_none()
+            };
+            if self.given_up(offsets.clone()).next().is_none() || offsets.end > reach(*segment) || is_head() {
+                continue;
+            }
+            let mut builder = Builder::new(self.template(offsets.end.plus(-1)));
             builder.append(OLDEST, None, None, &[]);
             let header = Header::parse(&builder.finish()).expect("it was just built");
             batches.entry(header.base_offset).or_insert(record::empty_batch(&header));
@@ -217,6 +230,10 @@ impl<D: Disk> Filler<'_, D> {
     }
 }
 
+fn describe(batch: &Header) -> String {
+    format!("the transaction of producer {} at offset {}", batch.producer_id, batch.last_offset())
+}
+
 impl Outcomes {
     /// The offsets of the producer's first aborted transaction that ends after this batch, without its marker.
     fn next_abort(&self, batch: &Header) -> Option<Range<Offset>> {
@@ -236,6 +253,8 @@ impl Outcomes {
             }
             open_at = *at;
         }
+        // It has also ended before its producer began another.
+        let ended_at = ended_at.or(self.next_abort(batch).map(|it| it.start));
         let lost = self.unindexed.iter().filter(|it| open_at < it.end && ended_at.is_none_or(|at| it.start < at));
         match (lost.map(|it| it.start.max(open_at)).min(), ended_at) {
             (Some(from), _) => Outcome::Lost { from },

@@ -2,9 +2,11 @@
 
 use super::filler::Filler;
 use super::hole::Hole;
+use super::walk::reach;
 use super::{Patch, Survey};
 use crate::discard::Permit;
 use crate::recovery::leftovers::{self, Contents};
+use crate::segment::{rewritten, txn_index};
 use crate::{Disk, DiskFile, Error, Evidence, Log, Open, Reason, Recovery, SegmentList, Span, names};
 use record::Batches;
 use types::Offset;
@@ -75,11 +77,17 @@ pub(super) fn finish<D: Disk>(
             ending == Ending::GivenUp && evidence.is_only_replica && is_empty && *base > survey.end
         };
         let end = rewriter.contents.segments.pop_if(is_sealed).unwrap_or(survey.end);
-        rewriter.remove_damage(&survey, list, end, ending)?;
+        let end = if ending == Ending::GivenUp { rewriter.end_of_aborts(&survey)?.max(end) } else { end };
+        rewriter.remove_damage(&survey, (evidence, list), end, ending)?;
+        // Otherwise recovery does it, because an attempt after a crash needs the transaction indexes among them.
+        if ending != Ending::GivenUp {
+            leftovers::remove_remains(recovery.partition_dir(), &rewriter.contents, rewriter.notes)?;
+        }
         survey.end = end;
     }
     rewriter.log.limit_quarantine();
     if ending == Ending::GivenUp && !is_emptied {
+        recovery.disk.sync_folder(&recovery.identity.folder)?;
         // Recovery marks the gaps that are left.
         recovery.disk.open(&rewriter.log.path_of(names::ACCEPT_LOSS), Open::Create)?;
     }
@@ -156,14 +164,33 @@ impl<'a, D: Disk> Rewriter<'a, D> {
         Ok(derived.filter(is_ours).try_for_each(|name| disk.remove(&self.log.path_of(&name)))?)
     }
 
+    /// The offset after the last abort marker in a damaged tail whose transaction began before that tail.
+    fn end_of_aborts(&self, survey: &Survey) -> Result<Offset, Error> {
+        let mut end = survey.end;
+        for base in survey.tail.iter().flat_map(|tail| self.contents.aborted.range(tail.segment..)) {
+            let (entries, _) = txn_index::read_all(self.recovery.partition_dir(), *base)?;
+            let begun = entries.iter().filter(|it| it.first_offset < survey.end && it.last_offset < reach(*base));
+            end = begun.map(|it| it.last_offset.next()).fold(end, Offset::max);
+        }
+        Ok(end)
+    }
+
     /// The log ends at `end` afterwards.
-    fn remove_damage(&mut self, survey: &Survey, list: &SegmentList, end: Offset, ending: Ending) -> Result<(), Error> {
+    fn remove_damage(
+        &mut self,
+        survey: &Survey,
+        stored: (Evidence, &SegmentList),
+        end: Offset,
+        ending: Ending,
+    ) -> Result<(), Error> {
         let tail = survey.tail.as_deref().map(|tail| Hole {
             bytes: tail.bytes.start..u32::MAX,
             offsets: survey.end..end,
             ..tail.clone()
         });
         let holes = Vec::from_iter(survey.holes.iter().chain(&tail).cloned());
+        let list = &mut stored.1.clone();
+        rewritten::amend(self.recovery.partition_dir(), &self.contents, list);
         let filler = Filler { recovery: self.recovery, contents: &self.contents, list, survey, holes: &holes };
         let batches = if ending == Ending::GivenUp { filler.batches(end, self.notes)? } else { Default::default() };
         let within = |hole: &Hole| {
@@ -188,14 +215,20 @@ impl<'a, D: Disk> Rewriter<'a, D> {
                     self.recovery.disk.remove(&self.path(base, names::SNAPSHOT))?;
                 }
                 self.remove_indexes(base)?;
-                self.excise(base, from, &holes[deleted.saturating_sub(1)..])?;
+                if let Some(temporary) = self.excise(base, from, &holes[deleted.saturating_sub(1)..])? {
+                    if ending == Ending::GivenUp {
+                        rewritten::mark(self.recovery.partition_dir(), base, stored)?;
+                    }
+                    self.recovery.disk.rename(&temporary, &self.path(base, names::LOG))?;
+                }
             }
         }
-        leftovers::remove_remains(self.recovery.partition_dir(), &self.contents, self.notes)
+        Ok(())
     }
 
     /// Takes the bytes before `from` and those of the holes out of a segment, and inserts the batches that come with each hole.
-    fn excise(&mut self, base: Offset, mut from: u32, holes: &[&(&Hole, Vec<u8>)]) -> Result<(), Error> {
+    /// Returns the path of the new file, unless a truncation was enough.
+    fn excise(&mut self, base: Offset, mut from: u32, holes: &[&(&Hole, Vec<u8>)]) -> Result<Option<String>, Error> {
         let (disk, path) = (&self.recovery.disk, self.path(base, names::LOG));
         let file = disk.open(&path, Open::Create)?;
         let length = u32::try_from(file.length()?).unwrap_or(u32::MAX);
@@ -211,7 +244,8 @@ impl<'a, D: Disk> Rewriter<'a, D> {
             file.truncate(
                 kept.first().map(|it| &it.0).filter(|bytes| bytes.start == 0).map_or(0, |bytes| bytes.end).into(),
             )?;
-            return Ok(file.sync()?);
+            file.sync()?;
+            return Ok(None);
         }
         let temporary = format!("{path}.tmp");
         let (copy, mut written, mut buffer) = (disk.open(&temporary, Open::Create)?, 0, Vec::new());
@@ -228,6 +262,6 @@ impl<'a, D: Disk> Rewriter<'a, D> {
             }
         }
         copy.sync()?;
-        Ok(disk.rename(&temporary, &path)?)
+        Ok(Some(temporary))
     }
 }

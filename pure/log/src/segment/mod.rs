@@ -8,6 +8,7 @@ pub(crate) mod index;
 pub(crate) mod legacy;
 pub(crate) mod list;
 pub(crate) mod order;
+pub(crate) mod rewritten;
 pub(crate) mod scan;
 pub(crate) mod txn_index;
 

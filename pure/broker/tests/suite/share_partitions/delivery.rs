@@ -46,7 +46,7 @@ fn a_group_gets_the_records_before_a_damaged_batch_and_does_not_skip_it() {
     let mut queue = Queue::create(&mut brokers, &[&[1]]);
     queue.produce(&[3, 3, 3]);
     let second_end = 2 * queue.batch(Template::default(), 3).len();
-    queue.disks[0][0].rot("t-0/00000000000000000000.log", second_end - 1, 1);
+    queue.disks[0][0].rot("t-0/00000000000000000000.log", second_end as u64 - 1, 1);
     queue.sleep_ms(10_000);
     let mut consumer = queue.consumer("a", 0);
     assert_eq!(queue.fetch(&mut consumer, 9), "0-2x1");

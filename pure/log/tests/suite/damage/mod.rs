@@ -4,6 +4,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod giving_up;
 mod segment_list;
 
 use expect_test::expect;

@@ -1,7 +1,6 @@
 //! What the segment list adds: stale segments, digests, and a log that opens with its damage.
 
 use super::*;
-use log::repair::{self, Action, Step};
 use log::{CleanProgress, Compaction, Job, JobDone, Open};
 
 const FIRST: &str = "t-0/00000000000000000000.log";
@@ -17,7 +16,7 @@ fn compacted() -> Config {
 
 impl Writer {
     /// Records without a producer, whose keys repeat.
-    fn update(&mut self, count: i64, keys: i64) {
+    pub(super) fn update(&mut self, count: i64, keys: i64) {
         for _ in 0..count {
             let (mut builder, offset) = (Builder::new(Template::default()), self.log.end_offset().0);
             let key = if offset % 7 == 3 { -offset } else { offset % keys };
@@ -31,7 +30,7 @@ impl Writer {
         (0..3).for_each(|_| self.tick());
     }
 
-    fn close(&mut self) -> Checkpoint {
+    pub(super) fn close(&mut self) -> Checkpoint {
         self.log.stop().unwrap();
         self.sync();
         Checkpoint::of(&self.log, true)
@@ -40,7 +39,12 @@ impl Writer {
 
 impl Checkpoint {
     /// Opens the log as a broker does, and again after each finding of a scrub.
-    fn serve(&self, disk: &MemoryDisk, trust: Trust) -> Result<Log<MemoryDisk>, Error> {
+    pub(super) fn serve(&self, disk: &MemoryDisk, trust: Trust) -> Result<Log<MemoryDisk>, Error> {
+        self.clone().serve_and_update(disk, trust)
+    }
+
+    /// As `serve`. It becomes the checkpoint of the last attempt.
+    pub(super) fn serve_and_update(&mut self, disk: &MemoryDisk, trust: Trust) -> Result<Log<MemoryDisk>, Error> {
         let (mut log, _) = self.recovery(disk, config(), trust).run_despite_damage(self.evidence, &self.list)?;
         log.set_high_watermark(log.end_offset());
         let Some(error) = scrub_error(&log) else { return Ok(log) };
@@ -48,22 +52,8 @@ impl Checkpoint {
         let mut failed = Checkpoint { list: log.segment_list_after(&error), ..Checkpoint::of(&log, false) };
         assert!(failed.list != self.list, "the inspection has missed what a scrub finds: {error}");
         failed.evidence.summary = failed.evidence.summary.map(Summary::interrupted);
-        failed.serve(disk, Trust::Killed)
-    }
-
-    fn give_up(&self, disk: &MemoryDisk) -> Log<MemoryDisk> {
-        let mut closed = Checkpoint::of(&self.serve(disk, Trust::Stopped).unwrap(), false);
-        closed.evidence.summary = closed.evidence.summary.map(Summary::interrupted);
-        closed.give_up_offline(disk)
-    }
-
-    fn give_up_offline(self, disk: &MemoryDisk) -> Log<MemoryDisk> {
-        let step = |action| {
-            let recovery = self.recovery(disk, config(), Trust::Killed);
-            Step { recovery, evidence: self.evidence, fingerprints: self.list.clone(), action }.run().unwrap().survey
-        };
-        step(Action::Finish(step(Action::Survey), repair::Ending::GivenUp));
-        Checkpoint { list: self.list.repaired(), ..self }.recover(disk, config(), Trust::Killed).unwrap().0
+        *self = failed;
+        self.serve_and_update(disk, Trust::Killed)
     }
 }
 
@@ -190,126 +180,6 @@ fn a_compaction_whose_output_is_damaged_replaces_nothing() {
     writer.log.job_done(NOW, JobDone::Cleaned(result), &mut jobs).unwrap();
     assert!(files(&writer.disk)[FIRST] == before[FIRST] && !writer.disk.exists(&output));
     assert!(writer.log.take_discards()[0].to_string().contains("differs from what was written"));
-}
-
-/// The offsets that a `read_committed` consumer gets from reading each segment with one fetch.
-fn committed(log: &mut Log<MemoryDisk>) -> BTreeSet<Offset> {
-    let (mut from, mut offsets) = (log.start_offset(), BTreeSet::new());
-    while from < log.end_offset() {
-        let piece = log
-            .read(&Range { from, upper: log.end_offset(), max_bytes: u32::MAX, min_one_batch: true })
-            .unwrap()
-            .unwrap();
-        let (mut bytes, mut aborted) = (vec![0; piece.length as usize], log.aborted_in(from, &piece).unwrap());
-        piece.file.read_at(piece.position, &mut bytes).unwrap();
-        for (header, batch) in Batches::new(&bytes).map(Result::unwrap) {
-            let covers = |(id, first): &(ProducerId, Offset)| *id == header.producer_id && *first <= header.base_offset;
-            let mut records = record::records(batch, usize::MAX).unwrap();
-            match records.next_record().unwrap().map(|record| record.key == Some(&[0; 4])) {
-                Some(is_abort) if header.attributes.is_control() => aborted.retain(|it| !is_abort || !covers(it)),
-                Some(_) if !aborted.iter().any(covers) => drop(offsets.insert(header.base_offset)),
-                Some(_) | None => {}
-            }
-            from = header.next_offset();
-        }
-    }
-    offsets
-}
-
-#[test]
-fn giving_up_loses_only_the_damaged_records_and_changes_no_transaction() {
-    let subject = Subject::new(Ending::Stopped);
-    let before = committed(&mut subject.open(&disk_with(&subject.files)).unwrap());
-    for path in subject.with_suffix(".log") {
-        for (damage, bytes) in subject.damages(path) {
-            let mut files = subject.files.clone();
-            files.remove(path);
-            files.extend(bytes.map(|bytes| (path.clone(), bytes)));
-            let lost = subject.checkpoint.serve(&disk_with(&files), Trust::Stopped).unwrap().damaged_offsets();
-            let disk = disk_with(&files);
-            let mut log = subject.checkpoint.give_up(&disk);
-            let mut expected = before.clone();
-            expected.retain(|offset| !lost.iter().any(|lost| lost.contains(offset)));
-            assert_eq!(
-                (scrub_error(&log), log.end_offset()),
-                (None, subject.view.offsets.2),
-                "{path} {damage} {lost:?}"
-            );
-            assert_eq!(committed(&mut log), expected, "{path} {damage} {lost:?}");
-            assert_eq!(log.offset_for_timestamp(Timestamp(5000)), Ok(None));
-            // A new replica has only the batches to go by.
-            let mut copy = self::files(&disk);
-            copy.retain(|path, _| !path.ends_with(".snapshot") && !path.ends_with(".txnindex"));
-            let mut copy = Checkpoint::of(&log, true).recover(&disk_with(&copy), config(), Trust::Stopped).unwrap().0;
-            assert_eq!(committed(&mut copy), expected, "a copy of {path} {damage} {lost:?}");
-            assert!(
-                copy.first_unstable_offset().is_none_or(|open| Some(open) == subject.view.offsets.1),
-                "{path} {lost:?}"
-            );
-        }
-    }
-}
-
-/// Four producers interleave their transactions at random. Returns the offset of the marker of each record.
-fn random_transactions(writer: &mut Writer, rng: &mut Rng) -> BTreeMap<Offset, Offset> {
-    let (mut open, mut records) = (BTreeMap::<i64, Vec<Offset>>::new(), BTreeMap::new());
-    for step in 0..84 {
-        let (producer, offset) =
-            (if step < 80 { rng.below(4).cast_signed() } else { step % 4 }, writer.log.end_offset());
-        if step < 80 && !rng.one_in(3) {
-            writer.produce(producer, true);
-            open.entry(producer).or_default().push(offset);
-        } else if let Some(own) = open.remove(&producer) {
-            writer.end_transaction(producer, rng.one_in(2));
-            records.extend(own.iter().map(|it| (*it, offset)));
-        }
-    }
-    writer.update(15, 5);
-    records
-}
-
-#[test]
-fn giving_up_exposes_no_aborted_record_and_hides_only_transactions_whose_outcome_is_lost() {
-    let mut aborted = 0;
-    for seed in 0..400 {
-        let (mut writer, mut rng) = (Writer::new(seed), Rng::new(seed));
-        let transactions = random_transactions(&mut writer, &mut rng);
-        let (checkpoint, before, mut files) = (writer.close(), committed(&mut writer.log), files(&writer.disk));
-        let logs = Vec::from_iter(files.keys().filter(|path| path.ends_with(".log")).cloned());
-        let (mut lost, mut unindexed) = (BTreeSet::new(), BTreeSet::new());
-        for path in &logs[..logs.len() - 1] {
-            let headers = Vec::from_iter(Batches::new(&files[path]).map(|batch| batch.unwrap().0));
-            if rng.one_in(6) {
-                lost.extend(headers.iter().map(|it| it.base_offset));
-                files.remove(path);
-                if seed % 2 == 0 && files.remove(&path.replace(".log", ".txnindex")).is_some() {
-                    unindexed.extend(headers.iter().map(|it| it.base_offset));
-                }
-                continue;
-            }
-            let mut end = 0;
-            for header in headers {
-                end += header.size_bytes();
-                if rng.one_in(8) && lost.insert(header.base_offset) {
-                    files.get_mut(path).unwrap()[end - 1] ^= 1;
-                }
-            }
-        }
-        let disk = disk_with(&files);
-        let mut log = checkpoint.give_up_offline(&disk);
-        // A new replica has only the batches to go by.
-        let mut copy = self::files(&disk);
-        copy.retain(|path, _| !path.ends_with(".snapshot") && !path.ends_with(".txnindex"));
-        let mut copy = Checkpoint::of(&log, true).recover(&disk_with(&copy), config(), Trust::Stopped).unwrap().0;
-        let after = committed(&mut log);
-        assert_eq!((committed(&mut copy), copy.first_unstable_offset()), (after.clone(), None), "seed {seed}");
-        assert!(after.is_subset(&before), "seed {seed}: {:?}", Vec::from_iter(after.difference(&before)));
-        for hidden in before.difference(&after).filter(|offset| !lost.contains(offset)) {
-            assert!(unindexed.contains(&transactions[hidden]), "seed {seed}: {hidden}");
-            aborted += 1;
-        }
-    }
-    assert!(aborted > 0, "no outcome was lost");
 }
 
 #[test]
