@@ -648,7 +648,7 @@ fn a_move_does_not_turn_known_damage_into_a_gap() {
     let (values, here, there) = with_partition(&mut brokers, 3, 100);
     brokers.disks[0][here].rot("t-0/00000000000000000000.log", 260, 5);
     brokers.sleep_ms(10_000);
-    assert_eq!(move_to(&mut brokers, 1, "t", &[0], &path(there)), [ErrorCode::NONE]);
+    assert_eq!(move_to(&mut brokers, 1, "t", &[0], &path(there)), [ErrorCode::KAFKA_STORAGE_ERROR]);
     brokers.sleep_ms(10_000);
     assert!(places(&mut brokers, 1, "t", true).is_empty(), "{:#?}", brokers.lines);
     assert_eq!(places(&mut brokers, 1, "t", false)[&0], path(here));

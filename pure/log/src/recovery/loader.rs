@@ -11,7 +11,7 @@ use crate::recovery::leftovers::Contents;
 use crate::recovery::tail;
 use crate::segment::index::Index;
 use crate::segment::scan::{Found, Scan, Stop};
-use crate::segment::{PartitionDir, Segment, first_batch, gaps, log_path};
+use crate::segment::{PartitionDir, Segment, first_batch, gaps, log_path, txn_index};
 use crate::{Disk, DiskFile, Error, Log, Open, Recovery, Report, Span, Trust, has_legacy_messages, kafka};
 use record::Invalid;
 use types::{Offset, Timestamp};
@@ -386,7 +386,10 @@ impl<'a, D: Disk> Loader<'a, D> {
         // Without its marker, a transaction would share the outcome of its producer's next one.
         let is_marker =
             matches!(Scan::new(file, position, length).next(), Ok(Some(it)) if it.header.attributes.is_control());
-        let loses_marker = is_marker && promised && self.audit.summary.is_some() && !self.audit.accepts_loss();
+        let loses_marker = promised
+            && self.audit.summary.is_some()
+            && !self.audit.accepts_loss()
+            && (is_marker || txn_index::end_of_aborts(self.dir, segment.base, end)? > end);
         if (self.audit.is_repairable && !is_torn || loses_marker) && !has_batches && later.is_empty() {
             return Err(audit::loss(self.dir, segment.base, position, &format!("{why}, which a crash cannot explain")));
         }

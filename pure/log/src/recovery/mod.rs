@@ -134,7 +134,7 @@ impl<D: Disk> Recovery<D> {
             self.disk.remove(&log.path_of(names::ACCEPT_LOSS))?;
             report.notes.push(format!("removed {}, because other replicas can repair this one", names::ACCEPT_LOSS));
         }
-        rewritten::expire(dir, &mut contents, (evidence, list))?;
+        rewritten::expire(dir, &mut contents, list)?;
         log.restore_segments(self.now, list, &mut contents, &mut report.notes);
         let audit = Audit::new(self, (evidence, list), &contents, damaged)?;
         self.remove_stale_segments(&mut log, &audit, &mut contents, &mut report)?;

@@ -2,7 +2,6 @@
 
 use super::filler::Filler;
 use super::hole::Hole;
-use super::walk::reach;
 use super::{Patch, Survey};
 use crate::discard::Permit;
 use crate::recovery::leftovers::{self, Contents};
@@ -78,7 +77,7 @@ pub(super) fn finish<D: Disk>(
         };
         let end = rewriter.contents.segments.pop_if(is_sealed).unwrap_or(survey.end);
         let end = if ending == Ending::GivenUp { rewriter.end_of_aborts(&survey)?.max(end) } else { end };
-        rewriter.remove_damage(&survey, (evidence, list), end, ending)?;
+        rewriter.remove_damage(&survey, list, end, ending)?;
         // Otherwise recovery does it, because an attempt after a crash needs the transaction indexes among them.
         if ending != Ending::GivenUp {
             leftovers::remove_remains(recovery.partition_dir(), &rewriter.contents, rewriter.notes)?;
@@ -168,9 +167,7 @@ impl<'a, D: Disk> Rewriter<'a, D> {
     fn end_of_aborts(&self, survey: &Survey) -> Result<Offset, Error> {
         let mut end = survey.end;
         for base in survey.tail.iter().flat_map(|tail| self.contents.aborted.range(tail.segment..)) {
-            let (entries, _) = txn_index::read_all(self.recovery.partition_dir(), *base)?;
-            let begun = entries.iter().filter(|it| it.first_offset < survey.end && it.last_offset < reach(*base));
-            end = begun.map(|it| it.last_offset.next()).fold(end, Offset::max);
+            end = end.max(txn_index::end_of_aborts(self.recovery.partition_dir(), *base, survey.end)?);
         }
         Ok(end)
     }
@@ -179,7 +176,7 @@ impl<'a, D: Disk> Rewriter<'a, D> {
     fn remove_damage(
         &mut self,
         survey: &Survey,
-        stored: (Evidence, &SegmentList),
+        stored: &SegmentList,
         end: Offset,
         ending: Ending,
     ) -> Result<(), Error> {
@@ -189,7 +186,7 @@ impl<'a, D: Disk> Rewriter<'a, D> {
             ..tail.clone()
         });
         let holes = Vec::from_iter(survey.holes.iter().chain(&tail).cloned());
-        let list = &mut stored.1.clone();
+        let list = &mut stored.clone();
         rewritten::amend(self.recovery.partition_dir(), &self.contents, list);
         let filler = Filler { recovery: self.recovery, contents: &self.contents, list, survey, holes: &holes };
         let batches = if ending == Ending::GivenUp { filler.batches(end, self.notes)? } else { Default::default() };
@@ -215,9 +212,9 @@ impl<'a, D: Disk> Rewriter<'a, D> {
                     self.recovery.disk.remove(&self.path(base, names::SNAPSHOT))?;
                 }
                 self.remove_indexes(base)?;
-                if let Some(temporary) = self.excise(base, from, &holes[deleted.saturating_sub(1)..])? {
+                if let Some((temporary, bytes)) = self.excise(base, from, &holes[deleted.saturating_sub(1)..])? {
                     if ending == Ending::GivenUp {
-                        rewritten::mark(self.recovery.partition_dir(), base, stored)?;
+                        rewritten::mark(self.recovery.partition_dir(), stored, base, bytes)?;
                     }
                     self.recovery.disk.rename(&temporary, &self.path(base, names::LOG))?;
                 }
@@ -227,8 +224,13 @@ impl<'a, D: Disk> Rewriter<'a, D> {
     }
 
     /// Takes the bytes before `from` and those of the holes out of a segment, and inserts the batches that come with each hole.
-    /// Returns the path of the new file, unless a truncation was enough.
-    fn excise(&mut self, base: Offset, mut from: u32, holes: &[&(&Hole, Vec<u8>)]) -> Result<Option<String>, Error> {
+    /// Returns the path and the size of the new file, unless a truncation was enough.
+    fn excise(
+        &mut self,
+        base: Offset,
+        mut from: u32,
+        holes: &[&(&Hole, Vec<u8>)],
+    ) -> Result<Option<(String, u32)>, Error> {
         let (disk, path) = (&self.recovery.disk, self.path(base, names::LOG));
         let file = disk.open(&path, Open::Create)?;
         let length = u32::try_from(file.length()?).unwrap_or(u32::MAX);
@@ -262,6 +264,6 @@ impl<'a, D: Disk> Rewriter<'a, D> {
             }
         }
         copy.sync()?;
-        Ok(Some(temporary))
+        Ok(Some((temporary, u32::try_from(written).unwrap_or(u32::MAX))))
     }
 }

@@ -17,7 +17,7 @@ const VERSION: &str = "1";
 pub(crate) struct Digest {
     pub bytes: u32,
     /// Its lowest bit says that compaction has rewritten one of the batches.
-    value: u32,
+    pub value: u32,
 }
 
 impl Digest {

@@ -1,47 +1,70 @@
 //! Keeps an old segment list from condemning a segment that was rewritten without its damaged records.
 //!
 //! The next checkpoint lists the new file, but a crash can come first, and the checkpoint can fail on a full disk. So the rewrite
-//! leaves `OFFSET.vltava_rewritten`, which names the list that it has outdated. Recovery removes it once it gets a newer list.
+//! leaves `OFFSET.vltava_rewritten`, and recovery removes that once it gets a list that describes the new file.
 
 use super::PartitionDir;
-use super::list::Listed;
+use super::fingerprints::Head;
+use super::list::{Digest, Listed};
 use crate::recovery::leftovers::{self, Contents};
-use crate::{Disk, Error, Evidence, SegmentList, names};
+use crate::{Disk, DiskFile, Error, Open, SegmentList, names};
 use types::Offset;
 
-/// The log end offset and the CRC of a list. The offset is big-endian, so its bytes sort like it.
-fn version(evidence: Evidence, list: &SegmentList) -> Vec<u8> {
-    let end = evidence.summary.map_or(Offset::ZERO, |summary| summary.end);
-    [&end.0.to_be_bytes()[..], &record::crc32c(list.encode().as_bytes()).to_be_bytes()].concat()
+/// A marker has the log end offset and the segment's digest from the old list, and the new size.
+fn fields(list: &SegmentList, base: Offset, bytes: u32) -> [u64; 3] {
+    let end = list.0.last().map_or(0, |last| last.end.0.cast_unsigned());
+    [end, list.get(base).map_or(0, |it| it.digest.value.into()), bytes.into()]
 }
 
 /// Call it while the new file has its temporary name. If a crash leaves that, recovery removes both.
 pub(crate) fn mark<D: Disk>(
     dir: PartitionDir<'_, D>,
+    list: &SegmentList,
     base: Offset,
-    (evidence, list): (Evidence, &SegmentList),
+    bytes: u32,
 ) -> Result<(), Error> {
+    let content = fields(list, base, bytes).map(u64::to_be_bytes);
     dir.disk.sync_folder(dir.path)?;
-    dir.disk.write_small(&names::path(dir.path, base, names::REWRITTEN), &version(evidence, list), true)?;
+    dir.disk.write_small(&names::path(dir.path, base, names::REWRITTEN), content.as_flattened(), true)?;
     Ok(dir.disk.sync_folder(dir.path)?)
 }
 
-/// Removes the markers that `list` is newer than: records were appended since, or the log was closed cleanly.
+/// Removes the markers that `list` is newer than.
 pub(crate) fn expire<D: Disk>(
     dir: PartitionDir<'_, D>,
     contents: &mut Contents,
-    (evidence, list): (Evidence, &SegmentList),
+    list: &SegmentList,
 ) -> Result<(), Error> {
+    // No list is stored before the loss has been accepted.
+    if contents.accepts_loss || list.0.is_empty() {
+        return Ok(());
+    }
     for base in contents.rewritten.clone() {
         let path = names::path(dir.path, base, names::REWRITTEN);
-        let (marked, current) = (dir.disk.read_small(&path, 4096)?, version(evidence, list));
-        let was_closed = evidence.is_final && evidence.summary.is_some_and(|summary| !summary.is_interrupted);
-        if current.get(..8) > marked.get(..8) || was_closed && current != marked {
+        let marked = <[[u8; 8]; 3]>::try_from(dir.disk.read_small(&path, 4096)?.as_chunks().0).unwrap_or_default();
+        if is_newer(dir, list, base, marked.map(u64::from_be_bytes))? {
             dir.disk.remove(&path)?;
             contents.rewritten.remove(&base);
         }
     }
     Ok(())
+}
+
+fn is_newer<D: Disk>(
+    dir: PartitionDir<'_, D>,
+    list: &SegmentList,
+    base: Offset,
+    marked: [u64; 3],
+) -> Result<bool, Error> {
+    let path = names::path(dir.path, base, names::LOG);
+    let Some(listed) = list.get(base).filter(|_| dir.disk.exists(&path)) else { return Ok(true) };
+    let ([old_end, old_digest, new_bytes], [end, digest, bytes]) =
+        (marked, fields(list, base, listed.bytes.unwrap_or(0)));
+    let file = dir.disk.open(&path, Open::Read)?;
+    // Compaction or further damage may have changed the size again.
+    let has_size = [new_bytes, file.length()?].contains(&bytes);
+    let has_old_digest = digest == old_digest && listed.digest != Digest::default();
+    Ok(end > old_end || has_size && !has_old_digest && !listed.head.contradicts(&Head::read(base, &file, u32::MAX)?))
 }
 
 /// Forgets what `list` says about the rewritten segments, and about the missing ones whose offsets they have taken over.

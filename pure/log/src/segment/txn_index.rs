@@ -3,6 +3,7 @@
 
 use crate::producers::{Completed, Producers};
 use crate::recovery::summary::add_to_digest;
+use crate::repair::walk::reach;
 use crate::segment::PartitionDir;
 use crate::{Disk, DiskFile, Error, ErrorKind, FileRange, Log, Open, names};
 use types::{Offset, ProducerId};
@@ -95,6 +96,13 @@ pub(crate) fn read_all<D: Disk>(dir: PartitionDir<'_, D>, base: Offset) -> Resul
     });
     let torn = entries.len() * ENTRY_BYTES != bytes.len();
     Ok((entries, torn))
+}
+
+/// The offset after a segment's last abort marker whose transaction began below `offset`; at least `offset`.
+pub(crate) fn end_of_aborts<D: Disk>(dir: PartitionDir<'_, D>, base: Offset, offset: Offset) -> Result<Offset, Error> {
+    let (entries, _) = read_all(dir, base)?;
+    let begun = entries.iter().filter(|it| it.first_offset < offset && it.last_offset < reach(base));
+    Ok(begun.map(|it| it.last_offset.next()).fold(offset, Offset::max))
 }
 
 /// The entries of a segment's `.txnindex`, without those that a power loss has zeroed; empty if the segment has been removed.

@@ -138,9 +138,11 @@ impl Damaged {
         // A new replica has only the batches to go by.
         let mut copy = files(disk);
         copy.retain(|path, _| !path.ends_with(".snapshot") && !path.ends_with(".txnindex"));
-        let copied = disk_with(&copy);
-        let mut copy = Checkpoint::of(log, true).recover(&copied, config(), Trust::Stopped).unwrap().0;
-        assert!(files(&copied).keys().all(|path| !path.ends_with("rewritten")), "{case}");
+        let mut copy = Checkpoint::of(log, true).recover(&disk_with(&copy), config(), Trust::Stopped).unwrap().0;
+        // Later damage is judged by the new list, also without a restart or an append.
+        let reopened = disk_with(&files(disk));
+        Checkpoint::closed(log).serve(&reopened, Trust::Killed).unwrap();
+        assert!(files(&reopened).keys().all(|path| !path.ends_with("rewritten")), "{case}");
         assert_eq!((copy.first_unstable_offset(), scrub_error(log)), (None, None), "{case}");
         for found in [committed(&mut copy), committed(log)] {
             let (exposed, hidden) = (&found - &self.committed, &self.required - &found);
@@ -181,7 +183,8 @@ fn a_crash_at_any_step_before_the_next_checkpoint_loses_nothing_more() {
 
 #[test]
 fn a_marker_that_is_newer_than_every_snapshot_keeps_its_outcome() {
-    for damaged in [1, 3] {
+    // The last case flips the magic byte.
+    for (damaged, before_end) in [(1, 1), (3, 1), (3, 62)] {
         let mut writer = Writer::new(1);
         let checkpoint = Checkpoint::of(&writer.log, false);
         for commit in [true, false] {
@@ -190,7 +193,7 @@ fn a_marker_that_is_newer_than_every_snapshot_keeps_its_outcome() {
         }
         let path = "t-0/00000000000000000000.log";
         let end: usize = Batches::new(&files(&writer.disk)[path]).take(damaged + 1).map(|it| it.unwrap().1.len()).sum();
-        writer.disk.rot(path, end as u64 - 1, 1);
+        writer.disk.rot(path, end as u64 - before_end, 1);
         assert!(checkpoint.serve(&writer.disk, Trust::Killed).is_err(), "{damaged}");
         let mut log = checkpoint.give_up_offline(&writer.disk);
         assert_eq!((Vec::from_iter(committed(&mut log)), log.first_unstable_offset()), (vec![Offset(0)], None));
