@@ -29,6 +29,7 @@ pub mod rehearsal;
 mod retention;
 mod salvage;
 mod storage;
+mod suspended;
 pub mod versions;
 mod view;
 mod writer;

@@ -51,10 +51,12 @@ pub(crate) struct BackupTask {
     pub grace_ms: u64,
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub enum BackedUp {
     /// The bucket is the cluster's.
     Checked,
+    /// The bucket has backups, but none from `offset` on.
+    Outdated { offset: i64, reason: String },
     /// The metadata does not name this writer yet, or the newest backup is not this cluster's. Nothing was written or deleted.
     Unclaimed { writer: i64, newest: Option<BackupId> },
     Done {
@@ -90,7 +92,15 @@ impl BackupJob {
             {
                 Ok(BackedUp::Checked)
             }
-            None => self.check_bucket().map(|()| BackedUp::Checked),
+            None => match self.check_bucket() {
+                Err(error)
+                    if error.kind == remote::ErrorKind::NotFound
+                        && !cluster::backups(&*self.storage.bucket, &self.cluster_id)?.is_empty() =>
+                {
+                    Ok(BackedUp::Outdated { offset: self.image.backed_up_offset().unwrap_or(0), reason: error.message })
+                }
+                checked => checked.map(|()| BackedUp::Checked),
+            },
         }
     }
 

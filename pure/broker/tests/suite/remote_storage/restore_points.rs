@@ -120,6 +120,31 @@ fn a_node_that_keeps_the_old_bucket_after_a_move_exits() {
 }
 
 #[test]
+fn a_node_that_misses_a_new_controllers_first_backup_uploads_nothing_until_a_later_one_arrives() {
+    let mut brokers = cluster(3, &[&[URL], SETTINGS].concat());
+    create_topic(brokers.offload(0), "t", &[&[3]], &[]);
+    brokers.offload(0);
+    (1..=3).for_each(|node| brokers.kill(node));
+    let own = std::sync::Arc::new(super::bucket::TestBucket::default());
+    own.memory.objects().clone_from(&brokers.bucket.memory.objects());
+    brokers.other_bucket = Some((3, own.clone()));
+    brokers.bucket.set_down(true);
+    [1, 2].into_iter().for_each(|node| brokers.restart(node, &[0]));
+    brokers.offload(0).restart(3, &[0]);
+    brokers.offload(0).bucket.set_down(false);
+    brokers.sleep_ms(7000);
+    assert!(brokers.lines.iter().any(|line| line.contains("exits unless the next backup")), "{:#?}", brokers.lines);
+    assert!(produce(&mut brokers, 3, "t", 0, "value").is_ok());
+    brokers.sleep_ms(5000);
+    assert_eq!(own.keys(".log"), [""; 0]);
+    let mut missed = brokers.bucket.memory.objects().clone();
+    missed.retain(|key, _| key.contains("/metadata/") && !own.memory.objects().contains_key(key));
+    own.memory.objects().extend(missed.into_iter().skip(1));
+    brokers.offload(0).offload(0);
+    assert_eq!(own.keys(".log").len(), 1);
+}
+
+#[test]
 fn an_older_metadata_backup_does_not_bring_back_a_shorter_retention() {
     let mut brokers = start(SETTINGS, &[("retention.ms", "3600000")]);
     let mut older = brokers.offload(0).bucket.memory.objects().clone();
