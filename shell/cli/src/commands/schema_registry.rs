@@ -99,14 +99,19 @@ impl Port {
 
     /// Returns the endpoint and its URL.
     fn open(self) -> Result<(Endpoint, String), String> {
-        let Port { api: RegistryApi { address, connections_max, idle_max, .. }, socket, listener, has_tls } = self;
+        let Port {
+            api: RegistryApi { address, browser_hosts, connections_max, idle_max, .. },
+            socket,
+            listener,
+            has_tls,
+        } = self;
         let listener = listener.map_or_else(|| socket.bind(), Ok);
         let listener = listener.map_err(|why| format!("{why}; set vltava.schema.registry.listen"))?;
         let bound = listener.local_addr().map_err(|error| error.to_string())?;
         // A certificate is more likely to have the configured name than its address.
         let host = if bound.ip().is_unspecified() { Ipv4Addr::LOCALHOST.to_string() } else { address.host.clone() };
         let url = format!("{}://{}", if has_tls { "https" } else { "http" }, Address { host, port: bound.port() });
-        Ok((Endpoint { listener, host_name: address.host, connections_max, idle_max }, url))
+        Ok((Endpoint { listener, host_name: address.host, browser_hosts, connections_max, idle_max }, url))
     }
 }
 

@@ -33,8 +33,7 @@ const TLS_HANDSHAKE: u8 = 22;
 /// What all connections share.
 pub struct Context {
     pub front: Front,
-    /// See `guard::check`.
-    pub host_name: Option<String>,
+    pub hosts: guard::Hosts,
     pub idle_max: Duration,
     pub buffers: Buffers,
 }
@@ -119,8 +118,8 @@ impl Connection {
     async fn answer(&self, request: Request<Incoming>) -> Response<Bytes> {
         let (head, mut body) = request.into_parts();
         // A certificate for the page's host name is beyond DNS rebinding.
-        let host_name = self.context.host_name.as_deref().filter(|_| !self.has_tls);
-        let admitted = match guard::check(&head.headers, host_name) {
+        let hosts = (!self.has_tls).then_some(&self.context.hosts);
+        let admitted = match guard::check(&head.headers, hosts) {
             Ok(()) => self.context.front.admit(&head.headers, &self.peer).await.map_err(|refusal| refusal.response()),
             Err(reason) => Err(error_response(403, 40301, reason)),
         };

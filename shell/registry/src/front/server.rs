@@ -3,6 +3,7 @@
 use super::Front;
 use super::buffers::Buffers;
 use super::connection::{self, Context, HANDSHAKE_MAX};
+use super::guard::Hosts;
 use super::slots::Slots;
 use std::io;
 use std::net::SocketAddr;
@@ -19,6 +20,8 @@ pub struct Endpoint {
     pub listener: std::net::TcpListener,
     /// As configured.
     pub host_name: String,
+    /// Further names that browsers may use, unless the address is loopback.
+    pub browser_hosts: Vec<String>,
     pub connections_max: usize,
     pub idle_max: Duration,
 }
@@ -32,15 +35,17 @@ impl Front {
     }
 
     async fn start_on_demand(self, endpoint: Endpoint) -> io::Result<()> {
-        let Endpoint { listener, host_name, connections_max, idle_max } = endpoint;
-        // Clients on other hosts use names that this node cannot know.
-        let host_name = listener.local_addr()?.ip().is_loopback().then_some(host_name);
+        let Endpoint { listener, host_name, browser_hosts, connections_max, idle_max } = endpoint;
+        let hosts = match listener.local_addr()?.ip().is_loopback() {
+            true => Hosts::Loopback(host_name),
+            false => Hosts::OfBrowsers([browser_hosts, vec![host_name]].concat()),
+        };
         let listener = TcpListener::from_std(listener)?;
         let (stream, peer) = accept(&listener).await;
         // Both sockets move to the new thread's runtime.
         let (listener, stream) = (listener.into_std()?, stream.into_std()?);
         let buffers = Buffers::new(self.0.registry.budget());
-        let context = Context { front: self, host_name, idle_max, buffers };
+        let context = Context { front: self, hosts, idle_max, buffers };
         let run = move || -> io::Result<()> {
             let mut builder = tokio::runtime::Builder::new_current_thread();
             let runtime = builder.enable_io().enable_time().thread_name("registry-login").build()?;

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use vltava_client::stores::Secret;
 
+const HOSTS: &str = "vltava.console.hosts";
 const LISTENER: &str = "vltava.console.listener.name";
 /// What a client needs to verify the brokers.
 const TRUST_SETTINGS: [&str; 5] = [
@@ -58,6 +59,15 @@ impl ConsoleListener {
     }
 }
 
+/// The names under which browsers may reach this node.
+pub(super) fn browser_hosts(settings: &Settings, listeners: &[Listener]) -> Vec<String> {
+    let mut hosts: Vec<String> = settings.list(HOSTS).iter().map(ToString::to_string).collect();
+    hosts.extend(listeners.iter().map(|listener| listener.address.host.clone()));
+    hosts.extend(advertised(settings).map(|(_, address)| address.host));
+    hosts.retain(|host| !host.is_empty());
+    hosts
+}
+
 /// `None` if the console is off.
 pub(super) fn read(
     settings: &Settings,
@@ -69,17 +79,13 @@ pub(super) fn read(
     if mode == "off" {
         return Ok(None);
     }
-    let mut hosts: Vec<String> = settings.list("vltava.console.hosts").iter().map(ToString::to_string).collect();
+    let configured = settings.list(HOSTS);
     if let Some(host) =
-        hosts.iter().find(|host| !host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte)))
+        configured.iter().find(|host| !host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte)))
     {
-        return Err(format!(
-            "vltava.console.hosts: `{host}` is not a host name; omit the scheme, the port and wildcards"
-        ));
+        return Err(format!("{HOSTS}: `{host}` is not a host name; omit the scheme, the port and wildcards"));
     }
-    hosts.extend(listeners.iter().map(|listener| listener.address.host.clone()));
-    hosts.extend(advertised(settings).map(|(_, address)| address.host));
-    hosts.retain(|host| !host.is_empty());
+    let hosts = browser_hosts(settings, listeners);
     let listener = match is_controller_alone {
         true => Err("this node is a dedicated controller: open the console of a broker".to_owned()),
         false => {
