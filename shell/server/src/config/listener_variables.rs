@@ -11,6 +11,8 @@ const NAMING_SETTINGS: [&str; 4] =
 pub struct ListenerNames(Vec<String>);
 
 pub struct Resolved {
+    /// In lower case.
+    pub listener: String,
     /// With the listener's prefix.
     pub name: String,
     /// The broker-wide setting that it overrides.
@@ -48,7 +50,11 @@ fn read(rest: &str, listener: &str) -> Option<Resolved> {
     });
     let (mechanism, general) = of_mechanism.unwrap_or((String::new(), rest));
     let name = format!("{LISTENER_PREFIX}{listener}.{mechanism}{general}");
-    find(ResourceKind::Broker, general).map(|_| Resolved { name, general: general.to_owned() })
+    find(ResourceKind::Broker, general).map(|_| Resolved {
+        listener: listener.to_owned(),
+        name,
+        general: general.to_owned(),
+    })
 }
 
 fn after<'a>(text: &'a str, start: &str) -> Option<&'a str> {

@@ -181,7 +181,7 @@ pub fn from_file(path: &Path) -> Result<Vec<RawSetting>, String> {
 }
 
 /// `VLTAVA_LOG_RETENTION_MS` is `log.retention.ms`. Two underscores stand for one.
-fn from_environment(environment: &[(String, String)]) -> Vec<RawSetting> {
+pub(super) fn from_environment(environment: &[(String, String)]) -> Vec<RawSetting> {
     let own =
         environment.iter().filter(|(variable, value)| variable.starts_with(PREFIX) && !is_foreign(variable, value));
     let given = own.map(|(variable, value)| {

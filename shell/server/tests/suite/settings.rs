@@ -138,6 +138,13 @@ fn a_variable_that_kafka_ignores_does_not_replace_its_access_control() {
         ("SSL_CLIENT_AUTH", "none", "KAFKA_SSL_CLIENT_AUTH", "required"),
         ("SSL_TRUSTSTORE_LOCATION", "a", "KAFKA_SSL_TRUSTSTORE_FILENAME", "b"),
         ("SASL_ENABLED_MECHANISMS", "SCRAM-SHA-512", "KAFKA_SASL_ENABLED_MECHANISMS", "PLAIN"),
+        ("SASL_ENABLED_MECHANISMS", "SCRAM-SHA-512", "EXTRA_ARGS", "-Djava.security.auth.login.config=file"),
+        ("PLAIN_SASL_JAAS_CONFIG", "s3cret", "VLTAVA_SASL_JAAS_FILE", "file"),
+        ("SSL_TRUSTSTORE_CERTIFICATES", "a", "KAFKA_SSL_TRUSTSTORE_LOCATION", "b"),
+        ("SSL_ENABLED_PROTOCOLS", "TLSv1.2", "KAFKA_SSL_ENABLED_PROTOCOLS", "TLSv1.3"),
+        ("SASL_OAUTHBEARER_SUB_CLAIM_NAME", "name", "KAFKA_SUPER_USERS", "User:admin"),
+        ("CONNECTIONS_MAX_REAUTH_MS", "0", "KAFKA_CONNECTIONS_MAX_REAUTH_MS", "1000"),
+        ("PLAIN_CONNECTIONS_MAX_REAUTH_MS", "0", "KAFKA_LISTENER_NAME_HOST__SASL_CONNECTIONS_MAX_REAUTH_MS", "1000"),
         ("SSL_PRINCIPAL_MAPPING_RULES", "RULE:^CN=(.*)$/$1/", "KAFKA_SUPER_USERS", "User:admin"),
     ] {
         let name = format!("LISTENER_NAME_HOST_SASL_{ignored}");
@@ -147,6 +154,17 @@ fn a_variable_that_kafka_ignores_does_not_replace_its_access_control() {
             problems.contains(&format!("rename it to VLTAVA_{name}")) && !problems.contains("s3cret"),
             "{problems}"
         );
+    }
+}
+
+#[test]
+fn a_variable_that_kafka_ignores_applies_if_it_is_harmless() {
+    for (name, value) in [("MAX_CONNECTIONS", "7"), ("CONNECTIONS_MAX_REAUTH_MS", "1000"), ("SSL_CLIENT_AUTH", "none")]
+    {
+        let name = format!("KAFKA_LISTENER_NAME_HOST_SASL_{name}");
+        let given = with_two_listeners("confluent", "KAFKA_").env("KAFKA_CONNECTIONS_MAX_REAUTH_MS", "1000");
+        let notes = given.env(&name, value).read().notes.concat();
+        assert!(notes.contains(&format!("{name} sets listener.name.host_sasl.")), "{notes}");
     }
 }
 

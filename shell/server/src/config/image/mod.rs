@@ -3,13 +3,13 @@
 mod apache;
 mod bitnami;
 mod generated;
+mod unescaped;
 
 pub use apache::stands_for_variables;
 pub(super) use generated::take_copied_variables;
 
 use super::Options;
 use super::address::parse_listener;
-use super::listener_variables::{ListenerNames, Resolved};
 use super::sources::{IMAGE_DEFAULT, RawSetting, from_file, is_service_link};
 use broker::config::{LISTENER_PREFIX, ResourceKind, find, foreign, nearest};
 use std::path::Path;
@@ -170,53 +170,6 @@ impl Translation {
             self.set(&name, entry.value.trim(), &variable);
         }
         self.resolve_listeners()
-    }
-
-    /// Applies variables that do not escape the `_` or `-` in the name of a listener or mechanism. Kafka ignores them.
-    fn resolve_listeners(&mut self) -> Result<(), String> {
-        let listeners = ListenerNames::of(self.file.iter().chain(&self.settings));
-        for (index, given) in self.settings.clone().into_iter().enumerate() {
-            let Some(resolved) = listeners.resolve(&given.name).filter(|_| given.is_variable("KAFKA_")) else {
-                continue;
-            };
-            let (place, name) = (&given.place, &resolved.name);
-            if let Some(used) = self.contradicted(&resolved, &given.value) {
-                let own = name.to_ascii_uppercase().replace(['.', '-'], "_");
-                return Err(format!(
-                    "Kafka ignores {place}, and applying it in place of {used} could admit other clients: remove it, \
-                     or rename it to VLTAVA_{own} to apply it"
-                ));
-            }
-            self.warnings.push(format!("{place} sets {name}, although Kafka ignores this spelling"));
-            self.settings[index].name = resolved.name;
-        }
-        Ok(())
-    }
-
-    /// What decides on Kafka who may connect, if this value would replace it.
-    fn contradicted(&self, Resolved { name, general }: &Resolved, value: &str) -> Option<String> {
-        if let Some(exact) = self.setting(name) {
-            return (exact != value).then(|| name.clone());
-        }
-        // That image derives its users and stores from other variables.
-        let is_bitnami = self.variable(SELECTOR).is_some_and(|image| image == "bitnami");
-        if general == "sasl.jaas.config" {
-            let has_file = self.environment.iter().any(|(_, it)| it.contains("-Djava.security.auth.login.config"));
-            return (has_file || is_bitnami).then(|| "the existing JAAS configuration".to_owned());
-        }
-        let may_admit = general == "ssl.client.auth" && value != "required" || general.starts_with("ssl.truststore.");
-        let differs = match self.setting(general) {
-            used if general.contains("principal.") => used.map_or(value != "DEFAULT", |used| used != value),
-            Some(used) if general == "sasl.enabled.mechanisms" => {
-                value.split(',').any(|added| used.split(',').all(|enabled| enabled.trim() != added.trim()))
-            }
-            Some(used) => used != value && (may_admit || general.starts_with("sasl.oauthbearer.")),
-            None => {
-                let has_store_file = self.variable("KAFKA_SSL_TRUSTSTORE_FILENAME").is_some();
-                may_admit && (is_bitnami || general == "ssl.truststore.location" && has_store_file)
-            }
-        };
-        differs.then(|| general.clone())
     }
 
     /// Kafka ignores unknown names, and published files have many. Only a misspelled security setting stops the start.

@@ -2,6 +2,8 @@
 
 mod security;
 
+pub use security::DEFAULT_MECHANISMS;
+
 use super::{SINGLE_NODE, Translation, read_secret};
 use crate::config::bootstrap::{CLUSTER_ID, has_metadata};
 use std::path::Path;
