@@ -56,17 +56,18 @@ impl OperationError {
             Error::BadAddress(given) => OperationError::usage(format!(
                 "invalid bootstrap address `{given}`: expected HOST:PORT, such as 127.0.0.1:9092"
             )),
-            Error::Unreachable { problems } => OperationError {
-                kind: Kind::Unreachable,
-                message: format!(
-                    "cannot connect to a broker at {bootstrap} ({}): check the address and security.protocol, or start a \
-                     broker with `vltava serve`",
-                    // A single problem need not repeat the address.
-                    problems.join("; ").trim_start_matches(&format!("{bootstrap}: "))
-                ),
-            },
+            Error::Unreachable { problems } => {
+                let problems = problems.join("; ");
+                // A single problem need not repeat the address.
+                let cause = problems.trim_start_matches(&format!("{bootstrap}: "));
+                let fix = security_hint(cause)
+                    .unwrap_or("check the address and security.protocol, or start a broker with `vltava serve`");
+                let message = format!("cannot connect to a broker at {bootstrap} ({cause}): {fix}");
+                OperationError { kind: Kind::Unreachable, message }
+            }
             Error::TimedOut { .. } | Error::Disconnected { .. } => {
-                OperationError { kind: Kind::Unreachable, message: format!("{doing}: {error}") }
+                let hint = security_hint(&error.to_string()).map(|hint| format!("; {hint}")).unwrap_or_default();
+                OperationError { kind: Kind::Unreachable, message: format!("{doing}: {error}{hint}") }
             }
             Error::Refused(refused) => {
                 let hint = hint(refused.code, refused.message.is_some());
@@ -115,6 +116,12 @@ pub fn is_denial(code: ErrorCode) -> bool {
             | ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED
             | ErrorCode::CLUSTER_AUTHORIZATION_FAILED
     )
+}
+
+/// How to pass TLS and SASL settings, if the client's reason for a closed connection says that they may be missing.
+pub fn security_hint(cause: &str) -> Option<&'static str> {
+    let hint = "for a secured cluster, pass the client's settings with --command-config FILE";
+    cause.contains("the listener requires").then_some(hint)
 }
 
 /// A suggested fix, for errors whose broker message has none.

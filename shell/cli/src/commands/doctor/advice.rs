@@ -3,6 +3,7 @@
 use super::probe::{Failure, Probe};
 use crate::table::printable;
 use operations::conditions::MAINTENANCE;
+use operations::error::security_hint;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use vltava_client::{NodeCondition, NodeId};
@@ -90,10 +91,10 @@ pub fn of_bootstrap(probe: &Probe) -> Option<Finding> {
         Failure::Protocol(cause) | Failure::OtherNode(cause) => {
             Finding::problem(about, format!("the port is open, but the ApiVersions request failed ({cause})"))
                 .setting("listener.security.protocol.map")
-                .fix(
+                .fix(security_hint(cause).unwrap_or(
                     "check that this is a broker's client listener, that security.protocol matches it, and that the \
-                 broker is responsive",
-                )
+                     broker is responsive",
+                ))
         }
     })
 }

@@ -122,7 +122,11 @@ impl Secure {
         let warnings = warnings(&config, &shared.settings);
         let list: Vec<String> = files.iter().map(|(name, _, about)| format!("  {name:<19}{about}\n")).collect();
         let verb = if self.dry_run { "would be written" } else { "was written" };
-        write_out(format!("{directory} {verb}:\n{}\n{warnings}{}", list.concat(), self.next_steps(&options, installed)))
+        write_out(format!(
+            "{directory} {verb}:\n{}\n{warnings}{}",
+            list.concat(),
+            self.next_steps(&options, &directory.0, installed)
+        ))
     }
 
     fn check(&self, config: &Config, directory: &Directory) -> Result<(), CliError> {
@@ -141,7 +145,7 @@ impl Secure {
         self.hosts.first().map_or(Ok(()), |host| listeners::check_host(host))
     }
 
-    fn next_steps(&self, options: &Options, installed: &Path) -> String {
+    fn next_steps(&self, options: &Options, written: &Path, installed: &Path) -> String {
         // These two flags have no exact equivalent in the file.
         let join = options.join.iter().flat_map(|nodes| ["--join", nodes]);
         let level = (self.node.log_level != "info").then_some(["--log-level", &self.node.log_level]);
@@ -155,13 +159,20 @@ impl Secure {
                  4. Remove {OPTIONAL} from each {SERVER}, and do another rolling restart.\n",
                 self.like.as_ref().unwrap_or(&self.to).display()
             ),
-            false => format!("Stop the broker, and start it with\n  {serve}\n"),
+            false => format!("Start the broker, or restart it if it is running, with\n  {serve}\n"),
         };
-        let client = installed.join(JAVA_CLIENT);
+        let copy = match written == installed {
+            true => String::new(),
+            false => format!(
+                "Copy {SERVER}, {CERTIFICATE} and {CA} to {0} on the node.\n\
+                 Copy {CA} to {0} on this machine too, where {JAVA_CLIENT} expects it.\n",
+                installed.display()
+            ),
+        };
+        let client = shell_words(&[], &["--command-config", &written.join(JAVA_CLIENT).to_string_lossy()]);
         format!(
-            "{start}Create users and ACLs as {ADMIN}:\n  vltava user add alice --command-config {0}\n  \
-             vltava acl allow alice --consume orders --group orders --command-config {0}\n",
-            client.display()
+            "{copy}{start}Create users and ACLs as {ADMIN}:\n  vltava user add alice {client}\n  \
+             vltava acl allow alice --consume orders --group orders {client}\n"
         )
     }
 

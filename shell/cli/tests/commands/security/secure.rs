@@ -1,6 +1,6 @@
 //! `vltava secure` on one node. The rotations of a cluster are drills.
 
-use super::node::{BASE, Node, free_address};
+use super::node::{BASE, Node, PLAIN, free_address};
 
 const SERVE: &str = "vltava serve --config secure/server.properties";
 const AS_ADMIN: &str = "--command-config secure/client.properties";
@@ -52,6 +52,34 @@ fn the_host_is_advertised() {
     assert!(node.read("two/server.properties").contains("\nadvertised.listeners=IN://127.0.0.2:1,OUT://localhost:7\n"));
     assert!(node.read("two/client.conf").starts_with("bootstrap.servers=localhost:7\n"));
     node.refuse("vltava secure --listen ADDRESS --host localhost:9092 --to other", "without a port");
+}
+
+#[test]
+fn the_printed_steps_work_with_an_install_directory() {
+    let mut node = Node::new();
+    node.write("server.properties", &format!("{BASE}listeners=PLAINTEXT://ADDRESS\n"));
+    let steps = node.run(r#"vltava secure --config server.properties --to 'node 1' --install-dir "$PWD/etc""#);
+    assert!(
+        steps.contains("Copy server.properties, broker.pem and authority.pem") && !steps.contains("Stop"),
+        "{steps}"
+    );
+    node.run("mkdir etc; cp 'node 1'/{server.properties,broker.pem,authority.pem} etc");
+    let printed = |start: &str| steps.lines().map(str::trim).find(|line| line.starts_with(start)).expect(start);
+    node.serve(printed("vltava serve"));
+    node.run(&format!("echo secret | {} --password-file -", printed("vltava user")));
+    node.run(printed("vltava acl"));
+}
+
+#[test]
+fn a_command_without_credentials_is_told_how_to_pass_them() {
+    let mut with_tls = secured();
+    with_tls.serve(SERVE);
+    for node in [with_tls, Node::started(&[PLAIN])] {
+        for command in ["topic list", "doctor"] {
+            let output = node.attempt(&format!("vltava {command} --timeout 2")).expect_err(command);
+            assert!(output.contains("--command-config") && !output.contains("vltava serve"), "{output}");
+        }
+    }
 }
 
 #[test]
