@@ -1,4 +1,4 @@
-//! The drills for turning on TLS and authentication in a running cluster, and for rotating each secret.
+//! The drills for turning on TLS and authentication in a new or running cluster, and for rotating each secret.
 //!
 //! Node N runs in `nodeN`, as on a machine of its own. Its files are generated in `secure-N` and installed in `nodeN/secure`.
 
@@ -11,6 +11,7 @@ const STAGED: (&str, &str) = ("rotation.md", "Node credential or CA");
 const SERVE: &str = "vltava serve --config secure/server.properties";
 
 pub const DRILLS: &[Drill] = &[
+    Drill { name: "secure-new", covers: &[("security.md", "Secure a new cluster")], is_quick: true, run: secure_new },
     Drill { name: "secure", covers: &[("security.md", "Secure a running cluster")], is_quick: false, run: secure },
     Drill {
         name: "rotate-admin-password",
@@ -71,6 +72,32 @@ fn use_admin(cluster: &mut Cluster) {
     cluster.client_config = Some(cluster.site.directory.join("secure-1/client.properties"));
 }
 
+fn secure_new(cluster: &mut Cluster) -> Outcome {
+    let serve = cluster.documented("vltava serve")?.replace("/etc/vltava/", "");
+    configure(cluster, &serve)?;
+    for id in 1..=3 {
+        generate(cluster, id, &cluster.documented(&format!("--to secure-{id}"))?)?;
+    }
+    use_admin(cluster);
+    cluster.start_all()?;
+    ensure(cluster.step("cluster describe")?.matches("alive").count() == 3, "three brokers should be alive")?;
+    // Mistake: a command without credentials.
+    cluster.refuse("vltava cluster describe --timeout 1", "--command-config")?;
+    // The other drills here restart a secured cluster.
+    cluster.ends_with_full_restart = false;
+    cluster.populate()
+}
+
+/// Runs the manual's `vltava secure` for a node, and installs the files.
+fn generate(cluster: &Cluster, id: u16, command: &str) -> Outcome {
+    let command = command.replace(&format!("kafka-{id}.example.com"), "127.0.0.1");
+    let command = command.replace("/etc/vltava", &format!("$PWD/node{id}"));
+    cluster.run(&command)?;
+    // Mistake: a second run would replace the CA.
+    cluster.refuse(&command, "--to")?;
+    install(cluster, id)
+}
+
 fn secure(cluster: &mut Cluster) -> Outcome {
     let plain = "vltava serve --config server.properties";
     let secured = cluster.documented("vltava serve")?.replace("/etc/vltava/", "");
@@ -80,12 +107,7 @@ fn secure(cluster: &mut Cluster) -> Outcome {
 
     for id in 1..=3 {
         let command = cluster.documented(if id == 1 { "--to secure-1" } else { "--like" })?;
-        let command = command.replace("-2", &format!("-{id}")).replace(&format!("kafka-{id}.example.com"), "127.0.0.1");
-        let command = command.replace("/etc/vltava", &format!("$PWD/node{id}"));
-        cluster.run(&command)?;
-        // Mistake: a second run would replace the CA.
-        cluster.refuse(&command, "--to")?;
-        install(cluster, id)?;
+        generate(cluster, id, &command.replace("-2", &format!("-{id}")))?;
     }
 
     // Interruption: the first attempt ends in a crash of all nodes and a rollback.
