@@ -64,7 +64,7 @@ impl Plan {
         first.join_quorum(must_catch_up || has_lost_metadata, joining);
         let is_voter = start.voters.iter().any(|(id, ..)| *id == owner.node_id);
         let is_empty_voter = first.is_new() && is_voter && (must_catch_up || has_lost_metadata);
-        let mut warnings = if is_empty_voter { empty_voter_warnings(&disk, bucket.is_some()) } else { Vec::new() };
+        let mut warnings = Vec::from_iter(is_empty_voter.then(|| empty_voter_warning(&disk)));
         warnings.extend(first.warnings());
         let known = &first.header().directories;
         let plan_other = |other| Planned::other(other, (&owner, known, &is_replicated), rng, &mut warnings);
@@ -79,7 +79,11 @@ impl Plan {
             planned.directory.configured_path = configured_path(start, at);
         }
         check_ids(&directories)?;
-        Ok(Plan { owner, directories, notes: warnings.into_iter().map(|text| (Level::Warn, text)).collect() })
+        let mut notes = Vec::from_iter(warnings.into_iter().map(|text| (Level::Warn, text)));
+        if is_empty_voter && bucket.is_some() && start.join.is_empty() {
+            notes.push(restore_note(start));
+        }
+        Ok(Plan { owner, directories, notes })
     }
 
     /// One line per directory, step and warning.
@@ -264,15 +268,19 @@ fn has_lost_metadata(start: &Start, first: (&DynDisk, &Scan), others: &[Scanned]
     )))
 }
 
-fn empty_voter_warnings(disk: &DynDisk, has_bucket: bool) -> Vec<String> {
-    let empty = format!(
+fn empty_voter_warning(disk: &DynDisk) -> String {
+    format!(
         "{} is empty, so this voter copies all its data from the running cluster. Unless its disk was replaced, stop it and \
          check log.dirs",
         disk.describe("")
-    );
-    let restore = "only if no other voter has kept its disk: this node waits until `vltava restore` has rebuilt one from the \
-                   bucket, and a new cluster needs empty directories and another prefix";
-    [empty].into_iter().chain(has_bucket.then(|| restore.to_owned())).collect()
+    )
+}
+
+/// A warning only if no other voter has responded. One that has may be empty too, but then it has logged the warning.
+fn restore_note(start: &Start) -> (Level, String) {
+    let text = "if no other voter has kept its disk, this node waits until `vltava restore` has rebuilt one from the \
+                bucket; a new cluster needs empty directories and another prefix";
+    (if start.join_cluster_id.is_none() { Level::Warn } else { Level::Info }, text.to_owned())
 }
 
 fn check_ids(planned: &[Planned]) -> Result<(), BootError> {

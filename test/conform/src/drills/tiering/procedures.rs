@@ -182,6 +182,16 @@ fn restore_static_voters(cluster: &mut Cluster) -> Outcome {
     [2, 3, 1].into_iter().try_for_each(|id| cluster.start(id))?;
     cluster.wait_voters(&[1, 2, 3])?;
     cluster.wait_healthy()?;
+
+    // The loss of one disk needs no restore.
+    cluster.stop(&[3])?;
+    cluster.run("rm -r data/3")?;
+    cluster.serve(3, &format!("{}{URL_OPTION} --join localhost:9092", voter_command(3)))?;
+    cluster.wait_log(3, "vltava is ready")?;
+    let log = cluster.process(3)?.output();
+    ensure(!log.contains("`vltava restore`"), log)?;
+    cluster.wait_voters(&[1, 2, 3])?;
+    cluster.wait_healthy()?;
     cluster.verify()
 }
 
