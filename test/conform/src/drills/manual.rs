@@ -192,6 +192,19 @@ mod tests {
         ensure(uncovered.is_empty(), format!("these procedures have no drill: {}", uncovered.join("; ")))
     }
 
+    /// A node listens on all interfaces unless it is given a host, and without a configuration file it has no authentication.
+    #[test]
+    fn recovered_data_is_served_only_on_loopback() -> Outcome {
+        for page in ["disaster-recovery.md", "restore-reference.md", "disks.md"] {
+            for command in sections(page)?.into_iter().flat_map(|section| section.commands) {
+                let is_safe =
+                    ["--listen localhost:", "--config", "--dry-run"].iter().any(|flag| command.contains(flag));
+                ensure(is_safe || !command.contains("vltava serve"), format!("{page}: {command}"))?;
+            }
+        }
+        Ok(())
+    }
+
     #[test]
     fn every_drill_has_its_procedure() -> Outcome {
         crate::drills::all().try_for_each(|drill| Manual::open(drill.covers).map(drop))
