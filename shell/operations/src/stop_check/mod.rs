@@ -92,10 +92,19 @@ impl Nodes {
             return reasons(session, vec![node], &self.live).await;
         }
         let mut found = reasons(session, self.known.iter().copied().collect(), &self.live).await?;
-        found.extend(self.down.iter().map(|node| Reason::temporary(*node, "down", "it is not running")));
+        found.extend(self.down.iter().map(|node| down(*node, self.live.contains(node))));
         found.sort_by_key(|reason| reason.node);
         Ok(found)
     }
+}
+
+/// A node that is catching up is still fenced, and its former voter is silent, exactly as if it were stopped.
+fn down(node: NodeId, is_unfenced: bool) -> Reason {
+    let message = match is_unfenced {
+        true => "it is not active as a voter in the metadata quorum",
+        false => "it is down, or has not finished rejoining the cluster",
+    };
+    Reason::temporary(node, "down", message)
 }
 
 /// The reasons against stopping a node. Without one, those against any node, and the nodes that are down.
