@@ -147,7 +147,7 @@ export function administration(world) {
     );
     const drain = async (throttle) => {
       await admin.submit("Drain broker 3", { Throttle: throttle }, "Preview");
-      await admin.sees("already have a replica on every live broker", "or choose to reduce");
+      await admin.sees("every live broker already has a replica", "or choose to reduce");
       await admin.dialog.getByLabel("Reduce the replication factor").check();
       await admin.press("Preview");
       await admin.row("Moves", "archive", "MiB", "drain");
@@ -165,7 +165,7 @@ export function administration(world) {
     await admin.press("Start");
     await admin.row("Reassignments", "archive");
     await admin.press("Stop");
-    await admin.sees("reassignments continue in the background. Start it again to resume, or choose Cancel all");
+    await admin.sees("in the background. Start it again to resume, or choose Cancel all");
     await admin.submit("Cancel all", {}, "Cancel reassignments");
     await admin.submit("Remove throttles", {}, "Remove");
     await admin.sees("Removed the throttles");

@@ -161,7 +161,7 @@ export function failures(world) {
     await admin.dialog.getByLabel("Reduce the replication factor").check();
     await admin.press("Preview");
     await admin.press("Start");
-    await admin.sees(/still has \d+ replicas: .*start broker 3 and drain it again/);
+    await admin.sees(/still has \d+ replicas?: .*start broker 3 and drain it again/);
     const [{ replicas }] = (await cluster.json("topic describe strict")).partitions;
     assert.deepEqual(replicas.toSorted(), [1, 2]);
   });

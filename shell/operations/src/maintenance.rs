@@ -4,6 +4,7 @@ use crate::conditions::{Conditions, MAINTENANCE};
 use crate::error::OperationError;
 use crate::session::AdminSession;
 use crate::stop_check::{Nodes, Reason};
+use crate::text::count;
 use metadata::stop_check::RENEWED;
 use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
@@ -66,9 +67,9 @@ impl Reservation {
                 continue;
             }
             if decision.leaderships > 0 {
-                let count = decision.leaderships;
+                let partitions = count(decision.leaderships, "partition");
                 session.warn(&format!(
-                    "node {node} still leads {count} partitions; stop it with SIGTERM, which hands them over"
+                    "node {node} still leads {partitions}; stop it with SIGTERM, which hands leadership over"
                 ));
             }
             return Ok(Attempt { is_granted: true, is_renewed, reasons });

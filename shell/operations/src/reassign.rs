@@ -4,7 +4,7 @@
 use crate::error::OperationError;
 use crate::plan::Move;
 use crate::session::{self, AdminSession, Frontend, Unit};
-use crate::text::{name, some};
+use crate::text::{count, count_as, name, some};
 use crate::throttle::{self, Rate, Temporary};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::pin::{Pin, pin};
@@ -160,9 +160,10 @@ impl Executor<'_> {
             Frontend::Console => "Start it again to resume, or choose Cancel all".to_owned(),
         };
         let problem = OperationError::failed(format!(
-            "interrupted: {moved} of {} partitions were moved, and {in_flight} reassignments continue in the \
-             background. {remedy} to cancel them{throttle}",
-            self.moves.len(),
+            "interrupted: {moved} of {} moved, and {} in the \
+             background. {remedy} to cancel the rest{throttle}",
+            count(self.moves.len(), "partition"),
+            count_as(in_flight, ["reassignment continues", "reassignments continue"]),
         ));
         Stopped { is_stopped: true, problem }
     }
@@ -176,12 +177,12 @@ impl Executor<'_> {
         if unmoved.is_empty() {
             return Ok(());
         }
-        let (count, names) = (unmoved.len(), some(unmoved.into_iter()));
+        let (partitions, names) = (count(unmoved.len(), "partition"), some(unmoved.into_iter()));
         let remedy = match self.session.frontend() {
             Frontend::CommandLine => format!("run `{}`", self.resume_command),
             Frontend::Console => "start it again".to_owned(),
         };
-        Err(OperationError::failed(format!("{count} partitions were not moved: {names}; {remedy} to retry")).into())
+        Err(OperationError::failed(format!("{partitions} did not move: {names}; {remedy} to retry")).into())
     }
 
     /// The partitions whose replicas differ from the plan, after allowing time for the metadata to propagate.
@@ -311,7 +312,7 @@ impl Progress {
         if !self.bar.is_visible() {
             return;
         }
-        self.bar.set_message(format!("{moved} of {} partitions", executor.moves.len()));
+        self.bar.set_message(format!("{moved} of {}", count(executor.moves.len(), "partition")));
         if !self.has_bytes {
             return self.bar.set_position(moved as u64);
         }

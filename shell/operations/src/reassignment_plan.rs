@@ -7,7 +7,7 @@ use crate::plan::{Cluster as PlannerInput, Move, Unplaceable, balance, busiest_b
 use crate::reassign::{Executor, Outcome};
 use crate::session::{AdminSession, Frontend};
 use crate::stranded;
-use crate::text::{name, some};
+use crate::text::{count, count_as, name, some};
 use crate::throttle::{self, Rate};
 use std::collections::{BTreeMap, BTreeSet};
 use vltava_client::{NodeId, Reassignment, TopicPartition};
@@ -63,15 +63,15 @@ impl Plan {
         notes.extend(cordoned.clone());
         if !unplaceable.is_empty() {
             let names = some(unplaceable.iter().map(|known| format!("{}-{}", known.topic, known.index)));
-            let count = unplaceable.len();
+            let partitions = count(unplaceable.len(), "partition");
             if let Some(remedy) = remedy {
                 let cordoned = cordoned.map(|note| format!(" ({note})")).unwrap_or_default();
                 return Err(OperationError::failed(format!(
-                    "{count} partitions already have a replica on every live broker, so broker {leaving} cannot be \
-                     drained: {names}; add a broker, or {remedy} to reduce their replication factor{cordoned}"
+                    "every live broker already has a replica of {partitions}, so broker {leaving} cannot be \
+                     drained: {names}; add a broker, or {remedy} to reduce the replication factor{cordoned}"
                 )));
             }
-            notes.push(format!("the replication factor of {count} partitions will be reduced by one: {names}"));
+            notes.push(format!("the replication factor of {partitions} will be reduced by one: {names}"));
             notes.extend(awaited(snapshot, &unplaceable));
         }
         let option = if remedy.is_none() { " --allow-fewer-replicas" } else { "" };
@@ -141,8 +141,8 @@ fn cordoned_note(snapshot: &ClusterSnapshot, leaving: Option<NodeId>) -> Option<
 fn state_notes(snapshot: &ClusterSnapshot) -> Vec<String> {
     let mut notes = Vec::new();
     if !snapshot.moving.is_empty() {
-        let count = snapshot.moving.len();
-        notes.push(format!("{count} reassignments are already in progress; the plan includes them and waits for them"));
+        let moving = count_as(snapshot.moving.len(), ["reassignment is", "reassignments are"]);
+        notes.push(format!("{moving} already in progress, which the plan includes and waits for"));
     }
     let leaderless = snapshot.leaderless();
     if !leaderless.is_empty() {
@@ -177,7 +177,7 @@ fn awaited(snapshot: &ClusterSnapshot, unplaceable: &[Unplaceable]) -> Option<St
     (count > 0).then(|| {
         let names = some(offline.iter().map(ToString::to_string));
         format!(
-            "{count} of these partitions keep their replica until the following offline brokers rejoin the ISR: \
+            "in {count} of these partitions, the replica stays until the following offline brokers rejoin the ISR: \
              {names}"
         )
     })
@@ -237,8 +237,8 @@ pub async fn check_drained(session: &dyn AdminSession, leaving: NodeId) -> Resul
     } else {
         retry.to_owned()
     };
-    let (count, names) = (remaining.len(), some(remaining.into_iter()));
-    Err(OperationError::failed(format!("broker {leaving} still has {count} replicas: {names}; {why}")))
+    let (replicas, names) = (count(remaining.len(), "replica"), some(remaining.into_iter()));
+    Err(OperationError::failed(format!("broker {leaving} still has {replicas}: {names}; {why}")))
 }
 
 /// Cancels these reassignments, and removes the throttles of reassignments. The operator's standing throttles remain.

@@ -1,5 +1,6 @@
 //! Formats names, counts and sizes for messages.
 
+use std::fmt::Display;
 use vltava_client::TopicPartition;
 
 /// A value that another client chose, such as a group id, on one line and without control characters.
@@ -13,8 +14,14 @@ pub fn printable_lines(text: &str) -> String {
 }
 
 /// As `1 topic`, `2 topics`.
-pub fn count(number: usize, thing: &str) -> String {
-    format!("{number} {thing}{}", if number == 1 { "" } else { "s" })
+pub fn count(number: impl Display, thing: &str) -> String {
+    count_as(number, [thing, &format!("{thing}s")])
+}
+
+/// As `1 topic is`, `2 topics are`.
+pub fn count_as(number: impl Display, [singular, plural]: [&str; 2]) -> String {
+    let number = number.to_string();
+    format!("{number} {}", if number == "1" { singular } else { plural })
 }
 
 /// A size in the unit in which it is easiest to read.
@@ -66,6 +73,15 @@ pub fn shell_words(words: &[String], more: &[&str]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_one_is_singular() {
+        assert_eq!(
+            [count(0, "topic"), count(1, "topic"), count("1,001", "topic")],
+            ["0 topics", "1 topic", "1,001 topics"]
+        );
+        assert_eq!([1, 2].map(|number| count_as(number, ["ACL has", "ACLs have"])), ["1 ACL has", "2 ACLs have"]);
+    }
 
     #[test]
     fn arguments_are_quoted_for_the_shell() {

@@ -5,6 +5,7 @@ use crate::error::CliError;
 use crate::latency::Latencies;
 use crate::progress::Unit;
 use crate::session::{Connection, Session};
+use crate::table::count;
 use clap::{Args, Subcommand};
 use serde_json::json;
 use std::time::{Duration, Instant};
@@ -246,7 +247,10 @@ impl Consume {
             let polled = consumer.poll(REPORT_INTERVAL).await.map_err(doing())?;
             if polled.partitions().is_empty() {
                 let why = consumer.last_error().map_or(String::new(), |why| format!(": {why}"));
-                return Err(CliError::failed(format!("timed out waiting for data after {records} records{why}")));
+                return Err(CliError::failed(format!(
+                    "timed out waiting for data after {}{why}",
+                    count(records, "record")
+                )));
             }
             first.get_or_insert_with(|| started.elapsed());
             for consumed in polled {
@@ -272,6 +276,6 @@ impl Consume {
             let head = if self.hide_header { "" } else { CSV_HEAD };
             return session.print(json, || format!("{head}{}\n", rate.csv(first)));
         }
-        session.print(json, || format!("{records} records read, {rate}, the first after {first:.1} ms\n"))
+        session.print(json, || format!("{} read, {rate}, the first after {first:.1} ms\n", count(records, "record")))
     }
 }

@@ -6,7 +6,7 @@ use crate::error::CliError;
 use crate::output::write_out;
 use crate::reassign::Outcome;
 use crate::session::Session;
-use crate::table::{Table, size};
+use crate::table::{Table, count, size};
 use crate::throttle::{Rate, Temporary, rate};
 use clap::Args;
 use operations::reassignment_plan::{DEFAULT_RATE, Plan};
@@ -104,8 +104,9 @@ fn to_text(plan: &Plan, how: &ReassignOptions, shown: usize) -> String {
         Some(rate) => format!("at the throttle of {rate} for each broker"),
         None => format!("assuming {DEFAULT_RATE} for each broker; use --throttle to limit the rate"),
     };
-    let (partitions, bytes, time) = (plan.moves.len(), size(plan.bytes()), duration(plan.seconds(how.throttle)));
-    text.push_str(&format!("{}: {partitions} partitions, {bytes} to copy, about {time} {pace}\n", plan.title));
+    let (partitions, bytes, time) =
+        (count(plan.moves.len(), "partition"), size(plan.bytes()), duration(plan.seconds(how.throttle)));
+    text.push_str(&format!("{}: {partitions}, {bytes} to copy, about {time} {pace}\n", plan.title));
     text
 }
 
@@ -113,9 +114,9 @@ fn done(outcome: &Outcome) -> String {
     let text: String = outcome.warnings.iter().map(|warning| format!("warning: {warning}\n")).collect();
     let awaited = match outcome.awaited {
         0 => String::new(),
-        count => format!(", and {count} earlier reassignments completed"),
+        number => format!(", and {} completed", count(number, "earlier reassignment")),
     };
-    format!("{text}done: {} partitions moved{awaited}\n", outcome.moved)
+    format!("{text}done: {} moved{awaited}\n", count(outcome.moved, "partition"))
 }
 
 pub fn duration(seconds: u64) -> String {

@@ -308,7 +308,8 @@ impl Report {
             let aborted =
                 it.rolled_back().map(|(number, first)| format!("{} from offset {first}", count(number, "transaction")));
             let never = || if it.has_damaged_manifest() { "unknown" } else { "never" }.to_owned();
-            let lost = (it.lost_records > 0).then(|| format!("at least {} records after the end", it.lost_records));
+            let lost =
+                (it.lost_records > 0).then(|| format!("at least {} after the end", count(it.lost_records, "record")));
             let pending = it.is_pending.then(|| "an unknown number of records".to_owned());
             let missing: Vec<String> = damaged.chain(aborted).chain(lost.or(pending)).collect();
             let (index, uploaded) = (it.partition.partition.0, it.uploaded_at.map_or_else(never, time));

@@ -5,7 +5,7 @@ use crate::error::CliError;
 use crate::kafka::cluster::metadata_version;
 use crate::migration::rollback::{DISCARD_FIX, discarded_configs, missing_for_kafka};
 use crate::output::{shell_words, some, write_out};
-use crate::table::size;
+use crate::table::{count, count_as, size};
 use clap::Args;
 use serde_json::json;
 use server::config::{Config, Options, has_authorizer};
@@ -169,12 +169,12 @@ impl Takeover {
             level => format!(", metadata.version {}", metadata_version(level)),
         };
         let mut text = format!(
-            "node {} of cluster {}{version}\n{} partitions on this node, {}; {} topics in the cluster\n\n",
+            "node {} of cluster {}{version}\n{} on this node, {}; {} in the cluster\n\n",
             found.node_id,
             found.cluster_id,
-            found.replicas,
+            count(found.replicas, "partition"),
             size(found.bytes),
-            found.topics,
+            count(found.topics, "topic"),
         );
         report.blockers.iter().for_each(|blocker| text.push_str(&format!("TO CHANGE  {blocker}\n")));
         report.notes.iter().for_each(|note| text.push_str(&format!("note  {note}\n")));
@@ -264,8 +264,8 @@ impl Report {
         }
         if found.rules > 0 && !has_authorizer(&config.settings) {
             self.notes.push(format!(
-                "{} ACLs have NO EFFECT until authorizer.class.name is set: all operations are allowed",
-                found.rules
+                "{} NO EFFECT until authorizer.class.name is set: all operations are allowed",
+                count_as(found.rules, ["ACL has", "ACLs have"])
             ));
         }
         let of_file = config.settings.differences().map(|it| (it, "this node".to_owned()));
@@ -302,8 +302,10 @@ impl Report {
             self.notes.extend(found.unmirrored.iter().map(|what| format!("Kafka will NOT find {what} in ZooKeeper")));
             let mut outdated = Vec::new();
             if found.behind > 0 {
-                outdated
-                    .push(format!("{} znodes are older than Vltava's metadata: RECORDS WOULD BE LOST", found.behind));
+                outdated.push(format!(
+                    "{} older than Vltava's metadata: RECORDS WOULD BE LOST",
+                    count_as(found.behind, ["znode is", "znodes are"])
+                ));
             }
             outdated.extend(
                 found.begun_here.iter().map(|path| format!("Kafka in ZooKeeper mode requires version=0 in {path}")),

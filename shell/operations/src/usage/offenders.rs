@@ -120,7 +120,7 @@ impl Fault {
             Fault::Stalls => (
                 format!(
                     "brokers closed {} in {} s that held memory without progress",
-                    count(usize::try_from(total).unwrap_or(usize::MAX), "connection"),
+                    count(total, "connection"),
                     usage.window_ms.div_ceil(1000)
                 ),
                 "check whether the client leaks idle connections, or why it stops sending or reading: its network, its \

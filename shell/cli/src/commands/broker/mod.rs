@@ -13,7 +13,7 @@ use super::reassignment::{self, ReassignOptions};
 use crate::cluster_snapshot::ClusterSnapshot;
 use crate::error::CliError;
 use crate::session::{DryRun, Session};
-use crate::table::Table;
+use crate::table::{Table, count};
 use clap::Args;
 use operations::conditions::Conditions;
 use operations::plan::Move;
@@ -199,7 +199,8 @@ impl Unregister {
         let (replicas, _, _) = snapshot.share(node);
         if replicas > 0 {
             return Err(CliError::failed(format!(
-                "broker {node} still has {replicas} replicas: run `vltava broker drain {node}` first"
+                "broker {node} still has {}: run `vltava broker drain {node}` first",
+                count(replicas, "replica")
             )));
         }
         if !self.mode.dry_run {

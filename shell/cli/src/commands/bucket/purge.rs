@@ -4,7 +4,7 @@ use super::{Source, deleted, time};
 use crate::error::CliError;
 use crate::output::write_out;
 use crate::session::DryRun;
-use crate::table::{printable_lines, size};
+use crate::table::{count, printable_lines, size};
 use clap::Args;
 use serde_json::{Value, json};
 use server::restore::{Depth, Remains, Restore, StoredTopic, TopicState};
@@ -132,10 +132,8 @@ impl Report {
 
     fn notes(&self) -> Vec<String> {
         let Remains { versions, is_versioned, partitions } = &self.remains;
-        let (count, bytes) = (versions.remaining, size(versions.remaining_bytes));
-        let mut notes = Vec::from_iter(
-            versions.refusal.iter().map(|why| format!("{count} noncurrent versions with {bytes}; {why}")),
-        );
+        let (remaining, bytes) = (count(versions.remaining, "noncurrent version"), size(versions.remaining_bytes));
+        let mut notes = Vec::from_iter(versions.refusal.iter().map(|why| format!("{remaining} with {bytes}; {why}")));
         let condition = if *is_versioned {
             "because the bucket is versioned"
         } else {
@@ -152,10 +150,10 @@ impl Report {
             }
             if it.may_have_superseded() {
                 notes.push(format!(
-                    "in partition {index}, {}{} overwritten or deleted values{}. After a purge, the leader replaces this copy with \
+                    "in partition {index}, {}{}{}. After a purge, the leader replaces this copy with \
                      its compacted log at its next sweep, or when it uploads a new record; then purge again",
                     if it.is_partial { "at least " } else { "" },
-                    it.superseded,
+                    count(it.superseded, "overwritten or deleted value"),
                     it.superseded_offsets.as_ref().map(at).unwrap_or_default()
                 ));
             }

@@ -14,7 +14,7 @@ use super::reassignment::{self, ReassignOptions};
 use crate::cluster_snapshot::ClusterSnapshot;
 use crate::error::CliError;
 use crate::session::Session;
-use crate::table::Table;
+use crate::table::{Table, count};
 use clap::Args;
 use operations::reassignment_plan::{Plan, cancel_moves};
 use serde_json::json;
@@ -90,7 +90,7 @@ impl Moves {
 
     async fn cancel(&self, session: &Session, moving: &BTreeMap<TopicPartition, Reassignment>) -> Result<(), CliError> {
         cancel_moves(session, moving).await?;
-        let count = moving.len();
-        session.print(|| json!({ "cancelled": count }), || format!("cancelled {count} reassignments\n"))
+        let total = moving.len();
+        session.print(|| json!({ "cancelled": total }), || format!("cancelled {}\n", count(total, "reassignment")))
     }
 }

@@ -12,6 +12,7 @@ use crate::record_json;
 use crate::selectors::{PartitionSelector, moment};
 use crate::session::{Connection, Session};
 use crate::signal::stopped;
+use crate::table::count;
 use crate::template::Template;
 use clap::Args;
 use decode::{DecodeOptions, Decoder};
@@ -211,7 +212,7 @@ impl Consume {
     /// The command's result, if `--idle-ms` has passed since the last record.
     fn idle_result(&self, last_record_at: Instant, records: u64) -> Option<Result<(), CliError>> {
         self.idle_ms.filter(|ms| last_record_at.elapsed() >= Duration::from_millis(*ms))?;
-        let problem = format!("no record arrived within --idle-ms, after {records} records");
+        let problem = format!("no record arrived within --idle-ms, after {}", count(records, "record"));
         Some(if self.tally { Ok(()) } else { Err(CliError::failed(problem)) })
     }
 
@@ -376,8 +377,8 @@ impl ConsumeLoop<'_> {
     fn interrupted(&self) -> Result<(), CliError> {
         if self.command.is_export() {
             return Err(CliError::failed(format!(
-                "interrupted after {} records: the output is incomplete",
-                self.records
+                "interrupted after {}: the output is incomplete",
+                count(self.records, "record")
             )));
         }
         Ok(())

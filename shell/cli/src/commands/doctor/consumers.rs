@@ -50,9 +50,12 @@ pub async fn examine(session: &Session, topics: &[Topic]) -> Result<Vec<Finding>
         let positions = positions_of(session, std::slice::from_ref(group)).await.pop().unwrap_or_default();
         let lost = missed(group, &positions, &retained);
         if !lost.is_empty() {
-            let count: i64 = lost.iter().map(|(_, missed)| missed).sum();
+            let total: i64 = lost.iter().map(|(_, missed)| missed).sum();
             let names = some(lost.into_iter().map(|(name, _)| name));
-            let what = format!("{count} records were deleted before the group consumed them, in {names}");
+            let what = match total {
+                1 => format!("1 record was deleted before the group consumed it, in {names}"),
+                _ => format!("{total} records were deleted before the group consumed them, in {names}"),
+            };
             let fix = "reduce the consumer lag, or increase the topic's retention.ms and retention.bytes";
             findings.push(Finding::problem(format!("group {}", group.id), what).fix(fix));
         }

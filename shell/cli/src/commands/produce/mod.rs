@@ -220,7 +220,7 @@ impl Produce {
                 let thing = if records == 1 { "record" } else { "records" };
                 let mut text = format!("sent {records} {thing} ({}) to {}", size(bytes), self.topic);
                 if skipped > 0 {
-                    let lines = count(usize::try_from(skipped).unwrap_or(usize::MAX), "empty line");
+                    let lines = count(skipped, "empty line");
                     text.push_str(&format!("; skipped {lines} at the end (--exact sends them)"));
                 }
                 text + "\n"

@@ -3,6 +3,7 @@
 use crate::error::CliError;
 use crate::output::grouped;
 use crate::session::{DryRun, Session};
+use crate::table::count;
 use clap::Args;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
@@ -126,11 +127,11 @@ async fn remaining(session: &Session, node: NodeId, partitions: &[TopicPartition
     }
     let directories = session.request(doing(), session.client.log_dirs(node, Some(partitions.to_vec()))).await?;
     let replicas = directories.iter().flat_map(|directory| &directory.replicas).filter(|replica| !replica.is_future);
-    let (count, records) = replicas
+    let (online, records) = replicas
         .fold((0, 0), |(count, records), replica| (count + 1, records + replica.offset_lag.max(0).unsigned_abs()));
-    Ok(match (partitions.len().saturating_sub(count), records) {
+    Ok(match (partitions.len().saturating_sub(online), records) {
         (0, 0) => None,
-        (0, _) => Some(format!("has {} records left to download", grouped(records))),
-        (missing, _) => Some(format!("has {missing} replicas that are offline or still loading")),
+        (0, _) => Some(format!("has {} left to download", count(grouped(records), "record"))),
+        (missing, _) => Some(format!("has {} offline or still loading", count(missing, "replica"))),
     })
 }

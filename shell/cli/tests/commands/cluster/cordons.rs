@@ -87,7 +87,7 @@ fn a_dead_broker_with_an_only_replica_is_removed_once_the_loss_is_accepted() {
         assert!(world.feed(&format!("produce a --partition {partition}"), b"old\n").status.success())
     });
     assert_output(&world, "broker cordon 2", "cordoned broker 2");
-    assert_output(&world, "broker drain 2 --accept-loss --dry-run", "drain broker 2: 1 partitions");
+    assert_output(&world, "broker drain 2 --accept-loss --dry-run", "drain broker 2: 1 partition,");
     world.stop_node(2);
     await_output(&world, "broker list", "fenced");
     assert_output(&world, "broker unregister 2", "run `vltava broker drain 2` first");
@@ -191,7 +191,7 @@ fn a_throttled_command_leaves_standing_throttles_as_they_were() {
     assert_output(&world, "broker drain 2 --throttle 1MB/s", "broker 2 leader.replication.throttled.rate=7000000");
     await_throttles(&world, |found| found == standing);
     assert_output(&world, "broker uncordon 2", "uncordoned");
-    assert_output(&world, "cluster balance --throttle 1MB/s", "partitions moved");
+    assert_output(&world, "cluster balance --throttle 1MB/s", "done: ");
     await_throttles(&world, |found| found == standing);
 }
 
@@ -204,7 +204,7 @@ fn a_throttle_is_removed_when_its_killed_command_is_resumed() {
     await_output(&world, "cluster moves --json", "\"a\"");
     command.kill().and_then(|()| command.wait()).expect("it is running");
     await_throttles(&world, |found| found.len() == 6 + 2 + 4);
-    assert_output(&world, "topic set-replicas a 1 --throttle 1GB/s", "1 earlier reassignments completed");
+    assert_output(&world, "topic set-replicas a 1 --throttle 1GB/s", "1 earlier reassignment completed");
     await_throttles(&world, |found| found.len() == 6);
 }
 
@@ -217,7 +217,7 @@ fn cancelling_removes_only_the_throttle_of_the_moves() {
         let mut command = world.spawn("topic set-replicas a 1 --throttle 1kB/s");
         await_output(&world, "cluster moves --json", "\"a\"");
         command.kill().and_then(|()| command.wait()).expect("it is running");
-        assert_output(&world, "cluster moves --cancel", "cancelled 1 reassignments");
+        assert_output(&world, "cluster moves --cancel", "cancelled 1 reassignment\n");
     };
     assert!(world.feed("config alter --broker 2 leader.replication.throttled.rate=7000000", b"").status.success());
     let standing = await_throttles(&world, |found| found.len() == 6 + 1);
@@ -275,6 +275,7 @@ fn a_running_and_a_dead_broker_are_decommissioned() {
     assert_output(&world, "broker decommission 2 --cancel", "cancelled");
     world.stop_node(1);
     await_output(&world, "broker list", "fenced");
+    assert_output(&world, "broker can-stop", "it is down, or has not finished rejoining");
     assert_output(&world, "broker decommission 1", "give them up with --accept-loss");
     assert_output(&world, "broker decommission 1 --accept-loss", "decommissioned node 1");
     assert_eq!(replicas(&world, 8).len(), 2);

@@ -88,7 +88,7 @@ fn doctor_flags_damaged_internal_topics_and_the_repair_clears_them() {
     );
     world.run("topic alter __consumer_offsets --config cleanup.policy=compact");
     assert_output(&world, "topic set-replication-factor __consumer_offsets 4", "only 3 running brokers");
-    assert_output(&world, "topic set-replication-factor __consumer_offsets 3", "done: 1 partitions moved");
+    assert_output(&world, "topic set-replication-factor __consumer_offsets 3", "done: 1 partition moved");
     while world.run("doctor").contains("__consumer_offsets") {
         assert!(world.is_within_timeout(), "{}", world.run("doctor"));
     }

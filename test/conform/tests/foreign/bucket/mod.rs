@@ -83,7 +83,7 @@ fn a_bucket_with_object_lock_takes_uploads_and_keeps_purged_records() {
         ensure(
             !is_erased
                 && !output.contains("purged")
-                && output.contains(&format!("remains: {locked} noncurrent versions")),
+                && output.contains(&format!("remains: {locked} noncurrent version")),
             output,
         )?;
         ensure(!minio.keys()?.iter().any(|key| key.contains("/topics/")), "a locked version is current again")

@@ -4,6 +4,7 @@ use super::directory::ReplicaDirectory;
 use super::leader::Leader;
 use crate::error::CliError;
 use crate::output::name;
+use crate::table::count;
 use serde_json::{Value, json};
 use vltava_client::{NodeId, Offset, TopicPartition};
 
@@ -125,8 +126,9 @@ impl Report {
         let problems: String = self.problems().iter().map(|problem| format!("problem    {problem}\n")).collect();
         format!(
             "partition  {}\nleader     {leader}\nrecords    {matching} matching, {deleted} deleted, {compacted} compacted\n\
-             damaged    {damaged_bytes} bytes\n{problems}verdict    {}\n",
+             damaged    {}\n{problems}verdict    {}\n",
             name(&self.partition),
+            count(damaged_bytes, "byte"),
             self.verdict().name()
         )
     }
