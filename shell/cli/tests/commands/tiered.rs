@@ -124,9 +124,14 @@ fn undelete_and_purge_consider_every_topic_of_a_name() {
     });
     let undelete = || run("bucket undelete rivers --as other --dry-run", &copy);
     assert!(undelete().contains("source: topic id") && undelete().contains("(deleted at"), "{}", undelete());
+    let client = world.file("client.properties");
+    std::fs::write(&client, format!("bootstrap.servers={}\n", world.bootstrap())).expect("the directory is writable");
+    let deleted = || run(&format!("bucket deleted --command-config '{client}'"), &copy);
+    assert!(deleted().contains("up to 30 s") && !deleted().contains("pending"), "{}", deleted());
     // The copy never learns of this.
     world.run("topic delete rivers");
     wait(&world, "the second deletion", || undelete().contains("several topics"));
+    assert!(deleted().contains("pending"), "{}", deleted());
     assert!(undelete().contains("deleted after the last metadata backup"), "{}", undelete());
 
     let cluster = std::fs::read_dir(&copy).expect("it was copied").flatten().map(|it| it.path());

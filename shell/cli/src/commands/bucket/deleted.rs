@@ -1,18 +1,30 @@
 //! `vltava bucket deleted`: the topics and records that the bucket keeps for the grace period.
 
+use super::source::overview;
 use super::{Source, time};
 use crate::error::CliError;
 use crate::output::write_out;
+use crate::session::{Connection, Session};
 use crate::table::Table;
 use clap::Args;
 use serde_json::json;
 use server::restore::{Depth, Restore, StoredPartition, StoredTopic, TopicState};
+use std::path::PathBuf;
+use vltava_client::{ErrorCode, TopicId};
 
 /// List the deleted topics and records that the bucket still has.
 #[derive(Debug, Args)]
+#[command(after_help = "A deletion takes up to 30 s to reach the bucket. With --bootstrap or --command-config, \
+topics that the cluster has just deleted are listed too, as pending.")]
 pub struct Deleted {
     #[command(flatten)]
     source: Source,
+    /// Also check this cluster for deletions that the bucket lacks
+    #[arg(long, short, value_name = "HOST:PORT", alias = "bootstrap-server")]
+    bootstrap: Option<String>,
+    /// The same, with this file of Kafka client properties
+    #[arg(long, value_name = "FILE")]
+    command_config: Option<PathBuf>,
     /// Print JSON
     #[arg(long)]
     json: bool,
@@ -21,11 +33,27 @@ pub struct Deleted {
 impl Deleted {
     pub fn run(&self) -> Result<(), CliError> {
         let plan = self.source.open(&[], Depth::Listing)?;
+        let topics = plan.stored_topics().map_err(CliError::failed)?;
+        let Some(connection) = self.connection() else { return self.print(&plan, &topics, &[]) };
+        connection.run(async |session| self.print(&plan, &topics, &pending(session, &plan, &topics).await?))
+    }
+
+    /// The variable alone does not make the command connect: it must work while the cluster is down.
+    fn connection(&self) -> Option<Connection> {
+        (self.bootstrap.is_some() || self.command_config.is_some()).then(|| Connection {
+            bootstrap: self.bootstrap.clone().or_else(|| std::env::var("VLTAVA_BOOTSTRAP").ok()).unwrap_or_default(),
+            command_config: self.command_config.clone(),
+            ..Connection::default()
+        })
+    }
+
+    fn print(&self, plan: &Restore, topics: &[StoredTopic], pending: &[TopicId]) -> Result<(), CliError> {
         let mut table =
             Table::new("topic, id, state, deleted_at=DELETED, >partitions, >offsets, >removed_offsets=REMOVED");
-        for topic in plan.stored_topics().map_err(CliError::failed)? {
-            let partitions = plan.stored_partitions(&topic).map_err(CliError::failed)?;
+        for topic in topics {
+            let partitions = plan.stored_partitions(topic).map_err(CliError::failed)?;
             let (state, at) = match topic.state {
+                TopicState::Live if pending.contains(&topic.id) => ("pending", None),
                 TopicState::Live if !partitions.iter().any(StoredPartition::has_removed) => continue,
                 TopicState::Live => ("live", None),
                 TopicState::Deleted { at } => ("deleted", Some(time(at))),
@@ -49,8 +77,30 @@ impl Deleted {
             (true, _) => format!("{}\n", table.json()),
             (false, true) => "the bucket has no deleted topics or records\n".to_owned(),
             (false, false) => table.to_string(),
-        })
+        })?;
+        if !self.json {
+            let at = time(plan.backed_up_at);
+            eprintln!("note: a deletion takes up to 30 s to reach the bucket, whose last metadata backup is of {at}");
+        }
+        Ok(())
     }
+}
+
+/// The topics of the last metadata backup that the cluster no longer has.
+async fn pending(session: &Session, plan: &Restore, topics: &[StoredTopic]) -> Result<Vec<TopicId>, CliError> {
+    let (listed, mut pending) = (overview(session, plan).await?.topics, Vec::new());
+    for topic in topics.iter().filter(|it| it.state == TopicState::Live && listed.iter().all(|known| known.id != it.id))
+    {
+        // The list also lacks the topics that this user may not describe.
+        let is_gone = match session.client.topic(topic.name.as_str()).await {
+            Ok(current) => current.id != topic.id,
+            Err(error) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => true,
+            Err(error) if error.code() == Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED) => false,
+            Err(error) => return Err(session.context(format!("describing topic `{}`", topic.name))(error)),
+        };
+        pending.extend(is_gone.then_some(topic.id));
+    }
+    Ok(pending)
 }
 
 /// The topics with this name or id; at least one.

@@ -2,6 +2,8 @@
 
 use crate::commands::serve::read_config;
 use crate::error::CliError;
+use crate::session::Session;
+use crate::table::count;
 use clap::Args;
 use server::config::{Config, Options};
 use server::restore::{self, Depth, PartitionReport, Restore, Selection, THREADS};
@@ -9,7 +11,7 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
-use vltava_client::Timestamp;
+use vltava_client::{Overview, Timestamp};
 
 const PLANS_MAX: usize = 5;
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(3);
@@ -51,6 +53,18 @@ impl Source {
     }
 }
 
+/// Describes the cluster, which must be the bucket's.
+pub(super) async fn overview(session: &Session, plan: &Restore) -> Result<Overview, CliError> {
+    let overview = session.request("describing the cluster", session.client.overview()).await?;
+    if overview.cluster_id.as_deref() != Some(&plan.cluster_id) {
+        return Err(CliError::failed(format!(
+            "the bucket belongs to cluster {}, and --bootstrap names another",
+            plan.cluster_id
+        )));
+    }
+    Ok(overview)
+}
+
 /// For a report. Beside a running cluster, some partitions may be judged by a newer metadata backup.
 pub fn inspect(plan: &Restore) -> Result<Vec<PartitionReport>, CliError> {
     let mut reports = inspect_once(plan)?;
@@ -84,7 +98,7 @@ pub(super) fn for_partitions<T: Sync, R: Send + Sync>(
     let results = std::thread::scope(|scope| {
         scope.spawn(move || {
             while ended.recv_timeout(PROGRESS_INTERVAL) == Err(RecvTimeoutError::Timeout) {
-                eprintln!("{verb} {} of {total} partitions", done.load(Relaxed));
+                eprintln!("{verb} {} of {}", done.load(Relaxed), count(total, "partition"));
             }
         });
         let _running = running;

@@ -1,10 +1,10 @@
 //! `vltava bucket undelete`: copies records within the bucket to a new topic id, and creates a topic with that id.
 
-use super::source::for_partitions;
+use super::source::{for_partitions, overview};
 use super::{Source, deleted, time};
 use crate::error::CliError;
 use crate::session::{Connection, DryRun, Session};
-use crate::table::{Table, printable};
+use crate::table::{Table, count, printable};
 use clap::Args;
 use serde_json::json;
 use server::restore::{self, Damage, Depth, Restore, StoredPartition, StoredTopic, TopicState};
@@ -66,13 +66,7 @@ impl Undelete {
 
 impl Request {
     async fn run(&self, session: &Session, plan: &Restore, found: &[Candidate]) -> Result<(), CliError> {
-        let overview = session.request("describing the cluster", session.client.overview()).await?;
-        if overview.cluster_id.as_deref() != Some(&plan.cluster_id) {
-            return Err(CliError::failed(format!(
-                "the bucket belongs to cluster {}, and --bootstrap names another",
-                plan.cluster_id
-            )));
-        }
+        let overview = overview(session, plan).await?;
         let exists = |topic: &StoredTopic| overview.topics.iter().any(|it| it.id == topic.id);
         let (topic, partitions) = choose(found, &self.topic, &exists)?;
         let (with_removed, source) = (self.with_removed || exists(topic), (topic, exists(topic)));
@@ -125,9 +119,9 @@ impl Request {
         }
         partitions.iter().flat_map(|it| it.skipped(&topic.name)).for_each(|note| eprintln!("note: {note}"));
         for it in partitions.iter().filter(|it| it.missing_records > 0) {
-            let (count, index) = (it.missing_records, it.partition.partition);
+            let (records, index) = (count(it.missing_records, "record"), it.partition.partition);
             eprintln!(
-                "note: the copy lacks at least {count} records at the end of partition {index}, which were not uploaded"
+                "note: the copy lacks at least {records} at the end of partition {index}, which the bucket never received"
             );
         }
         if topic.replication_factor.is_none() {
