@@ -296,7 +296,10 @@ impl<F: log::DiskFile> Writer<F> {
                     Arc::make_mut(&mut self.previous.manifest).kept.push(first..=self.last_id);
                 }
                 self.deletion = log.start_offset();
-                self.schedule = Schedule::after(context, &base);
+                let is_successor =
+                    view.id.is_some() || log.epoch_at(log.start_offset()).is_some_and(|it| it < self.epoch);
+                self.schedule =
+                    Schedule::after(context, &base, if is_successor { log.end_offset() } else { Offset::ZERO });
                 let removed = if base.extents.is_empty() { view.manifest.extents.clone() } else { Vec::new() };
                 self.commit_without(context, log, (base, removed), leader);
                 self.garbage.request_sweep();

@@ -72,6 +72,7 @@ struct Node {
     now: Now,
     epoch: LeaderEpoch,
     is_leader: bool,
+    uncommitted: i64,
 }
 
 impl Node {
@@ -91,7 +92,7 @@ impl Node {
         };
         manager.configure(tuning, 0);
         manager.allow_small_uploads(true);
-        Node { bucket: bucket.clone(), manager, log, now, epoch: LeaderEpoch(0), is_leader: true }
+        Node { bucket: bucket.clone(), manager, log, now, epoch: LeaderEpoch(0), is_leader: true, uncommitted: 0 }
     }
 
     fn with_uploads(count: usize) -> Node {
@@ -110,6 +111,12 @@ impl Node {
 
     /// Appends a record, and lets the upload interval pass without starting its upload.
     fn append(&mut self) {
+        self.write();
+        self.wait(0);
+        self.advance(INTERVAL_MS);
+    }
+
+    fn write(&mut self) {
         let mut builder = record::Builder::new(Default::default());
         builder.append(self.now.wall, Some(b"key"), Some(b"value"), &[]);
         let mut batches = record::validate(builder.finish(), &Default::default()).unwrap();
@@ -117,8 +124,6 @@ impl Node {
         self.log.set_high_watermark(self.log.end_offset());
         let job = self.log.start_sync();
         self.log.sync_done(job.run()).unwrap();
-        self.wait(0);
-        self.advance(INTERVAL_MS);
     }
 
     fn advance(&mut self, ms: u64) {
@@ -132,7 +137,7 @@ impl Node {
 
     /// Returns whether it has run any job.
     fn step(&mut self) -> bool {
-        let (epoch, end) = (self.epoch, self.log.end_offset());
+        let (epoch, end) = (self.epoch, self.log.end_offset().plus(-self.uncommitted));
         let role = match self.is_leader {
             true => Role::Leader { epoch, high_watermark: end, last_stable_offset: end },
             false => Role::Elected { epoch, needs_local_records: false },
@@ -175,6 +180,27 @@ fn stored(bucket: &dyn Bucket, keys: &PartitionKeys) -> Vec<i64> {
 fn restore(bucket: &dyn Bucket) -> Vec<i64> {
     inspect(bucket, Depth::Records).publish(Objects::serial(bucket, &keys()), RESTORE, &[], Timestamp(1)).unwrap();
     stored(bucket, &keys())
+}
+
+#[test]
+fn a_leader_change_does_not_delay_an_upload() {
+    for (uploads, has_claimed, uncommitted) in [(0, true, 0), (0, false, 0), (0, true, 1), (1, true, 0), (1, true, 1)] {
+        let mut node = Node::with_uploads(uploads);
+        node.write();
+        if has_claimed {
+            node.wait(0);
+            assert_eq!(stored(&*node.bucket, &keys()).len(), uploads, "the first leader waits for the interval");
+        }
+        // A new leader's high watermark may be behind.
+        (node.epoch, node.uncommitted) = (LeaderEpoch(1), uncommitted);
+        node.wait(INTERVAL_MS / 2);
+        node.uncommitted = 0;
+        node.wait(0);
+        node.wait(INTERVAL_MS / 2);
+        node.write();
+        node.wait(0);
+        assert_eq!(stored(&*node.bucket, &keys()).len(), uploads + 1, "{uploads} {has_claimed} {uncommitted}");
+    }
 }
 
 /// Over ten days, with merges, sweeps, a new segment each day, and three days of retention.

@@ -49,8 +49,8 @@ struct Transfer<F> {
 #[derive(Clone, Copy, Default)]
 pub(super) struct Schedule {
     pending: Option<Pending>,
-    /// The deadline that the previous leader had for the records that it left.
-    inherited: Option<Instant>,
+    /// The deadline that the previous leader had for the records below the offset. They may not be stable yet.
+    inherited: Option<(Offset, Instant)>,
     /// The records below do not wait.
     expedited: Offset,
 }
@@ -64,16 +64,19 @@ struct Pending {
 }
 
 impl Schedule {
-    /// Frequent leader changes must not delay the recovery point.
-    pub fn after<D: Disk>(context: &Context<'_, D>, manifest: &Manifest) -> Schedule {
-        let age_ms = crate::age_ms(context.now.wall, manifest.uploaded_at);
+    /// Frequent leader changes must not delay the recovery point. An earlier writer may have left the records below `left`. If
+    /// it never uploaded, nothing tells how long they have waited, and they are due at once.
+    pub fn after<D: Disk>(context: &Context<'_, D>, manifest: &Manifest, left: Offset) -> Schedule {
+        let age_ms =
+            if manifest.end > Offset::ZERO { crate::age_ms(context.now.wall, manifest.uploaded_at) } else { u64::MAX };
         let due = context.now.at.plus_ms(context.tuning.upload_interval_ms.saturating_sub(age_ms));
-        Schedule { expedited: Offset::ZERO, pending: None, inherited: (manifest.end > Offset::ZERO).then_some(due) }
+        Schedule { expedited: Offset::ZERO, pending: None, inherited: Some((left, due)) }
     }
 
     /// The offset up to which an upload is due by time. `from` is the first offset that is not uploaded.
     fn due_offset<D: Disk>(&mut self, context: &mut Context<'_, D>, from: Offset, stable: Offset) -> Option<Offset> {
-        let (interval_ms, inherited) = (context.tuning.upload_interval_ms, self.inherited.take());
+        let interval_ms = context.tuning.upload_interval_ms;
+        let inherited = self.inherited.filter(|(left, _)| from < *left).map(|(_, due)| due.max(context.now.at));
         let latest = context.now.at.plus_ms(if context.is_flushing || from < self.expedited { 0 } else { interval_ms });
         let fresh =
             (from < stable).then_some(Pending { offset: stable, due: inherited.unwrap_or(latest), is_due: false });
