@@ -108,6 +108,10 @@ impl<D: Disk> Replica<D> {
         let first_commit = log.epochs().iter().map(|(_, start)| start.next()).rfind(|end| *end <= self.high_watermark);
         let evidence =
             [first_commit.unwrap_or(self.evidence[0]), log.purged_offset(), log.start_offset(), log.cleaned_offset()];
+        if self.awaits_start_checkpoint || log.checkpointed_start() == Some(log.start_offset()) {
+            // A paced checkpoint covers it. Another for each expired segment would defeat the pace.
+            self.evidence[2] = evidence[2];
+        }
         std::mem::replace(&mut self.evidence, evidence) != evidence
     }
 

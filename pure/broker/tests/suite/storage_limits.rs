@@ -127,6 +127,21 @@ fn deletions_are_checkpointed_at_a_pace_that_falls_with_the_partitions() {
 }
 
 #[test]
+fn an_expired_segment_takes_one_checkpoint() {
+    let (mut brokers, disk) = start(1, 1, &[("log.retention.ms", "3000")]);
+    fill(&mut brokers, 1, 1, 1);
+    brokers.sleep_ms(2000);
+    let state = || log::Disk::read_small(&disk, ".vltava_state", 4096).expect("it exists");
+    let mut states = vec![state()];
+    for _ in 0..2500 {
+        brokers.sleep_ms(1);
+        states.push(state());
+    }
+    states.dedup();
+    assert_eq!((files(&disk, ".log.deleted").len(), states.len()), (1, 2));
+}
+
+#[test]
 fn retention_deletes_many_segments_in_slices() {
     for (partitions, segments) in [(1, 400), (100, 4)] {
         let (mut brokers, disk) = start(1, partitions, &[ROLLS]);
