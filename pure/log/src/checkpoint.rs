@@ -2,20 +2,27 @@
 //! which holds the topic id.
 
 use std::collections::BTreeMap;
+use std::fmt::{self, Write};
 use types::{Offset, PartitionIndex, Text, Uuid};
 
 /// Offsets by topic name and partition, as stored in a log directory's checkpoint files.
 pub type Offsets = BTreeMap<(Text, PartitionIndex), Offset>;
 
-pub(crate) fn encode(lines: impl Iterator<Item = String>) -> Vec<u8> {
-    let mut count: usize = 0;
-    let mut body = String::new();
-    for line in lines {
-        count += 1;
-        body.push_str(&line);
-        body.push('\n');
+/// The usual size of a field from `push_hex_field`.
+pub(crate) const HEX_FIELD_BYTES: usize = 8;
+
+pub(crate) fn encode<T>(entries: impl ExactSizeIterator<Item = T>, line: fn(&mut String, T) -> fmt::Result) -> Vec<u8> {
+    let mut text = format!("0\n{}\n", entries.len());
+    entries.for_each(|entry| line(&mut text, entry).expect("a string accepts every write"));
+    text.into_bytes()
+}
+
+/// As `{separator}{field:x}`. A checkpoint has dozens of these for each replica, and `write!` would take most of its time.
+pub(crate) fn push_hex_field(text: &mut String, separator: char, field: u64) {
+    text.push(separator);
+    for digit in (0..=field.checked_ilog2().unwrap_or(0) / 4).rev() {
+        text.push(char::from(b"0123456789abcdef"[(field >> (4 * digit) & 0xf) as usize]));
     }
-    format!("0\n{count}\n{body}").into_bytes()
 }
 
 /// The entry lines of a checkpoint, if its version and count are valid.
@@ -32,7 +39,7 @@ pub(crate) fn decode(bytes: &[u8]) -> Option<Vec<&str>> {
 /// The format of `recovery-point-offset-checkpoint` and similar files: `topic partition offset` on each line.
 #[must_use]
 pub fn encode_offsets(offsets: &Offsets) -> Vec<u8> {
-    encode(offsets.iter().map(|((topic, partition), offset)| format!("{topic} {partition} {offset}")))
+    encode(offsets.iter(), |text, ((topic, partition), offset)| writeln!(text, "{topic} {partition} {offset}"))
 }
 
 #[must_use]
@@ -71,6 +78,15 @@ pub(crate) fn intact_topic_id(bytes: &[u8], expected: Uuid) -> Option<Uuid> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn hex_fields_equal_the_standard_format() {
+        for field in (0..64).flat_map(|bits| [(1 << bits) - 1, 1 << bits, 0xfedc_ba98_7654_3210 >> bits]) {
+            let mut text = String::new();
+            push_hex_field(&mut text, ':', field);
+            assert_eq!(text, format!(":{field:x}"));
+        }
+    }
 
     #[test]
     fn offset_checkpoints_use_kafkas_format() {

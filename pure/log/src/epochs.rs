@@ -3,6 +3,7 @@
 use crate::recovery::summary::add_to_digest;
 use crate::segment::order;
 use record::Header;
+use std::fmt::Write;
 use std::ops::Range;
 use types::{LeaderEpoch, Offset};
 
@@ -154,7 +155,7 @@ impl Epochs {
 
     /// The checkpoint's text: a version, a count, and a line for each epoch.
     pub(crate) fn encode(&self) -> Vec<u8> {
-        crate::checkpoint::encode(self.entries.iter().map(|(epoch, start)| format!("{epoch} {start}")))
+        crate::checkpoint::encode(self.entries.iter(), |text, (epoch, start)| writeln!(text, "{epoch} {start}"))
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Option<Epochs> {

@@ -2,6 +2,7 @@
 //!
 //! It also has sums over the segments, because earlier releases store no segment list and go by those.
 
+use crate::checkpoint::{HEX_FIELD_BYTES, push_hex_field};
 use crate::epochs::Epochs;
 use crate::recovery::leftovers;
 use crate::segment::fingerprints::Fingerprint;
@@ -74,10 +75,9 @@ impl Summary {
             u64::from(self.has_remote_records) | u64::from(self.is_interrupted) << 1,
         ];
         let rebuilt = self.rebuilt.map(|(offset, epoch)| [offset.0.cast_unsigned(), epoch.0.cast_unsigned().into()]);
-        fields
-            .iter()
-            .chain(rebuilt.iter().flatten())
-            .fold(VERSION.to_owned(), |text, field| text + &format!(":{field:x}"))
+        let mut text = String::with_capacity(fields.len() * HEX_FIELD_BYTES) + VERSION;
+        fields.iter().chain(rebuilt.iter().flatten()).for_each(|field| push_hex_field(&mut text, ':', *field));
+        text
     }
 
     /// `None` if the text is invalid or of an unknown version.

@@ -3,13 +3,14 @@
 
 use super::Segment;
 use super::fingerprints::{Fingerprint, Head};
+use crate::checkpoint::{HEX_FIELD_BYTES, push_hex_field};
 use crate::recovery::summary::add_to_digest;
 use crate::{Disk, Error, Log};
 use record::Header;
-use std::fmt::Write;
 use types::{Offset, Timestamp};
 
 const VERSION: &str = "1";
+const FIELDS: usize = 12;
 
 /// A digest of the batch headers in the first `bytes` of a segment. It covers the records through their CRCs, and also the base
 /// offsets, lengths and leader epochs, which the CRCs omit. Appends extend it, and a scrub completes one that has fallen behind.
@@ -78,7 +79,7 @@ impl Listed {
         }
     }
 
-    fn fields(&self) -> [u64; 12] {
+    fn fields(&self) -> [u64; FIELDS] {
         let optional = |field: Option<u32>| field.map_or(0, |it| u64::from(it) + 1);
         [
             self.base.0.cast_unsigned(),
@@ -130,9 +131,9 @@ impl SegmentList {
     /// Printable ASCII without spaces.
     #[must_use]
     pub fn encode(&self) -> String {
-        let mut text = VERSION.to_owned();
+        let mut text = String::with_capacity(self.0.len() * FIELDS * HEX_FIELD_BYTES) + VERSION;
         for (at, field) in self.0.iter().flat_map(|listed| listed.fields().into_iter().enumerate()) {
-            write!(text, "{}{field:x}", if at == 0 { ',' } else { ':' }).expect("a string accepts every write");
+            push_hex_field(&mut text, if at == 0 { ',' } else { ':' }, field);
         }
         text
     }

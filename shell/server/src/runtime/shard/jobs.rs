@@ -1,5 +1,5 @@
 //! Runs a shard's jobs on blocking threads. Each log directory has its own limits, so that a slow disk cannot occupy the
-//! threads of another, and compaction cannot occupy those of syncs and reads. Jobs that lease memory, and all that use the bucket,
+//! threads of another, and compaction cannot occupy those of syncs and reads. Jobs that lease memory, and those with a low priority,
 //! have the same threads for all shards.
 
 use super::job_queue::JobQueue;
@@ -49,13 +49,13 @@ impl SharedPools {
     fn start(&self, key: (usize, JobClass), ticket: Ticket, job: Job<LocalDisk>, mailbox: &Mailbox) {
         let queue = queue_of(&mut self.queues.lock().unwrap_or_else(PoisonError::into_inner), key, &self.budget);
         let (memory, is_remote) = (job.memory(), matches!(key.1, JobClass::Remote(_)));
-        let threads_max = threads_max(key.1) * if is_remote { 1 } else { SHARED_THREADS_FACTOR };
+        let threads_max = threads_max(key.1) * if has_low_priority(key.1) { 1 } else { SHARED_THREADS_FACTOR };
         if !queue.push((ticket, job, mailbox.clone()), memory, threads_max) {
             return;
         }
         // Not a thread of the runtime, because it outlasts its shard, and its priority cannot be raised again.
         let run = move || {
-            if is_remote {
+            if has_low_priority(key.1) {
                 platform::lower_thread_priority();
             }
             work(&queue, SHARED_THREAD_KEPT);
@@ -79,7 +79,7 @@ impl JobPools {
             JobTarget::File(file) => file.latency().number(),
         });
         let class = job.class();
-        if job.memory().is_some() || matches!(class, JobClass::Remote(_)) {
+        if job.memory().is_some() || has_low_priority(class) {
             return self.shared.start((directory, class), ticket, job, mailbox);
         }
         let queue = queue_of(&mut self.own, (directory, class), &self.shared.budget);
@@ -91,6 +91,11 @@ impl JobPools {
 
 fn queue_of(queues: &mut Queues, key: (usize, JobClass), budget: &Arc<Budget>) -> Queue {
     Arc::clone(queues.entry(key).or_insert_with(|| JobQueue::new(budget)))
+}
+
+/// These compute for milliseconds at a time, which would delay a shard on the same core.
+fn has_low_priority(class: JobClass) -> bool {
+    matches!(class, JobClass::Remote(_) | JobClass::Checkpoint)
 }
 
 fn threads_max(class: JobClass) -> usize {
