@@ -19,6 +19,8 @@ use wire::ApiVersionsRequest;
 
 /// The timeout of a liveness probe.
 const PROBE_TIMEOUT_MS: u64 = 800;
+/// If a timeout is handled later than this, the controller itself was busy, and may not even have sent the probe.
+const LATENESS_MS_MAX: u64 = 20;
 
 impl Membership {
     pub(crate) fn heartbeats_lost(&mut self, context: &mut Context, broker: NodeId, epoch: i64) {
@@ -139,14 +141,15 @@ impl Membership {
                 .controller_host
                 .as_ref()
                 .and_then(|controller_host| controller_host.active.as_ref()?.last_heartbeat.get(&broker).copied());
-            if last_heartbeat.is_none_or(|last_heartbeat| last_heartbeat <= since) {
-                context.log_about(
-                    LogFields::broker(broker),
-                    Level::Warn,
-                    format!("fencing broker {broker}, which is unreachable: {error}"),
-                );
-                membership.fence(context, broker, epoch);
+            if last_heartbeat > Some(since) {
+                return;
             }
+            if context.now.at > since.plus_ms(PROBE_TIMEOUT_MS + LATENESS_MS_MAX) {
+                return membership.suspect(context, broker, epoch);
+            }
+            let text = format!("fencing broker {broker}, which is unreachable: {error}");
+            context.log_about(LogFields::broker(broker), Level::Warn, text);
+            membership.fence(context, broker, epoch);
         });
     }
 }

@@ -269,3 +269,26 @@ fn a_paused_broker_keeps_its_open_logs() {
     let earliest = &earliest.topics[0].partitions[0];
     assert_eq!((earliest.error_code, earliest.offset), (ErrorCode::NONE, 8), "deleted records stay deleted");
 }
+
+/// With 50,000 partitions, becoming the controller can take longer than a probe may.
+#[test]
+fn a_controller_does_not_fence_a_broker_for_its_own_pause() {
+    for is_paused in [false, true] {
+        let mut brokers = Brokers::start(3, 1, 1, &[]);
+        brokers.sleep_ms(10_000);
+        brokers.lines.clear();
+        brokers.kill(1);
+        let elected = (0..5000).find_map(|_| {
+            brokers.sleep_ms(1);
+            brokers.lines.iter().find(|line| line.contains("this node is the active controller")).cloned()
+        });
+        let (controller, other) = if elected.expect("an election").contains("broker 2") { (2, 3) } else { (3, 2) };
+        brokers.block_shard(other, 0);
+        brokers.hold(controller, if is_paused { 1000 } else { 0 });
+        brokers.sleep_ms(1010);
+        brokers.unblock_shard();
+        brokers.sleep_ms(1000);
+        let is_fenced = |node| brokers.lines.iter().any(|line| line.contains(&format!("fencing broker {node},")));
+        assert_eq!([1, other].map(is_fenced), [true, !is_paused], "{:#?}", brokers.lines);
+    }
+}
