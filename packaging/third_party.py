@@ -76,8 +76,13 @@ def standard_license(package: Package, texts: Path) -> dict[str, str]:
     raise SystemExit(f"{package['name']} has no licence file: add {package['license']} to {__file__}")
 
 
-def write_framework_stubs(directory: Path) -> None:
+def write_macos_stubs(directory: Path) -> None:
     """Lets the linker do without Apple's SDK. A stub only says which library has a symbol at run time."""
+    directory.mkdir(parents=True, exist_ok=True)
+    [zig] = re.findall(r'lib_dir\W+?"([^"]+)"', output(shutil.which("python-zig") or "zig", "env"))
+    # libc and libm are aliases of libSystem. Rust names libiconv too, but calls nothing in it.
+    for library in ("System", "c", "m", "iconv"):
+        shutil.copyfile(ROOT / zig / "libc/darwin/libSystem.tbd", directory / f"lib{library}.tbd")
     for package in packages():
         if name := FRAMEWORKS.get(package["name"]):
             sources = Path(package["manifest_path"]).parent.glob("src/**/*.rs")
