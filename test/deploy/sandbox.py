@@ -20,7 +20,7 @@ REPOSITORY = Path(__file__).resolve().parents[2]
 CACHE = REPOSITORY / "target/deploy"
 JARS = REPOSITORY / "target/foreign/java/jars"
 GATEWAY = "10.99.0.1"
-TOOLS = ["sh", "bash", "env", "ls", "grep", "sleep", "sed", "hostname", "cat", "mv", "getent"]
+TOOLS = ["sh", "bash", "env", "ls", "grep", "sleep", "sed", "hostname", "cat", "mv", "getent", "cut", "tr", "paste"]
 
 
 def run(*command, **options):

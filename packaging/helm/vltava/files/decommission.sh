@@ -13,6 +13,11 @@ broker() {
     /vltava broker "$@" --command-config /tmp/client.properties
 }
 
+# One value for each broker. The image has no JSON parser, but a key cannot match inside a string, whose quotes are escaped.
+field() {
+    grep -oE "\"$1\": *\"?[^\",}]*" /tmp/brokers.json | cut -d : -f 2- | tr -d '" '
+}
+
 has_pod() {
     [ "$1" -lt "$previous" ] || getent hosts "$NAME-$1.$DOMAIN" >/dev/null
 }
@@ -21,7 +26,7 @@ cancel() {
     for id in $leaving; do
         broker decommission "$id" --cancel 2>/dev/null || true
     done
-    refuse "failed to decommission brokers$leaving, so their pods stay"
+    refuse "failed to decommission brokers$leaving. Keep their pods and volume claims; if the pods are gone, raise replicas again"
 }
 
 if [ -e "$installed/server.properties" ]; then
@@ -33,19 +38,23 @@ fi
 
 previous=$(cat "$installed/replicas" 2>/dev/null || echo 0)
 printf '%s\n' "$CLIENT_PROPERTIES" >/tmp/client.properties
-if ! broker list >/tmp/brokers; then
+if ! broker list --json >/tmp/brokers.json; then
     ! has_pod "$REPLICAS" || refuse "replicas can be lowered only while the cluster responds"
     echo "the cluster does not respond, and no pod is removed"
     exit 0
 fi
 
+field broker >/tmp/ids
+field state >/tmp/states
+field host | paste /tmp/ids /tmp/states - >/tmp/brokers
+[ -s /tmp/ids ] || refuse "vltava broker list --json names no broker"
+
 leaving=
-while read -r id address _ state _; do
-    case $id in '' | *[!0-9]*) continue ;; esac
+while read -r id state host; do
     # A broker whose pod was removed earlier must not block this upgrade. Without hooks, the pod may have just gone.
     [ "$state" = alive ] || [ -n "$LACKS_HOOKS" ] || has_pod "$id" || continue
     # A broker that has joined from outside the chart stays.
-    if [ "$id" -ge "$REPLICAS" ] && { [ "$address" = "$NAME-$id.$DOMAIN:9092" ] || has_pod "$id"; }; then
+    if [ "$id" -ge "$REPLICAS" ] && { [ "$host" = "$NAME-$id.$DOMAIN" ] || has_pod "$id"; }; then
         leaving="$leaving $id"
     fi
 done </tmp/brokers
