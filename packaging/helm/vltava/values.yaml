@@ -13,6 +13,7 @@ image:
   # recognizes them by their tag, or because chart 0.1.0 installed them.
   shell: auto
 
+# With `kubectl apply`, which ignores hooks, run the decommission Job before you apply a lower number (docs/kubernetes.md).
 replicas: 3
 # The first pods are also controllers. This cannot change after the installation.
 controllers: 3

@@ -54,8 +54,8 @@ class Release:
         text = self.shell(f"helm template kafka {self.chart} --values values.yaml {flags}")
         return [item for item in yaml.safe_load_all(text) if item]
 
-    def apply(self, objects):
-        return self.shell("kubectl apply --filename -", input=yaml.safe_dump_all(objects))
+    def apply(self, objects, flags=""):
+        return self.shell(f"kubectl apply --filename - {flags}", input=yaml.safe_dump_all(objects))
 
     def sync(self, flags=""):
         """As Argo CD: renders without lookups, and runs the upgrade hook first, even before the installation."""

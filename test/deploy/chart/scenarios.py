@@ -221,16 +221,55 @@ def unguarded_apply(release):
     release.verify("single")
 
 
+def namespace_apply(release):
+    """From five pods to three with a namespace's permissions: twice without the manual's procedure, then with it."""
+
+    def apply(replicas):
+        objects = release.render(f"--set replicas={replicas}")
+        release.apply(objects, "--as deployer")
+        return objects[-1]["metadata"]["name"]
+
+    kinds = "statefulsets,jobs,services,configmaps,poddisruptionbudgets,networkpolicies"
+    release.shell(f"kubectl create role deployer --verb '*' --resource {kinds}")
+    release.shell("kubectl create rolebinding deployer --role deployer --user deployer")
+    release.values |= {"maintenanceWaitSeconds": 5}
+    policy = release.render("--set scaleDown.admissionPolicy=true --show-only templates/admissionpolicy.yaml")
+    refused("at the cluster scope", release.apply, policy, "--as deployer")
+    apply(5)
+    release.await_brokers(5)
+    release.fill("rivers", 3)
+    release.await_job(job := apply(3))
+    release.await_brokers(3)
+    release.write("rivers")
+    release.verify("rivers", 2)
+    release.shell(f"kubectl delete job {job}")
+    apply(5)
+    release.await_brokers(5)
+    release.fill("single", 1)
+    refused("raise replicas again", release.await_job, apply(3))
+    release.await_pods(3)
+    apply(5)
+    release.await_brokers(5)
+    release.verify("single")
+    assert "condition met" in release.follow("Remove brokers with kubectl apply")
+    apply(3)
+    release.await_brokers(3)
+    release.write("single")
+    release.verify("single", 2)
+
+
 def plain_apply(release):
-    release.values |= SINGLE | {"scaleDown": {"admissionPolicy": True}}
+    heading = "Make Kubernetes refuse a scale-down"
+    release.values |= SINGLE
+    release.follow(heading)
     release.apply(release.render("--set replicas=2"))
     release.await_pods(2)
     release.fill("single", 1)
     refused("lower replicas in the values", release.shell, "kubectl scale statefulset kafka --replicas 1")
     refused("controllers cannot change", release.apply, release.render("--set replicas=3,controllers=3 --no-hooks"))
     objects = release.render()
-    message = refused(manual.output("Argo CD and helm template").replace("3@", "1@"), release.apply, objects)
-    release.await_job(objects[-1]["metadata"]["name"])
+    message = refused(manual.output(heading).replace("3@", "1@"), release.apply, objects)
+    release.follow("Remove brokers with kubectl apply")
     release.shell(re.search(r"kubectl annotate [^\n]*=1@1", message)[0])
     release.apply(objects)
     release.await_brokers(1)
@@ -354,6 +393,7 @@ ALL = [
     storage,
     argo,
     unguarded_apply,
+    namespace_apply,
     plain_apply,
     protocol,
     subchart,
