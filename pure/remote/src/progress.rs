@@ -38,6 +38,17 @@ impl Samples {
         }
     }
 
+    /// The offset that the uploads must reach before any time is complete. Takes a sample if none is decided.
+    pub fn first_goal(&mut self, now: Instant, unstable: std::ops::Range<Offset>) -> Option<Offset> {
+        if self.complete_at.is_some() {
+            return None;
+        }
+        if self.decided.is_empty() {
+            self.add(now, unstable);
+        }
+        self.decided.front().map(|(_, end)| *end)
+    }
+
     /// The time of a sample whose transactions are not all decided yet.
     pub fn undecided_since(&self) -> Option<Instant> {
         self.undecided.map(|(at, _)| at)

@@ -299,7 +299,7 @@ impl<F: log::DiskFile> Writer<F> {
                 let is_successor =
                     view.id.is_some() || log.epoch_at(log.start_offset()).is_some_and(|it| it < self.epoch);
                 self.schedule =
-                    Schedule::after(context, &base, if is_successor { log.end_offset() } else { Offset::ZERO });
+                    if is_successor { Schedule::after(context, &base, log.end_offset()) } else { Schedule::default() };
                 let removed = if base.extents.is_empty() { view.manifest.extents.clone() } else { Vec::new() };
                 self.commit_without(context, log, (base, removed), leader);
                 self.garbage.request_sweep();

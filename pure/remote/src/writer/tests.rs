@@ -200,6 +200,8 @@ fn a_leader_change_does_not_delay_an_upload() {
         node.write();
         node.wait(0);
         assert_eq!(stored(&*node.bucket, &keys()).len(), uploads + 1, "{uploads} {has_claimed} {uncommitted}");
+        let progress = node.manager.progress(node.now.at, PARTITION, &node.log, (node.epoch, node.log.end_offset()));
+        assert_eq!(progress.age_ms, Some(INTERVAL_MS / 2), "the upload moves the restore point");
     }
 }
 

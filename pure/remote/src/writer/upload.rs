@@ -78,8 +78,8 @@ impl Schedule {
         let interval_ms = context.tuning.upload_interval_ms;
         let inherited = self.inherited.filter(|(left, _)| from < *left).map(|(_, due)| due.max(context.now.at));
         let latest = context.now.at.plus_ms(if context.is_flushing || from < self.expedited { 0 } else { interval_ms });
-        let fresh =
-            (from < stable).then_some(Pending { offset: stable, due: inherited.unwrap_or(latest), is_due: false });
+        let latest = inherited.map_or(latest, |due| due.min(latest));
+        let fresh = (from < stable).then_some(Pending { offset: stable, due: latest, is_due: false });
         self.pending = self.pending.filter(|pending| from < pending.offset).or(fresh);
         if self.pending.is_none_or(|pending| !pending.is_due) {
             context.resolve(ProblemKind::Lag);
@@ -118,6 +118,12 @@ impl<F: DiskFile> Writer<F> {
         leader: Leader,
     ) -> std::result::Result<bool, log::Error> {
         let stable = if log.config().remote.uploads { leader.last_stable_offset } else { Offset::ZERO };
+        if let Some((left, _)) = self.schedule.inherited.as_mut().filter(|_| log.config().remote.uploads)
+            && let Some(goal) = self.samples.first_goal(context.now.at, stable..log.end_offset())
+        {
+            // The previous leader's samples are gone, and the restore point moves only when an upload covers one.
+            *left = goal.max(*left);
+        }
         let due = self.schedule.due_offset(context, current.next_offset().max(log.start_offset()), stable);
         if self.upload.is_some() || self.commit.is_some() {
             return Ok(false);
