@@ -19,8 +19,9 @@ use wire::ApiVersionsRequest;
 
 /// The timeout of a liveness probe.
 const PROBE_TIMEOUT_MS: u64 = 800;
-/// If a timeout is handled later than this, the controller itself was busy, and may not even have sent the probe.
-const LATENESS_MS_MAX: u64 = 20;
+/// A node that handles a timeout later than this was itself busy or paused, so the timeout says nothing about its peer.
+pub(super) const LATENESS_MS_MAX: u64 = 20;
+const LATE_PROBES_MAX: u8 = 3;
 
 impl Membership {
     pub(crate) fn heartbeats_lost(&mut self, context: &mut Context, broker: NodeId, epoch: i64) {
@@ -93,12 +94,25 @@ impl Membership {
         to: Address,
         then: impl FnOnce(&mut Membership, &mut Context, Result<(), RpcError>) + Send + 'static,
     ) {
+        self.send_probe(context, to, LATE_PROBES_MAX, then);
+    }
+
+    fn send_probe(
+        &mut self,
+        context: &mut Context,
+        to: Address,
+        retries: u8,
+        then: impl FnOnce(&mut Membership, &mut Context, Result<(), RpcError>) + Send + 'static,
+    ) {
+        let late_at = context.now.at.plus_ms(PROBE_TIMEOUT_MS + LATENESS_MS_MAX);
         let (at, request) = (to.clone(), ApiVersionsRequest::default());
         let rpc =
             Rpc { to: &at, channel: RpcChannel::Probe, version: 0, request: &request, timeout_ms: PROBE_TIMEOUT_MS };
         self.send_rpc(context, &rpc, move |membership, context, result| {
             if result.is_ok() {
                 membership.events.push_back(Event::HangUp { channel: RpcChannel::Probe, to });
+            } else if context.now.at > late_at && retries > 0 {
+                return membership.send_probe(context, to, retries - 1, then);
             }
             then(membership, context, result.map(drop));
         });
@@ -141,15 +155,14 @@ impl Membership {
                 .controller_host
                 .as_ref()
                 .and_then(|controller_host| controller_host.active.as_ref()?.last_heartbeat.get(&broker).copied());
-            if last_heartbeat > Some(since) {
-                return;
+            if last_heartbeat.is_none_or(|last_heartbeat| last_heartbeat <= since) {
+                context.log_about(
+                    LogFields::broker(broker),
+                    Level::Warn,
+                    format!("fencing broker {broker}, which is unreachable: {error}"),
+                );
+                membership.fence(context, broker, epoch);
             }
-            if context.now.at > since.plus_ms(PROBE_TIMEOUT_MS + LATENESS_MS_MAX) {
-                return membership.suspect(context, broker, epoch);
-            }
-            let text = format!("fencing broker {broker}, which is unreachable: {error}");
-            context.log_about(LogFields::broker(broker), Level::Warn, text);
-            membership.fence(context, broker, epoch);
         });
     }
 }

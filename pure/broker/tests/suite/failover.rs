@@ -292,3 +292,19 @@ fn a_controller_does_not_fence_a_broker_for_its_own_pause() {
         assert_eq!([1, other].map(is_fenced), [true, !is_paused], "{:#?}", brokers.lines);
     }
 }
+
+#[test]
+fn a_controller_waits_for_heartbeats_after_its_own_pause() {
+    for is_alive in [true, false] {
+        let mut brokers = Brokers::start_with(2, 1, 1, &[], &[(2, "process.roles", "broker")]);
+        brokers.hold(1, 10_000);
+        brokers.block_shard(2, 0);
+        brokers.sleep_ms(10_001);
+        if is_alive {
+            brokers.unblock_shard();
+        }
+        brokers.sleep_ms(1500);
+        let is_fenced = brokers.lines.iter().any(|line| line.contains("fencing broker 2"));
+        assert_eq!(is_fenced, !is_alive, "{:#?}", brokers.lines);
+    }
+}

@@ -4,6 +4,7 @@ use crate::context::{Context, Deadline};
 use crate::interface::backup::BackupStatus;
 use crate::interface::{Level, LogFields};
 use crate::membership::Membership;
+use crate::membership::failure_detector::LATENESS_MS_MAX;
 use metadata::backup_history::{BackupId, Claim};
 use metadata::controller::{Command, Reply};
 use types::{NodeId, Text};
@@ -33,13 +34,16 @@ impl Membership {
         let Some(controller_host) = &mut self.controller_host else {
             return;
         };
-        controller_host.sessions_at = None;
+        let late_timer = controller_host.sessions_at.take().filter(|at| now > at.plus_ms(LATENESS_MS_MAX));
         // Without a controller listener, heartbeats arrive through the data shards and may be waiting there.
         let is_delayed = !context.node.has_controller_listener && self.shard_watchdog.is_lagging();
         let expired = match controller_host.active.as_mut().filter(|_| !is_delayed) {
             Some(active) => {
                 active.liveness.renew_local_session(context.node.id, now);
-                active.liveness.expired(active.machine.image(), now)
+                let image = active.machine.image();
+                // After a pause, heartbeats wait in the sockets. The next timer is set after the expiry, so it does not wait again.
+                let was_paused = late_timer.is_some() && late_timer <= active.liveness.next_wake(image);
+                if was_paused { Vec::new() } else { active.liveness.expired(image, now) }
             }
             None => Vec::new(),
         };
