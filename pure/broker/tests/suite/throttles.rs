@@ -117,6 +117,21 @@ fn a_throttled_reassignment_moves_no_faster_than_the_rate_of_either_side() {
 }
 
 #[test]
+fn a_throttled_copy_slows_down_while_its_disk_falls_behind() {
+    let [usual, behind] = [false, true].map(|has_backlog| {
+        let mut brokers = Brokers::start(3, 1, 1, &[]);
+        create(&mut brokers, 1, &[1, 3]);
+        (0..200).for_each(|_| produce(&mut brokers, 0, 50_000));
+        configure(&mut brokers, 2, "t", &[("follower.replication.throttled.replicas", "*")]);
+        configure(&mut brokers, 4, "2", &[("follower.replication.throttled.rate", "4000000")]);
+        brokers.disks[1][0].set_write_backlog(has_backlog);
+        reassign(&mut brokers, 1, &[1, 2, 3]);
+        seconds_until_in_sync(&mut brokers, 2, 1)
+    });
+    assert!(usual <= 3 && behind >= 7, "{usual} s and {behind} s");
+}
+
+#[test]
 fn replicas_that_are_not_listed_are_not_throttled() {
     let mut brokers = filled(2);
     configure(&mut brokers, 2, "t", &[("leader.replication.throttled.replicas", "0:2,1:3")]);

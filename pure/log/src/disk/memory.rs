@@ -93,6 +93,7 @@ struct State {
     capacity_bytes: u64,
     open_files_max: usize,
     is_congested: bool,
+    has_write_backlog: bool,
     faults: Vec<Fault>,
     counts: Counts,
     warmed_bytes: u64,
@@ -357,6 +358,7 @@ impl MemoryDisk {
             capacity_bytes: u64::MAX,
             open_files_max: usize::MAX,
             is_congested: false,
+            has_write_backlog: false,
             faults: Vec::new(),
             counts: Counts::default(),
             warmed_bytes: 0,
@@ -403,6 +405,10 @@ impl MemoryDisk {
     /// Sets the open file limit that `files_too_many` reports against.
     pub fn set_open_files_max(&self, count: usize) {
         with(&self.shared, |state| state.open_files_max = count);
+    }
+
+    pub fn set_write_backlog(&self, has_write_backlog: bool) {
+        with(&self.shared, |state| state.has_write_backlog = has_write_backlog);
     }
 
     pub fn set_congested(&self, is_congested: bool) {
@@ -633,6 +639,10 @@ impl Disk for MemoryDisk {
             let total_bytes = state.capacity_bytes.min(1 << 40);
             Ok(Space { total_bytes, usable_bytes: total_bytes.saturating_sub(state.used_bytes()) })
         })
+    }
+
+    fn has_write_backlog(&self) -> bool {
+        with(&self.shared, |state| state.has_write_backlog || state.is_congested)
     }
 
     fn is_congested(&self) -> bool {

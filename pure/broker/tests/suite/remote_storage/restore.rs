@@ -9,6 +9,7 @@ use crate::share_partitions::queue::{Queue, create_topic, message};
 use broker::restore::{Depth, Mode, Options, PartitionReport, Restore, Selection};
 use bytes::Bytes;
 use log::MemoryDisk;
+use metadata::upgrade;
 use types::{ErrorCode, NodeId, Offset, Rng};
 
 pub const FREQUENT_UPLOADS: &[(&str, &str)] = &[("vltava.remote.upload.interval.ms", "2000")];
@@ -292,4 +293,23 @@ fn group_offsets_stay_for_a_partition_whose_manifest_is_missing() {
     brokers.bucket.memory.objects().remove(&key);
     let (planned, reports) = plan(&brokers, Selection::default());
     assert_eq!(planned.offsets_ahead(&reports), Ok(0));
+}
+
+#[test]
+fn the_bucket_of_a_later_release_is_refused() {
+    let mut brokers = start(FREQUENT_UPLOADS, &[]);
+    brokers.offload(1).kill(1);
+    let key = brokers.bucket.keys(".metadata").into_iter().rfind(|key| key.contains("/metadata/")).unwrap();
+    let mut backup = remote::cluster::Backup::decode(&brokers.bucket.memory.objects()[&key]).unwrap();
+    let (stored, later) = (format!("{}\x02{}", upgrade::FEATURE, upgrade::LATEST), upgrade::LATEST + 1);
+    for record in &mut backup.records {
+        if let Some(at) = record.windows(stored.len()).position(|bytes| bytes == stored.as_bytes()) {
+            let mut bytes = record.to_vec();
+            bytes[at + stored.len() - 1] += 1;
+            *record = bytes.into();
+        }
+    }
+    brokers.bucket.memory.objects().insert(key, backup.encode());
+    let error = Restore::plan(brokers.bucket.clone(), Selection::default()).err().unwrap();
+    assert!(error.contains(&format!("is at vltava.version {later}")), "{error}");
 }

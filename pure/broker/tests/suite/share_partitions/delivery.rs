@@ -415,3 +415,16 @@ fn a_job_that_fails_its_whole_poll_exhausts_no_job_of_another_partition() {
     }
     assert_eq!(processed, 59);
 }
+
+#[test]
+fn delivered_records_count_as_traffic_of_an_unknown_rack() {
+    let mut brokers = cluster(1, &[("broker.rack", "a")]);
+    let mut queue = Queue::create(&mut brokers, &[&[1]]);
+    queue.produce(&[3, 3]);
+    let mut consumer = queue.consumer("a", 0);
+    assert_eq!(queue.fetch(&mut consumer, 6), "0-5x1");
+    let shards = Vec::from_iter(brokers.observe(1).into_iter().filter_map(|metrics| metrics.rack_bytes));
+    let [produced, consumed] = [broker::Flow::Produce, broker::Flow::Consume]
+        .map(|flow| shards.iter().map(|bytes| bytes.get(flow, broker::Locality::Unknown)).sum::<u64>());
+    assert!(produced > 0 && consumed == produced, "{produced} and {consumed}");
+}
