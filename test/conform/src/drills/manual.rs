@@ -195,7 +195,7 @@ mod tests {
     /// A node listens on all interfaces unless it is given a host, and without a configuration file it has no authentication.
     #[test]
     fn recovered_data_is_served_only_on_loopback() -> Outcome {
-        for page in ["disaster-recovery.md", "restore-reference.md", "disks.md"] {
+        for page in ["disaster-recovery.md", "restore-reference.md", "disks.md", "tiered-storage.md"] {
             for command in sections(page)?.into_iter().flat_map(|section| section.commands) {
                 let is_safe =
                     ["--listen localhost:", "--config", "--dry-run"].iter().any(|flag| command.contains(flag));
