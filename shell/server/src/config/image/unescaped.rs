@@ -10,7 +10,7 @@ use broker::config::LISTENER_PREFIX;
 
 const JAAS: &str = "sasl.jaas.config";
 const MECHANISMS: &str = "sasl.enabled.mechanisms";
-/// Settings that decide neither who is admitted nor under which principal.
+/// Settings that admit no other client to this listener.
 const HARMLESS: &[&str] = &[
     "max.connection.creation.rate",
     "max.connections",
