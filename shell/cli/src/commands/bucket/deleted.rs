@@ -34,8 +34,12 @@ impl Deleted {
     pub fn run(&self) -> Result<(), CliError> {
         let plan = self.source.open(&[], Depth::Listing)?;
         let topics = plan.stored_topics().map_err(CliError::failed)?;
-        let Some(connection) = self.connection() else { return self.print(&plan, &topics, &[]) };
-        connection.run(async |session| self.print(&plan, &topics, &pending(session, &plan, &topics).await?))
+        let mut gone = Vec::new();
+        if let Some(connection) = self.connection() {
+            connection.run(async |session| pending(session, &plan, &topics).await.map(|found| gone = found))?;
+        }
+        // Outside the session, because requests to the bucket block on a runtime of their own.
+        self.print(&plan, &topics, &gone)
     }
 
     /// The variable alone does not make the command connect: it must work while the cluster is down.
