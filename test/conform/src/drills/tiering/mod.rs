@@ -90,9 +90,11 @@ fn destroy_after_upload(cluster: &mut Cluster, dry_run: &str) -> Outcome {
         ensure(report["quotas"] == quotas, format!("it has {} of {quotas} quotas", report["quotas"]))
     })?;
     wait_uploaded(cluster, None)?;
-    cluster.wait("a restore point after the last transaction", |cluster| {
+    cluster.wait("a restore point after the last transaction and offset commit", |cluster| {
         let report: Value = serde_json::from_str(&cluster.run(&format!("{dry_run} --quick --json"))?)?;
-        ensure(aborted_transactions(&report) == 0, "a restore would abort some")
+        ensure(aborted_transactions(&report) == 0, "a restore would abort transactions")?;
+        let is_empty = |groups: &str| report[groups].as_array().is_some_and(Vec::is_empty);
+        ensure(is_empty("rewound_groups") && is_empty("restarted_groups"), "a restore would rewind groups")
     })?;
     cluster.running().into_iter().try_for_each(|id| cluster.kill(id))?;
     cluster.run("rm -r data").map(drop)
