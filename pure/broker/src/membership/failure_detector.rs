@@ -19,9 +19,8 @@ use wire::ApiVersionsRequest;
 
 /// The timeout of a liveness probe.
 const PROBE_TIMEOUT_MS: u64 = 800;
-/// A node that handles a timeout later than this was itself busy or paused, so the timeout says nothing about its peer.
-pub(super) const LATENESS_MS_MAX: u64 = 20;
-const LATE_PROBES_MAX: u8 = 3;
+/// How often a probe is repeated because this node itself was paused.
+const PROBE_RETRIES_MAX: u8 = 3;
 
 impl Membership {
     pub(crate) fn heartbeats_lost(&mut self, context: &mut Context, broker: NodeId, epoch: i64) {
@@ -94,7 +93,7 @@ impl Membership {
         to: Address,
         then: impl FnOnce(&mut Membership, &mut Context, Result<(), RpcError>) + Send + 'static,
     ) {
-        self.send_probe(context, to, LATE_PROBES_MAX, then);
+        self.send_probe(context, to, PROBE_RETRIES_MAX, then);
     }
 
     fn send_probe(
@@ -104,14 +103,14 @@ impl Membership {
         retries: u8,
         then: impl FnOnce(&mut Membership, &mut Context, Result<(), RpcError>) + Send + 'static,
     ) {
-        let late_at = context.now.at.plus_ms(PROBE_TIMEOUT_MS + LATENESS_MS_MAX);
+        context.watch_for_pause(context.now.at.plus_ms(PROBE_TIMEOUT_MS));
         let (at, request) = (to.clone(), ApiVersionsRequest::default());
         let rpc =
             Rpc { to: &at, channel: RpcChannel::Probe, version: 0, request: &request, timeout_ms: PROBE_TIMEOUT_MS };
         self.send_rpc(context, &rpc, move |membership, context, result| {
             if result.is_ok() {
                 membership.events.push_back(Event::HangUp { channel: RpcChannel::Probe, to });
-            } else if context.now.at > late_at && retries > 0 {
+            } else if context.has_just_resumed() && retries > 0 {
                 return membership.send_probe(context, to, retries - 1, then);
             }
             then(membership, context, result.map(drop));

@@ -273,7 +273,7 @@ fn a_paused_broker_keeps_its_open_logs() {
 /// With 50,000 partitions, becoming the controller can take longer than a probe may.
 #[test]
 fn a_controller_does_not_fence_a_broker_for_its_own_pause() {
-    for is_paused in [false, true] {
+    for pause_ms in [0, 650, 795, 810, 1000] {
         let mut brokers = Brokers::start(3, 1, 1, &[]);
         brokers.sleep_ms(10_000);
         brokers.lines.clear();
@@ -284,12 +284,12 @@ fn a_controller_does_not_fence_a_broker_for_its_own_pause() {
         });
         let (controller, other) = if elected.expect("an election").contains("broker 2") { (2, 3) } else { (3, 2) };
         brokers.block_shard(other, 0);
-        brokers.hold(controller, if is_paused { 1000 } else { 0 });
+        brokers.hold(controller, pause_ms);
         brokers.sleep_ms(1010);
         brokers.unblock_shard();
         brokers.sleep_ms(1000);
         let is_fenced = |node| brokers.lines.iter().any(|line| line.contains(&format!("fencing broker {node},")));
-        assert_eq!([1, other].map(is_fenced), [true, !is_paused], "{:#?}", brokers.lines);
+        assert_eq!([1, other].map(is_fenced), [true, pause_ms == 0], "{:#?}", brokers.lines);
     }
 }
 

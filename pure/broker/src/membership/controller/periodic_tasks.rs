@@ -4,7 +4,6 @@ use crate::context::{Context, Deadline};
 use crate::interface::backup::BackupStatus;
 use crate::interface::{Level, LogFields};
 use crate::membership::Membership;
-use crate::membership::failure_detector::LATENESS_MS_MAX;
 use metadata::backup_history::{BackupId, Claim};
 use metadata::controller::{Command, Reply};
 use types::{NodeId, Text};
@@ -21,10 +20,15 @@ impl Membership {
             return;
         };
         let now = context.now.at;
-        let next = controller_host.active.as_ref().and_then(|active| active.liveness.next_wake(active.machine.image()));
-        let next = next.map(|at| if at > now { at } else { now.plus_ms(FENCE_AGAIN_MS) });
+        let expiry =
+            controller_host.active.as_ref().and_then(|active| active.liveness.next_wake(active.machine.image()));
+        let next = expiry.map(|at| if at > now { at } else { now.plus_ms(FENCE_AGAIN_MS) });
         if let Some(at) = next.filter(|at| controller_host.sessions_at.is_none_or(|planned| *at < planned)) {
             context.reset_timer(&mut controller_host.sessions_at, at, Deadline::Sessions);
+            // Not for a retry, so that a controller that is always late still fences.
+            if expiry == Some(at) {
+                context.watch_for_pause(at);
+            }
         }
     }
 
@@ -34,16 +38,13 @@ impl Membership {
         let Some(controller_host) = &mut self.controller_host else {
             return;
         };
-        let late_timer = controller_host.sessions_at.take().filter(|at| now > at.plus_ms(LATENESS_MS_MAX));
+        controller_host.sessions_at = None;
         // Without a controller listener, heartbeats arrive through the data shards and may be waiting there.
         let is_delayed = !context.node.has_controller_listener && self.shard_watchdog.is_lagging();
-        let expired = match controller_host.active.as_mut().filter(|_| !is_delayed) {
+        let expired = match controller_host.active.as_mut().filter(|_| !is_delayed && !context.has_just_resumed()) {
             Some(active) => {
                 active.liveness.renew_local_session(context.node.id, now);
-                let image = active.machine.image();
-                // After a pause, heartbeats wait in the sockets. The next timer is set after the expiry, so it does not wait again.
-                let was_paused = late_timer.is_some() && late_timer <= active.liveness.next_wake(image);
-                if was_paused { Vec::new() } else { active.liveness.expired(image, now) }
+                active.liveness.expired(active.machine.image(), now)
             }
             None => Vec::new(),
         };
