@@ -23,6 +23,7 @@ pub struct Hosted {
     pub front: Option<Front>,
     node: Arc<Node>,
     port: Option<Result<Port, String>>,
+    browser_hosts: Vec<String>,
 }
 
 struct Port {
@@ -59,7 +60,8 @@ impl Hosted {
             Some(Err(why)) => Some(Err(why)),
             None => None,
         };
-        Ok(Some(Hosted { registry, front: front.transpose().map_err(CliError::failed)?, node, port }))
+        let browser_hosts = config.browser_hosts();
+        Ok(Some(Hosted { registry, front: front.transpose().map_err(CliError::failed)?, node, port, browser_hosts }))
     }
 
     /// Returns the line to print, unless the API is off.
@@ -68,7 +70,7 @@ impl Hosted {
         server.spawn(check_replicas(self.registry, server.view(), self.node.listeners[self.node.inter_broker].clone()));
         match self.port?.and_then(Port::open) {
             Ok((endpoint, url)) => {
-                server.spawn(self.front?.serve(endpoint));
+                server.spawn(self.front?.serve_with_hosts(endpoint, self.browser_hosts));
                 Some(format!("schema registry: {url}"))
             }
             Err(why) => {
@@ -99,19 +101,14 @@ impl Port {
 
     /// Returns the endpoint and its URL.
     fn open(self) -> Result<(Endpoint, String), String> {
-        let Port {
-            api: RegistryApi { address, browser_hosts, connections_max, idle_max, .. },
-            socket,
-            listener,
-            has_tls,
-        } = self;
+        let Port { api: RegistryApi { address, connections_max, idle_max, .. }, socket, listener, has_tls } = self;
         let listener = listener.map_or_else(|| socket.bind(), Ok);
         let listener = listener.map_err(|why| format!("{why}; set vltava.schema.registry.listen"))?;
         let bound = listener.local_addr().map_err(|error| error.to_string())?;
         // A certificate is more likely to have the configured name than its address.
         let host = if bound.ip().is_unspecified() { Ipv4Addr::LOCALHOST.to_string() } else { address.host.clone() };
         let url = format!("{}://{}", if has_tls { "https" } else { "http" }, Address { host, port: bound.port() });
-        Ok((Endpoint { listener, host_name: address.host, browser_hosts, connections_max, idle_max }, url))
+        Ok((Endpoint { listener, host_name: address.host, connections_max, idle_max }, url))
     }
 }
 

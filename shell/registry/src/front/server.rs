@@ -20,8 +20,6 @@ pub struct Endpoint {
     pub listener: std::net::TcpListener,
     /// As configured.
     pub host_name: String,
-    /// Further names that browsers may use, unless the address is loopback.
-    pub browser_hosts: Vec<String>,
     pub connections_max: usize,
     pub idle_max: Duration,
 }
@@ -29,13 +27,18 @@ pub struct Endpoint {
 impl Front {
     /// Waits for the first connection, and then leaves the endpoint to a new thread that runs as long as the process.
     pub async fn serve(self, endpoint: Endpoint) {
-        if let Err(error) = self.start_on_demand(endpoint).await {
+        self.serve_with_hosts(endpoint, Vec::new()).await;
+    }
+
+    /// As `serve`, with further names that browsers may use unless the address is loopback.
+    pub async fn serve_with_hosts(self, endpoint: Endpoint, browser_hosts: Vec<String>) {
+        if let Err(error) = self.start_on_demand(endpoint, browser_hosts).await {
             report(&error);
         }
     }
 
-    async fn start_on_demand(self, endpoint: Endpoint) -> io::Result<()> {
-        let Endpoint { listener, host_name, browser_hosts, connections_max, idle_max } = endpoint;
+    async fn start_on_demand(self, endpoint: Endpoint, browser_hosts: Vec<String>) -> io::Result<()> {
+        let Endpoint { listener, host_name, connections_max, idle_max } = endpoint;
         let hosts = match listener.local_addr()?.ip().is_loopback() {
             true => Hosts::Loopback(host_name),
             false => Hosts::OfBrowsers([browser_hosts, vec![host_name]].concat()),

@@ -152,6 +152,12 @@ pub struct Http {
 }
 
 impl Config {
+    /// The names under which browsers may reach the console and the schema registry.
+    #[must_use]
+    pub fn browser_hosts(&self) -> Vec<String> {
+        console::browser_hosts(&self.settings, &self.listeners)
+    }
+
     /// Reads and validates all sources. Each error names the setting or its source.
     pub fn read(options: &Options, environment: &[(String, String)]) -> Result<Config, Vec<String>> {
         let image = image::translate(options, environment).map_err(|problem| vec![problem])?;

@@ -1,6 +1,6 @@
 //! The settings of the schema registry, and the choice of the listener whose security it uses.
 
-use super::console::{advertised, browser_hosts, candidates};
+use super::console::{advertised, candidates};
 use super::listeners::normal;
 use super::security::{self, ListenerOverrides};
 use super::{Address, Listener};
@@ -35,8 +35,6 @@ pub struct RegistryApi {
     pub is_set: bool,
     /// The index in `Config::listeners` of the listener whose TLS and authentication apply.
     pub listener: usize,
-    /// The host names that browsers may use, as for the console.
-    pub browser_hosts: Vec<String>,
     pub connections_max: usize,
     pub idle_max: Duration,
 }
@@ -63,11 +61,11 @@ pub(super) fn read(
             let address = Address::parse(text).map_err(|why| format!("{LISTEN}: {why}"))?;
             let listener = choose(settings, own, listeners, inter_broker)?.map_err(|why| format!("{LISTEN}: {why}"))?;
             check_encryption(settings, &address, &listeners[listener])?;
-            Some(Ok(api(settings, address, listeners, listener)))
+            Some(Ok(api(settings, address, listener)))
         }
         None => {
             let listener = choose(settings, own, listeners, inter_broker)?;
-            Some(listener.and_then(|listener| Ok(api(settings, default_address(&listeners[0])?, listeners, listener))))
+            Some(listener.and_then(|listener| Ok(api(settings, default_address(&listeners[0])?, listener))))
         }
     };
     Ok(SchemaRegistry {
@@ -79,12 +77,11 @@ pub(super) fn read(
     })
 }
 
-fn api(settings: &Settings, address: Address, listeners: &[Listener], listener: usize) -> RegistryApi {
+fn api(settings: &Settings, address: Address, listener: usize) -> RegistryApi {
     RegistryApi {
         address,
         is_set: settings.text(LISTEN).is_some(),
         listener,
-        browser_hosts: browser_hosts(settings, listeners),
         connections_max: usize::try_from(settings.i64("vltava.schema.registry.connections.max")).unwrap_or(1),
         idle_max: Duration::from_millis(settings.i64("vltava.schema.registry.idle.ms").unsigned_abs()),
     }
