@@ -106,12 +106,16 @@ impl<D: Disk> Replica<D> {
     pub fn take_new_evidence(&mut self) -> bool {
         let Some(log) = self.log() else { return false };
         let first_commit = log.epochs().iter().map(|(_, start)| start.next()).rfind(|end| *end <= self.high_watermark);
-        let evidence =
-            [first_commit.unwrap_or(self.evidence[0]), log.purged_offset(), log.start_offset(), log.cleaned_offset()];
-        if self.awaits_start_checkpoint || log.checkpointed_start() == Some(log.start_offset()) {
-            // A paced checkpoint covers it. Another for each expired segment would defeat the pace.
-            self.evidence[2] = evidence[2];
-        }
+        let start = log.start_offset();
+        // Retention has its own, paced checkpoint, and moves the cleaned offset along with the start.
+        let is_start_covered = self.awaits_start_checkpoint || log.checkpointed_start() == Some(start);
+        let [last_commit, _, last_start, last_cleaned] = self.evidence;
+        let evidence = [
+            first_commit.unwrap_or(last_commit),
+            log.purged_offset(),
+            if is_start_covered { last_start } else { start },
+            if is_start_covered && log.cleaned_offset() <= start { last_cleaned } else { log.cleaned_offset() },
+        ];
         std::mem::replace(&mut self.evidence, evidence) != evidence
     }
 
