@@ -75,9 +75,12 @@ def run_trial(trial: Trial, steps: list[plan.Step], save: Callable[[], None]) ->
         for step in steps:
             trial.scenario, trial.round = step
             log(f"{step.scenario}, round {step.round + 1}: {name}")
+            failures = len(trial.results.failures)
             with trial.results.catching(f"{step.scenario} on {name}"):
                 trial.group.scenarios[step.scenario](trial)
                 save()
+            if len(trial.results.failures) > failures:
+                trial.cluster.log_warnings()
             trial.cluster.check_running()
 
 

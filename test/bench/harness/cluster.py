@@ -90,6 +90,13 @@ class Cluster:
                 tail = (node.directory / "output.log").read_text(errors="replace")[-1000:]
                 raise BenchError(f"node {node.id} exited with status {process.returncode}:\n{tail}")
 
+    def log_warnings(self) -> None:
+        """Explains a failure, before the logs are deleted with the directory."""
+        for path in sorted(self.directory.glob("*/output.log")):
+            lines = path.read_text(errors="replace").splitlines()
+            for line in [line for line in lines if " WARN " in line or " ERROR " in line][-10:]:
+                log(f"{path.parent.name}: {line}")
+
     def stop(self) -> float:
         """Shuts down cleanly and returns the milliseconds taken."""
         start = time.monotonic()
