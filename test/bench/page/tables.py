@@ -41,6 +41,7 @@ IDLE = rows(
     "p99 beside them, ms",
     "kill -9 to next ack, ms",
 )
+HEALING = rows("e2e-1k-healing", "p99 before, ms", "p99 while healing, ms", "copied, MB/s")
 CLIENT_LOADS = {"clients-100b": "100 B", "clients-100b-zstd": "100 B with zstd", "clients-1k": "1 KiB"}
 CLIENT_MODES = ("produce", "consume")
 CLIENT_MEASUREMENTS = ("records/s", "CPU, s/GB")
@@ -54,6 +55,7 @@ def blocks(saved: Saved) -> dict[str, str]:
         "fleet-busy": rate(saved, "fleet-busy") + comparison(saved, BUSY, ["Vltava", "floor"]),
         "others": comparison(saved, OTHERS, ["Vltava", "Kafka"]),
         "idle": comparison(saved, IDLE, ["Vltava"]),
+        "healing": comparison(saved, HEALING, ["Vltava"]),
         "clients": clients(saved),
         "slower": "\n".join(slower(saved)) or "In this run, Vltava is not behind Kafka or another client in any row.",
     }

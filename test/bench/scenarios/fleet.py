@@ -96,6 +96,9 @@ def fill_and_warm_up(trial: Trial) -> None:
         records = trial.count(int(machine.memory_mib("meminfo", "MemAvailable")) * 1024 // trial.group.nodes)
         while records > 0:
             records -= int(trial.run(throughput.bulk(trial.topic(16), 60, records))["records"])
+        # The generator does not follow leader changes, so a broker that the flood got demoted must return first.
+        os.sync()
+        time.sleep(trial.seconds(25))
     warm_up(trial)
 
 

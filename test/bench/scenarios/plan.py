@@ -22,15 +22,18 @@ class Rounds(NamedTuple):
     baseline: int = 0
 
 
-# What `--only page` measures: as much as fits into 25 minutes on two cores.
+# What `--only page` measures.
 PAGE = {
     "fleet-busy": Rounds(3, baseline=3),
-    "fleet-light-tls": Rounds(3, kafka=3, baseline=1),
-    "fleet-busy-tls": Rounds(3, baseline=3),
+    "fleet-light-tls": Rounds(3, kafka=3),
+    "fleet-busy-tls": Rounds(3),
+    "fleet-busy-sessionless": Rounds(3, baseline=3),
+    "fleet-steady": Rounds(1),
     "produce-1k-idem": Rounds(3, kafka=3),
-    "small-requests": Rounds(3, kafka=3, baseline=3),
-    "rf3-produce-1k": Rounds(3, kafka=3, baseline=3),
+    "small-requests": Rounds(3, kafka=3),
+    "rf3-produce-1k": Rounds(3, kafka=3),
     "rf3-failover": Rounds(3, kafka=3),
+    "e2e-1k-healing": Rounds(2),
     "idle-50000p": Rounds(1),
     "share-64": Rounds(1, kafka=1),
     "clients-100b": Rounds(1),
