@@ -25,13 +25,13 @@ class Rounds(NamedTuple):
 # What `--only page` measures.
 PAGE = {
     "fleet-busy": Rounds(3, baseline=3),
-    "fleet-light-tls": Rounds(3, kafka=3),
-    "fleet-busy-tls": Rounds(3),
+    "fleet-light-tls": Rounds(3, kafka=3, baseline=1),
+    "fleet-busy-tls": Rounds(3, baseline=3),
     "fleet-busy-sessionless": Rounds(3, baseline=3),
     "fleet-steady": Rounds(1),
     "produce-1k-idem": Rounds(3, kafka=3),
-    "small-requests": Rounds(3, kafka=3),
-    "rf3-produce-1k": Rounds(3, kafka=3),
+    "small-requests": Rounds(3, kafka=3, baseline=3),
+    "rf3-produce-1k": Rounds(3, kafka=3, baseline=3),
     "rf3-failover": Rounds(3, kafka=3),
     "e2e-1k-healing": Rounds(2),
     "idle-50000p": Rounds(1),
