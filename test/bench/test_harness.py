@@ -130,5 +130,5 @@ class Documentation(unittest.TestCase):
             self.assertTrue(selected(command.replace("./vltava-before", sys.executable)), command)
 
     def test_the_page_shows_every_scenario_of_its_set(self):
-        shown = {row.scenario for row in (*tables.LIGHT, *tables.BUSY, *tables.OTHERS, *tables.IDLE + tables.HEALING)}
+        shown = {row.scenario for row in (*tables.LIGHT, *tables.BUSY, *tables.OTHERS, *tables.IDLE, *tables.HEALING)}
         self.assertLessEqual(set(selected("--only page")), shown | set(tables.CLIENT_LOADS))
