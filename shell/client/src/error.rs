@@ -162,6 +162,12 @@ impl fmt::Display for Error {
                 diverged_at.map_or(Ok(()), |at| write!(f, ", at offset {at}"))?;
                 f.write_str("; seek to a valid offset")
             }
+            Error::Unreadable { spot, position, code: ErrorCode::UNSUPPORTED_FOR_MESSAGE_FORMAT } => write!(
+                f,
+                "{}-{} has message format v0 or v1 at offset {position}, and this client reads only v2 (Kafka 0.11 and \
+                 later); read these records with a Java consumer, or seek past them",
+                spot.0, spot.1
+            ),
             Error::Unreadable { spot: (topic, partition), position, code } => {
                 write!(f, "failed to read {topic}-{partition} at offset {position} ({code}); seek past it to continue")
             }

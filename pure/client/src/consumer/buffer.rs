@@ -3,7 +3,7 @@
 //! Verifies checksums, decompresses, and skips control batches and aborted transactions.
 
 use bytes::Bytes;
-use record::{Batches, EndTransaction, Header, Records, TimestampType};
+use record::{Batches, EndTransaction, Header, Invalid, Records, TimestampType};
 use std::collections::BTreeSet;
 use types::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 use types::{ErrorCode, Instant, LeaderEpoch, Offset, ProducerId, Text, Timestamp};
@@ -153,6 +153,7 @@ impl Buffer {
             None => return Ok(Step::End),
             // A response may end with a partial batch, which the next fetch returns in full.
             Some(Err(error)) if is_truncated(&error) => return Ok(Step::End),
+            Some(Err(Invalid::BadMagic { magic: 0 | 1 })) => return Err(ErrorCode::UNSUPPORTED_FOR_MESSAGE_FORMAT),
             Some(Err(_)) => return Err(ErrorCode::CORRUPT_MESSAGE),
             Some(Ok((header, batch))) => (header, batch.len()),
         };
@@ -198,8 +199,8 @@ enum Step {
     End,
 }
 
-fn is_truncated(error: &record::Invalid) -> bool {
-    matches!(error, record::Invalid::Truncated { .. })
+fn is_truncated(error: &Invalid) -> bool {
+    matches!(error, Invalid::Truncated { .. })
 }
 
 /// Converts a decoded record without copying its bytes out of `body`.

@@ -31,7 +31,7 @@ pub enum ConsumerEvent {
     /// The group's committed offset for a partition, and when it was requested.
     Found { spot: TopicPartition, committed: Option<Offset>, asked_at: Instant },
     /// The position is out of range and `auto.offset.reset` is `none`, the topic is not authorized, or a batch is
-    /// corrupt.
+    /// corrupt. `UNSUPPORTED_FOR_MESSAGE_FORMAT` means a message in format v0 or v1.
     Stuck { spot: TopicPartition, position: Offset, code: ErrorCode },
     /// The partition has no committed offset, and `auto.offset.reset` is `none`.
     NoOffset { spot: TopicPartition },

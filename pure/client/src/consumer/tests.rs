@@ -82,6 +82,17 @@ fn records_before_a_corrupt_batch_are_returned() {
 }
 
 #[test]
+fn old_message_formats_are_not_called_corrupt() {
+    // A message may be shorter or longer than a batch's header.
+    for (magic, length) in [(0, 14), (0, 200), (1, 22), (1, 200)] {
+        let mut message = vec![0; 12 + usize::from(length)];
+        (message[7], message[11], message[16]) = (1, length, magic);
+        let bytes = [&batch(at(0), &["a"])[..], &message[..]].concat();
+        assert_eq!(read(Bytes::from(bytes), None, 0, 100), "0 | UNSUPPORTED_FOR_MESSAGE_FORMAT at 1");
+    }
+}
+
+#[test]
 fn aborted_transactions_are_skipped() {
     let end = |commit, offset, id| {
         EndTransaction { commit, coordinator_epoch: 0 }.batch(of_producer(offset, id), Timestamp(1))
