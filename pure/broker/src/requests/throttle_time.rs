@@ -23,12 +23,10 @@ fn first_version(key: ApiKey) -> Option<i16> {
         | RenewDelegationToken
         | ExpireDelegationToken
         | DescribeDelegationToken
-        | DescribeUsage
-        | DescribeDiagnostics
         | Vote
         | BeginQuorumEpoch
         | EndQuorumEpoch => None,
-        _ => Some(0),
+        _ => key.is_kafka().then_some(0),
     }
 }
 
