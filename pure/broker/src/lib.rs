@@ -68,7 +68,7 @@ pub use metadata::acl;
 pub use metadata::condition::MAINTENANCE_WAIT;
 pub use metadata::config;
 pub use metadata::config::Settings;
-pub use metadata::{names, remote_storage, zookeeper};
+pub use metadata::{Image, names, remote_storage, zookeeper};
 pub use probe::{
     MemberRequest, api_versions_request, cluster_id_request, read_cluster_id, read_member_request,
     refuse_outdated_controller,

@@ -412,15 +412,20 @@ impl Connection {
 /// Takes the larger batches out of a request, in the order of their slots there.
 fn lift_batches(request: &mut Request) -> Vec<Bytes> {
     let mut batches = Vec::new();
-    let Request::Produce(produce) = request else { return batches };
-    for partition in produce.topic_data.iter_mut().flat_map(|topic| &mut topic.partition_data) {
-        if let Some(Records::Bytes(bytes)) = &partition.records
+    let mut lift = |records: &mut Option<Records>| {
+        if let Some(Records::Bytes(bytes)) = records
             && bytes.len() >= BATCH_IN_PLACE_BYTES_MIN
             && let (Ok(length), Ok(slot)) = (u32::try_from(bytes.len()), u32::try_from(batches.len()))
         {
             batches.push(bytes.clone());
-            partition.records = Some(Records::External { length, slot });
+            *records = Some(Records::External { length, slot });
         }
+    };
+    if let Request::Produce(produce) = request {
+        let partitions = produce.topic_data.iter_mut().flat_map(|topic| &mut topic.partition_data);
+        partitions.for_each(|partition| lift(&mut partition.records));
+    } else if let Request::AppendMirrored(append) = request {
+        append.partitions.iter_mut().for_each(|partition| lift(&mut partition.records));
     }
     batches
 }

@@ -16,6 +16,8 @@ mod stats;
 
 pub use admin::Admin;
 pub use cluster::{Call, Cluster, Failure, Options, Target};
+#[doc(hidden)]
+pub use consumer::fetch_session::{FetchTarget, Session as FetchSession};
 pub use consumer::share::{
     AcknowledgeError, AcknowledgeType, Acknowledged, AcknowledgementMode, AcquireMode, ShareConsumer,
     ShareConsumerMetrics, ShareConsumerOptions, ShareEvent, ShareRecord, UsageError,

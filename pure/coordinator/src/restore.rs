@@ -5,7 +5,21 @@
 //! was written after the point is called late.
 
 use crate::machine::Record;
-use types::Text;
+use std::ops::Range;
+use types::{Offset, Text};
+
+/// Where a group resumes in a copy of a partition with these offsets, given its position at a point up to which all copied
+/// partitions are complete. Restores and mirror links share this rule.
+///
+/// The result is always within the log. Otherwise `auto.offset.reset=latest` would skip all copied records.
+#[must_use]
+pub fn resume_at(safe: Option<Offset>, offsets: &Range<Offset>) -> (CorrectionKind, Offset) {
+    match safe {
+        None => (CorrectionKind::Restarted, offsets.start),
+        Some(safe) if safe > offsets.end => (CorrectionKind::Lowered, offsets.end),
+        Some(safe) => (CorrectionKind::Rewound, safe.max(offsets.start)),
+    }
+}
 
 /// A record to append to the coordinator's partition.
 #[derive(Clone, Debug)]

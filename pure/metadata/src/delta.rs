@@ -48,9 +48,10 @@ impl Delta {
     /// Whether the dynamic settings of any broker may have changed.
     #[must_use]
     pub fn changes_broker_settings(&self) -> bool {
-        self.configs
-            .iter()
-            .any(|it| it.kind == ResourceKind::Broker && !crate::condition::is_stored_in(it.kind, &it.name))
+        let is_state = |it: &Resource| {
+            crate::condition::is_stored_in(it.kind, &it.name) || crate::mirror::is_stored_in(it.kind, &it.name)
+        };
+        self.configs.iter().any(|it| it.kind == ResourceKind::Broker && !is_state(it))
     }
 
     /// Compares two images, for when the records between them are not available.

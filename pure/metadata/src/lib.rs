@@ -19,6 +19,7 @@ mod generated;
 mod group_protocol;
 mod image;
 mod metadata_version;
+pub mod mirror;
 mod mixed_cluster;
 pub mod names;
 mod placement;

@@ -77,6 +77,8 @@ pub const SMALL_UPLOADS: Capability = Capability { name: "small uploads with few
 pub const BALANCER: Capability = Capability { name: "healing, balancing and decommissioning", level: 4 };
 /// Older releases would neither report delays nor keep a degraded replica out of the ISR.
 pub const CONDITIONS: Capability = Capability { name: "demotion and maintenance", level: 5 };
+/// Older releases would accept writes to a mirrored topic.
+pub const MIRRORING: Capability = Capability { name: "mirror links", level: 5 };
 /// Older leaders would commit alone while another replica is still listed as eligible.
 pub(crate) const CONFIRMED_SOLE_LEADERS: Capability = Capability { name: "the confirmation of sole leaders", level: 5 };
 /// Older leaders would serve the consumers themselves.
@@ -323,6 +325,7 @@ pub fn check_command(image: &Image, command: &Command) -> Result<(), Refused> {
         Command::AlterQuotas { .. } => image.require(QUOTAS),
         Command::ReportLogs { .. } | Command::PlanElections { .. } => image.require(REPLICA_REPAIR),
         Command::BeginMaintenance(_) | Command::EndMaintenance { .. } => image.require(CONDITIONS),
+        Command::AlterMirror(_) => image.require(MIRRORING),
         Command::MoveReplicas(_) => image.require(BALANCER),
         Command::UnregisterController { .. } => image.require(CONTROLLER_UNREGISTRATION),
         _ => Ok(()),

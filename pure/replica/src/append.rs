@@ -39,6 +39,11 @@ fn within_i64(ms: u64) -> i64 {
     i64::try_from(ms).unwrap_or(i64::MAX)
 }
 
+fn under_min_isr(size: usize, config: &Config) -> Rejected {
+    let message = format!("the ISR size {size} is below min.insync.replicas={}", config.min_insync_replicas);
+    Rejected::new(ErrorCode::NOT_ENOUGH_REPLICAS, message)
+}
+
 fn rules(config: &Config, now: Now, origin: Origin) -> Rules {
     let unchecked = Rules { now: now.wall, ..Rules::default() };
     match origin {
@@ -131,6 +136,38 @@ impl<D: Disk> Replica<D> {
         Ok(appended)
     }
 
+    /// Appends batches that already have their offsets and this leader's epoch, if they continue the log without a gap.
+    pub fn append_placed(&mut self, now: Now, records: &[u8]) -> Result<Appended, Rejected> {
+        let epoch = self.leader_epoch;
+        let (log, leading) = self.leading().map_err(|failure| Rejected::new(failure.code, failure.message))?;
+        if leading.is_under_min_isr(log.config()) {
+            return Err(under_min_isr(leading.isr.len(), log.config()));
+        }
+        let base_offset = log.end_offset();
+        Batches::new(records).try_fold(base_offset, |next, batch| match batch?.0 {
+            header if (header.base_offset, header.leader_epoch) == (next, epoch) => Ok(header.next_offset()),
+            _ => Err(Rejected::new(ErrorCode::OFFSET_OUT_OF_RANGE, format!("expected offset {next} in epoch {epoch}"))),
+        })?;
+        leading.before_append(now.at, base_offset);
+        let appended = log.append_as_is(now, records);
+        let (log_start_offset, end_offset) = (log.start_offset(), log.end_offset());
+        self.track_disk_full(now.at, &appended);
+        // A failure may leave the first batches.
+        if end_offset > base_offset {
+            self.unsynced_since.get_or_insert(now.at);
+            self.waiters.grow();
+            self.advance();
+        }
+        if let Err(error) = appended {
+            if error.is_fatal() {
+                self.go_offline_for(&error);
+            }
+            let failure = self.failure(error);
+            return Err(Rejected::new(failure.code, failure.message));
+        }
+        Ok(Appended { base_offset, end_offset, log_append_time: Timestamp::NONE, log_start_offset, duplicate: false })
+    }
+
     /// Appends a record set from a client or a coordinator. It is not copied before the write, unless the topic
     /// requires another codec.
     pub fn append(&mut self, now: Now, records: Bytes, origin: Origin, acks: Acks) -> Result<Appended, Rejected> {
@@ -148,14 +185,9 @@ impl<D: Disk> Replica<D> {
         let epoch = self.leader_epoch;
         let (log, leading) = self.leading().map_err(|failure| Rejected::new(failure.code, failure.message))?;
         if acks == Acks::All && leading.is_under_min_isr(log.config()) {
-            let message = format!(
-                "the ISR size {} is below min.insync.replicas={}",
-                leading.isr.len(),
-                log.config().min_insync_replicas
-            );
             log.refuse(Batches::new(&records).flatten().map(|(header, _)| header));
             leading.sequence_grace_until = now.at.plus_ms(SEQUENCE_GRACE_MS);
-            return Err(Rejected::new(ErrorCode::NOT_ENOUGH_REPLICAS, message));
+            return Err(under_min_isr(leading.isr.len(), log.config()));
         }
         let mut batches = record::validate_inspected(records, &rules(log.config(), now, origin), inspected)?;
         let is_log_append_time =

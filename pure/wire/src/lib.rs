@@ -5,6 +5,7 @@ mod api_key;
 mod body;
 mod frame;
 mod generated;
+pub mod link_epoch;
 pub mod own_apis;
 mod records;
 #[cfg(test)]

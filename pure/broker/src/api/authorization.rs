@@ -134,7 +134,10 @@ const NEEDS: &[(ApiKey, Needs)] = &[
     (ApiKey::AlterMaintenance, Each(&[(Alter, TheCluster), (ClusterAction, TheCluster)])),
     (ApiKey::DescribeUsage, Each(&[(Describe, TheCluster), (Describe, Topic)])),
     (ApiKey::DescribeDiagnostics, Each(&[(Alter, TheCluster), (ClusterAction, TheCluster)])),
+    (ApiKey::AlterMirror, Each(&[(Alter, TheCluster), (ClusterAction, TheCluster)])),
+    (ApiKey::QueryMirror, Each(&[(Describe, TheCluster), (Alter, TheCluster), (ClusterAction, TheCluster)])),
     // Requests between nodes.
+    (ApiKey::AppendMirrored, Cluster(ClusterAction)),
     (ApiKey::Vote, Cluster(ClusterAction)),
     (ApiKey::BeginQuorumEpoch, Cluster(ClusterAction)),
     (ApiKey::EndQuorumEpoch, Cluster(ClusterAction)),
@@ -359,7 +362,7 @@ pub(super) fn refuse_unless_node(shard: &mut Shard, request: &Request) -> Option
 
 /// The response if the whole request is denied. `None` if it is allowed, or if that depends on its resources.
 pub(super) fn refuse(shard: &mut Shard, request: &Request) -> Option<Step> {
-    if super::BETWEEN_NODES.iter().any(|(key, ..)| *key == request.key)
+    if (request.key == ApiKey::AppendMirrored || super::BETWEEN_NODES.iter().any(|(key, ..)| *key == request.key))
         && let Some(refusal) = refuse_unless_node(shard, request)
     {
         return Some(refusal);

@@ -15,10 +15,11 @@ use wire::{DeleteRecordsRequest, DeleteRecordsResponse};
 
 pub(crate) fn start(shard: &mut Shard, request: Request, body: DeleteRecordsRequest) -> Step {
     let caller = Caller::of(shard, &request);
+    let is_from_link = super::alter_mirror::is_from_link(shard, &body.unknown_tagged_fields);
     let resolve = |topic: &Text, part: &DeleteRecordsPartition| {
         let may = caller.may(shard, Operation::Delete, ResourceType::Topic, topic);
         let resolved = may.and_then(|()| shard.resolve(Uuid::ZERO, topic, PartitionIndex(part.partition_index)));
-        (resolved.and_then(|partition| allowed(shard, topic).map(|()| partition)), Offset(part.offset))
+        (resolved.and_then(|partition| allowed(shard, topic, is_from_link?).map(|()| partition)), Offset(part.offset))
     };
     let targets: Vec<_> =
         body.topics.iter().flat_map(|topic| topic.partitions.iter().map(|part| resolve(&topic.name, part))).collect();
@@ -74,8 +75,12 @@ fn partition_result((requested, outcome): (&DeleteRecordsPartition, Outcome)) ->
     DeleteRecordsPartitionResult { partition_index, low_watermark, error_code, ..Default::default() }
 }
 
-/// Records may be deleted by offset only if the cleanup policy includes `delete`.
-fn allowed(shard: &Shard, topic: &Text) -> Result<(), ErrorCode> {
+/// Records may be deleted by offset only if the cleanup policy includes `delete`. A mirror starts where its source does.
+fn allowed(shard: &Shard, topic: &Text, is_from_link: bool) -> Result<(), ErrorCode> {
+    let image = &shard.context.image;
+    if image.topic_by_name(topic).is_some_and(|topic| image.read_only_mirror(topic.id).is_some()) {
+        return if is_from_link { Ok(()) } else { Err(ErrorCode::POLICY_VIOLATION) };
+    }
     if is_internal(topic) {
         return Err(ErrorCode::INVALID_TOPIC_EXCEPTION);
     }

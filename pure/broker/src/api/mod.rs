@@ -9,10 +9,12 @@ mod add_partitions_to_txn;
 mod allocate_producer_ids;
 mod alter_configs;
 mod alter_maintenance;
+mod alter_mirror;
 mod alter_partition;
 mod alter_partition_reassignments;
 mod alter_replica_log_dirs;
 mod api_versions;
+mod append_mirrored;
 mod assign_replicas_to_dirs;
 mod audit;
 mod authorization;
@@ -66,6 +68,7 @@ mod offset_for_leader_epoch;
 mod plan_elections;
 mod produce;
 mod produce_in_transaction;
+mod query_mirror;
 mod quorum;
 mod racks;
 mod read_replica;
@@ -251,6 +254,9 @@ serve! {
     pub(crate) const ON_REQUEST = [
         (DescribeUsage, 0, 0) => decoded(describe_usage::start),
         (DescribeDiagnostics, 0, 0) => decoded(describe_diagnostics::start),
+        (AlterMirror, 0, 0) => decoded(alter_mirror::start),
+        (AppendMirrored, 0, 0) => decoded(append_mirrored::start),
+        (QueryMirror, 0, 0) => decoded(query_mirror::start),
     ];
 }
 

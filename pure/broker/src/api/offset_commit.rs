@@ -18,6 +18,7 @@ use wire::{OffsetCommitRequest, OffsetCommitResponse};
 pub(crate) fn start(shard: &mut Shard, request: Request, body: OffsetCommitRequest) -> Step {
     let caller = Caller::of(shard, &request);
     let allowed = caller.may(shard, Operation::Read, ResourceType::Group, &body.group_id);
+    let allowed = allowed.and(super::alter_mirror::is_from_link(shard, &body.unknown_tagged_fields).map(drop));
     let mut known = Vec::with_capacity(body.topics.len());
     let mut refused: Vec<TopicErrors> = Vec::new();
     for mut topic in body.topics {

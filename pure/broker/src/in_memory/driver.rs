@@ -143,6 +143,11 @@ impl Driver {
             Output::Log { level, text, .. } => Some(Event::Log { level, text }),
             Output::Audit(event) => Some(Event::Audit(event)),
             Output::Observed { observation, .. } => Some(Event::Metrics(observation)),
+            Output::QueryMirror { ticket, .. } => {
+                let report = Err("an embedded broker cannot run mirror links".to_owned());
+                self.push(shard, Input::MirrorReport { ticket, report });
+                None
+            }
             Output::Diagnose { ticket } => {
                 self.push(shard, Input::Diagnosed { ticket, diagnostics: Box::default() });
                 None

@@ -145,6 +145,11 @@ pub enum Input<D: Disk = DynDisk> {
         ticket: Ticket,
         diagnostics: Box<diagnostics::Diagnostics>,
     },
+    /// The response to `Output::QueryMirror`, or why there is none.
+    MirrorReport {
+        ticket: Ticket,
+        report: Result<bytes::Bytes, String>,
+    },
     /// Shut down cleanly: persist the state that lets the next start skip recovery, then output `Output::Stopped`.
     Stop,
 }
@@ -221,6 +226,13 @@ pub enum Output<D: Disk = DynDisk> {
     /// Gather the shell's part of a bug report, and hand it back as `Input::Diagnosed`.
     Diagnose {
         ticket: Ticket,
+    },
+    /// Pass a query to the mirror worker, and hand its result back to shard 0 as `Input::MirrorReport`.
+    QueryMirror {
+        ticket: Ticket,
+        query: bytes::Bytes,
+        /// The client may make this broker connect to a source.
+        may_alter: bool,
     },
     /// The effective settings, from shard 0: at startup and after each change.
     Configured {

@@ -101,6 +101,11 @@ pub enum ShardOp {
     Diagnose {
         node: types::NodeId,
     },
+    /// For this broker's mirror worker, which the shell runs.
+    QueryMirror {
+        query: bytes::Bytes,
+        may_alter: bool,
+    },
     /// What a stop would interrupt on a shard, as health issues.
     Unfinished {
         shard: ShardId,
@@ -210,6 +215,25 @@ pub struct Marker {
     pub decided_at: Option<types::Timestamp>,
 }
 
+/// Batches from a mirror link, which must begin at the log end offset. Without any, the outcome describes the log.
+#[derive(Clone, Debug)]
+pub struct MirrorAppend {
+    pub leader_epoch: LeaderEpoch,
+    /// The batches abort the transactions that were open when the copy ended.
+    pub is_closing: bool,
+    pub records: bytes::Bytes,
+    pub acknowledge: Acknowledge,
+}
+
+#[derive(Clone, Debug)]
+pub struct MirroredLog {
+    pub offsets: std::ops::Range<Offset>,
+    pub last_stable_offset: Offset,
+    pub high_watermark: Offset,
+    /// Those of copied producers.
+    pub open_transactions: Vec<(ProducerId, types::ProducerEpoch)>,
+}
+
 #[derive(Debug)]
 pub enum PartitionOp {
     Produce {
@@ -229,6 +253,7 @@ pub enum PartitionOp {
         marker: Marker,
         by: Instant,
     },
+    Mirror(Box<MirrorAppend>),
     /// Finds the records. Those that are not in the page cache need `Warm` before they are sent.
     Fetch(Read),
     /// Loads ranges that a fetch has found into the page cache.
@@ -298,6 +323,7 @@ impl PartitionOp {
             | PartitionOp::Salvage(_)
             | PartitionOp::MoveTo { .. } => true,
             PartitionOp::Produce { .. }
+            | PartitionOp::Mirror(_)
             | PartitionOp::Deny { .. }
             | PartitionOp::Mark { .. }
             | PartitionOp::ListOffset { .. }
@@ -358,6 +384,8 @@ pub enum Outcome<D: Disk = DynDisk> {
     Plan(Box<super::balancer::PlanView>),
     Usage(super::usage::ShardUsage),
     Diagnosed(Box<wire::DescribeDiagnosticsResponse>),
+    Mirrored(Box<MirroredLog>),
+    MirrorReport(bytes::Bytes),
 }
 
 impl ShardOp {
@@ -421,6 +449,8 @@ impl Outcome {
             | Outcome::Plan(_)
             | Outcome::Usage(_)
             | Outcome::Diagnosed(_)
+            | Outcome::Mirrored(_)
+            | Outcome::MirrorReport(_)
             | Outcome::Checkpoint(_) => foreign(),
         }
     }

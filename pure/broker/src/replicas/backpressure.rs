@@ -95,6 +95,9 @@ impl Replicas {
             PartitionOp::Produce { records, acknowledge, .. } => {
                 (acknowledge.map(|acknowledge| acknowledge.by), Held::of(records, *acknowledge))
             }
+            PartitionOp::Mirror(append) if !append.records.is_empty() => {
+                (Some(append.acknowledge.by), Held::of(&append.records, Some(append.acknowledge)))
+            }
             PartitionOp::Mark { by, .. } if needs_descriptor() => (Some(*by), Held::Records(0)),
             _ => return Some(op),
         };

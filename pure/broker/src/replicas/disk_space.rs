@@ -17,6 +17,9 @@ const SETTING: &str = "vltava.log.free.bytes.min";
 
 /// With this much free space a directory no longer counts as full: about one batch of the default maximum size.
 const FREE_BYTES_MIN: u64 = 1 << 20;
+/// A mirror leaves a twentieth of a disk free, but no more than this.
+const HEADROOM_BYTES_MAX: u64 = 4 << 30;
+const HEADROOM_INTERVAL_MS: u64 = 100;
 
 #[derive(Default)]
 pub(crate) struct DiskSpace {
@@ -25,6 +28,8 @@ pub(crate) struct DiskSpace {
     low_space: BTreeMap<Uuid, Text>,
     /// The disk rejected a write and has not accepted one since.
     is_refusing_writes: bool,
+    /// By directory: until when the last result of `lacks_headroom` holds.
+    headroom: BTreeMap<usize, (Instant, bool)>,
 }
 
 impl DiskSpace {
@@ -62,6 +67,19 @@ impl DiskSpace {
         let at = state.replicas.iter().position(|replica| *replica == context.node.id)?;
         let path = self.low_space.get(state.directories.get(at)?)?;
         Some(format!("log directory {path} is nearly full: delete data, add disk space, or lower {SETTING}"))
+    }
+
+    /// Whether a directory is close to rejecting produce requests.
+    pub(super) fn lacks_headroom(&mut self, context: &Context, directories: &Directories, directory: usize) -> bool {
+        let (until, is_lacking) = self.headroom.entry(directory).or_default();
+        if *until <= context.now.at {
+            *until = context.now.at.plus_ms(HEADROOM_INTERVAL_MS);
+            *is_lacking = directories.disk(directory).space().is_ok_and(|space| {
+                let spare = space.usable_bytes.saturating_sub(context.settings.unsigned(SETTING));
+                spare < (space.total_bytes / 20).min(HEADROOM_BYTES_MAX)
+            });
+        }
+        *is_lacking
     }
 
     /// The first data shard polls the free space, and another only once it has noticed a shortage itself.

@@ -76,6 +76,7 @@ pub(crate) fn is_for_controller(key: ApiKey) -> bool {
             | ApiKey::PlanElections
             | ApiKey::DescribePlan
             | ApiKey::AlterMaintenance
+            | ApiKey::AlterMirror
             | ApiKey::AlterPartitionReassignments
             | ApiKey::ListPartitionReassignments
             | ApiKey::UpdateFeatures
@@ -111,6 +112,7 @@ pub(crate) fn required_by(frame: &[u8]) -> Option<Capability> {
         ApiKey::PlanElections => Some(upgrade::REPLICA_REPAIR),
         ApiKey::DescribePlan => Some(upgrade::BALANCER),
         ApiKey::AlterMaintenance => Some(upgrade::CONDITIONS),
+        ApiKey::AlterMirror => Some(upgrade::MIRRORING),
         ApiKey::UnregisterController => Some(upgrade::CONTROLLER_UNREGISTRATION),
         ApiKey::AlterClientQuotas => Some(upgrade::QUOTAS),
         ApiKey::CreateDelegationToken | ApiKey::RenewDelegationToken | ApiKey::ExpireDelegationToken => {

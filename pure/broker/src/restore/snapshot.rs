@@ -44,6 +44,8 @@ pub(super) fn records(
     // This needs no finalized upgrade: every release that has a bucket ignores an unknown default, and can delete it.
     let pause = || config_record(ResourceKind::Broker, &"".into(), &RETENTION_PAUSED.into(), Some(&"true".into()));
     records.extend(restore.pauses_retention.then(pause));
+    // The original cluster may have promoted them since, or may still be reading their sources.
+    records.extend(restore.image.links().flat_map(|link| metadata::mirror::pause_records(&restore.image, link)));
     skip_ahead(restore.successors.next_producer_id(restore.newest_offset), &mut records);
     records.extend(backup_history::fork_records(&restore.image, restore.newest_offset));
     match backup {

@@ -16,6 +16,7 @@ mod image;
 mod internal_requests;
 mod jobs;
 mod maintenance;
+mod mirror_queries;
 mod repair;
 pub(crate) mod requests;
 pub(crate) mod share;
@@ -98,6 +99,7 @@ pub(crate) struct Shard {
     /// When each broker last responded to a probe of the stop check.
     probed_at: BTreeMap<NodeId, Instant>,
     diagnoses: diagnostics::Pending,
+    mirror_queries: diagnostics::Pending,
     backups: Backups,
     reporter: uploads::Reporter,
     /// DeleteTopics requests that wait for uploads.
@@ -141,6 +143,7 @@ impl Shard {
         Shard {
             connections: Connections::new(&context),
             diagnoses: BTreeMap::new(),
+            mirror_queries: BTreeMap::new(),
             quotas: Quotas::new(&context.settings),
             client_metrics: PushedMetrics::new(&context),
             checkpoints: Checkpoints::new(me, &parts.directories),
@@ -250,6 +253,7 @@ impl Shard {
                 });
                 self.run(internal_requests::INTERNAL, step);
             }
+            Input::MirrorReport { ticket, report } => self.mirror_reported(ticket, report),
             Input::Diagnosed { ticket, diagnostics } => self.diagnosed(ticket, *diagnostics),
             Input::Stop => self.on_stop_signal(),
         }
@@ -472,6 +476,7 @@ impl Shard {
             | ShardOp::DescribeQuorum
             | ShardOp::DescribePlan
             | ShardOp::Diagnose { .. }
+            | ShardOp::QueryMirror { .. }
             | ShardOp::AwaitPacedCheckpoint
             | ShardOp::AwaitCheckpoint => ShardId(0),
             ShardOp::Sizes { shard }
@@ -514,6 +519,7 @@ impl Shard {
             ShardOp::Load { .. } => Some(self.replicas.sample_load(&self.context)),
             ShardOp::Health { .. } => Some(Outcome::Health(self.health_issues())),
             ShardOp::Usage { window, .. } => Some(Outcome::Usage(self.report_usage(window))),
+            ShardOp::QueryMirror { query, may_alter } => self.query_mirror(query, may_alter, to),
             ShardOp::Diagnose { node } => self.diagnose(node, to),
             ShardOp::Unfinished { .. } => Some(Outcome::Health(self.unfinished_work())),
             ShardOp::Uploads { flushes, .. } => {

@@ -1,12 +1,12 @@
 //! Rollback to Kafka: which releases can run the cluster, and the preparation of log directories and znodes for
 //! ZooKeeper mode.
 
-use crate::log_dir::offline;
+use crate::log_dir::{has_metadata_log, offline};
 use crate::membership::metadata_store::local_copy;
 use crate::membership::zookeeper_mirror;
 use crate::takeover::compatibility::kafka_releases;
-use crate::takeover::image_of;
 use crate::takeover::inspection::passwords;
+use crate::takeover::{image_of, read_image};
 use log::Disk;
 use log::DynDisk;
 use metadata::Image;
@@ -54,6 +54,18 @@ pub fn unmirrored(tree: &Tree) -> Result<Vec<String>, String> {
     let acls = names.into_iter().filter(|name| !zookeeper::rule::is_znode_name(name));
     let passwords = passwords(&image, false).into_iter().map(|name| format!("the dynamic password {name}"));
     Ok(acls.map(|name| format!("the ACLs of the resource {name:?}")).chain(passwords).collect())
+}
+
+/// The topics of mirror links that are not promoted. Kafka would accept writes to them and never end their open transactions.
+/// `tree` is needed only if Vltava stores the metadata in ZooKeeper.
+pub fn read_only_mirrors<D: Disk>(disks: &[D], tree: Option<&Tree>) -> Result<Vec<String>, String> {
+    let image = match (tree, DynDisk::all(disks).into_iter().find(has_metadata_log)) {
+        (Some(tree), _) => image_of(zookeeper_log::read_at_rest(tree).map_err(|error| error.to_string())?)?,
+        (None, Some(disk)) => read_image(&disk)?,
+        (None, None) => return Ok(Vec::new()),
+    };
+    let mirrors = image.topics().filter(|topic| image.read_only_mirror(topic.id).is_some());
+    Ok(mirrors.map(|topic| topic.name.to_string()).collect())
 }
 
 /// A znode's content without the controller epoch: a controller may have been elected that changed nothing.

@@ -34,7 +34,7 @@ impl<D: Disk> Erase<Input> for Input<D> {
             Evicted { connection },
             LinkCredentials { link, credentials }, LinkOpened { link, local, is_open }, LinkReceived { link, frame },
             LinkClosed { link, reason }, ZooKeeper(input), Wake, Observe { ticket }, ObserveHealth { ticket },
-            CheckStop { ticket }, Diagnosed { ticket, diagnostics }, Stop,
+            CheckStop { ticket }, Diagnosed { ticket, diagnostics }, MirrorReport { ticket, report }, Stop,
         ]
             Input::JobDone { ticket, done } => Input::JobDone { ticket, done: job_done(done) },
             Input::FromShard { from, message: sent } => Input::FromShard { from, message: message(sent) },
@@ -48,7 +48,7 @@ impl<D: Disk> Restore<Output<D>> for Output {
             Close { connection, reason }, Pause { connection }, Resume { connection }, Dial { link, host, port, side },
             SendLink { link, frame }, Hangup { link }, ZooKeeperSession { is_wanted }, ZooKeeper { token, operation },
             Log { level, text, about }, Audit(event), Observed { ticket, observation }, Configured { settings },
-            Diagnose { ticket }, Fatal { reason }, Stopped,
+            Diagnose { ticket }, QueryMirror { ticket, query, may_alter }, Fatal { reason }, Stopped,
         ]
             Output::Send { connection, frame } => Output::Send { connection, frame: frame.restore() },
             Output::Job { ticket, job } => Output::Job { ticket, job: job.restore() },

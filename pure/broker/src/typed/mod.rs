@@ -111,6 +111,18 @@ impl<D: Disk> Shard<D> {
         })
     }
 
+    /// The metadata that this shard acts on. It is the same `Arc` while nothing changes.
+    #[must_use]
+    pub fn image(&self) -> &Arc<metadata::Image> {
+        &self.inner.context.image
+    }
+
+    /// Whether that metadata is current, under the same conditions as `current_acls`.
+    #[must_use]
+    pub fn follows_controller(&self) -> bool {
+        self.inner.membership.follows_controller()
+    }
+
     /// The time of the last input, corrected if the other nodes contradict this one's clock.
     #[must_use]
     pub fn cluster_time(&self) -> types::Timestamp {

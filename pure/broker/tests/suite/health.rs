@@ -46,7 +46,9 @@ fn groups_whose_offsets_expire_are_named() {
     world.sleep_ms(90_000);
     let (text, hinders) = of(&world.health_issues(1), "expired_offsets");
     assert!(text.ends_with(": billing") && !hinders, "{text}");
-    assert!(world.lines.iter().any(|line| line.contains("group billing: deleted the expired offsets of 1 partitions")));
+    assert!(
+        world.lines.iter().any(|line| line.contains("group billing: deleted the expired offsets of 1 partition(s)"))
+    );
     world.now.wall.0 += 25 * 60 * 60 * 1000;
     assert_eq!(world.health_issues(1), []);
 }

@@ -376,7 +376,7 @@ fn a_deleted_state_topic_is_initialized_again() {
             client.brokers.sleep_ms(1_000);
         }
         assert_eq!(client.read(0), Ok((-1, Vec::new())));
-        assert!(client.brokers.lines.iter().any(|line| line.contains("has lost the state of 1 partitions")));
+        assert!(client.brokers.lines.iter().any(|line| line.contains("has lost the state of 1 partition(s)")));
     }
 }
 

@@ -5,7 +5,7 @@
 mod assignor;
 mod buffer;
 mod events;
-mod fetch_session;
+pub(crate) mod fetch_session;
 mod fetcher;
 mod group;
 mod offsets;

@@ -41,7 +41,7 @@ pub(super) fn expire(groups: &Groups, step: &mut Step, expiry: &mut Expiry) {
         let has_none_left = group.expire_offsets(step.config, step.now.wall, &mut step.out.records);
         let offsets = step.out.records.len() - before;
         if offsets > 0 {
-            let what = format!("deleted the expired offsets of {offsets} partitions (offsets.retention.minutes)");
+            let what = format!("deleted the expired offsets of {offsets} partition(s) (offsets.retention.minutes)");
             step.out.notes.push(Note { of: id.clone(), what, is_news: true });
             if expiry.remembered.len() == REMEMBERED_MAX {
                 expiry.remembered.pop_front();

@@ -3,7 +3,7 @@
 use super::records::{self, Key};
 use super::state::Committed;
 use crate::machine::{Corrupt, Record};
-use crate::restore::{Correction, CorrectionKind};
+use crate::restore::{Correction, CorrectionKind, resume_at};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -59,15 +59,9 @@ impl RestoredOffsets {
 
 impl Commits {
     fn correct(&self, offsets: &Range<Offset>) -> Option<(CorrectionKind, Committed)> {
-        let at = |offset, it: &Committed| Committed { offset, leader_epoch: LeaderEpoch::NONE, ..it.clone() };
-        // Without an offset within the log, `auto.offset.reset=latest` would skip all restored records.
-        let (kind, committed) = match &self.safe {
-            None => {
-                (CorrectionKind::Restarted, Committed { metadata: Text::default(), ..at(offsets.start, &self.latest) })
-            }
-            Some(safe) if safe.offset > offsets.end => (CorrectionKind::Lowered, at(offsets.end, safe)),
-            Some(safe) => (CorrectionKind::Rewound, at(safe.offset.max(offsets.start), safe)),
-        };
+        let (kind, offset) = resume_at(self.safe.as_ref().map(|safe| safe.offset), offsets);
+        let safe = self.safe.clone().unwrap_or_else(|| Committed { metadata: Text::default(), ..self.latest.clone() });
+        let committed = Committed { offset, leader_epoch: LeaderEpoch::NONE, ..safe };
         let Committed { offset, committed_at, expires_at, .. } = self.latest;
         // Some consumers keep a part of their progress in the metadata.
         let is_changed =

@@ -32,7 +32,7 @@ pub(super) fn create(image: &Image, acls: &[Acl], rng: &mut Rng) -> (Vec<Record>
 }
 
 /// All fields of an ACL except its id.
-fn content(acl: &Acl) -> ([i8; 4], [Text; 3]) {
+pub(super) fn content(acl: &Acl) -> ([i8; 4], [Text; 3]) {
     let codes = [acl.resource_type, acl.pattern_type, acl.operation, acl.permission_type];
     (codes, [acl.resource_name.clone(), acl.principal.clone(), acl.host.clone()])
 }

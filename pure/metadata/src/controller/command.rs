@@ -145,6 +145,7 @@ pub enum Command {
         changes: Vec<QuotaChange>,
         validate_only: bool,
     },
+    AlterMirror(Box<crate::mirror::Change>),
 }
 
 /// A topic to be created.
@@ -410,6 +411,7 @@ pub enum Reply {
     AlterPasswords(Vec<(Text, Result<(), Refused>)>),
     Tokens,
     AlterQuotas(Vec<Result<(), Refused>>),
+    AlterMirror(Result<crate::mirror::Altered, Refused>),
 }
 
 impl Reply {
@@ -424,6 +426,7 @@ impl Reply {
             Reply::AssignReplicasToDirs(result) => result.err(),
             Reply::ReportLogs(result) => result.err(),
             Reply::Maintenance(result) => result.err(),
+            Reply::AlterMirror(result) => result.err(),
             Reply::RegisterController(result)
             | Reply::UnregisterBroker(result)
             | Reply::UnregisterController(result)

@@ -71,6 +71,7 @@ fn alter_one(
     };
     // Last, as in Kafka: an invalid value takes precedence over an unknown topic.
     check_topic(image, resource)?;
+    super::mirror_topics::check_configs(image, resource, (current, &next))?;
     kafka.map_or(Ok(()), |kafka| kafka.check_configs(resource, current, &next))?;
     remote_storage::check_change(settings, kafka, resource, (current, &next))?;
     let resource = Resource { kind: resource.kind, name: resource.name.detached() };

@@ -24,6 +24,8 @@ mod liveness;
 mod log_comparison;
 mod log_reports;
 mod min_isr;
+mod mirror_links;
+mod mirror_topics;
 mod partition_change;
 mod partitions;
 mod quotas;
@@ -296,6 +298,11 @@ impl Controller {
             Command::AlterQuotas { changes, validate_only } => {
                 let (records, altered) = quotas::alter(image, changes);
                 (kept(records, *validate_only), Reply::AlterQuotas(altered))
+            }
+            Command::AlterMirror(change) => {
+                let altered = mirror_links::alter((image, settings), self.oldest_kafka(), change, rng);
+                let (records, reply) = split(altered, Reply::AlterMirror);
+                (kept(records, change.validate_only), reply)
             }
             Command::AssignReplicasToDirs { broker, epoch, assignments } => {
                 let assigned = directories::assign(image, settings, *broker, *epoch, assignments);

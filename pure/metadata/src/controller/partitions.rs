@@ -23,12 +23,19 @@ pub(super) fn create(image: &Image, topics: &[NewPartitions], rng: &mut Rng) -> 
     for topic in topics.iter().filter(|topic| seen.insert(&topic.topic)) {
         let result = if repeated.contains(&topic.topic) {
             Err(Refused::new(ErrorCode::INVALID_REQUEST, "Duplicate topic name."))
+        } else if let Some((_, mirror)) = image.topic_by_name(&topic.topic).and_then(|it| image.read_only_mirror(it.id))
+        {
+            Err(Refused::new(ErrorCode::POLICY_VIOLATION, mirror.read_only_message(&topic.topic)))
         } else {
             grow(image, topic, &mut budget, &mut placer, rng).map(|added| records.extend(added))
         };
         created.push((topic.topic.clone(), result));
     }
     (records, created)
+}
+
+pub(super) fn add(image: &Image, request: &NewPartitions, rng: &mut Rng) -> Result<Vec<Record>, Refused> {
+    grow(image, request, &mut PartitionBudget::default(), &mut Placer::new(image), rng)
 }
 
 fn grow(

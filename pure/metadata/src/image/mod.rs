@@ -18,6 +18,7 @@ use crate::acl::AclIndex;
 use crate::condition::Conditions;
 use crate::config::{Overrides, Resource, ResourceKind};
 use crate::generated::{Record, RegisterControllerRecord};
+use crate::mirror::Mirrors;
 use crate::names::collision_key;
 use crate::preserved::PreservedRecords;
 use crate::quotas::Quotas;
@@ -63,6 +64,8 @@ pub struct Image {
     by_broker: BrokerIndex,
     /// Derived from the configs.
     conditions: Conditions,
+    /// Derived from the configs.
+    mirrors: Mirrors,
 }
 
 impl Image {
@@ -242,6 +245,10 @@ impl Image {
 
     pub(crate) fn conditions(&self) -> &Conditions {
         &self.conditions
+    }
+
+    pub(crate) fn mirrors(&self) -> &Mirrors {
+        &self.mirrors
     }
 
     /// The records that are preserved for Kafka.

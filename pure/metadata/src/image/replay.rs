@@ -295,6 +295,9 @@ impl Image {
             let node = self.conditions.apply(&record.name, record.value.as_deref());
             delta.brokers.extend(node.filter(|node| self.brokers.contains_key(node)));
         }
+        if crate::mirror::is_stored_in(kind, &resource.name) {
+            self.mirrors.apply(&record.name, record.value.as_deref());
+        }
         delta.configs.insert(resource);
         Ok(())
     }

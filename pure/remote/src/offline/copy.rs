@@ -6,11 +6,8 @@ use super::{Damage, Objects, Piece, STAGED, commit};
 use crate::parallel::WINDOW;
 use crate::{Extent, Manifest, ObjectId, Result, Term, Uploaded};
 use std::ops::Range;
-use types::{LeaderEpoch, Offset, ProducerId, Text, Timestamp};
+use types::{LeaderEpoch, Offset, Text, Timestamp};
 
-/// Set in the producer ids of a copy, and in none that a cluster hands out. A running producer starts at sequence 0 in a new topic,
-/// so under its own id its records would be taken for duplicates.
-const COPIED_PRODUCER_BIT: i64 = 1 << 62;
 /// How often a copy may fall behind its source without having advanced.
 const SETBACKS_MAX: usize = 20;
 
@@ -52,7 +49,7 @@ impl CopySource<'_> {
             target,
             manifest: &Manifest::default(),
             rollback: &Rollback::default(),
-            producer_id: |id| ProducerId(id.0 | COPIED_PRODUCER_BIT),
+            producer_id: record::copied_producer,
             id: ObjectId { term, number: 0 },
             previous: Default::default(),
             now,

@@ -106,5 +106,8 @@ ReportCondition ReportConditionRequest ReportConditionResponse = 10009, 0..=0, 0
 AlterMaintenance AlterMaintenanceRequest AlterMaintenanceResponse = 10010, 0..=0, 0, false;
 DescribeUsage DescribeUsageRequest DescribeUsageResponse = 10011, 0..=0, 0, false;
 DescribeDiagnostics DescribeDiagnosticsRequest DescribeDiagnosticsResponse = 10012, 0..=0, 0, false;
+AlterMirror AlterMirrorRequest AlterMirrorResponse = 10013, 0..=0, 0, false;
+AppendMirrored AppendMirroredRequest AppendMirroredResponse = 10014, 0..=0, 0, false;
+QueryMirror QueryMirrorRequest QueryMirrorResponse = 10015, 0..=0, 0, false;
 } } }
 pub(crate) use for_each_key;

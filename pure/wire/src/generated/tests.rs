@@ -261,4 +261,10 @@ const CASES: &[(&str, Rewrite)] = &[
     case!(describe_usage_response::DescribeUsageResponse),
     case!(describe_diagnostics_request::DescribeDiagnosticsRequest),
     case!(describe_diagnostics_response::DescribeDiagnosticsResponse),
+    case!(alter_mirror_request::AlterMirrorRequest),
+    case!(alter_mirror_response::AlterMirrorResponse),
+    case!(append_mirrored_request::AppendMirroredRequest),
+    case!(append_mirrored_response::AppendMirroredResponse),
+    case!(query_mirror_request::QueryMirrorRequest),
+    case!(query_mirror_response::QueryMirrorResponse),
 ];

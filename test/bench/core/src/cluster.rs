@@ -166,6 +166,7 @@ impl Cluster {
             | Output::Audit(_)
             | Output::Observed { .. }
             | Output::Diagnose { .. }
+            | Output::QueryMirror { .. }
             | Output::Configured { .. }
             | Output::Stopped => {}
         }

@@ -225,6 +225,11 @@ fn cluster(request: &Request, changes: &mut Changes) {
         Request::AlterMaintenance(request) => {
             changes.cluster(fields![node: request.node_id, duration_ms: request.duration_ms]);
         }
+        Request::AlterMirror(request) => {
+            changes.is_dry_run = request.validate_only;
+            changes.cluster(fields![link: &request.link, action: &request.action]);
+            request.topics.iter().for_each(|topic| changes.cluster(fields![topic: &topic.name]));
+        }
         Request::AddRaftVoter(request) => changes.cluster(fields![node: request.voter_id]),
         Request::RemoveRaftVoter(request) => changes.cluster(fields![node: request.voter_id]),
         _ => {}

@@ -43,6 +43,7 @@ pub(super) fn is_change(key: ApiKey) -> bool {
                 | ApiKey::UnregisterBroker
                 | ApiKey::UnregisterController
                 | ApiKey::AlterMaintenance
+                | ApiKey::AlterMirror
                 | ApiKey::AddRaftVoter
                 | ApiKey::RemoveRaftVoter
         )

@@ -55,6 +55,7 @@ pub(super) fn describe(request: &Request, frame: &Bytes) -> Vec<Fields> {
         Response::UnregisterBroker(response) => whole(response.error_code),
         Response::AlterMaintenance(response) if response.reasons.is_empty() => whole(response.error_code),
         Response::AlterMaintenance(_) => whole(types::ErrorCode::OPERATION_NOT_ATTEMPTED),
+        Response::AlterMirror(response) => whole(response.error_code),
         Response::AddRaftVoter(response) => whole(response.error_code),
         Response::RemoveRaftVoter(response) => whole(response.error_code),
         Response::CreateAcls(response) => response.results.iter().flat_map(|acl| whole(acl.error_code)).collect(),

@@ -16,6 +16,9 @@ use wire::{AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse};
 
 pub(crate) fn start(shard: &mut Shard, request: Request, body: AlterShareGroupOffsetsRequest) -> Step {
     let caller = Caller::of(shard, &request);
+    if let Err(error_code) = crate::api::alter_mirror::is_from_link(shard, &body.unknown_tagged_fields) {
+        return request.reply(&AlterShareGroupOffsetsResponse { error_code, ..Default::default() });
+    }
     let (mut topics, mut offsets) = (Vec::new(), BTreeMap::new());
     let command = authorize(shard, &caller, Operation::Read, &body.group_id).map(|()| {
         topics.extend(body.topics.into_iter().map(|topic| resolve(shard, &caller, topic, &mut offsets)));

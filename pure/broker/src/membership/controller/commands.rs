@@ -161,8 +161,9 @@ impl Active {
     fn must_hold(&self, now: Instant, shard_op: &ControllerOp) -> bool {
         let creates = matches!(
             shard_op,
-            ControllerOp::Decide(Command::CreateTopics { .. } | Command::CreatePartitions { .. })
-                | ControllerOp::CreateInternal(_)
+            ControllerOp::Decide(
+                Command::CreateTopics { .. } | Command::CreatePartitions { .. } | Command::AlterMirror(_)
+            ) | ControllerOp::CreateInternal(_)
                 | ControllerOp::AutoCreate(_)
         );
         let brokers = || self.machine.image().alive_brokers();

@@ -129,6 +129,8 @@ fn broker_name(resource: &Resource) -> &str {
 fn settings(image: &Image, resource: &Resource, znodes: &mut Vec<MirrorChange>) {
     let (parent, name) = match resource.kind {
         ResourceKind::Topic => (TOPIC_CONFIGS, resource.name.as_str()),
+        // Links could exceed the size of a znode, and Kafka has no use for them.
+        ResourceKind::Broker if metadata::mirror::is_stored_in(resource.kind, &resource.name) => return,
         ResourceKind::Broker => (BROKER_CONFIGS, broker_name(resource)),
         // Kafka does not store these in ZooKeeper.
         ResourceKind::BrokerLogger | ResourceKind::ClientMetrics | ResourceKind::Group => return,

@@ -3,6 +3,7 @@
 mod cleaner_throttle;
 mod fetch;
 mod maintenance;
+mod mirror;
 mod produce;
 mod retention_slices;
 mod waiters;
@@ -100,7 +101,7 @@ impl Replicas {
     fn may_mislead(&mut self, context: &Context, partition: TopicPartition, op: &PartitionOp) -> bool {
         let Some(Ok(replica)) = self.table.admit(partition) else { return false };
         let needs_leader = match op {
-            PartitionOp::Produce { .. } => true,
+            PartitionOp::Produce { .. } | PartitionOp::Mirror(_) => true,
             PartitionOp::Fetch(read) | PartitionOp::FetchInSession { read, .. } => {
                 let end = match read.isolation {
                     Isolation::Committed => replica.last_stable_offset(),
@@ -164,6 +165,7 @@ impl Replicas {
                 }
                 PartitionOp::Deny { code, message, .. } => Some(Outcome::refused(code, message)),
                 PartitionOp::Mark { marker, by } => self.mark(context, partition, marker, by, to),
+                PartitionOp::Mirror(append) => self.append_mirrored(context, partition, *append, to),
                 PartitionOp::Fetch(read) => self.fetch(context, partition, &read, to),
                 PartitionOp::Warm(pieces) => fetch::warm(context, partition, pieces, to),
                 PartitionOp::FetchInSession { read, session } => {
@@ -210,6 +212,7 @@ impl Replicas {
             }
             PartitionOp::Produce { .. }
             | PartitionOp::Mark { .. }
+            | PartitionOp::Mirror(_)
             | PartitionOp::Deny { .. }
             | PartitionOp::Fetch(_)
             | PartitionOp::Warm(_)

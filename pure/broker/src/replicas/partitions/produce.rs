@@ -21,6 +21,9 @@ impl Replicas {
         acknowledge: Option<Acknowledge>,
         to: ReplyTo,
     ) -> Option<Outcome> {
+        if let Some(refused) = super::mirror::refuse_write(context, partition) {
+            return Some(refused);
+        }
         let (now, bytes) = (context.now, records.len());
         let replica = self.table.leader(partition)?;
         let all = acknowledge.is_some_and(|acknowledge| acknowledge.all);
@@ -65,7 +68,7 @@ impl Replicas {
     }
 
     /// Delays the response until the records are committed or synced, as requested.
-    fn acknowledge_later(
+    pub(super) fn acknowledge_later(
         &mut self,
         context: &mut Context,
         partition: TopicPartition,
@@ -138,6 +141,9 @@ impl Replicas {
     ) -> Option<Outcome> {
         let Marker { producer, commit, coordinator_epoch, bumped_epoch, decided_at } = marker;
         let replica = self.table.leader(partition)?;
+        if let Some(skipped) = super::mirror::skip_marker(context, (partition, replica), producer.id) {
+            return Some(skipped);
+        }
         let end = EndTransaction { commit, coordinator_epoch: coordinator_epoch.0 };
         let end = (end, decided_at.unwrap_or(context.now.wall));
         let appended = match replica.end_transaction_at(context.now, (producer.id, producer.epoch), end, bumped_epoch) {
@@ -159,7 +165,12 @@ impl Replicas {
         self.acknowledge_later(context, partition, appended, Acknowledge::committed(by), to)
     }
 
-    fn note_refused(&mut self, context: &mut Context, partition: TopicPartition, rejected: &record::Rejected) {
+    pub(super) fn note_refused(
+        &mut self,
+        context: &mut Context,
+        partition: TopicPartition,
+        rejected: &record::Rejected,
+    ) {
         let online = self.table.replica(partition).is_some_and(|replica| replica.offline_reason().is_none());
         if !online {
             return self.note_offline(context, partition);

@@ -182,7 +182,7 @@ impl Group {
         let lost = self.ledger.initialized.len() - ledger.initialized.len();
         if lost > 0 {
             let what = format!(
-                "the share coordinator has lost the state of {lost} partitions; they restart at share.auto.offset.reset"
+                "the share coordinator has lost the state of {lost} partition(s); they restart at share.auto.offset.reset"
             );
             step.out.notes.push(Note { of: self.id.clone(), what, is_news: true });
         }

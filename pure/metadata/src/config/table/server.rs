@@ -140,9 +140,11 @@ pub const TABLE: &[Definition] = &[
          only on loopback.",
     ),
     list("vltava.console.hosts", "").doc(
-        "Host names under which browsers reach the web console, besides localhost, IP addresses and the \
-         hosts of this node's listeners.",
+        "Host names under which browsers reach the web console and the schema registry, besides localhost, IP \
+         addresses and the hosts of this node's listeners.",
     ),
+    string(crate::mirror::SOURCES_DIR, "/etc/vltava/sources")
+        .doc("Directory with a client properties file, NAME.properties, for each source of a mirror link."),
     list(crate::racks::NETWORKS, "").valid(Valid::Networks).cluster_wide().doc(
         "The racks of client addresses as CIDR:RACK pairs, for counting the traffic between racks. The first match applies.",
     ),

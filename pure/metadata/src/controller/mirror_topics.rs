@@ -1,0 +1,141 @@
+//! Creates a link's topics, follows their partitions and settings, and keeps everyone else from changing those.
+
+use super::{NewPartitions, NewTopic, config_changes, partitions, topics};
+use crate::api_error::refuse;
+use crate::config::{self, Overrides, Resource, ResourceKind, Settings};
+use crate::mirror::{Link, MirroredTopic, Phase, SourceTopic, topic_record};
+use crate::{Delta, Image, Record, Refused, Topic, registry_topic, remote_storage};
+use types::{Rng, Text, Timestamp};
+
+/// Bounds one decision. The link repeats its request for the other topics.
+const RECORDS_MAX: usize = 10_000;
+
+pub(super) fn sync(
+    (image, settings): (&Image, &Settings),
+    (link, now): (&Link, Timestamp),
+    sources: &[SourceTopic],
+    (rng, failures): (&mut Rng, &mut Vec<(Text, String)>),
+) -> Vec<Record> {
+    let has = |phase| image.link_topics(&link.name).any(|(_, topic)| topic.phase == phase);
+    // A promotion of all topics includes those that appear meanwhile.
+    let phase = if has(Phase::Finishing) && !has(Phase::Mirroring) { Phase::Finishing } else { Phase::Mirroring };
+    let mut sync = Sync { image: image.clone(), settings, link, now, phase };
+    let mut records = Vec::new();
+    for source in sources {
+        match sync.topic(source, rng) {
+            Ok(changes) => {
+                for record in &changes {
+                    let applied = sync.image.apply(record, &mut Delta::default());
+                    applied.expect("a decision fits the image that it was made on");
+                }
+                records.extend(changes);
+            }
+            Err(refused) => failures.push((source.name.clone(), refused.message)),
+        }
+        if records.len() >= RECORDS_MAX {
+            break;
+        }
+    }
+    records
+}
+
+struct Sync<'a> {
+    /// With the changes so far.
+    image: Image,
+    settings: &'a Settings,
+    link: &'a Link,
+    now: Timestamp,
+    /// The phase of new topics.
+    phase: Phase,
+}
+
+impl Sync<'_> {
+    fn topic(&self, source: &SourceTopic, rng: &mut Rng) -> Result<Vec<Record>, Refused> {
+        let (name, link) = (&source.name, self.link);
+        if !link.spec.selects_topic(name) || registry_topic::is_named(self.settings, name) {
+            return refuse!(INVALID_REQUEST, "it cannot be mirrored: exclude it from the link");
+        }
+        let (existing, entry) = (self.image.topic_by_name(name), self.image.mirrored_topic(name));
+        let phase = match entry {
+            None => self.phase,
+            Some(entry) if entry.link == link.name && entry.phase.is_copying() => entry.phase,
+            Some(entry) => {
+                return refuse!(
+                    INVALID_REQUEST,
+                    "it belongs to link {}: remove that link, or exclude the topic",
+                    entry.link
+                );
+            }
+        };
+        let (id, mut records) = match existing {
+            Some(topic) if entry.is_some_and(|entry| entry.id == topic.id) => return self.follow(topic, source, rng),
+            Some(topic) if source.adopts && link.spec.is_reverse => (topic.id, self.follow(topic, source, rng)?),
+            Some(_) => {
+                return refuse!(TOPIC_ALREADY_EXISTS, "it already exists here: delete it, or exclude it from the link");
+            }
+            None => {
+                let (records, mut created) =
+                    topics::create(&self.image, self.settings, None, &[self.new_topic(source)], rng);
+                (created.remove(0).1?.id, records)
+            }
+        };
+        let entry = MirroredTopic { link: link.name.clone(), id, source_id: source.id, since: self.now, phase };
+        // First, so that the topic is never writable.
+        records.insert(0, topic_record(name, Some(&entry)));
+        Ok(records)
+    }
+
+    fn new_topic(&self, source: &SourceTopic) -> NewTopic {
+        let brokers = i16::try_from(self.image.brokers().count()).unwrap_or(i16::MAX);
+        let default = i16::try_from(self.settings.i64("default.replication.factor")).unwrap_or(i16::MAX);
+        NewTopic {
+            name: source.name.clone(),
+            partitions: source.partitions,
+            replication_factor: (self.link.spec.replication_factor)
+                .unwrap_or(source.replication_factor.min(brokers).max(default)),
+            configs: given(&source.configs),
+            ..NewTopic::default()
+        }
+    }
+
+    fn follow(&self, topic: &Topic, source: &SourceTopic, rng: &mut Rng) -> Result<Vec<Record>, Refused> {
+        let resource = Resource::topic(topic.name.clone());
+        let current = self.image.overrides(&resource).cloned().unwrap_or_default();
+        let mut next = current.clone();
+        next.retain(|name, _| !self.link.spec.controls(name));
+        next.extend(source.configs.clone());
+        config::validate(self.settings, &resource, &next)?;
+        remote_storage::check_change(self.settings, None, &resource, (&current, &next))?;
+        let mut records = config_changes(&resource, &current, &next);
+        if source.partitions > topic.partition_count() {
+            let request = NewPartitions { topic: topic.name.clone(), count: source.partitions, assignments: None };
+            records.extend(partitions::add(&self.image, &request, rng)?);
+        }
+        Ok(records)
+    }
+}
+
+fn given(configs: &Overrides) -> Vec<(Text, Option<Text>)> {
+    configs.iter().map(|(name, value)| (name.clone(), Some(value.clone()))).collect()
+}
+
+/// Refuses a client's change of a setting that the link would revert.
+pub(super) fn check_configs(
+    image: &Image,
+    resource: &Resource,
+    (current, next): (&Overrides, &Overrides),
+) -> Result<(), Refused> {
+    let topic = image.topic_by_name(&resource.name).filter(|_| resource.kind == ResourceKind::Topic);
+    let Some(link) = topic.and_then(|topic| image.link(&image.read_only_mirror(topic.id)?.1.link)) else {
+        return Ok(());
+    };
+    let mut changed = current.keys().chain(next.keys()).filter(|name| current.get(*name) != next.get(*name));
+    changed.find(|name| link.spec.controls(name)).map_or(Ok(()), |name| {
+        refuse!(
+            POLICY_VIOLATION,
+            "Topic {} is a mirror: change {name} in the source, or with `vltava mirror alter {} --topic-config`.",
+            resource.name,
+            link.name
+        )
+    })
+}
