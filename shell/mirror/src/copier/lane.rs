@@ -1,0 +1,361 @@
+//! A lane is one fetch session with one source broker: it fetches its partitions, appends them here, and repeats.
+
+use super::halt::Halt;
+use super::pace::Share;
+use super::partition::{Assignment, SourceLog, Stage, Step};
+use super::{Context, Shared};
+use crate::peer::{Append, EARLIEST, LATEST, Peer, Route, group_by, records_of};
+use crate::{Error, Name, Result};
+use client::{FetchSession, FetchTarget, Target};
+use futures_util::future::join4;
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use types::{ErrorCode, Instant, LeaderEpoch, NodeId, Now, Offset, PartitionIndex};
+use wire::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic};
+use wire::fetch_response::PartitionData;
+use wire::{FetchRequest, FetchResponse, Response};
+
+const IDLE_MS: u64 = 100;
+const WAIT_MS: i32 = 400;
+const FETCH_TIMEOUT_MS: u64 = 30_000;
+/// The least time between the fetches of a lane that has caught up. Larger appends cost less.
+const LINGER_MS: u64 = 50;
+/// The default size limit of a batch, of which a smaller fetch would return a useless part.
+const PARTITION_BYTES_MIN: usize = 1 << 20;
+/// A fetch that takes longer halves the next, so that a slow network does not end in timeouts.
+const SLOW_FETCH_MS: u64 = 3_000;
+/// A topic may be recreated unnoticed during a longer pause, because fetches before Kafka 3.1 have no topic ids.
+const PAUSE_MS_MAX: u64 = 10_000;
+/// Kafka's cleaner may remove the last batches of a log. Only empty responses for this long tell that from a passing state.
+const EXHAUSTED_AFTER_MS: u64 = 10_000;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct LaneKey {
+    pub node: NodeId,
+    pub is_backfill: bool,
+    pub slot: u32,
+}
+
+/// The copier adds partitions, and the lane removes them.
+pub(super) type Members = RefCell<BTreeMap<Name, Shared>>;
+
+pub(super) struct Lane {
+    key: LaneKey,
+    context: Rc<Context>,
+    members: Rc<Members>,
+    source: Peer,
+    local: Peer,
+    session: FetchSession,
+    share: Share,
+    /// The size of a fetch that the network delivers in time.
+    timely_bytes: usize,
+    /// When the last fetch that followed no check ended.
+    fetched_at: Option<Instant>,
+    fetches: usize,
+}
+
+impl Lane {
+    pub fn new(key: LaneKey, context: &Rc<Context>, members: Rc<Members>) -> Lane {
+        Lane {
+            key,
+            context: context.clone(),
+            members,
+            source: context.source.sibling(),
+            local: context.local.sibling(),
+            session: FetchSession::new(true),
+            share: Share::new(&context.memory),
+            timely_bytes: PARTITION_BYTES_MIN,
+            fetched_at: None,
+            fetches: 0,
+        }
+    }
+
+    pub async fn run(mut self) {
+        let host = self.context.host.clone();
+        loop {
+            let allowed_at = self.context.pace.borrow().next_fetch_at(self.key.is_backfill);
+            if allowed_at > host.now().at {
+                host.sleep_until(allowed_at).await;
+            }
+            let has_checked = self.check().await;
+            let (started, members) = (host.now(), self.select(|it| it.step != Step::Unchecked));
+            let Some(bytes) = self.share.fetch_bytes().filter(|_| !members.is_empty()) else {
+                host.sleep(IDLE_MS).await;
+                continue;
+            };
+            let pause_ms = match self.fetch(&members, bytes).await {
+                Ok(response) => self.copy(&members, started, response).await,
+                Err(error) => {
+                    self.session.restart();
+                    members.iter().for_each(|it| self.halt(it, Halt::in_source(error.clone())));
+                    IDLE_MS
+                }
+            };
+            self.share.hold(0);
+            self.fetched_at = (!has_checked).then(|| host.now().at);
+            if pause_ms > 0 {
+                host.sleep_until(started.at.plus_ms(pause_ms)).await;
+            }
+        }
+    }
+
+    fn now(&self) -> Now {
+        self.context.host.now()
+    }
+
+    /// The lane must not touch the partition afterwards.
+    fn halt(&self, member: &Shared, halt: Halt) {
+        member.borrow_mut().halt(self.now().at, halt);
+    }
+
+    fn select(&self, mut wanted: impl FnMut(&mut Assignment) -> bool) -> Vec<Shared> {
+        let mut selected = Vec::new();
+        self.members.borrow_mut().retain(|_, member| {
+            let mut partition = member.borrow_mut();
+            let Some(assignment) = partition.assignment().filter(|it| it.lane == self.key) else { return false };
+            if assignment.is_outdated {
+                partition.stage = Stage::Unrouted { retry_at: Instant(0) };
+                return false;
+            }
+            selected.extend(wanted(assignment).then(|| member.clone()));
+            true
+        });
+        selected
+    }
+
+    /// Compares the offsets and epochs of new members with the source's. Returns whether there were any.
+    async fn check(&mut self) -> bool {
+        let (started, mut routes) = (self.now(), Vec::<Route>::new());
+        let has_paused = self.fetched_at.take().is_some_and(|at| started.at.ms_since(at) > PAUSE_MS_MAX);
+        let members = self.select(|it| {
+            let is_due = has_paused || it.step == Step::Unchecked;
+            routes.extend(is_due.then_some(it.route));
+            is_due
+        });
+        if members.is_empty() {
+            return false;
+        }
+        let all = Vec::from_iter(members.iter().map(|it| it.borrow().name.clone()).zip(routes));
+        for ((member, (_, route)), log) in members.iter().zip(&all).zip(self.source_logs(&members, &all).await) {
+            match log.map_err(Halt::in_source).and_then(|log| member.borrow_mut().check(started, *route, &log)) {
+                // A full fetch replaces the session, so that the response has every partition.
+                Ok(()) => self.session.epoch = 0,
+                Err(halt) => self.halt(member, halt),
+            }
+        }
+        true
+    }
+
+    async fn source_logs(&self, members: &[Shared], all: &[(Name, Route)]) -> Vec<Result<SourceLog>> {
+        let source = &self.source;
+        let epochs =
+            Vec::from_iter(members.iter().map(|it| LeaderEpoch(it.borrow().evidence.epoch_end.map_or(-1, |it| it.0))));
+        let (identity, starts, ends, epoch_ends) = join4(
+            source.overview(Target::Node(self.key.node), Some(Vec::new())),
+            source.list_offsets(all, EARLIEST, false),
+            source.list_offsets(all, LATEST, false),
+            source.epoch_ends(all, &epochs),
+        )
+        .await;
+        let by_time = match self.context.spec.start_time.filter(|_| members.iter().any(|it| it.borrow().is_blank())) {
+            Some(time) => source.list_offsets(all, time.0, false).await,
+            None => Vec::new(),
+        };
+        // Kafka 2.2 allows the request only to brokers.
+        let is_unavailable =
+            |it: &Error| [ErrorCode::CLUSTER_AUTHORIZATION_FAILED, ErrorCode::UNSUPPORTED_VERSION].contains(&it.code);
+        let log = |at: usize| {
+            identity.as_ref().map_err(Error::clone)?;
+            let (start, end) = (starts[at].clone()?, ends[at].clone()?);
+            let epoch_end =
+                Some(epoch_ends[at].clone()).filter(|it| epochs[at].0 >= 0 && !it.as_ref().is_err_and(is_unavailable));
+            let start_by_time =
+                by_time.get(at).cloned().transpose()?.map(|it| if it < Offset::ZERO { end } else { it });
+            Ok(SourceLog { start, end, epoch_end: epoch_end.transpose()?, start_by_time })
+        };
+        (0..all.len()).map(log).collect()
+    }
+
+    async fn fetch(&mut self, members: &[Shared], share_bytes: usize) -> Result<FetchResponse> {
+        let rate = self.context.spec.bytes_per_second_max.and_then(|rate| usize::try_from(rate / 16).ok());
+        let bytes = share_bytes.min(self.timely_bytes).min(rate.unwrap_or(usize::MAX)).max(1);
+        let (request, sent_at) = (self.request(members, bytes), self.now().at);
+        let response = self.source.call(Target::Node(self.key.node), request.into(), FETCH_TIMEOUT_MS).await;
+        let is_slow = self.now().at.ms_since(sent_at) > SLOW_FETCH_MS;
+        self.timely_bytes = if is_slow { (bytes / 2).max(PARTITION_BYTES_MIN / 16) } else { bytes * 2 };
+        let Response::Fetch(response) = response? else { return Err(Error::unexpected()) };
+        self.session.on_response(response.error_code, response.session_id);
+        Error::check(response.error_code, None).map(|()| response)
+    }
+
+    fn request(&mut self, members: &[Shared], bytes: usize) -> FetchRequest {
+        let mut lagging = 0;
+        let target = |member: &Shared| {
+            let mut it = member.borrow_mut();
+            let (offset, route) = (it.fetch_offset()?, it.assignment()?.route);
+            lagging += usize::from(it.source_end > Some(offset));
+            Some((it.name.clone(), FetchTarget { topic: route.topic_id, offset, leader_epoch: route.leader_epoch }))
+        };
+        let wanted = BTreeMap::from_iter(members.iter().filter_map(target));
+        let first = wanted.first_key_value().map(|(name, it)| (name.clone(), *it));
+        let (mut changed, forgotten) = self.session.difference(wanted);
+        // Only a topic without an id keeps the request at a version with names.
+        changed.extend(first.filter(|_| self.session.is_named));
+        let as_i32 = |bytes: usize| i32::try_from(bytes).unwrap_or(i32::MAX);
+        let id = |it: FetchTarget| if self.session.is_named { types::Uuid::ZERO } else { it.topic };
+        let changed = changed.into_iter().map(|((topic, index), it)| {
+            let partition = FetchPartition {
+                partition: index.0,
+                current_leader_epoch: it.leader_epoch.0,
+                fetch_offset: it.offset.0,
+                partition_max_bytes: as_i32((bytes / lagging.max(1)).max(PARTITION_BYTES_MIN)),
+                ..Default::default()
+            };
+            ((topic, id(it)), partition)
+        });
+        let changed = group_by(changed).into_iter();
+        let mut topics = Vec::from_iter(changed.map(|((topic, topic_id), partitions)| FetchTopic {
+            topic,
+            topic_id,
+            partitions,
+            ..Default::default()
+        }));
+        // A broker without a free session fills each response in the order of the request.
+        self.fetches += 1;
+        let (turn, count) = (self.fetches, topics.len().max(1));
+        topics.rotate_left(turn % count);
+        for FetchTopic { partitions, .. } in &mut topics {
+            let first = turn / count % partitions.len();
+            partitions.rotate_left(first);
+        }
+        let forgotten =
+            group_by(forgotten.into_iter().map(|((topic, index), it)| ((topic, id(it)), index.0))).into_iter();
+        FetchRequest {
+            max_wait_ms: WAIT_MS,
+            min_bytes: 1,
+            max_bytes: as_i32(bytes),
+            session_id: self.session.id,
+            session_epoch: self.session.epoch,
+            topics,
+            forgotten_topics_data: forgotten
+                .map(|((topic, topic_id), partitions)| ForgottenTopic {
+                    topic,
+                    topic_id,
+                    partitions,
+                    ..Default::default()
+                })
+                .collect(),
+            ..Default::default()
+        }
+    }
+
+    /// Appends a response's records. Returns how long after `sent` the next fetch is due.
+    async fn copy(&mut self, members: &[Shared], sent: Now, response: FetchResponse) -> u64 {
+        let now = self.now();
+        let throttle_ms = u64::try_from(response.throttle_time_ms).unwrap_or(0).min(FETCH_TIMEOUT_MS);
+        let mut fetched = Fetched::new(response);
+        self.share.hold(2 * fetched.bytes);
+        self.context.pace.borrow_mut().fetched(sent.at, fetched.bytes);
+        let is_empty = fetched.bytes == 0 && throttle_ms == 0;
+        let (mut appends, mut appending, mut current) = (Vec::new(), Vec::new(), Vec::new());
+        for member in members {
+            let data = fetched.take(member);
+            // A throttled response omits partitions that have changed.
+            if data.is_none() && throttle_ms > 0 {
+                member.borrow_mut().starved_since = None;
+                continue;
+            }
+            match self.receive(now, member, (data.as_ref(), is_empty)) {
+                Ok(Some((append, last))) if !append.records.is_empty() => {
+                    appends.push(append);
+                    appending.push((member, last));
+                }
+                Ok(Some(_)) => current.push(member),
+                Ok(None) => {}
+                Err(halt) => self.halt(member, halt),
+            }
+        }
+        for (((member, last), append), result) in
+            appending.into_iter().zip(&appends).zip(self.local.append(&appends, false).await)
+        {
+            match result {
+                Ok(log) => {
+                    self.context.pace.borrow_mut().copied_bytes += append.records.len() as u64;
+                    member.borrow_mut().appended(log, last);
+                    current.push(member);
+                }
+                Err(error) => {
+                    member.borrow_mut().tail = None;
+                    self.halt(member, Halt::here(error));
+                }
+            }
+        }
+        let mut has_more = false;
+        for member in current {
+            let mut partition = member.borrow_mut();
+            partition.note_progress(sent.wall);
+            has_more |= partition.source_end > Some(partition.end());
+            let is_behind = partition.is_behind(now.wall);
+            partition.assignment().into_iter().for_each(|it| it.lane.is_backfill = is_behind);
+        }
+        throttle_ms.max(if has_more && fetched.bytes > 0 { 0 } else { LINGER_MS })
+    }
+
+    /// Returns the append with its last batch, or `None` if the partition has moved to another lane.
+    fn receive(
+        &self,
+        now: Now,
+        member: &Shared,
+        (data, is_empty): (Option<&PartitionData>, bool),
+    ) -> std::result::Result<Option<(Append, Option<record::Header>)>, Halt> {
+        let mut partition = member.borrow_mut();
+        if let Some(data) = data {
+            Error::check(data.error_code, None).map_err(Halt::in_source)?;
+            if data.preferred_read_replica >= 0 && data.preferred_read_replica != self.key.node.0 {
+                partition.assignment().into_iter().for_each(|it| it.lane.node = NodeId(data.preferred_read_replica));
+                return Ok(None);
+            }
+            // A follower's high watermark, or that of a leader that has just started, may be lower.
+            let source_end = partition.source_end.max(Some(Offset(data.high_watermark)));
+            if std::mem::replace(&mut partition.source_end, source_end) != Some(Offset(data.high_watermark)) {
+                partition.starved_since = None;
+            }
+        }
+        let is_from_leader = partition.assignment().is_some_and(|it| it.route.leader == self.key.node);
+        let has_waited = |since: Instant| now.at.ms_since(since) >= EXHAUSTED_AFTER_MS;
+        let is_starved = partition.fetch_offset() < partition.source_end && is_empty;
+        partition.starved_since = partition.starved_since.or(Some(now.at)).filter(|_| is_starved);
+        let is_exhausted = is_from_leader
+            && partition.rules.delete_retention_ms.is_some()
+            && partition.starved_since.is_some_and(has_waited);
+        let next = partition.continuation(now, data.map_or(&[], records_of), is_exhausted)?;
+        Ok(Some((
+            Append { name: partition.name.clone(), route: partition.here, records: next.bytes.into() },
+            next.last,
+        )))
+    }
+}
+
+/// The partitions of a response, which names their topics or has their ids.
+struct Fetched {
+    partitions: BTreeMap<(Name, types::TopicId), PartitionData>,
+    bytes: usize,
+}
+
+impl Fetched {
+    fn new(response: FetchResponse) -> Fetched {
+        let partitions = BTreeMap::from_iter(response.responses.into_iter().flat_map(|topic| {
+            let key =
+                move |it: &PartitionData| ((topic.topic.clone(), PartitionIndex(it.partition_index)), topic.topic_id);
+            topic.partitions.into_iter().map(move |it| (key(&it), it))
+        }));
+        Fetched { bytes: partitions.values().map(|it| records_of(it).len()).sum(), partitions }
+    }
+
+    fn take(&mut self, member: &Shared) -> Option<PartitionData> {
+        let mut it = member.borrow_mut();
+        let by_id = ((types::Text::default(), it.name.1), it.assignment()?.route.topic_id);
+        self.partitions.remove(&by_id).or_else(|| self.partitions.remove(&(it.name.clone(), types::Uuid::ZERO)))
+    }
+}

@@ -1,0 +1,192 @@
+//! Copies the partitions of one link that this broker leads.
+//!
+//! The `router` assigns a partition to a `lane`. After any failure it returns to the router, and its log is compared with the
+//! source's again before anything is appended.
+
+pub(crate) mod batches;
+mod halt;
+mod lane;
+mod pace;
+mod partition;
+mod router;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use pace::Memory;
+
+use crate::host::Task;
+use crate::peer::{Peer, local_routes};
+use crate::status::{LinkStatus, PartitionState};
+use crate::{Host, Link, Name, Spec};
+use lane::{Lane, LaneKey, Members};
+use metadata::Image;
+use metadata::config::Resource;
+use metadata::mirror::MirroredTopic;
+use pace::Pace;
+use partition::{Partition, Rules, Stage};
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use types::{Instant, Text, TopicPartition};
+
+/// A lane without partitions then gives up its connections and its memory.
+const LANE_IDLE_MS: u64 = 3_000;
+
+type Shared = Rc<RefCell<Partition>>;
+
+/// It is replaced when the link is paused, resumed or reconfigured.
+pub(crate) struct Copier {
+    context: Rc<Context>,
+    lanes: BTreeMap<LaneKey, Running>,
+    /// The partitions whose problem is in the log.
+    logged: BTreeSet<Name>,
+    _router: Task,
+}
+
+/// What the router and the lanes share.
+struct Context {
+    host: Rc<dyn Host>,
+    link: Text,
+    spec: Spec,
+    is_paused: bool,
+    source: Peer,
+    local: Peer,
+    memory: Rc<Memory>,
+    pace: RefCell<Pace>,
+    partitions: RefCell<BTreeMap<Name, Shared>>,
+}
+
+struct Running {
+    members: Rc<Members>,
+    used_at: Instant,
+    _task: Task,
+}
+
+impl Context {
+    fn select(&self, wanted: impl Fn(&Partition) -> bool) -> Vec<Shared> {
+        self.partitions.borrow().values().filter(|it| wanted(&it.borrow())).cloned().collect()
+    }
+}
+
+impl Copier {
+    pub fn start(host: &Rc<dyn Host>, link: &Link, memory: &Rc<Memory>, previous: Option<Copier>) -> Copier {
+        let mut pace = Pace::default();
+        pace.bytes_per_second_max = link.spec.bytes_per_second_max;
+        pace.copied_bytes = previous.as_ref().map_or(0, |it| it.context.pace.borrow().copied_bytes);
+        let partitions = previous.map(|it| it.context.partitions.take()).unwrap_or_default();
+        for member in partitions.values() {
+            let mut partition = member.borrow_mut();
+            // An append may be in flight.
+            (partition.stage, partition.tail) = (Stage::Unrouted { retry_at: Instant(0) }, None);
+            partition.problem.take_if(|problem| !problem.halt.is_final());
+        }
+        let context = Rc::new(Context {
+            host: host.clone(),
+            link: link.name.clone(),
+            spec: link.spec.clone(),
+            is_paused: link.is_paused,
+            source: Peer::source(host, &link.spec),
+            local: Peer::local(host),
+            memory: memory.clone(),
+            pace: RefCell::new(pace),
+            partitions: RefCell::new(partitions),
+        });
+        Copier {
+            _router: host.start(router::run(context.clone())),
+            context,
+            lanes: BTreeMap::new(),
+            logged: BTreeSet::new(),
+        }
+    }
+
+    pub fn fits(&self, link: &Link) -> bool {
+        self.context.spec == link.spec && self.context.is_paused == link.is_paused
+    }
+
+    /// Takes over the partitions that this broker now leads, and drops the others.
+    pub fn follow(&mut self, image: &Image) {
+        let context = &self.context;
+        let (mut before, mut after) = (context.partitions.take(), BTreeMap::new());
+        for (topic, entry) in image.link_topics(&context.link).filter(|(_, entry)| entry.phase.is_copying()) {
+            let rules = rules(image, &context.spec, topic, entry);
+            for (name, route) in local_routes(image, topic) {
+                let Some(here) = route.filter(|route| route.leader == context.host.node()) else { continue };
+                let kept = before.extract_if(name.clone()..=name.clone(), |_, it| it.borrow().here == here).next();
+                let member =
+                    kept.map_or_else(|| Rc::new(RefCell::new(Partition::new(name.clone(), here, rules))), |it| it.1);
+                member.borrow_mut().rules = rules;
+                if let Some(reason) = image.mirror_stop(TopicPartition { topic: entry.id, partition: name.1 }) {
+                    member.borrow_mut().stage = Stage::Stopped(reason.to_string());
+                }
+                after.insert(name, member);
+            }
+        }
+        before.values().for_each(|it| it.borrow_mut().stage = Stage::Stopped(String::new()));
+        self.logged.retain(|name| after.contains_key(name));
+        context.partitions.replace(after);
+    }
+
+    /// Hands partitions to their lanes.
+    pub fn tick(&mut self) {
+        let (context, now) = (&self.context, self.context.host.now().at);
+        let (mut lag, mut troubled) = (0, Vec::new());
+        for (name, member) in context.partitions.borrow().iter() {
+            let mut partition = member.borrow_mut();
+            lag += partition.source_end.map_or(0, |end| end.minus(partition.end()).max(0));
+            match partition.state(now) {
+                PartitionState::Failing | PartitionState::Stopped if !self.logged.contains(name) => {
+                    self.logged.insert(name.clone());
+                    troubled.push(format!("{}-{}: {}", name.0, name.1, partition.problem_text().unwrap_or_default()));
+                }
+                PartitionState::Copying => drop(self.logged.remove(name)),
+                PartitionState::Waiting | PartitionState::Failing | PartitionState::Stopped => {}
+            }
+            let Some(key) = partition.assignment().map(|it| it.lane) else { continue };
+            let lane = self.lanes.entry(key).or_insert_with(|| {
+                let members = Rc::<Members>::default();
+                Running {
+                    _task: context.host.start(Lane::new(key, context, members.clone()).run()),
+                    members,
+                    used_at: now,
+                }
+            });
+            lane.used_at = now;
+            if !lane.members.borrow().contains_key(name) {
+                lane.members.borrow_mut().insert(name.clone(), member.clone());
+            }
+        }
+        self.lanes.retain(|_, lane| now.ms_since(lane.used_at) < LANE_IDLE_MS);
+        context.pace.borrow_mut().sample(now, lag);
+        if !troubled.is_empty() {
+            context.host.log(
+                true,
+                &format!("mirror link {} does not copy {}", context.link, crate::status::summary(&troubled)),
+            );
+        }
+    }
+
+    pub fn report(&self, status: &mut LinkStatus) {
+        let (now, pace, partitions) =
+            (self.context.host.now(), self.context.pace.borrow(), self.context.partitions.borrow());
+        status.partitions = partitions.values().map(|it| it.borrow().status(now)).collect();
+        (status.copied_bytes, status.bytes_per_second) = (pace.copied_bytes, pace.bytes_per_second);
+        let is_current = |it: &Partition| it.is_deleted() || it.is_current(now.wall);
+        status.remaining_ms = if partitions.values().all(|it| is_current(&it.borrow())) {
+            Some(0)
+        } else {
+            pace.remaining_ms().filter(|ms| *ms > 0)
+        };
+    }
+}
+
+fn rules(image: &Image, spec: &Spec, topic: &Text, entry: &MirroredTopic) -> Rules {
+    let setting = |name| image.overrides(&Resource::topic(topic.clone()))?.get::<str>(name);
+    let is_compacted = setting("cleanup.policy").is_some_and(|policy| policy.contains("compact"));
+    Rules {
+        source_id: entry.source_id,
+        since: entry.since,
+        delete_retention_ms: is_compacted
+            .then(|| setting("delete.retention.ms").and_then(|ms| ms.parse().ok()).unwrap_or(0)),
+        allows_gaps: spec.gaps_allowed.matches(topic),
+    }
+}

@@ -1,0 +1,187 @@
+//! Reads and writes the positions of consumer, streams and share groups.
+
+use crate::peer::{Peer, TIMEOUT_MS, group_by, name_of};
+use crate::{Error, Link, LocalBoxFuture, Name, Result, Spec, checkpoints};
+use client::Target;
+use client::admin::{
+    AdminRequest, AlterShareOffsets, CommittedOffsets, DescribeGroup, FindCoordinator, ListGroups, ListShareOffsets,
+};
+use futures_util::future::join_all;
+use std::collections::BTreeMap;
+use types::{ErrorCode, NodeId, Offset, Text};
+use wire::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
+use wire::{OffsetCommitRequest, Request, Response, link_epoch};
+
+const CONCURRENT_GROUPS: usize = 64;
+/// A commit is stored as one batch.
+const COMMIT_BYTES_MAX: usize = 256 << 10;
+const POSITION_OVERHEAD_BYTES: usize = 64;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Position {
+    pub offset: Offset,
+    /// Kafka Streams keeps its stream time here.
+    pub metadata: Text,
+}
+
+pub(crate) type Positions = BTreeMap<Name, Position>;
+
+/// A group in one cluster.
+#[derive(Clone, Debug)]
+pub(crate) struct Group {
+    pub id: Text,
+    pub is_share: bool,
+    pub coordinator: NodeId,
+    /// Empty if it is unknown. Kafka lists it since 2.6.
+    state: String,
+}
+
+/// Runs a step for each of many groups, a bounded number at a time.
+pub(crate) async fn each<'a, T>(mut steps: impl Iterator<Item = LocalBoxFuture<'a, Result<T>>>) -> Result<Vec<T>> {
+    let mut results = Vec::new();
+    loop {
+        let done = join_all(steps.by_ref().take(CONCURRENT_GROUPS)).await;
+        if done.is_empty() {
+            return Ok(results);
+        }
+        results.extend(done.into_iter().collect::<Result<Vec<T>>>()?);
+    }
+}
+
+/// Reads both forms of OffsetFetch, whose types differ.
+macro_rules! read_positions {
+    ($topics:expr, $positions:ident) => {
+        for topic in &$topics {
+            for it in &topic.partitions {
+                Error::check(it.error_code, None)?;
+                let metadata = it.metadata.as_ref().map(Text::detached).unwrap_or_default();
+                let position =
+                    (it.committed_offset >= 0).then(|| Position { offset: Offset(it.committed_offset), metadata });
+                $positions.extend(position.map(|position| (name_of(&topic.name, it.partition_index), position)));
+            }
+        }
+    };
+}
+
+impl Peer {
+    /// The groups of these coordinators that the link selects.
+    pub async fn list_groups(&self, brokers: Vec<NodeId>, spec: &Spec) -> Result<BTreeMap<Text, Group>> {
+        let listed = join_all(brokers.iter().map(|node| self.request(Target::Node(*node), ListGroups))).await;
+        let mut groups = BTreeMap::new();
+        for (coordinator, listed) in brokers.into_iter().zip(listed) {
+            for it in
+                listed.map_err(|error| error.context(format!("cannot list the groups of broker {coordinator}")))?
+            {
+                if !spec.groups.matches(&it.id) || spec.excluded_groups.matches(&it.id) || checkpoints::is_group(&it.id)
+                {
+                    continue;
+                }
+                let is_share = it.kind.eq_ignore_ascii_case("share");
+                let group = Group { id: it.id.into(), is_share, coordinator, state: it.state };
+                if let Some(twice) = groups.insert(group.id.clone(), group) {
+                    return Err(format!("the coordinator of group {:?} is changing", twice.id).into());
+                }
+            }
+        }
+        Ok(groups)
+    }
+
+    pub async fn find_group(&self, id: &Text, is_share: bool) -> Result<Group> {
+        let coordinator = self.request(Target::Any, FindCoordinator(id.clone())).await;
+        let coordinator = coordinator.map_err(|error| error.context(format!("group {id:?}")))?;
+        Ok(Group { id: id.clone(), is_share, coordinator, state: String::new() })
+    }
+
+    pub async fn has_members(&self, group: &Group) -> Result<bool> {
+        if !group.state.is_empty() {
+            return Ok(!["Empty", "Dead"].iter().any(|state| state.eq_ignore_ascii_case(&group.state)));
+        }
+        Ok(!self.request(Target::Node(group.coordinator), DescribeGroup(group.id.clone())).await?.members.is_empty())
+    }
+
+    /// With `is_stable`, it fails while a transaction is committing offsets.
+    pub async fn positions(&self, group: &Group, is_stable: bool) -> Result<Positions> {
+        match self.read_positions(group, is_stable).await {
+            Err(error) if error.code == ErrorCode::GROUP_ID_NOT_FOUND => Ok(Positions::new()),
+            read => read.map_err(|error| error.context(format!("cannot read the offsets of group {:?}", group.id))),
+        }
+    }
+
+    async fn read_positions(&self, group: &Group, is_stable: bool) -> Result<Positions> {
+        let (target, mut positions) = (Target::Node(group.coordinator), Positions::new());
+        if group.is_share {
+            for (name, state) in self.request(target, ListShareOffsets(group.id.clone())).await? {
+                positions
+                    .extend(state?.start_offset.map(|offset| (name, Position { offset, metadata: Text::default() })));
+            }
+            return Ok(positions);
+        }
+        let request = CommittedOffsets { group: group.id.clone(), is_stable, topics: BTreeMap::new() }.request();
+        let Response::OffsetFetch(response) = self.call(target, request, TIMEOUT_MS).await? else {
+            return Err(Error::unexpected());
+        };
+        Error::check(response.error_code, None)?;
+        read_positions!(response.topics, positions);
+        for group in &response.groups {
+            Error::check(group.error_code, None)?;
+            read_positions!(group.topics, positions);
+        }
+        Ok(positions)
+    }
+
+    /// The broker refuses it if the group has members, or if the link has changed.
+    pub async fn commit(&self, link: &Link, group: &Group, positions: Positions) -> Result<()> {
+        let mut bytes = 0;
+        let chunks = group_by(positions.into_iter().map(|(name, position)| {
+            bytes += POSITION_OVERHEAD_BYTES + group.id.len() + name.0.len() + position.metadata.len();
+            (bytes / COMMIT_BYTES_MAX, (name, position))
+        }));
+        for chunk in chunks.into_values() {
+            match group.is_share {
+                true => self.alter_share_offsets(link, group, chunk).await?,
+                false => self.commit_offsets(link, group, chunk).await?,
+            }
+        }
+        Ok(())
+    }
+
+    async fn commit_offsets(&self, link: &Link, group: &Group, positions: Vec<(Name, Position)>) -> Result<()> {
+        let partitions = positions.into_iter().map(|((topic, index), Position { offset, metadata })| {
+            let partition = OffsetCommitRequestPartition {
+                partition_index: index.0,
+                committed_offset: offset.0,
+                // The source's epoch may be higher than this cluster's, and a Java consumer would then wait for it.
+                committed_leader_epoch: -1,
+                committed_metadata: Some(metadata),
+                ..Default::default()
+            };
+            (topic, partition)
+        });
+        let topics = group_by(partitions).into_iter();
+        let request = OffsetCommitRequest {
+            group_id: group.id.clone(),
+            topics: topics
+                .map(|(name, partitions)| OffsetCommitRequestTopic { name, partitions, ..Default::default() })
+                .collect(),
+            unknown_tagged_fields: link_epoch::fields(link.epoch),
+            ..Default::default()
+        };
+        let Response::OffsetCommit(response) =
+            self.call(Target::Node(group.coordinator), request.into(), TIMEOUT_MS).await?
+        else {
+            return Err(Error::unexpected());
+        };
+        response.topics.iter().flat_map(|topic| &topic.partitions).try_for_each(|it| Error::check(it.error_code, None))
+    }
+
+    async fn alter_share_offsets(&self, link: &Link, group: &Group, positions: Vec<(Name, Position)>) -> Result<()> {
+        let offsets = positions.into_iter().map(|(name, position)| (name, position.offset)).collect();
+        let alter = AlterShareOffsets { group: group.id.clone(), offsets };
+        let mut request = alter.request();
+        if let Request::AlterShareGroupOffsets(request) = &mut request {
+            request.unknown_tagged_fields = link_epoch::fields(link.epoch);
+        }
+        let results = alter.read(self.call(Target::Node(group.coordinator), request, TIMEOUT_MS).await?)?;
+        Ok(results.into_iter().try_for_each(|(_, result)| result)?)
+    }
+}

@@ -1,0 +1,28 @@
+//! Mirror links: copies topics from any Kafka cluster with their offsets, and promotes them.
+//!
+//! Each broker runs a [`Worker`]. Its `copier` fetches the partitions that the broker leads. One broker also runs each link's
+//! `supervisor`, which follows the source's topics, copies group offsets at safe points and carries out promotions.
+//!
+//! The crate is deterministic: time, tasks and connections come from a [`Host`], which the binary and the simulator implement.
+
+pub mod check;
+mod checkpoints;
+mod copier;
+mod error;
+mod groups;
+mod host;
+mod peer;
+pub mod requests;
+pub mod status;
+mod supervisor;
+pub mod verify;
+mod worker;
+
+pub use error::{Error, Result};
+pub use futures_util::future::LocalBoxFuture;
+pub use host::{Endpoint, Host, SchemaSummary, Transport};
+pub use metadata::mirror::{Link, Patterns, Phase, Promotion, Source, Spec};
+pub use worker::Worker;
+
+/// A topic's name and a partition's index.
+type Name = client::TopicPartition;

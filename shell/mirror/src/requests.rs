@@ -1,0 +1,152 @@
+//! The admin requests that manage links: AlterMirror for the controller, and QueryMirror for a broker's worker.
+
+use crate::verify;
+use client::admin::{AdminRequest, Refused};
+use metadata::acl::Acl;
+use metadata::mirror::SourceTopic;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use std::marker::PhantomData;
+use types::{ErrorCode, Text};
+use wire::alter_mirror_request::{AlteredMirrorTopic, MirrorTopicConfig, MirroredAcl};
+use wire::{AlterMirrorRequest, QueryMirrorRequest, Request, Response};
+
+pub use metadata::mirror::{Action, Altered, Change};
+
+/// Any broker forwards it.
+#[derive(Clone, Debug)]
+pub struct Alter(pub Change);
+
+/// An empty list of topics means all of the link's.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Query {
+    /// A `Vec<LinkStatus>` of one link or all, gathered from all brokers.
+    Links { link: Option<String> },
+    /// As `Links`, from the receiving broker alone.
+    Local { link: Option<String> },
+    /// A `check::Report` on the link with the text of this `Spec`.
+    Check { link: String, settings: String },
+    /// A `Vec<String>` with the reasons for which a planned promotion would be refused. Skips the quiet period beyond 10 s.
+    PlanPromotion { link: String, topics: Vec<String> },
+    /// A `FailoverPlan`.
+    PlanFailover { link: String, topics: Vec<String> },
+    /// A `Vec<PromotedTopic>` of the links from this cluster.
+    Promoted { cluster_id: String },
+    /// A `verify::Report`.
+    Verify(verify::Request),
+}
+
+/// A query with the type of its result.
+#[derive(Clone, Debug)]
+pub struct Typed<T>(Query, PhantomData<fn() -> T>);
+
+impl Query {
+    #[must_use]
+    pub fn expecting<T>(self) -> Typed<T> {
+        Typed(self, PhantomData)
+    }
+
+    /// Such a query needs `Alter` on the cluster.
+    pub(crate) fn contacts_source(&self) -> bool {
+        match self {
+            Query::Check { .. } | Query::PlanPromotion { .. } | Query::Verify(_) => true,
+            Query::Links { .. } | Query::Local { .. } | Query::PlanFailover { .. } | Query::Promoted { .. } => false,
+        }
+    }
+}
+
+impl<T: DeserializeOwned> AdminRequest for Typed<T> {
+    type Answer = T;
+
+    fn request(&self) -> Request {
+        let query = serde_json::to_vec(&self.0).expect("a query has only strings and numbers").into();
+        QueryMirrorRequest { query, ..Default::default() }.into()
+    }
+
+    fn read(&self, response: Response) -> Result<T, Refused> {
+        let Response::QueryMirror(response) = response else { return Err(unexpected()) };
+        check(response.error_code, response.error_message)?;
+        serde_json::from_slice(&response.report).map_err(|_| unexpected())
+    }
+}
+
+impl AdminRequest for Alter {
+    type Answer = Altered;
+
+    fn request(&self) -> Request {
+        let Change { link, epoch, action, validate_only } = &self.0;
+        let named = |names: &[Text]| {
+            Vec::from_iter(names.iter().map(|name| AlteredMirrorTopic { name: name.clone(), ..Default::default() }))
+        };
+        let (name, argument, topics) = match action {
+            Action::Create(spec) => ("create", spec.to_string(), Vec::new()),
+            Action::Alter(spec) => ("alter", spec.to_string(), Vec::new()),
+            Action::Pause => ("pause", String::new(), Vec::new()),
+            Action::Resume => ("resume", String::new(), Vec::new()),
+            Action::Promote(topics) => ("promote", String::new(), named(topics)),
+            Action::Failover(topics) => ("failover", String::new(), named(topics)),
+            Action::Remove => ("remove", String::new(), Vec::new()),
+            Action::SyncTopics { topics, .. } => ("sync-topics", String::new(), topics.iter().map(topic).collect()),
+            Action::SyncAcls(_) => ("sync-acls", String::new(), Vec::new()),
+            Action::Advance(topics) => ("advance", String::new(), named(topics)),
+            Action::Refuse(reason) => ("refuse", reason.chars().take(2_000).collect(), Vec::new()),
+            Action::Stop { partition: it, reason } => {
+                let topic = AlteredMirrorTopic { topic_id: it.topic, partition: it.partition.0, ..Default::default() };
+                ("stop", reason.clone(), vec![topic])
+            }
+        };
+        AlterMirrorRequest {
+            link: link.clone(),
+            link_epoch: epoch.unwrap_or(-1),
+            action: Text::from_static(name),
+            argument: argument.into(),
+            validate_only: *validate_only,
+            topics,
+            acls: if let Action::SyncAcls(acls) = action { acls.iter().map(acl).collect() } else { Vec::new() },
+            ..Default::default()
+        }
+        .into()
+    }
+
+    fn read(&self, response: Response) -> Result<Altered, Refused> {
+        let Response::AlterMirror(response) = response else { return Err(unexpected()) };
+        check(response.error_code, response.error_message)?;
+        let failures = response.failures.iter().map(|it| (it.name.detached(), it.message.to_string())).collect();
+        Ok(Altered { epoch: response.link_epoch, failures })
+    }
+}
+
+fn topic(topic: &SourceTopic) -> AlteredMirrorTopic {
+    let config = |(name, value)| MirrorTopicConfig { name, value, ..Default::default() };
+    AlteredMirrorTopic {
+        name: topic.name.clone(),
+        topic_id: topic.id,
+        partition_count: topic.partitions,
+        replication_factor: topic.replication_factor,
+        adopts: topic.adopts,
+        configs: topic.configs.clone().into_iter().map(config).collect(),
+        ..Default::default()
+    }
+}
+
+fn acl(acl: &Acl) -> MirroredAcl {
+    MirroredAcl {
+        resource_type: acl.resource_type,
+        resource_name: acl.resource_name.clone(),
+        pattern_type: acl.pattern_type,
+        principal: acl.principal.clone(),
+        host: acl.host.clone(),
+        operation: acl.operation,
+        permission_type: acl.permission_type,
+        ..Default::default()
+    }
+}
+
+fn check(code: ErrorCode, message: Option<Text>) -> Result<(), Refused> {
+    if code.is_ok() { Ok(()) } else { Err(Refused { code, message: message.map(|it| it.to_string()) }) }
+}
+
+fn unexpected() -> Refused {
+    Refused { code: ErrorCode::UNKNOWN_SERVER_ERROR, message: Some(crate::Error::unexpected().message) }
+}

@@ -1,0 +1,176 @@
+//! What workers report about links. It travels as JSON, and a reader ignores the fields that it does not know.
+
+use serde::{Deserialize, Serialize};
+
+/// A link as one broker sees it or, after `merge`, as all do.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct LinkStatus {
+    pub name: String,
+    pub epoch: i64,
+    /// The lowest epoch among the brokers. A change has taken effect everywhere once this reaches it.
+    pub applied_epoch: i64,
+    /// The text of its `Spec`.
+    pub settings: String,
+    pub is_paused: bool,
+    /// Why the last planned promotion was refused.
+    pub refusal: Option<String>,
+    pub topics: Vec<TopicStatus>,
+    /// Those that are being copied, and whose leader has responded.
+    pub partitions: Vec<PartitionStatus>,
+    /// Since the brokers started.
+    pub copied_bytes: u64,
+    pub bytes_per_second: u64,
+    /// The time until the copy has caught up. `None` while the lag does not shrink.
+    pub remaining_ms: Option<u64>,
+    /// Only one broker reports it.
+    pub supervisor: Option<SupervisorStatus>,
+    /// The brokers that did not respond.
+    pub unreachable: Vec<i32>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct TopicStatus {
+    pub name: String,
+    /// The name of its `Phase`.
+    pub phase: String,
+    /// Zero if the topic was deleted here.
+    pub partitions: i32,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct PartitionStatus {
+    pub topic: String,
+    pub topic_id: String,
+    pub partition: i32,
+    pub leader: i32,
+    pub state: PartitionState,
+    pub problem: Option<String>,
+    /// `None` until the leader has described its log.
+    pub log: Option<LogOffsets>,
+    /// The source's high watermark, when it was last seen.
+    pub source_end: Option<i64>,
+    /// How old the oldest record that is not copied may be.
+    pub lag_ms: Option<u64>,
+    /// The source's leader epoch in which its log was found to continue this one.
+    pub confirmed_epoch: Option<i32>,
+    /// The offset at which this leader began the first copy.
+    pub first_offset: Option<i64>,
+    pub evidence: Evidence,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum PartitionState {
+    /// It is starting, paused, or retrying after a problem that began seconds ago.
+    #[default]
+    Waiting,
+    Copying,
+    /// Retries have failed for a while.
+    Failing,
+    /// It needs an operator.
+    Stopped,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LogOffsets {
+    pub start: i64,
+    pub stable: i64,
+    pub end: i64,
+}
+
+/// What a partition's next leader needs to know in order to continue safely.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Evidence {
+    /// The source's leader epoch of a copied batch, and the offset after that batch.
+    pub epoch_end: Option<(i32, i64)>,
+    /// All records that the source had at this time are copied.
+    pub complete_at_ms: Option<i64>,
+    /// When the first copy began.
+    pub began_at_ms: Option<i64>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct SupervisorStatus {
+    pub node: i32,
+    pub safe_point_age_ms: Option<u64>,
+    /// What the next safe point waits for.
+    pub delayed_by: Option<String>,
+    pub problems: Vec<String>,
+    /// Facts that need no action, such as a topic that the source has deleted.
+    pub notes: Vec<String>,
+}
+
+/// What a failover would do now.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct FailoverPlan {
+    pub partitions: Vec<PartitionLoss>,
+    pub warnings: Vec<String>,
+}
+
+/// From `safe_offset` to the log's end, transactions may be partial, and applications may write records again. From there to
+/// `source_end` and beyond, records are lost.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct PartitionLoss {
+    pub topic: String,
+    pub partition: i32,
+    /// `None` if no safe point has included the partition.
+    pub safe_offset: Option<i64>,
+    /// `None` if the partition is unavailable here.
+    pub log: Option<LogOffsets>,
+    pub source_end: Option<i64>,
+    /// Records that the source received after this time may be lost.
+    pub complete_at_ms: Option<i64>,
+    /// They will be aborted.
+    pub open_transactions: usize,
+}
+
+/// A topic after a planned promotion, for the check of a reversed link.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct PromotedTopic {
+    pub name: String,
+    pub source_id: String,
+    /// Where the copy of each partition ended.
+    pub ends: Vec<i64>,
+}
+
+impl PartitionStatus {
+    #[must_use]
+    pub fn lag_offsets(&self) -> Option<i64> {
+        Some((self.source_end? - self.log?.end).max(0))
+    }
+}
+
+impl LinkStatus {
+    /// The largest lag of a partition.
+    #[must_use]
+    pub fn lag_ms(&self) -> Option<u64> {
+        self.partitions.iter().filter_map(|partition| partition.lag_ms).max()
+    }
+
+    pub(crate) fn merge(&mut self, other: LinkStatus) {
+        self.applied_epoch = self.applied_epoch.min(other.applied_epoch);
+        self.partitions.extend(other.partitions);
+        self.copied_bytes += other.copied_bytes;
+        self.bytes_per_second += other.bytes_per_second;
+        self.remaining_ms = self.remaining_ms.zip(other.remaining_ms).map(|(one, other)| one.max(other));
+        self.supervisor = self.supervisor.take().or(other.supervisor);
+    }
+}
+
+/// The first few of many messages, in one line.
+#[must_use]
+pub fn summary(messages: &[String]) -> String {
+    const SHOWN: usize = 3;
+    match messages.split_at_checked(SHOWN) {
+        Some((shown, rest)) if !rest.is_empty() => format!("{}; and {} more", shown.join("; "), rest.len()),
+        Some(_) | None => messages.join("; "),
+    }
+}

@@ -1,0 +1,66 @@
+//! Copies the source's ACLs for the link's topics and groups, and removes those that the source has removed.
+
+use super::Supervisor;
+use crate::peer::Peer;
+use crate::requests::Action;
+use crate::status::summary;
+use crate::{Result, Spec};
+use client::Target;
+use client::admin::{self, AclFilter, AclOperation, AclPattern, AclResource, DescribeAcls};
+use metadata::acl::Acl;
+use std::collections::BTreeSet;
+use types::Text;
+
+impl Supervisor {
+    pub(super) async fn copy_acls(&mut self) -> Result<()> {
+        if !self.link.spec.copies_acls {
+            return Ok(());
+        }
+        let acls = read(&self.source, &self.link.spec, &self.topics(|_| true)).await?;
+        // Each request is an event in the audit log.
+        let state = (acls.clone(), self.host.image().rules().len());
+        if self.copied_acls.as_ref() == Some(&state) {
+            return Ok(());
+        }
+        let failures = self.local.alter(&self.link, Action::SyncAcls(acls)).await?.failures;
+        let failures =
+            Vec::from_iter(failures.iter().map(|(name, why)| format!("cannot copy an ACL of {name:?}: {why}")));
+        self.copied_acls = failures.is_empty().then_some(state);
+        if failures.is_empty() { Ok(()) } else { Err(summary(&failures).into()) }
+    }
+}
+
+pub(crate) async fn read(source: &Peer, spec: &Spec, topics: &BTreeSet<Text>) -> Result<Vec<Acl>> {
+    let all = source.request(Target::Any, DescribeAcls(AclFilter::default())).await;
+    let all = all.map_err(|error| error.context("cannot read the source's ACLs"))?;
+    let record = |acl: admin::Acl| Acl {
+        resource_type: acl.resource.code(),
+        resource_name: acl.name,
+        pattern_type: acl.pattern.code(),
+        principal: acl.principal,
+        host: acl.host,
+        operation: acl.operation.code(),
+        permission_type: acl.permission.code(),
+        ..Acl::default()
+    };
+    Ok(all.into_iter().filter(|acl| applies(acl, spec, topics)).map(record).collect())
+}
+
+/// The administrators of the source do not become administrators here.
+fn applies(acl: &admin::Acl, spec: &Spec, topics: &BTreeSet<Text>) -> bool {
+    let is_prefix = acl.pattern == AclPattern::Prefixed;
+    // A denial may narrow a copied wildcard.
+    let is_general = acl.name == "*" || acl.permission == admin::AclPermission::Deny;
+    match acl.resource {
+        AclResource::Topic if is_general => true,
+        AclResource::Topic if is_prefix => {
+            spec.selects_topic(&acl.name)
+                || topics.range(acl.name.clone()..).next().is_some_and(|it| it.starts_with(&*acl.name))
+        }
+        AclResource::Topic => spec.selects_topic(&acl.name),
+        AclResource::Group => is_general || is_prefix || spec.groups.matches(&acl.name),
+        AclResource::TransactionalId => true,
+        AclResource::Cluster => acl.operation == AclOperation::IdempotentWrite,
+        AclResource::DelegationToken | AclResource::User => false,
+    }
+}

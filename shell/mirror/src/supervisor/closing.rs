@@ -1,0 +1,157 @@
+//! Ends the copy of promoted topics, which needs no source: aborts their open transactions and opens them for writes.
+
+use super::{Subject, Supervisor, title};
+use crate::copier::batches::Continuation;
+use crate::peer::{Append, LATEST, LocalLog, Route};
+use crate::requests::{Action, Query};
+use crate::status::{FailoverPlan, LinkStatus, PartitionLoss, summary};
+use crate::{Name, Phase, Promotion, Result, worker};
+use client::Target;
+use std::collections::{BTreeMap, BTreeSet};
+use types::{Offset, Text};
+
+/// The other brokers may apply the new phase a little later.
+const ATTEMPT_PAUSES_MS: [u64; 3] = [50, 100, 200];
+
+type Logs = BTreeMap<Name, (Route, LocalLog)>;
+
+impl Supervisor {
+    /// Promotes each topic in `Phase::Stopping` whose partitions are all available.
+    pub(super) async fn close(&mut self) -> Result<()> {
+        let mut topics = self.topics(|phase| matches!(phase, Phase::Stopping(_)));
+        if topics.is_empty() {
+            return Ok(());
+        }
+        let (mut logs, mut failures) = self.describe(&topics, true).await;
+        for pause_ms in ATTEMPT_PAUSES_MS {
+            if !failures.is_empty() {
+                self.host.sleep(pause_ms).await;
+                (logs, failures) = self.describe(&topics, true).await;
+            }
+        }
+        let ids = logs.iter().map(|(name, (route, _))| (name.clone(), route.topic_id.to_string())).collect();
+        self.update_checkpoints(ids, &|name, it| it.final_end = it.final_end.or(Some(logs[name].1.offsets.end)))
+            .await?;
+        failures.extend(self.abort_transactions(&logs).await);
+        failures.keys().for_each(|(topic, _)| drop(topics.take(topic)));
+        let failing_over = self.topics(|phase| phase == Phase::Stopping(Promotion::Failover));
+        logs.retain(|(topic, _), _| topics.contains(topic) && failing_over.contains(topic));
+        if !logs.is_empty() {
+            let offsets =
+                logs.into_iter().map(|(name, (_, log))| (name, Offset(log.offsets.start)..Offset(log.offsets.end)));
+            self.settle_groups(&offsets.collect()).await?;
+        }
+        if !topics.is_empty() {
+            let names = Vec::from_iter(topics.iter().map(Text::to_string));
+            // Before the change, which ends this supervisor.
+            self.host.log(false, &format!("mirror link {}: promoting {}", self.link.name, summary(&names)));
+            self.local.alter(&self.link, Action::Advance(topics.into_iter().collect())).await?;
+        }
+        let failures =
+            Vec::from_iter(failures.iter().map(|(name, why)| format!("cannot promote {}: {why}", title(name))));
+        if failures.is_empty() { Ok(()) } else { Err(summary(&failures).into()) }
+    }
+
+    /// Returns the logs that are available, and why the others are not.
+    async fn describe(&self, topics: &BTreeSet<Text>, is_closing: bool) -> (Logs, BTreeMap<Name, String>) {
+        let ((led, leaderless), mut logs) = (self.partitions(topics), Logs::new());
+        let mut failures =
+            BTreeMap::from_iter(leaderless.into_iter().map(|name| (name, "it has no leader".to_owned())));
+        for (log, (name, route)) in self.local.describe_logs(&led, is_closing).await.into_iter().zip(led) {
+            match log {
+                Ok(log) => drop(logs.insert(name, (route, log))),
+                Err(error) => drop(failures.insert(name, error.message)),
+            }
+        }
+        (logs, failures)
+    }
+
+    /// No coordinator here knows these transactions, so they would block `read_committed` consumers for ever.
+    async fn abort_transactions(&self, logs: &Logs) -> Vec<(Name, String)> {
+        let open = logs.iter().filter(|(_, (_, log))| !log.open_transactions.is_empty());
+        let appends = Vec::from_iter(open.map(|(name, (route, log))| {
+            let mut markers = Continuation::new(Offset(log.offsets.end), route.leader_epoch);
+            markers.abort(&log.open_transactions, self.host.now().wall);
+            Append { name: name.clone(), route: *route, records: markers.bytes.into() }
+        }));
+        let results = self.local.append(&appends, true).await.into_iter().zip(appends);
+        let failure = |(result, append): (Result<LocalLog>, Append)| match result {
+            Ok(log) => {
+                (!log.open_transactions.is_empty()).then(|| (append.name, "it has more open transactions".to_owned()))
+            }
+            Err(error) => Some((append.name, error.message)),
+        };
+        results.filter_map(failure).collect()
+    }
+
+    /// Nothing fences the source, so its later records are reported until the link is paused or removed.
+    pub(super) async fn watch_promoted(&mut self) {
+        let topics = self.topics(|phase| !phase.is_read_only());
+        // A replica with an uncommitted tail of the copy may be elected right after a failover. The next round retries a failure.
+        let failed_over = self.topics(|phase| phase == Phase::Promoted(Promotion::Failover));
+        self.abort_transactions(&self.describe(&failed_over, true).await.0).await;
+        if topics.is_empty() || self.link.is_paused {
+            return self.report(Subject::LateWrites, Vec::new());
+        }
+        // The source may be gone for good.
+        if let Ok(late) = self.late_writes(&topics).await {
+            self.report(Subject::LateWrites, late);
+        }
+    }
+
+    async fn late_writes(&mut self, topics: &BTreeSet<Text>) -> Result<Vec<String>> {
+        let topology = self.source.topology(Some(topics.iter().cloned().collect()), false).await?;
+        let promoted = self
+            .checkpoints()
+            .await?
+            .iter()
+            .filter_map(|(name, it)| Some(((name.clone(), topology.route(name).ok()?), it.final_end?)));
+        let (all, copied): (Vec<_>, Vec<_>) = promoted.unzip();
+        let ends = self.source_offsets(&all, LATEST, false).await?;
+        let mut late =
+            Vec::from_iter(all.iter().zip(copied.into_iter().zip(ends)).filter(|(_, (copied, end))| end.0 > *copied));
+        if !late.is_empty() {
+            // After a reversal, the source's new records come from this cluster. Only Vltava responds.
+            let links =
+                self.source.request(Target::Any, Query::Local { link: None }.expecting::<Vec<LinkStatus>>()).await;
+            let is_reverse = |link: &&LinkStatus| {
+                crate::Spec::parse(&link.settings).is_ok_and(|it| self.host.image().cluster_id == *it.cluster_id)
+            };
+            let reversed = BTreeSet::from_iter(
+                links.iter().flatten().filter(is_reverse).flat_map(|it| &it.topics).map(|it| it.name.as_str()),
+            );
+            late.retain(|(((topic, _), _), _)| !reversed.contains(topic.as_str()));
+        }
+        let message = |((name, _), (copied, end)): (&(Name, Route), (i64, Offset))| {
+            format!(
+                "{} is promoted, but its offsets {copied} to {} exist only in the source",
+                title(name),
+                end.plus(-1)
+            )
+        };
+        Ok(late.into_iter().map(message).collect())
+    }
+
+    pub(crate) async fn plan_failover(&mut self, named: &[String]) -> Result<FailoverPlan> {
+        let topics = self.selection(named)?;
+        let (logs, failures) = self.describe(&topics, false).await;
+        let link = worker::gather(&self.local, Some(&self.link.name)).await.pop().unwrap_or_default();
+        let statuses = BTreeMap::from_iter(link.partitions.iter().map(|it| ((it.topic.as_str(), it.partition), it)));
+        let checkpoints = self.checkpoints().await?;
+        let loss = |name: &Name| {
+            let (status, checkpoint) = (statuses.get(&(name.0.as_str(), name.1.0)), checkpoints.get(name));
+            let log = logs.get(name).map(|(_, log)| log);
+            PartitionLoss {
+                topic: name.0.to_string(),
+                partition: name.1.0,
+                safe_offset: checkpoint.and_then(|it| it.safe).map(|(offset, _)| offset),
+                log: log.map(|log| log.offsets).or(status.and_then(|it| it.log)),
+                source_end: status.and_then(|it| it.source_end).max(checkpoint.and_then(|it| it.source_end)),
+                complete_at_ms: status.and_then(|it| it.evidence.complete_at_ms),
+                open_transactions: log.map_or(0, |log| log.open_transactions.len()),
+            }
+        };
+        let partitions = BTreeSet::from_iter(logs.keys().chain(failures.keys())).into_iter().map(loss).collect();
+        Ok(FailoverPlan { partitions, warnings: link.supervisor.map(|it| it.problems).unwrap_or_default() })
+    }
+}

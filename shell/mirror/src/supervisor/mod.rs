@@ -1,0 +1,247 @@
+//! The part of a link that runs on one broker: it follows the source's topics and ACLs, makes safe points, and promotes.
+//!
+//! A supervisor acts for one epoch of its link, and the cluster refuses its changes afterwards. The metadata has each topic's
+//! phase and every step can be repeated, so any broker can take over at any time.
+
+pub(crate) mod acls;
+mod closing;
+mod group_copy;
+mod promotion;
+pub(crate) mod reversal;
+mod safe_point;
+mod snapshot;
+pub(crate) mod topics;
+
+use crate::checkpoints::{self, Checkpoint, Checkpoints};
+use crate::peer::{Peer, Route, local_routes};
+use crate::status::{PartitionStatus, SupervisorStatus, summary};
+use crate::{Host, Link, Name, Phase, Result, worker};
+use safe_point::Candidate;
+use snapshot::Groups;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::sync::Arc;
+use types::{Instant, Offset, PartitionIndex, Text};
+
+const ROUND_MS: u64 = 5_000;
+const RETRY_MS: u64 = 500;
+/// A step that fails for a shorter time, as during an election, is not reported.
+const REPORT_AFTER_MS: u64 = 10_000;
+/// A checkpoint whose offsets have not changed is stored again after this long.
+const CHECKPOINT_AGE_MS_MAX: i64 = 60_000;
+const MESSAGES_MAX: usize = 100;
+
+type Statuses = BTreeMap<Name, PartitionStatus>;
+
+pub(crate) struct Supervisor {
+    host: Rc<dyn Host>,
+    link: Arc<Link>,
+    source: Peer,
+    local: Peer,
+    findings: Rc<RefCell<Findings>>,
+    /// As they are stored. `None` until they are loaded.
+    checkpoints: Option<Checkpoints>,
+    /// The oldest snapshot that the copy has not reached.
+    candidate: Option<Candidate>,
+    /// The source's log start offsets in the last snapshot.
+    starts: BTreeMap<Name, Offset>,
+    /// The log start offsets that were set here. An idle partition's status does not show them.
+    raised: BTreeMap<(String, PartitionIndex), Offset>,
+    /// When the settings of all topics were last compared.
+    configs_read_at: Option<Instant>,
+    /// The ACLs that were last copied, and the number of ACLs here at that time.
+    copied_acls: Option<(Vec<metadata::acl::Acl>, usize)>,
+    /// When all group offsets were last committed, which keeps them from expiring.
+    renewed_at: Option<Instant>,
+}
+
+/// What a broker's supervisors of a link have found.
+#[derive(Default)]
+pub(crate) struct Findings {
+    safe_at_ms: Option<i64>,
+    delayed_by: Option<String>,
+    /// With the time since which the subject has had any.
+    problems: BTreeMap<Subject, (Instant, Vec<String>)>,
+    logged: BTreeSet<Subject>,
+    notes: Vec<String>,
+    /// The source's groups at the last safe point.
+    groups: Rc<Groups>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Subject {
+    SafePoint,
+    Groups,
+    Renewal,
+    Acls,
+    Closing,
+    LateWrites,
+}
+
+impl Findings {
+    pub fn status(&self, host: &dyn Host) -> SupervisorStatus {
+        let now = host.now();
+        let lasting = self.problems.values().filter(|(since, _)| now.at.ms_since(*since) >= REPORT_AFTER_MS);
+        SupervisorStatus {
+            node: host.node().0,
+            safe_point_age_ms: self.safe_at_ms.map(|at| u64::try_from(now.wall.0 - at).unwrap_or(0)),
+            delayed_by: self.delayed_by.clone(),
+            problems: lasting.flat_map(|(_, messages)| messages.iter().take(MESSAGES_MAX).cloned()).collect(),
+            notes: self.notes.iter().take(MESSAGES_MAX).cloned().collect(),
+        }
+    }
+}
+
+impl Supervisor {
+    pub fn new(host: &Rc<dyn Host>, link: Arc<Link>, findings: Rc<RefCell<Findings>>) -> Supervisor {
+        let (checkpoints, candidate, starts, raised, configs_read_at, copied_acls, renewed_at) = Default::default();
+        let (source, local, host) = (Peer::source(host, &link.spec), Peer::local(host), host.clone());
+        Supervisor {
+            host,
+            link,
+            source,
+            local,
+            findings,
+            checkpoints,
+            candidate,
+            starts,
+            raised,
+            configs_read_at,
+            copied_acls,
+            renewed_at,
+        }
+    }
+
+    pub async fn run(mut self) {
+        let mut failures = 0;
+        loop {
+            let started = self.host.now().at;
+            failures = if self.round().await { 0 } else { failures + 1 };
+            let pause_ms = if failures == 0 { ROUND_MS } else { (RETRY_MS * failures).min(ROUND_MS) };
+            self.host.sleep_until(started.plus_ms(pause_ms).max(self.host.now().at.plus_ms(RETRY_MS))).await;
+        }
+    }
+
+    /// Returns whether it has succeeded.
+    async fn round(&mut self) -> bool {
+        let closed = self.close().await;
+        let mut is_ok = self.report_result(Subject::Closing, closed);
+        if !self.topics(|phase| phase == Phase::Finishing).is_empty() {
+            let finished = self.finish().await;
+            return self.report_result(Subject::SafePoint, finished);
+        }
+        let renewed = self.renew_offsets().await;
+        self.report_result(Subject::Renewal, renewed);
+        let is_open = self.host.image().is_link_open(&self.link.name);
+        if is_open && !self.link.is_paused {
+            let made = self.make_safe_point().await;
+            is_ok &= self.report_result(Subject::SafePoint, made);
+            let copied = self.copy_acls().await;
+            self.report_result(Subject::Acls, copied);
+        } else {
+            is_ok &= self.checkpoints().await.is_ok();
+            [Subject::SafePoint, Subject::Groups, Subject::Acls].into_iter().for_each(|it| self.report(it, Vec::new()));
+            let mut findings = self.findings.borrow_mut();
+            findings.delayed_by = is_open.then(|| "the link is paused".to_owned());
+            findings.safe_at_ms = findings.safe_at_ms.filter(|_| is_open);
+        }
+        // An unreachable source must not delay the next attempt at a failover.
+        if is_ok {
+            self.watch_promoted().await;
+        }
+        is_ok
+    }
+
+    fn report_result(&self, subject: Subject, result: Result<()>) -> bool {
+        self.report(subject, Vec::from_iter(result.as_ref().err().map(ToString::to_string)));
+        result.is_ok()
+    }
+
+    fn report(&self, subject: Subject, messages: Vec<String>) {
+        let (mut findings, now) = (self.findings.borrow_mut(), self.host.now().at);
+        let since = findings.problems.remove(&subject).map_or(now, |(since, _)| since);
+        if messages.is_empty() {
+            findings.logged.remove(&subject);
+            return;
+        }
+        if now.ms_since(since) >= REPORT_AFTER_MS && findings.logged.insert(subject) {
+            self.host.log(true, &format!("mirror link {}: {}", self.link.name, summary(&messages)));
+        }
+        findings.problems.insert(subject, (since, messages));
+    }
+
+    fn topics(&self, is_wanted: impl Fn(Phase) -> bool) -> BTreeSet<Text> {
+        let image = self.host.image();
+        image.link_topics(&self.link.name).filter(|(_, it)| is_wanted(it.phase)).map(|(name, _)| name.clone()).collect()
+    }
+
+    /// The named topics that are being copied, or all.
+    fn selection(&self, named: &[String]) -> Result<BTreeSet<Text>> {
+        let (all, mut copying) = (self.topics(|_| true), self.topics(Phase::is_copying));
+        if let Some(name) = named.iter().find(|name| !all.contains(name.as_str())) {
+            return Err(format!("link {} has no topic {name}", self.link.name).into());
+        }
+        copying.retain(|topic| named.is_empty() || named.iter().any(|name| topic == name.as_str()));
+        Ok(copying)
+    }
+
+    /// The partitions of these topics here: those with a leader, and the others.
+    fn partitions(&self, topics: &BTreeSet<Text>) -> (Vec<(Name, Route)>, Vec<Name>) {
+        let (image, mut led, mut leaderless) = (self.host.image(), Vec::new(), Vec::new());
+        for (name, route) in topics.iter().flat_map(|topic| local_routes(&image, topic)) {
+            match route {
+                Some(route) => led.push((name, route)),
+                None => leaderless.push(name),
+            }
+        }
+        (led, leaderless)
+    }
+
+    async fn statuses(&self) -> Statuses {
+        let partitions =
+            worker::gather(&self.local, Some(&self.link.name)).await.into_iter().flat_map(|it| it.partitions);
+        partitions.map(|it| ((it.topic.as_str().into(), PartitionIndex(it.partition)), it)).collect()
+    }
+
+    async fn checkpoints(&mut self) -> Result<&Checkpoints> {
+        if self.checkpoints.is_none() {
+            let loaded = checkpoints::load(&self.local, &self.link.name).await?;
+            let mut findings = self.findings.borrow_mut();
+            findings.safe_at_ms =
+                loaded.values().map(|it| it.safe.map(|(_, at)| at)).fold(findings.safe_at_ms, Option::max);
+            self.checkpoints = Some(loaded);
+        }
+        Ok(self.checkpoints.get_or_insert_default())
+    }
+
+    /// Changes the checkpoints of these partitions, each with its topic's id, and stores those that are due.
+    async fn update_checkpoints(
+        &mut self,
+        partitions: Vec<(Name, String)>,
+        change: &dyn Fn(&Name, &mut Checkpoint),
+    ) -> Result<()> {
+        let (stored_at_ms, mut due) = (self.host.now().wall.0, Checkpoints::new());
+        let stored = self.checkpoints().await?;
+        let offsets = |it: &Checkpoint| {
+            (it.end, it.source_end, it.safe.map(|(offset, _)| offset), it.final_end, it.evidence.epoch_end)
+        };
+        for (name, topic_id) in partitions {
+            let before = stored.get(&name).filter(|it| it.topic_id == topic_id);
+            let mut after = Checkpoint { topic_id, stored_at_ms, ..before.cloned().unwrap_or_default() };
+            change(&name, &mut after);
+            if before.is_none_or(|it| {
+                offsets(it) != offsets(&after) || stored_at_ms - it.stored_at_ms >= CHECKPOINT_AGE_MS_MAX
+            }) {
+                due.insert(name, after);
+            }
+        }
+        checkpoints::store(&self.local, &self.link, &due).await?;
+        self.checkpoints.get_or_insert_default().extend(due);
+        Ok(())
+    }
+}
+
+fn title((topic, index): &Name) -> String {
+    format!("{topic}-{index}")
+}
