@@ -378,7 +378,10 @@ impl Connection {
             let error = error.unwrap_or("no reason given");
             let reason = exchange.reason().map_or(String::new(), |reason| format!(" ({reason})"));
             let name = self.sasl.map_or("SASL", SaslMechanism::name);
-            return Err(denied(format!("the broker rejected this client's {name} credentials: {error}{reason}")));
+            let why = format!("the broker rejected this client's {name} credentials: {error}{reason}");
+            // Amazon MSK rejects a reauthentication under another session name, but accepts a new connection.
+            let may_reconnect = self.has_been_ready && self.sasl == Some(SaslMechanism::OAuthBearer);
+            return Err(if may_reconnect { Broken { why, failure: Failure::Disconnected } } else { denied(why) });
         }
         if let Some(message) = exchange.next(&response.auth_bytes).map_err(denied)? {
             self.send_sasl_message(message);

@@ -40,7 +40,7 @@ fn group_id(link: &str) -> Text {
 }
 
 pub(crate) async fn load(local: &Peer, link: &str) -> Result<Checkpoints> {
-    let positions = local.positions(&local.find_group(&group_id(link), false).await?, false).await?;
+    let positions = local.positions(&local.find_group(&group_id(link), false).await?, None).await?;
     let image = local.host.image();
     let current = |(name, position): (Name, Position)| {
         let checkpoint: Checkpoint = serde_json::from_str(&position.metadata).ok()?;

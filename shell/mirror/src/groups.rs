@@ -7,7 +7,7 @@ use client::admin::{
     AdminRequest, AlterShareOffsets, CommittedOffsets, DescribeGroup, FindCoordinator, ListGroups, ListShareOffsets,
 };
 use futures_util::future::join_all;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use types::{ErrorCode, NodeId, Offset, Text};
 use wire::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use wire::{OffsetCommitRequest, Request, Response, link_epoch};
@@ -32,8 +32,14 @@ pub(crate) struct Group {
     pub id: Text,
     pub is_share: bool,
     pub coordinator: NodeId,
+    /// It has never had members, like a group that only a link has committed to.
+    pub is_simple: bool,
     /// Empty if it is unknown. Kafka lists it since 2.6.
     state: String,
+}
+
+pub(crate) fn is_selected(spec: &Spec, id: &str) -> bool {
+    spec.groups.matches(id) && !spec.excluded_groups.matches(id) && !checkpoints::is_group(id)
 }
 
 /// Runs a step for each of many groups, a bounded number at a time.
@@ -50,9 +56,12 @@ pub(crate) async fn each<'a, T>(mut steps: impl Iterator<Item = LocalBoxFuture<'
 
 /// Reads both forms of OffsetFetch, whose types differ.
 macro_rules! read_positions {
-    ($topics:expr, $positions:ident) => {
+    ($topics:expr, $stable:ident, $positions:ident) => {
         for topic in &$topics {
-            for it in &topic.partitions {
+            let is_needed = $stable.is_none_or(|topics| topics.contains(&topic.name));
+            for it in
+                topic.partitions.iter().filter(|it| is_needed || it.error_code != ErrorCode::UNSTABLE_OFFSET_COMMIT)
+            {
                 Error::check(it.error_code, None)?;
                 let metadata = it.metadata.as_ref().map(Text::detached).unwrap_or_default();
                 let position =
@@ -72,12 +81,17 @@ impl Peer {
             for it in
                 listed.map_err(|error| error.context(format!("cannot list the groups of broker {coordinator}")))?
             {
-                if !spec.groups.matches(&it.id) || spec.excluded_groups.matches(&it.id) || checkpoints::is_group(&it.id)
-                {
+                if !is_selected(spec, &it.id) {
                     continue;
                 }
                 let is_share = it.kind.eq_ignore_ascii_case("share");
-                let group = Group { id: it.id.into(), is_share, coordinator, state: it.state };
+                let group = Group {
+                    id: it.id.into(),
+                    is_share,
+                    coordinator,
+                    is_simple: it.protocol_type.is_empty(),
+                    state: it.state,
+                };
                 if let Some(twice) = groups.insert(group.id.clone(), group) {
                     return Err(format!("the coordinator of group {:?} is changing", twice.id).into());
                 }
@@ -89,7 +103,7 @@ impl Peer {
     pub async fn find_group(&self, id: &Text, is_share: bool) -> Result<Group> {
         let coordinator = self.request(Target::Any, FindCoordinator(id.clone())).await;
         let coordinator = coordinator.map_err(|error| error.context(format!("group {id:?}")))?;
-        Ok(Group { id: id.clone(), is_share, coordinator, state: String::new() })
+        Ok(Group { id: id.clone(), is_share, coordinator, is_simple: false, state: String::new() })
     }
 
     pub async fn has_members(&self, group: &Group) -> Result<bool> {
@@ -99,15 +113,15 @@ impl Peer {
         Ok(!self.request(Target::Node(group.coordinator), DescribeGroup(group.id.clone())).await?.members.is_empty())
     }
 
-    /// With `is_stable`, it fails while a transaction is committing offsets.
-    pub async fn positions(&self, group: &Group, is_stable: bool) -> Result<Positions> {
-        match self.read_positions(group, is_stable).await {
+    /// With `stable`, it fails while a transaction commits offsets in those topics, and omits such offsets in others.
+    pub async fn positions(&self, group: &Group, stable: Option<&BTreeSet<Text>>) -> Result<Positions> {
+        match self.read_positions(group, stable).await {
             Err(error) if error.code == ErrorCode::GROUP_ID_NOT_FOUND => Ok(Positions::new()),
             read => read.map_err(|error| error.context(format!("cannot read the offsets of group {:?}", group.id))),
         }
     }
 
-    async fn read_positions(&self, group: &Group, is_stable: bool) -> Result<Positions> {
+    async fn read_positions(&self, group: &Group, stable: Option<&BTreeSet<Text>>) -> Result<Positions> {
         let (target, mut positions) = (Target::Node(group.coordinator), Positions::new());
         if group.is_share {
             for (name, state) in self.request(target, ListShareOffsets(group.id.clone())).await? {
@@ -116,15 +130,17 @@ impl Peer {
             }
             return Ok(positions);
         }
-        let request = CommittedOffsets { group: group.id.clone(), is_stable, topics: BTreeMap::new() }.request();
+        let request =
+            CommittedOffsets { group: group.id.clone(), is_stable: stable.is_some(), topics: BTreeMap::new() }
+                .request();
         let Response::OffsetFetch(response) = self.call(target, request, TIMEOUT_MS).await? else {
             return Err(Error::unexpected());
         };
         Error::check(response.error_code, None)?;
-        read_positions!(response.topics, positions);
+        read_positions!(response.topics, stable, positions);
         for group in &response.groups {
             Error::check(group.error_code, None)?;
-            read_positions!(group.topics, positions);
+            read_positions!(group.topics, stable, positions);
         }
         Ok(positions)
     }

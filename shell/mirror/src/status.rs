@@ -91,6 +91,8 @@ pub struct Evidence {
     pub complete_at_ms: Option<i64>,
     /// When the first copy began.
     pub began_at_ms: Option<i64>,
+    /// The source's log start offset when it was last found beyond the copy's end.
+    pub skipped_to: Option<i64>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

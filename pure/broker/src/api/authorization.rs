@@ -388,6 +388,7 @@ pub(super) fn refuse(shard: &mut Shard, request: &Request) -> Option<Step> {
         DescribeQuorum => DescribeQuorumResponse,
         AddRaftVoter => AddRaftVoterResponse,
         RemoveRaftVoter => RemoveRaftVoterResponse,
+        AppendMirrored => AppendMirroredResponse,
         Vote => VoteResponse,
         BeginQuorumEpoch => BeginQuorumEpochResponse,
         EndQuorumEpoch => EndQuorumEpochResponse,

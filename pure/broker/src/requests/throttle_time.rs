@@ -115,6 +115,12 @@ mod tests {
     }
 
     #[test]
+    fn the_responses_of_private_apis_stay_unchanged() {
+        check(&wire::DescribeHealthResponse::default(), 0);
+        check(&wire::AlterMaintenanceResponse::default(), 0);
+    }
+
+    #[test]
     fn the_throttle_time_is_found_inside_an_envelope() {
         let inner = wire::CreateTopicsResponse { throttle_time_ms: 77, ..Default::default() };
         let inner = wire::encode_response(7, 7, &inner).buffer.freeze().slice(LENGTH_BYTES..);

@@ -46,6 +46,11 @@ pub(super) fn records(
     records.extend(restore.pauses_retention.then(pause));
     // The original cluster may have promoted them since, or may still be reading their sources.
     records.extend(restore.image.links().flat_map(|link| metadata::mirror::pause_records(&restore.image, link)));
+    let changed = reports.iter().filter(|it| it.rolled_back().is_some() || !it.damage.is_empty());
+    let reason = "a restore has aborted transactions or left out damaged records here. Delete the topic here to copy it again, \
+                  or keep this copy with `vltava mirror failover`";
+    let mirrors = changed.filter(|it| restore.image.read_only_mirror(it.partition.topic).is_some());
+    records.extend(mirrors.map(|it| metadata::mirror::stop_record(it.partition, Some(reason))));
     skip_ahead(restore.successors.next_producer_id(restore.newest_offset), &mut records);
     records.extend(backup_history::fork_records(&restore.image, restore.newest_offset));
     match backup {

@@ -28,6 +28,11 @@ pub trait Cluster: Send + Sync {
     /// The racks of the partition's replicas, one for each replica that has a rack.
     fn racks(&self, topic: Uuid, partition: PartitionIndex) -> Vec<Text>;
 
+    /// Whether committed offsets in this topic never expire.
+    fn retains_offsets(&self, _topic: &str) -> bool {
+        false
+    }
+
     /// The broker's settings with the group's overrides applied.
     fn consumer_config(&self, group: &str) -> consumer::Config;
 

@@ -1,7 +1,7 @@
 //! Expires offsets after their retention time (KIP-211), and deletes groups without offsets or members.
 
 use super::state::{Group, State};
-use super::{Config, GroupType, Groups, Record, Step, Timer};
+use super::{GroupType, Groups, Step, Timer};
 use crate::machine::Note;
 use std::collections::VecDeque;
 use std::ops::Bound;
@@ -38,7 +38,7 @@ pub(super) fn expire(groups: &Groups, step: &mut Step, expiry: &mut Expiry) {
             return step.timers.set(Timer::Retention, step.now.at);
         }
         let before = step.out.records.len();
-        let has_none_left = group.expire_offsets(step.config, step.now.wall, &mut step.out.records);
+        let has_none_left = group.expire_offsets(step);
         let offsets = step.out.records.len() - before;
         if offsets > 0 {
             let what = format!("deleted the expired offsets of {offsets} partition(s) (offsets.retention.minutes)");
@@ -60,7 +60,8 @@ pub(super) fn expire(groups: &Groups, step: &mut Step, expiry: &mut Expiry) {
 
 impl Group {
     /// Writes tombstones for the expired offsets. Returns whether no offsets remain.
-    pub fn expire_offsets(&self, config: &Config, now: Timestamp, into: &mut Vec<Record>) -> bool {
+    pub fn expire_offsets(&self, step: &mut Step) -> bool {
+        let (config, now, cluster) = (step.config, step.now.wall, &step.metadata.cluster);
         if self.group_type() == GroupType::Share {
             return false;
         }
@@ -74,10 +75,13 @@ impl Group {
         }
         // For a group that had members, retention counts from when it became empty.
         let emptied_at = self.since.filter(|_| !is_simple && is_empty);
-        let has_none_left = self.delete_offsets_where(into, |topic, partition, committed| {
+        let has_none_left = self.delete_offsets_where(&mut step.out.records, |topic, partition, committed| {
             let from = emptied_at.unwrap_or(committed.committed_at);
             let until = committed.expires_at.unwrap_or(Timestamp(from.0.saturating_add(config.offsets_retention_ms)));
-            now >= until && !self.is_subscribed(topic) && !self.pending_offsets.has(topic, partition)
+            now >= until
+                && !self.is_subscribed(topic)
+                && !self.pending_offsets.has(topic, partition)
+                && !cluster.retains_offsets(topic)
         });
         has_none_left && self.pending_offsets.is_empty()
     }

@@ -194,6 +194,12 @@ impl<D: Disk> Log<D> {
             && self.past_local_retention(now) > 0
     }
 
+    /// Where the first local segment ends.
+    #[must_use]
+    pub fn first_segment_end(&self) -> Offset {
+        self.segment_end(0)
+    }
+
     /// How many segments from the first one are to be deleted.
     fn deletable(&self, now: Now) -> usize {
         if now.at < self.retention_paused_until() {

@@ -1,7 +1,7 @@
 //! AlterMirror: the life of a link, and the phases of its topics.
 
 use super::{acls, mirror_topics};
-use crate::acl::Acl;
+use crate::acl::{Acl, Permission};
 use crate::api_error::refuse;
 use crate::config::Settings;
 use crate::generated::{Record, RemoveAccessControlEntryRecord};
@@ -105,6 +105,15 @@ fn reconfigure(image: &Image, link: &Link, spec: &Spec) -> Result<Vec<Record>, R
     if spec.cluster_id != link.spec.cluster_id {
         return refuse!(INVALID_REQUEST, "Link {} copies from cluster {}.", link.name, link.spec.cluster_id);
     }
+    if !image.is_link_open(&link.name)
+        && (&spec.topics, &spec.excluded_topics) != (&link.spec.topics, &link.spec.excluded_topics)
+    {
+        return refuse!(
+            INVALID_REQUEST,
+            "All topics of link {} are promoted: create another link for further ones.",
+            link.name
+        );
+    }
     let mut records = vec![changed(Link { spec: spec.clone(), ..link.clone() })];
     let dropped = image.link_topics(&link.name).filter(|(name, it)| it.phase.is_copying() && !spec.selects_topic(name));
     for (name, topic) in dropped {
@@ -152,7 +161,7 @@ fn remove(image: &Image, Link { name: link, .. }: &Link) -> Result<Vec<Record>, 
     Ok(topics.chain(acls).chain([link_record(link, None)]).collect())
 }
 
-/// Deletes only ACLs that this link has created.
+/// Deletes only ACLs that the source has had. A denial that existed here before stays, unless the link is reversed.
 fn sync_acls(
     image: &Image,
     link: &Link,
@@ -164,7 +173,7 @@ fn sync_acls(
     wanted.sort_by_key(|acl| acl.permission_type);
     let (mut records, results) = acls::create(image, &wanted, rng);
     for (acl, refused) in wanted.iter().zip(results).filter_map(|(acl, result)| Some((acl, result.err()?))) {
-        if acl.permission_type == crate::acl::Permission::Deny.code() {
+        if acl.permission_type == Permission::Deny.code() {
             // Without this denial, the others would allow more than the source does.
             records
                 .retain(|it| matches!(it, Record::AccessControlEntry(it) if it.permission_type == acl.permission_type));
@@ -175,6 +184,11 @@ fn sync_acls(
         records.iter().filter_map(|it| if let Record::AccessControlEntry(acl) = it { Some(acl.id) } else { None });
     records.extend(Vec::from_iter(created.map(|id| acl_record(id, Some(&link.name)))));
     let wanted = BTreeSet::from_iter(wanted.iter().map(acls::content));
+    let is_adopted = |acl: &&Acl| {
+        let may_be_revoked = link.spec.is_reverse || acl.permission_type == Permission::Allow.code();
+        may_be_revoked && !image.mirrors().acls.contains_key(&acl.id) && wanted.contains(&acls::content(acl))
+    };
+    records.extend(image.rules().iter().filter(is_adopted).map(|acl| acl_record(acl.id, Some(&link.name))));
     for (id, _) in image.mirrors().acls.iter().filter(|(_, owner)| **owner == link.name) {
         let acl = image.rules().get(*id);
         if acl.is_none_or(|acl| !wanted.contains(&acls::content(acl))) {

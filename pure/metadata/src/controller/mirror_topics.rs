@@ -1,5 +1,6 @@
 //! Creates a link's topics, follows their partitions and settings, and keeps everyone else from changing those.
 
+use super::min_isr::MINIMUM;
 use super::{NewPartitions, NewTopic, config_changes, partitions, topics};
 use crate::api_error::refuse;
 use crate::config::{self, Overrides, Resource, ResourceKind, Settings};
@@ -74,8 +75,14 @@ impl Sync<'_> {
                 return refuse!(TOPIC_ALREADY_EXISTS, "it already exists here: delete it, or exclude it from the link");
             }
             None => {
-                let (records, mut created) =
-                    topics::create(&self.image, self.settings, None, &[self.new_topic(source)], rng);
+                let unreserved = entry.map(|_| super::after(&self.image, &[topic_record(name, None)]));
+                let (records, mut created) = topics::create(
+                    unreserved.as_ref().unwrap_or(&self.image),
+                    self.settings,
+                    None,
+                    &[self.new_topic(source)],
+                    rng,
+                );
                 (created.remove(0).1?.id, records)
             }
         };
@@ -88,14 +95,27 @@ impl Sync<'_> {
     fn new_topic(&self, source: &SourceTopic) -> NewTopic {
         let brokers = i16::try_from(self.image.brokers().count()).unwrap_or(i16::MAX);
         let default = i16::try_from(self.settings.i64("default.replication.factor")).unwrap_or(i16::MAX);
+        let replication_factor =
+            self.link.spec.replication_factor.unwrap_or(source.replication_factor.min(brokers).max(default));
+        let mut configs = self.controlled(source);
+        // With fewer replicas than in the source, one must still be able to fail.
+        let affordable = i64::from(replication_factor) - i64::from(replication_factor < source.replication_factor);
+        let minimum = source.configs.get(MINIMUM).and_then(|it| it.parse().ok()).unwrap_or(1).min(affordable);
+        if minimum > self.settings.i64(MINIMUM) {
+            configs.entry(MINIMUM.into()).or_insert(minimum.to_string().into());
+        }
+        let configs = configs.into_iter().map(|(name, value)| (name, Some(value))).collect();
         NewTopic {
             name: source.name.clone(),
             partitions: source.partitions,
-            replication_factor: (self.link.spec.replication_factor)
-                .unwrap_or(source.replication_factor.min(brokers).max(default)),
-            configs: given(&source.configs),
+            replication_factor,
+            configs,
             ..NewTopic::default()
         }
+    }
+
+    fn controlled(&self, source: &SourceTopic) -> Overrides {
+        source.configs.clone().into_iter().filter(|(name, _)| self.link.spec.controls(name)).collect()
     }
 
     fn follow(&self, topic: &Topic, source: &SourceTopic, rng: &mut Rng) -> Result<Vec<Record>, Refused> {
@@ -103,7 +123,7 @@ impl Sync<'_> {
         let current = self.image.overrides(&resource).cloned().unwrap_or_default();
         let mut next = current.clone();
         next.retain(|name, _| !self.link.spec.controls(name));
-        next.extend(source.configs.clone());
+        next.extend(self.controlled(source));
         config::validate(self.settings, &resource, &next)?;
         remote_storage::check_change(self.settings, None, &resource, (&current, &next))?;
         let mut records = config_changes(&resource, &current, &next);
@@ -113,10 +133,6 @@ impl Sync<'_> {
         }
         Ok(records)
     }
-}
-
-fn given(configs: &Overrides) -> Vec<(Text, Option<Text>)> {
-    configs.iter().map(|(name, value)| (name.clone(), Some(value.clone()))).collect()
 }
 
 /// Refuses a client's change of a setting that the link would revert.

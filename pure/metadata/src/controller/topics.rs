@@ -221,6 +221,13 @@ impl Batch<'_> {
         if self.image.topic_by_name(name).is_some() {
             return refuse!(TOPIC_ALREADY_EXISTS, "Topic '{name}' already exists.");
         }
+        if let Some(mirror) = self.image.mirrored_topic(name).filter(|mirror| mirror.phase.is_copying()) {
+            return refuse!(
+                TOPIC_ALREADY_EXISTS,
+                "Topic '{name}' is reserved: link {} will copy it again.",
+                mirror.link
+            );
+        }
         let taken = || self.taken.get(&collision_key(name)?);
         if let Some(existing) = self.image.colliding_topic(name).or_else(taken) {
             return refuse!(INVALID_TOPIC_EXCEPTION, "Topic '{name}' collides with existing topic: {existing}");

@@ -48,7 +48,7 @@ pub struct SourceTopic {
     pub id: TopicId,
     pub partitions: i32,
     pub replication_factor: i16,
-    /// The values of all settings that the link controls.
+    /// The values of all settings that the link controls, and the `min.insync.replicas` for a new topic.
     pub configs: Overrides,
     /// The existing topic of this name becomes the mirror, because the source's topic is a promoted copy of it.
     pub adopts: bool,

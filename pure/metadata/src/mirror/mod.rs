@@ -8,8 +8,8 @@ mod stored;
 
 pub use change::{Action, Altered, Change, SourceTopic};
 pub use spec::{Patterns, Source, Spec, is_followed};
-pub use stored::is_stored_in;
-pub(crate) use stored::{Mirrors, acl_record, link_record, stop_record, topic_record};
+pub(crate) use stored::{Mirrors, acl_record, link_record, topic_record};
+pub use stored::{is_stored_in, stop_record};
 
 use crate::{Image, Record, Topic};
 use std::sync::Arc;

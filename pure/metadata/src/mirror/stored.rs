@@ -68,7 +68,9 @@ pub(crate) fn topic_record(name: &str, topic: Option<&MirroredTopic>) -> Record 
     record(format!("{TOPIC}{name}"), topic.map(text))
 }
 
-pub(crate) fn stop_record(TopicPartition { topic, partition }: TopicPartition, reason: Option<&str>) -> Record {
+/// Stops the copy of a partition for good, or with `None` forgets that.
+#[must_use]
+pub fn stop_record(TopicPartition { topic, partition }: TopicPartition, reason: Option<&str>) -> Record {
     record(format!("{STOP}{topic}.{partition}"), reason.map(one_line))
 }
 

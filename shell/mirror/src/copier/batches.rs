@@ -29,12 +29,12 @@ impl Continuation {
     /// Adds a batch whose checksum was verified. Returns false if the gap before it needs another append.
     pub(super) fn add(&mut self, header: &Header, batch: &[u8]) -> Result<bool, Halt> {
         if is_filler(header) || header.next_offset() <= self.end {
-            return Ok(self.fill_to(header.next_offset()));
+            return Ok(self.fill_to(header.next_offset(), header.max_timestamp));
         }
         if header.base_offset < self.end {
             return Err(Halt::Diverged(header.base_offset));
         }
-        if !self.fill_to(header.base_offset) {
+        if !self.fill_to(header.base_offset, header.max_timestamp) {
             return Ok(false);
         }
         let copy = record::copied_header(header, batch, self.leader_epoch);
@@ -45,8 +45,8 @@ impl Continuation {
         Ok(true)
     }
 
-    /// Returns whether it has reached the offset.
-    pub fn fill_to(&mut self, offset: Offset) -> bool {
+    /// Returns whether it has reached the offset. The timestamp is that of a neighbor, because segments are rolled and deleted by it.
+    pub fn fill_to(&mut self, offset: Offset, timestamp: Timestamp) -> bool {
         for _ in 0..FILLERS_MAX {
             if self.end >= offset {
                 break;
@@ -59,9 +59,8 @@ impl Continuation {
                 crc: 0,
                 attributes: Attributes::default(),
                 last_offset_delta: i32::try_from(offset.minus(self.end)).unwrap_or(i32::MAX) - 1,
-                // It neither delays retention nor ends a search by timestamp.
-                base_timestamp: Timestamp(0),
-                max_timestamp: Timestamp(0),
+                base_timestamp: timestamp,
+                max_timestamp: timestamp,
                 producer_id: ProducerId::NONE,
                 producer_epoch: ProducerEpoch::NONE,
                 base_sequence: Sequence::NONE,

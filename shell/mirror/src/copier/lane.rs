@@ -182,7 +182,9 @@ impl Lane {
         let bytes = share_bytes.min(self.timely_bytes).min(rate.unwrap_or(usize::MAX)).max(1);
         let (request, sent_at) = (self.request(members, bytes), self.now().at);
         let response = self.source.call(Target::Node(self.key.node), request.into(), FETCH_TIMEOUT_MS).await;
-        let is_slow = self.now().at.ms_since(sent_at) > SLOW_FETCH_MS;
+        // Kafka 2.2 never serves a fetch that exceeds the window of its quota.
+        let is_throttled = matches!(&response, Ok(Response::Fetch(it)) if it.throttle_time_ms > 0);
+        let is_slow = is_throttled || self.now().at.ms_since(sent_at) > SLOW_FETCH_MS;
         self.timely_bytes = if is_slow { (bytes / 2).max(PARTITION_BYTES_MIN / 16) } else { bytes * 2 };
         let Response::Fetch(response) = response? else { return Err(Error::unexpected()) };
         self.session.on_response(response.error_code, response.session_id);

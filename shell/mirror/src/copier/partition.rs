@@ -141,6 +141,10 @@ impl Partition {
         self.tail?.0
     }
 
+    fn last_timestamp(&self) -> Timestamp {
+        self.last().map_or(Timestamp(0), |it| it.max_timestamp)
+    }
+
     /// Nothing was copied or promised yet, so the copy may begin anywhere.
     pub fn is_blank(&self) -> bool {
         let has_past = self.checkpoint.as_ref().is_some_and(|it| it.safe.is_some() || it.evidence.epoch_end.is_some());
@@ -188,6 +192,9 @@ impl Partition {
         }
         self.watermarks.clear();
         (self.source_end, self.starved_since) = (Some(source.end), None);
+        if source.start > end {
+            self.evidence.skipped_to = Some(source.start.0);
+        }
         let mut begin = source.start;
         if self.is_blank() {
             begin =
@@ -236,7 +243,7 @@ impl Partition {
             }
         }
         if is_exhausted {
-            next.fill_to(source_end);
+            next.fill_to(source_end, self.last_timestamp());
         }
         self.check_tombstones(now.wall, &next).map(|()| next)
     }
@@ -263,7 +270,7 @@ impl Partition {
         if next.end > offset || !self.is_blank() && !self.rules.allows_gaps {
             return Err(Halt::Outrun(self.end()..offset));
         }
-        Ok(next.fill_to(offset))
+        Ok(next.fill_to(offset, self.last_timestamp()))
     }
 
     /// The source keeps a tombstone or marker for `delete.retention.ms` after it has removed the records that it ends. Those

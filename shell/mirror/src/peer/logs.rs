@@ -105,7 +105,10 @@ impl Peer {
             let partitions = partitions.collect();
             AppendMirroredRequest { timeout_ms: BROKER_TIMEOUT_MS, is_closing, partitions, ..Default::default() }.into()
         };
-        let read = |_: &[usize], response| match response {
+        let read = |own: &[usize], response| match response {
+            Response::AppendMirrored(it) if !it.error_code.is_ok() => {
+                vec![Err(Error::new(it.error_code, it.error_code.to_string())); own.len()]
+            }
             Response::AppendMirrored(response) => response.partitions.iter().map(local_log).collect(),
             _ => Vec::new(),
         };

@@ -16,7 +16,15 @@ impl Supervisor {
         if !self.link.spec.copies_acls {
             return Ok(());
         }
-        let acls = read(&self.source, &self.link.spec, &self.topics(|_| true)).await?;
+        let mut acls = read(&self.source, &self.link.spec, &self.topics(|_| true)).await?;
+        // The source no longer decides about a promoted topic.
+        let promoted = self.topics(|phase| !phase.is_copying());
+        let is_promoted = |acl: &Acl| {
+            (acl.resource_type, acl.pattern_type) == (AclResource::Topic.code(), AclPattern::Literal.code())
+                && promoted.contains(&acl.resource_name)
+        };
+        acls.retain(|acl| !is_promoted(acl));
+        acls.extend(self.host.image().rules().iter().filter(|acl| is_promoted(acl)).cloned());
         // Each request is an event in the audit log.
         let state = (acls.clone(), self.host.image().rules().len());
         if self.copied_acls.as_ref() == Some(&state) {

@@ -3,14 +3,14 @@
 use super::snapshot::Snapshot;
 use super::{Statuses, Supervisor, title};
 use crate::groups::{self, Group, Position, Positions};
-use crate::{Error, Name, Phase, Result};
+use crate::{Error, Name, Result};
+use client::Target;
+use client::admin::{AlterConfigs, Config, ConfigChange, ConfigSource, DeleteOffsets, DescribeConfigs, Resource};
 use coordinator::restore::resume_at;
 use futures_util::FutureExt;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use types::{ErrorCode, Offset, Text};
-
-const RENEWAL_MS: u64 = 600_000;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Mode {
@@ -32,15 +32,20 @@ impl Supervisor {
         mode: Mode,
     ) -> Result<Vec<String>> {
         let logs = BTreeMap::from_iter(snapshot.partitions.iter().map(|(name, source)| {
-            let start = statuses.get(name).map_or(Offset::ZERO, |status| self.start_of(name, status));
+            let start = statuses
+                .get(name)
+                .map_or(Offset::ZERO, |it| self.start_of(name, it).max(Offset(it.first_offset.unwrap_or(0))));
             (name.clone(), start.min(source.end)..source.end)
         }));
         let earlier = self.findings.borrow().groups.clone();
-        let steps = snapshot.groups.iter().filter_map(|(id, (group, positions))| {
-            let earlier = earlier.get(id).map(|(_, positions)| positions);
-            let is_known = earlier.is_some_and(|earlier| positions.keys().all(|name| earlier.contains_key(name)));
-            (mode != Mode::Seed || !is_known)
-                .then(|| self.copy_group(group, (positions, earlier), &logs, mode).boxed_local())
+        let steps = snapshot.groups.iter().map(|(id, (group, positions))| {
+            self.copy_group(
+                group,
+                (positions, earlier.get(id).map(|(_, positions)| positions)),
+                (snapshot, &logs),
+                mode,
+            )
+            .boxed_local()
         });
         Ok(groups::each(steps).await?.into_iter().flatten().collect())
     }
@@ -49,11 +54,11 @@ impl Supervisor {
         &self,
         Group { id, is_share, .. }: &Group,
         (source, earlier): (&Positions, Option<&Positions>),
-        logs: &BTreeMap<Name, Range<Offset>>,
+        (snapshot, logs): (&Snapshot, &BTreeMap<Name, Range<Offset>>),
         mode: Mode,
     ) -> Result<Option<String>> {
         let group = self.local.find_group(id, *is_share).await?;
-        let here = self.local.positions(&group, false).await?;
+        let here = self.local.positions(&group, None).await?;
         let (mut commits, mut ahead, mut differs) = (Positions::new(), None, false);
         for (name, position, log) in source.iter().filter_map(|(name, it)| Some((name, it, logs.get(name)?))) {
             let wanted = resumed(Some(position).filter(|_| mode != Mode::Seed), log);
@@ -61,7 +66,9 @@ impl Supervisor {
             match here.get(name) {
                 Some(_) if mode == Mode::Seed => {}
                 // Its consumers may have moved to this cluster, and would repeat all their work since.
-                Some(here) if here.offset > wanted.offset && !has_moved => ahead = Some(name),
+                Some(here) if here.offset > wanted.offset.max(snapshot.partitions[name].start) && !has_moved => {
+                    ahead = Some(name)
+                }
                 Some(here) if *here == wanted && mode != Mode::All => {}
                 here => {
                     differs |= here != Some(&wanted);
@@ -83,6 +90,12 @@ impl Supervisor {
                     .map_err(|it| it.context(format!("cannot copy the offsets of group {id:?}")))?,
             },
         };
+        if *is_share
+            && mode != Mode::DryRun
+            && let Err(error) = self.copy_settings(id).await
+        {
+            return Ok(Some(format!("cannot copy the settings of share group {id:?}: {error}")));
+        }
         let conflict = ahead.map(|name| format!("is further in {} here than in the source", title(name)));
         Ok(conflict.or(is_active.then(|| "is in use here".to_owned())).map(|conflict| {
             format!(
@@ -93,41 +106,73 @@ impl Supervisor {
         }))
     }
 
-    /// Commits the copied offsets and the checkpoints again, so that they do not expire while the source is idle or the link is stuck.
-    pub(super) async fn renew_offsets(&mut self) -> Result<()> {
-        let (now, topics) = (self.host.now().at, self.topics(Phase::is_read_only));
-        if self.renewed_at.is_some_and(|at| now.ms_since(at) < RENEWAL_MS) {
+    /// Without its `share.isolation.level`, a share group would receive aborted records.
+    async fn copy_settings(&self, id: &Text) -> Result<()> {
+        let resource = Resource::Group(id.clone());
+        let source = self.source.request(Target::Any, DescribeConfigs(resource.clone())).await?;
+        let here = self.local.request(Target::Any, DescribeConfigs(resource.clone())).await?;
+        let change = |here: &Config| {
+            let source = source
+                .iter()
+                .find(|it| it.name == here.name && it.source == ConfigSource::Group && it.value != here.value)?;
+            Some((here.name.as_str().into(), ConfigChange::Set(source.value.as_deref()?.into())))
+        };
+        let changes = Vec::from_iter(here.iter().filter_map(change));
+        if changes.is_empty() {
             return Ok(());
         }
-        if !topics.is_empty() {
-            self.recommit(&|here| here.clone().into_iter().filter(|((topic, _), _)| topics.contains(topic)).collect())
-                .await?;
+        self.local.request(Target::Any, AlterConfigs { resource, changes, validate_only: false }).await
+    }
+
+    /// Deletes the copied positions that the source has deleted since the last safe point, for example to process a topic again.
+    pub(super) async fn delete_offsets(&self, snapshot: &Snapshot) -> Result<()> {
+        let earlier = self.findings.borrow().groups.clone();
+        for (id, (_, copied)) in
+            earlier.iter().filter(|(id, (it, _))| !it.is_share && groups::is_selected(&self.link.spec, id))
+        {
+            let mut spots = Vec::from_iter(copied.keys().filter(|name| snapshot.lacks_position(id, name)).cloned());
+            if spots.is_empty() {
+                continue;
+            }
+            let group = self.local.find_group(id, false).await?;
+            let here = self.local.positions(&group, None).await?;
+            spots.retain(|name| {
+                here.get(name).is_some_and(|it| it.offset <= copied[name].offset.max(snapshot.partitions[name].start))
+            });
+            // A group that is in use here keeps them.
+            match self.local.request(Target::Node(group.coordinator), DeleteOffsets { group: id.clone(), spots }).await
+            {
+                Err(error) if !is_in_use(&error) => return Err(error),
+                Ok(_) | Err(_) => {}
+            }
         }
-        if !self.topics(|_| true).is_empty() {
-            self.checkpoints = None;
-            let stored =
-                self.checkpoints().await?.iter().map(|(name, it)| (name.clone(), it.topic_id.clone())).collect();
-            self.update_checkpoints(stored, &|_, _| ()).await?;
-        }
-        self.renewed_at = Some(now);
         Ok(())
+    }
+
+    /// The groups whose deletion in the source may have been missed.
+    pub(super) async fn orphans(&self, snapshot: &Snapshot) -> Result<Vec<String>> {
+        let orphan = async |group: Group| {
+            let here = self.local.positions(&group, None).await?;
+            Ok(here.keys().find(|name| snapshot.lacks_position(&group.id, name)).map(|name| {
+                format!(
+                    "group {:?} has an offset in {} here, but none in the source: delete the group here, or exclude it",
+                    group.id,
+                    title(name)
+                )
+            }))
+        };
+        let simple = self.local_groups().await?.into_values().filter(|it| it.is_simple && !it.is_share);
+        Ok(groups::each(simple.map(|group| orphan(group).boxed_local())).await?.into_iter().flatten().collect())
     }
 
     /// Before a failover completes, gives each group a position within every partition of the topics that it reads.
     pub(super) async fn settle_groups(&self, logs: &BTreeMap<Name, Range<Offset>>) -> Result<()> {
-        self.recommit(&|here| {
+        let commit = async |group: Group| {
+            let here = self.local.positions(&group, None).await?;
             let topics = BTreeSet::from_iter(here.keys().map(|(topic, _)| topic));
             let read = logs.iter().filter(|((topic, _), _)| topics.contains(topic));
-            read.map(|(name, log)| (name.clone(), resumed(here.get(name), log))).collect()
-        })
-        .await
-    }
-
-    /// Commits what `derive` makes of the positions of each group here that has no members.
-    async fn recommit(&self, derive: &dyn Fn(&Positions) -> Positions) -> Result<()> {
-        let commit = async |group: Group| {
-            let here = self.local.positions(&group, false).await?;
-            let mut commits = derive(&here);
+            let mut commits =
+                Positions::from_iter(read.map(|(name, log)| (name.clone(), resumed(here.get(name), log))));
             // An equal commit renews the retention of an offset, but would discard a share group's acknowledgements.
             commits.retain(|name, position| !group.is_share || here.get(name) != Some(position));
             self.local

@@ -52,8 +52,6 @@ pub(crate) struct Supervisor {
     configs_read_at: Option<Instant>,
     /// The ACLs that were last copied, and the number of ACLs here at that time.
     copied_acls: Option<(Vec<metadata::acl::Acl>, usize)>,
-    /// When all group offsets were last committed, which keeps them from expiring.
-    renewed_at: Option<Instant>,
 }
 
 /// What a broker's supervisors of a link have found.
@@ -73,7 +71,7 @@ pub(crate) struct Findings {
 enum Subject {
     SafePoint,
     Groups,
-    Renewal,
+    DeniedGroups,
     Acls,
     Closing,
     LateWrites,
@@ -95,7 +93,7 @@ impl Findings {
 
 impl Supervisor {
     pub fn new(host: &Rc<dyn Host>, link: Arc<Link>, findings: Rc<RefCell<Findings>>) -> Supervisor {
-        let (checkpoints, candidate, starts, raised, configs_read_at, copied_acls, renewed_at) = Default::default();
+        let (checkpoints, candidate, starts, raised, configs_read_at, copied_acls) = Default::default();
         let (source, local, host) = (Peer::source(host, &link.spec), Peer::local(host), host.clone());
         Supervisor {
             host,
@@ -109,7 +107,6 @@ impl Supervisor {
             raised,
             configs_read_at,
             copied_acls,
-            renewed_at,
         }
     }
 
@@ -131,8 +128,6 @@ impl Supervisor {
             let finished = self.finish().await;
             return self.report_result(Subject::SafePoint, finished);
         }
-        let renewed = self.renew_offsets().await;
-        self.report_result(Subject::Renewal, renewed);
         let is_open = self.host.image().is_link_open(&self.link.name);
         if is_open && !self.link.is_paused {
             let made = self.make_safe_point().await;
@@ -141,7 +136,9 @@ impl Supervisor {
             self.report_result(Subject::Acls, copied);
         } else {
             is_ok &= self.checkpoints().await.is_ok();
-            [Subject::SafePoint, Subject::Groups, Subject::Acls].into_iter().for_each(|it| self.report(it, Vec::new()));
+            [Subject::SafePoint, Subject::Groups, Subject::DeniedGroups, Subject::Acls]
+                .into_iter()
+                .for_each(|it| self.report(it, Vec::new()));
             let mut findings = self.findings.borrow_mut();
             findings.delayed_by = is_open.then(|| "the link is paused".to_owned());
             findings.safe_at_ms = findings.safe_at_ms.filter(|_| is_open);

@@ -54,7 +54,10 @@ impl Supervisor {
         let (deadline, quiet_ms) =
             (self.host.now().at.plus_ms(DRY_RUN_MS_MAX), self.link.spec.quiet_ms.min(DRY_RUN_MS_MAX));
         match self.quiet_snapshot(&|it| it.selection(named).unwrap_or_default(), deadline, quiet_ms).await {
-            Ok((_, snapshot, statuses)) => self.copy_groups(&snapshot, &statuses, Mode::DryRun).await,
+            Ok((_, snapshot, statuses)) => {
+                Ok([self.copy_groups(&snapshot, &statuses, Mode::DryRun).await?, self.orphans(&snapshot).await?]
+                    .concat())
+            }
             Err(Obstacle::Objections(objections)) => Ok(objections),
             Err(Obstacle::Failed(error)) => Ok(vec![error.message]),
         }
@@ -63,7 +66,8 @@ impl Supervisor {
     async fn make_final_point(&mut self, deadline: Instant) -> Outcome<BTreeSet<Text>> {
         let finishing = |it: &Supervisor| it.topics(|phase| phase == Phase::Finishing);
         let (topics, snapshot, statuses) = self.quiet_snapshot(&finishing, deadline, self.link.spec.quiet_ms).await?;
-        object(self.copy_groups(&snapshot, &statuses, Mode::All).await?)?;
+        self.delete_offsets(&snapshot).await?;
+        object([self.copy_groups(&snapshot, &statuses, Mode::All).await?, self.orphans(&snapshot).await?].concat())?;
         self.copy_acls().await?;
         self.store_progress(&statuses, Some(&snapshot)).await?;
         self.raise_starts(&statuses, &snapshot.partitions.iter().map(|(name, it)| (name.clone(), it.start)).collect())
@@ -88,7 +92,7 @@ impl Supervisor {
         deadline: Instant,
         quiet_ms: u64,
     ) -> Outcome<(BTreeSet<Text>, Snapshot, Statuses)> {
-        let whole = Rc::new(self.snapshot(true).await?);
+        let whole = Rc::new(self.snapshot(Some(&select(self))).await?);
         let quiet_until = self.host.now().at.plus_ms(quiet_ms);
         let first = restrict(&whole, &select(self));
         object(self.activity(&first).await?)?;
@@ -96,7 +100,7 @@ impl Supervisor {
         let (statuses, delayed_by) = self.await_copy(&mut Candidate::new(whole, Default::default()), deadline).await;
         object(Vec::from_iter(delayed_by.map(|why| format!("the mirror has not caught up with {why}"))))?;
         self.host.sleep_until(quiet_until).await;
-        let second = self.snapshot(true).await?;
+        let second = self.snapshot(Some(&select(self))).await?;
         let topics = select(self);
         let second = restrict(&second, &topics);
         object([changes(&first, &second), self.activity(&second).await?, self.uncopied(&second, &statuses)].concat())?;
@@ -163,7 +167,7 @@ fn restrict(snapshot: &Snapshot, topics: &BTreeSet<Text>) -> Snapshot {
         positions.retain(|(topic, _), _| topics.contains(topic));
         !positions.is_empty()
     });
-    Snapshot { at: snapshot.at, groups: Rc::new(groups), partitions }
+    Snapshot { at: snapshot.at, groups: Rc::new(groups), partitions, completeness: Ok(()) }
 }
 
 fn changes(first: &Snapshot, second: &Snapshot) -> Vec<String> {

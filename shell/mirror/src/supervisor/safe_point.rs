@@ -57,6 +57,13 @@ impl Candidate {
         Some(format!("{}: {}", title(first), obstacle(first)?))
     }
 
+    /// Whether the copy has skipped records that the source deleted after the snapshot. They were processed, but nothing waits for
+    /// their output.
+    fn is_overtaken(&self, statuses: &Statuses) -> bool {
+        let skipped_to = |name| statuses.get(name)?.evidence.skipped_to;
+        self.snapshot.partitions.iter().any(|(name, it)| it.start < it.end && skipped_to(name) > Some(it.start.0))
+    }
+
     /// Whether the source still has what it waits for.
     fn is_reachable(&self, newer: &Snapshot) -> bool {
         self.snapshot.partitions.iter().all(|(name, old)| {
@@ -68,9 +75,9 @@ impl Candidate {
 impl Supervisor {
     pub(super) async fn make_safe_point(&mut self) -> Result<()> {
         let deadline = self.host.now().at.plus_ms(ROUND_MS);
-        let newest = self.snapshot(false).await.map(Rc::new);
+        let newest = self.snapshot(None).await.map(Rc::new);
         let read = self.copy_schemas().await;
-        let read = newest.as_ref().map_err(Error::clone).and(read);
+        let read = newest.as_ref().map_err(Error::clone).and_then(|it| it.completeness.clone()).and(read);
         if let (Ok(newest), Ok(())) = (&newest, &read) {
             let starts = newest.partitions.iter().map(|(name, it)| (name.clone(), it.start)).collect();
             let starts = std::mem::replace(&mut self.starts, starts);
@@ -82,6 +89,7 @@ impl Supervisor {
             Some(candidate) => self.await_copy(candidate, deadline).await,
             None => (self.statuses().await, read.as_ref().err().map(ToString::to_string)),
         };
+        candidate.take_if(|candidate| candidate.is_overtaken(&statuses));
         let reached = candidate.take_if(|_| delayed_by.is_none());
         (self.candidate, self.findings.borrow_mut().delayed_by) = (candidate, delayed_by);
         if let Some(reached) = &reached {
@@ -112,6 +120,7 @@ impl Supervisor {
     }
 
     async fn commit_groups(&self, snapshot: &Snapshot, statuses: &Statuses) -> Result<()> {
+        self.delete_offsets(snapshot).await?;
         self.report(Subject::Groups, self.copy_groups(snapshot, statuses, Mode::Changes).await?);
         let mut findings = self.findings.borrow_mut();
         (findings.groups, findings.safe_at_ms) = (snapshot.groups.clone(), Some(snapshot.at.0));

@@ -1,12 +1,13 @@
 //! Reads the source's group offsets and then its high watermarks. See `safe_point` for why that order matters.
 
-use super::{Supervisor, title};
+use super::{Subject, Supervisor, title};
 use crate::groups::{self, Group, Positions};
 use crate::peer::{EARLIEST, LATEST, Route};
+use crate::status::summary;
 use crate::{Error, Name, Result};
 use futures_util::FutureExt;
 use metadata::names::CONSUMER_OFFSETS;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use types::{ErrorCode, Offset, Text, Timestamp};
 
@@ -17,6 +18,8 @@ pub(super) struct Snapshot {
     /// Only with their positions in the partitions below.
     pub groups: Rc<Groups>,
     pub partitions: BTreeMap<Name, SourcePartition>,
+    /// It cannot become a safe point if a selected topic has no mirror, because applications may write to that topic.
+    pub completeness: Result<()>,
 }
 
 #[derive(Clone, Copy)]
@@ -26,13 +29,25 @@ pub(super) struct SourcePartition {
     pub end: Offset,
 }
 
+impl Snapshot {
+    /// Whether the source has the partition, but the group has no position in it.
+    pub fn lacks_position(&self, group: &Text, name: &Name) -> bool {
+        self.partitions.contains_key(name)
+            && self.groups.get(group).is_none_or(|(_, positions)| !positions.contains_key(name))
+    }
+}
+
 impl Supervisor {
-    /// A final snapshot needs every source broker, and waits for transactions that commit offsets.
-    pub(super) async fn snapshot(&mut self, is_final: bool) -> Result<Snapshot> {
+    /// A final snapshot needs every source broker, and fails while a transaction commits offsets in the topics being promoted.
+    pub(super) async fn snapshot(&mut self, promoted: Option<&BTreeSet<Text>>) -> Result<Snapshot> {
         let at = self.host.now().wall;
         // New topics are copied even if the groups cannot be read.
-        let groups = self.source_groups(is_final).await;
-        let topology = self.sync_topics(is_final).await?;
+        let groups = self.source_groups(promoted).await;
+        let (topology, failures) = self.sync_topics(promoted.is_some()).await?;
+        let completeness = if failures.is_empty() { Ok(()) } else { Err(Error::from(summary(&failures))) };
+        if promoted.is_some() {
+            completeness.clone()?;
+        }
         let mut groups = groups.map_err(|error| error.context("in the source"))?;
         let names =
             topology.topics.values().flat_map(|topic| topic.partitions.iter().map(|it| (topic.name.clone(), it.index)));
@@ -48,7 +63,7 @@ impl Supervisor {
             positions.retain(|name, _| partitions.contains_key(name));
             !positions.is_empty()
         });
-        Ok(Snapshot { at, groups: Rc::new(groups), partitions })
+        Ok(Snapshot { at, groups: Rc::new(groups), partitions, completeness })
     }
 
     /// Call it after `snapshot`: a schema is registered before the records that use it.
@@ -71,31 +86,52 @@ impl Supervisor {
         all.iter().zip(offsets).map(|((name, _), offset)| offset.map_err(|error| in_source(name, error))).collect()
     }
 
-    async fn source_groups(&self, is_final: bool) -> Result<Groups> {
-        let source = &self.source;
+    async fn source_groups(&self, promoted: Option<&BTreeSet<Text>>) -> Result<Groups> {
+        let (source, is_final) = (&self.source, promoted.is_some());
         // Without the permission, each request for the topic is an error in the source's log.
         let topology =
             source.topology(Some(Vec::from_iter(is_final.then(|| CONSUMER_OFFSETS.into()))), is_final).await?;
         if topology.topics.values().flat_map(|topic| &topic.partitions).any(|it| it.leader.is_none()) {
             return Err("a group coordinator is unavailable".to_owned().into());
         }
-        let mut listed = source.list_groups(topology.brokers.into_iter().collect(), &self.link.spec).await?;
-        if is_final {
-            // No broker lists a group while it moves to another coordinator.
-            let mut unlisted = self.local_groups().await?;
-            unlisted.retain(|id, _| !listed.contains_key(id));
-            for (id, here) in unlisted.into_iter().filter(|(_, it)| !it.is_share) {
-                match source.find_group(&id, here.is_share).await {
-                    Err(error)
-                        if error.code == ErrorCode::GROUP_AUTHORIZATION_FAILED
-                            && !self.findings.borrow().groups.contains_key(&id) => {}
-                    found => drop(listed.insert(id, found?)),
-                }
+        let listed = source.list_groups(topology.brokers.into_iter().collect(), &self.link.spec).await?;
+        // No broker lists a group while it moves to another coordinator, so only its coordinator can tell that it is gone.
+        let earlier = self.findings.borrow().groups.clone();
+        let mut unlisted = if is_final { self.local_groups().await? } else { BTreeMap::new() };
+        unlisted.extend(earlier.iter().map(|(id, (group, _))| (id.clone(), group.clone())));
+        unlisted.retain(|id, it| {
+            !listed.contains_key(id)
+                && groups::is_selected(&self.link.spec, id)
+                && (!it.is_share || earlier.contains_key(id))
+        });
+        let read = async |group: Group, is_listed: bool| {
+            let id = group.id.clone();
+            let read = async {
+                let group = if is_listed { group } else { source.find_group(&id, group.is_share).await? };
+                source.positions(&group, promoted).await.map(|positions| (group, positions))
+            };
+            match read.await {
+                Err(error) if error.code != ErrorCode::GROUP_AUTHORIZATION_FAILED => Err(error),
+                read => Ok((id, read.ok(), is_listed)),
             }
+        };
+        let all = listed.into_values().map(|it| (it, true)).chain(unlisted.into_values().map(|it| (it, false)));
+        let (mut groups, mut denied) = (Groups::new(), Vec::new());
+        for (id, read, is_listed) in
+            groups::each(all.map(|(group, is_listed)| read(group, is_listed).boxed_local())).await?
+        {
+            if read.is_none() && (is_listed || earlier.contains_key(&id)) {
+                denied.push(format!(
+                    "the link may not describe group {id:?}: allow that in the source, or exclude the group"
+                ));
+            }
+            groups.extend(read.or_else(|| earlier.get(&id).cloned()).map(|it| (id, it)));
         }
-        let positions =
-            groups::each(listed.values().map(|group| source.positions(group, is_final).boxed_local())).await?;
-        Ok(listed.into_iter().zip(positions).map(|((id, group), positions)| (id, (group, positions))).collect())
+        if is_final && !denied.is_empty() {
+            return Err(summary(&denied).into());
+        }
+        self.report(Subject::DeniedGroups, denied);
+        Ok(groups)
     }
 
     pub(super) async fn local_groups(&self) -> Result<BTreeMap<Text, Group>> {

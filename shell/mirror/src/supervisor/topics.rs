@@ -3,7 +3,6 @@
 use super::{Supervisor, reversal};
 use crate::peer::{Peer, Topology};
 use crate::requests::Action;
-use crate::status::summary;
 use crate::{Error, Phase, Result, Spec};
 use client::admin::{Config, ConfigSource, DescribeTopicConfigs};
 use client::{Target, Topic};
@@ -30,12 +29,13 @@ const ESSENTIAL: [&str; 11] = [
     "retention.ms",
 ];
 const TIMESTAMP_LIMITS: [&str; 2] = ["message.timestamp.after.max.ms", "message.timestamp.before.max.ms"];
+const MIN_ISR: &str = "min.insync.replicas";
 /// Kafka before 3.6 has one limit for both directions.
 const OLD_TIMESTAMP_LIMIT: &str = "message.timestamp.difference.max.ms";
 
 impl Supervisor {
-    /// Returns the source's topics that the link copies. Fails if one of them has no mirror, because applications may write to it.
-    pub(super) async fn sync_topics(&mut self, is_final: bool) -> Result<Topology> {
+    /// Returns the source's topics that have a mirror, and why the other selected ones have none.
+    pub(super) async fn sync_topics(&mut self, is_final: bool) -> Result<(Topology, Vec<String>)> {
         let mut topology = self.source.topology(None, is_final).await?;
         let (image, now) = (self.host.image(), self.host.now().at);
         let is_promoted = |name: &Text| {
@@ -64,17 +64,17 @@ impl Supervisor {
         if reads_all && !has_failed {
             self.configs_read_at = Some(now);
         }
-        if !failures.is_empty() {
-            return Err(summary(&failures).into());
-        }
         let deadline = self.host.now().at.plus_ms(IMAGE_WAIT_MS);
-        while let Some(topic) = due.iter().find(|topic| !self.has_partitions(&self.host.image(), topic)) {
-            if self.host.now().at >= deadline {
-                return Err(format!("topic {} is being created", topic.name).into());
-            }
+        while let Some(topic) =
+            due.iter().find(|topic| failures.is_empty() && !self.has_partitions(&self.host.image(), topic))
+        {
+            failures.extend((self.host.now().at >= deadline).then(|| format!("topic {} is being created", topic.name)));
             self.host.sleep(20).await;
         }
-        Ok(topology)
+        if !failures.is_empty() {
+            topology.topics.retain(|_, topic| self.has_partitions(&self.host.image(), topic));
+        }
+        Ok((topology, failures))
     }
 
     fn has_partitions(&self, image: &Image, source: &Topic) -> bool {
@@ -122,7 +122,9 @@ impl Supervisor {
             match adopts.and_then(|adopts| Ok(SourceTopic { adopts, ..described? })) {
                 Ok(it)
                     if self.has_partitions(&image, source)
-                        && current.filter(|(name, _)| spec.controls(name)).eq(&it.configs) => {}
+                        && current
+                            .filter(|(name, _)| spec.controls(name))
+                            .eq(it.configs.iter().filter(|(name, _)| spec.controls(name))) => {}
                 Ok(topic) => topics.push(topic),
                 Err(error) => failures.push((source.name.clone(), error.message)),
             }
@@ -141,7 +143,7 @@ pub(crate) async fn describe(source: &Peer, spec: &Spec, topics: &[&Topic]) -> R
     let names = config::definitions(ResourceKind::Topic).map(|it| it.name).filter(|name| is_followed(name));
     let request = DescribeTopicConfigs {
         topics: topics.iter().map(|topic| topic.name.clone()).collect(),
-        names: names.chain([OLD_TIMESTAMP_LIMIT]).map(Text::from_static).collect(),
+        names: names.chain([OLD_TIMESTAMP_LIMIT, MIN_ISR]).map(Text::from_static).collect(),
     };
     let described = source.request(Target::Any, request).await?;
     let mirror = |topic: &&Topic| {
@@ -173,7 +175,7 @@ fn mirrored_configs(spec: &Spec, source: &[Config]) -> Result<Overrides> {
                 configs.entry(limit.into()).or_insert(value.as_str().into());
             }
         }
-        let is_copied = is_followed(name) && (is_essential || *source == ConfigSource::Topic);
+        let is_copied = name == MIN_ISR || is_followed(name) && (is_essential || *source == ConfigSource::Topic);
         match config::find(ResourceKind::Topic, name).filter(|_| is_copied).map(|it| it.accept(value)) {
             Some(Ok(_)) => drop(configs.insert(name.as_str().into(), value.trim().into())),
             Some(Err(why)) if is_essential && !spec.configs.contains_key(name.as_str()) => {

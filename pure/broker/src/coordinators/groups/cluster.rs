@@ -37,6 +37,11 @@ impl Cluster for Snapshot {
         replicas.filter_map(|replica| self.image.broker(*replica)?.rack.clone()).collect()
     }
 
+    /// The consumers of a mirror run elsewhere, and may return only some time after its promotion.
+    fn retains_offsets(&self, topic: &str) -> bool {
+        self.image.mirrored_topic(topic).is_some()
+    }
+
     fn consumer_config(&self, group: &str) -> consumer::Config {
         consumer_config::of(&self.settings, &self.group_config(group))
     }

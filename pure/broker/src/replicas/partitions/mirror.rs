@@ -56,7 +56,9 @@ impl Replicas {
         if self.space.lacks_headroom(context, &self.directories, directory) {
             return Some(format!("log directory {} is nearly full", self.directories[directory].path));
         }
-        if log.config().remote.uploads && log.awaits_upload(context.now.wall) {
+        // An upload stops at an open transaction, whose marker may be among these records.
+        let is_stable = log.first_unstable_offset().is_none_or(|first| first >= log.first_segment_end());
+        if log.config().remote.uploads && is_stable && log.awaits_upload(context.now.wall) {
             return Some("older segments are still being uploaded to the bucket".to_owned());
         }
         let mut headers = Batches::new(records).flatten().map(|(header, _)| header);

@@ -3,6 +3,7 @@
 mod cluster;
 mod damaged_leader;
 mod invariants;
+mod mirror;
 mod mixed;
 mod racks;
 mod random;
