@@ -153,7 +153,7 @@ impl Connection {
         timeout_ms: u64,
         options: Vec<(String, String)>,
     ) -> Result<AdminConfig, Error> {
-        let bootstrap = vltava_client::addresses(&self.bootstrap)?;
+        vltava_client::addresses(&self.bootstrap)?;
         let (timeout, setup) = (timeout_ms.to_string(), timeout_ms.min(10_000).to_string());
         let defaults = [
             ("client.id", client_id),
@@ -162,9 +162,8 @@ impl Connection {
             ("socket.connection.setup.timeout.ms", &setup),
         ];
         let defaults = defaults.map(|(name, value)| (name.to_owned(), value.to_owned()));
-        let mut config = AdminConfig::from_map(defaults.into_iter().chain(options))?;
-        config.options.bootstrap = bootstrap;
-        Ok(config)
+        let servers = ("bootstrap.servers".to_owned(), self.bootstrap.clone());
+        crate::msk_iam::parse(defaults.into_iter().chain(options).chain([servers]).collect())
     }
 
     /// Whether an option was given.
@@ -174,7 +173,11 @@ impl Connection {
 
     /// The given properties that apply to these client types.
     pub fn of(&self, clients: u8) -> Vec<(&str, &str)> {
-        let names: Vec<&str> = definitions(clients).map(|known| known.name).collect();
+        let mut names: Vec<&str> = definitions(clients).map(|known| known.name).collect();
+        // The library does not parse these. Producers and consumers authenticate as the session's client does.
+        if crate::msk_iam::is_selected(&self.options) {
+            names.retain(|name| !["security.", "ssl.", "sasl."].iter().any(|prefix| name.starts_with(prefix)));
+        }
         let options = self.options.iter().map(|(name, value)| (name.as_str(), value.as_str()));
         options.filter(|(name, _)| names.contains(name)).collect()
     }

@@ -1,0 +1,108 @@
+//! Reads the client files that managed services publish, including those for Amazon MSK's IAM authentication.
+//!
+//! MSK accepts an IAM signature as an OAUTHBEARER token, so both of AWS's files are translated to that mechanism.
+
+mod signature;
+mod supplier;
+#[cfg(test)]
+mod tests;
+
+use vltava_client::stores::Jaas;
+use vltava_client::{AdminConfig, Error};
+
+type Properties = Vec<(String, String)>;
+
+const MECHANISM: &str = "sasl.mechanism";
+const JAAS: &str = "sasl.jaas.config";
+const LOGIN_HANDLER: &str = "sasl.login.callback.handler.class";
+const CLIENT_HANDLER: &str = "sasl.client.callback.handler.class";
+const IAM_MODULE: &str = "software.amazon.msk.auth.iam.IAMLoginModule";
+const IAM_HANDLER: &str = "software.amazon.msk.auth.iam.IAMClientCallbackHandler";
+const IAM_TOKEN_HANDLER: &str = "software.amazon.msk.auth.iam.IAMOAuthBearerLoginCallbackHandler";
+/// They request tokens from `sasl.oauthbearer.token.endpoint.url`, as the client does.
+const KAFKA_HANDLERS: [&str; 2] = [
+    "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginCallbackHandler",
+    "org.apache.kafka.common.security.oauthbearer.secured.OAuthBearerLoginCallbackHandler",
+];
+
+/// As `parse`, for a mirror's source.
+pub fn admin_config(properties: Properties) -> Result<AdminConfig, String> {
+    parse(properties).map_err(|error| error.to_string())
+}
+
+/// As `AdminConfig::from_map`, for properties whose config providers are resolved.
+pub fn parse(mut properties: Properties) -> Result<AdminConfig, Error> {
+    if !is_selected(&properties) {
+        if value(&properties, "sasl.oauthbearer.token.endpoint.url").is_some() {
+            properties.retain(|(name, class)| name != LOGIN_HANDLER || !KAFKA_HANDLERS.contains(&class.trim()));
+        }
+        return AdminConfig::from_map(properties);
+    }
+    let config = AdminConfig::from_map(translate(properties).map_err(Error::BadOption)?)?;
+    let region = region(&config.options.bootstrap, |name| std::env::var(name).ok()).map_err(Error::BadOption)?;
+    config.token_supplier(move || supplier::token(region.clone()))
+}
+
+/// Whether the properties ask for IAM authentication.
+pub fn is_selected(properties: &[(String, String)]) -> bool {
+    let is_mechanism = |name| value(properties, MECHANISM).is_some_and(|it| it.eq_ignore_ascii_case(name));
+    is_mechanism("AWS_MSK_IAM")
+        || is_mechanism("OAUTHBEARER") && value(properties, LOGIN_HANDLER) == Some(IAM_TOKEN_HANDLER)
+}
+
+fn value<'a>(properties: &'a [(String, String)], name: &str) -> Option<&'a str> {
+    properties.iter().rfind(|(known, _)| known == name).map(|(_, value)| value.trim())
+}
+
+fn translate(mut properties: Properties) -> Result<Properties, String> {
+    if let Some((name, _)) = properties.iter().find(|(name, _)| name.starts_with("sasl.oauthbearer.")) {
+        let name = if vltava_client::sources::is_setting_name(name) { name } else { "sasl.oauthbearer.*" };
+        return Err(format!("{name} does not apply to IAM authentication: remove it"));
+    }
+    match value(&properties, JAAS) {
+        Some(text) => check_login_module(text).map_err(|why| format!("{JAAS}: {why}"))?,
+        None if value(&properties, "sasl.jaas.file").is_some() => {
+            return Err(format!("IAM authentication reads no JAAS file: set {JAAS}={IAM_MODULE} required;"));
+        }
+        None => {}
+    }
+    properties.retain(|(name, value)| match name.as_str() {
+        MECHANISM | JAAS | "sasl.jaas.file" => false,
+        LOGIN_HANDLER | CLIENT_HANDLER => ![IAM_HANDLER, IAM_TOKEN_HANDLER].contains(&value.trim()),
+        _ => true,
+    });
+    properties.push((MECHANISM.to_owned(), "OAUTHBEARER".to_owned()));
+    Ok(properties)
+}
+
+/// Ignoring an option such as `awsRoleArn` would authenticate as another principal.
+fn check_login_module(text: &str) -> Result<(), String> {
+    let jaas = Jaas::parse(text, IAM_MODULE)?;
+    if !["IAMLoginModule", "OAuthBearerLoginModule"].contains(&jaas.module.as_str()) {
+        return Err("IAM authentication requires IAMLoginModule or OAuthBearerLoginModule".to_owned());
+    }
+    // Another name may be the tail of a misquoted secret.
+    let is_shown = |name: &str| name.starts_with("aws") && name.bytes().all(|byte| byte.is_ascii_alphabetic());
+    let names = Vec::from_iter(jaas.options.keys().map(|name| if is_shown(name) { name } else { "an unknown option" }));
+    if names.is_empty() {
+        return Ok(());
+    }
+    Err(format!("not supported: {}; remove the options, and {}", names.join(", "), supplier::ADVICE))
+}
+
+/// The host name comes first, because the source may be in another region than this process.
+fn region(bootstrap: &[(String, u16)], variable: impl Fn(&str) -> Option<String>) -> Result<String, String> {
+    let of_hosts = bootstrap.iter().filter_map(|(host, _)| region_of(host));
+    let of_environment = ["AWS_REGION", "AWS_DEFAULT_REGION"].into_iter().filter_map(variable);
+    let missing = "IAM authentication needs the cluster's region, and no bootstrap server has an Amazon MSK host name: \
+                   set AWS_REGION";
+    of_hosts.chain(of_environment).find(|region| !region.is_empty()).ok_or_else(|| missing.to_owned())
+}
+
+fn region_of(host: &str) -> Option<String> {
+    let host = host.trim_end_matches('.').to_ascii_lowercase();
+    let rest = [".amazonaws.com", ".amazonaws.com.cn", ".api.aws"].iter().find_map(|end| host.strip_suffix(end))?;
+    let mut labels = rest.rsplit('.');
+    let (region, service) = (labels.next()?, labels.next()?);
+    service.starts_with("kafka").then(|| region.to_owned())
+}
