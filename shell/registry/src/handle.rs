@@ -1,6 +1,7 @@
 //! The entry point of requests. It serves known ids itself, and hands everything else to the registry's thread.
 
 use crate::api::{self, ApiError, Request};
+use crate::import::{Destination, Import};
 use crate::store::{Snapshot, lacks_replicas};
 use crate::worker::{self, Work};
 use crate::{Budget, Caller, Catalog, Options};
@@ -66,6 +67,22 @@ impl Registry {
         if let Err(Work::Refresh(done)) = self.send(Work::Refresh(done)) {
             done(Err(failed().message));
         }
+    }
+
+    /// The current state, for preparing an import.
+    pub async fn destination(&self) -> Result<Destination, String> {
+        self.run(Work::Destination).await
+    }
+
+    /// Returns once everything is stored. If the future is dropped, the import ends after its current batch.
+    pub async fn import(&self, import: Import) -> Result<(), String> {
+        self.run(|reply| Work::Import(Arc::new(import), reply)).await
+    }
+
+    async fn run<T>(&self, work: impl FnOnce(worker::Reply<T>) -> Work) -> Result<T, String> {
+        let (reply, response) = oneshot::channel();
+        self.send(work(reply)).map_err(|_| failed().message)?;
+        response.await.unwrap_or_else(|_| Err(failed())).map_err(|error| error.message)
     }
 
     /// Adds replicas to the topic if the cluster has grown. Call it periodically, because clients cache schemas, and no request

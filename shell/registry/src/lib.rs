@@ -9,6 +9,7 @@ mod catalog;
 mod compatibility;
 pub mod front;
 mod handle;
+pub mod import;
 mod memory;
 mod options;
 mod records;

@@ -1,6 +1,7 @@
 //! What the node that hosts the registry tells it.
 
 use crate::{Budget, Compatibility};
+use metadata::mirror::Phase;
 use std::pin::Pin;
 use std::sync::Arc;
 use vltava_client::{AdminConfig, Error};
@@ -50,12 +51,25 @@ pub struct History {
     /// It reveals a copy that the controller has not counted, because it is older or does not know the topic's name.
     pub(crate) topic_id: Option<String>,
     pub restored_at_ms: Option<i64>,
+    /// The mirror link whose source issues the ids. It is from the same image as `replacements`, which a failover raises,
+    /// so no id is issued between the end of the link and the skip.
+    pub(crate) link: Option<String>,
+    /// That link's epoch, during a planned promotion.
+    pub(crate) promotion: Option<i64>,
 }
 
 impl History {
     #[must_use]
     pub fn of(image: &metadata::Image) -> History {
         let restored_at_ms = image.restored_at().map(|time| time.0);
-        History { replacements: image.registry_topic_replacements(), topic_id: None, restored_at_ms }
+        let link = image.schema_link();
+        let finishing = link.filter(|link| image.link_topics(&link.name).any(|(_, it)| it.phase == Phase::Finishing));
+        History {
+            replacements: image.registry_topic_replacements(),
+            topic_id: None,
+            restored_at_ms,
+            link: link.map(|link| link.name.to_string()),
+            promotion: finishing.map(|link| link.epoch),
+        }
     }
 }

@@ -1,7 +1,8 @@
 //! The registry's thread: brings the catalog up to date for each request, and stores its changes.
 
-use crate::api::error::STORE_ERROR;
+use crate::api::error::{NOT_PERMITTED, STORE_ERROR};
 use crate::api::{self, ApiError, Conditions, Decision, Request, Route};
+use crate::import::{self, Destination, Import};
 use crate::store::{Snapshot, Store, now_ms};
 use crate::{Caller, Catalog, History, Options, memory};
 use axum::http::Response;
@@ -16,6 +17,8 @@ use vltava_client::Bytes;
 /// They parse and compare schemas, so that a large one does not delay the reads of the topic.
 const DECIDING_THREADS: usize = 2;
 
+pub type Reply<T> = oneshot::Sender<Result<T, ApiError>>;
+
 pub enum Work {
     Call {
         request: Arc<Request>,
@@ -26,6 +29,8 @@ pub enum Work {
     /// Updates the published snapshot.
     Read(OwnedSemaphorePermit),
     Refresh(Box<dyn FnOnce(Result<Catalog, String>) + Send>),
+    Destination(Reply<Destination>),
+    Import(Arc<Import>, Reply<()>),
 }
 
 struct Worker {
@@ -98,9 +103,62 @@ impl Worker {
             }
             Work::Read(_permit) => drop(self.store.read().await),
             Work::Refresh(done) => done(self.store.read().await.map(|it| it.catalog).map_err(|it| it.message)),
+            Work::Destination(reply) => drop(reply.send(self.destination().await)),
+            Work::Import(import, reply) => {
+                let result = self.import(&import, &reply).await;
+                drop(reply.send(result));
+            }
         }
         self.charge();
         self.store.maintain_replicas().await;
+    }
+
+    async fn destination(&self) -> Result<Destination, ApiError> {
+        let snapshot = self.store.read().await?;
+        let promotion = self.write_conditions(&snapshot).await?.history.promotion;
+        let room_bytes = self.options.node.budget().map(|budget| budget.max(memory::POOL).into());
+        Ok(Destination { catalog: snapshot.catalog, room_bytes, promotion })
+    }
+
+    async fn import(&self, import: &Arc<Import>, reply: &Reply<()>) -> Result<(), ApiError> {
+        let decide = async |snapshot: &Snapshot| {
+            let (import, conditions) = (import.clone(), self.write_conditions(snapshot).await?);
+            self.decide(snapshot.catalog.clone(), move |catalog| import::decide(catalog, &import, &conditions)).await
+        };
+        let snapshot = self.store.read().await?;
+        let mut decision = decide(&snapshot).await?;
+        if import.is_dry_run && self.store.is_read_only(&snapshot).await? {
+            let why = format!("another registry writes to {} in this cluster, or it is damaged", self.options.topic);
+            return Err(ApiError::new(NOT_PERMITTED, why));
+        }
+        while !(import.is_dry_run || decision.changes.is_empty() || reply.is_closed()) {
+            decision = self.store.write(&decide).await?;
+        }
+        decision.result.map(drop)
+    }
+
+    async fn write_conditions(&self, snapshot: &Snapshot) -> Result<Conditions, ApiError> {
+        let history = self.options.node.history().await.map_err(|why| ApiError::new(STORE_ERROR, why))?;
+        let history = History { topic_id: snapshot.topic_id(), ..history };
+        Ok(Conditions { history, now_ms: self.store.now_ms().await, ..conditions(&self.options) })
+    }
+
+    async fn decide(
+        &self,
+        catalog: Catalog,
+        decide: impl FnOnce(&Catalog) -> Decision + Send + 'static,
+    ) -> Result<Decision, ApiError> {
+        let _turn = self.deciding.acquire().await.expect("the semaphore is never closed");
+        self.charge();
+        let budget = self.options.node.budget();
+        let decided = tokio::task::spawn_blocking(move || {
+            let decision = decide(&catalog);
+            match budget.map_or(Ok(()), |budget| memory::admit(&budget, &catalog, &decision.changes)) {
+                Ok(()) => decision,
+                Err(error) => decision.refused(error),
+            }
+        });
+        decided.await.map_err(|_| ApiError::new(500, "the registry failed to handle the request: see the log"))
     }
 
     fn charge(&self) {
@@ -127,15 +185,12 @@ impl Task<'_> {
             conditions.is_read_only = store.is_read_only(&snapshot).await?;
         }
         // A request that is refused, or that changes nothing, creates no topic and waits for no writer.
-        let first = self.decide(snapshot.catalog, conditions.clone()).await?;
+        let first = self.decide(snapshot.catalog, conditions).await?;
         if first.changes.is_empty() {
             return Ok(first);
         }
         let decide = async |snapshot: &Snapshot| {
-            let history = self.worker.options.node.history().await.map_err(|why| ApiError::new(STORE_ERROR, why))?;
-            let history = History { topic_id: snapshot.topic_id(), ..history };
-            let now_ms = store.now_ms().await;
-            self.decide(snapshot.catalog.clone(), Conditions { history, now_ms, ..conditions.clone() }).await
+            self.decide(snapshot.catalog.clone(), self.worker.write_conditions(snapshot).await?).await
         };
         Ok(store.write(decide).await.unwrap_or_else(|error| first.not_stored(error)))
     }
@@ -153,17 +208,7 @@ impl Task<'_> {
     }
 
     async fn decide(&self, catalog: Catalog, conditions: Conditions) -> Result<Decision, ApiError> {
-        let _turn = self.worker.deciding.acquire().await.expect("the semaphore is never closed");
         let (request, caller) = (self.request.clone(), self.caller.clone());
-        self.worker.charge();
-        let budget = self.worker.options.node.budget();
-        let decided = tokio::task::spawn_blocking(move || {
-            let decision = api::decide(&catalog, &request, &*caller, &conditions);
-            match budget.map_or(Ok(()), |budget| memory::admit(&budget, &catalog, &decision.changes)) {
-                Ok(()) => decision,
-                Err(error) => decision.refused(error),
-            }
-        });
-        decided.await.map_err(|_| ApiError::new(500, "the registry failed to handle the request: see the log"))
+        self.worker.decide(catalog, move |catalog| api::decide(catalog, &request, &*caller, &conditions)).await
     }
 }

@@ -137,6 +137,21 @@ impl RegistryClient {
         self.call(Method::DELETE, path, None).await.map(|version| vec![version])
     }
 
+    /// Reads any path of the API, and returns `None` for the status 404. An error does not quote the response, which may
+    /// repeat credentials, so it can be stored.
+    pub async fn resource<T: DeserializeOwned>(&self, path: &str) -> Result<Option<T>, Error> {
+        let response = self.send(Method::GET, path.to_owned(), None).await?;
+        match response.status().as_u16() {
+            200..300 => {
+                serde_json::from_slice(response.body()).map(Some).map_err(|_| self.unexpected("an unexpected body"))
+            }
+            404 => Ok(None),
+            status => {
+                Err(Error::Refused { status, code: status.into(), message: format!("HTTP {}", response.status()) })
+            }
+        }
+    }
+
     async fn setting(&self, root: &str, subject: Option<&str>, pointer: &str) -> Result<Setting, Error> {
         let path = scoped(root, subject)?;
         match self.get::<Value>(path.clone()).await {
@@ -172,6 +187,11 @@ impl RegistryClient {
     }
 
     async fn exchange(&self, method: Method, path: String, body: Option<Value>) -> Result<Bytes, Error> {
+        let response = self.send(method, path, body).await?;
+        if response.status().is_success() { Ok(response.into_body()) } else { Err(self.refusal(&response)) }
+    }
+
+    async fn send(&self, method: Method, path: String, body: Option<Value>) -> Result<Response, Error> {
         let mut request = hyper::Request::builder().method(method).uri(path).header(ACCEPT, MEDIA_TYPE);
         if body.is_some() {
             request = request.header(CONTENT_TYPE, MEDIA_TYPE);
@@ -179,9 +199,8 @@ impl RegistryClient {
         let request = request.body(body.map(|body| body.to_string().into()).unwrap_or_default());
         let request = request.map_err(|error| Error::Invalid(format!("invalid request: {error}")))?;
         let response = self.transport.send(request).await;
-        let response = response
-            .map_err(|why| Error::Unreachable(format!("cannot reach the schema registry at {}: {why}", self.name())))?;
-        if response.status().is_success() { Ok(response.into_body()) } else { Err(self.refusal(&response)) }
+        response
+            .map_err(|why| Error::Unreachable(format!("cannot reach the schema registry at {}: {why}", self.name())))
     }
 
     /// A body in another form is not quoted: a proxy's error page may repeat the request's headers.

@@ -15,7 +15,9 @@ mod subjects;
 mod tests;
 
 pub use error::{ApiError, error_response};
+pub use registration::IMPORTED_ID_MAX;
 pub use route::{Request, Route};
+pub use settings::config_value;
 
 use route::Selector;
 
@@ -86,6 +88,11 @@ pub fn decide(catalog: &Catalog, request: &Request, caller: &dyn Caller, conditi
 impl Decision {
     pub fn failed(error: ApiError) -> Decision {
         Decision { result: Err(error), changes: Vec::new(), checkpoint: Checkpoint::default(), permission: None }
+    }
+
+    /// Changes that belong to no request.
+    pub fn storing(changes: Vec<Change>, checkpoint: Checkpoint) -> Decision {
+        Decision { result: Ok(String::new()), changes, checkpoint, permission: None }
     }
 
     /// The keys and values of the batch that stores the changes.

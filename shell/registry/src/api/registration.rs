@@ -12,7 +12,7 @@ use serde_json::json;
 use std::sync::Arc;
 
 /// New ids continue after the highest one, so this leaves room for them.
-const IMPORTED_ID_MAX: i32 = 1_500_000_000;
+pub const IMPORTED_ID_MAX: i32 = 1_500_000_000;
 const CONTRACT_FIELDS: [&str; 4] = ["defaultMetadata", "overrideMetadata", "defaultRuleSet", "overrideRuleSet"];
 
 impl<'a> Call<'a> {
@@ -61,6 +61,13 @@ impl<'a> Call<'a> {
             return self.confirm(&(subject.clone(), number), version, &proposal);
         }
         proposal.schema()?;
+        if let Some(link) = &self.conditions.history.link {
+            let message = format!(
+                "The mirror link {link} copies this registry's schemas from its source, which assigns all ids and \
+                 versions: register the schema there, or promote the link"
+            );
+            return Err(ApiError::new(NOT_PERMITTED, message));
+        }
         let (number, version) = match (self.require_writable(subject)? == Mode::Import, proposal.id) {
             (true, Some(id)) => self.import(subject, &proposal, id)?,
             (false, None) => self.evolve(subject, &proposal, stored)?,

@@ -122,7 +122,7 @@ fn invalid_level() -> ApiError {
 }
 
 /// The value to store.
-fn config_value(name: &str, value: &Value) -> Result<Option<Value>, ApiError> {
+pub fn config_value(name: &str, value: &Value) -> Result<Option<Value>, ApiError> {
     let is_valid = match name {
         _ if value.is_null() => return Ok(None),
         Config::LEVEL => {

@@ -1,6 +1,7 @@
 //! Requests against a catalog that replays the records of each decision.
 
 mod migration;
+mod mirroring;
 
 use super::*;
 use crate::records::CHECKPOINT_KEY;
@@ -40,18 +41,21 @@ impl Topic {
         self.catalog.replay(key, value, 0)
     }
 
-    fn call(&mut self, method: &str, uri: &str, body: &str) -> Result<Value, ApiError> {
-        let request =
-            http::Request::builder().method(method).uri(uri).body(Bytes::from(body.to_owned())).expect("it is valid");
-        let conditions = Conditions {
+    fn conditions(&self) -> Conditions {
+        Conditions {
             default_compatibility: Compatibility::from_name("backward").expect("it is a level"),
             version: "1.2.3",
             now_ms: 0,
             history: self.history.clone(),
             cluster_id: None,
             is_read_only: false,
-        };
-        let decision = decide(&self.catalog, &Request::parse(request)?, &Restricted, &conditions);
+        }
+    }
+
+    fn call(&mut self, method: &str, uri: &str, body: &str) -> Result<Value, ApiError> {
+        let request =
+            http::Request::builder().method(method).uri(uri).body(Bytes::from(body.to_owned())).expect("it is valid");
+        let decision = decide(&self.catalog, &Request::parse(request)?, &Restricted, &self.conditions());
         for (key, value) in decision.records(&self.catalog.clone()).iter().filter(|_| !decision.changes.is_empty()) {
             self.append(key, value.as_deref().map(str::as_bytes)).expect("the registry reads its own records");
         }
@@ -681,7 +685,7 @@ fn each_replacement_of_the_topic_skips_ids_once() {
     let mut topic = Topic::default();
     let ids =
         [(0, "a", "v"), (2, "b", "w"), (2, "b", "x"), (2, "c", "y"), (2, "c", "z")].map(|(replacements, id, name)| {
-            topic.history = History { replacements, topic_id: Some(id.to_owned()), restored_at_ms: None };
+            topic.history = History { replacements, topic_id: Some(id.to_owned()), ..History::default() };
             topic.compact();
             topic
                 .call("POST", &format!("/subjects/{name}/versions"), &expand(&format!("@{name}")))
