@@ -1,0 +1,139 @@
+//! The check of a source before a link is created or changed. It changes nothing in either cluster.
+
+mod access;
+mod formats;
+mod report;
+mod space;
+mod topics;
+
+pub use report::{Finding, Report};
+
+use crate::peer::{Peer, Route, Topology};
+use crate::{Host, LocalBoxFuture, Name, Result, Spec};
+use client::Target;
+use client::admin::DescribeApiVersions;
+use futures_util::future::{Either, FutureExt, join_all, select};
+use metadata::mirror::SourceTopic;
+use std::rc::Rc;
+use types::Text;
+use wire::ApiKey;
+
+/// A client waits for a minute.
+const TOTAL_MS_MAX: u64 = 45_000;
+const STEP_MS_MAX: u64 = 15_000;
+const TOPICS_PER_REQUEST: usize = 200;
+/// The highest ListOffsets versions of these Kafka releases.
+const KAFKA_2_2: i16 = 5;
+const KAFKA_3_0: i16 = 7;
+
+struct Check {
+    host: Rc<dyn Host>,
+    link: String,
+    spec: Spec,
+    source: Peer,
+    local: Peer,
+    /// The source's brokers and selected topics.
+    topology: Topology,
+    /// The mirrors that the link would create.
+    new_topics: Vec<SourceTopic>,
+    /// Later releases ignore `message.format.version`.
+    is_before_kafka_3: bool,
+    report: Report,
+}
+
+type Step = fn(&mut Check) -> LocalBoxFuture<'_, Result<()>>;
+
+/// Fails if no broker of the source responds. A spec without topic patterns has only its connections checked.
+pub(crate) async fn run(host: &Rc<dyn Host>, link: &str, spec: Spec) -> Result<Report> {
+    let deadline = host.now().at.plus_ms(TOTAL_MS_MAX);
+    let (source, local) = (Peer::source(host, &Spec { cluster_id: String::new(), ..spec.clone() }), Peer::local(host));
+    let (topology, new_topics, is_before_kafka_3, report) = Default::default();
+    let link = link.to_owned();
+    let mut check =
+        Check { host: host.clone(), link, spec, source, local, topology, new_topics, is_before_kafka_3, report };
+    check.connections().await.map_err(|error| error.context("cannot connect to the source"))?;
+    if !check.report.problems.is_empty() || check.spec.topics.iter().next().is_none() {
+        return Ok(check.report);
+    }
+    check.select_topics().await.map_err(|error| error.context("cannot list the source's topics"))?;
+    // Each with whether the link may be created if it cannot be completed.
+    let steps: [(&str, bool, Step); 7] = [
+        ("topics", false, |it| it.topics().boxed_local()),
+        ("schemas", false, |it| it.schemas().boxed_local()),
+        ("acls", false, |it| it.acls().boxed_local()),
+        ("permissions", true, |it| it.read_access().boxed_local()),
+        ("groups", true, |it| it.groups().boxed_local()),
+        ("space", true, |it| it.space().boxed_local()),
+        ("format", true, |it| it.formats().boxed_local()),
+    ];
+    for (name, is_optional, step) in steps {
+        let timeout = host.sleep_until(deadline.min(host.now().at.plus_ms(STEP_MS_MAX)));
+        let result = match select(step(&mut check), timeout).await {
+            Either::Left((result, _)) => Some(result),
+            Either::Right(_) => None,
+        };
+        match result {
+            Some(Ok(())) => {}
+            Some(Err(error)) if !is_optional => check.report.problem(name, None, error.message),
+            Some(Err(error)) => check.report.warning(name, None, format!("the {name} check is incomplete: {error}")),
+            None => check.report.warning(name, None, format!("the {name} check is incomplete: it took too long")),
+        }
+    }
+    Ok(check.report)
+}
+
+impl Check {
+    async fn connections(&mut self) -> Result<()> {
+        let overview = self.source.overview(Target::Any, Some(Vec::new())).await?;
+        let id = overview.cluster_id.unwrap_or_default().to_string();
+        let pinned = &self.spec.cluster_id;
+        let mut problems = Vec::new();
+        if id.is_empty() {
+            problems.push("the source reports no cluster id: a link needs Kafka 2.2 or later".to_owned());
+        } else if self.host.image().cluster_id == *id {
+            problems.push(format!("the source is this cluster, or has the same cluster id {id}"));
+        } else if !pinned.is_empty() && *pinned != id {
+            problems.push(format!("the source's address leads to cluster {id} instead of {pinned}"));
+        }
+        (self.report.cluster_id, self.report.brokers) = (id, overview.brokers.len());
+        let calls = overview.brokers.iter().map(|it| self.source.request(Target::Node(it.node), DescribeApiVersions));
+        for (broker, apis) in overview.brokers.iter().zip(join_all(calls).await) {
+            let name = format!("source broker {} at {}:{}", broker.node, broker.host, broker.port);
+            match apis.map(|apis| Some(*apis.get(&ApiKey::ListOffsets.number())?.broker.as_ref()?.end())) {
+                Ok(Some(version @ KAFKA_2_2..)) => self.is_before_kafka_3 |= version < KAFKA_3_0,
+                Ok(_) => problems.push(format!("{name} is too old: a link needs Kafka 2.2 or later")),
+                Err(error) => problems.push(format!("cannot connect to {name}, its advertised address: {error}")),
+            }
+        }
+        problems.into_iter().for_each(|message| self.report.problem("source", None, message));
+        Ok(())
+    }
+
+    async fn schemas(&mut self) -> Result<()> {
+        if !self.spec.copies_schemas {
+            return Ok(());
+        }
+        // If this step times out, the source does name a registry, and the link must copy from it.
+        self.report.schemas = Some(Default::default());
+        let copied = self.host.copy_schemas(&self.spec, true).await;
+        self.report.schemas = copied.clone().unwrap_or_default();
+        let image = self.host.image();
+        let why = match (copied, image.schema_link().filter(|other| other.name != *self.link)) {
+            (Err(error), _) => error.message,
+            (Ok(Some(_)), Some(other)) => format!("link {} already copies schemas", other.name),
+            (Ok(None), _) if image.link(&self.link).is_some() => "the source names no registry".to_owned(),
+            (Ok(_), _) => return Ok(()),
+        };
+        Err(format!("cannot copy schemas, which --no-schemas leaves out: {why}").into())
+    }
+
+    /// The partitions of a source topic that have a leader.
+    fn routes(&self, topic: &Text) -> impl Iterator<Item = (Name, Route)> {
+        let names = self.topology.topics[topic].partitions.iter().map(|it| (topic.clone(), it.index));
+        names.filter_map(|name| self.topology.route(&name).ok().map(|route| (name, route)))
+    }
+}
+
+fn is_compacted(topic: &SourceTopic) -> bool {
+    topic.configs.get("cleanup.policy").is_some_and(|policy| policy.contains("compact"))
+}
