@@ -13,6 +13,7 @@ mod damage;
 mod legacy_messages;
 mod local_copy;
 mod log_directory;
+mod mirror_specs;
 mod placeholders;
 mod progress_reports;
 mod properties;
@@ -63,6 +64,7 @@ impl Tally {
             local_copy::run(case);
             log_directory::run(&mut Rng::new(case));
             bucket_objects::run(case);
+            mirror_specs::run(&mut Rng::new(case));
             placeholders::run(&mut Rng::new(case));
             progress_reports::run(&mut Rng::new(case));
             properties::run(&mut Rng::new(case));

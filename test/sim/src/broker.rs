@@ -47,6 +47,8 @@ pub struct BrokerShard {
     local: SocketAddr,
     kerberos: FakeKerberos,
     bucket: Option<Arc<FaultyBucket>>,
+    /// For the mirror worker: each query with its ticket, and whether its client may alter the cluster.
+    pub mirror_queries: Vec<(node::Ticket, Bytes, bool)>,
 }
 
 impl Node for BrokerShard {
@@ -56,14 +58,7 @@ impl Node for BrokerShard {
     type Frame = ResponseFrame;
 
     fn handle(&mut self, now: Now, input: InputOf<Self>, out: &mut Vec<OutputOf<Self>>) {
-        let input = self.input(input);
-        in_memory::handle(&mut self.shard, now, input, &mut self.outbox);
-        for output in &self.outbox.outputs {
-            if let (Some(bucket), broker::Output::Log { text, .. }) = (&self.bucket, output) {
-                bucket.note_message(text);
-            }
-        }
-        out.extend(self.outbox.outputs.drain(..).filter_map(output));
+        self.deliver(now, self.input(input), out);
     }
 
     fn next_wake(&self) -> Option<Instant> {
@@ -88,6 +83,24 @@ impl Node for BrokerShard {
 }
 
 impl BrokerShard {
+    pub fn deliver(&mut self, now: Now, input: broker::Input<MemoryDisk>, out: &mut Vec<OutputOf<Self>>) {
+        in_memory::handle(&mut self.shard, now, input, &mut self.outbox);
+        for output in &self.outbox.outputs {
+            if let (Some(bucket), broker::Output::Log { text, .. }) = (&self.bucket, output) {
+                bucket.note_message(text);
+            }
+            if let broker::Output::QueryMirror { ticket, query, may_alter } = output {
+                self.mirror_queries.push((*ticket, query.clone(), *may_alter));
+            }
+        }
+        out.extend(self.outbox.outputs.drain(..).filter_map(output));
+    }
+
+    /// The metadata of shard 0, unless it may be outdated.
+    pub fn current_image(&self) -> Option<Arc<metadata::Image>> {
+        self.shard.current_access("").map(|access| access.image)
+    }
+
     fn input(&self, input: InputOf<BrokerShard>) -> broker::Input<MemoryDisk> {
         use broker::Input as To;
         use node::Input as From;
@@ -163,7 +176,11 @@ fn output(output: broker::Output<MemoryDisk>) -> Option<OutputOf<BrokerShard>> {
         From::Dial { link, host, .. } => To::Dial { link, host: host.to_string() },
         From::SendLink { link, frame } => To::SendLink { link, frame },
         From::Hangup { link } => To::Hangup { link },
-        From::Observed { .. } | From::Diagnose { .. } | From::Configured { .. } | From::Audit(_) => return None,
+        From::Observed { .. }
+        | From::Diagnose { .. }
+        | From::Configured { .. }
+        | From::Audit(_)
+        | From::QueryMirror { .. } => return None,
     })
 }
 
@@ -265,6 +282,7 @@ impl Program for BrokerProgram {
                 local,
                 kerberos: self.kerberos.clone(),
                 bucket: bucket.cloned(),
+                mirror_queries: Vec::new(),
             })
             .collect())
     }

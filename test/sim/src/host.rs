@@ -62,6 +62,12 @@ impl Engine for Cluster {
 
 /// More links than any engine opens in its lifetime.
 const LINKS_MAX: u64 = 1_000_000;
+const PLACE_SHIFT: u32 = 40;
+
+/// The `place` of the engine that has opened a link.
+pub fn place_of(link: LinkId) -> u64 {
+    link.0 >> PLACE_SHIFT
+}
 
 /// A client state machine, which is replaced to simulate a crash.
 pub struct Host<E> {
@@ -79,7 +85,7 @@ impl<E: Engine> Host<E> {
 
     /// Like `new`, for an actor with several engines: each needs a different `place`.
     pub fn beside(engine: E, place: u64) -> Host<E> {
-        Host { engine, base: place << 40, open: BTreeMap::new() }
+        Host { engine, base: place << PLACE_SHIFT, open: BTreeMap::new() }
     }
 
     pub fn input(&mut self, now: Now, input: ActorInput) {
@@ -128,6 +134,10 @@ impl<E: Engine> Host<E> {
     pub fn replace(&mut self, engine: E, out: &mut Vec<ActorOutput>) {
         self.engine = engine;
         self.base += LINKS_MAX;
+        self.close(out);
+    }
+
+    pub fn close(&mut self, out: &mut Vec<ActorOutput>) {
         for link in std::mem::take(&mut self.open).into_keys() {
             out.push(ActorOutput::Close { link: LinkId(link) });
         }

@@ -12,6 +12,7 @@ mod groups;
 mod host;
 mod kerberos;
 mod ledger;
+mod mirroring;
 mod mix;
 pub mod network;
 pub mod node;
@@ -31,6 +32,7 @@ mod echo;
 #[cfg(test)]
 mod relay;
 
+pub use mirroring::Paths as MirrorPaths;
 pub use mix::{Coverage, Mix, Overlaps, Part};
 pub use oracle::Counts;
 pub use runner::{Failed, attempt, known_seeds};

@@ -1,6 +1,6 @@
 //! `vltava-sim`: replays a seed, or runs many.
 
-use sim_suite::{Coverage, Failed, Kind, Outcome, attempt, known_seeds};
+use sim_suite::{Coverage, Failed, Kind, MirrorPaths, Outcome, attempt, known_seeds};
 use std::num::NonZeroUsize;
 use std::process::ExitCode;
 use std::sync::{Mutex, mpsc};
@@ -70,6 +70,7 @@ struct Tally {
     passed: u64,
     failed: u64,
     coverage: Coverage,
+    mirror: MirrorPaths,
 }
 
 impl Tally {
@@ -78,6 +79,7 @@ impl Tally {
             Ok(outcome) => {
                 self.passed += 1;
                 self.coverage.add(outcome.overlaps);
+                self.mirror.merge(&outcome.counts.mirror);
             }
             Err(failed) => {
                 self.failed += 1;
@@ -96,6 +98,9 @@ fn main() -> ExitCode {
     arguments.kinds.iter().for_each(|kind| run_kind(&mut tally, &arguments, *kind));
     if matches!(arguments.kinds[..], [Some(kind)] if kind.is_combined()) && tally.passed > 1 {
         println!("{}", tally.coverage);
+    }
+    if arguments.kinds == [Some(Kind::Mirror)] && tally.passed > 1 {
+        println!("seeds by path: {:?}", tally.mirror);
     }
     println!("{} passed, {} failed", tally.passed, tally.failed);
     if tally.failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }

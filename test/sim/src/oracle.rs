@@ -191,6 +191,7 @@ pub struct Counts {
     /// Records that were pruned from `__share_group_state`.
     pub pruned: u64,
     pub remote: crate::tiered::Paths,
+    pub mirror: crate::mirroring::Paths,
 }
 
 impl Oracle {

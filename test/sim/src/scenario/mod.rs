@@ -78,11 +78,13 @@ pub enum Kind {
     Balancer,
     /// One node of a cluster has a permanent fault, during which clients must be served and health must be true.
     Liveness,
+    /// Two clusters with a mirror link, which is promoted, failed over, reversed or stopped.
+    Mirror,
 }
 
 impl Kind {
     /// Every kind, with its name on the command line.
-    pub const ALL: [(Kind, &str); 21] = [
+    pub const ALL: [(Kind, &str); 22] = [
         (Kind::Calm, "calm"),
         (Kind::Kills, "kill"),
         (Kind::PowerLosses, "power"),
@@ -104,6 +106,7 @@ impl Kind {
         (Kind::Headers, "headers"),
         (Kind::Balancer, "balancer"),
         (Kind::Liveness, "liveness"),
+        (Kind::Mirror, "mirror"),
     ];
 
     #[must_use]
@@ -123,7 +126,8 @@ impl Kind {
             | Kind::Sasl
             | Kind::Schemas
             | Kind::Memory
-            | Kind::Local => Mix::default(),
+            | Kind::Local
+            | Kind::Mirror => Mix::default(),
             Kind::Cluster => Mix::of(&[Part::Records]),
             Kind::Exact => Mix::of(&[Part::Transactions]),
             Kind::ZooKeeper => Mix::of(&[Part::Records, Part::ZooKeeper]),
@@ -198,6 +202,9 @@ pub fn run(seed: u64, kind: Option<Kind>, print: bool) -> Outcome {
         _ => Kind::PowerLosses,
     };
     let kind = kind.unwrap_or(drawn);
+    if kind == Kind::Mirror {
+        return crate::mirroring::run(rng, print);
+    }
     let mix = kind.mix(&mut rng);
     let alone = mix == Mix::default();
     let leader_acks_last = alone && !matches!(kind, Kind::PowerLosses | Kind::Kafka);
@@ -574,7 +581,8 @@ impl Scenario {
             | Kind::Damage
             | Kind::Headers
             | Kind::Balancer
-            | Kind::Liveness => None,
+            | Kind::Liveness
+            | Kind::Mirror => None,
         };
         if let Some(crash) = last.filter(|_| self.rng.one_in(2)) {
             world.crash(0, crash);

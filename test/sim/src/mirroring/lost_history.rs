@@ -1,0 +1,184 @@
+//! The source loses history that the mirror has or needs. That partition must stop, and the others must continue.
+
+use super::Path;
+use super::link::{Link, delete_topic};
+use super::observer::{BROKER_TIMEOUT_MS, require};
+use super::workload::{self, DELETE_RETENTION_MS, EXPIRING, FRAGILE, Guarantee, TOPICS, Writer};
+use client::TopicPartition;
+use client::admin::{ElectLeaders, OffsetAt};
+use mirror::requests::Action;
+use mirror::status::PartitionState;
+use mirror::{Patterns, Spec};
+use types::{NodeId, PartitionIndex};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Loss {
+    UncleanElection,
+    Recreation,
+    /// Of records that a paused link has not copied.
+    Deletion,
+    /// Of a tombstone that a paused link has not copied.
+    Compaction,
+}
+
+impl Loss {
+    pub fn topic(self) -> &'static str {
+        if self == Loss::Compaction { EXPIRING } else { FRAGILE }
+    }
+
+    /// A part of the message that the operator must get.
+    fn message(self) -> &'static str {
+        match self {
+            Loss::UncleanElection => "has lost records",
+            Loss::Recreation => "recreated the topic",
+            Loss::Deletion => "before they were copied",
+            Loss::Compaction => "delete.retention.ms",
+        }
+    }
+}
+
+pub async fn run(mut link: Link, loss: Loss) {
+    let (run, name) = (&link.run.clone(), &(loss.topic().into(), PartitionIndex(0)));
+    run.heal(&link.source.site).await;
+    set(&link, name, Some("value")).await;
+    link.catch_up(name).await;
+    run.inject_faults(&link.destination.site, run.runtime.below(10_000));
+    match loss {
+        Loss::UncleanElection | Loss::Recreation => replace_history(&link, name, loss).await,
+        Loss::Deletion => outrun(&mut link, name).await,
+        Loss::Compaction => expire_tombstone(&link, name).await,
+    }
+    let mut continuing = Vec::from_iter(TOPICS.iter().flat_map(|topic| link.source.site.partitions(topic)));
+    if loss == Loss::Deletion {
+        let spec = Spec { gaps_allowed: Patterns::new([FRAGILE]).expect("it is valid"), ..link.spec.clone() };
+        link.alter("allow gaps", Action::Alter(spec)).await;
+        continuing.push(name.clone());
+    } else if loss != Loss::Compaction && run.runtime.one_in(2) {
+        run.heal(&link.destination.site).await;
+        delete_topic(run, &link.destination, FRAGILE).await;
+        continuing.push(name.clone());
+    }
+    for name in &continuing {
+        write(&link, name, 1).await;
+    }
+    for name in &continuing {
+        link.catch_up(name).await;
+        let (original, copy) = link.logs(name).await;
+        link.compare(&original, &copy, copy.end);
+    }
+}
+
+/// The new history may be shorter or longer than the copy, and its batches may end at the same offsets.
+async fn replace_history(link: &Link, name: &TopicPartition, loss: Loss) {
+    let Link { run, source, .. } = link;
+    let [survivor, leader] = [NodeId(3), NodeId(2)];
+    if loss == Loss::UncleanElection {
+        run.held_down.replace(vec![source.site.process(survivor)]);
+        run.runtime.sleep(10).await;
+    }
+    write(link, name, 1 + run.runtime.below(3)).await;
+    link.catch_up(name).await;
+    let (original, _) = link.logs(name).await;
+    let is_paused = run.runtime.one_in(2);
+    if is_paused {
+        pause(link).await;
+    }
+    if loss == Loss::UncleanElection {
+        run.held_down.replace(vec![source.site.process(leader)]);
+        let elect = ElectLeaders { unclean: true, spots: Some(vec![name.clone()]), timeout_ms: BROKER_TIMEOUT_MS };
+        run.apply("elect uncleanly", source, elect, &|| source.route(name).is_ok_and(|it| it.leader == survivor)).await;
+    } else {
+        delete_topic(run, source, FRAGILE).await;
+        workload::create_topic(run, source, FRAGILE).await;
+    }
+    write(link, name, 1 + run.runtime.below(8)).await;
+    run.held_down.take();
+    if is_paused {
+        link.alter("resume the link", Action::Resume).await;
+    }
+    await_stop(link, name, loss, original.end).await;
+    write(link, name, 8).await;
+    run.inject_faults(&link.destination.site, 2_000);
+    run.runtime.sleep_up_to(6_000).await;
+    await_stop(link, name, loss, original.end).await;
+    link.compare(&original, &link.logs(name).await.1, original.end);
+    run.reach(if loss == Loss::Recreation { Path::Recreation } else { Path::Divergence });
+}
+
+async fn outrun(link: &mut Link, name: &TopicPartition) {
+    let Link { run, source, .. } = &*link;
+    pause(link).await;
+    write(link, name, 3).await;
+    let (original, copy) = link.logs(name).await;
+    // Beyond the first batch, which a fetch at a start offset within it would still return.
+    let before = run.runtime.pick(&Vec::from_iter(copy.end + 2..=original.end));
+    run.trimmed.borrow_mut().insert(name.clone(), before);
+    run.until("delete records", async || source.delete_records(name, before).await).await;
+    link.alter("resume the link", Action::Resume).await;
+    await_stop(link, name, Loss::Deletion, copy.end).await;
+    link.compare(&original, &link.logs(name).await.1, copy.end);
+    run.reach(Path::Outrun);
+    link.floors.insert(name.clone(), before);
+}
+
+async fn expire_tombstone(link: &Link, name: &TopicPartition) {
+    pause(link).await;
+    let (_, copy) = link.logs(name).await;
+    set(link, name, None).await;
+    let attempt = async || {
+        link.run.runtime.sleep(DELETE_RETENTION_MS / 2).await;
+        write(link, name, 1).await;
+        require(!link.source.log(name).await?.all.contains_key(&copy.end), "the source still has it")
+    };
+    link.run.until("compact the tombstone away", attempt).await;
+    link.alter("resume the link", Action::Resume).await;
+    await_stop(link, name, Loss::Compaction, copy.end).await;
+    link.run.reach(Path::ExpiredTombstones);
+}
+
+/// Waits until every broker has paused.
+async fn pause(link: &Link) {
+    link.alter("pause the link", Action::Pause).await;
+    let attempt = async || {
+        let status = link.status().await?;
+        let is_applied = status.is_paused && status.applied_epoch == status.epoch && status.unreachable.is_empty();
+        require(is_applied && link.destination.site.is_replicated(), "a broker may still be copying")
+    };
+    link.run.until("pause every broker", attempt).await;
+}
+
+async fn await_stop(link: &Link, name: &TopicPartition, loss: Loss, end: i64) {
+    let attempt = async || {
+        link.run.runtime.sleep(500).await;
+        let status = link.status().await?.partitions.into_iter().find(|it| name.0 == *it.topic && it.partition == 0);
+        let copied = link.destination.offset(name, OffsetAt::Latest).await?;
+        assert_eq!(copied, end, "the end of the copy has moved after the source's {loss:?}");
+        let problem =
+            status.as_ref().filter(|it| it.state == PartitionState::Stopped).and_then(|it| it.problem.as_ref());
+        require(problem.is_some_and(|it| it.contains(loss.message())), format!("{loss:?}: {status:?}"))
+    };
+    link.run.until("stop the partition", attempt).await;
+}
+
+/// Writes batches of one or two records.
+async fn write(Link { run, source, .. }: &Link, name: &TopicPartition, batches: u64) {
+    let attempt = async || {
+        let writer =
+            Writer::start(run, &source.site, run.runtime.pick(&[Guarantee::Plain, Guarantee::Idempotent])).await?;
+        for _ in 0..batches {
+            writer.write(name, 1 + run.runtime.below(2)).await?;
+        }
+        Ok(())
+    };
+    run.until("write", attempt).await;
+}
+
+/// Sets or deletes a key that nothing else writes.
+async fn set(Link { run, source, .. }: &Link, name: &TopicPartition, value: Option<&str>) {
+    let attempt = async || {
+        let writer = Writer::start(run, &source.site, Guarantee::Idempotent).await?;
+        writer.send_entry(name, ("single".to_owned(), value.map(str::to_owned)), String::new()).await?;
+        writer.flush().await
+    };
+    run.until("write", attempt).await;
+}

@@ -1,0 +1,153 @@
+//! One of the two clusters: its brokers, its settings and its newest metadata.
+
+use super::{LINK, Sim, pick};
+use crate::broker::{BrokerProgram, PORT};
+use broker::Settings;
+use client::TopicPartition;
+use log::MemoryDisk;
+use metadata::Image;
+use mirror::Phase;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use types::memory::Budget;
+use types::{Instant, NodeId, PartitionIndex, Rng, Text};
+use wire::ApiKey;
+
+const BUDGET_BYTES: usize = 256 << 20;
+/// The highest version of each API in Kafka 2.2, by API key.
+const KAFKA_2_2: [i16; 44] = [
+    7, 10, 5, 7, 2, 1, 5, 2, 6, 5, 2, 4, 2, 2, 2, 2, 2, 1, 2, 3, 3, 1, 1, 2, 1, 1, 1, 0, 2, 1, 1, 1, 2, 1, 1, 1, 1, 1,
+    1, 1, 1, 1, 1, 0,
+];
+
+pub struct Site {
+    pub id: &'static str,
+    /// Those of nodes 1, 2 and so on: both clusters use the same node ids.
+    pub processes: Vec<usize>,
+    voters: usize,
+    /// The machines whose power loss loses no acknowledged record (F1).
+    pub may_lose_power: Vec<usize>,
+    /// Producers and mirrors use the API versions of Kafka 2.2 with it.
+    pub is_old: bool,
+    /// What the worker takes for the broker's limit. A small one makes fetches end within batches.
+    pub request_bytes_max: usize,
+    pub settings: Vec<(&'static str, String)>,
+    pub faults_until: Cell<Instant>,
+    newest: RefCell<Arc<Image>>,
+}
+
+impl Site {
+    pub fn draw(rng: &mut Rng, id: &'static str, processes: Vec<usize>) -> Site {
+        let count = processes.len();
+        let (replicas, in_sync) = (count as u64, if count == 3 { 2 } else { 1 });
+        let mut numbers = vec![
+            ("default.replication.factor", replicas),
+            ("min.insync.replicas", in_sync),
+            ("offsets.topic.num.partitions", 1 + rng.below(2)),
+            ("offsets.topic.replication.factor", replicas),
+            ("transaction.state.log.num.partitions", 1),
+            ("transaction.state.log.replication.factor", replicas),
+            ("transaction.state.log.min.isr", in_sync),
+            ("transaction.abort.timed.out.transaction.cleanup.interval.ms", 500),
+            ("log.initial.task.delay.ms", 0),
+            ("log.cleaner.backoff.ms", 300 + rng.below(1500)),
+            ("log.retention.check.interval.ms", 1000 + rng.below(3000)),
+            ("broker.session.timeout.ms", 1500 + rng.below(1500)),
+            ("broker.heartbeat.interval.ms", 500),
+            ("replica.lag.time.max.ms", 1000 + rng.below(2000)),
+            ("max.incremental.fetch.session.cache.slots", pick(rng, &[0, 1000, 1000, 1000])),
+        ];
+        let is_flushed = rng.one_in(3);
+        numbers.extend(is_flushed.then_some(("log.flush.interval.messages", 1)));
+        numbers.extend(rng.one_in(3).then_some(("metadata.log.max.record.bytes.between.snapshots", 4000)));
+        let texts = [("auto.create.topics.enable", "false".to_owned()), ("vltava.cluster.id", id.to_owned())];
+        Site {
+            id,
+            voters: if count == 3 { 3 } else { 1 },
+            may_lose_power: match is_flushed {
+                true => processes.clone(),
+                false => Vec::from_iter((count == 3).then(|| pick(rng, &processes))),
+            },
+            processes,
+            is_old: false,
+            request_bytes_max: pick(rng, &[3_000, 100 << 20]),
+            settings: numbers.into_iter().map(|(name, value)| (name, value.to_string())).chain(texts).collect(),
+            faults_until: Cell::default(),
+            newest: RefCell::default(),
+        }
+    }
+
+    pub fn program(&self, node: NodeId, rng: &mut Rng) -> BrokerProgram {
+        let own = ("node.id", node.to_string());
+        let settings = Settings::read(self.settings.iter().chain([&own]).map(|(name, value)| (*name, value.as_str())));
+        let voter = |node| (node, Text::from(Sim::host(self.process(node))), PORT);
+        BrokerProgram {
+            disks: vec![MemoryDisk::new(rng.next_u64())],
+            unmounted: None,
+            frozen: None,
+            settings: settings.unwrap_or_else(|problems| panic!("the settings are refused: {problems:?}")),
+            shards: pick(rng, &[1, 1, 2]),
+            host: Sim::host(self.process(node)),
+            voters: self.nodes().take(self.voters).map(voter).collect(),
+            in_zookeeper: None,
+            kerberos: Default::default(),
+            registry: Default::default(),
+            bucket: None,
+            memory: Some(Budget::new(BUDGET_BYTES)),
+        }
+    }
+
+    pub fn nodes(&self) -> impl Iterator<Item = NodeId> + use<> {
+        (1..).map(NodeId).take(self.processes.len())
+    }
+
+    pub fn process(&self, node: NodeId) -> usize {
+        self.processes[usize::try_from(node.0 - 1).expect("node ids start at 1")]
+    }
+
+    pub fn addresses(&self) -> Vec<(String, u16)> {
+        self.processes.iter().map(|process| (Sim::host(*process), PORT)).collect()
+    }
+
+    pub fn version_caps(&self) -> BTreeMap<ApiKey, i16> {
+        let cap = |key: &ApiKey| KAFKA_2_2.get(usize::from(key.number().unsigned_abs())).copied().unwrap_or(-1);
+        ApiKey::ALL.iter().filter(|_| self.is_old).map(|key| (*key, cap(key))).collect()
+    }
+
+    pub fn observe(&self, image: &Arc<Image>) {
+        if image.offset >= self.newest.borrow().offset {
+            self.newest.replace(image.clone());
+        }
+    }
+
+    /// The newest metadata that any broker has had. Checks route by it, so that no deposed leader misleads them.
+    pub fn image(&self) -> Arc<Image> {
+        self.newest.borrow().clone()
+    }
+
+    pub fn partitions(&self, topic: &str) -> Vec<TopicPartition> {
+        let count = self.image().topic_by_name(topic).map_or(0, |it| it.partition_count());
+        (0..count).map(|index| (topic.into(), PartitionIndex(index))).collect()
+    }
+
+    /// Without the internal ones.
+    pub fn topics(&self) -> Vec<Text> {
+        self.image().topics_from("").map(|it| it.name.clone()).filter(|it| !it.starts_with("__")).collect()
+    }
+
+    pub fn phase(&self, topic: &str) -> Option<Phase> {
+        self.image().mirrored_topic(topic).map(|it| it.phase)
+    }
+
+    pub fn phases(&self) -> Vec<Phase> {
+        self.image().link_topics(LINK).map(|(_, it)| it.phase).collect()
+    }
+
+    pub fn is_replicated(&self) -> bool {
+        let image = self.image();
+        let is_whole = |it: &metadata::Partition| it.leader.is_some() && it.isr.len() == it.replicas.len();
+        image.alive_brokers().count() == self.processes.len()
+            && image.topics().all(|topic| topic.partitions.iter().all(|it| is_whole(it)))
+    }
+}
