@@ -58,7 +58,9 @@ pub use aliases::*;
 pub use bytes::Bytes;
 pub use client::BrokerStats;
 #[doc(hidden)]
-pub use client::admin::NodeVersions;
+pub use client::Target;
+#[doc(hidden)]
+pub use client::admin::{AdminRequest, NodeVersions, Request, Response};
 pub use client::admin::{
     Acl, AclFilter, AclOperation, AclPattern, AclPermission, AclResource, ActiveProducer, ClusterDescription, Config,
     ConfigChange, ConfigSource, Eligible, Feature, FeatureChange, Features, Group, GroupMember, ListedGroup,

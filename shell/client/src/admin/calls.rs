@@ -57,13 +57,13 @@ impl Client {
             let response = self.exchange(deadline, target, request.request(), Admin::send).await?;
             match request.read(response) {
                 Ok(result) => return Ok(result),
-                Err(refused) => self.back_off(refused, deadline).await?,
+                Err(refused) => self.back_off(refused.into(), deadline).await?,
             }
         }
     }
 
-    async fn back_off(&self, refused: Refused, deadline: tokio::time::Instant) -> Result<(), Error> {
-        self.may_retry(refused.into(), deadline)?;
+    async fn back_off(&self, error: Error, deadline: tokio::time::Instant) -> Result<(), Error> {
+        self.may_retry(error, deadline)?;
         // Another broker may be the controller by now.
         self.shared.with(|state, now| state.engine.cluster.learn(now.at))?;
         tokio::time::sleep(RETRY_WAIT).await;
@@ -79,6 +79,32 @@ impl Client {
     ) -> Result<Q::Answer, Error> {
         let response = self.exchange(deadline, target, request.request(), Admin::send_once).await?;
         Ok(request.read(response)?)
+    }
+
+    /// Sends a wire message without retries. The timeout may exceed `request.timeout.ms`.
+    #[doc(hidden)]
+    pub async fn call_raw(&self, target: Target, request: Request, timeout_ms: u64) -> Result<Response, Error> {
+        let deadline = tokio::time::Instant::now() + Duration::from_millis(timeout_ms);
+        self.exchange(deadline, target, request, send_uncapped).await
+    }
+
+    /// Sends a request, with retries until the timeout. One attempt may take all of it, even beyond `request.timeout.ms`.
+    #[doc(hidden)]
+    pub async fn call_admin<Q: AdminRequest>(
+        &self,
+        target: Target,
+        request: Q,
+        timeout: Duration,
+    ) -> Result<Q::Answer, Error> {
+        let deadline = tokio::time::Instant::now() + timeout;
+        loop {
+            let response = self.exchange(deadline, target, request.request(), send_uncapped).await;
+            let error = match response.and_then(|response| Ok(request.read(response)?)) {
+                Ok(result) => return Ok(result),
+                Err(error) => error,
+            };
+            self.back_off(error, deadline).await?;
+        }
     }
 
     /// Not generic, so that it is compiled once rather than for each request type.
@@ -113,4 +139,13 @@ impl Client {
     pub(crate) fn api_timeout(&self) -> Duration {
         Duration::from_millis(self.options.api_timeout_ms)
     }
+}
+
+/// As `Admin::send_once`, which would limit the timeout to `request.timeout.ms`.
+fn send_uncapped(engine: &mut Admin, now: client::Instant, target: Target, request: Request, timeout_ms: u64) -> u64 {
+    let configured_ms = engine.cluster.options.request_timeout_ms;
+    engine.cluster.options.request_timeout_ms = configured_ms.max(timeout_ms);
+    let task = engine.send_once(now, target, request, timeout_ms);
+    engine.cluster.options.request_timeout_ms = configured_ms;
+    task
 }

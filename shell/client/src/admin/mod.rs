@@ -70,6 +70,13 @@ impl Client {
         Client::bootstrap(config, Discovery::Brokers).await
     }
 
+    /// As `new`, but connects on first use. Must be called in a Tokio runtime.
+    #[doc(hidden)]
+    pub fn lazy(config: AdminConfig) -> Result<Client, Error> {
+        let (options, dialer) = config.ready(|options| options)?;
+        Ok(Client::start(options, dialer))
+    }
+
     async fn bootstrap(config: AdminConfig, discovery: Discovery) -> Result<Client, Error> {
         let (options, dialer) = config.ready(|options| options)?;
         let (reply, receiver) = oneshot::channel();
