@@ -18,6 +18,13 @@ fn a_voter_without_the_controller_role_is_reported() {
 }
 
 #[test]
+fn browser_hosts_are_validated_while_the_console_is_off() {
+    let set = ["vltava.console.mode=off", "vltava.console.hosts=https://registry.example", "log.dirs=unused"];
+    let options = server::config::Options { set: set.map(str::to_owned).into(), ..Default::default() };
+    assert!(server::config::Config::read(&options, &[]).is_err_and(|it| it.concat().contains("is not a host name")));
+}
+
+#[test]
 fn a_broker_setting_on_a_topic_names_its_equivalent() {
     let output = World::start().run("topic create t --config log.retention.hours=1");
     assert!(output.contains("this is a broker setting; for a topic, set retention.ms"), "{output}");

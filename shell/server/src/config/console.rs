@@ -75,15 +75,16 @@ pub(super) fn read(
     listeners: &[Listener],
     is_controller_alone: bool,
 ) -> Result<Option<Console>, String> {
-    let mode = settings.text("vltava.console.mode").map_or("off", |mode| mode.as_str());
-    if mode == "off" {
-        return Ok(None);
-    }
+    // The schema registry uses these hosts too.
     let configured = settings.list(HOSTS);
     if let Some(host) =
         configured.iter().find(|host| !host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte)))
     {
         return Err(format!("{HOSTS}: `{host}` is not a host name; omit the scheme, the port and wildcards"));
+    }
+    let mode = settings.text("vltava.console.mode").map_or("off", |mode| mode.as_str());
+    if mode == "off" {
+        return Ok(None);
     }
     let hosts = browser_hosts(settings, listeners);
     let listener = match is_controller_alone {
