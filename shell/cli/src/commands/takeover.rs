@@ -3,7 +3,7 @@
 
 use crate::error::CliError;
 use crate::kafka::cluster::metadata_version;
-use crate::migration::rollback::{DISCARD_FIX, discarded_configs, missing_for_kafka};
+use crate::migration::rollback::{DISCARD_FIX, discarded_configs, missing_for_kafka, unpromoted_mirrors};
 use crate::output::{shell_words, some, write_out};
 use crate::table::{count, count_as, size};
 use clap::Args;
@@ -81,7 +81,9 @@ impl Takeover {
         }
         let config =
             Config::read(&options, &environment).map_err(|problems| CliError::failed(problems.join("\nvltava: ")))?;
-        if self.back && self.apply {
+        let mirrors = if self.back { server::inspect::read_only_mirrors(&config) } else { Ok(Vec::new()) };
+        let mirrors = mirrors.map_err(CliError::failed)?;
+        if self.back && self.apply && mirrors.is_empty() {
             server::give_back(&config).map_err(CliError::failed)?;
         }
         let (found, mut report) = self.inspect(&config).map_err(CliError::failed)?;
@@ -89,6 +91,7 @@ impl Takeover {
         // All nodes stop for an import from ZooKeeper, and for a correction of their metadata logs.
         report.is_rolling = has_peers && config.zookeeper.is_none() && !self.apply;
         if self.back {
+            report.blockers.extend(unpromoted_mirrors(&mirrors));
             report.check_rollback(&config, &found, &self.command("takeover --back --apply"));
             // In ZooKeeper mode Kafka reads the dynamic configs before it starts anything that could reject them.
             if let Some(settings) = stored_settings(&config).map_err(CliError::failed)? {

@@ -1,18 +1,24 @@
 //! Builds the inventory of a running cluster. Sends only read-only requests, and connects to every node.
 
-use super::{BrokerState, Inventory, MIN_ISR, Node, Quorum, Report, Settings, Topic, ZooKeeperUse};
+use super::{BrokerState, Inventory, MIN_ISR, Node, Quorum, Report, Settings, Topic, VLTAVA_VERSION, ZooKeeperUse};
 use crate::error::CliError;
 use crate::session::{Session, all};
+use mirror::Phase;
+use mirror::requests::Query;
+use mirror::status::{LinkStatus, TopicStatus};
 use server::inspect::compatibility::METADATA_VERSION;
 use server::inspect::{KafkaRejection, ResourceKind, Source, behavior_changing};
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 use vltava_client::{
-    AdminConfig, Client, Config, ConfigSource, Error, ErrorCode, NodeId, Overview, QuorumReplica, Resource, Text,
+    AdminConfig, Client, Config, ConfigSource, Error, ErrorCode, NodeId, Overview, QuorumReplica, Resource, Target,
+    Text,
 };
 
 const TOPIC_SETTINGS: [&str; 3] = [MIN_ISR, "remote.storage.enable", "message.format.version"];
 /// The leader lists an observer for minutes after it has left.
 const OBSERVER_SILENCE_MS_MAX: i64 = 10_000;
+const MIRROR_QUERY_MAX: Duration = Duration::from_secs(10);
 
 type Address = (String, u16);
 
@@ -45,15 +51,32 @@ pub async fn inspect(session: &Session, access: &Access) -> Result<Inventory, Cl
         stored.push((id, topics));
         nodes.insert(id, Node { broker: member.broker, is_controller: member.is_controller, report });
     }
+    let mirrors = mirrors(client, &nodes).await;
     // The state that can change is read last, so that it is at least as new as the nodes' responses.
     let overview = session.request("listing topics", client.overview()).await?;
     note_fenced(&mut nodes, &overview);
     Ok(Inventory {
         nodes,
+        mirrors,
         quorum: quorum(described),
         hidden_topics: hidden_topics(client, &overview, stored).await,
         topics: topics(client, overview).await,
     })
+}
+
+async fn mirrors(client: &Client, nodes: &BTreeMap<NodeId, Node>) -> Result<Vec<String>, String> {
+    let may_have_links = |node: &Node| {
+        let feature = node.report.as_ref().ok().and_then(|report| report.features.features.get(VLTAVA_VERSION));
+        node.broker == Some(BrokerState::Unfenced) && feature.is_some_and(|feature| feature.level > 0)
+    };
+    let Some((id, _)) = nodes.iter().find(|(_, node)| may_have_links(node)) else { return Ok(Vec::new()) };
+    let query = Query::Local { link: None }.expecting::<Vec<LinkStatus>>();
+    let links = match client.call_admin(Target::Node(*id), query, MIRROR_QUERY_MAX).await {
+        Err(Error::Unsupported) => Vec::new(),
+        links => links.map_err(|error| error.to_string())?,
+    };
+    let is_read_only = |it: &TopicStatus| it.partitions > 0 && Phase::named(&it.phase).is_none_or(Phase::is_read_only);
+    Ok(links.into_iter().flat_map(|link| link.topics).filter(is_read_only).map(|topic| topic.name).collect())
 }
 
 async fn members(

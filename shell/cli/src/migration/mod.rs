@@ -25,6 +25,8 @@ pub struct Inventory {
     pub topics: Vec<Topic>,
     /// Why `topics` may be incomplete.
     pub hidden_topics: Option<String>,
+    /// The topics of mirror links that are not promoted.
+    pub mirrors: Result<Vec<String>, String>,
 }
 
 #[derive(Clone, Debug)]

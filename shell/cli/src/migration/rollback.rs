@@ -33,6 +33,10 @@ pub fn rollback(inventory: &Inventory) -> Rollback {
     blockers.extend(listed(inventory.remote_topics()).map(|topics| {
         format!("these topics may have records only in the bucket, which Kafka cannot read: {topics}. Run `vltava topic recall --all`")
     }));
+    match &inventory.mirrors {
+        Ok(topics) => blockers.extend(unpromoted_mirrors(topics)),
+        Err(why) => unknown.push(format!("the mirror links could not be listed: {why}")),
+    }
     if matches!(inventory.quorum, Quorum::Unknown(_)) {
         unknown.push("the quorum could not be described".to_owned());
     }
@@ -55,6 +59,15 @@ pub fn rollback(inventory: &Inventory) -> Rollback {
         kafka_releases: kafka_releases(|name| levels.get(name).copied()),
         notes: [blockers, unknown].concat(),
     }
+}
+
+pub fn unpromoted_mirrors(topics: &[String]) -> Option<String> {
+    listed(topics).map(|topics| {
+        format!(
+            "these topics are unpromoted mirrors, whose open transactions Kafka would never end: {topics}. While Vltava runs, \
+             use `vltava mirror promote`, `failover` or `remove --delete-topics`"
+        )
+    })
 }
 
 pub fn discarded_configs(rejection: &KafkaRejection) -> String {

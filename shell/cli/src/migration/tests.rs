@@ -39,6 +39,7 @@ fn inventory(script: &str) -> Inventory {
         quorum: Quorum::Kraft { leader: Some(NodeId(1)), voters: ids("123") },
         topics: Vec::new(),
         hidden_topics: None,
+        mirrors: Ok(Vec::new()),
     };
     for statement in script.split(';').filter(|statement| !statement.trim().is_empty()) {
         match statement.split_whitespace().collect::<Vec<_>>()[..] {

@@ -80,6 +80,18 @@ pub fn give_back(config: &Config) -> Result<(), String> {
     broker::give_back(&disks)
 }
 
+/// The topics of a stopped node's cluster that are unpromoted mirrors.
+pub fn read_only_mirrors(config: &Config) -> Result<Vec<String>, String> {
+    let disks = claim(&config.data_dirs)?;
+    let Some(connect) = config.zookeeper.as_ref().filter(|_| !broker::has_metadata(&disks)) else {
+        return takeover::read_only_mirrors(&disks, None);
+    };
+    let tree = import::read(connect)?;
+    let is_kept = broker::read_zookeeper(&tree)?.is_kept;
+    takeover::repair::refuse_incomplete(&tree, &disks)?;
+    if is_kept { takeover::read_only_mirrors(&disks, Some(&tree)) } else { Ok(Vec::new()) }
+}
+
 /// A stopped node's settings, with the dynamic configs in its metadata log. `None` if it has no readable one.
 pub fn stored_settings(config: &Config) -> Result<Option<Settings>, String> {
     Ok(broker::stored_settings(&claim(&config.data_dirs)?, &config.settings))
