@@ -28,6 +28,7 @@ pub use offline::properties::read_meta_properties;
 pub use offline::quorum_recovery::plan_recovery;
 pub use offline::restore;
 pub use offline::startup_plan::describe_startup;
+pub use runtime::mirroring;
 pub use runtime::server::Server;
 pub use security::tls::try_certificate;
 pub use storage::disk;

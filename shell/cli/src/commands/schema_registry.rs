@@ -64,6 +64,10 @@ impl Hosted {
         Ok(Some(Hosted { registry, front: front.transpose().map_err(CliError::failed)?, node, port, browser_hosts }))
     }
 
+    pub fn node(&self) -> Arc<dyn registry::Node> {
+        self.node.clone()
+    }
+
     /// Returns the line to print, unless the API is off.
     pub fn start(self, server: &Server) -> Option<String> {
         self.node.running.get_or_init(|| (server.view(), server.addresses().to_vec()));

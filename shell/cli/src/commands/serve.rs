@@ -3,6 +3,7 @@
 use super::console::embedded::{self, Banner};
 use super::schema_registry::Hosted;
 use crate::error::CliError;
+use crate::mirror_host;
 use crate::output::write_out;
 use clap::Args;
 use server::Server;
@@ -100,8 +101,12 @@ impl Serve {
         let (extension, banner) =
             embedded::prepare(&config, hosted.as_ref().and_then(|hosted| hosted.front.clone())).unzip();
         let validator = || hosted.as_ref().map(|hosted| super::schema_validation::validator(&hosted.registry));
+        let mirror = hosted.as_ref().map(|it| mirror_host::Broker::new(&config, it.registry.clone(), it.node()));
         let server = Server::start_validating(config, extension, validator).map_err(CliError::failed)?;
         let registry_line = hosted.and_then(|hosted| hosted.start(&server));
+        if let Some(mirror) = mirror {
+            mirror.start(&server);
+        }
         let ready = |server: &Server| {
             print_ready(server, banner);
             if is_image {

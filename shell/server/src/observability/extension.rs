@@ -51,6 +51,11 @@ impl NodeView {
         &self.budget
     }
 
+    #[must_use]
+    pub fn mirror(&self) -> &crate::mirroring::Port {
+        &self.watchdog.mirror
+    }
+
     /// Adds a JSON object to the audit log, with the time.
     pub fn audit(&self, event: serde_json::Value) {
         self.audit.note_object(event);

@@ -148,6 +148,7 @@ pub(super) async fn metrics_page(State(sources): State<Arc<Sources>>) -> impl In
                 usage: platform::usage(),
                 tls: tls::certificates(),
                 bucket: sources.watchdog.bucket(),
+                links: sources.watchdog.mirror.metrics(),
                 uptime,
                 stray_bytes,
                 acceptors_blocked: sources.connections.blocked(),

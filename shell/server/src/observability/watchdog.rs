@@ -4,7 +4,7 @@
 use crate::network::dns::resolve;
 use crate::network::memory::NetworkMemory;
 use crate::remote::ObjectBucket;
-use crate::runtime::allocator;
+use crate::runtime::{allocator, mirroring};
 use crate::security::tls;
 use crate::storage::disk_latency::DiskLatency;
 use broker::HealthIssue;
@@ -28,11 +28,13 @@ pub struct Watchdog {
     unreachable: Mutex<BTreeMap<(String, u16), String>>,
     bucket: Option<Arc<ObjectBucket>>,
     memory: Option<Arc<NetworkMemory>>,
+    pub(crate) mirror: Arc<mirroring::Port>,
 }
 
 impl Watchdog {
     pub fn new(latencies: Vec<Arc<DiskLatency>>, advertised: Vec<(String, u16)>) -> Watchdog {
-        Watchdog { latencies, advertised, unreachable: Mutex::default(), bucket: None, memory: None }
+        let (unreachable, mirror) = Default::default();
+        Watchdog { latencies, advertised, unreachable, bucket: None, memory: None, mirror }
     }
 
     pub(crate) fn with_bucket(self, bucket: Option<Arc<ObjectBucket>>) -> Watchdog {
@@ -67,7 +69,8 @@ impl Watchdog {
         let certificates = tls::expiry_warnings().into_iter().map(|text| HealthIssue::note("certificate", text));
         let shortages = self.memory.iter().flat_map(|memory| memory.health_issues(now));
         let excess = self.memory.iter().filter_map(|memory| allocator::health_issue(memory.budget()));
-        disks.chain(addresses).chain(certificates).chain(shortages).chain(excess).collect()
+        let links = self.mirror.warnings(now);
+        disks.chain(addresses).chain(certificates).chain(shortages).chain(excess).chain(links).collect()
     }
 
     /// Checks periodically, and logs each condition once when it starts and once when it clears.

@@ -39,6 +39,10 @@ pub enum Mail {
         ticket: Ticket,
         diagnostics: Box<broker::Diagnostics>,
     },
+    MirrorReport {
+        ticket: Ticket,
+        report: Result<bytes::Bytes, String>,
+    },
     Acls {
         reply: oneshot::Sender<Option<AclIndex>>,
     },

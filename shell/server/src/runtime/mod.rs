@@ -6,6 +6,7 @@ mod budget;
 pub(crate) mod clock;
 pub(crate) mod executor;
 pub(crate) mod mailbox;
+pub mod mirroring;
 mod restored;
 pub(crate) mod server;
 pub(crate) mod shard;

@@ -114,6 +114,7 @@ impl Server {
         let (diagnose, tickets) = mpsc::unbounded_channel();
         let resources = Resources {
             diagnose,
+            mirror: watchdog.mirror.clone(),
             zookeeper: None,
             clock,
             memory,

@@ -8,6 +8,7 @@ mod definition;
 mod kafka;
 mod lag;
 mod memory;
+mod mirror;
 mod recent;
 mod remote;
 mod scrape;
@@ -38,6 +39,7 @@ const SECTIONS: &[(&str, &[Metric])] = &[
     ("Partitions", vltava::PARTITIONS),
     ("Disks", vltava::DISKS),
     ("Tiered storage", remote::METRICS),
+    ("Mirror links", mirror::METRICS),
     ("Consumer groups and consumer lag", vltava::GROUPS),
     ("Share groups", share::METRICS),
     ("Transactions", vltava::TRANSACTIONS),

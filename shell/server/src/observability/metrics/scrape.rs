@@ -4,6 +4,7 @@ use super::definition::{Definition, Sample, Value, sample, single};
 use super::lag::{Lag, Watermarks};
 use super::recent::{Recent, Samples};
 use super::unread::UnreadRecords;
+use crate::mirroring::LinkMetrics;
 use crate::network::memory::NetworkMemory;
 use crate::platform::Usage;
 use crate::remote::ObjectBucket;
@@ -33,6 +34,7 @@ pub struct Process {
     pub usage: Option<Usage>,
     pub tls: Vec<tls::TlsMetrics>,
     pub(crate) bucket: Option<Arc<ObjectBucket>>,
+    pub links: Vec<LinkMetrics>,
     pub uptime: Duration,
     pub stray_bytes: Option<u64>,
     /// By listener.

@@ -82,6 +82,14 @@ fn fixture() -> (Vec<MetricsSnapshot>, Process) {
         usage,
         tls,
         bucket,
+        links: vec![crate::mirroring::LinkMetrics {
+            name: "old".to_owned(),
+            lag_ms: Some(1500),
+            remaining_ms: Some(0),
+            safe_point_age_ms: Some(4000),
+            partitions: vec![("copying", 2)],
+            ..Default::default()
+        }],
         uptime: Duration::from_secs(10),
         stray_bytes: Some(0),
         acceptors_blocked: [("SSL".into(), Duration::from_millis(2))].into(),

@@ -5,6 +5,7 @@
 mod connections;
 mod job_queue;
 mod jobs;
+mod mirror;
 mod outputs;
 mod pressure;
 mod timer;
@@ -19,13 +20,14 @@ use crate::network::peers::{self, Links};
 use crate::observability::log_limiter::LogLimiter;
 use crate::runtime::clock::Clock;
 use crate::runtime::mailbox::{Mail, Mailbox};
+use crate::runtime::mirroring;
 use crate::security::audit::Audit;
 use crate::security::tls::Handshakes;
 use crate::storage::disk::LocalDisk;
 use crate::zookeeper::metadata_store;
 use broker::types::limits::LINK_RESPONSE_EXTRA_BYTES;
 use broker::types::{HashMap, ShardId};
-use broker::{ConnId, Input, MetricsSnapshot, Outbox, Shard, Ticket};
+use broker::{ConnId, Image, Input, MetricsSnapshot, Outbox, Shard, Ticket};
 pub use job_queue::JobMemory;
 use jobs::JobPools;
 pub use jobs::SharedPools;
@@ -72,6 +74,7 @@ pub struct Resources {
     pub audit: Audit,
     /// Asks the background thread for the diagnostics of a bug report.
     pub diagnose: mpsc::UnboundedSender<Ticket>,
+    pub mirror: Arc<mirroring::Port>,
     pub job_pools: SharedPools,
     pub doors: Arc<config::DynamicSecurity>,
 }
@@ -96,6 +99,8 @@ pub struct ShardDriver {
     turns: turns::Turns,
     observers: RefCell<BTreeMap<u64, oneshot::Sender<Box<MetricsSnapshot>>>>,
     next_observer: Cell<u64>,
+    /// The last image that the mirror worker was given.
+    published_image: RefCell<Option<Arc<Image>>>,
     log_limiter: RefCell<LogLimiter>,
     timer: RefCell<Pin<Box<Sleep>>>,
     armed: Cell<Instant>,
@@ -131,6 +136,7 @@ impl ShardDriver {
             turns: turns::Turns::default(),
             observers: RefCell::default(),
             next_observer: Cell::new(0),
+            published_image: RefCell::default(),
             log_limiter: RefCell::default(),
             timer: RefCell::new(Box::pin(tokio::time::sleep_until(now.into()))),
             armed: Cell::new(now),
@@ -176,6 +182,9 @@ impl ShardDriver {
             shard.handle(self.resources.clock.now(), input, &mut outbox);
             if shard.counts_time() {
                 shard.spent(self.resources.clock.now(), &mut outbox);
+            }
+            if self.me == ShardId(0) {
+                self.publish_image(&shard);
             }
             shard.next_wake()
         };
@@ -241,6 +250,7 @@ impl ShardDriver {
             }
             Mail::CheckStop { reply } => self.input(Input::CheckStop { ticket: self.add_observer(reply) }),
             Mail::Diagnosed { ticket, diagnostics } => self.input(Input::Diagnosed { ticket, diagnostics }),
+            Mail::MirrorReport { ticket, report } => self.input(Input::MirrorReport { ticket, report }),
             // The requester may have timed out.
             Mail::Acls { reply } => drop(reply.send(self.shard.borrow().current_acls().cloned())),
             Mail::Access { listener, reply } => drop(reply.send(self.shard.borrow().current_access(&listener))),

@@ -61,6 +61,7 @@ impl ShardDriver {
             }
             // The background thread is gone only during shutdown.
             Output::Diagnose { ticket } => drop(self.resources.diagnose.send(ticket)),
+            Output::QueryMirror { ticket, query, may_alter } => self.query_mirror(ticket, query, may_alter),
             Output::Configured { settings } => {
                 let (connections, doors) = (Arc::clone(&self.resources.connections), Arc::clone(&self.resources.doors));
                 doors.submit(broker::Settings::clone(&settings));
@@ -84,7 +85,7 @@ impl ShardDriver {
         }
     }
 
-    fn mailbox(&self, shard: ShardId) -> &Mailbox {
+    pub(super) fn mailbox(&self, shard: ShardId) -> &Mailbox {
         &self.resources.shards[usize::from(shard.0)]
     }
 }
