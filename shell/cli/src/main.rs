@@ -6,6 +6,9 @@ mod java_options;
 mod kafka;
 mod latency;
 mod migration;
+mod mirror_host;
+mod mirror_schemas;
+mod msk_iam;
 mod offsets_csv;
 mod output;
 mod progress;
@@ -38,6 +41,7 @@ enum Command {
     Serve(commands::serve::Serve),
     Takeover(commands::takeover::Takeover),
     Migrate(commands::migrate::Migrate),
+    Mirror(commands::mirror::Mirror),
     Restore(commands::restore::Restore),
     Bucket(commands::bucket::Bucket),
     Topic(commands::topic::Topic),
@@ -76,7 +80,7 @@ Exit codes:
   2  Invalid arguments or input
   3  No broker or schema registry is reachable, or a request timed out
   4  The topic, partition, group, broker, subject or setting does not exist
-  5  `migrate` or `broker verify-replica` could not check everything",
+  5  `migrate`, `mirror verify` or `broker verify-replica` is inconclusive",
         kafka::tool_list()
     )
 }
@@ -100,6 +104,7 @@ fn run(command: Command) -> Result<(), error::CliError> {
         Command::Serve(serve) => serve.run(),
         Command::Takeover(takeover) => takeover.run(),
         Command::Migrate(migrate) => migrate.run(),
+        Command::Mirror(mirror) => mirror.with_default_timeout().run(),
         Command::Restore(restore) => restore.run(),
         Command::Bucket(bucket) => bucket.run(),
         Command::Topic(topic) => topic.with_default_timeout().run(),

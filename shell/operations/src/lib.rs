@@ -12,6 +12,7 @@ pub mod group_offsets;
 pub mod health;
 pub mod json_field;
 pub mod maintenance;
+pub mod mirror;
 pub mod move_progress;
 pub mod names;
 pub mod offset_reset;

@@ -44,6 +44,7 @@ pub mod doctor;
 pub mod group;
 pub mod health_check;
 pub mod migrate;
+pub mod mirror;
 pub mod perf;
 pub mod produce;
 pub mod quota;

@@ -299,6 +299,9 @@ pub async fn hanging_among(
     if open.is_empty() {
         return Ok(Vec::new());
     }
+    // The source's coordinator ends a mirror's transactions.
+    let mirrors = operations::mirror::read_only_topics(&session.client).await;
+    open.retain(|((topic, _), _)| !mirrors.contains_key(topic.as_str()));
     let ids: BTreeSet<i64> = open.iter().map(|(_, producer)| producer.id).collect();
     let states = OPEN.map(Text::from_static).to_vec();
     let listed = session.request("listing transactions", session.client.transactions(states, None)).await?;

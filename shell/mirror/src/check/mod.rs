@@ -90,7 +90,7 @@ impl Check {
         let mut problems = Vec::new();
         if id.is_empty() {
             problems.push("the source reports no cluster id: a link needs Kafka 2.2 or later".to_owned());
-        } else if self.host.image().cluster_id == *id {
+        } else if self.local.overview(Target::Any, Some(Vec::new())).await?.cluster_id.as_deref() == Some(&id) {
             problems.push(format!("the source is this cluster, or has the same cluster id {id}"));
         } else if !pinned.is_empty() && *pinned != id {
             problems.push(format!("the source's address leads to cluster {id} instead of {pinned}"));

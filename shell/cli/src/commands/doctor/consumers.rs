@@ -33,6 +33,7 @@ pub async fn examine(session: &Session, topics: &[Topic]) -> Result<Vec<Finding>
         findings.push(Finding::problem(format!("transaction {}", open.id), what).fix(fix));
     }
     let mut groups = groups(session, &[], &[]).await?;
+    groups.retain(|group| !operations::mirror::is_checkpoint_group(&group.id));
     // Dead letters are expected to expire without being sent back.
     groups.retain(|group| !group.id.starts_with(POSITION_GROUP_PREFIX));
     for group in groups.iter().filter(|group| group.state == "NotReady") {

@@ -20,7 +20,7 @@ const SETTING: &str = "vltava.http.listen";
 const PORT_STEP: u16 = 10_000;
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
 /// The health issues that other checks already report for the whole cluster.
-const KNOWN: [&str; 12] = [
+const KNOWN: [&str; 15] = [
     "degraded",
     "maintenance",
     "catching_up",
@@ -33,13 +33,17 @@ const KNOWN: [&str; 12] = [
     "failed_directory",
     "open_transactions",
     "retention_paused",
+    "mirror_failing",
+    "mirror_link",
+    "mirror_stopped",
 ];
 /// Warnings that leave a broker ready, but need an operator or mean that a partition is unavailable.
-const SEVERE: [&str; 9] = [
+const SEVERE: [&str; 10] = [
     "clock_skew",
     "damaged_replicas",
     "election_waiting",
     "foreign_cluster",
+    "mirror_worker",
     "moves_blocked",
     "remote_catch_up",
     "remote_conflict",
@@ -47,7 +51,8 @@ const SEVERE: [&str; 9] = [
     "remote_upload_failing",
 ];
 /// The health issues that the server finds outside its shards.
-const HTTP_ONLY: [&str; 5] = ["slow_disk:", "memory_pressure:", "certificate:", "advertised_address:", "stuck:"];
+const HTTP_ONLY: [&str; 6] =
+    ["mirror_worker:", "slow_disk:", "memory_pressure:", "certificate:", "advertised_address:", "stuck:"];
 /// The start of the obstacles that only mean that a migration or an upgrade is not finished.
 const PLAN_PAUSED: &str = "nothing moves ";
 

@@ -7,6 +7,7 @@ mod consumers;
 mod health;
 mod internal_topics;
 mod leader_racks;
+mod mirrors;
 mod probe;
 
 use crate::error::CliError;
@@ -179,6 +180,7 @@ impl Report {
         self.findings.extend(internal_topics::examine(session, &overview, reached[0].node).await);
         self.findings.extend(clients::examine(session, &Vec::from_iter(reached.iter().map(|it| it.node))).await);
         self.findings.extend(leader_racks::examine(session, &roster, &overview).await);
+        self.findings.extend(mirrors::examine(session).await);
         // A request that fails while brokers are down is not a separate finding.
         if let Ok(mut health) = Health::of(session, &overview).await {
             health.excuse(&overview, &self.conditions.nodes(MAINTENANCE));

@@ -51,14 +51,21 @@ impl Describe {
         let configs = configs.into_iter().filter(|config| self.all_configs || config.source == ConfigSource::Topic);
         let configs: Vec<Config> = configs.collect();
         // A broker may be down, so show whatever is available.
-        let (starts, ends, sizes) = tokio::join!(
+        let (starts, ends, sizes, link) = tokio::join!(
             known_offsets(session, &topic, OffsetAt::Earliest),
             known_offsets(session, &topic, OffsetAt::Latest),
             replica_sizes(session, &topic),
+            mirror_link(session, name, &configs),
         );
-        let detail = Detail { topic: &topic, configs: &configs, starts, ends, sizes: &sizes };
+        let detail = Detail { topic: &topic, configs: &configs, starts, ends, sizes: &sizes, link };
         session.print(|| detail.json(), || detail.text(self.all_configs))
     }
+}
+
+/// The link of a read-only mirror. A link always sets `cleanup.policy`, so most other topics need no request.
+async fn mirror_link(session: &Session, topic: &str, configs: &[Config]) -> Option<String> {
+    configs.iter().find(|config| config.name == "cleanup.policy" && config.source == ConfigSource::Topic)?;
+    operations::mirror::read_only_topics(&session.client).await.remove(topic)
 }
 
 /// The replica sizes from the brokers that respond in time.
@@ -82,6 +89,7 @@ struct Detail<'a> {
     starts: BTreeMap<TopicPartition, Option<Offset>>,
     ends: BTreeMap<TopicPartition, Option<Offset>>,
     sizes: &'a [(NodeId, ReplicaSize)],
+    link: Option<String>,
 }
 
 impl Detail<'_> {
@@ -113,14 +121,16 @@ impl Detail<'_> {
             json!({ "name": config.name, "value": config.value, "source": source(config.source),
                 "sensitive": config.sensitive })
         };
-        json!({
+        let mut json = json!({
             "topic": self.topic.name.as_str(),
             "id": self.topic.id.to_string(),
             "internal": self.topic.is_internal,
             "replication_factor": replication_factor(self.topic),
             "configs": self.configs.iter().map(config).collect::<Value>(),
             "partitions": self.partitions().json(),
-        })
+        });
+        self.link.iter().for_each(|link| json["mirror_link"] = json!(link));
+        json
     }
 
     fn text(&self, with_sources: bool) -> String {
@@ -132,6 +142,7 @@ impl Detail<'_> {
             replication_factor(self.topic),
             size(total)
         );
+        text.extend(self.link.iter().map(|link| format!("mirror    read-only until `vltava mirror promote {link}`\n")));
         let mut label = "configs ";
         for config in self.configs {
             let value = shown(config);

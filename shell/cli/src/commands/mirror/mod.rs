@@ -1,0 +1,173 @@
+//! `vltava mirror`: manages the links that copy topics from another cluster.
+
+mod create;
+mod describe;
+mod failover;
+mod settings;
+mod verify;
+
+pub use describe::seconds;
+
+use crate::error::CliError;
+use crate::output::some;
+use crate::session::{DryRun, Session};
+use crate::table::{count, printable};
+use clap::Args;
+use operations::mirror::{self, Promotion};
+use serde_json::json;
+
+const APPLIED: DryRun = DryRun { dry_run: false };
+
+actions! {
+    /// Mirror another Kafka cluster with the same offsets.
+    Mirror {
+        Create(Box<create::Create>),
+        Alter(Box<create::Alter>),
+        List(describe::List),
+        Describe(describe::Describe),
+        Pause(Pause),
+        Resume(Resume),
+        Verify(verify::Verify),
+        Promote(Promote),
+        Failover(failover::Failover),
+        Remove(Remove),
+    }
+}
+
+impl Mirror {
+    /// Deleting a large topic takes longer than other requests.
+    pub fn with_default_timeout(mut self) -> Mirror {
+        if matches!(self.action, Action::Remove(_)) {
+            self.connection.timeout.get_or_insert(operations::session::STALL_LIMIT.as_secs());
+        }
+        self
+    }
+}
+
+/// A link, or some of its topics.
+#[derive(Debug, Args)]
+struct Selection {
+    /// The link's name
+    link: String,
+    /// Only this topic; may be repeated [default: all of the link's]
+    #[arg(long = "topic", value_name = "TOPIC")]
+    topics: Vec<String>,
+}
+
+/// Stop copying; the topics stay read-only.
+#[derive(Debug, Args)]
+struct Pause {
+    /// The link's name
+    link: String,
+}
+
+/// Continue copying after a pause.
+#[derive(Debug, Args)]
+struct Resume {
+    /// The link's name
+    link: String,
+}
+
+/// Make mirrors writable once they equal the source.
+#[derive(Debug, Args)]
+#[command(
+    after_help = "Stop the source's producers and consumers first, or the promotion is refused with exit code 1. \
+The brokers continue if the command is interrupted: run it again to wait for them."
+)]
+struct Promote {
+    #[command(flatten)]
+    selection: Selection,
+    #[command(flatten)]
+    mode: DryRun,
+}
+
+/// Remove a link; its promoted topics stay.
+#[derive(Debug, Args)]
+struct Remove {
+    /// The link's name
+    link: String,
+    /// Also delete the link's topics here that are not promoted
+    #[arg(long)]
+    delete_topics: bool,
+    /// Confirm --delete-topics
+    #[arg(long, requires = "delete_topics")]
+    yes: bool,
+}
+
+impl Pause {
+    async fn run(&self, session: &Session) -> Result<(), CliError> {
+        mirror::set_paused(session, &self.link, true).await?;
+        session.report_change(
+            APPLIED,
+            ["pause", "paused"],
+            &format!("link {}", self.link),
+            json!({ "link": self.link }),
+        )
+    }
+}
+
+impl Resume {
+    async fn run(&self, session: &Session) -> Result<(), CliError> {
+        mirror::set_paused(session, &self.link, false).await?;
+        session.report_change(
+            APPLIED,
+            ["resume", "resumed"],
+            &format!("link {}", self.link),
+            json!({ "link": self.link }),
+        )
+    }
+}
+
+impl Promote {
+    async fn run(&self, session: &Session) -> Result<(), CliError> {
+        let Selection { link, topics } = &self.selection;
+        let status = mirror::describe(session, link).await?;
+        if !self.mode.dry_run {
+            let topics = mirror::promote(session, &status, topics, Promotion::Planned).await?;
+            let what = format!("{} of link {link}: restart the clients on this cluster", count(topics.len(), "topic"));
+            return session.report_change(
+                APPLIED,
+                ["promote", "promoted"],
+                &what,
+                json!({ "link": link, "topics": topics }),
+            );
+        }
+        let reasons = mirror::plan_promotion(session, &status, topics).await?;
+        session.print(
+            || json!({ "link": link, "promoted": false, "can_promote": reasons.is_empty(), "reasons": reasons }),
+            || if reasons.is_empty() { "the promotion would succeed\n".to_owned() } else { lines("problem", &reasons) },
+        )?;
+        if reasons.is_empty() { Ok(()) } else { Err(CliError::failed("the promotion would be refused")) }
+    }
+}
+
+impl Remove {
+    async fn run(&self, session: &Session) -> Result<(), CliError> {
+        let link = &self.link;
+        if self.delete_topics && !self.yes {
+            let topics = mirror::describe(session, link).await?.topics;
+            let names = Vec::from_iter(topics.into_iter().filter(mirror::is_read_only).map(|it| it.name));
+            let which = if names.is_empty() { "none at present".to_owned() } else { some(names.into_iter()) };
+            return Err(CliError::usage(format!(
+                "this deletes the link's mirrors here ({which}): add --yes to confirm"
+            )));
+        }
+        let deleted = mirror::remove(session, link, self.delete_topics).await?;
+        let also =
+            if self.delete_topics { format!(" and deleted {}", count(deleted.len(), "topic")) } else { String::new() };
+        let json = json!({ "link": link, "deleted_topics": deleted });
+        session.report_change(APPLIED, ["remove", "removed"], &format!("link {link}{also}"), json)
+    }
+}
+
+/// A labeled line for each of the first messages. They may quote the source.
+fn lines(label: &str, messages: &[String]) -> String {
+    const SHOWN: usize = 30;
+    let more = (messages.len() > SHOWN).then(|| format!("and {} more, which --json shows", messages.len() - SHOWN));
+    messages.iter().take(SHOWN).chain(&more).map(|it| format!("{label}: {}\n", printable(it))).collect()
+}
+
+/// Aligned names and values.
+fn fields(rows: &[(&str, String)]) -> String {
+    rows.iter().map(|(name, value)| format!("{name:<16}{}\n", printable(value))).collect()
+}
