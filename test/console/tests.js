@@ -6,6 +6,7 @@ import { launch, Tab } from "./browser.js";
 import { Cluster, PASSWORDS } from "./cluster.js";
 import { failures } from "./failures.js";
 import { groups } from "./groups.js";
+import { mirrors } from "./mirrors.js";
 import { overview, start } from "./overview.js";
 import { killAll } from "./processes.js";
 import { proxy } from "./proxy.js";
@@ -48,6 +49,7 @@ describe("console", { timeout: 480_000 }, () => {
     restricted,
     upkeep,
     usage,
+    mirrors,
     sessions,
     failures,
   ])

@@ -13,7 +13,7 @@ const FILES: &[(&str, &str)] = embedded! {
     "pages/acls.js" "pages/balance.js" "pages/dead-letters.js" "pages/group.js" "pages/groups.js" "pages/jobs.js" "pages/live-charts.js"
     "pages/overview.js" "pages/produce.js" "pages/quotas.js" "pages/record.js" "pages/records.js" "pages/reset.js" "pages/sign-in.js"
     "pages/topic.js" "pages/topics.js" "pages/transactions.js" "pages/users.js"
-    "lib/configs.js" "pages/broker.js" "pages/usage.js" "pages/visibility.js"
+    "lib/configs.js" "pages/broker.js" "pages/mirrors.js" "pages/usage.js" "pages/visibility.js"
     "lib/schema.js" "pages/schema.js" "pages/schema-differences.js" "pages/schema-forms.js" "pages/subject.js" "pages/subjects.js"
 };
 

@@ -1,6 +1,6 @@
 // The shell of the console: navigation, routing by the URL's fragment, and the session.
 
-import { get, post, setToken } from "./lib/api.js";
+import { ApiError, get, post, setToken } from "./lib/api.js";
 import { closeDialogs } from "./lib/dialog.js";
 import { fill, h, icon } from "./lib/dom.js";
 import { badge, empty, failure, header, href } from "./lib/widgets.js";
@@ -9,6 +9,7 @@ import { balance } from "./pages/balance.js";
 import { broker } from "./pages/broker.js";
 import { group } from "./pages/group.js";
 import { groups } from "./pages/groups.js";
+import { loadMirrors, mirrors } from "./pages/mirrors.js";
 import { overview } from "./pages/overview.js";
 import { quotas } from "./pages/quotas.js";
 import { record } from "./pages/record.js";
@@ -38,6 +39,7 @@ const PAGES = new Map(
     transactions,
     usage,
     balance,
+    mirrors,
     users,
     acls,
     quotas,
@@ -53,6 +55,7 @@ const NAVIGATION = {
     Transactions: ["transactions"],
     Usage: ["usage"],
     Balance: ["balance"],
+    Mirrors: ["mirrors"],
   },
   Access: { Users: ["users"], ACLs: ["acls"], Quotas: ["quotas"] },
 };
@@ -61,10 +64,13 @@ const app = /** @type {HTMLElement} */ (document.getElementById("app"));
 /** @type {Session} */
 let session;
 let current = new AbortController();
+/** @type {"unknown" | "denied" | "none" | "some"} */
+let mirrorLinks = "unknown";
 
 async function start() {
   try {
     session = await get("session");
+    mirrorLinks = "unknown";
     show();
   } catch (error) {
     fill(
@@ -107,6 +113,22 @@ function show() {
   document.title = `${main.querySelector("h1")?.textContent} · Vltava`;
   main.focus({ preventScroll: true });
   scrollTo(0, 0);
+  updateMirrorsEntry(name, page.signal);
+}
+
+/** The navigation has this entry only while the cluster has links. @param {string} name @param {AbortSignal} signal */
+async function updateMirrorsEntry(name, signal) {
+  const entry = app.querySelector(`nav a[href="${href("mirrors")}"]`);
+  const update = () => entry?.toggleAttribute("hidden", mirrorLinks !== "some");
+  update();
+  if (mirrorLinks === "denied" || (mirrorLinks !== "unknown" && !["overview", "mirrors"].includes(name))) return;
+  try {
+    mirrorLinks = (await loadMirrors(signal)).links.length ? "some" : "none";
+  } catch (error) {
+    // Repeating a denied request would only fill the audit log.
+    if (error instanceof ApiError && error.status === 403) mirrorLinks = "denied";
+  }
+  update();
 }
 
 /** @param {string} name */

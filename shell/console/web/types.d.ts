@@ -243,6 +243,23 @@ interface Job {
   warnings: string[];
 }
 
+interface MirrorLink {
+  link: string;
+  source: string | null;
+  state: string;
+  lag_ms: number | null;
+  lag_offsets: Int64 | null;
+  remaining_ms: number | null;
+  safe_point_age_ms: number | null;
+  delayed_by: string | null;
+  bytes_per_second: number;
+  refusal: string | null;
+  problems: string[];
+  notes: string[];
+  topic_count: number;
+  topics: { topic: string; phase: string; partitions: number; lag_ms: number | null; lag_offsets: Int64 | null }[];
+}
+
 interface Transaction {
   id: string;
   state: string;

@@ -95,6 +95,7 @@ fn remedy(kind: &str) -> &'static str {
             "Make the named application reuse its producers, groups or ids, or raise `vltava.memory.bytes`."
         }
         "expired_offsets" => "Reset the offsets of these groups before their consumers restart.",
+        "mirror_stopped" | "mirror_failing" | "mirror_link" => "See the Mirrors page, or `vltava mirror describe`.",
         _ if kind.starts_with("remote_") => "See the table of warnings in the manual's page on tiered storage.",
         _ => "Check this broker's log, and the table of health checks in the manual's page on monitoring.",
     }

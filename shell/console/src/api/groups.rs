@@ -50,7 +50,9 @@ pub async fn of_topic(call: &Call) -> Outcome {
 
 async fn listed(call: &Call) -> Result<Vec<Listed>, ApiError> {
     let brokers = lookup::brokers(call).await?;
-    lookup::from_each(call, &brokers, "groups", |node| call.client().groups_on(node)).await
+    let mut groups = lookup::from_each(call, &brokers, "groups", |node| call.client().groups_on(node)).await?;
+    groups.retain(|(_, group)| !operations::mirror::is_checkpoint_group(&group.id));
+    Ok(groups)
 }
 
 /// A group whose coordinator is changing can be listed twice.

@@ -10,6 +10,7 @@ mod group;
 mod groups;
 mod jobs;
 pub mod lookup;
+mod mirrors;
 mod overview;
 mod quotas;
 mod reassignments;
@@ -102,6 +103,7 @@ const ROUTES: &[Route] = routes! {
     Write "group/redrive" dead_letters::redrive, "group limit confirm";
     Read "transactions" transactions::list, "skip limit";
     Write "transaction/abort" transactions::abort, "id confirm";
+    Read "mirrors" mirrors::list, "";
     Read "usage" usage::list, "by sort broker long limit";
     Read "users" users::list, "search skip limit";
     Write "user/set-password" users::set_password, "user password confirm";

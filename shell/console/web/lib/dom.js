@@ -13,6 +13,7 @@ const ICONS = new Map(
     transactions: "M4 8h15l-4-4M20 16H5l4 4",
     usage: "M3 12h4l3-7l4 14l3-7h4",
     balance: "M5 20v-7M12 20V5M19 20V9",
+    mirrors: "M9 9h11v11H9zM5 15H4V4h11v1",
     users: "M12 4a4 4 0 1 0 0 8a4 4 0 0 0 0-8M5 20c1-6 13-6 14 0",
     acls: "M6 11h12v9H6zM8.5 11V8a3.5 3.5 0 0 1 7 0v3",
     quotas: "M4 18a9 9 0 1 1 16 0M12 15l4-6",
