@@ -20,9 +20,20 @@ fn directory() -> PathBuf {
     crate::home().join("../../docs")
 }
 
+fn read(page: &str) -> Outcome<String> {
+    Ok(std::fs::read_to_string(directory().join(page)).map_err(|error| format!("docs/{page}: {error}"))?)
+}
+
 pub fn sections(page: &str) -> Outcome<Vec<Section>> {
-    let text = std::fs::read_to_string(directory().join(page)).map_err(|error| format!("docs/{page}: {error}"))?;
-    Ok(parse(&text))
+    Ok(parse(&read(page)?))
+}
+
+/// The first block of properties on a page that contains `fragment`.
+pub fn properties(page: &str, fragment: &str) -> Outcome<String> {
+    let text = read(page)?;
+    let mut blocks = text.split("```").filter_map(|block| block.strip_prefix("properties\n"));
+    let block = blocks.find(|block| block.contains(fragment));
+    Ok(block.ok_or_else(|| format!("docs/{page} has no properties with `{fragment}`"))?.to_owned())
 }
 
 fn parse(text: &str) -> Vec<Section> {
@@ -139,6 +150,8 @@ mod tests {
         "disaster-recovery.md",
         "zookeeper.md",
         "from-kafka.md",
+        "from-managed-service.md",
+        "standby-region.md",
     ];
 
     fn pages() -> Outcome<Vec<String>> {

@@ -16,6 +16,7 @@ mod live;
 mod load;
 pub mod manual;
 mod memory;
+mod mirroring;
 pub mod options;
 mod racks;
 mod recovery;
@@ -83,6 +84,7 @@ fn all() -> impl Iterator<Item = &'static Drill> {
         tiering::DRILLS,
         tiering::BACKUP_DRILLS,
         copying::DRILLS,
+        mirroring::DRILLS,
         security::DRILLS,
         kraft::DRILLS,
         live::DRILLS,

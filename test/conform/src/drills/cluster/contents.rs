@@ -2,7 +2,7 @@
 
 use super::Cluster;
 use crate::drills::ledger::Ledger;
-use crate::drills::load::{PARTITIONS, TOPICS, TRANSACTIONAL_ID};
+use crate::drills::load::{GROUP, PARTITIONS, TOPICS, TRANSACTIONAL_ID};
 use crate::drills::snapshot::{self, Snapshot};
 use crate::drills::{Outcome, ensure};
 
@@ -105,6 +105,13 @@ impl Cluster {
         let mut ledger = self.load.ledger();
         ledger.offset_acknowledged = ledger.offset_acknowledged.min(end);
         Ok(())
+    }
+
+    /// Stops the load as applications stop before a promotion: with no open transaction, and a committed offset within the log.
+    pub fn stop_applications(&mut self) -> Outcome {
+        self.prepare_restore()?;
+        let offset = self.load.ledger().offset_acknowledged;
+        self.admin(&format!("vltava group reset-offsets {GROUP} --to {}:0={offset} --execute", TOPICS[0])).map(drop)
     }
 
     /// Fails if any error has reached the application.

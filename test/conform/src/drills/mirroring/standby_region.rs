@@ -1,0 +1,125 @@
+//! The drill for a standby region: a planned switch and back, a failover, and the return. `east` is the single node.
+
+use super::{SINGLE_BROKER, SINGLE_NODE, SINGLE_REGISTRY, SOURCES, TRIO_BROKER, TRIO_REGISTRY};
+use super::{check_read_only, move_applications, register, start_trio, wait_safe_point};
+use crate::drills::cluster::Cluster;
+use crate::drills::load::TOPICS;
+use crate::drills::{Drill, Outcome, ensure, manual};
+
+const PAGE: &str = "standby-region.md";
+
+pub const DRILL: Drill = Drill {
+    name: "mirror-standby-region",
+    covers: &[
+        (PAGE, "Set up the standby"),
+        (PAGE, "Monitor the standby"),
+        (PAGE, "Planned switch"),
+        (PAGE, "Failover"),
+        (PAGE, "Return after a failover"),
+    ],
+    is_quick: true,
+    run,
+};
+
+fn run(active: &mut Cluster) -> Outcome {
+    let mut standby = start_trio(active, "")?;
+    set_up(active, &mut standby)?;
+    switch(active, &mut standby, as_written)?;
+    switch(active, &mut standby, exchanged)?;
+    fail_over(active, &mut standby)?;
+    rebuild(active, &mut standby)?;
+    active.ends_with_full_restart = false;
+    standby.kill(SINGLE_NODE)
+}
+
+/// The page's text with the addresses of the drill, and a shorter quiet period.
+fn as_written(text: &str) -> String {
+    let text = text.replace("east:9092", SINGLE_BROKER).replace("east:8081", SINGLE_REGISTRY);
+    let text = text.replace("west:9092", TRIO_BROKER).replace("west:8081", TRIO_REGISTRY);
+    text.replace("mirror create", "mirror create --quiet-period 1s")
+}
+
+fn exchanged(text: &str) -> String {
+    as_written(&Vec::from_iter(text.split("east").map(|part| part.replace("west", "east"))).join("west"))
+}
+
+fn command(cluster: &Cluster, fragment: &str) -> Outcome<String> {
+    Ok(as_written(&cluster.documented(fragment)?))
+}
+
+fn step(cluster: &Cluster, fragment: &str) -> Outcome<String> {
+    cluster.run(&command(cluster, fragment)?)
+}
+
+fn set_up(east: &mut Cluster, west: &mut Cluster) -> Outcome {
+    east.settings += &format!("{SOURCES}vltava.schema.registry.listen={SINGLE_REGISTRY}\n");
+    east.define(SINGLE_NODE, &format!("vltava serve --data-dir east --node-id {SINGLE_NODE} --listen {SINGLE_BROKER}"));
+    east.start_all()?;
+    east.run(&register("string"))?;
+    east.populate()?;
+    west.wait_healthy()?;
+    let file = manual::properties(PAGE, "east:9092")?;
+    west.site.write("sources/east.properties", &as_written(&file))?;
+    east.site.write("sources/west.properties", &exchanged(&file))?;
+
+    step(west, "create from-east")?;
+    wait_safe_point(east, west)?;
+    east.stop_load();
+    step(west, "mirror verify")?;
+    ensure(step(west, "describe from-east")?.contains("safe point age"), "the safe point is not shown")?;
+    for metric in [west.documented("_lag_seconds")?, west.documented("_age_seconds")?] {
+        west.wait(&metric, |west| {
+            let all = (1..=3).map(|id| west.http_get(id, "/metrics")).collect::<Outcome<String>>()?;
+            ensure(all.contains(&format!("{metric}{{link=")), "no broker reports it")
+        })?;
+    }
+    Ok(())
+}
+
+fn switch(active: &mut Cluster, standby: &mut Cluster, direction: fn(&str) -> String) -> Outcome {
+    let step = |cluster: &Cluster, fragment| cluster.run(&direction(&cluster.documented(fragment)?));
+    active.stop_applications()?;
+    step(standby, "mirror promote")?;
+    step(active, "--reverse")?;
+    move_applications(active, standby)?;
+    check_read_only(standby)?;
+    ensure(step(standby, "describe from-west")?.contains("mirroring"), "the reversed link is not mirroring")?;
+    step(active, "mirror remove").map(drop)
+}
+
+fn fail_over(active: &mut Cluster, standby: &mut Cluster) -> Outcome {
+    active.stop_applications()?;
+    // The safe point that has this offset must have every earlier record too.
+    active.admin("vltava group reset-offsets archivers --to lakes:1=50 --to lakes:2=0 --execute")?;
+    active.accept_changes(&["offset ", "_schemas"])?;
+    wait_safe_point(active, standby)?;
+    standby.run("vltava mirror pause from-east")?;
+    active.admin("seq 5 | vltava produce lakes --partition 1")?;
+    active.kill(SINGLE_NODE)?;
+    standby.run("vltava mirror resume from-east")?;
+
+    ensure(step(standby, "--dry-run")?.contains("may be lost"), "the dry run does not mention the loss")?;
+    check_read_only(standby)?;
+    step(standby, "--yes")?;
+    step(standby, "--yes")?;
+    move_applications(active, standby)
+}
+
+fn rebuild(west: &mut Cluster, east: &mut Cluster) -> Outcome {
+    east.start_all()?;
+    // Mistake: a reversal would continue the diverged topics.
+    east.refuse(&command(east, "--reverse")?, "promote")?;
+
+    west.stop_applications()?;
+    west.wait_output(&command(west, "describe from-east")?, &west.documented("exist only in the source")?)?;
+    step(east, "> lost.jsonl")?;
+    ensure(east.run("wc -l < lost.jsonl")?.trim() == "5", "expected the five lost records")?;
+    for topic in ["lakes", TOPICS[0], TOPICS[1]] {
+        east.run(&command(east, "topic delete")?.replace("lakes", topic))?;
+    }
+    step(east, "west --acls --bootstrap")?;
+    step(west, "mirror remove")?;
+    wait_safe_point(west, east)?;
+    east.run(&exchanged(&east.documented("mirror verify")?))?;
+    west.accept_changes(&["_schemas"])
+}
