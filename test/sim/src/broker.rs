@@ -96,9 +96,8 @@ impl BrokerShard {
         out.extend(self.outbox.outputs.drain(..).filter_map(output));
     }
 
-    /// The metadata of shard 0, unless it may be outdated.
-    pub fn current_image(&self) -> Option<Arc<metadata::Image>> {
-        self.shard.current_access("").map(|access| access.image)
+    pub fn shard(&self) -> &Shard<MemoryDisk> {
+        &self.shard
     }
 
     fn input(&self, input: InputOf<BrokerShard>) -> broker::Input<MemoryDisk> {

@@ -71,7 +71,7 @@ impl Faults {
     fn crash_key_broker(&mut self, world: &mut Sim, run: &Run) {
         let image = self.site.image();
         let supervisor = image.alive_brokers().map(|it| it.id).min();
-        let controller = image.leadership.as_ref().map(|it| it.controller);
+        let controller = self.site.controller.get();
         let node = pick(&mut self.rng, &[supervisor, supervisor, controller, None]);
         let victim = node.map_or_else(|| pick(&mut self.rng, &self.site.processes), |node| self.site.process(node));
         match self.rng.one_in(4) {

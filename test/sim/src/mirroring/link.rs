@@ -5,7 +5,7 @@ use super::observer::{Attempt, BROKER_TIMEOUT_MS, Observer, require};
 use super::site::Site;
 use super::{LINK, Path, Run};
 use client::TopicPartition;
-use client::admin::{DeleteTopic, OffsetAt};
+use client::admin::{DeleteTopic, DescribeQuorum, OffsetAt};
 use mirror::requests::{Action, Alter, Change, Query};
 use mirror::status::LinkStatus;
 use mirror::{Source, Spec};
@@ -48,6 +48,9 @@ impl Link {
 
     /// The link's epoch fences the delayed copies of the request.
     pub async fn alter(&self, step: &'static str, action: Action) {
+        let quorum =
+            self.run.until("find the controller", async || self.destination.request(DescribeQuorum).await).await;
+        self.destination.site.controller.set(quorum.leader);
         let current = || self.destination.site.image().link(LINK).map(|it| it.epoch);
         let epoch = current();
         let change = Change { link: LINK.into(), epoch, action, validate_only: false };

@@ -35,6 +35,7 @@ struct Hosted {
     executor: Executor,
     host: Rc<SimulatedHost>,
     worker: Rc<Worker>,
+    has_image: bool,
 }
 
 struct SimulatedHost {
@@ -75,7 +76,7 @@ impl Program for MirrorProgram {
                 runtime.sleep(LINK_POLL_MS).await;
             }
         });
-        let mut hosted = Some(Hosted { executor, host, worker });
+        let mut hosted = Some(Hosted { executor, host, worker, has_image: false });
         Ok(shards.into_iter().map(|broker| MirrorShard { broker, hosted: hosted.take() }).collect())
     }
 
@@ -103,7 +104,7 @@ impl Node for MirrorShard {
             Input::Wake if !is_due(broker.next_wake()) => {}
             input => {
                 broker.handle(now, input, out);
-                broker.current_image().into_iter().for_each(|image| hosted.host.publish(image));
+                hosted.publish_image(broker);
             }
         }
         loop {
@@ -133,6 +134,16 @@ impl Node for MirrorShard {
 }
 
 impl Hosted {
+    /// As in the server, the worker gets no metadata until the broker has caught up.
+    fn publish_image(&mut self, broker: &BrokerShard) {
+        let image = broker.shard().image();
+        self.has_image |= broker.shard().follows_controller();
+        if self.has_image && !Arc::ptr_eq(&self.host.image.borrow(), image) {
+            self.host.site.observe(image);
+            self.host.image.replace(image.clone());
+        }
+    }
+
     fn turn(&mut self, now: Now, input: ActorInput, out: &mut Vec<OutputOf<MirrorShard>>) {
         let mut outputs = Vec::new();
         self.executor.handle(now, input, &mut outputs);
@@ -148,6 +159,10 @@ impl Hosted {
     fn start_queries(&self, broker: &mut BrokerShard) -> bool {
         let has_queries = !broker.mirror_queries.is_empty();
         for (ticket, query, may_alter) in broker.mirror_queries.drain(..) {
+            if !self.has_image {
+                self.host.reports.borrow_mut().push((ticket, Err("the broker is starting".to_owned())));
+                continue;
+            }
             let (host, worker) = (self.host.clone(), self.worker.clone());
             self.executor.runtime.spawn(async move {
                 let report = worker.query(&query, may_alter).await.map_err(|error| error.message);
@@ -155,13 +170,6 @@ impl Hosted {
             });
         }
         has_queries
-    }
-}
-
-impl SimulatedHost {
-    fn publish(&self, image: Arc<Image>) {
-        self.site.observe(&image);
-        self.image.replace(image);
     }
 }
 

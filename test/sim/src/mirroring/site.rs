@@ -34,6 +34,8 @@ pub struct Site {
     pub request_bytes_max: usize,
     pub settings: Vec<(&'static str, String)>,
     pub faults_until: Cell<Instant>,
+    /// The active controller at the operator's last command.
+    pub controller: Cell<Option<NodeId>>,
     newest: RefCell<Arc<Image>>,
 }
 
@@ -74,6 +76,7 @@ impl Site {
             request_bytes_max: pick(rng, &[3_000, 100 << 20]),
             settings: numbers.into_iter().map(|(name, value)| (name, value.to_string())).chain(texts).collect(),
             faults_until: Cell::default(),
+            controller: Cell::default(),
             newest: RefCell::default(),
         }
     }
