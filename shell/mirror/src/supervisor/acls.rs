@@ -1,10 +1,10 @@
 //! Copies the source's ACLs for the link's topics and groups, and removes those that the source has removed.
 
-use super::Supervisor;
+use super::{Subject, Supervisor};
 use crate::peer::Peer;
 use crate::requests::Action;
 use crate::status::summary;
-use crate::{Result, Spec};
+use crate::{Phase, Result, Spec};
 use client::Target;
 use client::admin::{self, AclFilter, AclOperation, AclPattern, AclResource, DescribeAcls};
 use metadata::acl::Acl;
@@ -25,6 +25,7 @@ impl Supervisor {
         };
         acls.retain(|acl| !is_promoted(acl));
         acls.extend(self.host.image().rules().iter().filter(|acl| is_promoted(acl)).cloned());
+        self.note(Subject::Acls, self.local_grants(&acls));
         // Each request is an event in the audit log.
         let state = (acls.clone(), self.host.image().rules().len());
         if self.copied_acls.as_ref() == Some(&state) {
@@ -35,6 +36,28 @@ impl Supervisor {
             Vec::from_iter(failures.iter().map(|(name, why)| format!("cannot copy an ACL of {name:?}: {why}")));
         self.copied_acls = failures.is_empty().then_some(state);
         if failures.is_empty() { Ok(()) } else { Err(summary(&failures).into()) }
+    }
+
+    /// Access to the mirrors that the source does not give. It may have been revoked there while no link existed.
+    fn local_grants(&self, source: &[Acl]) -> BTreeSet<String> {
+        let (image, mirrors) = (self.host.image(), self.topics(Phase::is_copying));
+        let grant = |acl: &Acl| {
+            let is_grant = (acl.resource_type, acl.permission_type)
+                == (AclResource::Topic.code(), admin::AclPermission::Allow.code());
+            let first = mirrors.range(acl.resource_name.clone()..).next();
+            let covers = |topic: &Text| {
+                *topic == acl.resource_name
+                    || acl.pattern_type == AclPattern::Prefixed.code() && topic.starts_with(&*acl.resource_name)
+            };
+            (is_grant && (acl.resource_name == "*" || first.is_some_and(covers)))
+                .then(|| (acl.principal.clone(), acl.resource_name.clone(), acl.operation))
+        };
+        let shared = BTreeSet::from_iter(source.iter().filter_map(grant));
+        let own = image.rules().iter().filter_map(grant).filter(|it| !shared.contains(it));
+        own.map(|(principal, topic, _)| {
+            format!("{principal:?} has access to {topic:?} here that it lacks in the source")
+        })
+        .collect()
     }
 }
 

@@ -5,10 +5,10 @@ use crate::copier::batches::Continuation;
 use crate::peer::{Append, LATEST, LocalLog, Route};
 use crate::requests::{Action, Query};
 use crate::status::{FailoverPlan, LinkStatus, PartitionLoss, summary};
-use crate::{Name, Phase, Promotion, Result, worker};
+use crate::{Error, Name, Phase, Promotion, Result, worker};
 use client::Target;
 use std::collections::{BTreeMap, BTreeSet};
-use types::{Offset, Text};
+use types::{ErrorCode, Offset, PartitionIndex, Text};
 
 /// The other brokers may apply the new phase a little later.
 const ATTEMPT_PAUSES_MS: [u64; 3] = [50, 100, 200];
@@ -91,22 +91,42 @@ impl Supervisor {
         let failed_over = self.topics(|phase| phase == Phase::Promoted(Promotion::Failover));
         self.abort_transactions(&self.describe(&failed_over, true).await.0).await;
         if topics.is_empty() || self.link.is_paused {
+            self.note(Subject::LateWrites, None);
             return self.report(Subject::LateWrites, Vec::new());
         }
-        // The source may be gone for good.
-        if let Ok(late) = self.late_writes(&topics).await {
-            self.report(Subject::LateWrites, late);
+        match self.late_writes(&topics).await {
+            Ok(late) => {
+                self.note(
+                    Subject::LateWrites,
+                    late.is_empty().then(|| "the source has no further records in the promoted topics".to_owned()),
+                );
+                self.report(Subject::LateWrites, late);
+            }
+            // The source may be gone for good, so this is no problem.
+            Err(error) => {
+                self.note(Subject::LateWrites, [format!("cannot check the source for further records: {error}")])
+            }
         }
     }
 
     async fn late_writes(&mut self, topics: &BTreeSet<Text>) -> Result<Vec<String>> {
         let topology = self.source.topology(Some(topics.iter().cloned().collect()), false).await?;
-        let promoted = self
-            .checkpoints()
-            .await?
-            .iter()
-            .filter_map(|(name, it)| Some(((name.clone(), topology.route(name).ok()?), it.final_end?)));
-        let (all, copied): (Vec<_>, Vec<_>) = promoted.unzip();
+        let (mut all, mut copied) = (Vec::new(), Vec::new());
+        for topic in topology.topics.values().filter(|it| it.error != ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) {
+            Error::check(topic.error, None).map_err(|error| error.context(&topic.name))?;
+            let checkpoints = self.checkpoints().await?;
+            let end = |index| checkpoints.get(&(topic.name.clone(), index))?.final_end;
+            // Without a checkpoint, the topic was deleted here, or the source has added the partition since.
+            for name in topic
+                .partitions
+                .iter()
+                .filter(|_| end(PartitionIndex(0)).is_some())
+                .map(|it| (topic.name.clone(), it.index))
+            {
+                copied.push(end(name.1).unwrap_or(0));
+                all.push((name.clone(), topology.route(&name).map_err(|error| error.context(title(&name)))?));
+            }
+        }
         let ends = self.source_offsets(&all, LATEST, false).await?;
         let mut late =
             Vec::from_iter(all.iter().zip(copied.into_iter().zip(ends)).filter(|(_, (copied, end))| end.0 > *copied));
@@ -114,9 +134,9 @@ impl Supervisor {
             // After a reversal, the source's new records come from this cluster. Only Vltava responds.
             let links =
                 self.source.request(Target::Any, Query::Local { link: None }.expecting::<Vec<LinkStatus>>()).await;
-            let is_reverse = |link: &&LinkStatus| {
-                crate::Spec::parse(&link.settings).is_ok_and(|it| self.host.image().cluster_id == *it.cluster_id)
-            };
+            let cluster_id = self.local.topology(Some(Vec::new()), false).await?.cluster_id;
+            let is_reverse =
+                |link: &&LinkStatus| crate::Spec::parse(&link.settings).is_ok_and(|it| cluster_id == *it.cluster_id);
             let reversed = BTreeSet::from_iter(
                 links.iter().flatten().filter(is_reverse).flat_map(|it| &it.topics).map(|it| it.name.as_str()),
             );

@@ -62,7 +62,7 @@ pub(crate) struct Findings {
     /// With the time since which the subject has had any.
     problems: BTreeMap<Subject, (Instant, Vec<String>)>,
     logged: BTreeSet<Subject>,
-    notes: Vec<String>,
+    notes: BTreeMap<Subject, Vec<String>>,
     /// The source's groups at the last safe point.
     groups: Rc<Groups>,
 }
@@ -80,13 +80,15 @@ enum Subject {
 impl Findings {
     pub fn status(&self, host: &dyn Host) -> SupervisorStatus {
         let now = host.now();
-        let lasting = self.problems.values().filter(|(since, _)| now.at.ms_since(*since) >= REPORT_AFTER_MS);
+        let lasting = self.problems.iter().filter(|(subject, (since, _))| {
+            **subject == Subject::LateWrites || now.at.ms_since(*since) >= REPORT_AFTER_MS
+        });
         SupervisorStatus {
             node: host.node().0,
             safe_point_age_ms: self.safe_at_ms.map(|at| u64::try_from(now.wall.0 - at).unwrap_or(0)),
             delayed_by: self.delayed_by.clone(),
-            problems: lasting.flat_map(|(_, messages)| messages.iter().take(MESSAGES_MAX).cloned()).collect(),
-            notes: self.notes.iter().take(MESSAGES_MAX).cloned().collect(),
+            problems: lasting.flat_map(|(_, (_, messages))| messages.iter().take(MESSAGES_MAX).cloned()).collect(),
+            notes: self.notes.values().flat_map(|notes| notes.iter().take(MESSAGES_MAX).cloned()).collect(),
         }
     }
 }
@@ -166,6 +168,10 @@ impl Supervisor {
             self.host.log(true, &format!("mirror link {}: {}", self.link.name, summary(&messages)));
         }
         findings.problems.insert(subject, (since, messages));
+    }
+
+    fn note(&self, subject: Subject, notes: impl IntoIterator<Item = String>) {
+        self.findings.borrow_mut().notes.insert(subject, notes.into_iter().collect());
     }
 
     fn topics(&self, is_wanted: impl Fn(Phase) -> bool) -> BTreeSet<Text> {

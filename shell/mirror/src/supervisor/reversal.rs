@@ -28,7 +28,8 @@ pub(crate) async fn check(source: &Peer, local: &Peer, topics: &[Text]) -> Resul
     if topics.is_empty() {
         return Ok(BTreeMap::new());
     }
-    let query = Query::Promoted { cluster_id: local.host.image().cluster_id.to_string() };
+    let here = local.topology(Some(topics.to_vec()), false).await?;
+    let query = Query::Promoted { cluster_id: here.cluster_id.to_string() };
     let promoted: Vec<PromotedTopic> =
         source.request(Target::Any, query.expecting()).await.map_err(|error| match error.code {
             ErrorCode::UNSUPPORTED_VERSION => {
@@ -36,7 +37,6 @@ pub(crate) async fn check(source: &Peer, local: &Peer, topics: &[Text]) -> Resul
             }
             _ => error.context("cannot read the source's links"),
         })?;
-    let here = local.topology(Some(topics.to_vec()), false).await?;
     let mut results = BTreeMap::new();
     for topic in here.topics.values() {
         let names = topic.partitions.iter().map(|it| (topic.name.clone(), it.index));
@@ -52,11 +52,14 @@ pub(crate) async fn check(source: &Peer, local: &Peer, topics: &[Text]) -> Resul
             .find(|it| topic.name == *it.name && it.source_id == topic.id.to_string() && !it.ends.is_empty())
         {
             Some(copy) if copy.ends == ends => None,
-            Some(_) => Some("it was written here after its promotion"),
-            None => Some("the source has no link that has promoted it from here as planned"),
+            Some(_) => {
+                Some("it was written here after its promotion: save those records and delete it here, or exclude it")
+            }
+            None => Some(
+                "the source has no link that has promoted it from here as planned: run `vltava mirror promote` there first",
+            ),
         };
-        let result =
-            why.map_or(Ok(()), |why| Err(format!("{why}: delete it here to copy it again, or exclude it").into()));
+        let result = why.map_or(Ok(()), |why| Err(why.to_owned().into()));
         results.insert(topic.name.clone(), result);
     }
     Ok(results)

@@ -1,6 +1,6 @@
 //! Creates the source's topics here, and follows their partitions and settings.
 
-use super::{Supervisor, reversal};
+use super::{Subject, Supervisor, reversal};
 use crate::peer::{Peer, Topology};
 use crate::requests::Action;
 use crate::{Error, Phase, Result, Spec};
@@ -105,7 +105,7 @@ impl Supervisor {
                 error => failures.push(format!("topic {name}: cannot describe it in the source: {error}")),
             }
         }
-        self.findings.borrow_mut().notes = notes;
+        self.note(Subject::SafePoint, notes);
         Ok(failures)
     }
 

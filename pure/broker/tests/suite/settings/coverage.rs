@@ -28,6 +28,7 @@ const ELSEWHERE: &[(&str, &str)] = &[
         source!("shell/cli/tests/commands/security/console/guards.rs"),
         "vltava.console.allow.insecure vltava.console.hosts vltava.console.mode",
     ),
+    (source!("shell/cli/tests/commands/mirror_host.rs"), "vltava.mirror.sources.dir"),
     (source!("shell/cli/tests/commands/security/console/host_acls.rs"), "vltava.console.proxies"),
     (
         source!("shell/cli/tests/commands/security/console/sign_in.rs"),
