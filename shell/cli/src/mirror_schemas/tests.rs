@@ -45,7 +45,7 @@ impl Transport for Fake {
             Some(body) => (200, body),
             None => (404, Value::Null),
         };
-        let response = hyper::Response::builder().status(status).body(body.to_string().into());
+        let response = hyper::Response::builder().status(status).body(vltava_client::Bytes::from(body.to_string()));
         Box::pin(async { Ok(response.expect("it is valid")) })
     }
 }
