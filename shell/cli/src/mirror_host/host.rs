@@ -2,7 +2,7 @@
 
 use super::Broker;
 use super::source_file::SourceFile;
-use super::transport::{Pool, Preferences};
+use super::transport::Pool;
 use crate::mirror_schemas::SchemaCopier;
 use mirror::{Endpoint, Host, LocalBoxFuture, Result, SchemaSummary, Source, Spec, Transport};
 use server::extension::NodeView;
@@ -26,7 +26,6 @@ pub struct BrokerHost {
     image: watch::Receiver<Arc<Image>>,
     spawner: mpsc::UnboundedSender<Task>,
     schemas: SchemaCopier,
-    local_preferences: Rc<Preferences>,
     origin: tokio::time::Instant,
     /// The cluster's time at `origin`. A step of the system's clock takes effect only once the node has accepted it.
     origin_ms: Cell<i64>,
@@ -45,7 +44,6 @@ impl BrokerHost {
             view,
             image,
             spawner,
-            local_preferences: Rc::default(),
             origin: tokio::time::Instant::now(),
             origin_ms: Cell::new(jiff::Timestamp::now().as_millisecond()),
         }
@@ -117,26 +115,27 @@ impl Host for BrokerHost {
     }
 
     fn connect(&self, endpoint: &Endpoint) -> Result<Rc<dyn Transport>> {
-        let start = |mut config: AdminConfig| {
+        let adjusted = |mut config: AdminConfig| {
             endpoint.adjust(&mut config.options);
-            Client::lazy(config)
+            config
         };
+        let start = |config| Client::lazy(adjusted(config));
         let text = |error: Error| error.to_string();
         Ok(Rc::new(match &endpoint.source {
             None => {
-                let configs = self.broker.identity.client_configs();
-                let clients = configs.and_then(|configs| configs.into_iter().map(start).collect()).map_err(text)?;
-                Pool::with_alternatives(clients, self.local_preferences.clone())
+                let mut configs = self.broker.identity.client_configs().map_err(text)?.into_iter();
+                let own = configs.next().expect("a node has an identity");
+                Pool::local(start(own).map_err(text)?, configs.next().map(adjusted))
             }
             Some(Source::File(name)) => {
                 let file = self.file(name)?;
-                Pool::new(start(file.admin_config()?).map_err(|error| file.problem(&text(error)))?)
+                Pool::Source(start(file.admin_config()?).map_err(|error| file.problem(&text(error)))?)
             }
             // Not parsed as an option, since config providers must not see what a client has sent.
             Some(Source::Address(servers)) => {
                 let mut config = AdminConfig::default();
                 config.options.bootstrap = vltava_client::addresses(servers).map_err(text)?;
-                Pool::new(start(config).map_err(text)?)
+                Pool::Source(start(config).map_err(text)?)
             }
         }))
     }

@@ -110,7 +110,7 @@ fn without_values(message: String, options: &Properties) -> String {
     let quoted = options.iter().find(|(name, _)| message.contains(&format!("{name}=")) && message.starts_with(name));
     let Some((name, value)) = quoted else { return message };
     let why = message.strip_prefix(&format!("{name}={}: ", value.trim()));
-    match why.filter(|why| why.starts_with("expected ")) {
+    match why.filter(|why| why.starts_with("expected ") || name.ends_with(".location")) {
         Some(why) => format!("{name}: {why}"),
         None if name == BOOTSTRAP => format!("{name}: expected a list of HOST:PORT"),
         None => format!(
@@ -165,6 +165,7 @@ mod tests {
             ("sasl.mechanism=PLAIN hunter2", "sasl.mechanism: expected one of"),
             ("bootstrap.servers=me:hunter2@source:9092", "expected a list of HOST:PORT"),
             ("ssl.enabled.protocols=hunter2", "ssl.enabled.protocols: the value is not supported"),
+            ("ssl.truststore.location=hunter2", "ssl.truststore.location: No such file"),
             ("sasl.jaas.config=hunter2", "sasl.jaas.config"),
             ("config.providers=env\nssl.key.password=${env:A:-hunter2}", "ssl.key.password: cannot resolve"),
         ] {
