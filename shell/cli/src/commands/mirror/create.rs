@@ -15,6 +15,8 @@ use vltava_client::Timestamp;
 /// Check a source cluster, and start copying from it.
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("from").args(["source", "source_bootstrap"]).required(true)))]
+#[command(override_usage = "vltava mirror create [OPTIONS] <LINK> --source <NAME>
+       vltava mirror create [OPTIONS] <LINK> --source-bootstrap <HOST:PORT>")]
 #[command(after_help = "The source is only read. Its topics are read-only here until they are promoted.
 
 Examples:
