@@ -27,6 +27,8 @@ pub(crate) struct Checkpoint {
     pub safe: Option<(i64, i64)>,
     /// Where the copy ended at the promotion.
     pub final_end: Option<i64>,
+    /// The last stable offset at that time. The source may have committed the transactions that were aborted here.
+    pub final_stable: Option<i64>,
 }
 
 pub(crate) type Checkpoints = BTreeMap<Name, Checkpoint>;

@@ -100,6 +100,8 @@ pub struct Evidence {
 pub struct SupervisorStatus {
     pub node: i32,
     pub safe_point_age_ms: Option<u64>,
+    /// This broker has made a safe point, so its problems include the groups that are further here.
+    pub has_compared_groups: bool,
     /// What the next safe point waits for.
     pub delayed_by: Option<String>,
     pub problems: Vec<String>,

@@ -1,14 +1,13 @@
 //! Ends the copy of promoted topics, which needs no source: aborts their open transactions and opens them for writes.
 
-use super::{Subject, Supervisor, title};
+use super::{Supervisor, title};
 use crate::copier::batches::Continuation;
-use crate::peer::{Append, LATEST, LocalLog, Route};
-use crate::requests::{Action, Query};
-use crate::status::{FailoverPlan, LinkStatus, PartitionLoss, summary};
-use crate::{Error, Name, Phase, Promotion, Result, worker};
-use client::Target;
+use crate::peer::{Append, LocalLog, Route};
+use crate::requests::Action;
+use crate::status::{FailoverPlan, PartitionLoss, summary};
+use crate::{Name, Phase, Promotion, Result, worker};
 use std::collections::{BTreeMap, BTreeSet};
-use types::{ErrorCode, Offset, PartitionIndex, Text};
+use types::{Offset, Text};
 
 /// The other brokers may apply the new phase a little later.
 const ATTEMPT_PAUSES_MS: [u64; 3] = [50, 100, 200];
@@ -30,8 +29,12 @@ impl Supervisor {
             }
         }
         let ids = logs.iter().map(|(name, (route, _))| (name.clone(), route.topic_id.to_string())).collect();
-        self.update_checkpoints(ids, &|name, it| it.final_end = it.final_end.or(Some(logs[name].1.offsets.end)))
-            .await?;
+        self.update_checkpoints(ids, &|name, it| {
+            let offsets = logs[name].1.offsets;
+            (it.final_end, it.final_stable) =
+                (it.final_end.or(Some(offsets.end)), it.final_stable.or(Some(offsets.stable)));
+        })
+        .await?;
         failures.extend(self.abort_transactions(&logs).await);
         failures.keys().for_each(|(topic, _)| drop(topics.take(topic)));
         let failing_over = self.topics(|phase| phase == Phase::Stopping(Promotion::Failover));
@@ -84,72 +87,10 @@ impl Supervisor {
         results.filter_map(failure).collect()
     }
 
-    /// Nothing fences the source, so its later records are reported until the link is paused or removed.
-    pub(super) async fn watch_promoted(&mut self) {
-        let topics = self.topics(|phase| !phase.is_read_only());
-        // A replica with an uncommitted tail of the copy may be elected right after a failover. The next round retries a failure.
+    /// A replica with an uncommitted tail of the copy may be elected right after a failover. The next round retries a failure.
+    pub(super) async fn abort_leftovers(&self) {
         let failed_over = self.topics(|phase| phase == Phase::Promoted(Promotion::Failover));
         self.abort_transactions(&self.describe(&failed_over, true).await.0).await;
-        if topics.is_empty() || self.link.is_paused {
-            self.note(Subject::LateWrites, None);
-            return self.report(Subject::LateWrites, Vec::new());
-        }
-        match self.late_writes(&topics).await {
-            Ok(late) => {
-                self.note(
-                    Subject::LateWrites,
-                    late.is_empty().then(|| "the source has no further records in the promoted topics".to_owned()),
-                );
-                self.report(Subject::LateWrites, late);
-            }
-            // The source may be gone for good, so this is no problem.
-            Err(error) => {
-                self.note(Subject::LateWrites, [format!("cannot check the source for further records: {error}")])
-            }
-        }
-    }
-
-    async fn late_writes(&mut self, topics: &BTreeSet<Text>) -> Result<Vec<String>> {
-        let topology = self.source.topology(Some(topics.iter().cloned().collect()), false).await?;
-        let (mut all, mut copied) = (Vec::new(), Vec::new());
-        for topic in topology.topics.values().filter(|it| it.error != ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) {
-            Error::check(topic.error, None).map_err(|error| error.context(&topic.name))?;
-            let checkpoints = self.checkpoints().await?;
-            let end = |index| checkpoints.get(&(topic.name.clone(), index))?.final_end;
-            // Without a checkpoint, the topic was deleted here, or the source has added the partition since.
-            for name in topic
-                .partitions
-                .iter()
-                .filter(|_| end(PartitionIndex(0)).is_some())
-                .map(|it| (topic.name.clone(), it.index))
-            {
-                copied.push(end(name.1).unwrap_or(0));
-                all.push((name.clone(), topology.route(&name).map_err(|error| error.context(title(&name)))?));
-            }
-        }
-        let ends = self.source_offsets(&all, LATEST, false).await?;
-        let mut late =
-            Vec::from_iter(all.iter().zip(copied.into_iter().zip(ends)).filter(|(_, (copied, end))| end.0 > *copied));
-        if !late.is_empty() {
-            // After a reversal, the source's new records come from this cluster. Only Vltava responds.
-            let links =
-                self.source.request(Target::Any, Query::Local { link: None }.expecting::<Vec<LinkStatus>>()).await;
-            let cluster_id = self.local.topology(Some(Vec::new()), false).await?.cluster_id;
-            let is_reverse =
-                |link: &&LinkStatus| crate::Spec::parse(&link.settings).is_ok_and(|it| cluster_id == *it.cluster_id);
-            let reversed = BTreeSet::from_iter(
-                links.iter().flatten().filter(is_reverse).flat_map(|it| &it.topics).map(|it| it.name.as_str()),
-            );
-            late.retain(|(((topic, _), _), _)| !reversed.contains(topic.as_str()));
-        }
-        let message = |((name, _), (copied, end)): (&(Name, Route), (i64, Offset))| {
-            format!(
-                "{} is promoted, but its offsets {copied} to {} exist only in the source",
-                title(name),
-                end.plus(-1)
-            )
-        };
-        Ok(late.into_iter().map(message).collect())
     }
 
     pub(crate) async fn plan_failover(&mut self, named: &[String]) -> Result<FailoverPlan> {
@@ -167,11 +108,28 @@ impl Supervisor {
                 safe_offset: checkpoint.and_then(|it| it.safe).map(|(offset, _)| offset),
                 log: log.map(|log| log.offsets).or(status.and_then(|it| it.log)),
                 source_end: status.and_then(|it| it.source_end).max(checkpoint.and_then(|it| it.source_end)),
-                complete_at_ms: status.and_then(|it| it.evidence.complete_at_ms),
+                complete_at_ms: status.and_then(|it| it.evidence.complete_at_ms).or(checkpoint
+                    .filter(|it| log.is_none_or(|log| it.end <= log.offsets.end))
+                    .and_then(|it| it.evidence.complete_at_ms)),
                 open_transactions: log.map_or(0, |log| log.open_transactions.len()),
             }
         };
         let partitions = BTreeSet::from_iter(logs.keys().chain(failures.keys())).into_iter().map(loss).collect();
-        Ok(FailoverPlan { partitions, warnings: link.supervisor.map(|it| it.problems).unwrap_or_default() })
+        let supervisor = link.supervisor.unwrap_or_default();
+        let mut warnings = supervisor.problems;
+        if !supervisor.has_compared_groups {
+            warnings.extend(self.used_groups().await);
+        }
+        Ok(FailoverPlan { partitions, warnings })
+    }
+
+    /// After a trial under its real group id, an application would resume behind what the trial has read.
+    async fn used_groups(&self) -> Option<String> {
+        let used = match self.local_groups().await {
+            Ok(groups) => Vec::from_iter(groups.values().filter(|it| !it.is_simple).map(|it| format!("{:?}", it.id))),
+            Err(error) => return Some(error.message),
+        };
+        let warning = "these groups have had members here, and may be further here than in the source";
+        (!used.is_empty()).then(|| format!("{warning}: {}", summary(&used)))
     }
 }

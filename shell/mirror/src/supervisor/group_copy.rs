@@ -37,7 +37,7 @@ impl Supervisor {
                 .map_or(Offset::ZERO, |it| self.start_of(name, it).max(Offset(it.first_offset.unwrap_or(0))));
             (name.clone(), start.min(source.end)..source.end)
         }));
-        let earlier = self.findings.borrow().groups.clone();
+        let earlier = self.findings.borrow().groups.clone().unwrap_or_default();
         let steps = snapshot.groups.iter().map(|(id, (group, positions))| {
             self.copy_group(
                 group,
@@ -126,7 +126,7 @@ impl Supervisor {
 
     /// Deletes the copied positions that the source has deleted since the last safe point, for example to process a topic again.
     pub(super) async fn delete_offsets(&self, snapshot: &Snapshot) -> Result<()> {
-        let earlier = self.findings.borrow().groups.clone();
+        let earlier = self.findings.borrow().groups.clone().unwrap_or_default();
         for (id, (_, copied)) in
             earlier.iter().filter(|(id, (it, _))| !it.is_share && groups::is_selected(&self.link.spec, id))
         {

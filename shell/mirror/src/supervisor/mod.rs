@@ -6,6 +6,7 @@
 pub(crate) mod acls;
 mod closing;
 mod group_copy;
+mod late_writes;
 mod promotion;
 pub(crate) mod reversal;
 mod safe_point;
@@ -64,7 +65,7 @@ pub(crate) struct Findings {
     logged: BTreeSet<Subject>,
     notes: BTreeMap<Subject, Vec<String>>,
     /// The source's groups at the last safe point.
-    groups: Rc<Groups>,
+    groups: Option<Rc<Groups>>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -86,6 +87,7 @@ impl Findings {
         SupervisorStatus {
             node: host.node().0,
             safe_point_age_ms: self.safe_at_ms.map(|at| u64::try_from(now.wall.0 - at).unwrap_or(0)),
+            has_compared_groups: self.groups.is_some(),
             delayed_by: self.delayed_by.clone(),
             problems: lasting.flat_map(|(_, (_, messages))| messages.iter().take(MESSAGES_MAX).cloned()).collect(),
             notes: self.notes.values().flat_map(|notes| notes.iter().take(MESSAGES_MAX).cloned()).collect(),
@@ -130,6 +132,8 @@ impl Supervisor {
             let finished = self.finish().await;
             return self.report_result(Subject::SafePoint, finished);
         }
+        // They have the age of the safe point, also while the source is down.
+        is_ok &= self.checkpoints().await.is_ok();
         let is_open = self.host.image().is_link_open(&self.link.name);
         if is_open && !self.link.is_paused {
             let made = self.make_safe_point().await;
@@ -137,17 +141,20 @@ impl Supervisor {
             let copied = self.copy_acls().await;
             self.report_result(Subject::Acls, copied);
         } else {
-            is_ok &= self.checkpoints().await.is_ok();
-            [Subject::SafePoint, Subject::Groups, Subject::DeniedGroups, Subject::Acls]
+            [Subject::SafePoint, Subject::DeniedGroups, Subject::Acls]
                 .into_iter()
                 .for_each(|it| self.report(it, Vec::new()));
+            if !is_open {
+                self.report(Subject::Groups, Vec::new());
+            }
             let mut findings = self.findings.borrow_mut();
             findings.delayed_by = is_open.then(|| "the link is paused".to_owned());
             findings.safe_at_ms = findings.safe_at_ms.filter(|_| is_open);
         }
+        self.abort_leftovers().await;
         // An unreachable source must not delay the next attempt at a failover.
-        if is_ok {
-            self.watch_promoted().await;
+        if self.topics(|phase| matches!(phase, Phase::Stopping(_))).is_empty() {
+            self.watch_source().await;
         }
         is_ok
     }

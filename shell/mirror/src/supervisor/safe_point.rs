@@ -123,7 +123,7 @@ impl Supervisor {
         self.delete_offsets(snapshot).await?;
         self.report(Subject::Groups, self.copy_groups(snapshot, statuses, Mode::Changes).await?);
         let mut findings = self.findings.borrow_mut();
-        (findings.groups, findings.safe_at_ms) = (snapshot.groups.clone(), Some(snapshot.at.0));
+        (findings.groups, findings.safe_at_ms) = (Some(snapshot.groups.clone()), Some(snapshot.at.0));
         Ok(())
     }
 

@@ -96,7 +96,7 @@ impl Supervisor {
         }
         let listed = source.list_groups(topology.brokers.into_iter().collect(), &self.link.spec).await?;
         // No broker lists a group while it moves to another coordinator, so only its coordinator can tell that it is gone.
-        let earlier = self.findings.borrow().groups.clone();
+        let earlier = self.findings.borrow().groups.clone().unwrap_or_default();
         let mut unlisted = if is_final { self.local_groups().await? } else { BTreeMap::new() };
         unlisted.extend(earlier.iter().map(|(id, (group, _))| (id.clone(), group.clone())));
         unlisted.retain(|id, it| {
