@@ -93,6 +93,10 @@ pub struct Evidence {
     pub began_at_ms: Option<i64>,
     /// The source's log start offset when it was last found beyond the copy's end.
     pub skipped_to: Option<i64>,
+    /// The first and last offset of the latest gap that the link has allowed.
+    pub gap: Option<(i64, i64)>,
+    /// The source lacked the partition when it last responded.
+    pub is_deleted: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -117,8 +121,8 @@ pub struct FailoverPlan {
     pub warnings: Vec<String>,
 }
 
-/// From `safe_offset` to the log's end, transactions may be partial, and applications may write records again. From there to
-/// `source_end` and beyond, records are lost.
+/// Transactions that had not committed at the safe point may be partial. Applications may write the records from `safe_offset`
+/// to the log's end again. From there to `source_end` and beyond, records are lost.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct PartitionLoss {

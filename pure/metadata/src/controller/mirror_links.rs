@@ -89,8 +89,8 @@ fn create(image: &Image, name: &Text, spec: &Spec, rng: &mut Rng) -> Result<Reco
 fn check_spec(image: &Image, name: &Text, spec: &Spec) -> Result<(), Refused> {
     // The image would lose a link that it cannot read back.
     Spec::parse(&spec.to_string()).map_err(|why| Refused::new(ErrorCode::INVALID_REQUEST, why))?;
-    if spec.cluster_id.is_empty() || image.cluster_id == *spec.cluster_id {
-        return refuse!(INVALID_REQUEST, "The source must have another cluster id than this cluster.");
+    if spec.cluster_id.is_empty() {
+        return refuse!(INVALID_REQUEST, "The link must have the cluster id of its source.");
     }
     match image.schema_link().filter(|other| spec.copies_schemas && other.name != *name) {
         Some(other) => {

@@ -58,7 +58,7 @@ impl fmt::Display for Halt {
             Halt::Outrun(Range { start, end }) => write!(
                 f,
                 "the source deleted offsets {start} to {} before they were copied. Continue without them with `vltava mirror \
-                 alter --allow-gaps`, or delete the topic here to copy it again",
+                 alter LINK --allow-gaps TOPIC`, or delete the topic here to copy it again",
                 end.plus(-1)
             ),
             Halt::OldFormat { magic, offset } => write!(

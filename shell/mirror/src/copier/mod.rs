@@ -170,7 +170,7 @@ impl Copier {
             (self.context.host.now(), self.context.pace.borrow(), self.context.partitions.borrow());
         status.partitions = partitions.values().map(|it| it.borrow().status(now)).collect();
         (status.copied_bytes, status.bytes_per_second) = (pace.copied_bytes, pace.bytes_per_second);
-        let is_current = |it: &Partition| it.is_deleted() || it.is_current(now.wall);
+        let is_current = |it: &Partition| it.evidence.is_deleted || it.is_current(now.wall);
         status.remaining_ms = if partitions.values().all(|it| is_current(&it.borrow())) {
             Some(0)
         } else {

@@ -166,6 +166,9 @@ impl Partition {
         if matches!(self.stage, Stage::Stopped(_)) {
             return;
         }
+        if !matches!(halt, Halt::Failed(_)) {
+            self.evidence.is_deleted = halt == Halt::Deleted;
+        }
         let (since, attempts) = self.problem.as_ref().map_or((now, 0), |it| (it.since, it.attempts + 1));
         self.stage = Stage::Unrouted { retry_at: now.plus_ms((RETRY_MS.0 << attempts.min(8)).min(RETRY_MS.1)) };
         self.problem = Some(Problem { halt, since, attempts });
@@ -191,6 +194,7 @@ impl Partition {
             return Err(Halt::SourceBehind { source_end: source.end, end });
         }
         self.watermarks.clear();
+        self.evidence.is_deleted = false;
         (self.source_end, self.starved_since) = (Some(source.end), None);
         if source.start > end {
             self.evidence.skipped_to = Some(source.start.0);
@@ -261,7 +265,7 @@ impl Partition {
     }
 
     /// Passes over offsets that the source has deleted. Returns whether it has reached their end.
-    fn skip_to(&self, now: Now, offset: Offset, next: &mut Continuation) -> Result<bool, Halt> {
+    fn skip_to(&mut self, now: Now, offset: Offset, next: &mut Continuation) -> Result<bool, Halt> {
         if offset <= next.end {
             return Ok(true);
         }
@@ -269,6 +273,9 @@ impl Partition {
         next.abort(self.log.as_ref().map_or(&[], |log| &log.open_transactions), now.wall);
         if next.end > offset || !self.is_blank() && !self.rules.allows_gaps {
             return Err(Halt::Outrun(self.end()..offset));
+        }
+        if !self.is_blank() {
+            self.evidence.gap = Some((self.end().0, offset.0 - 1));
         }
         Ok(next.fill_to(offset, self.last_timestamp()))
     }
@@ -336,10 +343,6 @@ impl Partition {
         }
     }
 
-    pub fn is_deleted(&self) -> bool {
-        self.problem.as_ref().is_some_and(|problem| problem.halt == Halt::Deleted)
-    }
-
     pub fn problem_text(&self) -> Option<String> {
         match &self.stage {
             Stage::Stopped(reason) => Some(reason.clone()),
@@ -368,7 +371,7 @@ impl Partition {
             problem: self.problem_text(),
             log: self.log.as_ref().map(|log| log.offsets),
             source_end: self.source_end.map(|it| it.0),
-            lag_ms: (self.log.is_some() && !self.is_deleted()).then_some(if is_current { 0 } else { lag_ms }),
+            lag_ms: (self.log.is_some() && !self.evidence.is_deleted).then_some(if is_current { 0 } else { lag_ms }),
             confirmed_epoch,
             first_offset: self.first_offset.map(|it| it.0),
             evidence: self.evidence,

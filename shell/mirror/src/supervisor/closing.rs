@@ -99,18 +99,29 @@ impl Supervisor {
         let link = worker::gather(&self.local, Some(&self.link.name)).await.pop().unwrap_or_default();
         let statuses = BTreeMap::from_iter(link.partitions.iter().map(|it| ((it.topic.as_str(), it.partition), it)));
         let checkpoints = self.checkpoints().await?;
+        let newest_ms = checkpoints
+            .values()
+            .map(|it| it.evidence)
+            .chain(link.partitions.iter().map(|it| it.evidence))
+            .filter_map(|it| it.complete_at_ms)
+            .max();
         let loss = |name: &Name| {
             let (status, checkpoint) = (statuses.get(&(name.0.as_str(), name.1.0)), checkpoints.get(name));
             let log = logs.get(name).map(|(_, log)| log);
+            let stored = checkpoint.filter(|it| log.is_none_or(|log| it.end <= log.offsets.end));
+            let evidence = status
+                .filter(|it| it.log.is_some())
+                .map(|it| it.evidence)
+                .or(stored.map(|it| it.evidence))
+                .unwrap_or_default();
             PartitionLoss {
                 topic: name.0.to_string(),
                 partition: name.1.0,
                 safe_offset: checkpoint.and_then(|it| it.safe).map(|(offset, _)| offset),
                 log: log.map(|log| log.offsets).or(status.and_then(|it| it.log)),
                 source_end: status.and_then(|it| it.source_end).max(checkpoint.and_then(|it| it.source_end)),
-                complete_at_ms: status.and_then(|it| it.evidence.complete_at_ms).or(checkpoint
-                    .filter(|it| log.is_none_or(|log| it.end <= log.offsets.end))
-                    .and_then(|it| it.evidence.complete_at_ms)),
+                // A deleted topic has received nothing since.
+                complete_at_ms: if evidence.is_deleted { newest_ms } else { evidence.complete_at_ms },
                 open_transactions: log.map_or(0, |log| log.open_transactions.len()),
             }
         };

@@ -99,8 +99,8 @@ impl Supervisor {
         let conflict = ahead.map(|name| format!("is further in {} here than in the source", title(name)));
         Ok(conflict.or(is_active.then(|| "is in use here".to_owned())).map(|conflict| {
             format!(
-                "group {id:?} {conflict}, so its offsets are not copied. If its consumers have moved here, run `vltava mirror alter \
-                 {} --exclude-groups`; otherwise stop them here and delete the group here",
+                "group {id:?} {conflict}, so its offsets are not copied. After a trial here or a reset in the source, stop it and \
+                 delete the group here. If its consumers have moved here, run `vltava mirror alter {} --exclude-groups GROUP`",
                 self.link.name
             )
         }))

@@ -75,6 +75,7 @@ enum Subject {
     DeniedGroups,
     Acls,
     Closing,
+    Gaps,
     LateWrites,
 }
 

@@ -3,7 +3,7 @@
 use super::group_copy::Mode;
 use super::safe_point::Candidate;
 use super::snapshot::Snapshot;
-use super::{RETRY_MS, Statuses, Supervisor, title};
+use super::{RETRY_MS, Statuses, Subject, Supervisor, title};
 use crate::peer::{LATEST, Route};
 use crate::requests::Action;
 use crate::status::summary;
@@ -82,6 +82,7 @@ impl Supervisor {
                 .map(|((name, _), _)| written(name))
                 .collect(),
         )?;
+        [Subject::SafePoint, Subject::Acls].into_iter().for_each(|it| self.report(it, Vec::new()));
         Ok(topics)
     }
 

@@ -56,7 +56,7 @@ pub(crate) async fn check(source: &Peer, local: &Peer, topics: &[Text]) -> Resul
                 Some("it was written here after its promotion: save those records and delete it here, or exclude it")
             }
             None => Some(
-                "the source has no link that has promoted it from here as planned: run `vltava mirror promote` there first",
+                "the source has no link that has promoted it from here as planned: promote it there first, unless it has failed over",
             ),
         };
         let result = why.map_or(Ok(()), |why| Err(why.to_owned().into()));

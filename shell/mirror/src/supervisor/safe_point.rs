@@ -128,6 +128,18 @@ impl Supervisor {
     }
 
     pub(super) async fn store_progress(&mut self, statuses: &Statuses, safe: Option<&Snapshot>) -> Result<()> {
+        let gaps = statuses.iter().filter_map(|(name, it)| {
+            Some((name, it.evidence.gap.filter(|gap| gap.1 >= self.start_of(name, it).0 - 1)?))
+        });
+        self.note(
+            Subject::Gaps,
+            gaps.map(|(name, (first, last))| {
+                format!(
+                    "{} lacks offsets {first} to {last}, which the source deleted before they were copied",
+                    title(name)
+                )
+            }),
+        );
         let known =
             statuses.iter().filter(|(_, it)| it.log.is_some()).map(|(name, it)| (name.clone(), it.topic_id.clone()));
         self.update_checkpoints(known.collect(), &|name, checkpoint| {
