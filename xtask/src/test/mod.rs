@@ -51,7 +51,7 @@ const FOREIGN: Tier = Tier {
         // The tests that start Kafka run apart, so that its JVMs do not make the others miss deadlines.
         "cargo test --workspace --test foreign -- --ignored --skip kafka:: --skip takeover:: --skip sasl:: --skip oracle:: --skip registry_speed --skip the_rust_example --test-threads 2",
         "cargo test --workspace --test foreign -- --ignored kafka:: takeover:: --test-threads 2",
-        r#""$BIN"/vltava-compare --seconds ${VLTAVA_COMPARE_SECONDS:-60}"#,
+        r#""$BIN"/vltava-compare --seconds ${VLTAVA_COMPARE_SECONDS:-30}"#,
         r#""$BIN"/vltava-compare tiered --seeds 1"#,
         "cargo test --quiet --workspace --lib -- --ignored key_stores",
         "cargo test --workspace --test foreign -- --ignored sasl:: --skip oracle",
@@ -63,9 +63,10 @@ const FOREIGN: Tier = Tier {
         r#""$BIN"/vltava-sim --newest 50"#,
         "cargo test --quiet --workspace --test suite -- matrices::",
         r#""$BIN"/vltava-sim --kind calm,kill,power,full,bad,kafka,sasl,schemas,memory,local --count 15 ${VLTAVA_SIM_FROM:+--from $VLTAVA_SIM_FROM}"#,
-        r#""$BIN"/vltava-sim --kind tiered --count 150 ${VLTAVA_SIM_FROM:+--from $VLTAVA_SIM_FROM}"#,
-        r#""$BIN"/vltava-sim --kind liveness --count 100 ${VLTAVA_SIM_FROM:+--from $VLTAVA_SIM_FROM}"#,
-        r#""$BIN"/vltava-sim --kind combined --count 50 --threads 2 ${VLTAVA_SIM_FROM:+--from $VLTAVA_SIM_FROM}"#,
+        r#""$BIN"/vltava-sim --kind tiered --count 60 ${VLTAVA_SIM_FROM:+--from $VLTAVA_SIM_FROM}"#,
+        r#""$BIN"/vltava-sim --kind liveness --count 40 ${VLTAVA_SIM_FROM:+--from $VLTAVA_SIM_FROM}"#,
+        r#""$BIN"/vltava-sim --kind mirror --count 12 ${VLTAVA_SIM_FROM:+--from $VLTAVA_SIM_FROM}"#,
+        r#""$BIN"/vltava-sim --kind combined --count 25 --threads 2 ${VLTAVA_SIM_FROM:+--from $VLTAVA_SIM_FROM}"#,
     ],
 };
 
@@ -107,6 +108,7 @@ const LONG: Tier = Tier {
         r#""$BIN"/../release/vltava-sim --kind calm,kill,power,full,bad,cluster,exact,zookeeper,rights,kafka,sasl,schemas,memory,local,groups,tiered,combined,balancer,liveness --seconds 400"#,
         r#""$BIN"/../release/vltava-sim --kind combined --count 2000"#,
         r#""$BIN"/../release/vltava-sim --kind liveness --count 2000"#,
+        r#""$BIN"/../release/vltava-sim --kind mirror --count 2000"#,
         "cargo xtask planted",
     ],
 };
