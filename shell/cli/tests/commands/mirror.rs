@@ -116,7 +116,7 @@ fn the_check_names_what_would_not_work() {
     let pair = Pair::with(&format!("authorizer.class.name={class}\nallow.everyone.if.no.acl.found=true"));
     std::fs::create_dir(pair.here.file("0-sources")).expect("the directory is writable");
     let properties = format!("bootstrap.servers={}", pair.source.bootstrap());
-    std::fs::write(pair.here.file("0-sources/east.properties"), properties).expect("the directory is writable");
+    std::fs::write(pair.here.file("0-sources/east.properties"), &properties).expect("the directory is writable");
     pair.check(
         "source: topic create rivers lakes secret hidden --partitions 1
         source: topic create state --partitions 1 --config cleanup.policy=compact --config delete.retention.ms=1000
@@ -125,7 +125,11 @@ fn the_check_names_what_would_not_work() {
         here: topic create lakes --partitions 1
         here: CREATE => topic lakes: a topic of this name already exists & grant Read & grant DescribeConfigs & exit 1
         here: CREATE --topics hidden => topic hidden: not authorized in the source: grant Describe to & exit 1
-        here: CREATE --topics state --topics seas --acls --dry-run => delete.retention.ms=1000 & seas selects no topic & ACLs 0
+        here: CREATE --topics state --topics seas --dry-run => delete.retention.ms=1000 & seas selects no topic
+        here: CREATE --topics rivers --acls => ACLs 0 & this cluster has no authorizer & exit 1
+        here: CREATE --topics rivers --exclude-topics riv* --groups a,b --dry-run => riv* matches nothing & a,b matches nothing
+        here: CREATE --exclude-topics rivers,lakes => has a comma & exit 2
+        here: mirror create old --source ./east => not a path & exit 2
         here: CREATE --topics rivers --tiered => topic rivers: cannot be created here & exit 1
         here: CREATE --topics rivers --replication-factor 3 => topic rivers: cannot be created here & exit 1
         here: CREATE --topics ( => not a regular expression & exit 2
@@ -136,17 +140,26 @@ fn the_check_names_what_would_not_work() {
         here: CREATE --topics lake --acls => topic lakes: it is not a mirror & exit 1
         source: kafka-acls --add --allow-principal User:alice --operation Describe --cluster
         here: CREATE --topics rivers --acls => cannot read the source's ACLs & exit 1
-        here: mirror create old --source east --topics rivers => groups may be hidden & size unknown & created link old
+        here: mirror create old --source east.properties --topics rivers => groups may be hidden & size unknown & created link old
         here: mirror alter old --topics rivers --topics lakes => already exists here & exit 1
         here: mirror alter old --source west => west.properties & exit 1
-        here: mirror alter old --exclude-groups a --rate 1MB
+        here: mirror alter old --exclude-groups a --rate 1MB --quiet-period 200ms
         here: mirror alter old --exclude-groups b
         here: mirror describe old => exclude-groups a exclude-groups b & rate 1000000
         here: mirror alter old --unset exclude-groups=a --unset rate
         here: mirror describe old => !exclude-groups a & exclude-groups b & !rate
         here: mirror alter old --unset exclude-groups=a => exit 4
         here: mirror alter old => exit 2
-        here: mirror describe olt => did you mean `old` & exit 4",
+        here: mirror describe olt => did you mean `old` & exit 4
+        here: mirror promote old --dry-run => would succeed",
+    );
+    let registry = std::net::TcpListener::bind("127.0.0.1:0").expect("a port is free");
+    let properties =
+        format!("{properties}\nschema.registry.url=http://{}", registry.local_addr().expect("it is bound"));
+    std::fs::write(pair.here.file("0-sources/east.properties"), properties).expect("the directory is writable");
+    pair.check(
+        "here: mirror promote old => --unset no-schemas & exit 1
+        here: mirror promote old --no-schemas => promoted 1 topic",
     );
 }
 
@@ -199,6 +212,30 @@ fn a_mirror_is_read_only_until_a_failover_aborts_its_transactions() {
 }
 
 #[test]
+fn records_that_only_the_source_has_are_reported_after_a_failover() {
+    let (pair, runtime) = (Pair::start(), runtime());
+    pair.check("source: topic create payments recreated --partitions 2\nsource: produce payments -p 0 < a");
+    let open = runtime.block_on(transactions::open(&pair.source, "payer"));
+    pair.check(
+        "here: CREATE
+        here~ mirror verify old => no difference in 3 records
+        here: mirror failover old --yes
+        here: mirror pause old",
+    );
+    runtime.block_on(open.commit_transaction()).expect("nothing fences the source");
+    pair.check(
+        "source: topic delete recreated
+        source: topic create recreated late --partitions 1
+        source: produce recreated < a
+        source: produce late < a
+        here: mirror resume old
+        here~ mirror describe old => payments-0 is promoted, but its offsets 1 to 2 exist only in the source
+        here~ mirror describe old => late-0 was created after the copy ended & recreated-0 was created after the copy ended
+        here: mirror verify old --topic payments => no difference in 3 records & not copied before the promotion",
+    );
+}
+
+#[test]
 fn changes_of_the_source_follow_or_stop_the_copy() {
     let pair = Pair::start();
     pair.check(
@@ -228,6 +265,7 @@ fn changes_of_the_source_follow_or_stop_the_copy() {
         here: READ deleted => 0=a
         here: doctor => mirror link old & deleted offsets 1 to 2 & safe point age & !__vltava_mirror & exit 1
         here: mirror verify old --topic deleted => it does not exist & exit 5
+        here~ mirror verify old => source has deleted: deleted & outrun-0: the source deleted offsets 1 to 2 & exit 1
         here: mirror verify old --topic recreated => has recreated the topic & exit 1
         here: mirror failover old --topic outrun --dry-run => outrun 0 1 to 3
         here: mirror alter old --allow-gaps outrun

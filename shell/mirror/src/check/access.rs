@@ -1,10 +1,10 @@
 //! Checks that the link's principal may read the source's records, groups and ACLs.
 
-use super::Check;
+use super::{Check, idle_patterns};
 use crate::peer::{Route, TIMEOUT_MS, group_by};
 use crate::status::summary;
 use crate::supervisor::acls;
-use crate::{Error, Name, Result, groups};
+use crate::{Error, Name, Result, Spec, groups};
 use client::Target;
 use client::admin::{AclFilter, AclPattern, AclResource, DescribeAcls};
 use futures_util::FutureExt;
@@ -49,7 +49,15 @@ impl Check {
 
     pub(super) async fn groups(&mut self) -> Result<()> {
         self.hidden_groups().await;
-        let listed = self.source.list_groups(self.topology.brokers.iter().copied().collect(), &self.spec).await?;
+        let default = Spec::new(self.spec.source.clone());
+        let mut listed = self.source.list_groups(self.topology.brokers.iter().copied().collect(), &default).await?;
+        let (Spec { groups, excluded_groups, .. }, ids) = (&self.spec, Vec::from_iter(listed.keys()));
+        let idle = [
+            idle_patterns("--groups", [groups, &default.groups], &ids),
+            idle_patterns("--exclude-groups", [excluded_groups, &default.excluded_groups], &ids),
+        ];
+        idle.into_iter().flatten().for_each(|message| self.report.warning("groups", None, message));
+        listed.retain(|id, _| groups.matches(id) && !excluded_groups.matches(id));
         let reads = listed.values().map(|group| {
             let uses_topics =
                 |it: groups::Positions| it.keys().any(|(topic, _)| self.topology.topics.contains_key(topic));
@@ -82,8 +90,7 @@ impl Check {
 
     /// Without Describe on the cluster, ListGroups omits groups silently. DescribeAcls needs it too, and fails in every release.
     async fn hidden_groups(&mut self) {
-        let filter = AclFilter { resource: Some(AclResource::Cluster), ..AclFilter::default() };
-        let lacks = match self.source.request(Target::Any, DescribeAcls(filter)).await.map_err(|error| error.code) {
+        let lacks = match self.source.request(Target::Any, cluster_acls()).await.map_err(|error| error.code) {
             Ok(_) | Err(ErrorCode::SECURITY_DISABLED) => return,
             Err(ErrorCode::CLUSTER_AUTHORIZATION_FAILED) => "lacks",
             Err(_) => "may lack",
@@ -99,7 +106,15 @@ impl Check {
         if !self.spec.copies_acls {
             return Ok(());
         }
-        let copied = acls::read(&self.source, &self.spec, &self.topology.topics.keys().cloned().collect()).await?;
+        let here = self.local.request(Target::Any, cluster_acls()).await;
+        if here.is_err_and(|error| error.code == ErrorCode::SECURITY_DISABLED) {
+            let message = "this cluster has no authorizer, so any client could read the mirrors despite the copied ACLs: set \
+                           authorizer.class.name here, or omit --acls";
+            self.report.problem("acls", None, message);
+        }
+        let copied = acls::read(&self.source, &self.spec, &self.topology.topics.keys().cloned().collect()).await;
+        let copied =
+            copied.map_err(|error| format!("{}; fix that, or omit --acls", error.message.trim_end_matches('.')))?;
         self.report.acls = Some(copied.len());
         let image = self.host.image();
         let is_own = |name: &&Text| {
@@ -122,6 +137,10 @@ impl Check {
         }
         Ok(())
     }
+}
+
+fn cluster_acls() -> DescribeAcls {
+    DescribeAcls(AclFilter { resource: Some(AclResource::Cluster), ..AclFilter::default() })
 }
 
 fn covers(acl: &Acl, topic: &str) -> bool {

@@ -9,7 +9,7 @@ mod topics;
 pub use report::{Finding, Report};
 
 use crate::peer::{Peer, Route, Topology};
-use crate::{Host, LocalBoxFuture, Name, Result, Spec};
+use crate::{Host, LocalBoxFuture, Name, Patterns, Result, Spec};
 use client::Target;
 use client::admin::DescribeApiVersions;
 use futures_util::future::{Either, FutureExt, join_all, select};
@@ -21,6 +21,8 @@ use wire::ApiKey;
 /// A client waits for a minute.
 const TOTAL_MS_MAX: u64 = 45_000;
 const STEP_MS_MAX: u64 = 15_000;
+/// Without a registry, the result needs no request.
+const REGISTRY_PROBE_MS: u64 = 1_000;
 const TOPICS_PER_REQUEST: usize = 200;
 /// The highest ListOffsets versions of these Kafka releases.
 const KAFKA_2_2: i16 = 5;
@@ -43,7 +45,8 @@ struct Check {
 
 type Step = fn(&mut Check) -> LocalBoxFuture<'_, Result<()>>;
 
-/// Fails if no broker of the source responds. A spec without topic patterns has only its connections checked.
+/// Fails if no broker of the source responds. A spec without topic patterns has only its connections checked, and whether it
+/// names a registry.
 pub(crate) async fn run(host: &Rc<dyn Host>, link: &str, spec: Spec) -> Result<Report> {
     let deadline = host.now().at.plus_ms(TOTAL_MS_MAX);
     let (source, local) = (Peer::source(host, &Spec { cluster_id: String::new(), ..spec.clone() }), Peer::local(host));
@@ -53,6 +56,10 @@ pub(crate) async fn run(host: &Rc<dyn Host>, link: &str, spec: Spec) -> Result<R
         Check { host: host.clone(), link, spec, source, local, topology, new_topics, is_before_kafka_3, report };
     check.connections().await.map_err(|error| error.context("cannot connect to the source"))?;
     if !check.report.problems.is_empty() || check.spec.topics.iter().next().is_none() {
+        if check.spec.copies_schemas {
+            let copied = select(host.copy_schemas(&check.spec, true), host.sleep(REGISTRY_PROBE_MS)).await;
+            check.report.schemas = (!matches!(copied, Either::Left((Ok(None), _)))).then(Default::default);
+        }
         return Ok(check.report);
     }
     check.select_topics().await.map_err(|error| error.context("cannot list the source's topics"))?;
@@ -132,6 +139,14 @@ impl Check {
         let names = self.topology.topics[topic].partitions.iter().map(|it| (topic.clone(), it.index));
         names.filter_map(|name| self.topology.route(&name).ok().map(|route| (name, route)))
     }
+}
+
+/// A warning for each pattern, except the default ones, that matches none of the source's names.
+fn idle_patterns(option: &str, [given, default]: [&Patterns; 2], names: &[&Text]) -> Vec<String> {
+    let matches = |pattern: &str| Patterns::new([pattern]).is_ok_and(|it| names.iter().any(|name| it.matches(name)));
+    let idle = given.iter().filter(|pattern| default.iter().all(|it| it != *pattern) && !matches(pattern));
+    let hint = "it is a regular expression for whole names, such as orders-.* or one|two";
+    idle.map(|pattern| format!("{option} {pattern} matches nothing in the source: {hint}")).collect()
 }
 
 fn is_compacted(topic: &SourceTopic) -> bool {

@@ -1,9 +1,9 @@
 //! Checks that each selected topic can have a mirror here, with its settings.
 
-use super::{Check, TOPICS_PER_REQUEST};
+use super::{Check, TOPICS_PER_REQUEST, idle_patterns};
 use crate::peer::TIMEOUT_MS;
 use crate::supervisor::{reversal, topics::describe};
-use crate::{Error, Patterns, Result};
+use crate::{Error, Patterns, Result, Spec};
 use client::Target;
 use metadata::mirror::SourceTopic;
 use types::{ErrorCode, Text};
@@ -13,6 +13,12 @@ use wire::{CreateTopicsRequest, Response};
 impl Check {
     pub(super) async fn select_topics(&mut self) -> Result<()> {
         self.topology = self.source.topology(None, false).await?;
+        let (default, names) = (Spec::new(self.spec.source.clone()), Vec::from_iter(self.topology.topics.keys()));
+        let idle = [
+            idle_patterns("--exclude-topics", [&self.spec.excluded_topics, &default.excluded_topics], &names),
+            idle_patterns("--allow-gaps", [&self.spec.gaps_allowed, &default.gaps_allowed], &names),
+        ];
+        idle.into_iter().flatten().for_each(|message| self.report.warning("topics", None, message));
         self.topology.topics.retain(|name, it| !it.is_internal && self.spec.selects_topic(name));
         self.unmatched_patterns().await?;
         let image = self.host.image();

@@ -41,7 +41,11 @@ impl Progress {
                 self.outcome = Some(Outcome::Different(why));
             }
         }
-        if source_end > end {
+        // At offset 0, the copy has not begun.
+        if final_end.is_none() && (1..source_start).contains(&end) {
+            let why = format!("the source deleted offsets {end} to {} before they were copied", source_start - 1);
+            self.outcome = Some(Outcome::Different(why));
+        } else if source_end > end {
             let when = if final_end.is_some() { "were not copied before the promotion" } else { "are not copied yet" };
             self.note(format!("the source's offsets {end} to {} {when}", source_end - 1));
         }

@@ -54,8 +54,8 @@ pub async fn check_change(
     link: &str,
     [old, new]: [&Spec; 2],
 ) -> Result<Option<Report>, OperationError> {
-    let Spec { bytes_per_second_max, connections, quiet_ms, gaps_allowed, .. } = new.clone();
-    if *new == (Spec { bytes_per_second_max, connections, quiet_ms, gaps_allowed, ..old.clone() }) {
+    let Spec { bytes_per_second_max, connections, quiet_ms, .. } = new.clone();
+    if *new == (Spec { bytes_per_second_max, connections, quiet_ms, ..old.clone() }) {
         return Ok(None);
     }
     let mut report = check(session, link, new).await?;
@@ -77,6 +77,16 @@ pub async fn check_change(
 pub async fn is_source_reachable(session: &dyn AdminSession, link: &str, spec: &Spec) -> bool {
     let probed = session.client().call_admin(Target::Any, probe(link, spec).expecting::<Report>(), PROBE_TIMEOUT).await;
     probed.is_ok_and(|report| report.cluster_id == spec.cluster_id)
+}
+
+/// Whether the source's file names a registry that the link does not copy. It may have been added after the link's creation.
+pub async fn omits_schemas(session: &dyn AdminSession, link: &str, spec: &Spec) -> bool {
+    if spec.copies_schemas || matches!(spec.source, super::Source::Address(_)) {
+        return false;
+    }
+    let settings = Spec { topics: Patterns::default(), copies_schemas: true, ..spec.clone() }.to_string();
+    let probed = query::<Report>(session, Target::Any, Query::Check { link: link.to_owned(), settings }).await;
+    probed.is_ok_and(|report| report.schemas.is_some())
 }
 
 /// Without a topic pattern, a broker checks only its connections.

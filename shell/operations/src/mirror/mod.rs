@@ -10,7 +10,7 @@ pub use ::mirror::check::{Finding, Report};
 pub use ::mirror::status::{FailoverPlan, LinkStatus, PartitionLoss, PartitionState, PartitionStatus};
 pub use ::mirror::verify::{Outcome, Progress};
 pub use ::mirror::{Patterns, Phase, Promotion, Source, Spec};
-pub use check::{check, check_change, is_source_reachable};
+pub use check::{check, check_change, is_source_reachable, omits_schemas};
 pub use lifecycle::{alter, await_topics, create, remove, set_paused};
 pub use promotion::{plan_failover, plan_promotion, promote};
 pub use summary::{Summary, is_read_only};
@@ -43,7 +43,9 @@ pub fn is_checkpoint_group(id: &str) -> bool {
 /// The status of all links, or of the named one, from all brokers.
 pub async fn statuses(client: &Client, link: Option<&str>) -> Result<Vec<LinkStatus>, Error> {
     let query = Query::Links { link: link.map(str::to_owned) };
-    client.call_admin(Target::Any, query.expecting(), STATUS_TIMEOUT).await
+    // A command that acts on a link waits out a broker that is being fenced.
+    let timeout = if link.is_some() { STATUS_TIMEOUT + APPLY_WAIT } else { STATUS_TIMEOUT };
+    client.call_admin(Target::Any, query.expecting(), timeout).await
 }
 
 /// The link of each topic that is not promoted yet.

@@ -98,7 +98,7 @@ fn is_copying(phase: &str) -> bool {
 
 /// The source has deleted its topic, so there is nothing to catch up with.
 fn is_deleted(partition: &PartitionStatus) -> bool {
-    partition.log.is_some() && partition.lag_ms.is_none() && partition.problem.is_some() && !has_failed(partition)
+    partition.evidence.is_deleted
 }
 
 fn has_failed(partition: &PartitionStatus) -> bool {
@@ -138,7 +138,8 @@ fn gaps(status: &LinkStatus, unreported: usize) -> Vec<String> {
 /// One line for all partitions with the same message.
 fn messages(status: &LinkStatus, of_failed: bool) -> Vec<String> {
     let mut by_message = BTreeMap::<&str, BTreeSet<(&str, i32)>>::new();
-    for it in status.partitions.iter().filter(|it| has_failed(it) == of_failed) {
+    // The supervisor has a note for each deleted topic.
+    for it in status.partitions.iter().filter(|it| has_failed(it) == of_failed && (of_failed || !is_deleted(it))) {
         if let Some(problem) = &it.problem {
             by_message.entry(problem).or_default().insert((&it.topic, it.partition));
         }

@@ -3,8 +3,10 @@
 use super::{LinkStatus, Outcome, Progress, failure, query, select};
 use crate::error::OperationError;
 use crate::session::{self, AdminSession, Unit};
+use crate::text::some;
 use ::mirror::requests::Query;
 use ::mirror::verify::{Report, Request};
+use std::collections::BTreeSet;
 use std::time::Duration;
 use vltava_client::Target;
 
@@ -19,7 +21,12 @@ pub async fn verify(
     status: &LinkStatus,
     topics: &[String],
 ) -> Result<Vec<Progress>, OperationError> {
-    let topics = select(status, topics)?.into_iter();
+    let deleted = status.partitions.iter().filter(|it| it.evidence.is_deleted && topics.is_empty());
+    let deleted = BTreeSet::from_iter(deleted.map(|it| it.topic.clone()));
+    if !deleted.is_empty() {
+        session.warn(&format!("skipping the topics that the source has deleted: {}", some(deleted.iter().cloned())));
+    }
+    let topics = select(status, topics)?.into_iter().filter(|it| !deleted.contains(&it.name));
     let mut all = Vec::from_iter(topics.flat_map(|it| (0..it.partitions).map(|index| Progress::new(&it.name, index))));
     let bar = session.progress(Some(all.len() as u64), Unit::Items);
     let compared = compare(session, &status.name, &mut all, &*bar).await;

@@ -54,7 +54,9 @@ impl Failover {
             let is_reachable = mirror::is_source_reachable(session, link, &mirror::spec_of(&status)?).await;
             json["source_reachable"] = json!(is_reachable);
             plan.warnings.push(match is_reachable {
-                true => format!("the source is still reachable: `vltava mirror promote {link}` would lose nothing"),
+                true => format!(
+                    "the source is still reachable: try `vltava mirror promote {link}`, which refuses to lose records"
+                ),
                 false => "the source did not respond, but its clients may still reach it: stop them".to_owned(),
             });
         }

@@ -79,6 +79,9 @@ struct Promote {
     selection: Selection,
     #[command(flatten)]
     mode: DryRun,
+    /// Promote although the link does not copy the registry that the source's file names
+    #[arg(long)]
+    no_schemas: bool,
 }
 
 /// Remove a link; its promoted topics stay.
@@ -122,7 +125,19 @@ impl Promote {
     async fn run(&self, session: &Session) -> Result<(), CliError> {
         let Selection { link, topics } = &self.selection;
         let status = mirror::describe(session, link).await?;
+        let mut selected = status.topics.iter().filter(|it| topics.is_empty() || topics.contains(&it.name));
+        let needs_schemas = !self.no_schemas && selected.any(|it| it.phase == mirror::Phase::Mirroring.name());
+        let mut reasons = Vec::new();
+        if needs_schemas && mirror::omits_schemas(session, link, &mirror::spec_of(&status)?).await {
+            reasons.push(format!(
+                "the source names a registry whose schemas are not copied: run `vltava mirror alter {link} --unset \
+                 no-schemas`, or promote with --no-schemas"
+            ));
+        }
         if !self.mode.dry_run {
+            if let Some(reason) = reasons.first() {
+                return Err(CliError::failed(format!("the promotion was refused: {reason}")));
+            }
             let topics = mirror::promote(session, &status, topics, Promotion::Planned).await?;
             let what = format!("{} of link {link}: restart the clients on this cluster", count(topics.len(), "topic"));
             return session.report_change(
@@ -132,7 +147,7 @@ impl Promote {
                 json!({ "link": link, "topics": topics }),
             );
         }
-        let reasons = mirror::plan_promotion(session, &status, topics).await?;
+        reasons.extend(mirror::plan_promotion(session, &status, topics).await?);
         session.print(
             || json!({ "link": link, "promoted": false, "can_promote": reasons.is_empty(), "reasons": reasons }),
             || if reasons.is_empty() { "the promotion would succeed\n".to_owned() } else { lines("problem", &reasons) },

@@ -13,7 +13,7 @@ const TIERED: [(&str, &str); 2] = [("remote.storage.enable", "true"), ("local.re
 #[derive(Debug, Args)]
 pub(super) struct Settings {
     /// The client properties file NAME.properties in every broker's vltava.mirror.sources.dir
-    #[arg(long, value_name = "NAME", conflicts_with = "source_bootstrap")]
+    #[arg(long, value_name = "NAME", value_parser = source_name, conflicts_with = "source_bootstrap")]
     source: Option<String>,
     /// The bootstrap servers of a source without TLS and authentication
     #[arg(long, value_name = "HOST:PORT", value_parser = servers)]
@@ -22,10 +22,10 @@ pub(super) struct Settings {
     #[arg(long, value_name = "URL", conflicts_with_all = ["source", "no_schemas"])]
     source_registry: Option<String>,
     /// Copy the topics whose whole name matches; may be repeated [default: all]
-    #[arg(long, value_name = "REGEX")]
+    #[arg(long, value_name = "REGEX", value_parser = topic_pattern)]
     topics: Vec<String>,
     /// Leave out these topics; may be repeated
-    #[arg(long, value_name = "REGEX")]
+    #[arg(long, value_name = "REGEX", value_parser = topic_pattern)]
     exclude_topics: Vec<String>,
     /// Copy the offsets of these groups; may be repeated [default: all]
     #[arg(long, value_name = "REGEX")]
@@ -34,7 +34,7 @@ pub(super) struct Settings {
     #[arg(long, value_name = "REGEX")]
     exclude_groups: Vec<String>,
     /// Continue these topics, besides .*-repartition, if the source deletes records before they are copied; may be repeated
-    #[arg(long, value_name = "REGEX")]
+    #[arg(long, value_name = "REGEX", value_parser = topic_pattern)]
     allow_gaps: Vec<String>,
     /// Copy the ACLs of the topics and groups
     #[arg(long)]
@@ -149,6 +149,23 @@ pub(super) fn options(spec: &Spec) -> serde_json::Value {
         "replication_factor": spec.replication_factor,
         "topic_config": Vec::from_iter(spec.configs.iter().map(|(name, value)| format!("{name}={value}"))),
     })
+}
+
+fn source_name(text: &str) -> Result<String, String> {
+    match text.contains('/') {
+        true => {
+            Err("expected a name, not a path: put the file into vltava.mirror.sources.dir on every broker".to_owned())
+        }
+        false => Ok(text.strip_suffix(".properties").unwrap_or(text).to_owned()),
+    }
+}
+
+/// MirrorMaker takes comma-separated lists, which would silently match nothing here.
+fn topic_pattern(text: &str) -> Result<String, String> {
+    match text.split(['{', '}']).step_by(2).any(|outside| outside.contains(',')) {
+        true => Err("no topic name has a comma: repeat the option, or separate names with |".to_owned()),
+        false => Ok(text.to_owned()),
+    }
 }
 
 fn servers(text: &str) -> Result<String, String> {
