@@ -70,3 +70,23 @@ def install_kafka() -> Path:
         output_of("mvn", "-q", "-B", "-f", BENCH / "kafka/pom.xml", "dependency:copy-dependencies", *properties)
         partial.rename(jars)
     return jars
+
+
+def install_jars(name: str, artifacts: list[str], selection: str) -> Path:
+    """`artifacts` are Maven coordinates, and `selection` is an option of `dependency:copy-dependencies`."""
+    jars, partial, pom = CACHE / name, CACHE / f"{name}.partial", CACHE / f"{name}.xml"
+    if not jars.exists():
+        log(f"installing {name} from Maven Central into {jars}")
+        dependencies = "".join(f"<dependency>{coordinates(artifact)}</dependency>" for artifact in artifacts)
+        header = f"<modelVersion>4.0.0</modelVersion>{coordinates('vltava:jars:1')}"
+        CACHE.mkdir(parents=True, exist_ok=True)
+        pom.write_text(f"<project>{header}<dependencies>{dependencies}</dependencies></project>")
+        copy = ["dependency:copy-dependencies", f"-DoutputDirectory={partial}", selection]
+        output_of("mvn", "-q", "-B", "-f", pom, *copy)
+        partial.rename(jars)
+    return jars
+
+
+def coordinates(artifact: str) -> str:
+    group, name, release = artifact.split(":")
+    return f"<groupId>{group}</groupId><artifactId>{name}</artifactId><version>{release}</version>"
