@@ -7,6 +7,7 @@ import sys
 import time
 from collections.abc import Callable
 
+import mirroring
 import scenarios
 import zookeeper
 from harness import BenchError, build, fleet, log, machine, saved
@@ -21,6 +22,8 @@ from scenarios import plan
 def main(arguments: list[str]) -> int:
     if arguments[:1] == ["generate"]:
         return generator.main(arguments[1:])
+    if arguments[:1] == ["mirror"]:
+        return mirroring.main(arguments[1:])
     options = parse(arguments)
     if options.list:
         print(scenarios.listing())
