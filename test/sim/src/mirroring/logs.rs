@@ -72,8 +72,8 @@ impl Log {
             for offset in start..end.min(offsets.end) {
                 let (here, there) = (copied.get(&offset), expected.get(&offset));
                 let is_removed = match (here, there) {
-                    (None, Some(_)) => self.may_have_removed(offset, original),
-                    (Some(_), None) => original.may_have_removed(offset, self),
+                    (None, Some(_)) => self.may_have_removed(offset, original, offsets.end),
+                    (Some(_), None) => original.may_have_removed(offset, self, i64::MAX),
                     _ => false,
                 };
                 assert!(
@@ -84,8 +84,9 @@ impl Log {
         }
     }
 
-    /// Whether compaction explains that it lacks an entry that another log has.
-    fn may_have_removed(&self, offset: i64, other: &Log) -> bool {
+    /// Whether compaction explains that it lacks an entry that another log has. The source's replicas compact independently, so a
+    /// copy may have read from one that had already replaced the entry with a record from `uncopied` on.
+    fn may_have_removed(&self, offset: i64, other: &Log, uncopied: i64) -> bool {
         if !self.is_compacted() || offset >= self.end || self.all.contains_key(&offset) {
             return false;
         }
@@ -93,7 +94,8 @@ impl Log {
             return true;
         };
         let replaces = |it: &Entry| matches!(&it.content, Content::Record { key: later, .. } if later == key);
-        self.name.0 == EXPIRING || self.all.range(offset..).any(|(_, it)| replaces(it))
+        let mut later = self.all.range(offset..).chain(other.committed.range(uncopied..));
+        self.name.0 == EXPIRING || later.any(|(_, it)| replaces(it))
     }
 
     /// The latest committed value of each key below an offset.
