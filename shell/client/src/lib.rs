@@ -59,14 +59,14 @@ pub use bytes::Bytes;
 pub use client::BrokerStats;
 #[doc(hidden)]
 pub use client::Target;
-#[doc(hidden)]
-pub use client::admin::{AdminRequest, NodeVersions, Request, Response};
 pub use client::admin::{
     Acl, AclFilter, AclOperation, AclPattern, AclPermission, AclResource, ActiveProducer, ClusterDescription, Config,
     ConfigChange, ConfigSource, Eligible, Feature, FeatureChange, Features, Group, GroupMember, ListedGroup,
     ListedTransaction, LogDir, NewTopic, OffsetAt, Overview, PartitionResults, PatternFilter, Quorum, QuorumReplica,
     Reassignment, Refused, Registered, ReplicaSize, Resource, TransactionState, VoterListener,
 };
+#[doc(hidden)]
+pub use client::admin::{AdminRequest, NodeVersions, Request, Response};
 pub use client::admin::{AlterMaintenance, MaintenanceDecision, NodeCondition};
 pub use client::admin::{ClusterPlan, ElectionPlan, HealthIssue, PlannedMove, ScrubState, StopReason};
 pub use client::admin::{GroupDescription, GroupType, MemberDescription, ShareOffset, Subtopology, Tasks, Topology};
