@@ -1,10 +1,11 @@
 //! Builds the graph of the subschemas that the root reaches, and refuses a graph that cannot be walked within the limits.
 
 use super::graph::{Assertions, Bound, Counts, Graph, Id, Node, Types};
+use super::keywords;
 use super::number::Number;
 use super::pattern::Patterns;
 use super::resources::{Draft, Place, Resources};
-use super::text::{excerpt, quoted};
+use super::text::quoted;
 use super::value::{Member, Value};
 use crate::Error;
 use crate::limits::{FLAWS_MAX, SCHEMA_DEPTH_MAX};
@@ -13,26 +14,6 @@ use std::collections::BTreeSet;
 use std::collections::btree_map::{BTreeMap, Entry};
 
 pub const SUBSCHEMAS_MAX: usize = 50_000;
-
-/// The keywords whose values the meta-schema checks. Annotations may be anything, as in Confluent's registry.
-const CHECKED: [&str; 16] = [
-    "exclusiveMaximum",
-    "exclusiveMinimum",
-    "maxContains",
-    "maxItems",
-    "maxLength",
-    "maxProperties",
-    "maximum",
-    "minContains",
-    "minItems",
-    "minLength",
-    "minProperties",
-    "minimum",
-    "multipleOf",
-    "pattern",
-    "type",
-    "uniqueItems",
-];
 
 /// Also returns the flaws: the keywords that cannot be read, and so have no effect.
 pub fn compile<'a>(root: &'a Value<'a>, imports: &'a [(&'a str, Value<'a>)]) -> Result<(Graph, Vec<Error>), Error> {
@@ -45,7 +26,6 @@ pub fn compile<'a>(root: &'a Value<'a>, imports: &'a [(&'a str, Value<'a>)]) -> 
         places: vec![place],
         ids: BTreeMap::from([(root.address(), Id(0))]),
         patterns: Patterns::default(),
-        checked: BTreeSet::new(),
         ignored: Vec::new(),
         flaws: Vec::new(),
     };
@@ -71,7 +51,6 @@ struct Compiler<'a> {
     places: Vec<Place<'a>>,
     ids: BTreeMap<usize, Id>,
     patterns: Patterns,
-    checked: BTreeSet<(&'a str, &'a Value<'a>)>,
     /// The invalid keywords of this subschema.
     ignored: Vec<&'static str>,
     flaws: Vec<Error>,
@@ -160,27 +139,12 @@ impl<'a> Compiler<'a> {
     }
 
     fn check_keywords(&mut self) {
-        for keyword in CHECKED {
+        for (keyword, form) in keywords::CHECKED {
             let Some(value) = self.get(keyword) else { continue };
             // Draft 4's form also appears under a `$schema` that names no draft.
             let is_flag = keyword.starts_with("exclusive") && matches!(value, Value::Bool(_));
-            if (is_flag && self.draft <= Draft::V7) || self.checked.contains(&(keyword, value)) {
-                continue;
-            }
-            let schema = serde_json::json!({ keyword: shallow(value, true) });
-            let result = match keyword {
-                "maxContains" | "minContains" => jsonschema::draft201909::meta::validate(&schema),
-                // The pattern's own compilation has limits, and a meta-schema's does not.
-                "pattern" if value.as_str().is_some() => Ok(()),
-                _ => jsonschema::draft7::meta::validate(&schema),
-            };
-            let result = result.map_err(|error| match keyword {
-                "type" => format!("type must be a JSON type or a list of different ones, and it is {value}"),
-                _ => format!("{keyword} is invalid: {}", excerpt(&error.to_string())),
-            });
-            match self.tolerate(result) {
-                Some(()) => drop(self.checked.insert((keyword, value))),
-                None => self.ignored.push(keyword),
+            if !(is_flag && self.draft <= Draft::V7) && self.tolerate(form.check(keyword, value)).is_none() {
+                self.ignored.push(keyword);
             }
         }
     }
@@ -327,20 +291,6 @@ impl<'a> Compiler<'a> {
                 Ok(*entry.insert(Id(self.places.len() - 1)))
             }
         }
-    }
-}
-
-/// As much of a keyword's value as decides whether it is valid. The longest valid one is a list of seven types.
-fn shallow(value: &Value<'_>, is_top: bool) -> serde_json::Value {
-    match value {
-        Value::Null => serde_json::Value::Null,
-        Value::Bool(boolean) => (*boolean).into(),
-        Value::Number(Number::Signed(integer)) => (*integer).into(),
-        Value::Number(Number::Unsigned(integer)) => (*integer).into(),
-        Value::Number(Number::Float(float)) => (*float).into(),
-        Value::String(string) => excerpt(string).into(),
-        Value::Array(items) => items.iter().take(if is_top { 8 } else { 0 }).map(|item| shallow(item, false)).collect(),
-        Value::Object(_) => serde_json::Map::new().into(),
     }
 }
 

@@ -1,12 +1,12 @@
 //! JSON Schema, drafts 4 to 2020-12.
 //!
 //! A schema becomes a graph of subschemas, which validation and comparison both walk under a budget. The `jsonschema` crate
-//! checks keywords against their meta-schema and matches patterns. It does not apply subschemas, because its work and its
-//! stack cannot be limited.
+//! is only the oracle of the tests, because its work and its stack cannot be limited.
 
 mod comparison;
 mod compiler;
 mod graph;
+mod keywords;
 mod number;
 mod pattern;
 mod resources;

@@ -1,13 +1,15 @@
 //! Regular expressions. The engine cannot be interrupted, so its worst case is estimated from the pattern and paid beforehand.
 //! Where that is expensive, `metered` tries first, and pays only for the work that it does.
 
+mod engine;
+#[cfg(test)]
+mod generator;
 mod java;
 mod metered;
 mod scanner;
 
 use super::text::quoted;
-use jsonschema::error::ValidationErrorKind;
-use jsonschema::{Draft, PatternOptions, PatternSyntax, Validator};
+use engine::{CACHE_BYTES_MAX, Engine, Syntax};
 use metered::Program;
 use scanner::{STATES_OF_UNICODE_CLASS, Scanner, Shape};
 use std::collections::BTreeMap;
@@ -20,7 +22,6 @@ pub const STATES_MAX: usize = 500_000;
 const STATES_BASE: usize = 500;
 /// The memory of an automaton, for each of those states.
 const STATE_BYTES: usize = 40;
-const CACHE_BYTES_MAX: usize = 64 << 10;
 /// A match is tried with each limit in turn, so that an easy one pays little.
 const BACKTRACKS: [usize; 2] = [64, 4096];
 /// Up to these steps for each byte, the engine runs at once.
@@ -38,7 +39,7 @@ struct Part {
     must_match: bool,
     shape: Shape,
     /// Each with its limit of backtracks. A linear one has none.
-    matchers: Vec<(Validator, Option<usize>)>,
+    matchers: Vec<(Engine, Option<usize>)>,
     program: Option<Program>,
 }
 
@@ -89,16 +90,10 @@ impl Part {
                 None => {}
             }
         }
-        let value = &serde_json::Value::from(text);
         for (matcher, backtracks) in &self.matchers {
             *steps = steps.checked_sub(self.worst_case(text, *backtracks))?;
-            if backtracks.is_none() {
-                return Some(matcher.is_valid(value));
-            }
-            match matcher.validate(value) {
-                Ok(()) => return Some(true),
-                Err(error) if matches!(error.kind(), ValidationErrorKind::Pattern { .. }) => return Some(false),
-                Err(_) => {}
+            if let Some(is_match) = matcher.is_match(text) {
+                return Some(is_match);
             }
         }
         None
@@ -158,20 +153,19 @@ impl Patterns {
             true => BACKTRACKS.map(Some).to_vec(),
             false => vec![None],
         };
-        let schema = serde_json::json!({ "pattern": source });
         // Confluent's registry takes Java's syntax, and the engine's own has most of it, such as `(?i)`.
-        for syntax in [PatternSyntax::Ecma262, PatternSyntax::Engine] {
-            let unicode_classes = if syntax == PatternSyntax::Engine { shape.shorthands } else { 0 };
+        for syntax in [Syntax::Ecma262, Syntax::Engine] {
+            let unicode_classes = if syntax == Syntax::Engine { shape.shorthands } else { 0 };
             // The backtracking engine has an automaton for each stretch between lookarounds.
             let extra = unicode_classes.saturating_mul(STATES_OF_UNICODE_CLASS);
             let states = shape.states.saturating_add(extra).saturating_add(scanner.lookarounds * STATES_BASE);
             let mut matchers = Vec::new();
             for &backtracks in &limits {
-                let matcher = matcher(&schema, syntax, self.reserve(states)?, backtracks);
+                let matcher = Engine::compile(source, syntax, self.reserve(states)?, backtracks);
                 matchers.extend(matcher.map(|matcher| (matcher, backtracks)));
             }
             if matchers.len() == limits.len() {
-                let program = Program::compile(source).filter(|_| syntax == PatternSyntax::Ecma262);
+                let program = Program::compile(source).filter(|_| syntax == Syntax::Ecma262);
                 return Ok(Part { must_match, shape, matchers, program });
             }
         }
@@ -187,25 +181,4 @@ impl Patterns {
         }
         Ok(states * 200)
     }
-}
-
-fn matcher(
-    schema: &serde_json::Value,
-    syntax: PatternSyntax,
-    bytes: usize,
-    backtracks: Option<usize>,
-) -> Option<Validator> {
-    // The meta-schemas of earlier drafts insist on ECMA 262.
-    let options = jsonschema::options().with_draft(Draft::Draft202012).offline();
-    let options = match backtracks {
-        Some(backtracks) => {
-            let engine = PatternOptions::fancy_regex().backtrack_limit(backtracks).syntax(syntax);
-            options.with_pattern_options(engine.size_limit(bytes).dfa_size_limit(CACHE_BYTES_MAX))
-        }
-        None => {
-            let engine = PatternOptions::regex().syntax(syntax);
-            options.with_pattern_options(engine.size_limit(bytes).dfa_size_limit(CACHE_BYTES_MAX))
-        }
-    };
-    options.build(schema).ok()
 }
