@@ -1,28 +1,15 @@
 //! The `vltava` binary: parses the arguments, runs a subcommand or Kafka tool, and reports its error.
 
 mod commands;
-mod error;
-mod java_options;
 mod kafka;
-mod latency;
 mod migration;
-mod mirror_host;
-mod mirror_schemas;
-mod msk_iam;
 mod offsets_csv;
-mod output;
-mod progress;
-mod schema_registry;
-mod selectors;
-mod session;
-mod signal;
-mod table;
-mod template;
 mod usage;
 
 use clap::{CommandFactory, Parser, Subcommand};
-use operations::{cluster_snapshot, health, plan, reassign, record_json, throttle};
+use operations::{cluster_snapshot, health, plan, reassign, throttle};
 use std::process::ExitCode;
+use terminal::{error, java_options, output};
 
 const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (build ", env!("CLI_BUILD"), ")");
 
@@ -45,10 +32,10 @@ enum Command {
     Restore(commands::restore::Restore),
     Bucket(commands::bucket::Bucket),
     Topic(commands::topic::Topic),
-    Produce(Box<commands::produce::Produce>),
-    Consume(Box<commands::consume::Consume>),
+    Produce(Box<data_commands::produce::Produce>),
+    Consume(Box<data_commands::consume::Consume>),
     Schema(commands::schema::Schema),
-    Perf(commands::perf::Perf),
+    Perf(data_commands::perf::Perf),
     Group(commands::group::Group),
     Transaction(commands::transaction::Transaction),
     Config(commands::config::Config),

@@ -1,8 +1,8 @@
 //! The CSV format in which offset resets are exported and imported: `[GROUP,]TOPIC,PARTITION,OFFSET`.
 
-use crate::table::printable;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+use terminal::table::printable;
 use vltava_client::{Offset, PartitionIndex, Text, TopicPartition};
 
 pub type Offsets = Vec<(TopicPartition, Offset)>;

@@ -18,7 +18,10 @@ pub fn commands(sources: &[Source], filter: &str) -> Vec<String> {
             packages.entry(package).or_default().insert(flag);
         }
     }
-    let command = |(package, flags)| format!("cargo test --package {package} {}", Vec::from_iter(flags).join(" "));
+    // Selecting the binary's package too resolves the features of `cargo run`, whose build is then shared. It has no library.
+    let command = |(package, flags)| {
+        format!("cargo test --package vltava --package {package} {}", Vec::from_iter(flags).join(" "))
+    };
     packages.into_iter().map(command).collect()
 }
 
@@ -29,13 +32,14 @@ fn target<'a>(sources: &'a [Source], path: &str) -> Option<(&'a str, String)> {
         (Some((directory, name)), _) if name != "main.rs" && file(format!("{directory}/src/lib.rs")).is_some() => {
             (directory, "--lib".to_owned())
         }
-        (Some((directory, _)), _) => (directory, "--bins".to_owned()),
+        (Some((directory, _)), _) => (directory, "--bin".to_owned()),
         (None, Some((directory, name))) => (directory, format!("--test {}", name.split(['/', '.']).next()?)),
         (None, None) => return None,
     };
     let manifest = &file(format!("{directory}/Cargo.toml"))?.text;
     let package = manifest.lines().find_map(|line| line.strip_prefix("name = "))?;
-    Some((package.trim_matches('"'), flag))
+    let package = package.trim_matches('"');
+    Some((package, if flag == "--bin" { format!("--bin {package}") } else { flag }))
 }
 
 /// Whether `part` occurs in the name of a module or a test function.
@@ -72,12 +76,15 @@ mod tests {
         ];
         let sources = files.map(|(path, text)| Source::new(path.to_owned(), text.to_owned()));
         let found = commands(&sources, filter);
-        assert_eq!(found.iter().map(|line| &line["cargo test --package ".len()..]).collect::<Vec<_>>(), expected);
+        assert_eq!(
+            found.iter().map(|line| &line["cargo test --package vltava --package ".len()..]).collect::<Vec<_>>(),
+            expected
+        );
     }
 
     #[test]
     fn only_executables_with_a_matching_name_are_selected() {
-        check("size", &["cli --bins", "log --lib --test suite"]);
+        check("size", &["cli --bin cli", "log --lib --test suite"]);
         check("retention::tests::by_", &["log --lib"]);
         check("crashes::", &["log --test suite"]);
         check("groups", &["cli --test cases"]);

@@ -16,7 +16,7 @@ struct Component {
 
 /// This repository's crates; every other dependency comes from a registry.
 const OWN: &str = "types wire record log quorum metadata coordinator replica remote sasl zookeeper_log broker client server \
-     vltava-client operations web_console";
+     vltava-client operations web_console schema registry mirror services terminal data_commands";
 
 pub fn check(root: &Path) -> Result<Findings, String> {
     let map = fs::read_to_string(root.join(ARCHITECTURE)).map_err(|error| format!("{ARCHITECTURE}: {error}"))?;

@@ -1,21 +1,19 @@
-//! Checks that testing one package resolves the same features as testing the workspace. Otherwise it compiles twice.
+//! Checks that `cargo run` resolves the same features as testing the workspace. Otherwise the tests compile everything again.
 
 use super::Findings;
 use std::collections::BTreeSet;
 
 pub fn check() -> Result<Findings, String> {
-    let workspace = resolved(&["--workspace"])?;
-    let mut findings = Findings::new();
-    for member in resolved(&["--workspace", "--depth", "0"])? {
-        let package = member.split(' ').next().unwrap_or_default();
-        findings.extend(resolved(&["--package", package])?.difference(&workspace).map(|line| {
-            format!(
-                "`cargo test -p {package}` has other features than the workspace for {line}: list new dependencies and \
-                 features in test/features/Cargo.toml, and give the package the dev-dependency `features`"
-            )
-        }));
-    }
-    Ok(findings)
+    let (product, workspace) = (resolved(&["--package", "vltava", "--edges", "no-dev"])?, resolved(&["--workspace"])?);
+    let finding = |line: &String| {
+        let package = line.split_once(" [").map_or(line.as_str(), |(package, _)| package);
+        let wanted = Vec::from_iter(workspace.iter().filter_map(|other| other.strip_prefix(package)));
+        format!(
+            "shell/cli/Cargo.toml: `cargo run` builds {line}, but the tests need{}: add the features",
+            wanted.concat()
+        )
+    };
+    Ok(product.difference(&workspace).map(finding).collect())
 }
 
 /// One line for each package in the build, with its features.

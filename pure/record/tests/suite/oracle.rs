@@ -3,11 +3,13 @@
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use bytes::{Bytes, BytesMut};
+use flate2::read::{GzDecoder, GzEncoder};
 use kafka_protocol::indexmap::IndexMap;
 use kafka_protocol::protocol::StrBytes;
 use kafka_protocol::records as oracle;
 use proptest::prelude::*;
 use record::{Builder, Codec, Rules, Template, records, validate};
+use std::io::Read;
 use types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp};
 
 /// The record fields that both implementations support.
@@ -54,8 +56,38 @@ fn encode_by_oracle(codec: Codec, all: &[Plain]) -> Bytes {
     let records: Vec<_> = (0..).zip(all).map(|(index, one)| oracle_record(index, one)).collect();
     let mut buffer = BytesMut::new();
     let options = oracle::RecordEncodeOptions { version: 2, compression: compression(codec) };
-    oracle::RecordBatchEncoder::encode(&mut buffer, &records, &options).unwrap();
+    let compress = |plain: &mut BytesMut, out: &mut BytesMut, _| {
+        let mut compressed = Vec::new();
+        match codec {
+            Codec::Gzip => {
+                GzEncoder::new(&plain[..], flate2::Compression::default()).read_to_end(&mut compressed).map(drop)?
+            }
+            _ => zstd::stream::copy_encode(&plain[..], &mut compressed, 3)?,
+        }
+        out.extend_from_slice(&compressed);
+        Ok(())
+    };
+    let compress = is_left_to_caller(codec).then_some(compress);
+    oracle::RecordBatchEncoder::encode_with_custom_compression(&mut buffer, &records, &options, compress).unwrap();
     buffer.freeze()
+}
+
+fn decode_by_oracle(codec: Codec, mut batch: Bytes) -> oracle::RecordSet {
+    let decompress = |compressed: &mut Bytes, named| {
+        let mut plain = Vec::new();
+        match named {
+            oracle::Compression::Gzip => GzDecoder::new(&compressed[..]).read_to_end(&mut plain).map(drop)?,
+            _ => zstd::stream::copy_decode(&compressed[..], &mut plain)?,
+        }
+        Ok(Bytes::from(plain))
+    };
+    let decompress = is_left_to_caller(codec).then_some(decompress);
+    oracle::RecordBatchDecoder::decode_with_custom_compression(&mut batch, decompress).unwrap()
+}
+
+/// The oracle is built without these codecs. They are plain streams, without any framing of Kafka's.
+fn is_left_to_caller(codec: Codec) -> bool {
+    matches!(codec, Codec::Gzip | Codec::Zstd)
 }
 
 fn build(codec: Codec, all: &[Plain]) -> Bytes {
@@ -105,7 +137,7 @@ proptest! {
 
         let ours = build(codec, &all);
         let expected: Vec<_> = (0..).zip(&all).map(|(index, one)| oracle_record(index, one)).collect();
-        let decoded = oracle::RecordBatchDecoder::decode(&mut ours.clone()).unwrap();
+        let decoded = decode_by_oracle(codec, ours);
         prop_assert_eq!(decoded.records, expected);
     }
 }

@@ -1,11 +1,11 @@
 //! `vltava completion`: generates shell completion scripts, which also look up topic and group names.
 
-use crate::error::CliError;
-use crate::output::write_out;
-use crate::session::{Connection, Session};
 use clap::{Args, ValueEnum};
 use clap_complete::Shell;
 use regex_lite::Regex;
+use terminal::error::CliError;
+use terminal::output::write_out;
+use terminal::session::{Connection, Session};
 
 /// Print a shell completion script.
 #[derive(Debug, Args)]

@@ -1,10 +1,10 @@
 //! `vltava config`: describes and alters the configuration of topics, brokers, groups and client metrics subscriptions.
 
-use crate::error::{CliError, nearest};
-use crate::session::{DryRun, Session, pair};
-use crate::table::Table;
 use clap::Args;
 use serde_json::{Value, json};
+use terminal::error::{CliError, nearest};
+use terminal::session::{DryRun, Session, pair};
+use terminal::table::Table;
 use vltava_client::{Config as Setting, ConfigChange, ConfigSource, Resource, Text};
 
 actions! {

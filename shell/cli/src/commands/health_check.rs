@@ -1,11 +1,11 @@
 //! `vltava health-check`: the default image's health check, which has the node's variables but no credentials.
 
 use super::serve::read_config;
-use crate::error::CliError;
 use server::config::{Address, Config, Options};
 use std::io::{self, Read, Write};
 use std::net::{IpAddr, TcpStream};
 use std::time::Duration;
+use terminal::error::CliError;
 
 const TIMEOUT: Duration = Duration::from_secs(4);
 

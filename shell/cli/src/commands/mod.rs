@@ -1,4 +1,4 @@
-//! The subcommands of `vltava`, one module each.
+//! The subcommands of `vltava`, one module each. Those that handle records are in the crate `data_commands`.
 
 /// Defines a command with subcommands, and dispatches to them. Offline subcommands run without a connection to a broker.
 macro_rules! actions {
@@ -9,7 +9,7 @@ macro_rules! actions {
             #[command(subcommand)]
             action: Action,
             #[command(flatten)]
-            connection: crate::session::Connection,
+            connection: terminal::session::Connection,
         }
 
         #[derive(Debug, clap::Subcommand)]
@@ -39,20 +39,15 @@ pub mod cluster;
 pub mod completion;
 pub mod config;
 pub mod console;
-pub mod consume;
 pub mod doctor;
 pub mod group;
 pub mod health_check;
 pub mod migrate;
 pub mod mirror;
-pub mod perf;
-pub mod produce;
 pub mod quota;
 mod reassignment;
 pub mod restore;
 pub mod schema;
-mod schema_registry;
-mod schema_validation;
 pub mod secure;
 pub mod serve;
 pub mod takeover;

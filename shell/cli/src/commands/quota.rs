@@ -1,12 +1,12 @@
 //! `vltava quota`: lists, sets and removes client quotas.
 
-use crate::error::CliError;
-use crate::session::{DryRun, Session};
-use crate::table::Table;
 use clap::Args;
 pub use operations::names::QUOTA_LIMITS as LIMITS;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
+use terminal::error::CliError;
+use terminal::session::{DryRun, Session};
+use terminal::table::Table;
 use vltava_client::Text;
 
 actions! {

@@ -2,15 +2,15 @@
 //! `set-replicas` and `set-replication-factor`.
 
 use crate::cluster_snapshot::ClusterSnapshot;
-use crate::error::CliError;
-use crate::output::write_out;
 use crate::reassign::Outcome;
-use crate::session::Session;
-use crate::table::{Table, count, size};
 use crate::throttle::{Rate, Temporary, rate};
 use clap::Args;
 use operations::reassignment_plan::{DEFAULT_RATE, Plan};
 use serde_json::{Value, json};
+use terminal::error::CliError;
+use terminal::output::write_out;
+use terminal::session::Session;
+use terminal::table::{Table, count, size};
 
 /// The most moves that are printed before they start. A dry run prints all.
 const SHOWN_MAX: usize = 20;

@@ -1,9 +1,6 @@
 //! `vltava restore`: rebuilds a cluster, or some of its topics, from the bucket on an empty node.
 
 use crate::commands::bucket::{Source, inspect, inspect_to_apply, time};
-use crate::error::CliError;
-use crate::output::{some, write_out};
-use crate::table::{Table, count, printable, size};
 use clap::Args;
 use serde_json::{Value, json};
 use server::config::{Config, Options};
@@ -11,6 +8,9 @@ use server::inspect::RETENTION_PAUSED;
 use server::restore::{self, Depth, GroupChanges, Mode, PartitionReport, Selection};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
+use terminal::error::CliError;
+use terminal::output::{some, write_out};
+use terminal::table::{Table, count, printable, size};
 use vltava_client::{NodeId, Text, Timestamp};
 
 /// Rebuild a cluster, or some of its topics, from its bucket on one empty node.

@@ -1,16 +1,13 @@
 //! `vltava serve`: runs a node in the foreground until SIGINT or SIGTERM.
 
-use super::console::embedded::{self, Banner};
-use super::schema_registry::Hosted;
-use crate::error::CliError;
-use crate::mirror_host;
-use crate::output::write_out;
 use clap::Args;
 use server::Server;
 use server::config::{Config, Options};
 use server::logging;
 use std::io::Write;
 use std::path::PathBuf;
+use terminal::error::CliError;
+use terminal::output::write_out;
 
 /// Run a broker or controller.
 ///
@@ -92,27 +89,21 @@ impl Serve {
         server::diagnostics::set_version(crate::VERSION);
         logging::start(&self.node.log_level, self.node.log_format.unwrap_or(config.log_format))
             .map_err(CliError::failed)?;
+        if let Some(warning) = terminal::quick_build::WARNING {
+            tracing::warn!("{warning}");
+        }
         let (is_image, id) = (std::env::var_os("VLTAVA_KAFKA_ENV").is_some(), config.settings.node_id().0);
         config.awaits_zookeeper = is_image;
         if std::env::var_os("VLTAVA_IMAGE_DATA_DIR").is_some() {
             log_container_only_ports(&config);
         }
-        let hosted = Hosted::prepare(&config)?;
-        let (extension, banner) =
-            embedded::prepare(&config, hosted.as_ref().and_then(|hosted| hosted.front.clone())).unzip();
-        let validator = || hosted.as_ref().map(|hosted| super::schema_validation::validator(&hosted.registry));
-        let mirror = hosted.as_ref().map(|it| mirror_host::Broker::new(&config, it.registry.clone(), it.node()));
-        let server = Server::start_validating(config, extension, validator).map_err(CliError::failed)?;
-        let registry_line = hosted.and_then(|hosted| hosted.start(&server));
-        if let Some(mirror) = mirror {
-            mirror.start(&server);
-        }
+        let (server, announcements) = services::start(config, env!("CARGO_PKG_VERSION")).map_err(CliError::failed)?;
         let ready = |server: &Server| {
-            print_ready(server, banner);
+            print_ready(server, announcements.console);
             if is_image {
                 print_kafka_ready(id);
             }
-            if let Some(line) = registry_line {
+            if let Some(line) = announcements.registry {
                 let _ = writeln!(std::io::stdout(), "{line}");
             }
         };
@@ -158,14 +149,14 @@ pub fn read_config(options: &Options) -> Result<Config, CliError> {
 }
 
 /// A program that started the broker may wait for the first line on standard output.
-fn print_ready(server: &Server, console: Option<Banner>) {
+fn print_ready(server: &Server, console: Option<String>) {
     let addresses: Vec<String> = server.addresses().iter().map(ToString::to_string).collect();
     let directories: Vec<String> = server.data_dirs().iter().map(|directory| directory.display().to_string()).collect();
     let (addresses, data_dir) = (addresses.join(", "), directories.join(", "));
     // Standard output may be closed.
     let _ = writeln!(std::io::stdout(), "vltava is ready: clients at {addresses}, data in {data_dir}");
-    if let Some((console, address)) = console.zip(server.http()) {
-        let _ = writeln!(std::io::stdout(), "{}", console.line(address));
+    if let Some(line) = console {
+        let _ = writeln!(std::io::stdout(), "{line}");
     }
 }
 

@@ -1,11 +1,8 @@
 //! `vltava takeover`: checks a stopped Kafka node for migration to Vltava, or a Vltava node for rollback. It is
 //! read-only without `--apply`, which imports metadata from ZooKeeper or prepares it for the rollback.
 
-use crate::error::CliError;
 use crate::kafka::cluster::metadata_version;
 use crate::migration::rollback::{DISCARD_FIX, discarded_configs, missing_for_kafka, unpromoted_mirrors};
-use crate::output::{shell_words, some, write_out};
-use crate::table::{count, count_as, size};
 use clap::Args;
 use serde_json::json;
 use server::config::{Config, Options, has_authorizer};
@@ -13,6 +10,9 @@ use server::inspect::reimport::{self, Earlier};
 use server::inspect::{KafkaRejection, RETENTION_PAUSED, Settings, stored_settings};
 use server::{Found, LastUser};
 use std::path::PathBuf;
+use terminal::error::CliError;
+use terminal::output::{shell_words, some, write_out};
+use terminal::table::{count, count_as, size};
 
 /// An empty file, so that only the environment configures the node.
 const NO_FILE: &str = "/dev/null";

@@ -1,15 +1,15 @@
 //! `vltava top`: shows which users, client ids, addresses and topics use the brokers most.
 
-use crate::error::{CliError, Kind};
-use crate::output::write_out;
-use crate::session::{Connection, Session};
-use crate::table::{Table, count, printable, size};
 use clap::Args;
 use clap::builder::PossibleValuesParser;
 use console::Term;
 use operations::usage::{ClusterUsage, DIMENSIONS, LONG_WINDOW, Measure, ORDERS, Row, SHORT_WINDOW, whole};
 use serde_json::{Value, json};
 use std::time::Duration;
+use terminal::error::{CliError, Kind};
+use terminal::output::write_out;
+use terminal::session::{Connection, Session};
+use terminal::table::{Table, count, printable, size};
 use vltava_client::{NodeId, UsageDimension, UsageKey};
 
 const REFRESH: Duration = Duration::from_secs(2);
@@ -59,7 +59,7 @@ impl Top {
             if terminal.is_term() && !self.once && !self.connection.json {
                 return tokio::select! {
                     failed = self.watch(session, &terminal, usage) => failed,
-                    () = crate::signal::stopped() => Ok(()),
+                    () = terminal::signal::stopped() => Ok(()),
                 };
             }
             usage.warnings.iter().for_each(|warning| session.warn(warning));

@@ -1,15 +1,15 @@
 //! `vltava transaction`: lists, describes and aborts transactions, and finds hanging ones.
 
-use crate::error::{CliError, nearest};
-use crate::output::{name, some};
-use crate::selectors::{PartitionSelector, selected_partitions, span};
-use crate::session::{DryRun, Session};
-use crate::table::Table;
 use clap::Args;
 use operations::names::OPEN_TRANSACTION_STATES as OPEN;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{SystemTime, UNIX_EPOCH};
+use terminal::error::{CliError, nearest};
+use terminal::output::{name, some};
+use terminal::selectors::{PartitionSelector, selected_partitions, span};
+use terminal::session::{DryRun, Session};
+use terminal::table::Table;
 use vltava_client::{
     ActiveProducer, ErrorCode, ListedTransaction, PartitionIndex, Text, Timestamp, TopicPartition, TransactionState,
 };
@@ -163,8 +163,9 @@ impl Describe {
                         .then(|| ("partitions", partition_names(&known.partitions).join(" "))),
                 );
                 let gap = if index > 0 { "\n" } else { "" };
-                let lines =
-                    lines.into_iter().map(|(title, value)| format!("{title:<13}{}\n", crate::table::printable(&value)));
+                let lines = lines
+                    .into_iter()
+                    .map(|(title, value)| format!("{title:<13}{}\n", terminal::table::printable(&value)));
                 format!("{gap}{}", lines.collect::<String>())
             };
             session.print(json, text)?;
@@ -246,7 +247,7 @@ impl FindHanging {
         if let (Some(Hanging { topic_partition, producer }), false) = (hanging.first(), session.connection.json) {
             let (topic, partition) = topic_partition;
             let how = format!("vltava transaction abort --partition {topic}:{partition} --producer {}", producer.id);
-            crate::output::write_out(format!("\nto abort the first one, run `{how}`\n"))?;
+            terminal::output::write_out(format!("\nto abort the first one, run `{how}`\n"))?;
         }
         Ok(())
     }

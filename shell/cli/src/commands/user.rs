@@ -1,15 +1,15 @@
 //! `vltava user`: manages SCRAM credentials. Passwords come from a prompt or a file, because arguments are visible in
 //! the process list.
 
-use crate::error::CliError;
-use crate::session::Session;
-use crate::table::Table;
 use clap::Args;
 use console::Term;
 pub use operations::names::SCRAM_MECHANISMS as MECHANISMS;
 use serde_json::json;
 use std::io::{IsTerminal, Read};
 use std::path::PathBuf;
+use terminal::error::CliError;
+use terminal::session::Session;
+use terminal::table::Table;
 use vltava_client::{ErrorCode, Text};
 
 actions! {

@@ -1,15 +1,15 @@
 //! `kafka-acls`: adds, removes and lists ACLs.
 
-use super::arguments::Rule::*;
-use super::arguments::{Arguments, Syntax, Tool};
-use super::connection::admin;
-use super::output::{joined, say};
 use crate::commands::acl::operation;
-use crate::error::CliError;
-use crate::output::write_out;
-use crate::session::Session;
-use crate::table::printable;
 use std::collections::{BTreeMap, BTreeSet};
+use terminal::error::CliError;
+use terminal::kafka::arguments::Rule::*;
+use terminal::kafka::arguments::{Arguments, Syntax, Tool};
+use terminal::kafka::connection::admin;
+use terminal::kafka::output::{joined, say};
+use terminal::output::write_out;
+use terminal::session::Session;
+use terminal::table::printable;
 use vltava_client::{Acl, AclFilter, AclOperation, AclPattern, AclPermission, AclResource, PatternFilter, Text};
 
 pub const TOOL: Tool = Tool {

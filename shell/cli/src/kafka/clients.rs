@@ -1,13 +1,13 @@
 //! `kafka-configs` for users, client ids and IP addresses: quotas and SCRAM credentials.
 
-use super::arguments::Arguments;
 use super::configs::{Entity, changes};
-use super::output::{java_float, say};
 use crate::commands::quota::LIMITS;
 use crate::commands::user::MECHANISMS;
-use crate::error::CliError;
-use crate::session::Session;
 use std::collections::{BTreeMap, BTreeSet};
+use terminal::error::CliError;
+use terminal::kafka::arguments::Arguments;
+use terminal::kafka::output::{java_float, say};
+use terminal::session::Session;
 
 use vltava_client::{ConfigChange, Text};
 

@@ -1,16 +1,16 @@
 //! `kafka-cluster` and `kafka-broker-api-versions`: the cluster id, broker registrations and supported API versions.
 
-use super::arguments::Rule::*;
-use super::arguments::{Arguments, Syntax, Tool};
-use super::connection::{Connector, admin};
-use super::output::{joined, say};
 pub use super::releases::metadata_version;
-use crate::error::CliError;
-use crate::output::write_out;
-use crate::session::{Session, all};
-use crate::table::printable;
 use std::ops::RangeInclusive;
 use std::time::Duration;
+use terminal::error::CliError;
+use terminal::kafka::arguments::Rule::*;
+use terminal::kafka::arguments::{Arguments, Syntax, Tool};
+use terminal::kafka::connection::{Connector, admin};
+use terminal::kafka::output::{joined, say};
+use terminal::output::write_out;
+use terminal::session::{Session, all};
+use terminal::table::printable;
 use vltava_client::{ADMIN, Broker, NodeId};
 
 pub const TOOL: Tool = Tool {

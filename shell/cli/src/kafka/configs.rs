@@ -1,14 +1,14 @@
 //! `kafka-configs`: describes and alters dynamic configuration.
 
-use super::arguments::Rule::*;
-use super::arguments::{Arguments, Syntax, Tool};
 use super::clients;
-use super::connection::admin;
-use super::output::say;
 use crate::commands::config::sources;
-use crate::error::CliError;
-use crate::session::Session;
 use std::collections::BTreeSet;
+use terminal::error::CliError;
+use terminal::kafka::arguments::Rule::*;
+use terminal::kafka::arguments::{Arguments, Syntax, Tool};
+use terminal::kafka::connection::admin;
+use terminal::kafka::output::say;
+use terminal::session::Session;
 use vltava_client::{Config, ConfigChange, ConfigSource, Error, ErrorCode, Resource, Text};
 
 pub const TOOL: Tool = Tool {

@@ -1,13 +1,13 @@
 //! `kafka-leader-election`: preferred and unclean leader election.
 
-use super::arguments::Rule::*;
-use super::arguments::{Arguments, Syntax, Tool};
-use super::connection::admin;
 use super::json_input::partitions;
-use super::output::say;
-use crate::error::{CliError, all_done};
-use crate::output::name;
-use crate::session::Session;
+use terminal::error::{CliError, all_done};
+use terminal::kafka::arguments::Rule::*;
+use terminal::kafka::arguments::{Arguments, Syntax, Tool};
+use terminal::kafka::connection::admin;
+use terminal::kafka::output::say;
+use terminal::output::name;
+use terminal::session::Session;
 use vltava_client::{ErrorCode, PartitionIndex, Text};
 
 pub const TOOL: Tool = Tool {

@@ -1,13 +1,14 @@
 //! `kafka-features`: describes and updates feature levels.
 
-use super::arguments::Rule::*;
-use super::arguments::{Arguments, Syntax, Tool};
-use super::connection::admin;
-use super::output::say;
 use super::releases::{self, METADATA_VERSION, default_levels, feature_level, metadata_version, release_level};
-use crate::error::CliError;
-use crate::session::Session;
 use std::collections::BTreeMap;
+use terminal::error::CliError;
+use terminal::kafka::arguments::Rule::*;
+use terminal::kafka::arguments::{Arguments, Syntax, Tool};
+use terminal::kafka::connection::admin;
+use terminal::kafka::output::say;
+use terminal::notice;
+use terminal::session::Session;
 use vltava_client::{FeatureChange, NodeId, Text};
 
 pub const TOOL: Tool = Tool {

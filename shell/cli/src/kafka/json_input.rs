@@ -1,11 +1,11 @@
 //! The JSON files that Kafka's tools read: a versioned list of partitions or topics.
 
-use super::arguments::Arguments;
-use crate::error::CliError;
-use crate::output::name;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::collections::BTreeMap;
+use terminal::error::CliError;
+use terminal::kafka::arguments::Arguments;
+use terminal::output::name;
 use vltava_client::{PartitionIndex, Text, TopicPartition};
 
 /// Visits the entries of `list` in the file that `option` names.

@@ -1,13 +1,13 @@
 //! `kafka-log-dirs`: prints log directories and replica sizes as JSON.
 
-use super::arguments::{Arguments, Syntax, Tool};
-use super::connection::admin;
-use super::output::{joined, say};
-use crate::error::CliError;
-use crate::output::name;
-use crate::session::Session;
 use serde_json::json;
 use std::collections::BTreeSet;
+use terminal::error::CliError;
+use terminal::kafka::arguments::{Arguments, Syntax, Tool};
+use terminal::kafka::connection::admin;
+use terminal::kafka::output::{joined, say};
+use terminal::output::name;
+use terminal::session::Session;
 use vltava_client::{ErrorCode, LogDir, NodeId, ReplicaSize};
 
 pub const TOOL: Tool = Tool {

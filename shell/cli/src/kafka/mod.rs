@@ -1,34 +1,16 @@
 //! Kafka's command-line tools, with their options and output, so that existing scripts keep working. Each runs as
 //! `vltava kafka-topics ..`, or through a link of that name, with or without `.sh`.
 
-/// Like `eprintln!`, but the tool continues if the reader is gone, as after `2>&1 | grep -q`.
-macro_rules! notice {
-    ($($arguments:tt)*) => {
-        drop(std::io::Write::write_all(&mut std::io::stderr(), (format!($($arguments)*) + "\n").as_bytes()))
-    };
-}
-
 mod acls;
-mod arguments;
 mod clients;
 pub mod cluster;
 mod configs;
-mod connection;
-mod console_consumer;
-mod console_producer;
-mod console_share_consumer;
-mod consumer_perf;
-mod coordinator_records;
 mod election;
 mod features;
-mod formatter;
 mod groups;
 mod json_input;
-mod line_reader;
 mod log_dirs;
 mod offsets;
-mod output;
-mod producer_perf;
 mod quorum;
 mod reassign;
 mod releases;
@@ -38,9 +20,10 @@ mod tests;
 mod topics;
 mod transactions;
 
-use crate::error::{CliError, nearest};
-use crate::output::write_out;
-use arguments::{Arguments, Tool};
+use data_commands::kafka::{console_consumer, console_producer, console_share_consumer, consumer_perf, producer_perf};
+use terminal::error::{CliError, nearest};
+use terminal::kafka::arguments::{Arguments, Tool};
+use terminal::output::write_out;
 
 const TOOLS: [&Tool; 23] = [
     &acls::TOOL,

@@ -1,17 +1,17 @@
 //! `kafka-get-offsets` and `kafka-delete-records`: lists offsets and advances log start offsets.
 
-use super::arguments::Rule::*;
-use super::arguments::{Arguments, Syntax, Tool, topic_filter};
-use super::connection::admin;
 use super::json_input::{field, partitions};
-use super::output::say;
-use crate::error::{CliError, all_done};
-use crate::output::{name, write_out};
-use crate::selectors::moment;
-use crate::session::Session;
 use regex_lite::Regex;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
+use terminal::error::{CliError, all_done};
+use terminal::kafka::arguments::Rule::*;
+use terminal::kafka::arguments::{Arguments, Syntax, Tool, topic_filter};
+use terminal::kafka::connection::admin;
+use terminal::kafka::output::say;
+use terminal::output::{name, write_out};
+use terminal::selectors::moment;
+use terminal::session::Session;
 use vltava_client::{ErrorCode, Offset, Refused, TopicPartition};
 
 pub const GET_OFFSETS: Tool = Tool {

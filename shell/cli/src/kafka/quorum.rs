@@ -1,14 +1,14 @@
 //! `kafka-metadata-quorum`: describes the quorum, and adds and removes controllers.
 
-use super::arguments::Rule::*;
-use super::arguments::{Arguments, Properties, Syntax, Tool};
-use super::connection::admin;
-use super::output::{joined, row, say, tabbed};
-use crate::error::CliError;
-use crate::output::write_out;
-use crate::session::Session;
 use serde_json::json;
 use std::path::Path;
+use terminal::error::CliError;
+use terminal::kafka::arguments::Rule::*;
+use terminal::kafka::arguments::{Arguments, Properties, Syntax, Tool};
+use terminal::kafka::connection::admin;
+use terminal::kafka::output::{joined, row, say, tabbed};
+use terminal::output::write_out;
+use terminal::session::Session;
 use vltava_client::{NodeId, Quorum, QuorumReplica, Text, Timestamp, Uuid, VoterListener};
 
 pub const TOOL: Tool = Tool {

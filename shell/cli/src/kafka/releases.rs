@@ -1,8 +1,8 @@
 //! Kafka's release versions and their feature levels, with the two subcommands that look them up.
 
-use super::arguments::Arguments;
-use super::output::say;
-use crate::error::CliError;
+use terminal::error::CliError;
+use terminal::kafka::arguments::Arguments;
+use terminal::kafka::output::say;
 
 pub const METADATA_VERSION: &str = "metadata.version";
 /// The `metadata.version` that eligible leader replicas depend on.

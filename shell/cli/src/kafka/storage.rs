@@ -1,12 +1,7 @@
 //! kafka-storage. `format` stores what a new cluster starts with. The node writes `meta.properties` on its first start,
 //! after the checks that keep a replaced disk from voting with an empty log.
 
-use super::arguments::Rule::*;
-use super::arguments::{Arguments, Properties, Syntax, Tool};
-use super::output::{joined, say};
 use super::releases::{self, LATEST, METADATA_VERSION, default_levels, feature_level, metadata_version, release_level};
-use crate::error::CliError;
-use crate::output::write_out;
 use server::config::{BOOTSTRAP_FILE, Config, Options, hash_scram_users, stands_for_variables};
 use server::{MetaProperties, read_meta_properties};
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,6 +9,13 @@ use std::fs::{self, File};
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
+use terminal::error::CliError;
+use terminal::kafka::arguments::Rule::*;
+use terminal::kafka::arguments::{Arguments, Properties, Syntax, Tool};
+use terminal::kafka::output::{joined, say};
+use terminal::kafka::random_uuid;
+use terminal::notice;
+use terminal::output::write_out;
 use vltava_client::{Uuid, addresses, read_properties};
 
 const QUORUM_OPTIONS: &str = "standalone no-initial-controllers initial-controllers";
@@ -70,18 +72,6 @@ pub fn expand_files(words: &[String]) -> Result<Vec<String>, CliError> {
         }
     }
     Ok(expanded)
-}
-
-/// A version 4 UUID whose text does not look like an option.
-pub fn random_uuid() -> Result<Uuid, CliError> {
-    loop {
-        let mut bytes = [0; 16];
-        getrandom::fill(&mut bytes).map_err(|error| CliError::failed(format!("cannot get random bytes: {error}")))?;
-        (bytes[6], bytes[8]) = ((bytes[6] & 0x0f) | 0x40, (bytes[8] & 0x3f) | 0x80);
-        if !Uuid(bytes).to_string().starts_with('-') {
-            return Ok(Uuid(bytes));
-        }
-    }
 }
 
 fn read_if_present(path: &Path) -> Result<Option<Properties>, String> {

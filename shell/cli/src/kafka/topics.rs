@@ -1,15 +1,16 @@
 //! `kafka-topics`: creates, lists, describes, alters and deletes topics.
 
-use super::arguments::Rule::*;
-use super::arguments::{Arguments, Syntax, Tool, topic_filter};
-use super::connection::admin;
-use super::output::{joined, say};
 use crate::commands::topic::assignment;
-use crate::error::CliError;
-use crate::output::write_out;
-use crate::session::Session;
-use crate::table::printable;
 use std::collections::BTreeMap;
+use terminal::error::CliError;
+use terminal::kafka::arguments::Rule::*;
+use terminal::kafka::arguments::{Arguments, Syntax, Tool, topic_filter};
+use terminal::kafka::connection::admin;
+use terminal::kafka::output::{joined, say};
+use terminal::notice;
+use terminal::output::write_out;
+use terminal::session::Session;
+use terminal::table::printable;
 use vltava_client::{
     ConfigSource, ErrorCode, NewTopic, NodeId, Partition, Reassignment, Resource, Text, Topic, TopicPartition, Uuid,
 };

@@ -1,13 +1,13 @@
 //! `kafka-transactions`: lists, describes and aborts transactions.
 
-use super::arguments::Rule::*;
-use super::arguments::{Arguments, Syntax, Tool, whole_match};
-use super::connection::admin;
-use super::output::tabbed;
 use crate::commands::transaction::{Hanging, age_ms, hanging_among, producers};
-use crate::error::{CliError, all_done};
-use crate::output::write_out;
-use crate::session::Session;
+use terminal::error::{CliError, all_done};
+use terminal::kafka::arguments::Rule::*;
+use terminal::kafka::arguments::{Arguments, Syntax, Tool, whole_match};
+use terminal::kafka::connection::admin;
+use terminal::kafka::output::tabbed;
+use terminal::output::write_out;
+use terminal::session::Session;
 use vltava_client::{ActiveProducer, ErrorCode, NodeId, PartitionIndex, Text, TopicPartition};
 
 pub const TOOL: Tool = Tool {

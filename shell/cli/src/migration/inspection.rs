@@ -1,8 +1,6 @@
 //! Builds the inventory of a running cluster. Sends only read-only requests, and connects to every node.
 
 use super::{BrokerState, Inventory, MIN_ISR, Node, Quorum, Report, Settings, Topic, VLTAVA_VERSION, ZooKeeperUse};
-use crate::error::CliError;
-use crate::session::{Session, all};
 use mirror::Phase;
 use mirror::requests::Query;
 use mirror::status::{LinkStatus, TopicStatus};
@@ -10,6 +8,8 @@ use server::inspect::compatibility::METADATA_VERSION;
 use server::inspect::{KafkaRejection, ResourceKind, Source, behavior_changing};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use terminal::error::CliError;
+use terminal::session::{Session, all};
 use vltava_client::{
     AdminConfig, Client, Config, ConfigSource, Error, ErrorCode, NodeId, Overview, QuorumReplica, Resource, Target,
     Text,

@@ -181,5 +181,5 @@ fn number(settings: &Settings, name: &str) -> Option<usize> {
 /// The first few items for a message, or `None` if there is none.
 fn listed(items: impl IntoIterator<Item = impl ToString>) -> Option<String> {
     let items: Vec<_> = items.into_iter().collect();
-    (!items.is_empty()).then(|| crate::output::some(items.iter().map(ToString::to_string)))
+    (!items.is_empty()).then(|| terminal::output::some(items.iter().map(ToString::to_string)))
 }

@@ -2,9 +2,6 @@
 
 mod why;
 
-use crate::error::CliError;
-use crate::session::{DryRun, Session};
-use crate::table::{Table, count};
 use clap::Args;
 pub use operations::acl::operation;
 use operations::acl::{host, host_or_range, principal, resource_label};
@@ -12,6 +9,9 @@ use registry::front::SUBJECT_PREFIX;
 use serde_json::json;
 use server::acl;
 use std::collections::BTreeSet;
+use terminal::error::CliError;
+use terminal::session::{DryRun, Session};
+use terminal::table::{Table, count};
 use vltava_client::{Acl as Rule, AclFilter, AclOperation, AclPattern, AclPermission, AclResource, Text};
 
 actions! {

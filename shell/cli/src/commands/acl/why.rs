@@ -1,12 +1,12 @@
 //! `vltava acl why`: evaluates the cluster's ACLs with the broker's authorizer, and explains the decision.
 
 use super::{host, operation, table};
-use crate::error::CliError;
-use crate::session::Session;
 use clap::Args;
 use operations::acl::{self as acl_rules, Explanation, explain};
 use serde_json::{Value, json};
 use server::acl;
+use terminal::error::CliError;
+use terminal::session::Session;
 use vltava_client::{Acl as Rule, AclOperation, AclResource, Text};
 
 /// Check whether an operation is authorized, and by which ACL.

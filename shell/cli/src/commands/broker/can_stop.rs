@@ -1,13 +1,13 @@
 //! `vltava broker can-stop`: whether stopping a node now would make anything unavailable or interrupt a repair or a move.
 
-use crate::error::CliError;
-use crate::session::Session;
-use crate::table::Table;
 use clap::Args;
 use operations::stop_check::{Reason, check};
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::time::Duration;
+use terminal::error::CliError;
+use terminal::session::Session;
+use terminal::table::Table;
 use vltava_client::NodeId;
 
 const POLL: Duration = Duration::from_millis(500);

@@ -1,13 +1,13 @@
 //! `vltava broker cordon` and `uncordon`.
 
 use crate::cluster_snapshot::ClusterSnapshot;
-use crate::error::CliError;
-use crate::session::{DryRun, Session};
 use clap::Args;
 use operations::cordon::{cordon, uncordon};
 use operations::reassignment_plan::check_known;
 use serde_json::json;
 use std::time::Duration;
+use terminal::error::CliError;
+use terminal::session::{DryRun, Session};
 use vltava_client::NodeId;
 
 const POLL: Duration = Duration::from_millis(100);

@@ -3,10 +3,6 @@
 use super::give_up_stranded;
 use crate::cluster_snapshot::ClusterSnapshot;
 use crate::commands::cluster::plan;
-use crate::error::CliError;
-use crate::output::{name, some};
-use crate::session::{DryRun, Session};
-use crate::table::{count, size};
 use clap::Args;
 use operations::decommission::{begin, cancel, vote_obstacle};
 use operations::reassignment_plan::{Plan, check_known};
@@ -14,6 +10,10 @@ use operations::session::Unit;
 use operations::stranded;
 use serde_json::json;
 use std::time::Duration;
+use terminal::error::CliError;
+use terminal::output::{name, some};
+use terminal::session::{DryRun, Session};
+use terminal::table::{count, size};
 use vltava_client::{Error, ErrorCode, NodeId, Quorum};
 
 const POLL: Duration = Duration::from_millis(500);

@@ -1,17 +1,17 @@
 //! `vltava broker log-dirs` and `move-replicas`: describes log directories and moves replicas between them.
 
 use crate::cluster_snapshot::ClusterSnapshot;
-use crate::error::{CliError, all_done};
-use crate::output::{name, some};
-use crate::selectors::{PartitionSelector, selected_partitions};
-use crate::session::{DryRun, Session};
-use crate::table::{Table, count};
 use clap::Args;
 use operations::reassignment_plan::check_known;
 use operations::session::Unit;
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::time::Duration;
+use terminal::error::{CliError, all_done};
+use terminal::output::{name, some};
+use terminal::selectors::{PartitionSelector, selected_partitions};
+use terminal::session::{DryRun, Session};
+use terminal::table::{Table, count};
 use vltava_client::{NodeId, ReplicaSize, TopicPartition};
 
 const POLL: Duration = Duration::from_millis(250);

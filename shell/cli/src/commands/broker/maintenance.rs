@@ -1,12 +1,12 @@
 //! `vltava broker maintenance`: reserves the stop of a node and moves its leaderships away.
 
 use super::can_stop::{Waiting, refusal, table};
-use crate::error::CliError;
-use crate::selectors::span;
-use crate::session::Session;
 use clap::{Args, Subcommand};
 use operations::maintenance::{self, Attempt, Reservation, Terms};
 use serde_json::json;
+use terminal::error::CliError;
+use terminal::selectors::span;
+use terminal::session::Session;
 use vltava_client::NodeId;
 
 /// Reserve the stop of a node, and move its leaderships away.

@@ -7,13 +7,9 @@ mod log_dirs;
 mod maintenance;
 mod scrub;
 mod set_aside;
-mod verify_replica;
 
 use super::reassignment::{self, ReassignOptions};
 use crate::cluster_snapshot::ClusterSnapshot;
-use crate::error::CliError;
-use crate::session::{DryRun, Session};
-use crate::table::{Table, count};
 use clap::Args;
 use operations::conditions::Conditions;
 use operations::plan::Move;
@@ -21,6 +17,9 @@ use operations::reassignment_plan::{self, Plan, check_known};
 use operations::session::Frontend;
 use operations::stranded;
 use serde_json::json;
+use terminal::error::CliError;
+use terminal::session::{DryRun, Session};
+use terminal::table::{Table, count};
 use vltava_client::NodeId;
 
 actions! {
@@ -30,7 +29,7 @@ actions! {
         LogDirs(log_dirs::LogDirs),
         MoveReplicas(log_dirs::MoveReplicas),
         Scrub(scrub::Scrub),
-        VerifyReplica(verify_replica::VerifyReplica),
+        VerifyReplica(data_commands::verify_replica::VerifyReplica),
         CanStop(can_stop::CanStop),
         Maintenance(maintenance::Maintenance),
         Decommission(decommission::Decommission),

@@ -1,17 +1,17 @@
 //! `vltava broker scrub`: has brokers verify their replicas now, and waits for the results.
 
 use crate::cluster_snapshot::ClusterSnapshot;
-use crate::error::CliError;
-use crate::output::name;
-use crate::selectors::{PartitionSelector, selected_partitions};
-use crate::session::Session;
-use crate::table::{Table, count};
 use clap::Args;
 use operations::reassignment_plan::check_known;
 use operations::session::Unit;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
+use terminal::error::CliError;
+use terminal::output::name;
+use terminal::selectors::{PartitionSelector, selected_partitions};
+use terminal::session::Session;
+use terminal::table::{Table, count};
 use vltava_client::{Error, ErrorCode, NodeId, ScrubState, TopicPartition};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);

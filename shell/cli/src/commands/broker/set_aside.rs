@@ -1,15 +1,15 @@
 //! `vltava broker set-aside`: moves or copies a stopped node's replica out of its log directory.
 
-use super::verify_replica::{compare, parse_partition};
-use crate::error::CliError;
-use crate::output::write_out;
-use crate::session::Connection;
 use clap::Args;
+use data_commands::verify_replica::{compare, parse_partition};
 use serde_json::json;
 use server::disk::{LocalDisk, Unclaimed};
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
+use terminal::error::CliError;
+use terminal::output::write_out;
+use terminal::session::Connection;
 
 const METADATA_TOPIC: &str = "__cluster_metadata";
 

@@ -2,14 +2,14 @@
 
 use super::source::overview;
 use super::{Source, time};
-use crate::error::CliError;
-use crate::output::write_out;
-use crate::session::{Connection, Session};
-use crate::table::Table;
 use clap::Args;
 use serde_json::json;
 use server::restore::{Depth, Restore, StoredPartition, StoredTopic, TopicState};
 use std::path::PathBuf;
+use terminal::error::CliError;
+use terminal::output::write_out;
+use terminal::session::{Connection, Session};
+use terminal::table::Table;
 use vltava_client::{ErrorCode, TopicId};
 
 /// List the deleted topics and records that the bucket still has.

@@ -8,8 +8,8 @@ mod verify;
 
 pub use source::{Source, inspect, inspect_to_apply, time};
 
-use crate::error::CliError;
 use clap::{Args, Subcommand};
+use terminal::error::CliError;
 
 /// Verify the bucket, and undelete or purge deleted records.
 #[derive(Debug, Args)]

@@ -1,14 +1,14 @@
 //! `vltava bucket purge`: erases what the bucket keeps of deleted topics and records, and reports what it cannot.
 
 use super::{Source, deleted, time};
-use crate::error::CliError;
-use crate::output::write_out;
-use crate::session::DryRun;
-use crate::table::{count, printable_lines, size};
 use clap::Args;
 use serde_json::{Value, json};
 use server::restore::{Depth, Remains, Restore, StoredTopic, TopicState};
 use std::ops::Range;
+use terminal::error::CliError;
+use terminal::output::write_out;
+use terminal::session::DryRun;
+use terminal::table::{count, printable_lines, size};
 use vltava_client::Offset;
 
 /// Erase a deleted topic, or a topic's removed records, from the bucket now.

@@ -1,9 +1,6 @@
 //! The options that name a bucket, and the steps that `vltava bucket` and `vltava restore` share.
 
 use crate::commands::serve::read_config;
-use crate::error::CliError;
-use crate::session::Session;
-use crate::table::count;
 use clap::Args;
 use server::config::{Config, Options};
 use server::restore::{self, Depth, PartitionReport, Restore, Selection, THREADS};
@@ -11,6 +8,9 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
+use terminal::error::CliError;
+use terminal::session::Session;
+use terminal::table::count;
 use vltava_client::{Overview, Timestamp};
 
 const PLANS_MAX: usize = 5;

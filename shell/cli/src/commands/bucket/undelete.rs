@@ -2,13 +2,13 @@
 
 use super::source::{for_partitions, overview};
 use super::{Source, deleted, time};
-use crate::error::CliError;
-use crate::session::{Connection, DryRun, Session};
-use crate::table::{Table, count, printable};
 use clap::Args;
 use serde_json::json;
 use server::restore::{self, Damage, Depth, Restore, StoredPartition, StoredTopic, TopicState};
 use std::ops::Range;
+use terminal::error::CliError;
+use terminal::session::{Connection, DryRun, Session};
+use terminal::table::{Table, count, printable};
 use vltava_client::{ErrorCode, NewTopic, Offset, OffsetAt, PartitionIndex, Text, TopicPartition};
 
 /// Bring a deleted topic, or a topic's removed records, back as a new topic.

@@ -2,12 +2,12 @@
 
 use super::source::for_partitions;
 use super::{Source, inspect, time};
-use crate::error::CliError;
-use crate::output::write_out;
-use crate::table::{count, printable_lines, size};
 use clap::Args;
 use serde_json::{Value, json};
 use server::restore::{Depth, PartitionReport, Restore};
+use terminal::error::CliError;
+use terminal::output::write_out;
+use terminal::table::{count, printable_lines, size};
 
 /// Check that the bucket can restore the cluster; the exit status is 1 if it cannot.
 #[derive(Debug, Args)]

@@ -2,14 +2,14 @@
 
 use crate::cluster_snapshot::ClusterSnapshot;
 use crate::commands::broker;
-use crate::error::CliError;
 use crate::health::Health;
-use crate::output::{name, some};
-use crate::session::Session;
-use crate::table::Table;
 use clap::Args;
 use operations::conditions::Conditions;
 use serde_json::{Value, json};
+use terminal::error::CliError;
+use terminal::output::{name, some};
+use terminal::session::Session;
+use terminal::table::Table;
 use vltava_client::{Error, Quorum, QuorumReplica, Timestamp, TopicPartition};
 
 /// Show brokers, the metadata quorum and partition health.

@@ -1,15 +1,15 @@
 //! `vltava cluster elect-leaders`: preferred and unclean leader election.
 
 use crate::cluster_snapshot::ClusterSnapshot;
-use crate::error::{CliError, all_done};
-use crate::output::{name, some, write_out};
-use crate::selectors::{PartitionSelector, selected_partitions};
-use crate::session::{DryRun, Session};
-use crate::table::count;
 use clap::Args;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
+use terminal::error::{CliError, all_done};
+use terminal::output::{name, some, write_out};
+use terminal::selectors::{PartitionSelector, selected_partitions};
+use terminal::session::{DryRun, Session};
+use terminal::table::count;
 use vltava_client::{ElectionPlan, Error, ErrorCode, LeaderEpoch, NodeId, OffsetAt, Resource, TopicPartition};
 
 /// How long an unclean election's winner may take to lead.

@@ -1,10 +1,10 @@
 //! `vltava cluster features`: describes, upgrades and downgrades feature levels.
 
-use crate::error::{CliError, nearest};
-use crate::session::{DryRun, Session, pair};
-use crate::table::Table;
 use clap::Args;
 use serde_json::json;
+use terminal::error::{CliError, nearest};
+use terminal::session::{DryRun, Session, pair};
+use terminal::table::Table;
 use vltava_client::{Feature, FeatureChange, Text};
 
 /// Show, upgrade or downgrade feature levels.

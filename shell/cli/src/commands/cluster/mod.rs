@@ -12,13 +12,13 @@ mod voters;
 
 use super::reassignment::{self, ReassignOptions};
 use crate::cluster_snapshot::ClusterSnapshot;
-use crate::error::CliError;
-use crate::session::Session;
-use crate::table::{Table, count};
 use clap::Args;
 use operations::reassignment_plan::{Plan, cancel_moves};
 use serde_json::json;
 use std::collections::BTreeMap;
+use terminal::error::CliError;
+use terminal::session::Session;
+use terminal::table::{Table, count};
 use vltava_client::{NodeId, Reassignment, TopicPartition};
 
 actions! {

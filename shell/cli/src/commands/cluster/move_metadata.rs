@@ -1,11 +1,11 @@
 //! `vltava cluster move-metadata`: migrates metadata from ZooKeeper to KRaft, and rolls back or finalizes the
 //! migration.
 
-use crate::error::CliError;
-use crate::session::Session;
 use clap::Args;
 use serde_json::json;
 use std::time::{Duration, Instant};
+use terminal::error::CliError;
+use terminal::session::Session;
 use vltava_client::{ConfigChange, Error, NodeId, Resource, Text};
 
 const HOME: &str = "vltava.metadata.home";

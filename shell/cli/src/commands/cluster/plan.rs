@@ -1,12 +1,12 @@
 //! `vltava cluster plan`: what the controller moves by itself, or advises to move.
 
 use crate::commands::reassignment::duration;
-use crate::error::CliError;
-use crate::output::name;
-use crate::session::Session;
-use crate::table::{Table, count, size};
 use clap::Args;
 use serde_json::json;
+use terminal::error::CliError;
+use terminal::output::name;
+use terminal::session::Session;
+use terminal::table::{Table, count, size};
 use vltava_client::{ClusterPlan, Error, NodeId};
 
 /// Show the moves of healing, balancing and decommissioning.

@@ -1,15 +1,15 @@
 //! `vltava cluster recover`: rebuilds a lost metadata quorum from the directories of one stopped survivor.
 
 use crate::commands::serve::read_config;
-use crate::error::CliError;
-use crate::output::write_out;
-use crate::session::Connection;
 use clap::Args;
 use serde_json::json;
 use server::config::Options;
 use server::disk::LocalDisk;
 use server::{PartitionFate, Recovery};
 use std::path::PathBuf;
+use terminal::error::CliError;
+use terminal::output::write_out;
+use terminal::session::Connection;
 
 /// Rebuild the metadata quorum from this stopped node after a majority of the voters is permanently lost.
 #[derive(Debug, Args)]

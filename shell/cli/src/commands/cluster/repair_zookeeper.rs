@@ -1,14 +1,14 @@
 //! `vltava cluster repair-zookeeper`: writes the metadata that a restored ZooKeeper lacks back to it.
 
 use crate::commands::serve::read_config;
-use crate::error::CliError;
-use crate::output::write_out;
-use crate::session::Connection;
 use clap::Args;
 use serde_json::json;
 use server::config::Options;
 use server::inspect::repair::{self, Plan};
 use std::path::PathBuf;
+use terminal::error::CliError;
+use terminal::output::write_out;
+use terminal::session::Connection;
 
 /// Bring a ZooKeeper that was restored from a backup up to date, from this broker's copy of the metadata.
 #[derive(Debug, Args)]

@@ -1,12 +1,12 @@
 //! `vltava cluster upgrade`: shows how far a rolling upgrade is, and finalizes it.
 
-use crate::error::CliError;
-use crate::session::Session;
-use crate::table::Table;
 use clap::Args;
 use operations::upgrade::{FEATURE, Status};
 use serde_json::json;
 use std::time::{Duration, Instant};
+use terminal::error::CliError;
+use terminal::session::Session;
+use terminal::table::Table;
 use vltava_client::{Error, ErrorCode, FeatureChange, Text};
 
 /// How long brokers may take to apply a level that the controller has committed.

@@ -1,9 +1,9 @@
 //! `vltava cluster add-voter` and `remove-voter`: changes the voter set of the metadata quorum.
 
-use crate::error::CliError;
-use crate::session::{DryRun, Session};
 use clap::Args;
 use serde_json::json;
+use terminal::error::CliError;
+use terminal::session::{DryRun, Session};
 use vltava_client::{ClusterDescription, Error, ErrorCode, NodeId, Quorum, QuorumReplica, Text, Uuid, VoterListener};
 
 /// Promote an observer to a voter in the metadata quorum.

@@ -1,19 +1,17 @@
 //! `vltava console`: serves the web console for any Kafka cluster.
 
-pub mod embedded;
-
-use crate::error::CliError;
-use crate::output::write_out;
-use crate::schema_registry;
-use crate::selectors::span;
-use crate::session::Connection;
-use crate::signal::stopped;
 use clap::Args;
 use operations::acl::Cidr;
 use operations::schemas::Settings;
 use serde_json::json;
 use std::net::TcpListener;
 use std::time::Duration;
+use terminal::error::CliError;
+use terminal::output::write_out;
+use terminal::schema_registry;
+use terminal::selectors::span;
+use terminal::session::Connection;
+use terminal::signal::stopped;
 use vltava_client::Client;
 use web_console::{Access, Cluster, Options, Proxies, Registry};
 

@@ -1,11 +1,11 @@
 //! Turns failed connection probes into findings that name the responsible setting and a fix.
 
 use super::probe::{Failure, Probe};
-use crate::table::printable;
 use operations::conditions::MAINTENANCE;
 use operations::error::security_hint;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
+use terminal::table::printable;
 use vltava_client::{NodeCondition, NodeId};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

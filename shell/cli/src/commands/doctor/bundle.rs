@@ -2,9 +2,6 @@
 //!
 //! Each node withholds its own secrets. Nothing from this machine is added but the report: no properties, no environment.
 
-use crate::error::CliError;
-use crate::session::{Connection, all};
-use crate::table::{count, printable, printable_lines};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use serde_json::{Value, json};
@@ -15,6 +12,9 @@ use std::io;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::PathBuf;
 use std::time::Duration;
+use terminal::error::CliError;
+use terminal::session::{Connection, all};
+use terminal::table::{count, printable, printable_lines};
 use vltava_client::{Client, Error, Features, NodeDiagnostics, NodeId};
 
 /// Above the time for which a broker waits for the node that it relays to.

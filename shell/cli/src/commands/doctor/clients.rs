@@ -1,8 +1,8 @@
 //! Reports the clients that misbehave, and their traffic between racks.
 
 use super::advice::Finding;
-use crate::session::{Session, all};
 use operations::usage::{ClusterUsage, LONG_WINDOW, offenders};
+use terminal::session::{Session, all};
 use vltava_client::NodeId;
 
 /// The health issues of a broker that more traffic makes worse.

@@ -6,11 +6,11 @@ use crate::commands::group::dead_letters::POSITION_GROUP_PREFIX;
 use crate::commands::group::groups;
 use crate::commands::group::offsets::{GroupOffsets, Position, Positions, positions_of};
 use crate::commands::topic::known_offsets;
-use crate::error::CliError;
-use crate::output::{name, some};
-use crate::session::Session;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use terminal::error::CliError;
+use terminal::output::{name, some};
+use terminal::session::Session;
 use vltava_client::{ListedGroup, Offset, OffsetAt, Text, Topic, TopicPartition};
 
 /// Transactions that are open for longer are reported, because they block `read_committed` consumers.

@@ -1,7 +1,6 @@
 //! Reads each broker's health issues over the Kafka protocol, and from `/health` those that only it has.
 
 use super::advice::Finding;
-use crate::session::{Session, all};
 use http_body_util::{BodyExt, Empty, Limited};
 use hyper::body::Bytes;
 use hyper::header::HOST;
@@ -11,6 +10,7 @@ use operations::conditions::Conditions;
 use server::inspect::RETENTION_PAUSED;
 use std::error::Error;
 use std::time::Duration;
+use terminal::session::{Session, all};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use vltava_client::{Broker, ClusterPlan, Config, ConfigSource, Quorum, Resource};

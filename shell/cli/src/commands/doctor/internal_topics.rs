@@ -1,8 +1,8 @@
 //! Checks the topics that hold consumer offsets, transaction state and share state: cleanup policy and replication factor.
 
 use super::advice::Finding;
-use crate::session::Session;
 use operations::names::{CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE};
+use terminal::session::Session;
 use vltava_client::{Config, NodeId, Overview, Resource, Text};
 
 /// Each topic, what it holds, and the broker setting for its replication factor.

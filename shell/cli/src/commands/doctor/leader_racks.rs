@@ -1,9 +1,9 @@
 //! Reports the topics whose `vltava.leader.rack` cannot take effect.
 
 use super::advice::Finding;
-use crate::output::some;
-use crate::session::Session;
 use operations::racks::LeaderRacks;
+use terminal::output::some;
+use terminal::session::Session;
 use vltava_client::{ClusterDescription, Overview};
 
 pub async fn examine(session: &Session, roster: &ClusterDescription, overview: &Overview) -> Option<Finding> {

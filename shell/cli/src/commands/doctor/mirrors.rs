@@ -2,8 +2,8 @@
 
 use super::advice::Finding;
 use crate::commands::mirror::seconds;
-use crate::session::Session;
 use operations::mirror::{self, Summary};
+use terminal::session::Session;
 use vltava_client::{Error, ErrorCode};
 
 /// A first copy may be further behind, as long as it is catching up.

@@ -10,11 +10,7 @@ mod leader_racks;
 mod mirrors;
 mod probe;
 
-use crate::error::CliError;
 use crate::health::{Health, is_nearly_full, is_silent};
-use crate::output::{name, some};
-use crate::session::{Connection, Session, all};
-use crate::table::{Table, size};
 use advice::{Finding, Severity};
 use bundle::{Bundle, Contents, Targets};
 use clap::Args;
@@ -24,6 +20,10 @@ use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
+use terminal::error::CliError;
+use terminal::output::{name, some};
+use terminal::session::{Connection, Session, all};
+use terminal::table::{Table, size};
 use vltava_client::{Broker, Error, ErrorCode, NodeId, Overview, Quorum, Timestamp, TopicPartition};
 
 /// The maximum timeout of a probe.
@@ -111,7 +111,7 @@ impl Doctor {
             return self.write_bundle(bundle, &report, time_limit).await;
         }
         let text = if self.connection.json { format!("{}\n", report.json()) } else { report.text() };
-        crate::output::write_out(text)?;
+        terminal::output::write_out(text)?;
         match report.problems() {
             0 => Ok(()),
             1 => Err(CliError::failed("1 problem was found")),
@@ -126,7 +126,7 @@ impl Doctor {
         let mut json = report.json();
         json["bundle"] = bundle.json(&contents);
         let text = if self.connection.json { format!("{json}\n") } else { report.text() + &bundle.text(&contents) };
-        crate::output::write_out(text)?;
+        terminal::output::write_out(text)?;
         if contents.is_empty() { Err(CliError::failed("no node sent its diagnostics")) } else { Ok(()) }
     }
 }

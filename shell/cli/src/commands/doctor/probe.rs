@@ -1,10 +1,10 @@
 //! Probes one address in the order that a client connects: DNS, TCP, ApiVersions, node identity. Interpreting a failure
 //! is left to `advice`.
 
-use crate::session::Connection;
 use serde_json::{Value, json};
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
+use terminal::session::Connection;
 use tokio::net::{TcpStream, lookup_host};
 use vltava_client::{Client, Error, NodeId};
 

@@ -5,11 +5,6 @@ pub mod progress;
 pub mod reset;
 
 use super::topic::known_offsets;
-use crate::error::{CliError, nearest};
-use crate::output::{name, some};
-use crate::selectors::{PartitionSelector, selected_partitions};
-use crate::session::{DryRun, Session};
-use crate::table::{Table, count};
 use clap::Args;
 use offsets::{GroupOffsets, Positions, assignments_of, positions_of};
 pub use operations::group_offsets as offsets;
@@ -17,6 +12,11 @@ use operations::session::AdminSession;
 use progress::Progress;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
+use terminal::error::{CliError, nearest};
+use terminal::output::{name, some};
+use terminal::selectors::{PartitionSelector, selected_partitions};
+use terminal::session::{DryRun, Session};
+use terminal::table::{Table, count};
 use vltava_client::{ErrorCode, GroupDescription, GroupType, ListedGroup, OffsetAt, Text, TopicPartition};
 
 actions! {
@@ -215,7 +215,7 @@ async fn delete_offsets(
     } else {
         session.request(doing, session.client.delete_offsets(group.id, partitions)).await?
     };
-    crate::error::all_done("failed to delete offsets", results).map(drop)
+    terminal::error::all_done("failed to delete offsets", results).map(drop)
 }
 
 impl RemoveMembers {

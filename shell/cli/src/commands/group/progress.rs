@@ -1,11 +1,11 @@
 //! Computes the lag of a group, and formats its description as text or JSON.
 
 use super::offsets::{GroupOffsets, Positions};
-use crate::error::CliError;
-use crate::session::Session;
-use crate::table::{Table, printable};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
+use terminal::error::CliError;
+use terminal::session::Session;
+use terminal::table::{Table, printable};
 use vltava_client::{
     GroupDescription, GroupType, MemberDescription, NodeId, Offset, OffsetAt, Tasks, Text, TopicPartition,
 };

@@ -2,12 +2,7 @@
 
 use super::occupied;
 use super::offsets::GroupOffsets;
-use crate::error::{CliError, nearest};
 use crate::offsets_csv;
-use crate::output::some;
-use crate::selectors::{PartitionSelector, moment, selected_partitions, span};
-use crate::session::Session;
-use crate::table::{Table, count};
 use clap::Args;
 use operations::offset_reset::{self, Target};
 pub use operations::offset_reset::{Plan, execute};
@@ -15,6 +10,11 @@ use operations::session::AdminSession;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use terminal::error::{CliError, nearest};
+use terminal::output::some;
+use terminal::selectors::{PartitionSelector, moment, selected_partitions, span};
+use terminal::session::Session;
+use terminal::table::{Table, count};
 use vltava_client::{ErrorCode, GroupType, Offset, PartitionIndex, Text, Timestamp, TopicPartition};
 
 /// Reset the offsets of a group without active members.

@@ -1,12 +1,12 @@
 //! `vltava migrate check`: prints what blocks a live migration.
 
 use super::{NODE_COLUMNS, Target, node_cells};
-use crate::error::CliError;
 use crate::migration::findings::{Finding, Severity, findings};
-use crate::output::write_out;
-use crate::table::{Table, count, printable};
 use clap::Args;
 use serde_json::{Value, json};
+use terminal::error::CliError;
+use terminal::output::write_out;
+use terminal::table::{Table, count, printable};
 
 const NOT_VISIBLE: &str = "Segments, key stores and JAAS files were not inspected: `vltava takeover` checks them on each \
     stopped node.";

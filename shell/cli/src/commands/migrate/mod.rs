@@ -3,14 +3,14 @@
 mod check;
 mod status;
 
-use crate::error::CliError;
 use crate::migration::inspection::{Access, inspect};
 use crate::migration::{Inventory, Node, Software};
-use crate::session::{Connection, Session};
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 use server::inspect::compatibility::KafkaRelease;
 use std::path::PathBuf;
+use terminal::error::CliError;
+use terminal::session::{Connection, Session};
 use vltava_client::NodeId;
 
 /// The columns of `node_cells`.

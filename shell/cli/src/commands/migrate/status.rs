@@ -1,19 +1,19 @@
 //! `vltava migrate status`: prints what each node runs, whether it is safe to stop, and whether a rollback is possible.
 
 use super::{NODE_COLUMNS, Target, node_cells};
-use crate::error::{CliError, Kind};
 use crate::migration::inspection::inspect;
 use crate::migration::rollback::{Rollback, rollback};
 use crate::migration::safety::{Assessment, Verdict, assess};
 use crate::migration::{BrokerState, Inventory, Quorum};
-use crate::output::{some, write_out};
-use crate::session::Session;
-use crate::table::{Table, printable};
 use clap::Args;
 use operations::stop_check::{self, Reason};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
+use terminal::error::{CliError, Kind};
+use terminal::output::{some, write_out};
+use terminal::session::Session;
+use terminal::table::{Table, printable};
 use vltava_client::NodeId;
 
 const POLL: Duration = Duration::from_secs(1);

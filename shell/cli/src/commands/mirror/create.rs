@@ -2,14 +2,14 @@
 
 use super::settings::{Settings, unset};
 use super::{fields, lines};
-use crate::error::CliError;
-use crate::output::{some, write_out};
-use crate::selectors::moment;
-use crate::session::{DryRun, Session};
-use crate::table::{count, size};
 use clap::{ArgGroup, Args};
 use operations::mirror::{self, Finding, Report, Spec};
 use serde_json::json;
+use terminal::error::CliError;
+use terminal::output::{some, write_out};
+use terminal::selectors::moment;
+use terminal::session::{DryRun, Session};
+use terminal::table::{count, size};
 use vltava_client::Timestamp;
 
 /// Check a source cluster, and start copying from it.

@@ -3,12 +3,12 @@
 use super::settings::options;
 use super::{fields, lines};
 use crate::commands::reassignment::duration;
-use crate::error::CliError;
-use crate::session::Session;
-use crate::table::{Table, count, size};
 use clap::Args;
 use operations::mirror::{self, LinkStatus, Summary};
 use serde_json::{Value, json};
+use terminal::error::CliError;
+use terminal::session::Session;
+use terminal::table::{Table, count, size};
 
 /// List the links.
 #[derive(Debug, Args)]

@@ -1,13 +1,13 @@
 //! `vltava mirror failover`: promotes mirrors without their source, and shows what that costs.
 
 use super::{Selection, lines};
-use crate::error::CliError;
-use crate::output::write_out;
-use crate::session::{DryRun, Session};
-use crate::table::{Table, count};
 use clap::Args;
 use operations::mirror::{self, FailoverPlan, PartitionLoss, Promotion};
 use serde_json::{Value, json};
+use terminal::error::CliError;
+use terminal::output::write_out;
+use terminal::session::{DryRun, Session};
+use terminal::table::{Table, count};
 
 const LEGEND: &str = "
 LOST     offsets that the source was seen to have, and that are not copied
@@ -44,7 +44,7 @@ impl Failover {
         }
         let status = mirror::describe(session, link).await?;
         let mut plan = match mirror::plan_failover(session, &status, topics).await {
-            Err(error) if self.yes && error.kind != crate::error::Kind::Missing => {
+            Err(error) if self.yes && error.kind != terminal::error::Kind::Missing => {
                 FailoverPlan { warnings: vec![format!("the loss is unknown: {}", error.message)], ..Default::default() }
             }
             planned => planned?,

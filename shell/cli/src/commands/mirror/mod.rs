@@ -8,13 +8,13 @@ mod verify;
 
 pub use describe::seconds;
 
-use crate::error::CliError;
-use crate::output::some;
-use crate::session::{DryRun, Session};
-use crate::table::{count, printable};
 use clap::Args;
 use operations::mirror::{self, Promotion};
 use serde_json::json;
+use terminal::error::CliError;
+use terminal::output::some;
+use terminal::session::{DryRun, Session};
+use terminal::table::{count, printable};
 
 const APPLIED: DryRun = DryRun { dry_run: false };
 

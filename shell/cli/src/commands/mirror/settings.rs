@@ -1,11 +1,11 @@
 //! The options that `mirror create` and `mirror alter` share, and how they change a link's settings.
 
-use crate::error::CliError;
-use crate::selectors::span;
-use crate::session::pair;
 use crate::throttle::{Rate, rate};
 use clap::Args;
 use operations::mirror::{Patterns, Source, Spec};
+use terminal::error::CliError;
+use terminal::selectors::span;
+use terminal::session::pair;
 
 /// Old records leave the disks as soon as they are uploaded, because their timestamps are the source's.
 const TIERED: [(&str, &str); 2] = [("remote.storage.enable", "true"), ("local.retention.ms", "3600000")];

@@ -1,13 +1,13 @@
 //! `vltava mirror verify`: compares the records of mirrors with their source.
 
 use super::{Selection, lines};
-use crate::error::CliError;
-use crate::output::grouped;
-use crate::session::Session;
-use crate::table::{Table, count, count_as};
 use clap::Args;
 use operations::mirror::{self, Outcome, Progress};
 use serde_json::json;
+use terminal::error::CliError;
+use terminal::output::grouped;
+use terminal::session::Session;
+use terminal::table::{Table, count, count_as};
 
 /// Compare every record of the mirrors with the source.
 #[derive(Debug, Args)]

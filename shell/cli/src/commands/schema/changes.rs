@@ -2,13 +2,13 @@
 
 use super::file::FileOptions;
 use super::{Context, version};
-use crate::error::{CliError, Kind};
-use crate::session::DryRun;
-use crate::table::printable;
 use clap::Args;
 use operations::schemas::{Error, Verdict, Version};
 use serde_json::json;
 use std::path::PathBuf;
+use terminal::error::{CliError, Kind};
+use terminal::session::DryRun;
+use terminal::table::printable;
 
 /// Register a schema as the next version of a subject.
 ///

@@ -3,13 +3,13 @@
 use super::file::FileOptions;
 use super::listing::read;
 use super::{Context, version};
-use crate::error::CliError;
-use crate::table::printable;
 use clap::Args;
 use operations::schemas::diff::{self, Change, Line};
 use operations::schemas::{Definition, Version};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
+use terminal::error::CliError;
+use terminal::table::printable;
 
 const CONTEXT_LINES: usize = 3;
 

@@ -1,14 +1,14 @@
 //! Reads a schema file as editors save it, and determines its format and references.
 
 use super::Context;
-use crate::error::CliError;
-use crate::table::{printable, size};
 use clap::{Args, ValueEnum};
 use operations::schemas::limits::SCHEMA_BYTES_MAX;
 use operations::schemas::{Definition, Format, Reference, Version, in_context_of};
 use serde_json::Value;
 use std::io::Read;
 use std::path::Path;
+use terminal::error::CliError;
+use terminal::table::{printable, size};
 
 /// The largest schema in UTF-16 with CRLF line endings.
 const FILE_BYTES_MAX: u64 = 4 * SCHEMA_BYTES_MAX as u64;

@@ -1,14 +1,14 @@
 //! `vltava schema list`, `versions` and `show`.
 
 use super::{Context, version};
-use crate::error::CliError;
-use crate::schema_registry::schema_id;
-use crate::table::Table;
 use clap::Args;
 use operations::schemas::diff::pretty;
 use operations::schemas::{Definition, Error, SchemaId, SubjectVersion, Version};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
+use terminal::error::CliError;
+use terminal::schema_registry::schema_id;
+use terminal::table::Table;
 
 /// List subjects.
 #[derive(Debug, Args)]

@@ -6,14 +6,14 @@ mod file;
 mod listing;
 mod settings;
 
-use crate::error::{CliError, nearest};
-use crate::output::write_out;
-use crate::schema_registry::{self, URL_HELP};
-use crate::session::Connection;
-use crate::table::printable;
 use clap::{Args, Subcommand};
 use operations::schemas::{Error, RegistryClient, Version};
 use serde_json::Value;
+use terminal::error::{CliError, nearest};
+use terminal::output::write_out;
+use terminal::schema_registry::{self, URL_HELP};
+use terminal::session::Connection;
+use terminal::table::printable;
 
 /// The registry's error code for a subject that does not exist.
 const SUBJECT_NOT_FOUND: u32 = 40401;

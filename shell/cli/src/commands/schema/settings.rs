@@ -1,10 +1,10 @@
 //! `vltava schema compatibility` and `mode`: show or change a setting of a subject or of the registry.
 
 use super::Context;
-use crate::error::CliError;
 use clap::Args;
 use operations::schemas::{COMPATIBILITY_LEVELS, Error, MODES, Setting};
 use serde_json::json;
+use terminal::error::CliError;
 
 /// Show or set the compatibility level.
 #[derive(Debug, Args)]

@@ -1,11 +1,11 @@
 //! The generated CA and the node certificates that it signs.
 
-use crate::error::CliError;
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose,
 };
 use std::net::IpAddr;
 use std::path::Path;
+use terminal::error::CliError;
 use x509_parser::extensions::GeneralName;
 use x509_parser::pem::Pem;
 

@@ -4,9 +4,9 @@
 //! administrator is an ordinary user in the metadata, which the controller creates once.
 
 use super::directory::{Directory, Properties, SERVER};
-use crate::error::CliError;
 use base64ct::{Base64UrlUnpadded, Encoding};
 use std::path::Path;
+use terminal::error::CliError;
 use vltava_client::sources::JaasFile;
 use vltava_client::stores::Jaas;
 

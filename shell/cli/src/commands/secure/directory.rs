@@ -1,11 +1,11 @@
 //! The files that are generated for one node, and edits to them that keep comments and other settings.
 
-use crate::error::CliError;
 use std::fmt;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, fchown};
 use std::path::{Path, PathBuf};
+use terminal::error::CliError;
 
 pub const SERVER: &str = "server.properties";
 pub const CERTIFICATE: &str = "broker.pem";

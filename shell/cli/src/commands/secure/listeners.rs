@@ -1,10 +1,10 @@
 //! The listeners of a secured node, and the names under which it is reached.
 
 use super::directory::Properties;
-use crate::error::CliError;
 use server::config::{Address, Config, Listener};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use terminal::error::CliError;
 
 const REGISTRY_LISTENER: &str = "vltava.schema.registry.listener.name";
 

@@ -7,8 +7,6 @@ mod listeners;
 mod rotate;
 
 use super::serve::{NodeFlags, read_config};
-use crate::error::CliError;
-use crate::output::{shell_words, write_out};
 use certificates::Authority;
 use clap::{Args, Subcommand};
 use credentials::{ADMIN, INITIAL_ADMIN, JAAS, NodeCredentials, SUPER_USERS};
@@ -17,6 +15,8 @@ use server::acl::OPTIONAL;
 use server::config::{Config, Options};
 use server::logging::Format;
 use std::path::{Path, PathBuf};
+use terminal::error::CliError;
+use terminal::output::{shell_words, write_out};
 
 /// Generate a CA, certificates, credentials and a configuration that requires TLS and authentication.
 ///

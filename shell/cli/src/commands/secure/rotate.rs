@@ -5,11 +5,11 @@ use super::certificates::{self, Authority};
 use super::credentials::{self, ADMIN, Credential, JAAS, NodeCredentials};
 use super::directory::{CA, CA_KEY, CERTIFICATE, Directory, JAVA_CLIENT, LIBRDKAFKA_CLIENT, SERVER, read};
 use crate::commands::user::MECHANISMS;
-use crate::error::CliError;
-use crate::output::write_out;
-use crate::session::{Connection, Session};
 use clap::{Args, Subcommand, ValueEnum};
 use std::path::{Path, PathBuf};
+use terminal::error::CliError;
+use terminal::output::write_out;
+use terminal::session::{Connection, Session};
 
 /// The new CA, until the rotation ends.
 const NEXT_CA: &str = "next-authority.pem";

@@ -2,13 +2,13 @@
 
 use super::{known_offsets, replication_factor, topic_partition};
 use crate::commands::config::{shown, source};
-use crate::error::CliError;
-use crate::session::{Session, all};
-use crate::table::{Table, size};
 use clap::Args;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
+use terminal::error::CliError;
+use terminal::session::{Session, all};
+use terminal::table::{Table, size};
 use vltava_client::{
     Config, ConfigSource, NodeId, Offset, OffsetAt, Partition, PartitionIndex, ReplicaSize, Resource, Topic as Known,
     TopicPartition,
@@ -37,7 +37,7 @@ impl Describe {
     pub async fn run(&self, session: &Session) -> Result<(), CliError> {
         for (index, name) in self.topics.iter().enumerate() {
             if index > 0 && !session.connection.json {
-                crate::output::write_out("\n")?;
+                terminal::output::write_out("\n")?;
             }
             self.describe(session, name).await?;
         }

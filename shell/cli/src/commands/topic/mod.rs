@@ -7,13 +7,13 @@ mod replicas;
 mod replication_factor;
 
 use super::config::alter_settings;
-use crate::error::CliError;
-use crate::session::{DryRun, Session, all, pair};
-use crate::table::{Table, count};
 use clap::Args;
 use operations::names::{CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE};
 use serde_json::json;
 use std::collections::BTreeMap;
+use terminal::error::CliError;
+use terminal::session::{DryRun, Session, all, pair};
+use terminal::table::{Table, count};
 use vltava_client::{
     ConfigChange, ErrorCode, NewTopic, NodeId, Offset, OffsetAt, Partition, Resource, Text, Topic as Known,
     TopicPartition,

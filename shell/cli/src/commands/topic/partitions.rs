@@ -1,11 +1,11 @@
 //! The `vltava topic` subcommands that act on partition logs: `offsets`, `delete-records` and `producers`.
 
-use crate::error::CliError;
-use crate::selectors::{PartitionSelector, moment, selected_partitions};
-use crate::session::{DryRun, Session};
-use crate::table::Table;
 use clap::Args;
 use serde_json::json;
+use terminal::error::CliError;
+use terminal::selectors::{PartitionSelector, moment, selected_partitions};
+use terminal::session::{DryRun, Session};
+use terminal::table::Table;
 use vltava_client::{Offset, OffsetAt, TopicPartition};
 
 /// Show the latest or earliest offsets, or those at a timestamp.
@@ -84,7 +84,7 @@ impl DeleteRecords {
         if let Some(before) = self.before.map(Offset) {
             let short = after.iter().find_map(|(partition, end)| Some((partition, end.filter(|end| *end < before)?)));
             if let Some((partition, end)) = short {
-                let name = crate::output::name(partition);
+                let name = terminal::output::name(partition);
                 return Err(CliError::failed(format!(
                     "--before {before} is out of range: the end offset of {name} is {end}"
                 )));
@@ -99,7 +99,7 @@ impl DeleteRecords {
             let before =
                 after.iter().map(|(partition, end)| (partition.clone(), self.before.map(Offset).or(*end))).collect();
             let results = session.client.delete_records(before).await.map_err(doing())?;
-            let done = crate::error::all_done("failed to delete records", results)?;
+            let done = terminal::error::all_done("failed to delete records", results)?;
             after = done.into_iter().map(|(partition, start)| (partition, Some(start))).collect();
         }
         let title = if self.mode.dry_run { "WOULD DELETE" } else { "DELETED" };
@@ -117,7 +117,7 @@ impl Producers {
     pub async fn run(&self, session: &Session) -> Result<(), CliError> {
         let partitions = selected_partitions(session, &self.scopes).await?;
         let results = session.request("describing producers", session.client.producers(partitions)).await?;
-        let results = crate::error::all_done("failed to describe producers", results)?;
+        let results = terminal::error::all_done("failed to describe producers", results)?;
         let mut table = Table::new(
             "topic, >partition, >producer_id=PRODUCER, >epoch, >last_sequence=SEQUENCE, \
              -last_timestamp, +LAST WRITE, >transaction_start=TRANSACTION",

@@ -1,13 +1,13 @@
 //! `vltava topic recall`: disables tiering, and waits until every replica has all records on its disk again.
 
-use crate::error::CliError;
-use crate::output::grouped;
-use crate::session::{DryRun, Session};
-use crate::table::count;
 use clap::Args;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use terminal::error::CliError;
+use terminal::output::grouped;
+use terminal::session::{DryRun, Session};
+use terminal::table::count;
 use vltava_client::{ConfigChange, NodeId, Resource, Text, Topic, TopicPartition};
 
 const ENABLE: &str = "remote.storage.enable";

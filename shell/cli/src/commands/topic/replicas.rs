@@ -2,14 +2,14 @@
 
 use crate::cluster_snapshot::ClusterSnapshot;
 use crate::commands::reassignment::{self, ReassignOptions};
-use crate::error::CliError;
-use crate::output::{name, some};
 use crate::plan::Move;
-use crate::selectors::PartitionSelector;
-use crate::session::Session;
 use clap::Args;
 use operations::reassignment_plan::{Plan, check_known, notes};
 use std::collections::BTreeSet;
+use terminal::error::CliError;
+use terminal::output::{name, some};
+use terminal::selectors::PartitionSelector;
+use terminal::session::Session;
 use vltava_client::{NodeId, PartitionIndex, Text, TopicPartition};
 
 /// Move partitions to the brokers of your choice.

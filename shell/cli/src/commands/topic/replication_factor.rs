@@ -2,14 +2,14 @@
 
 use crate::cluster_snapshot::ClusterSnapshot;
 use crate::commands::reassignment::{self, ReassignOptions};
-use crate::error::CliError;
-use crate::output::{name, some};
 use crate::plan::resize;
-use crate::session::Session;
-use crate::table::count;
 use clap::Args;
 use operations::reassignment_plan::{Plan, notes};
 use std::collections::BTreeSet;
+use terminal::error::CliError;
+use terminal::output::{name, some};
+use terminal::session::Session;
+use terminal::table::count;
 use vltava_client::{Partition, Resource};
 
 /// Change the replication factor of a topic while it is in use.

@@ -5,15 +5,16 @@ use super::{
     CONSUMER, choices, connect, coordinator, delete_group, delete_offsets, only_group, or_dash, scopes, type_title,
 };
 use crate::commands::group::progress::{Progress, assignment_text};
-use crate::error::CliError;
-use crate::kafka::arguments::Rule::*;
-use crate::kafka::arguments::{Arguments, Syntax, Tool};
-use crate::kafka::output::{columns, row, say};
-use crate::output::write_out;
-use crate::selectors::selected_partitions;
-use crate::session::Session;
-use crate::table::printable;
 use std::collections::{BTreeMap, BTreeSet};
+use terminal::error::CliError;
+use terminal::kafka::arguments::Rule::*;
+use terminal::kafka::arguments::{Arguments, Syntax, Tool};
+use terminal::kafka::output::{columns, row, say};
+use terminal::notice;
+use terminal::output::write_out;
+use terminal::selectors::selected_partitions;
+use terminal::session::Session;
+use terminal::table::printable;
 use vltava_client::GroupDescription;
 
 pub const TOOL: Tool = Tool {

@@ -5,17 +5,17 @@ mod reset;
 pub mod share;
 pub mod streams;
 
-use super::arguments::Rule::*;
-use super::arguments::{Arguments, Syntax, Tool};
-use super::connection::{Connector, admin};
-use super::output::{columns, joined, row, say};
 use crate::commands::group::{group_of_type, groups};
-use crate::error::CliError;
-use crate::output::write_out;
-use crate::selectors::PartitionSelector;
-use crate::session::Session;
-use crate::table::printable;
 use std::collections::BTreeSet;
+use terminal::error::CliError;
+use terminal::kafka::arguments::Rule::*;
+use terminal::kafka::arguments::{Arguments, Syntax, Tool};
+use terminal::kafka::connection::{Connector, admin};
+use terminal::kafka::output::{columns, joined, row, say};
+use terminal::output::write_out;
+use terminal::selectors::PartitionSelector;
+use terminal::session::Session;
+use terminal::table::printable;
 use vltava_client::{ADMIN, GroupDescription, GroupType, ListedGroup, TopicPartition};
 
 pub const TOOL: Tool = Tool {

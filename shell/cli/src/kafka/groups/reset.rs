@@ -2,15 +2,16 @@
 
 use super::{Family, scopes, streams};
 use crate::commands::group::reset::{Scenario, check_group, execute, plan, selected};
-use crate::error::CliError;
-use crate::kafka::arguments::Arguments;
-use crate::kafka::output::{columns, row};
 use crate::offsets_csv::{self, Offsets, quoted};
-use crate::output::write_out;
-use crate::selectors::{moment, span};
-use crate::session::Session;
-use crate::table::printable;
 use std::collections::BTreeSet;
+use terminal::error::CliError;
+use terminal::kafka::arguments::Arguments;
+use terminal::kafka::output::{columns, row};
+use terminal::notice;
+use terminal::output::write_out;
+use terminal::selectors::{moment, span};
+use terminal::session::Session;
+use terminal::table::printable;
 use vltava_client::GroupType;
 
 pub const SCENARIOS: &str = "to-earliest to-latest to-current to-offset to-datetime by-duration shift-by from-file";

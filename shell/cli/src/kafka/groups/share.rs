@@ -2,14 +2,15 @@
 
 use super::{SHARE, connect, coordinator, delete_group, only_group, or_dash, reset};
 use crate::commands::group::progress::assignment_text;
-use crate::error::CliError;
-use crate::kafka::arguments::Rule::*;
-use crate::kafka::arguments::{Arguments, Syntax, Tool};
-use crate::kafka::output::{columns, row};
-use crate::output::{name, write_out};
-use crate::session::Session;
-use crate::table::printable;
 use std::collections::BTreeSet;
+use terminal::error::CliError;
+use terminal::kafka::arguments::Rule::*;
+use terminal::kafka::arguments::{Arguments, Syntax, Tool};
+use terminal::kafka::output::{columns, row};
+use terminal::notice;
+use terminal::output::{name, write_out};
+use terminal::session::Session;
+use terminal::table::printable;
 use vltava_client::{GroupDescription, Text};
 
 const SCENARIOS: &str = "to-earliest to-latest to-datetime";

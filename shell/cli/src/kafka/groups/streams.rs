@@ -4,15 +4,16 @@ use super::reset::{self, SCENARIOS};
 use super::{STREAMS, connect, coordinator, delete_group, delete_offsets, only_group, or_dash, scopes};
 use crate::commands::group::offsets::GroupOffsets;
 use crate::commands::group::progress::Progress;
-use crate::error::CliError;
-use crate::kafka::arguments::Rule::*;
-use crate::kafka::arguments::{Arguments, Syntax, Tool};
-use crate::kafka::output::{columns, joined, row, say};
-use crate::output::{name, write_out};
-use crate::selectors::selected_partitions;
-use crate::session::Session;
-use crate::table::printable;
 use std::collections::BTreeSet;
+use terminal::error::CliError;
+use terminal::kafka::arguments::Rule::*;
+use terminal::kafka::arguments::{Arguments, Syntax, Tool};
+use terminal::kafka::output::{columns, joined, row, say};
+use terminal::notice;
+use terminal::output::{name, write_out};
+use terminal::selectors::selected_partitions;
+use terminal::session::Session;
+use terminal::table::printable;
 use vltava_client::{ErrorCode, GroupDescription, OffsetAt, Subtopology, Tasks, Text, TopicPartition};
 
 pub const TOOL: Tool = Tool {

@@ -1,12 +1,12 @@
 //! The `log_dirs` of a reassignment: moves between the log directories of one broker.
 
 use crate::cluster_snapshot::ClusterSnapshot;
-use crate::error::CliError;
-use crate::kafka::output::{joined, say};
-use crate::output::name;
-use crate::session::Session;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
+use terminal::error::CliError;
+use terminal::kafka::output::{joined, say};
+use terminal::output::name;
+use terminal::session::Session;
 use vltava_client::{ErrorCode, NodeId, TopicPartition};
 
 const RETRY_PAUSE: Duration = Duration::from_millis(100);

@@ -3,13 +3,14 @@
 
 use super::Plan;
 use crate::cluster_snapshot::ClusterSnapshot;
-use crate::error::CliError;
-use crate::kafka::arguments::Arguments;
 use crate::kafka::json_input::{each_entry, field};
-use crate::output::{name, write_out};
 use crate::plan::{Cluster, balance};
-use crate::session::Session;
 use std::collections::BTreeSet;
+use terminal::error::CliError;
+use terminal::kafka::arguments::Arguments;
+use terminal::notice;
+use terminal::output::{name, write_out};
+use terminal::session::Session;
 use vltava_client::{NodeId, PartitionIndex, Text};
 
 pub async fn run(given: &Arguments, session: &Session, snapshot: &ClusterSnapshot) -> Result<(), CliError> {

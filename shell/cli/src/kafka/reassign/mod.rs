@@ -4,20 +4,20 @@ mod directories;
 mod generate;
 mod throttles;
 
-use super::arguments::Rule::*;
-use super::arguments::{Arguments, Syntax, Tool};
-use super::connection::Connector;
 use super::json_input::{field, partitions};
-use super::output::{joined, say};
 use super::topics::ids;
 use crate::cluster_snapshot::ClusterSnapshot;
-use crate::error::CliError;
-use crate::output::{name, write_out};
-use crate::session::Session;
 use directories::{Directories, Placement};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use terminal::error::CliError;
+use terminal::kafka::arguments::Rule::*;
+use terminal::kafka::arguments::{Arguments, Syntax, Tool};
+use terminal::kafka::connection::Connector;
+use terminal::kafka::output::{joined, say};
+use terminal::output::{name, write_out};
+use terminal::session::Session;
 use vltava_client::{ADMIN, NodeId, Reassignment, TopicPartition};
 
 pub const TOOL: Tool = Tool {

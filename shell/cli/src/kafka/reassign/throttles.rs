@@ -2,12 +2,12 @@
 
 use super::{Assignment, Plan, plural};
 use crate::cluster_snapshot::ClusterSnapshot;
-use crate::error::CliError;
-use crate::kafka::arguments::Arguments;
-use crate::kafka::output::{joined, say};
-use crate::session::Session;
 use crate::throttle::{self, Copies, LOG_DIR_RATE, RATES, Rate, rate};
 use std::collections::BTreeSet;
+use terminal::error::CliError;
+use terminal::kafka::arguments::Arguments;
+use terminal::kafka::output::{joined, say};
+use terminal::session::Session;
 use vltava_client::NodeId;
 
 /// The sources and destinations of the plan and of the running reassignments, which must stay throttled.

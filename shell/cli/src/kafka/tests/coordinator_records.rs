@@ -1,8 +1,8 @@
 //! Encodes random coordinator records of every version, without the decoder's tables, and compares the decoded JSON.
 
 use super::{Generator, for_each_seed};
-use crate::kafka::coordinator_records::{GROUPS, OFFSETS, RecordType, TRANSACTIONS, to_json};
 use base64ct::{Base64, Encoding};
+use data_commands::kafka::coordinator_records::{GROUPS, OFFSETS, RecordType, TRANSACTIONS, to_json};
 use serde_json::{Value, json};
 use vltava_client::Uuid;
 

@@ -1,14 +1,14 @@
 //! Generated input must parse to what it was built from. Mutated input must parse, or fail with an error that locates it.
 
 use super::{Generator, for_each_seed};
-use crate::kafka::arguments::Arguments;
-use crate::kafka::line_reader::{LineReader, Lines};
 use crate::kafka::{json_input, offsets, storage};
 use crate::offsets_csv::{self, Offsets};
-use crate::table::printable;
 use base64ct::{Base64, Encoding};
+use data_commands::kafka::line_reader::{LineReader, Lines};
 use serde_json::json;
 use std::collections::BTreeMap;
+use terminal::kafka::arguments::Arguments;
+use terminal::table::printable;
 use vltava_client::{Bytes, Offset, PartitionIndex, Text, TopicPartition};
 
 fn partition(random: &mut Generator) -> TopicPartition {

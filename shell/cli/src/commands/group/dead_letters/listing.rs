@@ -1,14 +1,14 @@
 //! Prints a group's dead letters.
 
-use crate::error::CliError;
-use crate::output::write_out;
-use crate::record_json;
-use crate::session::Session;
-use crate::table::{Table, printable};
 use operations::dead_letters::letter::{Failure, without_error_headers};
 use operations::dead_letters::scan::{Entry, Scan};
 use operations::dead_letters::{Queue, location};
+use operations::record_json;
 use serde_json::{Value, json};
+use terminal::error::CliError;
+use terminal::output::write_out;
+use terminal::session::Session;
+use terminal::table::{Table, printable};
 use vltava_client::{Bytes, ConsumedRecord};
 
 /// A table is held in memory to align it, so it has a default limit.

@@ -3,11 +3,11 @@
 mod listing;
 mod redrive;
 
-use crate::error::CliError;
-use crate::session::Session;
 use clap::Args;
 pub use operations::dead_letters::POSITION_GROUP_PREFIX;
 use operations::dead_letters::Queue;
+use terminal::error::CliError;
+use terminal::session::Session;
 
 /// List a share group's dead letters, or send them back to their source topics.
 ///

@@ -1,11 +1,11 @@
 //! Sends dead letters back, and prints how many went to each topic.
 
-use crate::error::CliError;
-use crate::session::Session;
-use crate::table::{Table, count, printable};
 use operations::dead_letters::Queue;
 use operations::dead_letters::redrive::{self, Summary};
 use serde_json::json;
+use terminal::error::CliError;
+use terminal::session::Session;
+use terminal::table::{Table, count, printable};
 
 pub async fn run(session: &Session, queue: &Queue<'_>, limit: Option<u64>, is_execute: bool) -> Result<(), CliError> {
     let summary = redrive::run(session, queue, limit, is_execute).await;

@@ -1,0 +1,10 @@
+//! Kafka's console clients and performance tests.
+
+pub mod console_consumer;
+pub mod console_producer;
+pub mod console_share_consumer;
+pub mod consumer_perf;
+pub mod coordinator_records;
+mod formatter;
+pub mod line_reader;
+pub mod producer_perf;

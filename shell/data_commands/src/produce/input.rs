@@ -1,0 +1,310 @@
+//! Reads the input of `produce` ahead, in blocks of whole records, from a file, pipe or terminal.
+//!
+//! Text files are normalized, because editors add byte-order marks and line endings that are not data. Piped input is
+//! unchanged, because it may be the output of `vltava consume`.
+
+use memchr::memmem::FinderRev;
+use std::fs::File;
+use std::io::{Cursor, ErrorKind, IsTerminal, Read, Seek};
+use std::os::fd::AsFd;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use terminal::error::CliError;
+use terminal::table::size;
+use tokio::sync::mpsc;
+use vltava_client::Bytes;
+
+/// The maximum line length: above any broker's limit, but too small to exhaust memory.
+const LINE_BYTES_MAX: usize = 256 << 20;
+/// The size of each read, and the number of blocks that are read ahead.
+const BLOCK_BYTES: usize = 256 << 10;
+const BLOCKS_MAX: usize = 16;
+/// How long to wait for a line that was entered just before the stop.
+const DRAIN_TIMEOUT: Duration = Duration::from_millis(50);
+
+/// Which bytes are stripped from the input.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Normalization {
+    /// Nothing.
+    Exact,
+    /// A byte-order mark, carriage returns before the ends of lines, and empty lines at the end.
+    TextFile,
+    /// As in kafka-console-producer: a carriage return before any line ending.
+    Kafka,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Source {
+    File,
+    Pipe,
+    Terminal,
+}
+
+pub struct Input {
+    pub source: Source,
+    pub normalization: Normalization,
+    /// The input size in bytes, if it is known.
+    pub total: Option<u64>,
+    blocks: mpsc::Receiver<std::io::Result<Bytes>>,
+    stop: Arc<AtomicBool>,
+}
+
+impl Input {
+    /// Starts reading on a dedicated thread, because a read from a terminal or pipe may block indefinitely. Without a
+    /// delimiter, the whole input is one record.
+    pub fn open(
+        file: Option<&Path>,
+        delimiter: Option<&str>,
+        normalization: Option<Normalization>,
+    ) -> Result<Input, CliError> {
+        let mut input = match file {
+            None => File::from(std::io::stdin().as_fd().try_clone_to_owned()?),
+            Some(path) => {
+                File::open(path).map_err(|error| CliError::usage(format!("--file {}: {error}", path.display())))?
+            }
+        };
+        let known = input.metadata()?;
+        if known.is_dir() {
+            let name = file.map_or("standard input".to_owned(), |path| format!("--file {}", path.display()));
+            return Err(CliError::usage(format!("{name} is a directory")));
+        }
+        let source = match (known.is_file(), input.is_terminal()) {
+            (true, _) => Source::File,
+            (false, true) => Source::Terminal,
+            (false, false) => Source::Pipe,
+        };
+        let normalization = normalization.unwrap_or(if source == Source::File {
+            Normalization::TextFile
+        } else {
+            Normalization::Exact
+        });
+        let mut total = known.is_file().then(|| known.len().saturating_sub(input.stream_position().unwrap_or(0)));
+        let reader: Box<dyn Read + Send> = match normalization {
+            Normalization::Exact => Box::new(input),
+            Normalization::TextFile | Normalization::Kafka => {
+                let (text, is_other) = plain_text(input)?;
+                total = total.filter(|_| !is_other);
+                if source == Source::File && delimiter == Some("\n") { with_line_feeds(text)? } else { text }
+            }
+        };
+        let (sender, blocks) = mpsc::channel(BLOCKS_MAX);
+        let stop = Arc::new(AtomicBool::new(false));
+        let mut reading = BlockReader {
+            reader,
+            end: delimiter.map(|delimiter| FinderRev::new(delimiter).into_owned()),
+            stop: stop.clone(),
+            // Prompt only in an interactive session.
+            prompts: source == Source::Terminal && std::io::stderr().is_terminal(),
+        };
+        std::thread::spawn(move || {
+            // If the receiver is gone, it has failed and reports its own error.
+            if let Err(error) = reading.run(&sender) {
+                let _ = sender.blocking_send(Err(error));
+            }
+        });
+        Ok(Input { source, normalization, total, blocks, stop })
+    }
+
+    pub async fn next(&mut self) -> Option<std::io::Result<Bytes>> {
+        self.blocks.recv().await
+    }
+
+    /// Stops reading, and returns the next block that was already read. None for a file, whose lines can be read again.
+    pub async fn rest(&mut self) -> Option<std::io::Result<Bytes>> {
+        self.stop.store(true, Ordering::Relaxed);
+        if self.source == Source::File {
+            return None;
+        }
+        tokio::time::timeout(DRAIN_TIMEOUT, self.blocks.recv()).await.ok().flatten()
+    }
+}
+
+struct BlockReader {
+    reader: Box<dyn Read + Send>,
+    end: Option<FinderRev<'static>>,
+    stop: Arc<AtomicBool>,
+    prompts: bool,
+}
+
+impl BlockReader {
+    fn run(&mut self, sender: &mpsc::Sender<std::io::Result<Bytes>>) -> std::io::Result<()> {
+        let (mut block, mut filled) = (Vec::new(), 0);
+        while !self.stop.load(Ordering::Relaxed) {
+            if self.prompts {
+                eprint!("> ");
+            }
+            block.resize(filled + BLOCK_BYTES, 0);
+            let count = match self.reader.read(&mut block[filled..]) {
+                Err(error) if error.kind() == ErrorKind::Interrupted => continue,
+                done => done?,
+            };
+            let before = filled;
+            filled += count;
+            block.truncate(filled);
+            let whole = match self.last_end(&block, before) {
+                _ if count == 0 => filled,
+                Some(end) => end,
+                None if filled > LINE_BYTES_MAX => {
+                    let limit = size(LINE_BYTES_MAX as u64);
+                    let problem = format!("the record exceeds the limit of {limit}: check the input and --delimiter");
+                    return Err(std::io::Error::other(problem));
+                }
+                None => continue,
+            };
+            let rest = block.split_off(whole);
+            if (whole > 0 && sender.blocking_send(Ok(block.into())).is_err()) || count == 0 {
+                return Ok(());
+            }
+            (filled, block) = (rest.len(), rest);
+        }
+        Ok(())
+    }
+
+    /// The position after the last delimiter. The first `before` bytes contain no complete one.
+    fn last_end(&self, block: &[u8], before: usize) -> Option<usize> {
+        let end = self.end.as_ref()?;
+        // A delimiter may start in the previously read bytes.
+        let fresh = before.saturating_sub(end.needle().len() - 1);
+        end.rfind(&block[fresh..]).map(|at| fresh + at + end.needle().len())
+    }
+}
+
+/// The text of a file in UTF-8 and without its byte-order mark, and whether it was in another encoding.
+fn plain_text(mut input: File) -> std::io::Result<(Box<dyn Read + Send>, bool)> {
+    let mut head = [0; 3];
+    let mut filled = 0;
+    while filled < head.len() {
+        match input.read(&mut head[filled..]) {
+            Ok(0) => break,
+            Ok(count) => filled += count,
+            Err(error) if error.kind() == ErrorKind::Interrupted => {}
+            Err(error) => return Err(error),
+        }
+    }
+    let head = &head[..filled];
+    let from = |place: usize| Cursor::new(head[place..].to_vec()).chain(input);
+    Ok(match head {
+        [0xef, 0xbb, 0xbf] => (Box::new(from(3)), false),
+        [0xff, 0xfe, ..] => (Box::new(Utf16::new(from(2), u16::from_le_bytes)), true),
+        [0xfe, 0xff, ..] => (Box::new(Utf16::new(from(2), u16::from_be_bytes)), true),
+        _ => (Box::new(from(0)), false),
+    })
+}
+
+/// Converts the line ends of a text that begins with only carriage returns, as some spreadsheets on macOS save it.
+fn with_line_feeds(mut text: Box<dyn Read + Send>) -> std::io::Result<Box<dyn Read + Send>> {
+    let mut head = Vec::new();
+    text.by_ref().take(BLOCK_BYTES as u64).read_to_end(&mut head)?;
+    // An editor may have added a final line feed, and the block may end in half of a CRLF.
+    let judged = match &head[..] {
+        [rest @ .., last] if head.len() == BLOCK_BYTES && *last != b'\n' => rest,
+        [rest @ .., b'\r', b'\n'] | [rest @ .., b'\n'] if head.len() < BLOCK_BYTES => rest,
+        whole => whole,
+    };
+    let is_plain = judged.iter().all(|byte| *byte >= b' ' || matches!(byte, b'\r' | b'\t'));
+    let has_returns = judged.contains(&b'\r');
+    let whole = Cursor::new(head).chain(text);
+    Ok(if is_plain && has_returns { Box::new(CarriageReturns(whole)) } else { Box::new(whole) })
+}
+
+struct CarriageReturns<R>(R);
+
+impl<R: Read> Read for CarriageReturns<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> std::io::Result<usize> {
+        let count = self.0.read(buffer)?;
+        buffer[..count].iter_mut().filter(|byte| **byte == b'\r').for_each(|byte| *byte = b'\n');
+        Ok(count)
+    }
+}
+
+/// Converts UTF-16, which Windows programs save as "Unicode", to UTF-8.
+struct Utf16<R> {
+    input: R,
+    unit: fn([u8; 2]) -> u16,
+    /// The bytes of an incomplete character.
+    begun: Vec<u8>,
+    /// The decoded UTF-8, and how much of it has been read.
+    text: Vec<u8>,
+    read: usize,
+}
+
+impl<R: Read> Utf16<R> {
+    fn new(input: R, unit: fn([u8; 2]) -> u16) -> Utf16<R> {
+        Utf16 { input, unit, begun: Vec::new(), text: Vec::new(), read: 0 }
+    }
+
+    /// Decodes the complete characters and, at the end of the input, also an unpaired surrogate.
+    fn translate(&mut self, is_end: bool) {
+        let (pairs, odd) = self.begun.as_chunks::<2>();
+        let mut units: Vec<u16> = pairs.iter().map(|pair| (self.unit)(*pair)).collect();
+        let mut begun = odd.to_vec();
+        if !is_end && units.last().is_some_and(|unit| (0xd800..0xdc00).contains(unit)) {
+            units.pop();
+            begun.splice(..0, pairs.last().copied().into_iter().flatten());
+        }
+        self.text.clear();
+        self.read = 0;
+        for letter in char::decode_utf16(units) {
+            let letter = letter.unwrap_or(char::REPLACEMENT_CHARACTER);
+            self.text.extend_from_slice(letter.encode_utf8(&mut [0; 4]).as_bytes());
+        }
+        self.begun = begun;
+    }
+}
+
+impl<R: Read> Read for Utf16<R> {
+    fn read(&mut self, out: &mut [u8]) -> std::io::Result<usize> {
+        while self.read == self.text.len() {
+            let mut bytes = [0; 16 << 10];
+            let count = self.input.read(&mut bytes)?;
+            self.begun.extend_from_slice(&bytes[..count]);
+            self.translate(count == 0);
+            if count == 0 && self.text.is_empty() {
+                return Ok(0);
+            }
+        }
+        let count = out.len().min(self.text.len() - self.read);
+        out[..count].copy_from_slice(&self.text[self.read..self.read + count]);
+        self.read += count;
+        Ok(count)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns one byte per read, so that every character is split.
+    struct ByteByByte(Vec<u8>);
+
+    impl Read for ByteByByte {
+        fn read(&mut self, out: &mut [u8]) -> std::io::Result<usize> {
+            if self.0.is_empty() {
+                return Ok(0);
+            }
+            out[0] = self.0.remove(0);
+            Ok(1)
+        }
+    }
+
+    #[test]
+    fn utf16_is_decoded_across_split_reads() {
+        let text = "Vltava\r\nČertovka 🌊\n";
+        let bytes = |put: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(put).collect::<Vec<u8>>();
+        for (bytes, unit) in [
+            (bytes(u16::to_le_bytes), u16::from_le_bytes as fn([u8; 2]) -> u16),
+            (bytes(u16::to_be_bytes), u16::from_be_bytes),
+        ] {
+            let mut read = String::new();
+            Utf16::new(ByteByByte(bytes), unit).read_to_string(&mut read).expect("it is UTF-8");
+            assert_eq!(read, text);
+        }
+        let mut half = Vec::new();
+        Utf16::new(ByteByByte(vec![b'a', 0, 0x3c, 0xd8, b'x']), u16::from_le_bytes)
+            .read_to_end(&mut half)
+            .expect("it ends");
+        assert_eq!(half, "a\u{fffd}".as_bytes(), "truncation is indicated");
+    }
+}
