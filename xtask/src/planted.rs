@@ -107,8 +107,8 @@ fn build(bugs: &[Bug]) -> Result<PathBuf, String> {
         bytes.and_then(|bytes| update(&home.join(path), &bytes)).map_err(|error| format!("{path}: {error}"))?;
     }
     let mut build = cargo();
-    build.current_dir(&home).env("CARGO_TARGET_DIR", "target").args(["build", "--package", "vltava-sim"]);
-    execute("cargo build", &mut build).map(|()| home.join("target/debug/vltava-sim"))
+    build.current_dir(&home).env("CARGO_TARGET_DIR", "target").args(crate::suites::BUILD_SIM.split(' ').skip(1));
+    execute("cargo build", &mut build).map(|()| home.join("target/sim/vltava-sim"))
 }
 
 fn update(path: &Path, bytes: &[u8]) -> std::io::Result<()> {

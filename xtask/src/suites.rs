@@ -1,6 +1,8 @@
-//! Builds and runs the correctness suites, all in the incremental dev profile.
+//! Builds and runs the correctness suites. All share the quick build, except for the simulator.
 
 use crate::{binaries, cargo, command, execute};
+
+pub const BUILD_SIM: &str = "cargo build --profile sim --package vltava-sim";
 
 pub fn compare(options: &[String]) -> Result<(), String> {
     run("vltava-compare", !has(options, "--vltava"), &[], options)
@@ -13,7 +15,8 @@ pub fn conform(name: &str, options: &[String]) -> Result<(), String> {
 }
 
 pub fn sim(options: &[String]) -> Result<(), String> {
-    run("vltava-sim", false, &[], options)
+    execute(BUILD_SIM, cargo().args(BUILD_SIM.split(' ').skip(1)))?;
+    execute("vltava-sim", command(binaries()?.with_file_name("sim").join("vltava-sim")).args(options))
 }
 
 pub fn fuzz(options: &[String]) -> Result<(), String> {

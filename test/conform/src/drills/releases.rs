@@ -35,10 +35,12 @@ pub fn binary(commit: &str, options: &Options) -> Outcome<PathBuf> {
     run(Command::new("git").current_dir(repository).args(["archive", commit, "--output"]).arg(&archive))?;
     // Without the times of the commit, because cargo would take the files for unchanged since another release's build.
     run(Command::new("tar").current_dir(&source).arg("-xmf").arg(&archive))?;
-    // The load is light, so build time matters more than speed. The dependencies are shared with the tests, and the
-    // optimization level keeps the workspace's own crates apart.
+    // The load is light, so build time matters more than speed. The dependencies get the tests' settings and are
+    // shared with them. The odd number of codegen units keeps the workspace's own crates apart.
     let build = "build --quiet --locked --workspace --bin vltava --target-dir target \
-                 --config profile.dev.opt-level=0 --config profile.dev.debug=false";
+                 --config profile.dev.opt-level=0 --config profile.dev.debug=false --config profile.dev.codegen-units=5 \
+                 --config profile.dev.package.'*'.debug-assertions=false \
+                 --config profile.dev.package.'*'.overflow-checks=false";
     let mut cargo = Command::new(env!("CARGO"));
     cargo.env("CARGO_BUILD_BUILD_DIR", cache.parent().expect("it is in the target directory"));
     run(cargo.current_dir(&source).args(build.split(' ')).env("CARGO_INCREMENTAL", "0"))?;
