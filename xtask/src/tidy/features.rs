@@ -4,16 +4,24 @@ use super::Findings;
 use std::collections::BTreeSet;
 
 pub fn check() -> Result<Findings, String> {
-    let (product, workspace) = (resolved(&["--package", "vltava", "--edges", "no-dev"])?, resolved(&["--workspace"])?);
-    let finding = |line: &String| {
-        let package = line.split_once(" [").map_or(line.as_str(), |(package, _)| package);
-        let wanted = Vec::from_iter(workspace.iter().filter_map(|other| other.strip_prefix(package)));
+    let product = resolved(&["--package", "vltava", "--edges", "no-dev"])?;
+    let mut differing = Vec::from_iter(product.difference(&resolved(&["--workspace"])?).cloned());
+    // Cargo resolves what is linked apart from what macros and build scripts use, and compiles a crate differently if it is both.
+    let linked = resolved(&["--package", "vltava", "--edges", "normal,no-proc-macro"])?;
+    let linked_by_tests = resolved(&["--workspace", "--edges", "normal,dev,no-proc-macro"])?;
+    let is_in_product = |line: &&String| product.iter().any(|other| package(other) == package(line));
+    differing.extend(linked_by_tests.difference(&linked).filter(is_in_product).cloned());
+    let finding = |package| {
         format!(
-            "shell/cli/Cargo.toml: `cargo run` builds {line}, but the tests need{}: add the features",
-            wanted.concat()
+            "shell/cli/Cargo.toml: the tests would compile {package} again: depend on it with the features that \
+             `cargo tree --workspace --edges features --invert` shows for it"
         )
     };
-    Ok(product.difference(&workspace).map(finding).collect())
+    Ok(BTreeSet::from_iter(differing.iter().map(|line| package(line))).into_iter().map(finding).collect())
+}
+
+fn package(line: &str) -> &str {
+    line.split_once(" [").map_or(line, |(package, _)| package)
 }
 
 /// One line for each package in the build, with its features.
