@@ -105,6 +105,14 @@ pub struct Broken {
 }
 
 /// The peer does not speak the Kafka protocol.
+pub fn api_versions_request() -> ApiVersionsRequest {
+    ApiVersionsRequest {
+        client_software_name: Text::from_static("vltava"),
+        client_software_version: Text::from_static(env!("CARGO_PKG_VERSION")),
+        ..Default::default()
+    }
+}
+
 fn invalid_response() -> Broken {
     let why = "invalid response; check that this is a Kafka listener".to_owned();
     Broken { why, failure: Failure::Disconnected }
@@ -157,12 +165,7 @@ impl Connection {
 
     fn negotiate(&mut self, version: i16) {
         self.phase = Phase::Negotiating(version);
-        let request = ApiVersionsRequest {
-            client_software_name: Text::from_static("vltava"),
-            client_software_version: Text::from_static(env!("CARGO_PKG_VERSION")),
-            unknown_tagged_fields: wire::own_apis::request(),
-            ..Default::default()
-        };
+        let request = ApiVersionsRequest { unknown_tagged_fields: wire::own_apis::request(), ..api_versions_request() };
         let deadline = self.connect_by;
         self.put(None, Request::ApiVersions(request), version, deadline);
     }

@@ -4,6 +4,7 @@
 //! batch is resent before any that follows it.
 
 mod accumulator;
+mod barriers;
 mod delivery;
 mod idempotence;
 mod metrics;
@@ -28,6 +29,7 @@ pub use transaction::{Ending, ErrorGroup, TransactionError};
 use crate::cluster::{Call, Cluster};
 use crate::metadata::Partition;
 use crate::{Event, Transmit};
+use barriers::Barriers;
 use delivery::SplitBatch;
 use idempotence::Identity;
 use partition_queue::{Batch, PartitionQueue};
@@ -52,6 +54,7 @@ pub struct Producer<T> {
     transaction: Option<Transaction>,
     topics: Topics<T>,
     requests: BTreeMap<Call, InFlightRequest>,
+    barriers: Barriers,
     buffered_bytes: usize,
     split_batches: BTreeMap<u64, SplitBatch<T>>,
     deliveries: VecDeque<Delivery<T>>,
@@ -78,6 +81,7 @@ impl<T: Default> Producer<T> {
             identity_not_before: Instant(0),
             topics: Topics::default(),
             requests: BTreeMap::new(),
+            barriers: Barriers::default(),
             buffered_bytes: 0,
             split_batches: BTreeMap::new(),
             deliveries: VecDeque::new(),
@@ -145,9 +149,14 @@ impl<T: Default> Producer<T> {
         self.forget(now);
         self.expire(now);
         self.drive(now);
-        if self.options.acks == Acks::None {
-            // With `acks=0`, a request completes as soon as it is sent.
+        // With `acks=0`, a request completes as soon as it is sent, and no response will prompt the next one.
+        while self.options.acks == Acks::None {
+            let sent = self.metrics.requests_sent;
             self.handle_responses(now);
+            self.drive(now);
+            if self.metrics.requests_sent == sent {
+                break;
+            }
         }
     }
 

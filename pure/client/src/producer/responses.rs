@@ -32,6 +32,8 @@ impl<T: Default> Producer<T> {
                 self.on_producer_id(now, &result);
             } else if let Some(request) = self.requests.remove(&call) {
                 self.on_produce_response(now, request.batches, result);
+            } else {
+                self.barriers.on_result(call);
             }
         }
     }

@@ -82,6 +82,7 @@ impl<T: Default> Producer<T> {
         due.rotate_left(first);
         let mut topics: BTreeMap<usize, TopicProduceData> = BTreeMap::new();
         let (mut room, mut taken, mut deadline) = (usize::MAX, Vec::new(), Instant(u64::MAX));
+        let mut bytes = 0;
         for queue_id in due {
             let state = &mut self.topics.states[queue_id.0];
             let first = state.queue(queue_id.1).take(now.at, identity, room, &mut self.metrics);
@@ -89,6 +90,7 @@ impl<T: Default> Producer<T> {
             deadline = deadline.min(state.queue(queue_id.1).deadline(serial));
             // The first batch is sent whatever its size; the broker enforces its own limit.
             room = room.min(self.options.request_bytes_max).saturating_sub(batch.len());
+            bytes += batch.len();
             let topic_id = self.cluster.topic(&state.name).map_or(TopicId::ZERO, |known| known.id);
             let topic = topics.entry(queue_id.0).or_insert_with(|| TopicProduceData {
                 name: state.name.clone(),
@@ -121,5 +123,8 @@ impl<T: Default> Producer<T> {
         let call = self.cluster.call_in(now.at, Target::Node(leader), request, versions);
         self.metrics.requests_sent += 1;
         self.requests.insert(call, InFlightRequest { batches: taken, deadline });
+        if self.options.acks == Acks::None {
+            self.barriers.on_sent(now.at, &mut self.cluster, leader, bytes);
+        }
     }
 }

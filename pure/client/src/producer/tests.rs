@@ -122,8 +122,10 @@ impl Fake {
         let at = self.fates.iter().position(|(kind, _)| *kind == name);
         let fate = at.and_then(|at| self.fates.remove(at)).map(|(_, fate)| fate);
         let code = if let Some(Fate::Code(code)) = fate { code } else { ErrorCode::NONE };
+        let is_unanswered = crate::protocol::expects_no_response(&request);
         let response = self.respond(request, version, code);
         match fate {
+            None if is_unanswered => {}
             Some(Fate::Lost) => self.engine.handle(self.now(), Event::Closed(link)),
             Some(Fate::Ignored) => {}
             None | Some(Fate::Code(_)) => {
@@ -1005,4 +1007,38 @@ fn a_waiting_batch_is_sent_when_the_reconnect_backoff_ends() {
     assert!(fake.now < 3000, "the engine sleeps until {} ms", fake.now);
     fake.pass(10);
     assert_eq!(fake.logs[0].len(), 1);
+}
+
+/// A producer with `acks=0` and a batch for each record, which has connected and stored record 0.
+fn without_acks() -> Fake {
+    let mut fake = Fake::new(0, ProducerOptions { acks: Acks::None, batch_bytes: 1, ..ProducerOptions::default() });
+    let _ = fake.engine.partitions(fake.now(), &TOPIC);
+    fake.pass(10);
+    fake.send(0);
+    fake.pass(10);
+    fake
+}
+
+#[test]
+fn acks_0_sends_every_due_batch_without_another_event() {
+    let mut fake = without_acks();
+    (0..50).for_each(|_| fake.send(0));
+    fake.engine.handle(fake.now(), Event::Wake);
+    fake.serve();
+    assert_eq!(fake.logs[0], Vec::from_iter(0..=50));
+    assert!(fake.engine.is_idle());
+    let barrier = fake.engine.confirm_sent(fake.now());
+    assert!(barrier.is_some() && barrier == fake.engine.oldest_barrier());
+    fake.serve();
+    assert_eq!((fake.engine.oldest_barrier(), fake.engine.confirm_sent(fake.now())), (None, None));
+}
+
+#[test]
+fn acks_0_keeps_the_batches_that_a_broker_does_not_read() {
+    let mut fake = without_acks();
+    let record = ProducerRecord::new(TOPIC, vec![b'1'; 100_000]).partition(0);
+    (0..200).for_each(|_| assert!(fake.engine.send(fake.now(), &record).is_ok()));
+    fake.engine.handle(fake.now(), Event::Wake);
+    // Five barriers, each behind a mebibyte.
+    assert_eq!(fake.engine.metrics().records_delivered, 1 + 5 * 11);
 }

@@ -65,6 +65,7 @@ impl Producer {
             engine: client::Producer::new(options),
             progress: progress.clone(),
             metadata_epoch: 0,
+            oldest_barrier: None,
             offsets: BTreeMap::new(),
             last_problem: None,
         };
@@ -244,6 +245,8 @@ impl Producer {
 
     /// Sends all queued records without waiting for `linger.ms`, and waits until each is acknowledged or has failed.
     /// Failures are reported only to the records' futures and callbacks.
+    ///
+    /// With `acks=0`, it waits until the brokers have read the records, or their connections have failed.
     pub async fn flush(&self) {
         let open = self.shared.with(|sender, now| {
             sender.engine.flush(now);
@@ -252,6 +255,26 @@ impl Producer {
         // An engine that has stopped has no open batches.
         for batch in open.unwrap_or_default() {
             batch.done().await;
+        }
+        self.confirm_sent().await;
+    }
+
+    /// With `acks=0`, a delivered batch may still wait for its socket, and would be lost if the program exited.
+    async fn confirm_sent(&self) {
+        let barrier = self.shared.apply(|sender, now| {
+            let last = sender.engine.confirm_sent(now);
+            sender.oldest_barrier = sender.engine.oldest_barrier();
+            (last, last.map(|_| now.at))
+        });
+        let Ok(Some(last)) = barrier else { return };
+        loop {
+            let mut progress = pin!(self.progress.notified());
+            progress.as_mut().enable();
+            let oldest = self.shared.apply(|sender, _| (sender.oldest_barrier, None));
+            if !oldest.is_ok_and(|oldest| oldest.is_some_and(|oldest| oldest <= last)) {
+                return;
+            }
+            progress.await;
         }
     }
 

@@ -4,7 +4,7 @@ use super::delivery::{Batch, Outcome};
 use crate::driver::{Engine, forward};
 use crate::error::Error;
 use client::admin::Refused;
-use client::{Delivery, Ending, Now, SendError, TransactionError};
+use client::{Call, Delivery, Ending, Now, SendError, TransactionError};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::{Notify, oneshot};
@@ -23,6 +23,7 @@ pub(super) struct ProducerState {
     pub(super) engine: client::Producer<Arc<Batch>>,
     pub(super) progress: Arc<Notify>,
     pub(super) metadata_epoch: u64,
+    pub(super) oldest_barrier: Option<Call>,
     /// The callers that wait for their offsets to be added to a transaction.
     pub(super) offsets: BTreeMap<u64, oneshot::Sender<Result<(), TransactionError>>>,
     pub(super) is_transactional: bool,
@@ -35,7 +36,7 @@ impl Engine for ProducerState {
     forward!(now => now);
 
     fn settle(&mut self, _now: Now, completions: &mut Self::Completions) {
-        let before = (completions.len(), self.metadata_epoch);
+        let before = (completions.len(), self.metadata_epoch, self.oldest_barrier);
         while let Some(Delivery { ticket, results, .. }) = self.engine.poll_delivery() {
             let cause = self.engine.last_refusal().or(self.last_problem.as_deref());
             let convert = |result: Result<_, _>| result.map_err(|error| failed(error, cause));
@@ -46,7 +47,8 @@ impl Engine for ProducerState {
             let _ = self.offsets.remove(&number).map(|reply| reply.send(result));
         }
         self.metadata_epoch = self.engine.cluster().metadata_epoch();
-        if before != (completions.len(), self.metadata_epoch) || self.is_transactional {
+        self.oldest_barrier = self.engine.oldest_barrier();
+        if before != (completions.len(), self.metadata_epoch, self.oldest_barrier) || self.is_transactional {
             self.progress.notify_waiters();
         }
     }

@@ -183,3 +183,25 @@ fn typed_records_round_trip() {
         Ok(())
     });
 }
+
+#[test]
+fn acks_0_stores_every_record_before_close_returns() {
+    // More than the buffer and the socket hold.
+    const COUNT: i64 = 40_000;
+    with_cluster(async |bootstrap| {
+        let config = config(&bootstrap, &[("acks", "0"), ("max.block.ms", "20000")]);
+        let record = ProducerRecord::new(topic(), vec![b'.'; 1000]).partition(0);
+        // The runtime ends right after `close`, as in a program that exits.
+        let program = async move {
+            let producer = Producer::new(config)?;
+            for _ in 0..COUNT {
+                drop(producer.send(record.clone()).await?);
+            }
+            producer.close_within(TIMEOUT_MAX).await
+        };
+        std::thread::spawn(|| run(program)).join().expect("the program succeeds");
+        let next = produce(&Client::connect(&bootstrap).await?, vec![crate::harness::record(0, "next")]).await?;
+        assert_eq!(next, [Offset(COUNT)]);
+        Ok(())
+    });
+}

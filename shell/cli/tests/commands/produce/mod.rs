@@ -196,3 +196,19 @@ fn a_timeout_names_the_full_disk() {
     let output = world.run("produce rivers --timeout 2 < one");
     assert!(output.contains("rivers-0 failed with KAFKA_STORAGE_ERROR: log directory /"), "{output}");
 }
+
+#[test]
+fn acks_0_stores_every_line_before_the_command_exits() {
+    const COUNT: usize = 20_000;
+    let world = World::start();
+    let lines = String::from_iter((0..COUNT).map(|number| format!("{number:01000}\n")));
+    for (topic, command) in
+        [("own", "produce own --acks 0"), ("kafka", "kafka-console-producer --topic kafka --request-required-acks 0")]
+    {
+        world.run(&format!("topic create {topic} --partitions 1"));
+        let output = world.feed(command, lines.as_bytes());
+        assert!(output.status.success(), "{command}: {:?}", String::from_utf8_lossy(&output.stderr).lines().last());
+        let stored = world.feed(&format!("consume {topic} --from-beginning --exit-at-end"), b"").stdout;
+        assert!(stored == lines.as_bytes(), "{command} stored {} of {COUNT} lines", stored.len() / 1001);
+    }
+}
