@@ -9,6 +9,7 @@ use bytes::Bytes;
 use client::{ConsumedRecord, Offset, ProducerRecord, TopicPartition, Uuid};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
@@ -171,18 +172,21 @@ impl<K, V> TypedConsumer<K, V> {
     pub async fn poll(&self, timeout: Duration) -> Result<Vec<TypedRecord<K, V>>, Error> {
         let mut typed = Vec::new();
         let mut polled = self.consumer.poll(timeout).await?.into_iter();
-        let mut problem = None;
+        let (mut problem, mut unreturned) = (None, BTreeMap::new());
         for consumed in polled.by_ref() {
             let Err((offset, error)) = self.read(&consumed.spot, consumed.records, &mut typed) else { continue };
-            self.consumer.seek(consumed.spot.clone(), offset).await?;
+            unreturned.insert(consumed.spot, offset);
             problem = Some(error);
             break;
         }
-        // The records after the failed one were not returned, so seek back to them.
+        // A partition can have several runs, and must resume at the first record that is not returned.
         for rest in polled {
             if let Some(first) = rest.records.first() {
-                self.consumer.seek(rest.spot.clone(), first.offset).await?;
+                unreturned.entry(rest.spot).or_insert(first.offset);
             }
+        }
+        if !unreturned.is_empty() {
+            self.consumer.rewind(&unreturned);
         }
         problem.filter(|_| typed.is_empty()).map_or(Ok(typed), Err)
     }

@@ -3,7 +3,7 @@
 use super::Consumer;
 use crate::error::Error;
 use client::admin::OffsetAt;
-use client::{Now, Offset, OffsetAndMetadata, Position, Reset, Timestamp, TopicPartition};
+use client::{ConsumerEvent, Now, Offset, OffsetAndMetadata, Position, Reset, Timestamp, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
 
 impl Consumer {
@@ -26,6 +26,19 @@ impl Consumer {
     /// Seeks to the end of each partition. The offsets are looked up in the background.
     pub async fn seek_to_end(&self, partitions: impl IntoIterator<Item = TopicPartition>) -> Result<(), Error> {
         self.seek_to(partitions, Err(Reset::Latest))
+    }
+
+    /// Takes back polled records. It cannot fail halfway: a partition that was lost meanwhile, like all of a closed
+    /// consumer, resumes at its committed offset.
+    pub(crate) fn rewind(&self, offsets: &BTreeMap<TopicPartition, Offset>) {
+        let _ = self.shared.with(|state, now| {
+            for (partition, offset) in offsets {
+                state.engine.seek(now, partition, Ok((*offset).into()));
+            }
+            // An error at a later position would tell the application to seek past these records. It recurs after them.
+            state.take_events();
+            state.events.retain(|it| !matches!(it, ConsumerEvent::Stuck { spot, .. } if offsets.contains_key(spot)));
+        });
     }
 
     fn seek_to(

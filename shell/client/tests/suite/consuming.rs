@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::pin::{Pin, pin};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
+use vltava_client::serial::{TypedConsumer, read_bytes, read_json};
 use vltava_client::{
     Assignor, Client, Consumer, ConsumerConfig, ConsumerOptions, Error, ErrorCode, GroupOptions, GroupProtocol, Offset,
     PartitionIndex, ProducerRecord, RebalanceFuture, RebalanceListener, RecordStream, Reset, Timestamp, TopicPartition,
@@ -480,5 +481,46 @@ fn an_empty_commit_completes_before_the_coordinator_is_known() {
         let options = [("bootstrap.servers", bootstrap), ("group.id", readers().to_string())];
         let consumer = Consumer::new(vltava_client::ConsumerConfig::from_map(options)?)?;
         tokio::time::timeout(TIMEOUT_MAX, consumer.commit_sync()).await.expect("the commit completes")
+    });
+}
+
+#[test]
+fn a_typed_consumer_returns_every_record_around_a_bad_one() {
+    const COUNT: i32 = 60;
+    const BAD: i32 = 12;
+    with_client(async |client| {
+        let consumer = client.consumer(ConsumerOptions { fetch_wait_ms: 10, ..ConsumerOptions::default() });
+        consumer.assign([0, 1].map(|partition| (topic_partition(partition), Some(Offset(0))))).await?;
+        // Each round is fetched before the next is written, so that one poll has several runs of each partition.
+        for round in 0..3 {
+            let record = |number: i32| {
+                let value = if number == BAD { "no JSON".to_owned() } else { number.to_string() };
+                ProducerRecord::new(topic(), value).partition(number % 2)
+            };
+            produce(&client, (round * 20..round * 20 + 20).map(record).collect()).await?;
+            let (started, lag) = (Instant::now(), Ok(Some(i64::from(round * 10 + 10))));
+            while [0, 1].iter().any(|partition| consumer.current_lag(&topic_partition(*partition)) != lag) {
+                assert!(started.elapsed() < TIMEOUT_MAX, "round {round} is not fetched");
+                tokio::time::sleep(Duration::from_millis(5)).await;
+            }
+        }
+        let typed = TypedConsumer::new(consumer, read_bytes, read_json::<i32>);
+        let (mut numbers, mut errors) = (Vec::new(), 0);
+        while !(numbers.contains(&(COUNT - 2)) && numbers.contains(&(COUNT - 1))) {
+            match typed.poll(TIMEOUT_MAX).await {
+                Ok(records) => {
+                    assert!(!records.is_empty(), "nothing arrives after {numbers:?}");
+                    numbers.extend(records.iter().map(|record| record.value));
+                }
+                Err(error) => {
+                    assert!(error.to_string().starts_with("partition 0, offset 6: ") && errors == 0, "{error}");
+                    errors += 1;
+                    typed.consumer.seek(topic_partition(0), Offset(7)).await?;
+                }
+            }
+        }
+        numbers.sort_unstable();
+        assert_eq!((numbers, errors), (Vec::from_iter((0..COUNT).filter(|number| *number != BAD)), 1));
+        Ok(())
     });
 }
