@@ -86,6 +86,8 @@ def has_members(site: Site, group: str) -> bool:
 
 
 def spark(bed: Testbed) -> None:
+    # It is too large to install for the other cases.
+    output_of(sys.executable, "-m", "pip", "install", "--quiet", "--requirement", HERE / "requirements-spark.txt")
     source, destination = bed.kafka(), bed.vltava()
     source.create("clicks")
     # With a deleted prefix, aborts and markers, a copy that renumbers its records would not fit the checkpoint.

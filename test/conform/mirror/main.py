@@ -11,6 +11,7 @@ from harness import log, machine, options
 
 import applications
 import copies
+import empty_responses
 from clusters import Testbed
 
 CASES: dict[str, Callable[[Testbed], None]] = {
@@ -18,6 +19,9 @@ CASES: dict[str, Callable[[Testbed], None]] = {
     "kafka-2.8": copies.from_kafka_2_8,
     "kafka-2.2": copies.from_kafka_2_2,
     "old-format": copies.old_format,
+    "slow-remote-reads": empty_responses.slow_remote_reads,
+    "cleaned-tail": empty_responses.cleaned_tail,
+    "cleaned-tail-2.8": empty_responses.cleaned_tail_of_kafka_2_8,
     "streams": applications.streams,
     "spark": applications.spark,
     "avro": applications.avro,

@@ -11,6 +11,8 @@ const CHOICES: &str = "Delete the topic here to copy it again, or keep this copy
 pub(super) enum Halt {
     /// A retry may succeed.
     Failed(Error),
+    /// The source has offsets that it neither returns nor shows to be empty. The lane keeps fetching them.
+    Withheld(Range<Offset>),
     /// An outdated source broker looks the same, so this is no proof of a divergence.
     SourceBehind {
         source_end: Offset,
@@ -48,6 +50,11 @@ impl fmt::Display for Halt {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Halt::Failed(error) => error.fmt(f),
+            Halt::Withheld(Range { start, end }) => write!(
+                f,
+                "the source returns no records at offset {start}, although its log ends at {end}. The link keeps trying; \
+                 check the source's load and its reads from tiered storage"
+            ),
             Halt::SourceBehind { source_end, end } => write!(
                 f,
                 "the source's log, which ends at offset {source_end}, is older than this copy, which ends at {end}: the source \

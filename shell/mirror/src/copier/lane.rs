@@ -27,8 +27,8 @@ const PARTITION_BYTES_MIN: usize = 1 << 20;
 const SLOW_FETCH_MS: u64 = 3_000;
 /// A topic may be recreated unnoticed during a longer pause, because fetches before Kafka 3.1 have no topic ids.
 const PAUSE_MS_MAX: u64 = 10_000;
-/// Kafka's cleaner may remove the last batches of a log. Only empty responses for this long tell that from a passing state.
-const EXHAUSTED_AFTER_MS: u64 = 10_000;
+/// No probe begins later than this after a fetch, so that the lane's other partitions are not delayed for long.
+const PROBING_MS_MAX: u64 = 1_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct LaneKey {
@@ -94,6 +94,7 @@ impl Lane {
             };
             self.share.hold(0);
             self.fetched_at = (!has_checked).then(|| host.now().at);
+            self.probe().await;
             if pause_ms > 0 {
                 host.sleep_until(started.at.plus_ms(pause_ms)).await;
             }
@@ -175,6 +176,26 @@ impl Lane {
             Ok(SourceLog { start, end, epoch_end: epoch_end.transpose()?, start_by_time })
         };
         (0..all.len()).map(log).collect()
+    }
+
+    /// Asks about the compacted partitions for which the source returns nothing, the longest overdue first.
+    async fn probe(&self) {
+        let started = self.now().at;
+        let mut due = self.select(|it| it.step != Step::Unchecked);
+        due.retain(|it| it.borrow().probe_at().is_some_and(|at| at <= started));
+        due.sort_by_key(|it| it.borrow().probe_at());
+        for member in due.iter().take_while(|_| self.now().at.ms_since(started) < PROBING_MS_MAX) {
+            let (name, route, offset, newest) = {
+                let mut it = member.borrow_mut();
+                let (Some(offset), Some(route)) = (it.fetch_offset(), it.assignment().map(|it| it.route)) else {
+                    continue;
+                };
+                (it.name.clone(), route, offset, it.last().map(|it| it.max_timestamp))
+            };
+            // A failure proves nothing, and the next fetch meets it too if it matters.
+            let tail = self.source.cleaned_tail((&name, route), offset, newest).await.unwrap_or(None);
+            member.borrow_mut().probed(self.now().at, tail);
+        }
     }
 
     async fn fetch(&mut self, members: &[Shared], share_bytes: usize) -> Result<FetchResponse> {
@@ -265,7 +286,6 @@ impl Lane {
             let data = fetched.take(member);
             // A throttled response omits partitions that have changed.
             if data.is_none() && throttle_ms > 0 {
-                member.borrow_mut().starved_since = None;
                 continue;
             }
             match self.receive(now, member, (data.as_ref(), is_empty)) {
@@ -319,19 +339,12 @@ impl Lane {
                 return Ok(None);
             }
             // A follower's high watermark, or that of a leader that has just started, may be lower.
-            let source_end = partition.source_end.max(Some(Offset(data.high_watermark)));
-            if std::mem::replace(&mut partition.source_end, source_end) != Some(Offset(data.high_watermark)) {
-                partition.starved_since = None;
-            }
+            partition.source_end = partition.source_end.max(Some(Offset(data.high_watermark)));
         }
-        let is_from_leader = partition.assignment().is_some_and(|it| it.route.leader == self.key.node);
-        let has_waited = |since: Instant| now.at.ms_since(since) >= EXHAUSTED_AFTER_MS;
-        let is_starved = partition.fetch_offset() < partition.source_end && is_empty;
-        partition.starved_since = partition.starved_since.or(Some(now.at)).filter(|_| is_starved);
-        let is_exhausted = is_from_leader
-            && partition.rules.delete_retention_ms.is_some()
-            && partition.starved_since.is_some_and(has_waited);
-        let next = partition.continuation(now, data.map_or(&[], records_of), is_exhausted)?;
+        if is_empty {
+            partition.starve(now.at);
+        }
+        let next = partition.continuation(now, data.map_or(&[], records_of))?;
         Ok(Some((
             Append { name: partition.name.clone(), route: partition.here, records: next.bytes.into() },
             next.last,

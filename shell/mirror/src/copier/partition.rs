@@ -9,11 +9,14 @@ use crate::peer::{LocalLog, Route};
 use crate::status::{Evidence, PartitionState, PartitionStatus};
 use record::Header;
 use std::collections::VecDeque;
+use std::ops::Range;
 use types::{Instant, LeaderEpoch, Now, Offset, Timestamp, TopicId};
 
 const RETRY_MS: (u64, u64) = (100, 5_000);
 /// An election is over sooner.
 const FAILING_AFTER_MS: u64 = 15_000;
+/// After empty responses for this long, and then at this interval, the source is asked about the partition alone.
+const PROBE_AFTER_MS: u64 = 5_000;
 /// A partition with more lag moves to the connections for backfill.
 const BEHIND_AFTER_MS: i64 = 5_000;
 /// An idle partition is confirmed to be complete more often than this.
@@ -43,11 +46,19 @@ pub(super) struct Partition {
     pub evidence: Evidence,
     pub problem: Option<Problem>,
     pub source_end: Option<Offset>,
-    /// Since when responses without any records have shown a high watermark above the fetch offset.
-    pub starved_since: Option<Instant>,
+    starved: Option<Starved>,
+    /// Offsets in which the source has shown to have no batch.
+    cleaned_tail: Option<Range<Offset>>,
     first_offset: Option<Offset>,
     /// High watermarks of the source that are not reached yet, with a time before they were read.
     watermarks: VecDeque<(Offset, Timestamp)>,
+}
+
+/// Responses have no records at all, although the source's high watermark is above the fetch offset.
+#[derive(Clone, Copy)]
+struct Starved {
+    since: Instant,
+    probe_at: Instant,
 }
 
 /// The last batch here, unless it is a filler or deleted.
@@ -101,7 +112,7 @@ pub(super) struct SourceLog {
 
 impl Partition {
     pub fn new(name: Name, here: Route, rules: Rules) -> Partition {
-        let (log, tail, checkpoint, evidence, problem, source_end, starved_since, first_offset, watermarks) =
+        let (log, tail, checkpoint, evidence, problem, source_end, starved, first_offset, watermarks) =
             Default::default();
         let stage = Stage::Unrouted { retry_at: Instant(0) };
         Partition {
@@ -115,7 +126,8 @@ impl Partition {
             evidence,
             problem,
             source_end,
-            starved_since,
+            starved,
+            cleaned_tail: None,
             first_offset,
             watermarks,
         }
@@ -137,7 +149,7 @@ impl Partition {
         Offset(self.log.as_ref().map_or(0, |log| log.offsets.end))
     }
 
-    fn last(&self) -> Option<Header> {
+    pub fn last(&self) -> Option<Header> {
         self.tail?.0
     }
 
@@ -195,7 +207,7 @@ impl Partition {
         }
         self.watermarks.clear();
         self.evidence.is_deleted = false;
-        (self.source_end, self.starved_since) = (Some(source.end), None);
+        (self.source_end, self.cleaned_tail) = (Some(source.end), None);
         if source.start > end {
             self.evidence.skipped_to = Some(source.start.0);
         }
@@ -220,16 +232,45 @@ impl Partition {
         }
     }
 
-    /// What to append of a fetch response. `is_exhausted` means that the source has no batch up to its high watermark.
-    pub fn continuation(&mut self, now: Now, records: &[u8], is_exhausted: bool) -> Result<Continuation, Halt> {
+    /// The offsets that the source has, from the fetch offset on.
+    fn missing(&self) -> Option<Range<Offset>> {
+        Some(self.fetch_offset()?..self.source_end?).filter(|it| !it.is_empty())
+    }
+
+    /// Notes a response without records of any partition, so that this one has not just waited for its turn.
+    pub fn starve(&mut self, now: Instant) {
+        let Some(missing) = self.missing() else { return };
+        let since = self.starved.get_or_insert(Starved { since: now, probe_at: now.plus_ms(PROBE_AFTER_MS) }).since;
+        if now.ms_since(since) >= FAILING_AFTER_MS {
+            let (since, attempts) = self.problem.as_ref().map_or((since, 0), |it| (it.since.min(since), it.attempts));
+            self.problem = Some(Problem { halt: Halt::Withheld(missing), since, attempts });
+        }
+    }
+
+    /// When to ask whether compaction has removed the source's last batches.
+    pub fn probe_at(&self) -> Option<Instant> {
+        self.rules.delete_retention_ms.and(self.starved).map(|it| it.probe_at)
+    }
+
+    pub fn probed(&mut self, now: Instant, cleaned_tail: Option<Range<Offset>>) {
+        self.starved.iter_mut().for_each(|it| it.probe_at = now.plus_ms(PROBE_AFTER_MS));
+        self.cleaned_tail = cleaned_tail;
+    }
+
+    /// What to append of a fetch response.
+    pub fn continuation(&mut self, now: Now, records: &[u8]) -> Result<Continuation, Halt> {
         let mut next = Continuation::new(self.end(), self.here.leader_epoch);
         let (Some(offset), Some(source_end)) = (self.fetch_offset(), self.source_end) else { return Ok(next) };
         let batches = batches::intact(records, offset, source_end)?;
-        if batches.is_empty() && offset < source_end && !is_exhausted {
+        let cleaned_tail = self.cleaned_tail.take().filter(|it| it.start == offset && batches.is_empty());
+        let is_silent = batches.is_empty() && cleaned_tail.is_none();
+        if is_silent && offset < source_end {
             return Ok(next);
         }
+        self.starved = None;
+        self.problem.take_if(|it| matches!(it.halt, Halt::Withheld(_)));
         if self.step() == Some(Step::Comparing) {
-            if batches.is_empty() && !is_exhausted {
+            if is_silent {
                 return Ok(next);
             }
             batches.first().map_or(Ok(()), |(header, batch)| self.compare(header, batch))?;
@@ -246,8 +287,9 @@ impl Partition {
                 break;
             }
         }
-        if is_exhausted {
-            next.fill_to(source_end, self.last_timestamp());
+        // The source may have received records since.
+        if let Some(tail) = cleaned_tail {
+            next.fill_to(tail.end.min(source_end), self.last_timestamp());
         }
         self.check_tombstones(now.wall, &next).map(|()| next)
     }
@@ -332,6 +374,7 @@ impl Partition {
             (Stage::Unrouted { .. }, None) => PartitionState::Waiting,
             (_, Some(problem)) => match problem.halt {
                 Halt::Failed(_) if is_lasting(problem) => PartitionState::Failing,
+                Halt::Withheld(_) => PartitionState::Failing,
                 Halt::SourceBehind { .. } if is_lasting(problem) => PartitionState::Stopped,
                 Halt::Failed(_) | Halt::SourceBehind { .. } | Halt::Deleted => PartitionState::Waiting,
                 Halt::Recreated

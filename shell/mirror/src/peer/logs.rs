@@ -144,6 +144,7 @@ impl Peer {
             };
             Error::check(response.error_code, None)?;
             let data = response.responses.into_iter().flat_map(|topic| topic.partitions).next();
+            let data = data.filter(|it| response.throttle_time_ms == 0 || !records_of(it).is_empty());
             let data =
                 data.ok_or_else(|| Error::new(ErrorCode::THROTTLING_QUOTA_EXCEEDED, "the fetch was throttled"))?;
             Error::check(data.error_code, None).map(|()| data)

@@ -1,5 +1,6 @@
 //! A client of the source or of this cluster. It never retries: its callers repeat a whole step.
 
+mod cleaned_tail;
 mod logs;
 mod topology;
 

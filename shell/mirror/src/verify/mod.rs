@@ -162,8 +162,11 @@ impl Verifier<'_> {
                 return Ok(data);
             }
         }
-        let is_exhausted = self.rules(&name.0).is_compacted && offset < data.high_watermark;
-        if is_exhausted {
+        let tail = match self.rules(&name.0).is_compacted {
+            true => self.peers[side].cleaned_tail((name, route), Offset(offset), None).await.map_err(reading(side))?,
+            false => None,
+        };
+        if tail.is_some() {
             Ok(data)
         } else {
             Err(format!("{} returns no records at offset {offset}", SIDES[side]).into())

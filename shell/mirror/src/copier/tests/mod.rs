@@ -1,5 +1,7 @@
 //! Tests of what a partition appends, given the source's responses.
 
+mod empty_responses;
+
 use super::batches::is_filler;
 use super::halt::Halt;
 use super::lane::LaneKey;
@@ -63,7 +65,7 @@ impl Copy {
             SOURCE,
             &SourceLog { start, end, epoch_end: self.epoch_end, start_by_time: None },
         )?;
-        let next = self.partition.continuation(self.now, &batches.concat(), false)?;
+        let next = self.partition.continuation(self.now, &batches.concat())?;
         let (mut expected, mut shown) = (self.partition.end(), Vec::new());
         for (header, batch) in Batches::new(&next.bytes).map(Result::unwrap) {
             assert_eq!((header.base_offset, header.leader_epoch), (expected, HERE.leader_epoch));
