@@ -1,4 +1,4 @@
-//! Types shared by all crates: ids, offsets, epochs, time, error codes, byte codecs and limits.
+//! Types shared by all crates: ids, offsets, epochs, time, error codes, byte codecs, limits and coverage marks.
 //!
 //! Independent of messages, files and connections.
 
@@ -8,6 +8,7 @@ pub mod fair_share;
 mod hashers;
 mod ids;
 pub mod limits;
+pub mod marks;
 pub mod memory;
 mod protocol;
 mod rng;
