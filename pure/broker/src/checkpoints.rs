@@ -270,6 +270,7 @@ impl Checkpoints {
     }
 
     pub fn shard_closed(&mut self, rows: Option<Vec<CheckpointRow>>, is_recovered: bool) {
+        types::mark!("stop-before-first-image", rows.is_none());
         self.closed.lacks_rows |= rows.is_none();
         self.closed.rows.extend(rows.into_iter().flatten());
         self.closed.has_unrecovered |= !is_recovered;
@@ -284,6 +285,7 @@ impl Checkpoints {
     /// Stores the final state. Without the clean shutdown marker, the next start recovers an unrecovered log as this one would have.
     pub fn finish(&mut self, context: &mut Context, broker_epoch: Option<i64>) {
         let Closed { rows, has_unrecovered, lacks_rows: false, .. } = std::mem::take(&mut self.closed) else { return };
+        types::mark!("stop-before-recovery", has_unrecovered);
         for (directory, replicas) in self.by_directory(rows.into_iter()) {
             let (Some(format), Writer { disk, header, .. }) = (self.format, &self.writers[&directory]) else { break };
             let state = State { header: header.clone(), replicas };

@@ -116,6 +116,7 @@ impl Metadata {
         // Old brokers report no epochs.
         let older = known.filter(|known| known.leader_epoch != LeaderEpoch::NONE && known.leader_epoch < epoch);
         let Some(older) = older else { return false };
+        types::mark!("cached-leader-of-older-epoch");
         (older.leader, older.leader_epoch) = (None, epoch);
         self.outdated.insert(partition.clone(), now.plus_ms(OUTDATED_MS_MAX));
         true

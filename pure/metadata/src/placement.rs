@@ -72,6 +72,10 @@ impl<'a> Placer<'a> {
             let registered = self.image.brokers().count();
             return refuse(format!("The replication factor exceeds the {registered} registered broker(s)."));
         }
+        types::mark!(
+            "replica-on-stopped-broker",
+            wanted > unfenced && self.image.brokers().any(|it| it.fenced && it.in_controlled_shutdown)
+        );
         let (mut leaders, mut others): (Vec<usize>, Vec<usize>) =
             (0..self.preferred.len()).partition(|at| self.image.is_in_rack(self.preferred[*at], leader_rack));
         if leaders.is_empty() {

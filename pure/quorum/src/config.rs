@@ -64,6 +64,7 @@ impl Config {
     /// How long a fetch may wait at the leader. A response must arrive well within the fetch timeout, or an idle follower would
     /// lose its leader.
     pub(crate) fn fetch_wait_ms(&self) -> u64 {
+        types::mark!("fetch-timeout-limits-wait", self.fetch_timeout_ms / 2 < self.fetch_max_wait_ms);
         self.fetch_max_wait_ms.min(self.fetch_timeout_ms / 2).max(1)
     }
 }

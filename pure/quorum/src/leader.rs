@@ -390,6 +390,10 @@ impl<D: Disk> Quorum<D> {
             .collect();
         let has_successor = running.len() >= voters.majority()
             && running.iter().any(|(key, progress)| is_fit(key.id) && progress.offset >= self.high_watermark);
+        types::mark!(
+            "handover-to-blocked-voter",
+            has_successor && running.iter().any(|(_, it)| now.at.ms_since(it.fetched_at) > silence_max_ms - blocked_ms)
+        );
         if has_successor {
             self.resign_for(now, is_fit);
         }

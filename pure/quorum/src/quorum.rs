@@ -533,6 +533,7 @@ impl<D: Disk> Quorum<D> {
                     self.follow(now, leader, view.endpoint.clone());
                     // The voters may be about to replace the leader that this observer has given up on, and will not tell it.
                     if let (true, Role::Follower(following)) = (is_retry, &mut self.role) {
+                        types::mark!("observer-returns-to-silent-leader");
                         following.deadline =
                             following.deadline.min(now.at.plus_ms(self.config.fetch_wait_ms() * 3 / 2));
                     }

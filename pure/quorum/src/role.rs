@@ -129,6 +129,7 @@ impl Ballot {
     /// waiting for them in a split vote would take the whole election timeout.
     pub fn is_lost(&self, voters: usize, majority: usize) -> bool {
         let silent = if self.rejected.is_empty() { 0 } else { self.unreachable.len() };
+        types::mark!("split-vote-with-unreachable-voter", silent > 0 && self.rejected.len() + majority <= voters);
         voters - (self.rejected.len() + silent).min(voters) < majority
     }
 }

@@ -116,6 +116,11 @@ impl<D: Disk> Partition<D> {
     ) -> Result<Needs, Error> {
         self.take_role(context, role);
         if let Some(view) = &self.reader.loader.view {
+            types::mark!(
+                "leader-start-below-manifest",
+                !matches!(role, Role::Follower { .. })
+                    && log.start_offset() < view.manifest.start.min(log.local_start_offset())
+            );
             // A leader has deleted these, and the log start offset here is from an old checkpoint.
             log.discard(
                 context.now,
@@ -124,6 +129,7 @@ impl<D: Disk> Partition<D> {
             )?;
             // Without them, a leader would reject every follower that restarts behind the remote records.
             if log.lacks_remote_epochs() && compare(log, &view.manifest)? == Agreement::Agrees {
+                types::mark!("remote-epochs-lost");
                 log.prepend_epochs(&view.manifest.epochs)?;
             }
         }
@@ -259,7 +265,10 @@ impl<D: Disk> Partition<D> {
                 false => match self.state_at(context, manifest.end) {
                     Ok((_, index)) => index,
                     // The damage is reported to consumers, and producers are learned from their next batches.
-                    Err(Wait::Failed(_)) if is_lacking => Arc::default(),
+                    Err(Wait::Failed(_)) if is_lacking => {
+                        types::mark!("elected-with-damaged-index");
+                        Arc::default()
+                    }
                     Err(Wait::Failed(_) | Wait::Pending) => return Ok(false),
                 },
             };
@@ -276,6 +285,7 @@ impl<D: Disk> Partition<D> {
             }
         }
         if may_change {
+            types::mark!("elected-below-manifest-start", log.start_offset() < manifest.start);
             // The manifest cannot show whether the records below its start are the ones that were deleted, or others.
             log.discard(context.now, Span::Before(manifest.start), Reason::RemoteStart)?;
         }
@@ -316,6 +326,11 @@ impl<D: Disk> Partition<D> {
                 }
             }
             Outcome::Written(token, outcome) => {
+                types::mark!(
+                    "scan-ends-after-leadership",
+                    matches!(outcome, crate::writer::Outcome::Scanned(..))
+                        && self.writer.as_ref().is_none_or(|writer| writer.token != token)
+                );
                 if let Some(writer) = self.writer.as_mut().filter(|writer| writer.token == token) {
                     writer.job_done(context, &mut self.reader, outcome)?;
                 }

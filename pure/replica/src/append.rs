@@ -216,6 +216,10 @@ impl<D: Disk> Replica<D> {
                     && let Ok((_, leading)) = self.leading()
                     && (is_gap_retriable || !leading.is_log_end_authoritative(now.at))
                 {
+                    types::mark!(
+                        "sequence-gap-during-isr-change",
+                        may_be_deposed && now.at >= leading.sequence_grace_until
+                    );
                     failure.code = ErrorCode::NOT_ENOUGH_REPLICAS;
                 }
                 return Err(Rejected::new(failure.code, failure.message));

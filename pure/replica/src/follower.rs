@@ -67,6 +67,10 @@ impl<D: Disk> Replica<D> {
         if !is_full && (self.owes_sync() || !log.is_start_written()) {
             return None;
         }
+        types::mark!(
+            "log-start-awaits-checkpoint",
+            self.awaits_start_checkpoint && log.checkpointed_start() < Some(log.start_offset())
+        );
         Some(FetchPosition {
             leader: *leader,
             leader_epoch: self.leader_epoch,
@@ -236,6 +240,7 @@ impl<D: Disk> Replica<D> {
             None => log.end_offset(),
         };
         if own == log.end_offset() && own == log.start_offset() && log.latest_epoch() > Some(divergence.epoch) {
+            types::mark!("diverging-records-all-deleted");
             // The diverging records are all deleted, so no truncation would remove their epoch, and the fetch would repeat.
             self.restart(now, own)?;
         }
@@ -245,6 +250,10 @@ impl<D: Disk> Replica<D> {
     /// Truncates to the leader's log end offset, or restarts at its log start offset. Returns the new log end offset.
     pub fn out_of_range(&mut self, now: Now, leader: &OutOfRange) -> Result<Offset, Failure> {
         let (log, _) = self.following(leader.leader_epoch)?;
+        types::mark!(
+            "restarted-follower-out-of-range-again",
+            log.start_offset() == log.end_offset() && (Offset(1)..leader.start_offset).contains(&log.end_offset())
+        );
         if log.end_offset() > leader.end_offset {
             return self.truncate(now, leader.end_offset);
         }

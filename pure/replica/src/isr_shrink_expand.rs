@@ -77,6 +77,10 @@ impl IsrCheck<'_> {
         // Otherwise its election would undo a DeleteRecords. Early releases report the new offset only with their next records.
         let has_polled = follower.polled_at > follower.fetched_at.map(|at| at.plus_ms(self.leading.lag_max_ms));
         let has_deleted = follower.log_start >= self.start || follower.log_start == Offset::NONE || has_polled;
+        types::mark!(
+            "joining-follower-lacks-deletion",
+            follower.fetched_at.is_some() && has_all && follower.eligible && !has_deleted
+        );
         follower.fetched_at.is_some() && has_all && has_deleted && follower.eligible && !self.is_out(follower)
     }
 
@@ -288,6 +292,7 @@ impl<D: Disk> Replica<D> {
             Err(ErrorCode::INELIGIBLE_REPLICA | ErrorCode::OPERATION_NOT_ATTEMPTED | ErrorCode::INVALID_REQUEST) => {
                 match proposal.in_doubt_since {
                     Some(since) => {
+                        types::mark!("isr-change-in-doubt-rejected");
                         let (until, retry_at) = (since.plus_ms(lag_max_ms), now.plus_ms(RETRY_MS));
                         proposal.stage = Stage::Rejected { until, retry_at };
                     }

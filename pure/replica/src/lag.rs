@@ -27,6 +27,14 @@ impl<D: Disk> Replica<D> {
         leading.into_iter().flat_map(|(end, leading)| {
             let is_behind =
                 move |it: &&Progress| it.log_end < end && (it.log_end != Offset::NONE || end > leading.epoch_start);
+            types::mark!(
+                "joining-follower-was-away",
+                leading
+                    .followers
+                    .iter()
+                    .filter(is_behind)
+                    .any(|it| it.joining && it.joining_since > it.caught_up_at.unwrap_or(leading.since))
+            );
             leading.followers.iter().filter(is_behind).map(|it| Lag {
                 follower: it.id,
                 since: it.caught_up_at.unwrap_or(leading.since).max(it.joining_since),

@@ -169,6 +169,12 @@ impl LeaderState {
     /// The log is about to grow beyond `end`. A waiting fetch does not read an idle partition, so its followers were caught
     /// up until now although they have not fetched it.
     pub(crate) fn before_append(&mut self, now: Instant, end: Offset) {
+        types::mark!(
+            "idle-follower-without-session",
+            self.followers.iter().any(|it| it.log_end >= end
+                && it.session.is_none()
+                && it.caught_up_at.is_some_and(|at| now.ms_since(at) > 1_000))
+        );
         for follower in self.followers.iter_mut().filter(|it| it.log_end >= end) {
             follower.caught_up_at = Some(now);
         }

@@ -66,6 +66,10 @@ impl<D: Disk> Replica<D> {
         let (high_watermark, stable) = (self.high_watermark, self.last_stable_offset());
         let leader_epoch = self.leader_epoch;
         let (log, leading) = self.leading()?;
+        types::mark!(
+            "log-end-listed-before-high-watermark",
+            spec == OffsetSpec::Latest && isolation == Isolation::LogEnd && high_watermark < leading.epoch_start
+        );
         // Earlier leaders may have committed up to the start of this epoch, which can be above the known high
         // watermark.
         let unknown = (isolation != Isolation::LogEnd && high_watermark < leading.epoch_start).then(|| {

@@ -179,6 +179,7 @@ impl<D: Disk> Replica<D> {
                 // position, although a follower may just be catching up after a power loss, or be ahead with retention.
                 let code = match &mut self.role {
                     Role::Follower(_) if failure.code == ErrorCode::OFFSET_OUT_OF_RANGE && !is_deleted => {
+                        types::mark!("consumer-beyond-follower", is_beyond && request.fetcher.is_none());
                         ErrorCode::OFFSET_NOT_AVAILABLE
                     }
                     // Only consumers need the check: a follower learns of a new leader in other ways.
@@ -186,6 +187,7 @@ impl<D: Disk> Replica<D> {
                         if leading.is_log_end_authoritative(now.at) {
                             failure.code
                         } else {
+                            types::mark!("consumer-beyond-unconfirmed-leader");
                             ErrorCode::NOT_LEADER_OR_FOLLOWER
                         }
                     }
@@ -294,6 +296,8 @@ impl<D: Disk> Replica<D> {
         let is_deleted = start > Offset::ZERO && first.is_some_and(|first| requested < first);
         // Kafka resets its log only if that ends below the leader's start, and would otherwise repeat the fetch for ever.
         if is_deleted && request.fetcher.is_some_and(|fetcher| !fetcher.is_kafka || request.offset < start) {
+            types::mark!("follower-epoch-deleted-with-all-records", nothing_left);
+            types::mark!("follower-epoch-deleted", !nothing_left);
             let message = format!("the follower's last fetched epoch {requested} ended before the log start offset");
             return Err(Failure::new(ErrorCode::OFFSET_OUT_OF_RANGE, message));
         }
@@ -311,6 +315,7 @@ impl<D: Disk> Replica<D> {
         let uncertain_from = end.min(Offset(committed.0 - 1));
         let kept =
             if committed > Offset::ZERO { self.next_batch(uncertain_from)?.min(committed) } else { uncertain_from };
+        types::mark!("follower-has-compacted-epoch", request.fetcher.is_some() && kept > uncertain_from);
         Ok(if kept > uncertain_from {
             (kept < request.offset).then_some((requested, kept))
         } else {

@@ -183,6 +183,10 @@ impl<D: Disk> Replica<D> {
 
     /// Whether an append recently failed on a full disk.
     pub fn is_full(&mut self, now: Instant) -> bool {
+        types::mark!(
+            "follower-no-longer-full",
+            !self.is_leader() && self.full_at.is_some_and(|at| now.ms_since(at) >= FULL_MS)
+        );
         self.full_at = self.full_at.filter(|at| now.ms_since(*at) < FULL_MS);
         self.full_at.is_some()
     }

@@ -16,6 +16,7 @@ impl ZooKeeperLog {
     pub(crate) fn on_controller(&mut self, controller: Option<Option<Controller>>) {
         match controller {
             None => {
+                types::mark!("deposed-controller-yields", self.writer.is_some() && !self.election.yields);
                 // A controller that was deposed may reach only ZooKeeper. Elected again, it would fence all other brokers.
                 self.election.yields |= self.writer.is_some();
                 self.resign(None);
@@ -58,6 +59,7 @@ impl ZooKeeperLog {
         // A request from before the last election may complete after it. The active controller would then mistake its
         // own znode for another's, and resign.
         if self.writer.is_some() || self.election.elected.is_some() {
+            types::mark!("late-response-after-election");
             return;
         }
         let Some((epoch, version)) = last else {
@@ -82,6 +84,7 @@ impl ZooKeeperLog {
     pub(crate) fn raise_epoch_floor(&mut self, epoch_floor: LeaderEpoch) {
         self.election.epoch_floor = epoch_floor;
         if self.election.elected.is_some_and(|(epoch, _)| epoch <= epoch_floor) {
+            types::mark!("elected-in-epoch-of-quorum");
             self.decline_election();
         }
     }
@@ -114,6 +117,10 @@ impl ZooKeeperLog {
     /// `version` is that of the epoch znode, if it was read.
     pub(crate) fn elected(&mut self, version: Option<i32>) {
         let (controller, before) = self.election.candidacy.as_ref().expect("an elected node was a candidate");
+        types::mark!(
+            "elected-before-reading-the-log",
+            self.applied == types::Offset::ZERO && controller.view.epoch > LeaderEpoch(1)
+        );
         self.election.elected = Some((controller.view.epoch, version.unwrap_or(before + 1)));
         // All other writers are fenced, so the log is complete as it is now.
         self.restart_read();

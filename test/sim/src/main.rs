@@ -1,14 +1,25 @@
 //! `vltava-sim`: replays a seed, or runs many.
 
-use sim_suite::{Coverage, Failed, Kind, MirrorPaths, Outcome, attempt, known_seeds};
+use sim_suite::regressions::{self, Regression};
+use sim_suite::reseed::Candidates;
+use sim_suite::search::{Search, run_all};
+use sim_suite::{Coverage, Kind, MirrorPaths, Run, Seed};
+use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 use std::process::ExitCode;
-use std::sync::{Mutex, mpsc};
 use std::time::{Duration, Instant, SystemTime};
 
-const USAGE: &str = "usage: vltava-sim [--kind KIND,...|all] \
-    (--seed N [--trace | --log] | --seeds A..B | (--seconds N | --count N) [--from N] | --known | --newest N) [--threads N]
+const USAGE: &str = "usage: vltava-sim [--kind KIND,...|all] [--threads N] [--marks] MODE
+  --seed N [--trace | --log]             one seed
+  --seeds A..B                           a range of seeds
+  --seconds N | --count N [--from N]     fresh seeds, for each kind
+  --minutes N [--from N]                 fresh seeds of all kinds, which share the time
+  --regressions                          the seeds in seeds.txt that have coverage marks
+  --known | --newest N                   all lines of seeds.txt, or the last N
+  --reseed [--minutes N] [--from N]      replace the seeds in seeds.txt that no longer reach their marks
 test/sim/README.md lists the kinds.";
+
+const RESEED_DEFAULT: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Copy)]
 enum Mode {
@@ -16,23 +27,27 @@ enum Mode {
     Range(u64, u64),
     Seconds(u64),
     Count(usize),
-    /// At most this many of the last seeds in `seeds.txt`.
+    Search(Duration),
+    Regressions,
+    /// At most this many of the last lines of `seeds.txt`.
     Known(usize),
+    Reseed(Duration),
 }
 
 struct Arguments {
     mode: Mode,
-    /// With `None`, the seed selects a kind.
-    kinds: Vec<Option<Kind>>,
+    /// Empty without `--kind`.
+    kinds: Vec<Kind>,
     trace: bool,
-    /// The first seed of `--seconds` or `--count`, instead of one derived from the clock.
-    from: Option<u64>,
+    prints_marks: bool,
+    /// The first fresh seed.
+    from: u64,
     threads: NonZeroUsize,
 }
 
 fn arguments() -> Option<Arguments> {
-    let (mut mode, mut kinds, mut trace, mut from) = (Mode::Seconds(10), vec![None], false, None);
-    let mut threads = NonZeroUsize::MIN;
+    let (mut mode, mut kinds, mut from, mut threads) = (None, Vec::new(), seed_from_clock(), NonZeroUsize::MIN);
+    let (mut trace, mut prints_marks, mut reseeds) = (false, false, false);
     let mut words = std::env::args().skip(1);
     while let Some(word) = words.next() {
         match word.as_str() {
@@ -41,41 +56,82 @@ fn arguments() -> Option<Arguments> {
                 trace = true;
                 sim_suite::omit_messages();
             }
-            "--seed" => mode = Mode::One(words.next()?.parse().ok()?),
-            "--from" => from = Some(words.next()?.parse().ok()?),
+            "--marks" => prints_marks = true,
+            "--seed" => mode = Some(Mode::One(words.next()?.parse().ok()?)),
+            "--from" => from = words.next()?.parse().ok()?,
             "--threads" => threads = words.next()?.parse().ok()?,
-            "--seconds" => mode = Mode::Seconds(words.next()?.parse().ok()?),
-            "--count" => mode = Mode::Count(words.next()?.parse().ok()?),
-            "--known" => mode = Mode::Known(usize::MAX),
-            "--newest" => mode = Mode::Known(words.next()?.parse().ok()?),
+            "--seconds" => mode = Some(Mode::Seconds(words.next()?.parse().ok()?)),
+            "--count" => mode = Some(Mode::Count(words.next()?.parse().ok()?)),
+            "--minutes" => {
+                let minutes: f64 = words.next()?.parse().ok().filter(|minutes| *minutes > 0.0)?;
+                mode = Some(Mode::Search(Duration::try_from_secs_f64(minutes * 60.0).ok()?));
+            }
+            "--regressions" => mode = Some(Mode::Regressions),
+            "--known" => mode = Some(Mode::Known(usize::MAX)),
+            "--newest" => mode = Some(Mode::Known(words.next()?.parse().ok()?)),
+            "--reseed" => reseeds = true,
             "--kind" => {
                 kinds = match words.next()?.as_str() {
-                    "all" => Kind::ALL.map(|(kind, _)| Some(kind)).to_vec(),
-                    names => names.split(',').map(|name| Kind::parse(name).map(Some)).collect::<Option<_>>()?,
+                    "all" => Kind::ALL.map(|(kind, _)| kind).to_vec(),
+                    names => names.split(',').map(Kind::parse).collect::<Option<_>>()?,
                 }
             }
             "--seeds" => {
                 let range = words.next()?;
                 let (first, end) = range.split_once("..")?;
-                mode = Mode::Range(first.parse().ok()?, end.parse().ok()?);
+                mode = Some(Mode::Range(first.parse().ok()?, end.parse().ok()?));
             }
             _ => return None,
         }
     }
-    Some(Arguments { mode, kinds, trace, from, threads })
+    let mode = match (reseeds, mode) {
+        (false, mode) => mode.unwrap_or(Mode::Seconds(10)),
+        (true, None) => Mode::Reseed(RESEED_DEFAULT),
+        (true, Some(Mode::Search(duration))) => Mode::Reseed(duration),
+        (true, Some(_)) => return None,
+    };
+    Some(Arguments { mode, kinds, trace, prints_marks, from, threads })
+}
+
+/// A seed derived from the clock, so that each run covers new ones.
+fn seed_from_clock() -> u64 {
+    let since_1970 = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    since_1970.as_secs() * 1_000_000
+}
+
+impl Arguments {
+    /// Without `--kind`, each seed selects one.
+    fn each_kind(&self) -> Vec<Option<Kind>> {
+        if self.kinds.is_empty() { vec![None] } else { self.kinds.iter().copied().map(Some).collect() }
+    }
+
+    fn selects(&self, kind: Option<Kind>) -> bool {
+        self.kinds.is_empty() || kind.is_some_and(|kind| self.kinds.contains(&kind))
+    }
+
+    fn search(&self, duration: Duration) -> Search {
+        Search { first: self.from, duration, threads: self.threads }
+    }
 }
 
 #[derive(Default)]
 struct Tally {
+    prints_marks: bool,
     passed: u64,
     failed: u64,
+    /// The commands of a search's failures in the kinds that have known ones.
+    tolerated: Vec<String>,
     coverage: Coverage,
     mirror: MirrorPaths,
 }
 
 impl Tally {
-    fn count(&mut self, result: &Result<Outcome, Failed>) {
-        match result {
+    fn count(&mut self, run: &Run) {
+        if self.prints_marks {
+            let marks = Vec::from_iter(run.marks.iter().copied()).join(",");
+            println!("{} [{marks}] {:.2} s", run.seed, run.elapsed.as_secs_f64());
+        }
+        match &run.result {
             Ok(outcome) => {
                 self.passed += 1;
                 self.coverage.add(outcome.overlaps);
@@ -87,6 +143,13 @@ impl Tally {
             }
         }
     }
+
+    fn count_searched(&mut self, run: &Run) {
+        match &run.result {
+            Err(failed) if failed.kind.is_some_and(Kind::has_known_failures) => self.tolerated.push(failed.line()),
+            Ok(_) | Err(_) => self.count(run),
+        }
+    }
 }
 
 fn main() -> ExitCode {
@@ -94,60 +157,113 @@ fn main() -> ExitCode {
         eprintln!("{USAGE}");
         return ExitCode::from(2);
     };
-    let mut tally = Tally::default();
-    arguments.kinds.iter().for_each(|kind| run_kind(&mut tally, &arguments, *kind));
-    if matches!(arguments.kinds[..], [Some(kind)] if kind.is_combined()) && tally.passed > 1 {
+    let mut tally = Tally { prints_marks: arguments.prints_marks, ..Tally::default() };
+    let result = run(&mut tally, &arguments);
+    if matches!(arguments.kinds[..], [kind] if kind.is_combined()) && tally.passed > 1 {
         println!("{}", tally.coverage);
     }
-    if arguments.kinds == [Some(Kind::Mirror)] && tally.passed > 1 {
+    if arguments.kinds == [Kind::Mirror] && tally.passed > 1 {
         println!("seeds by path: {:?}", tally.mirror);
     }
+    if !tally.tolerated.is_empty() {
+        println!("Not counted, because these kinds have known failures (see test/sim/README.md):");
+        tally.tolerated.iter().for_each(|line| println!("  {line}"));
+    }
     println!("{} passed, {} failed", tally.passed, tally.failed);
-    if tally.failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    if let Err(error) = &result {
+        eprintln!("{error}");
+    }
+    if result.is_ok() && tally.failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-fn run_kind(tally: &mut Tally, arguments: &Arguments, kind: Option<Kind>) {
-    let fresh = (arguments.from.unwrap_or_else(seed_from_clock)..).map(|seed| (seed, kind));
+fn run(tally: &mut Tally, arguments: &Arguments) -> Result<(), String> {
+    let from = arguments.from;
     match arguments.mode {
-        Mode::One(seed) => {
-            let result = attempt(seed, kind, !arguments.trace, arguments.trace);
-            if let Ok(outcome) = &result {
-                println!("{outcome:?}");
-            }
-            tally.count(&result);
+        Mode::One(number) => {
+            arguments.each_kind().into_iter().for_each(|kind| replay(tally, Seed { number, kind }, arguments.trace));
         }
-        Mode::Range(first, end) => run_all(tally, arguments, (first..end).map(|seed| (seed, kind))),
-        Mode::Seconds(seconds) => {
+        Mode::Range(first, end) => run_kinds(tally, arguments, || first..end),
+        Mode::Seconds(seconds) => run_kinds(tally, arguments, || {
             let end = Instant::now() + Duration::from_secs(seconds);
-            run_all(tally, arguments, fresh.take_while(|_| Instant::now() < end));
-        }
-        Mode::Count(count) => run_all(tally, arguments, fresh.take(count)),
+            (from..).take_while(move |_| Instant::now() < end)
+        }),
+        Mode::Count(count) => run_kinds(tally, arguments, || (from..).take(count)),
+        Mode::Search(duration) => search(tally, arguments, duration),
+        Mode::Regressions => run_regressions(tally, arguments, &marked(&regressions::load()?, arguments)),
         Mode::Known(count) => {
-            let newest = known_seeds().into_iter().rev().filter(|it| kind.is_none() || it.1 == kind);
-            run_all(tally, arguments, newest.take(count));
+            let newest = regressions::load()?.into_iter().rev().filter(|line| arguments.selects(line.seed.kind));
+            run_regressions(tally, arguments, &Vec::from_iter(newest.take(count)));
         }
+        Mode::Reseed(duration) => reseed(tally, arguments, duration)?,
+    }
+    Ok(())
+}
+
+fn replay(tally: &mut Tally, seed: Seed, trace: bool) {
+    let run = seed.run(!trace, trace);
+    if let Ok(outcome) = &run.result {
+        println!("{outcome:?}");
+    }
+    tally.count(&run);
+}
+
+fn run_kinds<I: Iterator<Item = u64> + Send>(tally: &mut Tally, arguments: &Arguments, numbers: impl Fn() -> I) {
+    for kind in arguments.each_kind() {
+        run_all(arguments.threads, numbers().map(|number| Seed { number, kind }), |run| tally.count(&run));
     }
 }
 
-/// A seed derived from the clock, so that each run covers new ones.
-fn seed_from_clock() -> u64 {
-    let since_1970 = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-    since_1970.as_secs() * 1_000_000
+fn search(tally: &mut Tally, arguments: &Arguments, duration: Duration) {
+    let kinds = Vec::from_iter(Kind::ALL.map(|(kind, _)| Some(kind)).into_iter().filter(|it| arguments.selects(*it)));
+    let mut counts: BTreeMap<Option<Kind>, (u64, u64, Duration)> = BTreeMap::new();
+    arguments.search(duration).run(&kinds, |run| {
+        let (passed, failed, elapsed) = counts.entry(run.seed.kind).or_default();
+        *(if run.result.is_ok() { passed } else { failed }) += 1;
+        *elapsed += run.elapsed;
+        tally.count_searched(&run);
+        true
+    });
+    println!("{:<10} {:>7} {:>7} {:>8}   from seed {}", "kind", "passed", "failed", "seconds", arguments.from);
+    for kind in kinds.into_iter().flatten() {
+        let (passed, failed, elapsed) = counts.get(&Some(kind)).copied().unwrap_or_default();
+        let note = if kind.has_known_failures() { "   has known failures" } else { "" };
+        println!("{:<10} {passed:>7} {failed:>7} {:>8.1}{note}", kind.name(), elapsed.as_secs_f64());
+    }
 }
 
-/// Every 16th seed runs twice, to check determinism.
-fn run_all(tally: &mut Tally, arguments: &Arguments, seeds: impl Iterator<Item = (u64, Option<Kind>)> + Send) {
-    let (seeds, (sender, results)) = (Mutex::new(seeds), mpsc::channel());
-    let next = || seeds.lock().expect("drawing a seed does not panic").next();
-    std::thread::scope(|scope| {
-        for sender in std::iter::repeat_n(sender, arguments.threads.get()) {
-            scope.spawn(move || {
-                while let Some((seed, kind)) = next() {
-                    let result = attempt(seed, kind, seed.is_multiple_of(16), false);
-                    sender.send(result).expect("the results are read until every thread has ended");
-                }
-            });
-        }
-        results.iter().for_each(|result| tally.count(&result));
+fn marked(all: &[Regression], arguments: &Arguments) -> Vec<Regression> {
+    all.iter().filter(|line| line.is_marked() && arguments.selects(line.seed.kind)).cloned().collect()
+}
+
+fn run_regressions(tally: &mut Tally, arguments: &Arguments, lines: &[Regression]) {
+    run_all(arguments.threads, regressions::seeds(lines).into_iter(), |mut run| {
+        regressions::judge(lines, &mut run);
+        tally.count(&run);
     });
+}
+
+fn reseed(tally: &mut Tally, arguments: &Arguments, duration: Duration) -> Result<(), String> {
+    let (before, mut candidates) = (regressions::load()?, Candidates::default());
+    run_all(arguments.threads, regressions::seeds(&marked(&before, arguments)).into_iter(), |run| {
+        tally.count(&run);
+        candidates.add(&run);
+    });
+    arguments.search(duration).run(&Vec::from_iter(candidates.lacking_kinds(&before)), |run| {
+        tally.count_searched(&run);
+        candidates.add(&run);
+        candidates.lacking(&before).any(|line| line.seed.kind == run.seed.kind)
+    });
+    let mut after = before.clone();
+    candidates.assign(&mut after);
+    regressions::store(&after)?;
+    after.iter().zip(&before).filter(|(new, old)| new != old).for_each(|(new, _)| println!("new seed: {new}"));
+    let lacking = Vec::from_iter(candidates.lacking(&after).map(Regression::to_string));
+    if lacking.is_empty() {
+        return Ok(());
+    }
+    Err(format!(
+        "no seed has reached the marks of these lines. Search longer with --kind and --minutes, and check that the \
+         simulation can still cause their situations:\n{}",
+        lacking.join("\n")
+    ))
 }

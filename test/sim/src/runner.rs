@@ -2,11 +2,68 @@
 
 use crate::scenario::{self, Kind, Outcome};
 use std::cell::RefCell;
+use std::fmt;
 use std::panic::{self, AssertUnwindSafe};
 use std::sync::Once;
+use std::time::{Duration, Instant};
+use types::marks::{self, Reached};
 
-/// Regression seeds, as lines of `SEED[:KIND] CAUSE`.
-const KNOWN: &str = include_str!("../seeds.txt");
+/// Determines a run. It is written as `NUMBER[:KIND]`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Seed {
+    pub number: u64,
+    /// With `None`, the number selects a kind.
+    pub kind: Option<Kind>,
+}
+
+impl Seed {
+    #[must_use]
+    pub fn parse(text: &str) -> Option<Seed> {
+        let (number, kind) = match text.split_once(':') {
+            Some((number, kind)) => (number, Some(Kind::parse(kind)?)),
+            None => (text, None),
+        };
+        Some(Seed { number: number.parse().ok()?, kind })
+    }
+
+    /// With `twice`, a second run must be identical. That one records no marks, so it also exposes a mark with a side effect.
+    #[must_use]
+    pub fn run(self, twice: bool, print: bool) -> Run {
+        let started = Instant::now();
+        let (first, marks) = marks::record(|| self.run_once(print));
+        let result = first.and_then(|first| match twice && self.run_once(print)? != first {
+            true => Err(self.failed("the seed is not deterministic: the second run differs".to_owned())),
+            false => Ok(first),
+        });
+        Run { seed: self, result, marks, elapsed: started.elapsed() }
+    }
+
+    fn run_once(self, print: bool) -> Result<Outcome, Failed> {
+        HOOK.call_once(capture_panics);
+        CAPTURED.set(Some(String::new()));
+        let outcome = panic::catch_unwind(AssertUnwindSafe(|| scenario::run(self.number, self.kind, print)));
+        let reason = CAPTURED.take().unwrap_or_default();
+        outcome.map_err(|_| self.failed(reason))
+    }
+
+    pub(crate) fn failed(self, reason: String) -> Failed {
+        Failed { seed: self.number, kind: self.kind, reason }
+    }
+}
+
+impl fmt::Display for Seed {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "{}", self.number)?;
+        self.kind.map_or(Ok(()), |kind| write!(out, ":{}", kind.name()))
+    }
+}
+
+pub struct Run {
+    pub seed: Seed,
+    pub result: Result<Outcome, Failed>,
+    pub marks: Reached,
+    pub elapsed: Duration,
+}
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failed {
@@ -33,19 +90,7 @@ thread_local! {
 
 /// Runs one seed, optionally twice to check that the run is deterministic.
 pub fn attempt(seed: u64, kind: Option<Kind>, twice: bool, print: bool) -> Result<Outcome, Failed> {
-    HOOK.call_once(capture_panics);
-    let failed = |reason: String| Failed { seed, kind, reason };
-    let run = || {
-        CAPTURED.set(Some(String::new()));
-        let outcome = panic::catch_unwind(AssertUnwindSafe(|| scenario::run(seed, kind, print)));
-        let reason = CAPTURED.take().unwrap_or_default();
-        outcome.map_err(|_| failed(reason))
-    };
-    let first = run()?;
-    if twice && run()? != first {
-        return Err(failed("the seed is not deterministic: the second run differs".to_owned()));
-    }
-    Ok(first)
+    Seed { number: seed, kind }.run(twice, print).result
 }
 
 fn capture_panics() {
@@ -56,16 +101,4 @@ fn capture_panics() {
             None => print(info),
         });
     }));
-}
-
-/// The regression seeds.
-#[must_use]
-pub fn known_seeds() -> Vec<(u64, Option<Kind>)> {
-    let lines = KNOWN.lines().filter(|line| !line.starts_with('#'));
-    let first = |line: &str| {
-        let word = line.split_whitespace().next()?;
-        let (seed, kind) = word.split_once(':').map_or((word, None), |(seed, kind)| (seed, Kind::parse(kind)));
-        Some((seed.parse().ok()?, kind))
-    };
-    lines.filter_map(first).collect()
 }

@@ -2,6 +2,7 @@
 
 mod dependencies;
 mod features;
+mod marks;
 mod mask;
 pub mod source;
 mod style;
@@ -18,6 +19,7 @@ pub fn run(options: &[String]) -> Result<(), String> {
     let mut findings = dependencies::check(&root)?;
     findings.extend(features::check()?);
     findings.extend(style::check(&sources));
+    findings.extend(marks::check(&sources));
     findings.extend(crate::codegen::run(&["--check".to_owned()]).err());
     findings.extend(crate::planted::check().err());
     if findings.is_empty() {

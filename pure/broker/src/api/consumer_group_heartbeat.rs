@@ -57,6 +57,10 @@ fn admit(shard: &Shard, request: &Request, body: ConsumerGroupHeartbeatRequest) 
     };
     heartbeat.validate(request.version >= 1, &shard.context.settings.values.consumer_assignors())?;
     if heartbeat.epoch == 0 {
+        types::mark!(
+            "static-member-joins-without-pattern",
+            heartbeat.instance.is_some() && heartbeat.pattern.is_none()
+        );
         // Null means unchanged, but a static member that restarts must not inherit the subscription of its last run.
         heartbeat.topics.get_or_insert_default();
         heartbeat.pattern.get_or_insert_default();

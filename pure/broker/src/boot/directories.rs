@@ -220,7 +220,11 @@ fn scan_all(disks: &[Result<DynDisk, Missing>]) -> Result<Vec<Scanned>, BootErro
         }
         Ok((disk, scan))
     };
-    let scans = disks.iter().map(|disk| disk.clone().and_then(&mut scan)).collect();
+    let scans: Vec<Scanned> = disks.iter().map(|disk| disk.clone().and_then(&mut scan)).collect();
+    types::mark!(
+        "directory-fails-during-scan",
+        disks.iter().zip(&scans).any(|(disk, scan)| disk.is_ok() && scan.is_err())
+    );
     if old.is_empty() {
         return Ok(scans);
     }

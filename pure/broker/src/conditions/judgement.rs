@@ -103,6 +103,10 @@ fn judge(node: NodeId, own: &[Observation], others: &[Observation], policy: &Pol
         |it: &Observation| it.observer == it.delay.node || it.delay.delayed_ms >= OBSERVED_MS_MIN.min(wait_ms / 2);
     // Where all brokers are slow, the longest of their waits can reach the timeout just after the others have ended.
     let margin_ms = recent_ms.min(policy.timeout_ms / 4);
+    types::mark!(
+        "stall-within-margin",
+        (policy.timeout_ms..policy.timeout_ms.saturating_add(margin_ms)).contains(&wait_ms)
+    );
     let is_stalled = own.iter().any(is_confirmed)
         && wait_ms >= policy.timeout_ms.saturating_add(margin_ms)
         && wait_ms >= usual_wait_ms.saturating_mul(FACTOR)

@@ -159,6 +159,8 @@ impl Supervisor {
         let since_return = |it: Observation| {
             let fenced_at = self.brokers.get(&it.delay.node).and_then(|watched| watched.fenced_at);
             let served_ms = fenced_at.map_or(u64::MAX, |at| now.ms_since(at));
+            types::mark!("wait-from-previous-run", it.delay.wait_ms > served_ms);
+            types::mark!("delay-from-before-fencing", it.delay.delayed_ms > served_ms);
             let (wait_ms, delayed_ms) = (it.delay.wait_ms.min(served_ms), it.delay.delayed_ms.min(served_ms));
             Observation { delay: Delay { wait_ms, delayed_ms, ..it.delay }, ..it }
         };
@@ -218,6 +220,10 @@ impl Watched {
 
     fn lag(&mut self, now: Instant, current: Option<&Demotion>, suspect: Option<&Suspect>) -> Option<Cause> {
         let is_slow = suspect.is_some_and(|suspect| suspect.severity == Severity::Slow);
+        types::mark!(
+            "slowness-not-confirmed",
+            !is_slow && current.is_none() && self.slow_since.is_some_and(|it| now.ms_since(it) < CONFIRMATION_MS)
+        );
         self.slow_since = self.slow_since.or(Some(now)).filter(|_| is_slow);
         let suspect = suspect?;
         let is_demoted = current.is_some_and(|it| it.cause.fitness() == suspect.cause.fitness());

@@ -125,6 +125,10 @@ impl BackupJob {
             // The previous point stays, and it did not cover these topics.
             inventory.excluded.extend(previous.inventory.excluded.iter().filter(|id| image.topic(**id).is_some()));
         }
+        types::mark!(
+            "clock-before-restore-point",
+            inventory.complete_at.is_none() && previous.inventory.complete_at >= Some(slowest_clock)
+        );
         // A clock that was set back gives new transactions a time before the previous point.
         let complete_at = inventory.complete_at.or(previous.inventory.complete_at.filter(|at| *at < slowest_clock));
         let deletions = if deletes_topics { self.record_deletions(&previous, now, grace_ms)? } else { Vec::new() };

@@ -50,6 +50,7 @@ impl LastRun {
         // Releases without a state file did not sync their logs at a shutdown.
         let is_synced = shutdown.is_vltava()
             && matches!((&scan.state_file, state.header.recovery), (Some(Ok(_)), Recovery::Done(_)));
+        types::mark!("reboot-after-clean-shutdown", trust == Trust::PowerLost && is_synced);
         let stop = match trust {
             Trust::Stopped => LastStop::Clean,
             Trust::Killed => LastStop::Killed,
@@ -88,6 +89,7 @@ impl LastRun {
     pub fn row(&self, directory: usize, topic: &Text, partition: TopicPartition) -> Option<CheckpointRow> {
         let row = self.rows.get(&(topic.clone(), partition.partition))?;
         let is_same_topic = row.partition.topic == partition.topic || row.partition.topic.is_zero();
+        types::mark!("checkpoint-of-earlier-topic", !is_same_topic);
         is_same_topic.then(|| CheckpointRow { directory, partition, ..row.clone() })
     }
 }

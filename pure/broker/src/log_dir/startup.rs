@@ -67,6 +67,7 @@ impl<'a> Startup<'a> {
         let without_id = scan.topic_replicas().filter(|dir| is_in_doubt && dir.lacks_topic_id);
         let (mut topic_ids, mut strays) = (Vec::new(), Vec::new());
         for dir in without_id.filter(|dir| replica_dirs::parse(&dir.name).is_some()) {
+            types::mark!("topic-id-lost-with-power");
             match last_run.row_with_records(&dir.topic, dir.index) {
                 Some(row) => topic_ids.push((dir.name.clone(), row.partition.topic)),
                 None => strays.push((dir.name.clone(), replica_dirs::stray_name(&dir.name, rng.next_u64()))),

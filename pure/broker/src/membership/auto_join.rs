@@ -83,6 +83,10 @@ impl Membership {
         self.register_controller(context);
         // Until then its voter set may be an old one, and another running node may own its id.
         if !self.is_serving() {
+            types::mark!(
+                "newcomer-in-old-voter-set",
+                self.auto_join.is_newcomer && self.quorum().is_some_and(|it| it.is_voter())
+            );
             return;
         }
         let is_pending = self.auto_join.is_newcomer || self.auto_join.is_replacing;

@@ -235,6 +235,7 @@ impl Membership {
         if leaving && reply.should_shut_down {
             return self.leave_now();
         }
+        types::mark!("heartbeat-repeated-after-change", lifecycle.again && !leaving && !reply.is_fenced);
         let is_urgent =
             leaving || reply.is_fenced || lifecycle.again || lifecycle.failures_reported < lifecycle.failures.len();
         let is_urgent = is_urgent || self.is_waited_for(context);

@@ -206,6 +206,10 @@ impl Membership {
     }
 
     fn send_registration(&mut self, context: &mut Context, broker: &Broker, last_stop: LastStop, to: ReplyTo) {
+        types::mark!(
+            "forwarded-registration-after-power-loss",
+            broker.id != context.node.id && last_stop == LastStop::PowerLost
+        );
         let listener = |endpoint: &metadata::Endpoint| Listener {
             name: endpoint.name.clone(),
             host: endpoint.host.clone(),

@@ -56,12 +56,14 @@ impl Membership {
     fn confirm_silence(&mut self, context: &mut Context, holder: NodeId, silent_ms: u64) {
         let (image, settings, me) = (&context.image, &context.settings.values, context.node.id);
         let is_chosen = settings.is_set("zookeeper.session.timeout.ms") && !settings.is_set(condition::TIMEOUT);
+        types::mark!("heartbeats-show-longer-silence", self.staleness.unanswered_ms(context.now.at) > silent_ms);
         let (policy, silent_ms) = (Policy::of(settings), silent_ms.max(self.staleness.unanswered_ms(context.now.at)));
         // A controller that reaches only ZooKeeper must go well before it fences all others, also without demotions.
         let latest_ms = context.settings.unsigned("broker.session.timeout.ms") / 3;
         let tolerated_ms = if policy.is_enabled { policy.timeout_ms.min(latest_ms) } else { latest_ms };
         let is_overdue = image.require(upgrade::CONDITIONS).is_ok() && silent_ms >= tolerated_ms;
         let may_depose = is_overdue && !is_chosen && !image.lags(me) && self.image_known;
+        types::mark!("controller-deposed-by-session-timeout", may_depose && tolerated_ms == latest_ms);
         let others = image.brokers().filter(|broker| ![me, holder].contains(&broker.id));
         let witness = others.min_by_key(|broker| image.condition(broker.id) != Condition::Sound);
         let Some(to) = witness.filter(|_| may_depose).and_then(|broker| context.broker_address(broker.id)) else {
@@ -70,6 +72,7 @@ impl Membership {
         self.probe(context, to, move |membership, context, result| {
             // If the controller has fenced this node first, a successor would fence the controller too.
             let is_due = result.is_ok() && context.image.broker(me).is_some_and(metadata::Broker::is_alive);
+            types::mark!("fenced-broker-spares-controller", result.is_ok() && !is_due);
             membership.depose(context, holder, is_due.then_some("it does not respond, unlike another broker"));
         });
     }

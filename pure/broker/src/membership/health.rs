@@ -53,6 +53,7 @@ impl Membership {
         let mut found = self.zookeeper_issues(context);
         found.extend(super::staleness::health_issue(context));
         let may_be_election = self.had_controller_at.is_some_and(|at| context.now.at.ms_since(at) < ELECTION_MS);
+        types::mark!("health-during-election", self.active_controller.is_none() && may_be_election);
         if self.active_controller.is_none() && !may_be_election {
             let in_zookeeper =
                 self.controller_host.as_ref().is_some_and(|controller_host| controller_host.store.is_zookeeper());

@@ -80,6 +80,10 @@ impl Membership {
             }
         }
         if context.now.at.ms_since(std::mem::replace(&mut self.staleness.checked_at, context.now.at)) >= PAUSED_MS {
+            types::mark!(
+                "pause-hides-pings",
+                self.staleness.pinged_at.is_some_and(|at| context.now.at.ms_since(at) > BEHIND_MS_MAX)
+            );
             self.staleness.pinged_at = self.staleness.pinged_at.and(Some(context.now.at));
         }
         let silence_ms_max = (context.settings.unsigned("broker.session.timeout.ms") / 2).max(BEHIND_MS_MAX);
@@ -101,6 +105,7 @@ impl Membership {
             self.probe_peers(context);
         }
         let is_fenced = context.image.broker(context.node.id).is_some_and(|broker| broker.fenced);
+        types::mark!("fenced-with-current-metadata", verdict.is_none() && is_fenced && is_unanswered);
         verdict.or((is_fenced && is_unanswered).then_some(Staleness::Fenced))
     }
 

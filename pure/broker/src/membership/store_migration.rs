@@ -130,6 +130,7 @@ impl Membership {
                 context
                     .log(Level::Warn, format!("failed to remove the local copy of the metadata in ZooKeeper: {error}"));
             }
+            types::mark!("migration-final-without-vote", self.voter_ids().into_iter().all(|id| id != context.node.id));
             // This node may have been down ever since the quorum formed.
             self.request_to_join_voters(context);
         }

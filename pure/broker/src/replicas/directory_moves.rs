@@ -255,6 +255,7 @@ impl Replicas {
         let Some(current) = replica.log() else { return self.note_offline(context, partition) };
         if matches!(moving.stage, Stage::Resumed) {
             if moving.future.has_caught_up(context, &self.directories) {
+                types::mark!("resumed-move-awaits-assignment");
                 return context.set_timer(context.now.at.plus_ms(THROTTLE_RETRY_MS), Deadline::Moves);
             }
             if let Err(error) = log.restart_like(context.now, current) {
@@ -475,6 +476,7 @@ impl Replicas {
         replica.replace_log(now.at, log, &swap.dir_name);
         replica.sync_done(now, synced);
         if !self.directories.is_online(swap.from) {
+            types::mark!("move-completes-without-source");
             // The replica went offline with the source directory, but the copy is complete.
             self.take_offline(context, partition, Cause::Transient);
         } else if replica.has_disk_failed() {

@@ -43,6 +43,7 @@ impl DiskSpace {
         let before = std::mem::replace(&mut self.low_space, low_space);
         for (id, path) in &self.low_space {
             if !before.contains_key(id) {
+                types::mark!("free-space-below-minimum");
                 let text = format!(
                     "log directory {path} has less than {min_free} bytes free ({SETTING}); rejecting produce \
                      requests for its partitions"

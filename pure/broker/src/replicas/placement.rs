@@ -39,6 +39,7 @@ impl Placement {
             return Ok(*preferred);
         }
         let (assigned, offline) = (assigned(context, partition), directories.first_offline());
+        types::mark!("replica-may-be-in-offline-directory", is_in_doubt && offline.is_some());
         let lost = match directories.by_id(assigned) {
             _ if is_in_doubt && offline.is_some() => offline,
             Some(directory) if directories.is_online(directory) => return Ok(directory),
@@ -103,6 +104,10 @@ pub(super) fn evidence_of_loss(
     let replaced = directories.iter().find(|directory| directory.is_replacement);
     // A replica that failed names no directory either, and may have failed before its first record.
     let is_unplaced = assigned.is_zero() || assigned == context.image.lost_directory();
+    types::mark!(
+        "failed-replica-without-records",
+        !assigned.is_zero() && is_unplaced && replaced.is_none() && rows.is_empty()
+    );
     let is_elsewhere = if is_unplaced { replaced.is_some() } else { directories.by_id(assigned).is_none() };
     let reason = match replaced {
         Some(directory) => format!("it may have been in log directory {}, which is empty now", directory.path),

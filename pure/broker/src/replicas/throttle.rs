@@ -106,6 +106,7 @@ impl BalancerThrottle {
         let (own, total) = (self.shares.get(&partition)?.left(now), self.total.left(now));
         // What a stalled move leaves unused goes to the others. Half a sample is held back for one that is in a long poll.
         let spare = total.saturating_sub(scale(self.total.rate, self.total.window.sample_ms, 2000));
+        types::mark!("move-exhausts-its-share", self.shares.len() > 1 && own == 0 && total > 0);
         Some(if total == 0 { 0 } else { own.max(spare) })
     }
 

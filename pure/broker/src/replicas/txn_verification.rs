@@ -45,6 +45,7 @@ impl TxnVerifications {
     ) {
         let verification = Verification { connection, until: context.now.at.plus_ms(TIMEOUT_MS), queued: Vec::new() };
         if let Some(replaced) = self.0.insert((partition, producer), verification) {
+            types::mark!("replaced-verification-has-requests", !replaced.queued.is_empty());
             replaced.fail(context, "the producer has started a transaction verification on another connection");
         }
     }

@@ -251,6 +251,7 @@ impl Connections {
     /// This connection carries the heartbeats of a broker.
     pub fn note_heartbeat(&mut self, connection: ConnId, broker: NodeId, epoch: i64) {
         if let Some(session) = self.sessions.get_mut(&connection) {
+            types::mark!("heartbeats-of-two-brokers", session.heartbeats.keys().any(|other| *other != broker));
             session.heartbeats.insert(broker, epoch);
         }
     }
@@ -322,6 +323,7 @@ impl Connections {
             return None;
         }
         if !is_served(key) {
+            types::mark!("request-before-metadata");
             self.early.push(connection);
             return None;
         }

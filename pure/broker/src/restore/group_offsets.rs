@@ -62,6 +62,7 @@ impl Groups {
         };
         let mut result = Ok(());
         plan.read_committed(objects, &mut |header, batch| {
+            types::mark!("commit-after-restore-point", point.is_some_and(|point| is_late(header, point)));
             if let Err(why) = groups.replay(batch, point.is_some_and(|point| is_late(header, point))) {
                 let message = format!("failed to decode the batch at offset {} of {topic}: {why}", header.base_offset);
                 result = Err(remote::Error { kind: remote::ErrorKind::Corrupt, message });

@@ -147,6 +147,7 @@ impl Restore {
                 inspection.check(objects, &mut plan, depth)?;
             }
             inspection.excuse_deleted(objects, &mut plan, target)?;
+            types::mark!("restore-without-manifest", plan.manifest.topic != topic.name);
             // A partition that had no manifest gets one too, and `undelete` finds a topic by this name.
             plan.manifest.topic = topic.name.clone();
             Ok((plan, groups))

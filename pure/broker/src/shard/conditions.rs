@@ -57,6 +57,7 @@ impl Shard {
         let (now, is_stale) = (self.context.now.at, self.context.staleness.is_some());
         match step {
             Step::Reply(frame) if is_stale && self.connections.note_misled(now, connection) >= MISLED_MS_MAX => {
+                types::mark!("stale-broker-closes-connection");
                 Step::Last(frame, "this broker's metadata is outdated".to_owned())
             }
             other => other,
@@ -71,7 +72,9 @@ impl Shard {
             _ => return false,
         };
         let partition = self.context.image.topic_by_name(topic).map(|it| TopicPartition { topic: it.id, partition });
-        partition.is_some_and(|partition| self.replicas.may_be_replaced(&self.context, partition))
+        let may_be_lost = partition.is_some_and(|partition| self.replicas.may_be_replaced(&self.context, partition));
+        types::mark!("coordinator-may-be-replaced", may_be_lost);
+        may_be_lost
     }
 
     pub(super) fn take_findings(&mut self, findings: Findings) {
@@ -149,9 +152,11 @@ impl Shard {
         match self.context.image.condition(self.context.node.id) {
             // The other nodes reach the controller through its data shards.
             _ if self.membership.shard_watchdog.wants_fence() && !self.context.node.has_controller_listener => {
+                types::mark!("controller-with-stuck-shard");
                 self.membership.hand_over_controller(&mut self.context, "one of its shards is stuck");
             }
             _ if self.membership.may_be_cut_off(&self.context) => {
+                types::mark!("controller-reaches-only-zookeeper");
                 self.membership.hand_over_controller(&mut self.context, "no heartbeat of another broker arrives");
             }
             Condition::Sound | Condition::Down => {}

@@ -107,6 +107,10 @@ impl Shard {
                         [RpcChannel::Heartbeat, RpcChannel::Controller, RpcChannel::Conditions, RpcChannel::Forward]
                     {
                         let completions = last.as_ref().map(|to| self.peers.give_up_on(&mut self.context, channel, to));
+                        types::mark!(
+                            "request-to-former-controller",
+                            completions.as_ref().is_some_and(|it| !it.is_empty())
+                        );
                         self.complete_rpcs(completions.unwrap_or_default());
                     }
                     self.retry_forwarding();

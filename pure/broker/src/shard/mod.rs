@@ -181,6 +181,7 @@ impl Shard {
     /// Handles one input, and appends its outputs to `out` in order. Inputs after `Output::Stopped` are ignored.
     pub fn handle(&mut self, now: Now, input: Input, out: &mut Outbox) {
         if self.replicas.is_closed() {
+            types::mark!("input-after-final-rows");
             return;
         }
         std::mem::swap(&mut self.context.out, out);

@@ -117,6 +117,7 @@ impl Shares {
             let id = self.join(context, replicas, session, partition).ok()?;
             self.advance(context, replicas, id);
             let (hosted, replica) = (self.hosted.get(&id)?, leader(replicas, partition).ok()?);
+            types::mark!("share-fetch-measures-in-its-turn", hosted.turn.is_some() && !hosted.waiters.is_empty());
             let Some(offset) = hosted.first_readable(context.now.at, replica, admits_new) else { return Some(0) };
             let isolation = isolation(hosted.state.as_ref()?);
             let slice =

@@ -250,6 +250,12 @@ impl<T> PartitionQueue<T> {
         // Brokers remember only a producer's last few batches. An unacknowledged one may be retried after a leader
         // change, so no batch may be too far ahead of it, whatever became of those in between.
         let oldest = self.in_flight.iter().map(|batch| batch.serial).min().unwrap_or(front.serial);
+        types::mark!(
+            "batch-far-ahead-of-unanswered",
+            (self.in_flight.len() as u64) < IN_FLIGHT_MAX
+                && (front.serial / SPAN).saturating_sub(oldest / SPAN) >= IN_FLIGHT_MAX
+        );
+        types::mark!("first-batch-retried-before-second", !self.is_known && front.failed > 0 && self.queue.len() > 1);
         // A broker accepts any sequence from a producer that it does not know. If the first batch failed and the second
         // were stored, the first would be out of order forever, and both would have to be resent in a new epoch.
         let in_flight_max = if self.is_known || self.next_sequence == 0 { IN_FLIGHT_MAX } else { 1 };
@@ -350,6 +356,10 @@ impl<T> PartitionQueue<T> {
     /// duplicated.
     pub fn clear_stamp(&mut self, serial: u64) {
         let Some(at) = self.queue.iter().position(|batch| batch.serial == serial) else { return };
+        types::mark!(
+            "batch-restamped-before-unknown-outcomes",
+            self.queue.iter().chain(&self.in_flight).any(|batch| batch.serial > serial && batch.stamp.is_some())
+        );
         let batch = Batch { stamp: None, ..self.queue.remove(at).expect("it exists") };
         self.wait(batch);
     }

@@ -314,6 +314,10 @@ impl<D: Disk> CleanJob<D> {
         if has_expired && !matches!(cleaned, Ok(record::Cleaned::Kept) | Err(_)) {
             transactions.purged_to = header.next_offset();
         }
+        types::mark!(
+            "emptied-batch-kept-for-producer",
+            matches!(cleaned, Ok(record::Cleaned::Emptied(_))) && self.is_needed_for_producer_state(header)
+        );
         match cleaned {
             Ok(record::Cleaned::Kept) => output.append(self, batch, header)?,
             Ok(record::Cleaned::Rewritten(bytes) | record::Cleaned::Emptied(bytes)) => {

@@ -104,6 +104,10 @@ impl<D: Disk> Log<D> {
         // Removing a tombstone would bring back the value of its key in the remote records, or in a restored file.
         let is_all_local = !self.has_remote_records();
         let is_enabled = self.config.cleanup.compact && self.config.cleaner_enable;
+        types::mark!(
+            "compaction-during-verification",
+            is_enabled && self.verification.is_running() && self.cleaning.earliest_start().is_some()
+        );
         if !is_enabled || self.verification.is_running() || !is_all_local || self.has_damaged_segment() {
             return None;
         }

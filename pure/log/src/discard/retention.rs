@@ -78,6 +78,10 @@ impl<D: Disk> Log<D> {
         self.durability.advance(self.segments[0].base);
         self.cleaning.advance(self.start);
         self.schedule_deletion(now, &deletions, &names::SEGMENT_SUFFIXES, &permit)?;
+        types::mark!(
+            "epoch-ends-within-first-segment",
+            self.epochs.at(self.start) > self.epochs.at(self.first_retained())
+        );
         // A power loss must not bring back records whose epochs are forgotten, so those are truncated after a sync.
         if self.epochs.has_ended_before(self.first_retained()) {
             self.durability.sealed_changed();

@@ -75,7 +75,10 @@ impl<D: Disk> Log<D> {
     /// On a full disk, it is retried later.
     pub(crate) fn try_persist_start(&mut self) -> Result<(), Error> {
         match self.persist_start() {
-            Err(Error::Full(_)) => Ok(()),
+            Err(Error::Full(_)) => {
+                types::mark!("log-restarted-on-full-disk");
+                Ok(())
+            }
             result => result,
         }
     }
@@ -112,6 +115,7 @@ impl<D: Disk> Log<D> {
         self.durability.invalidate_epochs();
         match self.write_epochs() {
             Err(Error::Full(_)) => {
+                types::mark!("epochs-truncated-on-full-disk");
                 self.disk.remove(&format!("{}/{}", self.identity.folder, names::LEADER_EPOCH_CHECKPOINT))?;
                 self.write_epochs()
             }
@@ -130,7 +134,10 @@ impl<D: Disk> Log<D> {
                     self.gate.journal.push(format!("failed to quarantine a removed segment: {error}"), false);
                     self.remove_segment(*base, &Permit { quarantines: false })?
                 }
-                removed => removed?,
+                removed => {
+                    types::mark!("truncation-fails-halfway", removed.is_err() && bases.len() > 1);
+                    removed?
+                }
             });
         }
         let line = match &kept[..] {

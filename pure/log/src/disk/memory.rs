@@ -237,10 +237,15 @@ impl State {
         let mut removed = BTreeSet::new();
         for mut change in std::mem::take(&mut self.pending).into_iter().rev() {
             if change.after.iter().any(|(path, _)| parent(path) == directory || removed.contains(parent(path))) {
+                types::mark!(
+                    "unsynced-change-in-renamed-directory",
+                    change.after.iter().all(|(path, _)| parent(path) != directory)
+                );
                 removed.extend(change.after.iter().filter(|(_, name)| name.is_none()).map(|(path, _)| path.clone()));
                 newer.extend(change.after.iter().map(|(path, _)| path.clone()));
                 durable.push(change);
             } else {
+                types::mark!("unsynced-name-superseded", change.after.iter().any(|(path, _)| newer.contains(path)));
                 // A later sync must not restore the previous target of a name.
                 change.after.retain(|(path, _)| !newer.contains(path));
                 kept.push(change);

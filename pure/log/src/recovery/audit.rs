@@ -217,6 +217,7 @@ impl Audit {
         let is_lost =
             |base: &Offset| self.is_repairable || is_required(*base) && self.verdict(*base) != Verdict::Suspect;
         if let Some(base) = lost_head(recovery, evidence, contents).filter(is_lost) {
+            types::mark!("compacted-log-lacks-first-segment", !self.is_repairable && !contents.deleted.is_empty());
             return fail(base, "the file is missing, and no deletion of it was recorded");
         }
         let Some(summary) = self.summary.filter(|_| !self.accepts_loss()) else { return Ok(()) };
@@ -251,6 +252,12 @@ impl Audit {
     /// Whether the log itself has removed a segment that begins within `bases`. Compaction leaves deleted files too, beside the
     /// segment that has replaced them.
     pub(crate) fn has_removed(&self, contents: &Contents, bases: Range<Offset>) -> bool {
+        types::mark!(
+            "quarantined-file-explains-nothing",
+            !self.is_repairable
+                && bases.end <= self.required_end
+                && contents.removed.range(bases.clone()).count() > contents.deleted.range(bases.clone()).count()
+        );
         // A quarantined file may be that of an earlier repair.
         let removed =
             if self.is_repairable || bases.end <= self.required_end { &contents.deleted } else { &contents.removed };
@@ -416,6 +423,7 @@ pub(crate) fn required_end<D: Disk>(recovery: &Recovery<D>, evidence: Evidence) 
 /// went, so another replica has to tell if there is one.
 pub(crate) fn lost_head<D: Disk>(recovery: &Recovery<D>, evidence: Evidence, contents: &Contents) -> Option<Offset> {
     let (first, found) = (evidence.summary.map_or(Offset::ZERO, |summary| summary.first), *contents.segments.first()?);
+    types::mark!("segment-below-summary", found < first);
     if first.max(recovery.start_offset) >= found || contents.remote_start.is_some() {
         return None;
     }

@@ -188,6 +188,7 @@ impl<'a, D: Disk> Loader<'a, D> {
         };
         let overlaps = next.is_some_and(|next| end > next) || matches!(flaw, Some(Invalid::BadOffsets { .. }));
         let is_certain = overlaps && base < self.audit.required_end;
+        types::mark!("raised-base-offset-of-synced-records", is_certain && self.behind_gap.is_some());
         match self.behind_gap.filter(|_| self.audit.is_repairable && !is_confirmed || is_certain) {
             Some(position) => {
                 Err(audit::loss(self.dir, base, position, "the base offset of the last batch leaves a gap"))
@@ -249,6 +250,12 @@ impl<'a, D: Disk> Loader<'a, D> {
             // If the scan begins within a segment, the batch before its first is unknown.
             let after =
                 if found.position == 0 || found.position > from { self.after } else { found.header.base_offset };
+            types::mark!(
+                "epoch-begins-in-compacted-gap",
+                self.recovery.trust == Trust::PowerLost
+                    && after < found.header.base_offset
+                    && self.log.epochs.latest().is_some_and(|latest| latest < found.header.leader_epoch)
+            );
             self.log.epochs.observe(found.header.leader_epoch, after, found.header.base_offset);
             (self.log.end, self.after) = (expected, expected);
         }

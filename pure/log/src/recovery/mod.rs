@@ -287,6 +287,7 @@ impl<D: Disk> Recovery<D> {
             let Some((_, first)) = log.seek(start)? else { continue };
             let next = log.seek(first.header.next_offset())?.map(|(_, next)| next.header.leader_epoch);
             if next.or(current).is_some_and(|later| later < epoch) {
+                types::mark!("last-epoch-above-current", next.is_none());
                 return Ok(Some((epoch, start)));
             }
         }
@@ -458,6 +459,10 @@ impl<D: Disk> Recovery<D> {
         contents: &Contents,
         report: &mut Report,
     ) -> Result<(), Error> {
+        types::mark!(
+            "recovery-point-below-first-segment",
+            self.trust == Trust::PowerLost && self.recovery_point < log.segments[0].base
+        );
         // The transaction indexes are synced below the recovery point, and rebuilt above it.
         let below = match self.trust {
             // The first segment's snapshot is all that remains of earlier records.

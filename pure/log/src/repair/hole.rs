@@ -95,6 +95,7 @@ impl Hole {
             false if is_complete && has_room && compacted_to <= self.offsets.start => after,
             false => return None,
         };
+        types::mark!("hole-filled-without-anchor", bytes > 0 && salvaged.anchor.is_none());
         (bytes > 0).then(|| Patch { from: self.offsets.start, first, records: salvaged.records.clone(), to })
     }
 }

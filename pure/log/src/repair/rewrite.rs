@@ -76,6 +76,7 @@ pub(super) fn finish<D: Disk>(
             ending == Ending::GivenUp && evidence.is_only_replica && is_empty && *base > survey.end
         };
         let end = rewriter.contents.segments.pop_if(is_sealed).unwrap_or(survey.end);
+        types::mark!("given-up-tail-keeps-offsets", ending == Ending::GivenUp && end > survey.end);
         let end = if ending == Ending::GivenUp { rewriter.end_of_aborts(&survey)?.max(end) } else { end };
         rewriter.remove_damage(&survey, list, end, ending)?;
         // Otherwise recovery does it, because an attempt after a crash needs the transaction indexes among them.

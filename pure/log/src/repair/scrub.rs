@@ -184,6 +184,13 @@ impl<D: Disk> Log<D> {
     pub fn adopt_digest(&mut self, scrubbed: &Scrubbed) {
         let at = self.segment_of(scrubbed.version.base);
         let is_current = self.version_of(at) == scrubbed.version;
+        types::mark!(
+            "segment-grows-during-scrub",
+            is_current
+                && scrubbed.result.is_ok()
+                && scrubbed.cursor.within.is_none()
+                && scrubbed.bytes < u64::from(self.segments[at].bytes)
+        );
         let segment = &mut self.segments[at];
         if let Some(digest) =
             scrubbed.digest.filter(|it| is_current && (segment.digest.bytes..=segment.bytes).contains(&it.bytes))

@@ -21,12 +21,14 @@ pub fn has_legacy_messages<F: DiskFile>(file: &F, mut position: u64) -> DiskResu
     while file.read_at(position, &mut head)? == head.len() {
         let field = |at: usize| u32::from_be_bytes([head[at], head[at + 1], head[at + 2], head[at + 3]]);
         let end = position + CRC_AT as u64 + u64::from(field(SIZE_AT));
+        types::mark!("segment-begins-with-zeros", position == 0 && field(SIZE_AT) == 0);
         if head[MAGIC_AT] > 1 || field(SIZE_AT) < SIZE_MIN || end > length {
             break;
         }
         if checksum(file, position + MAGIC_AT as u64..end)? == field(CRC_AT) {
             return Ok(true);
         }
+        types::mark!("legacy-magic-without-checksum");
         position = end;
     }
     Ok(false)

@@ -23,12 +23,15 @@ impl<D: Disk> Log<D> {
         // A log without records has no epochs either.
         let local_start = original.local_start_offset();
         let starts_late = self.start > original.start || self.segments[0].base > local_start;
+        types::mark!("empty-copy-beyond-original", self.end > original.end);
         if self.end < local_start || self.end > original.end || starts_late {
             self.restart_like(now, original)?;
         }
+        types::mark!("empty-copy-on-full-disk", self.durability.is_start_pending());
         self.persist_start()?;
         self.discard(now, Span::Before(original.start), Reason::Move)?;
         if self.durability.has_directory() && self.end == original.end && self.epochs != original.epochs {
+            types::mark!("moved-copy-has-other-epochs");
             // If compaction removed an epoch's first batches, the remaining ones suggest a later start offset, and a
             // stale follower would keep uncommitted records.
             self.epochs = original.epochs.clone();
@@ -59,6 +62,7 @@ impl<D: Disk> Log<D> {
         self.set_purged_offset(original.purged_offset());
         (self.rebuilt, self.own_epochs_from) = (original.rebuilt, original.own_epochs_from);
         self.producers = original.producers.clone();
+        types::mark!("empty-replica-moved", !self.durability.has_directory());
         if self.durability.has_directory() {
             self.producer_schedule.request_snapshot();
         }

@@ -166,6 +166,7 @@ impl LogReports {
             }
             // It makes the leader forget how far the replica had fetched.
             let new_epoch = report.condition == LogCondition::Damaged && partition.leader.is_some();
+            types::mark!("damaged-follower-outside-isr", new_epoch && !partition.counts_on(broker));
             if report.condition.has_lost_records() && partition.counts_on(broker) || new_epoch {
                 let topic_rules = without.topic(topic);
                 let mut change = Change::new(&without, &topic_rules, partition);

@@ -172,6 +172,7 @@ impl<'a> Change<'a> {
     pub fn leave_on_failure(&mut self, node: NodeId) {
         self.leave_isr(node);
         if confirms_sole_leader(self.rules.image, self.before) {
+            types::mark!("last-follower-stays-eligible", self.before.isr.len() == 2);
             self.eligible_below = 2;
         }
     }

@@ -59,6 +59,10 @@ fn grow(
     }
     let added = count - current;
     budget.take(count, added)?;
+    types::mark!(
+        "partitions-added-during-reassignment",
+        topic.partitions.first().is_some_and(|first| !first.removing_replicas.is_empty())
+    );
     let replicas = topic.partitions.first().map_or(1, |first| first.target_replicas().count());
     let rack = image.leader_rack(topic);
     let partitions: Vec<Partition> = match &request.assignments {

@@ -62,6 +62,7 @@ pub fn auto(image: &Image, settings: &Settings, name: &Text, voters: usize) -> N
             ..defaults
         };
     };
+    types::mark!("internal-topic-beside-fenced-broker", image.brokers().any(|broker| broker.fenced));
     let brokers = i64::try_from(image.brokers().count().max(voters)).unwrap_or(i64::MAX).max(1);
     let replicas = settings.i64(spec.replication_factor).min(brokers);
     NewTopic {

@@ -220,6 +220,10 @@ impl<F: log::DiskFile> Writer<F> {
     ) -> std::result::Result<(), Error> {
         let has_uploads = log.config().remote.uploads && (leader.is_none() || log.end_offset() > Offset::ZERO);
         let is_needless = !has_uploads && view.newest_term.is_none() && !log.has_remote_records();
+        types::mark!(
+            "empty-partition-has-claim",
+            !has_uploads && log.end_offset() == Offset::ZERO && view.newest_term.is_some()
+        );
         let agreement = match leader {
             _ if self.is_read_only || is_needless => None,
             Some(_) => Some(compare_view(log, view)?),

@@ -124,6 +124,10 @@ impl<F: DiskFile> Writer<F> {
             // The previous leader's samples are gone, and the restore point moves only when an upload covers one.
             *left = goal.max(*left);
         }
+        types::mark!(
+            "manifest-starts-beyond-its-end",
+            current.start > current.end.max(log.start_offset()) && current.start < stable
+        );
         let due = self.schedule.due_offset(context, current.next_offset().max(log.start_offset()), stable);
         if self.upload.is_some() || self.commit.is_some() {
             return Ok(false);
@@ -365,6 +369,10 @@ impl<F: DiskFile> Writer<F> {
         manifest.push(segment, &exported.epochs);
         (manifest.uploaded_at, manifest.fingerprint) = (context.now.wall, exported.fingerprint);
         if exported.has_gaps && (log.config().cleanup.compact || current.is_compacted) {
+            types::mark!(
+                "inherited-gaps-uploaded",
+                self.inherited_end > manifest.cleaned_offset.max(log.cleaned_offset())
+            );
             manifest.cleaned_offset = manifest.cleaned_offset.max(log.cleaned_offset()).max(self.inherited_end);
         }
         if is_rebuild && manifest.end < self.required_end(log, current, leader.last_stable_offset) {

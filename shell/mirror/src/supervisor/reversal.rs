@@ -28,6 +28,7 @@ pub(crate) async fn check(source: &Peer, local: &Peer, topics: &[Text]) -> Resul
     if topics.is_empty() {
         return Ok(BTreeMap::new());
     }
+    types::mark!("reversal-checked");
     let here = local.topology(Some(topics.to_vec()), false).await?;
     let query = Query::Promoted { cluster_id: here.cluster_id.to_string() };
     let promoted: Vec<PromotedTopic> =

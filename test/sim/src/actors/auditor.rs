@@ -116,6 +116,7 @@ impl Auditor {
             return;
         }
         for (topic_partition, begin) in &mut oracle.ends {
+            types::mark!("log-start-rises-during-audit", self.starts[topic_partition] > begin.0);
             begin.0 = begin.0.max(self.starts[topic_partition]);
         }
         oracle.audited_deletions = Some(self.deletions);
@@ -162,6 +163,7 @@ impl Auditor {
             engine.position(topic_partition).is_some_and(|at| at >= *end)
         };
         let is_outdated = self.stage == Stage::Done && !self.oracle.borrow().is_audited();
+        types::mark!("deletion-confirmed-after-audit", is_outdated);
         if is_outdated || self.stage == Stage::Reading && self.ends.iter().all(is_read) {
             (self.stage, self.deletions) = (Stage::ListingAgain, self.oracle.borrow().deletions);
             self.starts.clear();

@@ -108,6 +108,7 @@ impl Decommissioner {
 
     fn unblock(&mut self, now: Now) {
         if std::mem::take(&mut self.may_shrink) {
+            types::mark!("decommission-unblocked-by-operator");
             self.blocked_polls = 0;
             let request =
                 AlterPartitionReassignmentsRequest { topics: std::mem::take(&mut self.shrinks), ..Default::default() };

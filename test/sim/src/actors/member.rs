@@ -73,6 +73,7 @@ impl GroupMember {
             return;
         }
         if self.oracle.borrow().pauses_commits != self.has_paused_commits {
+            types::mark!("commits-paused-for-rolling-restart", !self.has_paused_commits);
             self.leaving = true;
             self.host.engine.close(now);
             return;

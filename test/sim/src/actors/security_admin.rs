@@ -142,7 +142,9 @@ impl SecurityAdmin {
                     self.known.remove(&self.subject);
                     self.subject += 1;
                 }
-                (Operation::Verify { node, .. }, Ok(_)) if self.may_be_cut_off(node) => {}
+                (Operation::Verify { node, .. }, Ok(_)) if self.may_be_cut_off(node) => {
+                    types::mark!("acl-check-of-cut-off-broker");
+                }
                 (Operation::Verify { subject, value, node }, Ok(response)) => {
                     let seen = seen(&response);
                     assert_eq!(

@@ -237,6 +237,7 @@ impl Cluster {
         // Until a replaced disk has its vote back, one more damaged metadata log makes a majority (F12).
         let voting_at = healed_at.plus_ms(VOTE_RESTORED_MS);
         if self.wipes && world.now().at < voting_at {
+            types::mark!("damage-awaits-restored-vote");
             world.run(voting_at);
         }
         for _ in 0..=damage.below(2) {

@@ -36,6 +36,7 @@ impl Cluster {
 
     /// Ends with writes in flight.
     fn settle(&mut self, world: &mut Sim) {
+        types::mark!("healthy-by-reports-before-disk-loss", self.problems(world).is_empty());
         // Reports from just before a disk was replaced would pass for the new node having caught up.
         self.scenario.oracle.borrow_mut().views.clear();
         self.wait_until_healthy(world);

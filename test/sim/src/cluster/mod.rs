@@ -712,9 +712,14 @@ impl Cluster {
         if open > 0 && !oracle.is_probing {
             problems.push(format!("{open} records have no result"));
         }
+        types::mark!("healthy-but-stopping", problems.is_empty() && world.processes.iter().any(|it| it.is_stopping()));
         // A shutdown that a fault delayed is not an error: wait for it, and the process is restarted.
         let stopping = (0..self.count()).filter(|process| world.processes[*process].is_stopping());
         problems.extend(stopping.map(|process| format!("process {process} is stopping")));
+        types::mark!(
+            "healthy-before-topic-exists",
+            problems.is_empty() && self.scenario.topics.iter().any(|it| !oracle.partitions.contains_key(&it.name))
+        );
         let missing = self.scenario.topics.iter().filter(|topic| !oracle.partitions.contains_key(&topic.name));
         problems.extend(missing.map(|topic| format!("{} has not been created", topic.name)));
         problems
@@ -747,6 +752,7 @@ impl Cluster {
         // An outage can outlast the other faults, and a broker that stops without a session cannot update the mirror.
         let reconnected = world.zookeeper_outage_end().plus_ms(RECONNECT_MS);
         if world.now().at < reconnected {
+            types::mark!("rollback-awaits-zookeeper");
             world.run(reconnected);
         }
         for process in 0..self.count() {

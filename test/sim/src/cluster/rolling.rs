@@ -25,6 +25,7 @@ impl Cluster {
         // A new cluster stores its level with the first registration, which precedes any topic.
         let has_level = !self.scenario.oracle.borrow().partitions.is_empty();
         let is_up = world.processes.iter().all(|it| it.is_up());
+        types::mark!("upgrade-before-first-level", self.has(Part::Upgrade) && is_up && !has_level);
         if self.has(Part::Upgrade) && self.scenario.rng.one_in(6) && is_up && has_level {
             self.upgrade_next(world);
         }

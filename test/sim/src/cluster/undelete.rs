@@ -65,6 +65,10 @@ impl Cluster {
         }
         original.objects.objects().clone_from(&copy.objects());
         world.trace.say(world.now().at, format_args!("{} is undeleted as {id}: {:?}", topic.name, topic.state));
+        types::mark!(
+            "compacted-topic-undeleted",
+            topic.copy_configs(&partitions, false).into_iter().any(|(_, value)| value.contains("compact"))
+        );
         let configs = topic
             .copy_configs(&partitions, false)
             .into_iter()

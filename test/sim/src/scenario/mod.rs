@@ -34,7 +34,7 @@ pub(crate) const FLEETING_PREFIX: char = 'f';
 const STOP_MS: u64 = 2000;
 
 /// The scenario's topology and faults.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
     /// Connections break and threads stall, but the broker keeps running.
     Calm,
@@ -153,11 +153,21 @@ impl Kind {
         matches!(self, Kind::Damage | Kind::Headers)
     }
 
+    /// Whether some of its seeds fail, for the causes that README.md lists.
+    #[must_use]
+    pub fn has_known_failures(self) -> bool {
+        matches!(self, Kind::Damage | Kind::Headers)
+    }
+
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        Kind::ALL.into_iter().find(|(kind, _)| *kind == self).expect("every kind is listed").1
+    }
+
     /// The command-line flag that selects this kind.
     #[must_use]
     pub fn flag(self) -> String {
-        let (_, name) = Kind::ALL.into_iter().find(|(kind, _)| *kind == self).expect("every kind is listed");
-        format!(" --kind {name}")
+        format!(" --kind {}", self.name())
     }
 }
 
@@ -599,6 +609,7 @@ impl Scenario {
         loop {
             world.run(world.now().at.plus_ms(100));
             if world.now().at >= halfway {
+                types::mark!("audit-outlasts-delay-spikes");
                 // Delay spikes above a member's session timeout can keep its group rebalancing.
                 world.pace.slow_one_in = u64::MAX;
             }

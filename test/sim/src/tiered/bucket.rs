@@ -241,6 +241,7 @@ impl Uploads {
 
     fn add(&mut self, manifest: &Manifest, uploader_epoch: LeaderEpoch, index: &Index, batches: &[u8]) {
         let topic = &manifest.topic;
+        types::mark!("upload-spans-log-start", entries(batches).iter().any(|(_, offset, _)| *offset < manifest.start));
         // The log start offset can lie within a batch, whose deleted records an unclean election may have replaced.
         for (header, offset, entry) in entries(batches).into_iter().filter(|(_, offset, _)| *offset >= manifest.start) {
             let aborts =

@@ -22,6 +22,7 @@ impl History {
             let is_behind = manifest.next_offset() < scan.end && !scan.records.is_empty();
             // The marker of a transaction that has timed out can be written and uploaded after the scan.
             let is_ahead = manifest.end > scan.high_watermark && topic == TIERED;
+            types::mark!("upload-ahead-of-scan", is_ahead);
             if is_behind || is_ahead || !manifest.extents.is_empty() && manifest.start < scan.start {
                 problems
                     .push(format!("{topic}-{} has {}..{}: {manifest:?}", partition.partition, scan.start, scan.end));
@@ -37,6 +38,10 @@ impl History {
         let newest = objects.keys().rfind(|key| key.contains("/metadata/")).map_or(0, |key| created_at(key).0);
         let mut points = 0..25;
         for key in objects.keys() {
+            types::mark!(
+                "restore-keeps-unknown-topic",
+                self.has_lost_tail && partition_of(key).is_some_and(|it| !self.live.contains_key(&it))
+            );
             let is_needed = match partition_of(key) {
                 None => {
                     let is_point = newest - created_at(key).0 < self.grace_ms && points.next().is_some();
@@ -61,6 +66,7 @@ impl History {
             Restore::plan(self.bucket.clone(), Selection::default()).map(|it| it.partitions()).unwrap_or_default();
         let (_, topic) =
             self.live.iter().find(|(partition, topic)| !topic.starts_with("__") && !restored.contains(partition))?;
+        types::mark!("backup-lacks-topic");
         Some(format!("no metadata backup has {topic}"))
     }
 
@@ -110,6 +116,7 @@ impl History {
         // A DeleteRecords reached the bucket but not the next leader, which does not upload those records. They go with the next upload.
         let is_deleted_remotely = |manifest: &Manifest| manifest.start > manifest.end.max(scan.start);
         if self.bucket.state().partitions.get(&partition).is_some_and(|it| is_deleted_remotely(&it.manifest)) {
+            types::mark!("deleted-only-in-bucket");
             return None;
         }
         let sizes: Vec<u64> = segments.values().map(|it| it.len() as u64).collect();

@@ -197,6 +197,7 @@ impl Builder {
 
 /// What the session records of a partition's response with `length` bytes of records.
 fn summary(data: &PartitionData, length: u32, all: bool) -> PartitionResponse {
+    types::mark!("diverging-epoch-in-session", data.diverging_epoch != Default::default());
     // A follower ignores the offsets beside a diverging epoch. Unless they are repeated, its high watermark stays behind.
     let error = !data.error_code.is_ok() || data.diverging_epoch != Default::default();
     PartitionResponse {

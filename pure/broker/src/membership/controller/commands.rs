@@ -40,6 +40,7 @@ impl Membership {
             return self.send_to_controller(context, shard_op, to);
         };
         if active.must_hold(now.at, &shard_op) {
+            types::mark!("creation-awaits-heartbeats");
             if active.held.is_empty() {
                 context.set_timer(now.at.plus_ms(HOLD_POLL_MS), Deadline::HeldCommands);
             }

@@ -135,6 +135,10 @@ impl MetadataStore {
     /// The minimum number of brokers to expect. It is unknown with ZooKeeper and in a quorum that has just migrated
     /// from there, so internal topics then wait for their configured replication factor, as in Kafka.
     pub fn members(&self) -> usize {
+        types::mark!(
+            "topic-created-by-migrated-single-voter",
+            matches!(&self.backend, Backend::Quorum(quorum) if self.former.is_some() && quorum.voters().len() == 1)
+        );
         match &self.backend {
             Backend::Quorum(quorum) if self.former.is_none() => quorum.voters().len(),
             Backend::Quorum(_) | Backend::ZooKeeper(_) => usize::MAX,
@@ -283,6 +287,7 @@ impl MetadataStore {
     }
 
     pub fn append(&mut self, now: Now, epoch: LeaderEpoch, records: &[Bytes]) -> Result<(), AppendError> {
+        types::mark!("zookeeper-append-while-stopping", self.is_stopping && self.is_zookeeper());
         if self.is_closed || self.is_stopping && self.is_zookeeper() {
             return Err(AppendError::NotLeader);
         }

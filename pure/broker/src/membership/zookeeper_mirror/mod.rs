@@ -137,6 +137,7 @@ fn settings(image: &Image, resource: &Resource, znodes: &mut Vec<MirrorChange>) 
     };
     // The controller's own state has a negative broker id, and leaves nothing behind.
     if resource.kind == ResourceKind::Broker && name.starts_with('-') && image.overrides(resource).is_none() {
+        types::mark!("controller-state-znode-removed");
         return znodes.push(MirrorChange::Remove { path: format!("{parent}/{name}") });
     }
     let set: Map<String, Value> = image

@@ -131,6 +131,7 @@ fn limits(image: &Image, entities: &BTreeSet<Entity>, users: &BTreeSet<Text>, zn
             }));
         }
         let has_clients = || matches!(entity.as_slice(), [user] if *user.0 == *USER && image.quotas().iter().any(|(other, _)| other.contains(user)));
+        types::mark!("client-without-quotas", set.is_empty() && part(CLIENT_ID).is_some());
         znodes.push(match set.is_empty() {
             true if has_clients() => MirrorChange::Put { path, data: Bytes::new() },
             true => MirrorChange::Remove { path },

@@ -170,6 +170,11 @@ pub(super) fn await_log_start(
 ) -> Option<Outcome> {
     let state = context.image.partition(partition);
     let log_start_offset = replica.low_watermark(|node| state.is_some_and(|state| state.counts_on(node)));
+    types::mark!(
+        "deletion-awaits-eligible-replica",
+        log_start_offset < offset
+            && replica.low_watermark(|node| state.is_some_and(|state| state.isr.contains(&node))) >= offset
+    );
     if log_start_offset >= offset {
         return Some(Outcome::Deleted { log_start_offset });
     }

@@ -29,6 +29,7 @@ impl Replicas {
         let Some(remote) = self.remote.as_ref().filter(|remote| remote.is_active) else { return false };
         let awaits_election = context.image.broker(context.node.id).is_none_or(|it| it.fenced) || self.has_unapplied();
         let has_lost_power = || self.directories.iter().any(|it| it.last_run.trust == Trust::PowerLost);
+        types::mark!("recovery-awaits-adoption", !remote.elected.is_empty() && has_lost_power());
         (awaits_election || !remote.elected.is_empty()) && has_lost_power()
     }
 
@@ -57,6 +58,10 @@ impl Replicas {
             }
             _ => state.isr.len() == 1,
         };
+        types::mark!(
+            "last-in-sync-leads-after-power-loss",
+            has_lost_power && may_have_lost_records && state.replicas.len() > 1 && !state.recovering
+        );
         let may_lack_records = state.recovering || has_lost_power && may_have_lost_records;
         may_lack_records || needs_local_records(context, partition, log) && log.has_remote_records()
     }

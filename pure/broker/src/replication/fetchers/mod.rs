@@ -152,6 +152,10 @@ impl Replication {
     pub(crate) fn follow(&mut self, replicas: &mut Replicas, partition: TopicPartition, leader: NodeId) {
         self.stop_following_but(partition, Some(leader));
         let fetcher = self.fetchers.entry(leader).or_default();
+        types::mark!(
+            "idle-fetcher-had-deadline",
+            fetcher.due_at.is_some() && fetcher.parts.is_empty() && fetcher.sent_at.is_none()
+        );
         // A fetcher without partitions was waiting for nothing.
         fetcher.due_at.take_if(|_| fetcher.parts.is_empty() && fetcher.sent_at.is_none());
         let part = fetcher.parts.entry(partition).or_default();
@@ -208,6 +212,7 @@ impl Replication {
         let fetcher = self.fetchers.get_mut(&leader)?;
         let has_stale_request = has_restarted && fetcher.sent_at.is_some();
         if has_stale_request {
+            types::mark!("fetch-to-restarted-leader");
             // A machine that lost power did not close its connections, so the fetch would wait seconds for its timeout.
             fetcher.forget_session();
         }
@@ -265,6 +270,7 @@ impl Replication {
         let max_bytes = i32::try_from(context.settings.unsigned("replica.fetch.max.bytes")).unwrap_or(i32::MAX);
         let mut wait_ms = context.settings.unsigned("replica.fetch.wait.max.ms");
         if expects_failover {
+            types::mark!("long-poll-shortened-for-failover");
             wait_ms = wait_ms.min(FAILOVER_WAIT_MS);
         }
         if fetcher.copier.has_work() {
@@ -365,6 +371,7 @@ impl Replication {
     fn discard_response(&mut self, leader: NodeId, partition: TopicPartition, code: ErrorCode) {
         // After an error, the leader repeats the offsets anyway.
         if let Some(fetcher) = self.fetchers.get_mut(&leader).filter(|it| it.session.is_some() && code.is_ok()) {
+            types::mark!("session-response-discarded");
             fetcher.discarded.insert(partition);
             fetcher.forgotten.insert(partition);
         }

@@ -103,6 +103,7 @@ impl Fetcher {
             // of the full ones. Even if records are known to exist, wait for several partitions: each request costs
             // both sides.
             let is_early = full.get(&node).is_some_and(|full| !ready.contains(&node) || wanted.len() * 3 < *full);
+            types::mark!("fetch-waits-for-full-partitions", is_early && !is_split);
             let is_busy = self.fetches.values().any(|in_flight| in_flight.node == node);
             let wait_ms = self.options.fetch_wait_ms.min(if is_early { EARLY_WAIT_MS } else { i32::MAX });
             if (is_split || !is_early) && !is_busy && context.cluster.load(now, node).is_some() {

@@ -69,6 +69,7 @@ impl Group {
 
     /// A retried automatic commit must not overwrite a newer commit.
     fn overtake(&mut self, offsets: &BTreeMap<TopicPartition, OffsetAndMetadata>) {
+        types::mark!("held-auto-commit-overtaken", self.held.iter().any(|(commit, _)| commit.number.is_none()));
         let open = self.commits.values_mut().chain(self.held.iter_mut().map(|(commit, _)| commit));
         for older in open.filter(|commit| commit.number.is_none()) {
             older.overtaken.extend(offsets.keys().cloned());

@@ -120,6 +120,7 @@ impl Transaction {
             // The request that should have started the transaction got no response, and has not taken effect. It may
             // still arrive, so the next transaction needs a new epoch.
             ErrorCode::INVALID_TXN_STATE if step == Step::End(Ending::Abort) && !self.is_v2 && !self.is_confirmed => {
+                types::mark!("abort-of-unconfirmed-transaction");
                 let (id, epoch) = context.identity.pair();
                 *context.identity = Identity::Spent(id, epoch);
                 self.ended(context.identity);

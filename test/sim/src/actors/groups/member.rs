@@ -220,6 +220,7 @@ impl Member {
         if let Some(pending) = self.process.request.take_if(|pending| pending.call == call) {
             let is_abandoned = matches!(result, Err(Failure::TimedOut | Failure::Disconnected));
             self.process.has_abandoned |= is_abandoned;
+            types::mark!("subscription-abandoned", is_abandoned && self.process.sends_all);
             self.process.may_be_overwritten |= is_abandoned && self.process.sends_all;
             if let Some((epoch, owned)) = pending.report.filter(|_| is_abandoned) {
                 self.ownership().abandon_request(self.plan.slot, epoch, owned);
