@@ -290,10 +290,6 @@ impl Connection {
             response.supported_features.iter().any(|it| it.name == *"vltava.version" && it.max_version >= 4);
         let is_finalized =
             response.finalized_features.iter().any(|it| it.name == *"vltava.version" && it.max_version_level >= 4);
-        types::mark!(
-            "connected-to-starting-node",
-            is_supported && !is_finalized && response.finalized_features_epoch < 0
-        );
         // A node that is starting knows no finalized level yet. It checks the level itself before it forwards a request.
         if is_finalized || is_supported && response.finalized_features_epoch < 0 {
             self.versions

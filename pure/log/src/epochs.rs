@@ -44,7 +44,6 @@ impl Epochs {
         let confirmed: Vec<_> = self.unconfirmed.iter().filter(fits).copied().collect();
         match confirmed.last() {
             Some((known, _)) if *known == epoch => {
-                types::mark!("epoch-without-records-confirmed", confirmed.len() > 1);
                 confirmed.into_iter().fold(false, |changed, (known, start)| self.assign(known, start) || changed)
             }
             Some(_) | None => self.assign(epoch, after),

@@ -129,7 +129,6 @@ impl<D: Disk> Partition<D> {
             )?;
             // Without them, a leader would reject every follower that restarts behind the remote records.
             if log.lacks_remote_epochs() && compare(log, &view.manifest)? == Agreement::Agrees {
-                types::mark!("remote-epochs-lost");
                 log.prepend_epochs(&view.manifest.epochs)?;
             }
         }
@@ -265,10 +264,7 @@ impl<D: Disk> Partition<D> {
                 false => match self.state_at(context, manifest.end) {
                     Ok((_, index)) => index,
                     // The damage is reported to consumers, and producers are learned from their next batches.
-                    Err(Wait::Failed(_)) if is_lacking => {
-                        types::mark!("elected-with-damaged-index");
-                        Arc::default()
-                    }
+                    Err(Wait::Failed(_)) if is_lacking => Arc::default(),
                     Err(Wait::Failed(_) | Wait::Pending) => return Ok(false),
                 },
             };
@@ -285,7 +281,6 @@ impl<D: Disk> Partition<D> {
             }
         }
         if may_change {
-            types::mark!("elected-below-manifest-start", log.start_offset() < manifest.start);
             // The manifest cannot show whether the records below its start are the ones that were deleted, or others.
             log.discard(context.now, Span::Before(manifest.start), Reason::RemoteStart)?;
         }

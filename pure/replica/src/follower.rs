@@ -240,7 +240,6 @@ impl<D: Disk> Replica<D> {
             None => log.end_offset(),
         };
         if own == log.end_offset() && own == log.start_offset() && log.latest_epoch() > Some(divergence.epoch) {
-            types::mark!("diverging-records-all-deleted");
             // The diverging records are all deleted, so no truncation would remove their epoch, and the fetch would repeat.
             self.restart(now, own)?;
         }

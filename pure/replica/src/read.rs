@@ -179,7 +179,6 @@ impl<D: Disk> Replica<D> {
                 // position, although a follower may just be catching up after a power loss, or be ahead with retention.
                 let code = match &mut self.role {
                     Role::Follower(_) if failure.code == ErrorCode::OFFSET_OUT_OF_RANGE && !is_deleted => {
-                        types::mark!("consumer-beyond-follower", is_beyond && request.fetcher.is_none());
                         ErrorCode::OFFSET_NOT_AVAILABLE
                     }
                     // Only consumers need the check: a follower learns of a new leader in other ways.
@@ -187,7 +186,6 @@ impl<D: Disk> Replica<D> {
                         if leading.is_log_end_authoritative(now.at) {
                             failure.code
                         } else {
-                            types::mark!("consumer-beyond-unconfirmed-leader");
                             ErrorCode::NOT_LEADER_OR_FOLLOWER
                         }
                     }
@@ -315,7 +313,6 @@ impl<D: Disk> Replica<D> {
         let uncertain_from = end.min(Offset(committed.0 - 1));
         let kept =
             if committed > Offset::ZERO { self.next_batch(uncertain_from)?.min(committed) } else { uncertain_from };
-        types::mark!("follower-has-compacted-epoch", request.fetcher.is_some() && kept > uncertain_from);
         Ok(if kept > uncertain_from {
             (kept < request.offset).then_some((requested, kept))
         } else {

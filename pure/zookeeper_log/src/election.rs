@@ -84,7 +84,6 @@ impl ZooKeeperLog {
     pub(crate) fn raise_epoch_floor(&mut self, epoch_floor: LeaderEpoch) {
         self.election.epoch_floor = epoch_floor;
         if self.election.elected.is_some_and(|(epoch, _)| epoch <= epoch_floor) {
-            types::mark!("elected-in-epoch-of-quorum");
             self.decline_election();
         }
     }

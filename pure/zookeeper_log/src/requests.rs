@@ -18,10 +18,6 @@ impl ZooKeeperLog {
     /// Sends a request, replacing pending ones with the same purpose. At most one read of the log is pending.
     pub(crate) fn send(&mut self, purpose: Purpose) {
         let is_reading = purpose.is_reading();
-        types::mark!(
-            "read-during-partial-batch",
-            is_reading && self.in_flight.values().any(|it| matches!(it, Purpose::BatchPart(_)))
-        );
         self.cancel(|other| *other == purpose || is_reading && other.is_reading());
         if purpose == Purpose::Position {
             self.cancel(|other| matches!(other, Purpose::Superseded { .. }));

@@ -514,7 +514,6 @@ impl Oracle {
         let is_late =
             committed.is_some_and(|at| facts.in_doubt.get(topic_partition).is_some_and(|open| open.contains(&at)));
         let (topic, partition) = (&topic_partition.0, topic_partition.1);
-        types::mark!("commit-applied-late", committed < known && is_late);
         assert!(
             committed >= known || is_late,
             "{group} had committed {known:?} of {topic}-{partition} and finds {committed:?}"
@@ -574,10 +573,6 @@ impl Oracle {
                 start >= if self.has_full_disk_restarted { facts.deleted_durably } else { facts.deleted },
                 "{topic}-{partition} begins at {start}, but was deleted up to {}",
                 facts.deleted
-            );
-            types::mark!(
-                "duplicate-below-undone-deletion",
-                facts.repeated.range(start..start.max(facts.deleted)).next().is_some()
             );
             let repeated = facts.repeated.range(start.max(facts.deleted)..).next();
             assert!(repeated.is_none(), "{topic}-{partition} from {start} on has {repeated:?} and again later");

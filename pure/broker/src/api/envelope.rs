@@ -14,7 +14,6 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: Reader) -> Result
     let forwarded: EnvelopeRequest = request.decode(body)?;
     // A controller that has not loaded the ACLs would deny requests that they allow.
     let has_acls = shard.membership.knows_image() || shard.authorization.authorizer().is_none();
-    types::mark!("forwarded-before-acls", !has_acls && shard.membership.is_active_controller(&shard.context));
     if !shard.membership.is_active_controller(&shard.context) || !has_acls {
         return Ok(refuse(shard, &request, ErrorCode::NOT_CONTROLLER));
     }

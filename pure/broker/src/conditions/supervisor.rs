@@ -220,10 +220,6 @@ impl Watched {
 
     fn lag(&mut self, now: Instant, current: Option<&Demotion>, suspect: Option<&Suspect>) -> Option<Cause> {
         let is_slow = suspect.is_some_and(|suspect| suspect.severity == Severity::Slow);
-        types::mark!(
-            "slowness-not-confirmed",
-            !is_slow && current.is_none() && self.slow_since.is_some_and(|it| now.ms_since(it) < CONFIRMATION_MS)
-        );
         self.slow_since = self.slow_since.or(Some(now)).filter(|_| is_slow);
         let suspect = suspect?;
         let is_demoted = current.is_some_and(|it| it.cause.fitness() == suspect.cause.fitness());

@@ -29,8 +29,7 @@ impl Swap {
             self.from.rename(&self.dir_name, &self.deleted_name)?;
             // The swap is complete and must not fail now. If a power loss undoes the rename, the next start finds both
             // directories, and the metadata decides between them.
-            let source_synced = self.from.sync_folder("");
-            types::mark!("move-source-fails-after-rename", source_synced.is_err());
+            let _ = self.from.sync_folder("");
         }
         Ok(synced)
     }

@@ -156,7 +156,6 @@ impl Membership {
     /// Fails the requests that still wait for the old quorum, because they block later requests on their connections.
     fn fail_quorum_requests(&mut self, context: &mut Context) {
         let Some(controller_host) = &mut self.controller_host else { return };
-        types::mark!("request-waits-for-ended-quorum", !controller_host.quorum_requests.is_empty());
         let refused = |to| (to, Outcome::refused(ErrorCode::NOT_CONTROLLER, "the cluster's metadata has moved"));
         context.done.extend(std::mem::take(&mut controller_host.quorum_requests).into_values().map(refused));
     }

@@ -20,7 +20,6 @@ pub(super) fn remove_replica_dir(
     }
     // Another shard may have created a directory of that name for a newer topic.
     if matches!(directories.topic_id(directory, name), Ok(Some(topic)) if topic != partition.topic) {
-        types::mark!("directory-of-newer-topic");
         return;
     }
     let (disk, path) = (directories.disk(directory).clone(), deleted_name(context, partition));

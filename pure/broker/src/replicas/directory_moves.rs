@@ -476,7 +476,6 @@ impl Replicas {
         replica.replace_log(now.at, log, &swap.dir_name);
         replica.sync_done(now, synced);
         if !self.directories.is_online(swap.from) {
-            types::mark!("move-completes-without-source");
             // The replica went offline with the source directory, but the copy is complete.
             self.take_offline(context, partition, Cause::Transient);
         } else if replica.has_disk_failed() {

@@ -37,9 +37,7 @@ impl Replicas {
         let mut found = Vec::new();
         for directory in self.directories.online().filter(|at| self.directories.disk(*at).exists(&name)) {
             // A read error is left to log recovery, which reports it and loses no data.
-            let stored = self.directories.topic_id(directory, &name);
-            types::mark!("topic-id-unreadable", stored.is_err());
-            let stored = stored.unwrap_or(None);
+            let stored = self.directories.topic_id(directory, &name).unwrap_or(None);
             // The log may be that of a deleted topic with this name, whose id was lost or overwritten since.
             let row = self.directories[directory].last_run.row_with_records(&place.topic, place.partition.partition);
             let overrules = |row: &&CheckpointRow| {

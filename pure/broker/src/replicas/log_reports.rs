@@ -149,12 +149,6 @@ impl Replicas {
         };
         let may_be_unmounted =
             || self.directories.iter().len() > 1 && !self.directories.last_rows(entry.topic(), partition).any(had_it);
-        types::mark!(
-            "replica-lost-with-state-file",
-            matches!(replica.completeness(), Completeness::Replaced)
-                && self.directories.iter().len() > 1
-                && self.directories.last_rows(entry.topic(), partition).any(|row| row.summary.is_none() && had_it(row))
-        );
         let condition = match (replica.log(), replica.completeness()) {
             (None, _) if is_damaged => LogCondition::Damaged,
             (None, _) => LogCondition::Offline,

@@ -323,7 +323,6 @@ impl Connections {
             return None;
         }
         if !is_served(key) {
-            types::mark!("request-before-metadata");
             self.early.push(connection);
             return None;
         }

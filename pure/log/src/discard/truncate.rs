@@ -115,7 +115,6 @@ impl<D: Disk> Log<D> {
         self.durability.invalidate_epochs();
         match self.write_epochs() {
             Err(Error::Full(_)) => {
-                types::mark!("epochs-truncated-on-full-disk");
                 self.disk.remove(&format!("{}/{}", self.identity.folder, names::LEADER_EPOCH_CHECKPOINT))?;
                 self.write_epochs()
             }

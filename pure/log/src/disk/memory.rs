@@ -245,7 +245,6 @@ impl State {
                 newer.extend(change.after.iter().map(|(path, _)| path.clone()));
                 durable.push(change);
             } else {
-                types::mark!("unsynced-name-superseded", change.after.iter().any(|(path, _)| newer.contains(path)));
                 // A later sync must not restore the previous target of a name.
                 change.after.retain(|(path, _)| !newer.contains(path));
                 kept.push(change);

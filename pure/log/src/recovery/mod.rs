@@ -287,7 +287,6 @@ impl<D: Disk> Recovery<D> {
             let Some((_, first)) = log.seek(start)? else { continue };
             let next = log.seek(first.header.next_offset())?.map(|(_, next)| next.header.leader_epoch);
             if next.or(current).is_some_and(|later| later < epoch) {
-                types::mark!("last-epoch-above-current", next.is_none());
                 return Ok(Some((epoch, start)));
             }
         }

@@ -146,10 +146,6 @@ impl<D: Disk> Log<D> {
     /// Replaces the chunks that begin within it. They are from an earlier upload of these offsets, and would hide it from lookups.
     pub fn cache_chunk(&mut self, chunk: Chunk<D::File>) {
         let chunks = &mut self.remote_state().chunks;
-        types::mark!(
-            "chunk-covers-cached-chunk",
-            chunks.range(chunk.offsets()).any(|(start, _)| *start > chunk.offsets().start)
-        );
         chunks.extract_if(chunk.offsets(), |_, _| true).for_each(drop);
         chunks.insert(chunk.offsets().start, chunk);
     }

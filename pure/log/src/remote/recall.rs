@@ -37,7 +37,6 @@ impl<D: Disk> Recall<D> {
         if self.log.active_ref().bytes > 0 {
             self.log.roll(now.wall)?;
         } else if self.log.segments.len() == 1 {
-            types::mark!("recall-without-records");
             // Compaction has left no record. An empty segment keeps the log start offset, so that no consumer is out of range.
             self.log.create_directory()?;
             // Kafka logs an error for a segment without index files.
@@ -86,7 +85,6 @@ impl<D: Disk> Log<D> {
     pub fn fits(&self, recall: &Recall<D>) -> bool {
         // A move to another directory reopens the log and leaves the recall's files behind.
         let is_own = self.remote.as_ref().is_some_and(|remote| remote.has_begun_recall);
-        types::mark!("recall-left-behind-by-move", !is_own);
         is_own && recall.target == self.segments[0].base && recall.start <= self.start
     }
 

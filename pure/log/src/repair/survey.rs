@@ -253,12 +253,6 @@ impl Survey {
         let last = wanted.offsets.start;
         // A later epoch may have begun within a hole.
         let (known, is_lost) = (self.epochs.at(last), self.damage().any(|hole| hole.contains(&last)));
-        types::mark!(
-            "epoch-begins-in-hole",
-            is_lost
-                && Header::parse(&salvaged.records)
-                    .is_ok_and(|it| it.base_offset <= last && known < Some(it.leader_epoch))
-        );
         let continues = |header: Header| {
             header.base_offset > last
                 || known == Some(header.leader_epoch)

@@ -165,7 +165,6 @@ impl<'a, F: DiskFile> Walk<'a, F> {
         let is_unchecked = found.position == 0 && self.epochs.at(header.base_offset).is_none();
         if let Some(next) = next.filter(|it| is_unchecked && (LeaderEpoch(0)..epoch).contains(&it.header.leader_epoch))
         {
-            types::mark!("first-epoch-above-second");
             return Err((next.end(), order::unexpected_epoch(header.base_offset, epoch)));
         }
         let confirms = |next: &Header| order::confirms_epoch(next, epoch, self.epochs);

@@ -73,7 +73,6 @@ impl<D: Disk> Log<D> {
         let (base_offset, max_timestamp) = stored?;
         for (batch, marker) in batches.iter().zip(markers.into_iter().chain(std::iter::repeat(None))) {
             if let Err(error) = self.note(&batch.header, marker, now.wall) {
-                types::mark!("abort-unindexed-on-full-disk", matches!(error, Error::Full(_)));
                 return Err(self.roll_back_append(now, base_offset, error));
             }
         }
@@ -178,7 +177,6 @@ impl<D: Disk> Log<D> {
     /// Removes batches that were written but could not be indexed. Without its entry in the transaction index,
     /// consumers would treat an aborted transaction as committed.
     pub(crate) fn roll_back_append(&mut self, now: Now, end: Offset, error: Error) -> Error {
-        types::mark!("first-follower-append-rolled-back", end <= self.segments[0].base && self.follows());
         if end <= self.segments[0].base && !self.follows() {
             // Nothing would be left to rebuild the producer state from. A follower is then like one that has just started.
             return if let Error::Full(error) = error { Error::Failed(error) } else { error };

@@ -23,11 +23,9 @@ impl<D: Disk> Log<D> {
         // A log without records has no epochs either.
         let local_start = original.local_start_offset();
         let starts_late = self.start > original.start || self.segments[0].base > local_start;
-        types::mark!("empty-copy-beyond-original", self.end > original.end);
         if self.end < local_start || self.end > original.end || starts_late {
             self.restart_like(now, original)?;
         }
-        types::mark!("empty-copy-on-full-disk", self.durability.is_start_pending());
         self.persist_start()?;
         self.discard(now, Span::Before(original.start), Reason::Move)?;
         if self.durability.has_directory() && self.end == original.end && self.epochs != original.epochs {

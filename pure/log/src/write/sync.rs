@@ -166,7 +166,6 @@ impl<D: Disk> Log<D> {
                 }
             }
         } else if self.synced_offset() < self.active_ref().base {
-            types::mark!("truncation-during-sealed-sync");
             // Local retention waits for the synced offset to pass the sealed segments.
             self.durability.sealed_changed();
         }

@@ -210,10 +210,6 @@ impl<'a> Comparison<'a> {
     fn covers(&self, candidate: &Candidate, other: &LogReport, end: Offset) -> bool {
         let log = candidate.log;
         let is_committed = self.claim(candidate).is_some_and(|committed| committed.min(log.end_offset) > end);
-        types::mark!(
-            "early-epoch-is-no-divergence",
-            is_committed && !log.contains(other, end) && log.epoch_below(end) > other.epoch_below(end)
-        );
         log.contains(other, end) || is_committed && log.epoch_below(end) > other.epoch_below(end)
     }
 

@@ -48,7 +48,6 @@ impl Rollback {
                     if header.max_timestamp > point.time {
                         rollback.aborted.insert((range.producer_id, range.first_offset), range.last_offset);
                     } else if point.markers_end.is_some_and(|end| header.base_offset >= end) {
-                        types::mark!("backdated-commit", range.first_offset < header.base_offset);
                         // A repeated marker ends no records.
                         rollback.has_backdated_commit |= range.first_offset < header.base_offset;
                     }

@@ -133,7 +133,6 @@ impl Inspector {
                         && partition.leader_id != lost.0
                         && self.nodes.iter().all(|node| partition.isr_nodes.contains(&node.0) == (*node != lost))
                 });
-                types::mark!("healing-without-target", has_no_target);
                 let is_excused = |replica: &i32| {
                     has_no_target
                         || oracle.excused.as_ref().is_some_and(|excused| excused.covers(*replica, &topic_partition))
@@ -147,12 +146,6 @@ impl Inspector {
         }
         let is_leaderless =
             response.topics.iter().flat_map(|topic| &topic.partitions).any(|partition| partition.leader_id < 0);
-        types::mark!(
-            "leader-returns-before-unclean-election",
-            self.loses_disks
-                && !is_leaderless
-                && self.leaderless_since.is_some_and(|since| sent_at.ms_since(since) > 8_000)
-        );
         let since = self.leaderless_since.unwrap_or(sent_at);
         self.leaderless_since = (is_leaderless && oracle.is_healing).then_some(since);
         oracle.views.insert((node, "metadata"), (sent_at, problems));

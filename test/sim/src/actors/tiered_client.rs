@@ -238,7 +238,6 @@ impl TieredClient {
 
     /// Starts the scans that the audit lacks. A failed scan restarts.
     fn audit(&mut self, history: &mut History, places: &[Place]) {
-        types::mark!("tiering-change-repeated", history.repeats_change);
         if std::mem::take(&mut history.repeats_change) || history.is_tiered.is_none() {
             let is_tiered = history.is_tiered.unwrap_or_else(|| self.rng.one_in(3));
             self.set_tiered(history, is_tiered);

@@ -716,10 +716,6 @@ impl Cluster {
         // A shutdown that a fault delayed is not an error: wait for it, and the process is restarted.
         let stopping = (0..self.count()).filter(|process| world.processes[*process].is_stopping());
         problems.extend(stopping.map(|process| format!("process {process} is stopping")));
-        types::mark!(
-            "healthy-before-topic-exists",
-            problems.is_empty() && self.scenario.topics.iter().any(|it| !oracle.partitions.contains_key(&it.name))
-        );
         let missing = self.scenario.topics.iter().filter(|topic| !oracle.partitions.contains_key(&topic.name));
         problems.extend(missing.map(|topic| format!("{} has not been created", topic.name)));
         problems

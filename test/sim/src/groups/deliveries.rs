@@ -291,7 +291,6 @@ impl<'a> Subject<'a> {
         // The first completion may not have been committed, and the record rejected after a later delivery.
         let letter_at = self.partition.dead_letter_at.get(&self.offset);
         let has_cause = is_undeliverable || letter_at.is_some_and(|at| was_sent_by(AckType::Reject, *at));
-        types::mark!("rejected-after-uncommitted-completion", has_dead_letter && has_cause && !is_undeliverable);
         assert!(!has_dead_letter || has_cause, "{name} has a dead letter without cause: {:?}", all());
         if was_sent(AckType::Accept) || self.is_hidden(record) {
             return;

@@ -93,8 +93,7 @@ impl LogMonitor {
                 .and_then(|file| file.length())
                 .expect("it is listed");
             // A follower may truncate a dead letter and append another of the same size between two polls.
-            let is_same_length = self.lengths.insert((disk, path.clone()), length) == Some(length);
-            if is_same_length && directory != 0 {
+            if self.lengths.insert((disk, path.clone()), length) == Some(length) && directory != 0 {
                 continue;
             }
             for (header, batch) in Batches::new(&read(&self.disks[disk], &path)).map_while(Result::ok) {
@@ -102,7 +101,6 @@ impl LogMonitor {
                 if !copies.insert(disk) || !record::crc_matches(batch) {
                     continue;
                 }
-                types::mark!("dead-letter-replaced-by-same-size", is_same_length);
                 match (directory, copies.len()) {
                     (0, copies) if copies == self.copies_min => for_each_record(batch, |record| {
                         let DeadLetter { group, topic_partition, offset, .. } = dead_letter(record);

@@ -609,7 +609,6 @@ impl Scenario {
         loop {
             world.run(world.now().at.plus_ms(100));
             if world.now().at >= halfway {
-                types::mark!("audit-outlasts-delay-spikes");
                 // Delay spikes above a member's session timeout can keep its group rebalancing.
                 world.pace.slow_one_in = u64::MAX;
             }

@@ -22,7 +22,6 @@ impl History {
             let is_behind = manifest.next_offset() < scan.end && !scan.records.is_empty();
             // The marker of a transaction that has timed out can be written and uploaded after the scan.
             let is_ahead = manifest.end > scan.high_watermark && topic == TIERED;
-            types::mark!("upload-ahead-of-scan", is_ahead);
             if is_behind || is_ahead || !manifest.extents.is_empty() && manifest.start < scan.start {
                 problems
                     .push(format!("{topic}-{} has {}..{}: {manifest:?}", partition.partition, scan.start, scan.end));
@@ -66,7 +65,6 @@ impl History {
             Restore::plan(self.bucket.clone(), Selection::default()).map(|it| it.partitions()).unwrap_or_default();
         let (_, topic) =
             self.live.iter().find(|(partition, topic)| !topic.starts_with("__") && !restored.contains(partition))?;
-        types::mark!("backup-lacks-topic");
         Some(format!("no metadata backup has {topic}"))
     }
 
@@ -116,7 +114,6 @@ impl History {
         // A DeleteRecords reached the bucket but not the next leader, which does not upload those records. They go with the next upload.
         let is_deleted_remotely = |manifest: &Manifest| manifest.start > manifest.end.max(scan.start);
         if self.bucket.state().partitions.get(&partition).is_some_and(|it| is_deleted_remotely(&it.manifest)) {
-            types::mark!("deleted-only-in-bucket");
             return None;
         }
         let sizes: Vec<u64> = segments.values().map(|it| it.len() as u64).collect();

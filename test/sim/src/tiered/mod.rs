@@ -213,10 +213,6 @@ impl History {
             let uploaded = bucket.state().partitions.get(&partition).and_then(|it| it.records.get(&offset).copied());
             // A deposed leader may still serve what an unclean election has replaced.
             let may_be_stale = self.plan.is_lossy && self.audit.is_none();
-            types::mark!(
-                "deposed-leader-serves-later-epoch",
-                may_be_stale && uploaded.is_some_and(|it| it.entry != entry && it.epoch < header.leader_epoch)
-            );
             if let Some(uploaded) = uploaded.filter(|it| {
                 !may_be_stale || it.uploader_epoch < header.leader_epoch || it.entry == entry && !entry.is_transactional
             }) {
@@ -268,10 +264,6 @@ impl History {
             let last = scan.records.iter().rfind(|(_, other)| other.key == entry.key).map(|(offset, _)| offset);
             // As in Kafka, an unclean election can lose the record for which compaction has removed this one.
             let was_superseded = self.plan.is_lossy && history.last_offsets.get(&entry.key) > Some(offset);
-            types::mark!(
-                "superseding-record-lost",
-                self.is_compacted(topic) && was_superseded && last.is_some_and(|last| last <= offset)
-            );
             let is_explained = match last {
                 _ if !self.is_compacted(topic) => (scan.end..scan.high_watermark).contains(offset),
                 Some(last) => last > offset || was_superseded,

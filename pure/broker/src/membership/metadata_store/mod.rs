@@ -287,7 +287,6 @@ impl MetadataStore {
     }
 
     pub fn append(&mut self, now: Now, epoch: LeaderEpoch, records: &[Bytes]) -> Result<(), AppendError> {
-        types::mark!("zookeeper-append-while-stopping", self.is_stopping && self.is_zookeeper());
         if self.is_closed || self.is_stopping && self.is_zookeeper() {
             return Err(AppendError::NotLeader);
         }

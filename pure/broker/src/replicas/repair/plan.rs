@@ -244,7 +244,6 @@ impl Plan {
                 if let Some(wanted) =
                     committed.clone().filter(|_| has_bucket && self.round.bucket == Bucket::Unknown) =>
             {
-                types::mark!("leader-has-record-only-in-bucket");
                 self.round.sent = Some(Request::Uploaded(wanted.clone()));
                 return Next::Download(wanted);
             }
@@ -391,10 +390,6 @@ impl Round {
                 self.response_of(node).is_some_and(|it| !it.has_records && !it.has_anchor)
                     && start_of(node) < Some(wanted.offsets.end)
             };
-            types::mark!(
-                "empty-replica-abstains",
-                state.leader.is_none() && state.replicas.iter().any(|node| *node != me && abstains(*node))
-            );
             let others = || state.replicas.iter().copied().filter(|node| *node != me && !abstains(*node));
             let agreed = || others().map(start_of).min().flatten();
             let is_first = survey.is_lost_head(&wanted);

@@ -152,10 +152,6 @@ impl Replication {
     pub(crate) fn follow(&mut self, replicas: &mut Replicas, partition: TopicPartition, leader: NodeId) {
         self.stop_following_but(partition, Some(leader));
         let fetcher = self.fetchers.entry(leader).or_default();
-        types::mark!(
-            "idle-fetcher-had-deadline",
-            fetcher.due_at.is_some() && fetcher.parts.is_empty() && fetcher.sent_at.is_none()
-        );
         // A fetcher without partitions was waiting for nothing.
         fetcher.due_at.take_if(|_| fetcher.parts.is_empty() && fetcher.sent_at.is_none());
         let part = fetcher.parts.entry(partition).or_default();
