@@ -11,7 +11,8 @@ use std::process::{Command, ExitCode};
 const USAGE: &str = "usage: cargo xtask COMMAND [OPTIONS]
 
   test [FILTER|OPTIONS]   run some tests, or a tier; see test --help
-  sim [OPTIONS]           run simulation seeds; see test/sim/README.md
+  sim [OPTIONS]           run simulation seeds, such as fresh ones for
+                          --minutes N; see test/sim/README.md
   planted [NAME...]       count the seeds that find each planted bug
   fuzz [OPTIONS]          run the fuzz targets: --seconds N, or --case N
   tidy                    check dependency rules, generated code and style

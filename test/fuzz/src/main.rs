@@ -1,4 +1,4 @@
-//! `cargo xtask fuzz [--seconds N] [--case N]`: tries cases for a time, or replays one.
+//! `cargo xtask fuzz [--seconds N [--from N] | --case N]`: tries cases for a time, or replays one.
 
 use fuzz_suite::Tally;
 use std::process::ExitCode;
@@ -9,8 +9,11 @@ fn main() -> ExitCode {
     let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
     let number = |text: &str| text.parse::<u64>().ok();
     match words.as_slice() {
-        [] => search(10),
-        ["--seconds", seconds] => number(seconds).map_or_else(usage, search),
+        [] => search(10, case_from_clock()),
+        ["--seconds", seconds] => number(seconds).map_or_else(usage, |seconds| search(seconds, case_from_clock())),
+        ["--seconds", seconds, "--from", first] => {
+            number(seconds).zip(number(first)).map_or_else(usage, |(seconds, first)| search(seconds, first))
+        }
         ["--case", case] => number(case).map_or_else(usage, |case| run(&mut Tally::default(), case)),
         _ => usage(),
     }
@@ -22,9 +25,11 @@ fn usage() -> ExitCode {
 }
 
 /// Each search begins elsewhere, so that many short ones try as much as a long one.
-fn search(seconds: u64) -> ExitCode {
-    let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    let first = since_1970.as_secs() << 24;
+fn case_from_clock() -> u64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs() << 24
+}
+
+fn search(seconds: u64, first: u64) -> ExitCode {
     let end = Instant::now() + Duration::from_secs(seconds);
     let mut tally = Tally::default();
     for case in first.. {

@@ -12,8 +12,8 @@ const USAGE: &str = "usage: cargo xtask test [--foreign | --only-foreign | --lon
                   Further options, such as --ignored, go to the test executables
   (no option)     the basic tier, which needs only Rust and a C compiler
   --foreign       the basic tier, then third-party clients, Kafka, ZooKeeper,
-                  Kerberos, browser tests, the quick drills, the storage matrices,
-                  and fresh and regression seeds of the simulation
+                  Kerberos, browser tests and the quick drills; with an optimized
+                  broker, its exhaustive tests and the simulation's fixed seeds
   --only-foreign  the same without the basic tier
   --long          all drills, comparisons with Kafka and soak tests; takes hours
   --list          print the commands instead of running them
@@ -31,16 +31,39 @@ const BUILD: &str = "cargo build --workspace --bins --tests --examples";
 const BUILD_BROKER: &str = "cargo build --workspace --bin vltava";
 const INSTALL_CLIENTS: &str = r#""$BIN"/vltava-conform install"#;
 
-// The seeds are fixed, so that a failure points at the change under test.
+/// A command with `$flag` before each of the broker's test modules that are too slow without optimization.
+macro_rules! with_exhaustive {
+    ($command:literal, $flag:literal) => {
+        concat!(
+            $command,
+            $flag,
+            " matrices::",
+            $flag,
+            " damage_matrix::",
+            $flag,
+            " repair::",
+            $flag,
+            " balancer::",
+            $flag,
+            " clocks::"
+        )
+    };
+}
+
+// The first two tiers have fixed seeds, so that a failure points at the change under test.
 const BASIC: Tier = Tier {
     setup: &[BUILD],
     // The tests of real processes wait for most of their time, so several share a core.
     foreground: &[
-        "cargo test --workspace --no-fail-fast -- --skip simulation:: --skip matrices:: --test-threads ${RUST_TEST_THREADS:-6}",
+        "cargo test --workspace --exclude vltava-broker --exclude vltava-sim --no-fail-fast -- --skip simulation:: --test-threads ${RUST_TEST_THREADS:-6}",
     ],
+    // Selecting `vltava` too keeps the features of the build above.
     background: &[
-        "cargo test --quiet --workspace --tests --no-fail-fast -- simulation::",
-        r#""$BIN"/vltava-fuzz --seconds ${VLTAVA_FUZZ_SECONDS:-10}"#,
+        with_exhaustive!("cargo test --quiet -p vltava -p vltava-broker --test suite --", " --skip"),
+        "cargo test --quiet -p vltava -p vltava-broker -p vltava-sim --lib --no-fail-fast -- --skip cluster::",
+        "cargo test --quiet --workspace --lib --test suite --no-fail-fast -- simulation::",
+        r#""$BIN"/vltava-sim --kind calm,kill,power,full,bad,kafka,sasl,schemas,memory,local,exact,groups,tiered,liveness --seeds 1..2"#,
+        r#""$BIN"/vltava-fuzz --seconds ${VLTAVA_FUZZ_SECONDS:-10} --from 1000000"#,
     ],
 };
 
@@ -51,22 +74,24 @@ const FOREIGN: Tier = Tier {
         // The tests that start Kafka run apart, so that its JVMs do not make the others miss deadlines.
         "cargo test --workspace --test foreign -- --ignored --skip kafka:: --skip takeover:: --skip sasl:: --skip oracle:: --skip registry_speed --skip the_rust_example --test-threads 2",
         "cargo test --workspace --test foreign -- --ignored kafka:: takeover:: --test-threads 2",
-        r#""$BIN"/vltava-compare --seconds ${VLTAVA_COMPARE_SECONDS:-30}"#,
+        r#""$BIN"/vltava-compare --seconds ${VLTAVA_COMPARE_SECONDS:-60}"#,
         r#""$BIN"/vltava-compare tiered --seeds 1"#,
         "cargo test --quiet --workspace --lib -- --ignored key_stores",
         "cargo test --workspace --test foreign -- --ignored sasl:: --skip oracle",
+        r#"test/conform/mirror/run "$BIN"/vltava slow-remote-reads"#,
         r#"test/console/run "$BIN"/vltava"#,
     ],
     // Most faults are found by clusters, so their seeds get most of the time.
     background: &[
-        // Every change of the broker shifts the runs, so the newest regression seeds are the likeliest to meet their fault again.
-        r#""$BIN"/vltava-sim --newest 50"#,
-        "cargo test --quiet --workspace --test suite -- matrices::",
-        r#""$BIN"/vltava-sim --kind calm,kill,power,full,bad,kafka,sasl,schemas,memory,local --count 15 ${VLTAVA_SIM_FROM:+--from $VLTAVA_SIM_FROM}"#,
-        r#""$BIN"/vltava-sim --kind tiered --count 60 ${VLTAVA_SIM_FROM:+--from $VLTAVA_SIM_FROM}"#,
-        r#""$BIN"/vltava-sim --kind liveness --count 40 ${VLTAVA_SIM_FROM:+--from $VLTAVA_SIM_FROM}"#,
-        r#""$BIN"/vltava-sim --kind mirror --count 12 ${VLTAVA_SIM_FROM:+--from $VLTAVA_SIM_FROM}"#,
-        r#""$BIN"/vltava-sim --kind combined --count 25 --threads 2 ${VLTAVA_SIM_FROM:+--from $VLTAVA_SIM_FROM}"#,
+        with_exhaustive!("cargo test --quiet --profile sim -p vltava-broker -p vltava-sim --test suite --", ""),
+        "cargo test --quiet --profile sim -p vltava-broker -p vltava-sim --test seeds",
+        "cargo test --quiet -p vltava -p vltava-broker -p vltava-sim --lib -- cluster::",
+        "cargo xtask sim --known --threads 2",
+        "cargo xtask sim --kind calm,kill,power,full,bad,kafka,sasl,schemas,memory,local --seeds 0..15 --threads 2",
+        "cargo xtask sim --kind tiered --seeds 0..150 --threads 2",
+        "cargo xtask sim --kind liveness --seeds 0..100 --threads 2",
+        "cargo xtask sim --kind mirror --seeds 0..30 --threads 2",
+        "cargo xtask sim --kind combined --seeds 0..50 --threads 2",
     ],
 };
 
@@ -103,7 +128,7 @@ const LONG: Tier = Tier {
         "cargo test --quiet --workspace --lib -- --ignored simulation::",
         "VLTAVA_FUZZ_CASES=100000 cargo test --workspace --bin vltava kafka::tests",
         r#""$BIN"/vltava-fuzz --seconds 600"#,
-        r#""$BIN"/../release/vltava-sim --known"#,
+        "cargo xtask sim --known",
         r#""$BIN"/../release/vltava-sim --seeds 0..1000"#,
         r#""$BIN"/../release/vltava-sim --kind calm,kill,power,full,bad,cluster,exact,zookeeper,rights,kafka,sasl,schemas,memory,local,groups,tiered,combined,balancer,liveness --seconds 400"#,
         r#""$BIN"/../release/vltava-sim --kind combined --count 2000"#,

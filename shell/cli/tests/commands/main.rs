@@ -333,6 +333,9 @@ fn speed_is_measured() {
     assert!(paced["records_per_second"].as_f64().expect("a number") <= 1010.0, "{paced}");
     let text = world.run("perf produce rivers --num-records 10 -z zstd --acks 1");
     assert!(text.contains("\n10 records sent, ") && text.contains(" ms 99.9th.\n"), "{text}");
+    for output in [text, world.run("kafka-consumer-perf-test --topic rivers --num-records 1"), world.log()] {
+        assert_eq!(output.contains("this is a quick build"), cfg!(debug_assertions), "{output}");
+    }
     assert!(world.run("perf consume lakes").ends_with("exit 4\n"));
 }
 

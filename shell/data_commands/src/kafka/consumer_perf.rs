@@ -28,7 +28,6 @@ pub const TOOL: Tool = Tool {
 };
 
 fn run(given: &Arguments) -> Result<(), CliError> {
-    terminal::quick_build::warn();
     // Kafka 3.9 accepts and ignores these; Kafka 4 no longer has them.
     for option in given.among("threads num-fetch-threads") {
         notice!("warning: --{option} is deprecated and has no effect");
@@ -85,6 +84,7 @@ impl Progress {
 
 async fn consume(given: &Arguments, session: &Session) -> Result<ConsumerMetrics, CliError> {
     let (wanted, is_detailed) = (given.need_number("num-records")?, given.has("show-detailed-stats"));
+    terminal::quick_build::warn();
     let timeout_ms = given.number("timeout")?.unwrap_or(10_000);
     let interval_ms = given.positive("reporting-interval")?.unwrap_or(5000);
     let date = strftime_pattern(given.one("date-format").unwrap_or("yyyy-MM-dd HH:mm:ss:SSS"))?;
