@@ -98,3 +98,51 @@ fn is_number(part: Part, record: &ConsumedRecord, is_unknown: bool) -> bool {
     let is_number_key = part == Part::Key && record.key.as_ref().is_some_and(|key| matches!(key.len(), 8 | 16));
     !has_header(part, record) && (part.schema_id(record) == Some(SchemaId::Id(0)) || is_number_key && is_unknown)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::LocalFuture;
+    use operations::schemas::{Request, Response, Transport};
+    use vltava_client::{LeaderEpoch, Offset, Timestamp, TimestampType};
+
+    struct EmptyRegistry;
+
+    impl Transport for EmptyRegistry {
+        fn name(&self) -> String {
+            "the test".to_owned()
+        }
+
+        fn send(&self, _: Request) -> LocalFuture<'_, Result<Response, String>> {
+            let mut response = Response::new(r#"{"error_code":40403,"message":"Schema not found"}"#.into());
+            *response.status_mut() = axum::http::StatusCode::NOT_FOUND;
+            Box::pin(async { Ok(response) })
+        }
+    }
+
+    async fn failure(decoding: &mut Decoding, id: u32) -> String {
+        let record = ConsumedRecord {
+            offset: Offset(0),
+            timestamp: Timestamp(0),
+            timestamp_type: TimestampType::CreateTime,
+            leader_epoch: LeaderEpoch(0),
+            key: None,
+            value: Some([&[0][..], &id.to_be_bytes()].concat().into()),
+            headers: Vec::new(),
+        };
+        match decoding.contents("rivers", &record, &[Part::Value]).await.value {
+            Content::Failed(reason) => reason,
+            other @ (Content::Plain | Content::Decoded(_)) => panic!("{id}: {other:?}"),
+        }
+    }
+
+    #[tokio::test]
+    async fn unknown_ids_are_bounded() {
+        const TOO_MANY: &str = "the records have more than 1024 different schema ids";
+        let mut decoding = Decoding::new(Ok(RegistryClient::new(EmptyRegistry)), 1 << 20);
+        for id in 1..=1100 {
+            assert_eq!(failure(&mut decoding, id).await == TOO_MANY, id > 1024, "{id}");
+        }
+        assert_ne!(failure(&mut decoding, 1).await, TOO_MANY);
+    }
+}

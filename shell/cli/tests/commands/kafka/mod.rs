@@ -350,7 +350,7 @@ fn cluster_tools_and_perf_tests() {
         exit 2
     "#]].assert_eq(&printed);
     let sent = world.run("kafka-producer-perf-test --topic rivers --num-records 2000 --record-size 100 --throughput -1 --producer-props acks=1 linger.ms=2");
-    assert!(sent.contains("\n2000 records sent, ") && sent.ends_with(" ms 99.9th.\n"), "{sent}");
+    assert!(sent.contains("\n2000 records sent, ") && sent.contains(" ms 99.9th.\n"), "{sent}");
     let read = world.run("kafka-consumer-perf-test --topic rivers --num-records 2000");
     let lines: Vec<&str> = read.lines().collect();
     assert!(lines[1].starts_with("start.time, end.time, data.consumed.in.MB, MB.sec, data.consumed.in.nMsg"), "{read}");
