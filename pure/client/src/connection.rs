@@ -104,7 +104,6 @@ pub struct Broken {
     pub failure: Failure,
 }
 
-/// The peer does not speak the Kafka protocol.
 pub fn api_versions_request() -> ApiVersionsRequest {
     ApiVersionsRequest {
         client_software_name: Text::from_static("vltava"),
@@ -113,6 +112,7 @@ pub fn api_versions_request() -> ApiVersionsRequest {
     }
 }
 
+/// The peer does not speak the Kafka protocol.
 fn invalid_response() -> Broken {
     let why = "invalid response; check that this is a Kafka listener".to_owned();
     Broken { why, failure: Failure::Disconnected }
