@@ -133,6 +133,7 @@ impl Produce {
         let measured = measuring.await.map_err(|error| CliError::failed(error.to_string()))?;
         let doing = session.context(format!("sending to topic `{}`", self.topic));
         let latencies = measured.and_then(|latencies| failed.map_or(Ok(latencies), Err)).map_err(doing)?;
+        super::produce::check_none_lost(&producer, &self.topic)?;
         let rate = Rate::of(latencies.count, latencies.count * u64::from(self.record_size), started.elapsed());
         let [p50, p95, p99, p999] = [0.5, 0.95, 0.99, 0.999].map(|share| latencies.at(share));
         let (average, max) = (latencies.average_ms(), latencies.max.as_secs_f64() * 1e3);

@@ -18,12 +18,16 @@ pub(super) struct Barriers {
     /// Each broker's connection, and the bytes that were sent on it since its last barrier.
     unconfirmed: BTreeMap<NodeId, (LinkId, usize)>,
     in_flight: BTreeSet<Call>,
+    /// Whether a connection has ended with requests that no barrier confirmed.
+    has_failed: bool,
 }
 
 impl Barriers {
     pub(super) fn on_sent(&mut self, now: Instant, cluster: &mut Cluster, node: NodeId, bytes: usize) {
         let Some(link) = cluster.link(node) else { return };
-        let earlier = self.unconfirmed.remove(&node).filter(|(known, _)| *known == link).map_or(0, |(_, bytes)| bytes);
+        let (known, earlier) = self.unconfirmed.remove(&node).unwrap_or((link, 0));
+        self.has_failed |= known != link;
+        let earlier = if known == link { earlier } else { 0 };
         if earlier + bytes < INTERVAL_BYTES {
             self.unconfirmed.insert(node, (link, earlier + bytes));
         } else {
@@ -32,8 +36,8 @@ impl Barriers {
     }
 
     /// A failure ends a barrier too, because `acks=0` never resends.
-    pub(super) fn on_result(&mut self, call: Call) {
-        self.in_flight.remove(&call);
+    pub(super) fn on_result(&mut self, call: Call, has_response: bool) {
+        self.has_failed |= self.in_flight.remove(&call) && !has_response;
     }
 
     fn send(&mut self, now: Instant, cluster: &mut Cluster, node: NodeId) {
@@ -49,9 +53,17 @@ impl<T: Default> Producer<T> {
             // Another connection says nothing about the one that has closed.
             if self.cluster.link(node) == Some(link) {
                 self.barriers.send(now.at, &mut self.cluster, node);
+            } else {
+                self.barriers.has_failed = true;
             }
         }
         self.barriers.in_flight.last().copied()
+    }
+
+    /// Whether a connection has ended before its broker confirmed the records that were delivered on it.
+    #[must_use]
+    pub fn may_have_lost_records(&self) -> bool {
+        self.barriers.has_failed
     }
 
     /// The oldest barrier that has neither a response nor a failure. Barriers are ordered by the time they were sent.

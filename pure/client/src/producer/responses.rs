@@ -33,7 +33,7 @@ impl<T: Default> Producer<T> {
             } else if let Some(request) = self.requests.remove(&call) {
                 self.on_produce_response(now, request.batches, result);
             } else {
-                self.barriers.on_result(call);
+                self.barriers.on_result(call, result.is_ok());
             }
         }
     }

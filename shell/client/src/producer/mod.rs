@@ -259,6 +259,13 @@ impl Producer {
         self.confirm_sent().await;
     }
 
+    /// With `acks=0`, whether a connection has failed or was closed before its broker confirmed reading the records on it,
+    /// although their futures reported success. Call [`flush`](Self::flush) first. It is always false with other `acks`.
+    #[must_use]
+    pub fn may_have_lost_records(&self) -> bool {
+        self.shared.apply(|sender, _| (sender.engine.may_have_lost_records(), None)).unwrap_or_default()
+    }
+
     /// With `acks=0`, a delivered batch may still wait for its socket, and would be lost if the program exited.
     async fn confirm_sent(&self) {
         let barrier = self.shared.apply(|sender, now| {

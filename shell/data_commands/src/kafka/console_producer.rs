@@ -96,7 +96,7 @@ async fn produce(session: &Session, reader: &LineReader, is_sync: bool) -> Resul
     };
     result?;
     match failures {
-        0 => Ok(()),
+        0 => crate::produce::check_none_lost(&producer, &reader.topic),
         _ => Err(CliError::failed(format!("{failures} of the records for topic `{}` failed", reader.topic))),
     }
 }

@@ -23,7 +23,7 @@ use terminal::selectors::PartitionSelector;
 use terminal::session::{Connection, Session, pair};
 use terminal::table::{count, size};
 use vltava_client::{
-    Acks, Codec, PRODUCER, PartitionIndex, ProducerConfig, ProducerOptions, ProducerRecord, Resource, Text,
+    Acks, Codec, PRODUCER, PartitionIndex, Producer, ProducerConfig, ProducerOptions, ProducerRecord, Resource, Text,
 };
 
 /// The default delivery timeout, which allows for a broker restart.
@@ -190,6 +190,13 @@ impl Produce {
         {
             eprintln!("warning: topic `{}` {warning}", self.topic);
         }
+        if let Err(lost) = check_none_lost(&sender.producer, &self.topic) {
+            // The report counts the lost records as sent, so resuming from it would skip them.
+            let doing = session.context(format!("sending to topic `{}`", self.topic));
+            let Err(failure) = sent else { return Err(lost) };
+            let problem = failure.problem(doing, sender.report.next_line);
+            return Err(CliError { message: format!("{}\n{}", problem.message, lost.message), ..problem });
+        }
         let report = sender.report;
         match sent {
             Ok(()) => {}
@@ -282,6 +289,17 @@ impl Produce {
             template,
         }
     }
+}
+
+/// With `acks=0`, the deliveries do not show that a connection has failed. Flush the producer first.
+pub(crate) fn check_none_lost(producer: &Producer, topic: &str) -> Result<(), CliError> {
+    if !producer.may_have_lost_records() {
+        return Ok(());
+    }
+    Err(CliError::failed(format!(
+        "records for topic `{topic}` may be lost: a connection ended before the broker had confirmed reading them, and \
+         acks=0 does not resend; check the topic, or send them again with acks=all"
+    )))
 }
 
 fn record_count(records: u64) -> String {

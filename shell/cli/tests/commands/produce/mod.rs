@@ -212,3 +212,20 @@ fn acks_0_stores_every_line_before_the_command_exits() {
         assert!(stored == lines.as_bytes(), "{command} stored {} of {COUNT} lines", stored.len() / 1001);
     }
 }
+
+#[test]
+fn acks_0_fails_if_a_stalled_broker_has_not_read_the_records() {
+    let world = World::start();
+    world.run("topic create rivers --partitions 1");
+    let mut child = world.spawn("produce rivers --acks 0 --timeout 5");
+    let mut input = child.stdin.take().expect("it is a pipe");
+    input.write_all(b"Labe\n").expect("the command reads");
+    assert!(world.run("consume rivers --from-beginning --max-messages 1").contains("\nLabe\n"));
+    world.signal("STOP");
+    input.write_all(b"Odra\n").expect("the command reads");
+    drop(input);
+    let output = child.wait_with_output().expect("it is our child");
+    world.signal("CONT");
+    let message = String::from_utf8_lossy(&output.stderr);
+    assert!(!output.status.success() && message.contains("may be lost") && !message.contains("resume"), "{message}");
+}

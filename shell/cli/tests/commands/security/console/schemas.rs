@@ -119,7 +119,7 @@ fn a_decoded_export_is_that_of_the_command_line_and_can_be_produced_again() {
 }
 
 #[test]
-fn integer_keys_are_not_failures_and_unknown_ids_are() {
+fn unknown_ids_are_failures_but_integer_keys_are_not() {
     let (node, browser) = start(&[PLAINTEXT, REGISTRY]);
     // The keys are 42 and a timestamp.
     node.write("keys.jsonl", "{\"key_base64\":\"AAAAAAAAACo=\"}\n{\"key_base64\":\"AAABjc7wAAA=\"}\n");
