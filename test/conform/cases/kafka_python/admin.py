@@ -21,7 +21,10 @@ def fails(error, call, *arguments):
 
 admin.create_topics([NewTopic(TOPIC, 2, 1, topic_configs={"max.message.bytes": "2000"})])
 fails(TopicAlreadyExistsError, admin.create_topics, [NewTopic(TOPIC, 2, 1)])
-assert TOPIC in admin.list_topics()
+deadline = time.time() + 20
+while TOPIC not in admin.list_topics():
+    assert time.time() < deadline, "the topic is listed, not in time"
+    time.sleep(0.1)
 described = repr(admin.describe_configs([ConfigResource(ConfigResourceType.TOPIC, TOPIC)]))
 assert "max.message.bytes" in described and "2000" in described, described
 admin.create_partitions({TOPIC: NewPartitions(4)})
