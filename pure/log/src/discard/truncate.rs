@@ -75,10 +75,7 @@ impl<D: Disk> Log<D> {
     /// On a full disk, it is retried later.
     pub(crate) fn try_persist_start(&mut self) -> Result<(), Error> {
         match self.persist_start() {
-            Err(Error::Full(_)) => {
-                types::mark!("log-restarted-on-full-disk");
-                Ok(())
-            }
+            Err(Error::Full(_)) => Ok(()),
             result => result,
         }
     }
