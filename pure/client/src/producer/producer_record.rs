@@ -47,7 +47,9 @@ impl ProducerRecord {
         self
     }
 
-    pub(super) fn size_bytes(&self) -> usize {
+    /// The bytes that the record takes of `buffer.memory`.
+    #[must_use]
+    pub fn size_bytes(&self) -> usize {
         let part = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
         let headers: usize = self.headers.iter().map(|(name, value)| name.len() + part(value) + 10).sum();
         part(&self.key) + part(&self.value) + headers + 30
