@@ -50,6 +50,7 @@ mod producer;
 mod security;
 pub mod serial;
 mod share_consumer;
+mod telemetry;
 #[doc(hidden)]
 pub mod text;
 

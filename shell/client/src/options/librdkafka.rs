@@ -52,7 +52,6 @@ const FIXED: &[(&str, Option<&str>, &str)] = &[
     ("socket.nagle.disable", Some("true"), "Nagle's algorithm is always off"),
     ("socket.keepalive.enable", Some("false"), "set connections.max.idle.ms"),
     ("broker.address.family", Some("any"), "every address is tried"),
-    ("enable.partition.eof", Some("false"), "use `current_lag`"),
     ("enable.ssl.certificate.verification", Some("true"), "set ssl.ca.location"),
     ("sasl.oauthbearer.method", Some("oidc"), "use `token_supplier`"),
     ("statistics.interval.ms", Some("0"), "read `metrics` and `broker_stats`"),
@@ -100,6 +99,9 @@ fn set(settings: &mut Settings, clients: u8, name: &str, value: &str) -> Result<
         }
         "enable.auto.offset.store" if clients == CONSUMER => {
             settings.stores_offsets_manually = choice(value, &[("true", false), ("false", true)])?;
+        }
+        "enable.partition.eof" if clients == CONSUMER => {
+            settings.reports_partition_ends = choice(value, &[("true", true), ("false", false)])?;
         }
         "allow.auto.create.topics" if clients == PRODUCER => {
             let allows = choice(value, &[("true", true), ("false", false)]);

@@ -59,6 +59,7 @@ pub struct Config<O> {
     pub options: O,
     pub(crate) dialer: Dialer,
     pub(crate) stores_offsets_manually: bool,
+    pub(crate) reports_partition_ends: bool,
 }
 
 /// The configuration of a [`Producer`](crate::Producer).
@@ -72,7 +73,7 @@ pub type AdminConfig = Config<Options>;
 
 impl<O> From<O> for Config<O> {
     fn from(options: O) -> Config<O> {
-        Config { options, dialer: Dialer::default(), stores_offsets_manually: false }
+        Config { options, dialer: Dialer::default(), stores_offsets_manually: false, reports_partition_ends: false }
     }
 }
 
@@ -82,6 +83,13 @@ impl ConsumerConfig {
     #[must_use]
     pub fn store_offsets_manually(self) -> ConsumerConfig {
         Config { stores_offsets_manually: true, ..self }
+    }
+
+    /// Reports each time that the consumer reaches the end of a partition. This is librdkafka's
+    /// `enable.partition.eof=true`.
+    #[must_use]
+    pub fn report_partition_ends(self) -> ConsumerConfig {
+        Config { reports_partition_ends: true, ..self }
     }
 }
 
@@ -111,10 +119,12 @@ impl<O: Kind> Config<O> {
     }
 
     fn from_settings(mut settings: Settings) -> Result<Config<O>, Error> {
-        let (mut dialer, stores_offsets_manually) = (settings.dialer.clone(), settings.stores_offsets_manually);
+        let Settings { stores_offsets_manually, reports_partition_ends, .. } = settings;
+        let mut dialer = settings.dialer.clone();
         let security = std::mem::take(&mut settings.security);
         security.secure(&mut dialer, &settings.given).map_err(Error::BadOption)?;
-        Ok(Config { options: O::build(settings).map_err(Error::BadOption)?, dialer, stores_offsets_manually })
+        let options = O::build(settings).map_err(Error::BadOption)?;
+        Ok(Config { options, dialer, stores_offsets_manually, reports_partition_ends })
     }
 
     /// Like [`from_map`](Self::from_map), for text in `.properties` syntax.
@@ -400,6 +410,7 @@ struct Settings {
     auto_commits: bool,
     auto_commit_ms: u64,
     stores_offsets_manually: bool,
+    reports_partition_ends: bool,
     acknowledgement_mode: AcknowledgementMode,
     acquire_mode: AcquireMode,
     /// The names that were set.
@@ -423,6 +434,7 @@ impl Settings {
             auto_commits: true,
             auto_commit_ms: 5000,
             stores_offsets_manually: false,
+            reports_partition_ends: false,
             acknowledgement_mode: AcknowledgementMode::default(),
             acquire_mode: AcquireMode::default(),
             given: BTreeSet::new(),
