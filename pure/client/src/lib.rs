@@ -24,8 +24,8 @@ pub use consumer::share::{
 };
 pub use consumer::{
     Assignment, Assignor, CommitError, Consumed, ConsumedRecord, Consumer, ConsumerEvent, ConsumerMetrics,
-    ConsumerOptions, GroupMetadata, GroupOptions, GroupProtocol, Member, Members, OffsetAndMetadata, PartitionAssignor,
-    Position, Reset, TopicPartition,
+    ConsumerNotice, ConsumerOptions, GroupMetadata, GroupOptions, GroupProtocol, Member, Members, OffsetAndMetadata,
+    PartitionAssignor, Position, Reset, TopicPartition,
 };
 pub use discovery::Discovery;
 pub use metadata::{Broker, Partition, Topic};

@@ -8,6 +8,7 @@ mod events;
 pub(crate) mod fetch_session;
 mod fetcher;
 mod group;
+mod notices;
 mod offsets;
 mod options;
 mod protocol;
@@ -21,6 +22,7 @@ pub use buffer::{ConsumedRecord, Position};
 pub use events::{CommitError, ConsumerEvent};
 pub use fetcher::{Consumed, Reset};
 pub use group::GroupMetadata;
+pub use notices::ConsumerNotice;
 pub use offsets::OffsetAndMetadata;
 pub(crate) use offsets::read_committed_offsets as committed;
 pub use options::{ConsumerOptions, GroupOptions, GroupProtocol};
@@ -302,6 +304,11 @@ impl Consumer {
         }
         self.metrics.rebalances += u64::from(matches!(event, ConsumerEvent::Assigned { .. }));
         Some(event)
+    }
+
+    /// The next warning to log. Only the latest ones are kept, so a driver may ignore them.
+    pub fn poll_notice(&mut self) -> Option<ConsumerNotice> {
+        self.fetcher.notices.pop().or_else(|| self.group.as_mut()?.notices.pop())
     }
 
     /// The current counters and gauges.

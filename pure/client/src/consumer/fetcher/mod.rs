@@ -7,6 +7,7 @@ mod responses;
 
 use super::buffer::{Buffer, ConsumedRecord, Ends, Position};
 use super::fetch_session::{FetchTarget, Session};
+use super::notices::{Notices, Streak};
 use super::{ConsumerEvent, ConsumerOptions, TopicPartition};
 use crate::admin::OffsetAt;
 use crate::cluster::Call;
@@ -88,11 +89,20 @@ struct PartitionState {
     end: Option<Offset>,
     not_before: Instant,
     failed: u32,
+    streak: Streak,
+    /// The position that was out of range, until the reset completes.
+    reset_from: Option<Offset>,
 }
 
 impl PartitionState {
     fn new(state: State, position: Position) -> PartitionState {
         PartitionState { state, position, validated: LeaderEpoch::NONE, ..PartitionState::default() }
+    }
+
+    /// Gives up a position that is not in the log.
+    fn reset(&mut self, reset: Reset) {
+        self.reset_from = Some(self.position.offset);
+        self.state = State::Unknown(reset);
     }
 
     /// The fetch position, which follows the buffered records.
@@ -138,6 +148,7 @@ pub enum Mode {
 #[derive(Debug, Default)]
 pub struct Fetcher {
     pub mode: Mode,
+    pub notices: Notices,
     assignments: u64,
     options: ConsumerOptions,
     states: BTreeMap<TopicPartition, PartitionState>,

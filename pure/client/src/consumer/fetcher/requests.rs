@@ -2,12 +2,12 @@
 
 use super::{Fetcher, InFlightFetch, PartitionState, Reset, State};
 use crate::admin::{AdminRequest, ListOffsets, by_topic};
-use crate::cluster::{Cluster, Target};
+use crate::cluster::{Cluster, Failure, Target};
 use crate::consumer::fetch_session::{FetchTarget, Session};
 use crate::consumer::{ConsumerEvent, Context, TopicPartition};
 use crate::protocol::last_with_names;
 use std::collections::{BTreeMap, BTreeSet};
-use types::{Instant, LeaderEpoch, NodeId, Offset, Text, Uuid};
+use types::{ErrorCode, Instant, LeaderEpoch, NodeId, Offset, Text, Uuid};
 use wire::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic};
 use wire::offset_for_leader_epoch_request::{OffsetForLeaderPartition, OffsetForLeaderTopic};
 use wire::*;
@@ -55,7 +55,11 @@ impl Fetcher {
             let Some((topic, known)) = topic.and_then(|topic| Some((topic.id, topic.partition(partition.1)?))) else {
                 continue;
             };
-            let Some(leader) = known.leader else { continue };
+            let Some(leader) = known.leader else {
+                let cause = Ok(ErrorCode::LEADER_NOT_AVAILABLE);
+                self.notices.partition_failed(now, partition, &mut partition_state.streak, cause);
+                continue;
+            };
             let (next, leader_epoch) = (partition_state.next(), known.leader_epoch);
             let is_new_leader = leader_epoch != partition_state.validated && leader_epoch != LeaderEpoch::NONE;
             match partition_state.state {
@@ -106,8 +110,13 @@ impl Fetcher {
             types::mark!("fetch-waits-for-full-partitions", is_early && !is_split);
             let is_busy = self.fetches.values().any(|in_flight| in_flight.node == node);
             let wait_ms = self.options.fetch_wait_ms.min(if is_early { EARLY_WAIT_MS } else { i32::MAX });
-            if (is_split || !is_early) && !is_busy && context.cluster.load(now, node).is_some() {
+            if is_busy || is_early && !is_split {
+                continue;
+            }
+            if context.cluster.load(now, node).is_some() {
                 self.fetch(now, context.cluster, (node, wait_ms), wanted);
+            } else {
+                wanted.keys().for_each(|partition| self.note_failure(now, partition, Err(Failure::NotSent)));
             }
         }
     }

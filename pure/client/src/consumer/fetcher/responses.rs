@@ -4,7 +4,8 @@ use super::{Fetcher, InFlightFetch, PartitionState, Reset, State};
 use crate::admin::to_topic_partition;
 use crate::cluster::{Call, Cluster, Failure};
 use crate::consumer::buffer::{Buffer, Ends, Position};
-use crate::consumer::{ConsumerEvent, Context, TopicPartition};
+use crate::consumer::notices::Cause;
+use crate::consumer::{ConsumerEvent, ConsumerNotice, Context, TopicPartition};
 use types::{ErrorCode, Instant, LeaderEpoch, NodeId, Offset, PartitionIndex, ProducerId};
 use wire::*;
 
@@ -30,6 +31,9 @@ impl Fetcher {
                     _ => continue,
                 };
                 self.fail(context, &partition);
+                if let Err(failure) = result {
+                    self.note_failure(context.now.at, &partition, Err(*failure));
+                }
             }
             return true;
         }
@@ -40,15 +44,31 @@ impl Fetcher {
                 if let Some(session) = self.sessions.get_mut(&pending.node) {
                     session.restart();
                 }
-                self.failed(context, &pending);
+                let cause = result.as_ref().map(|_| ErrorCode::UNKNOWN_SERVER_ERROR).map_err(|failure| *failure);
+                self.failed(context, &pending, cause);
             }
         }
         true
     }
 
-    fn failed(&mut self, context: &mut Context, pending: &InFlightFetch) {
+    fn failed(&mut self, context: &mut Context, pending: &InFlightFetch, cause: Cause) {
         context.cluster.refresh_soon(context.now.at);
-        pending.offsets.keys().for_each(|partition| self.fail(context, partition));
+        for partition in pending.offsets.keys() {
+            self.fail(context, partition);
+            self.note_failure(context.now.at, partition, cause);
+        }
+    }
+
+    pub(super) fn note_failure(&mut self, now: Instant, partition: &TopicPartition, cause: Cause) {
+        if let Some(partition_state) = self.states.get_mut(partition) {
+            self.notices.partition_failed(now, partition, &mut partition_state.streak, cause);
+        }
+    }
+
+    /// Handles a partition's error in a response, before the request is retried.
+    fn on_error(&mut self, context: &mut Context, partition: &TopicPartition, code: ErrorCode) {
+        context.cluster.refresh_soon(context.now.at);
+        self.note_failure(context.now.at, partition, Ok(code));
     }
 
     fn fail(&mut self, context: &mut Context, partition: &TopicPartition) {
@@ -79,10 +99,16 @@ impl Fetcher {
                     continue;
                 }
                 if !partition.error_code.is_ok() {
-                    context.cluster.refresh_soon(context.now.at);
+                    self.on_error(context, &topic_partition, partition.error_code);
                 } else if partition.offset >= 0 {
                     let epoch = LeaderEpoch(partition.leader_epoch);
-                    partition_state.position = Position { offset: Offset(partition.offset), epoch };
+                    let to = Offset(partition.offset);
+                    partition_state.position = Position { offset: to, epoch };
+                    // An end from before the reset must not pass for a lag of zero.
+                    partition_state.end.take_if(|end| *end <= to);
+                    if let Some(from) = partition_state.reset_from.take().filter(|from| *from != to) {
+                        self.notices.push(ConsumerNotice::OffsetReset { partition: topic_partition.clone(), from, to });
+                    }
                     self.mark_validated(context.cluster, &topic_partition);
                 } else if matches!(reset, Reset::ByDuration(_)) {
                     // No record is that recent.
@@ -101,7 +127,7 @@ impl Fetcher {
                     continue;
                 }
                 if !data.error_code.is_ok() {
-                    context.cluster.refresh_soon(context.now.at);
+                    self.on_error(context, &partition, data.error_code);
                     continue;
                 }
                 let end = Position { offset: Offset(data.end_offset), epoch: LeaderEpoch(data.leader_epoch) };
@@ -130,10 +156,12 @@ impl Fetcher {
                 context.events.push_back(ConsumerEvent::Truncated { spot: partition, position, diverged_at });
             }
             (_, Some(end)) => {
+                let (from, to) = (partition_state.position.offset, end.offset);
+                self.notices.push(ConsumerNotice::Truncated { partition: partition.clone(), from, to });
                 partition_state.position = end;
                 self.mark_validated(context.cluster, &partition);
             }
-            (reset, None) => partition_state.state = State::Unknown(reset),
+            (reset, None) => partition_state.reset(reset),
         }
     }
 
@@ -145,7 +173,7 @@ impl Fetcher {
                 ErrorCode::FETCH_SESSION_ID_NOT_FOUND | ErrorCode::INVALID_FETCH_SESSION_EPOCH
             );
             if !is_of_session {
-                self.failed(context, pending);
+                self.failed(context, pending, Ok(response.error_code));
             }
             return;
         }
@@ -194,15 +222,15 @@ impl Fetcher {
             ErrorCode::OFFSET_OUT_OF_RANGE | ErrorCode::CORRUPT_MESSAGE if !partition_state.queue.is_empty() => {
                 self.fail(context, partition)
             }
-            ErrorCode::OFFSET_OUT_OF_RANGE if reset != Reset::None => partition_state.state = State::Unknown(reset),
+            ErrorCode::OFFSET_OUT_OF_RANGE if reset != Reset::None => partition_state.reset(reset),
             code @ (ErrorCode::OFFSET_OUT_OF_RANGE
             | ErrorCode::TOPIC_AUTHORIZATION_FAILED
             | ErrorCode::CORRUPT_MESSAGE) => {
                 partition_state.state = State::Stuck;
                 context.events.push_back(ConsumerEvent::Stuck { spot: partition.clone(), position: offset, code });
             }
-            _ => {
-                context.cluster.refresh_soon(context.now.at);
+            code => {
+                self.on_error(context, partition, code);
                 self.fail(context, partition);
             }
         }
@@ -218,6 +246,7 @@ impl Fetcher {
             asked_at,
         };
         partition_state.failed = 0;
+        partition_state.streak.end();
         partition_state.end = Some(if read_committed { ends.last_stable_offset } else { ends.high_watermark });
         let Some(Records::Bytes(records)) = &data.records else { return };
         self.response_bytes += records.len() as u64;

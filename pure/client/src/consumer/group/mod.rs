@@ -10,6 +10,7 @@ mod responses;
 
 use super::assignor::{Assignor, Members};
 use super::fetcher::{Fetcher, Mode};
+use super::notices::{Notices, Streak};
 use super::offsets::Commit;
 use super::{CommitError, ConsumerEvent, Context, GroupOptions, GroupProtocol, TopicPartition};
 use crate::cluster::{Call, Failure, Target};
@@ -90,6 +91,8 @@ pub struct Group {
     is_manual: bool,
     not_before: Instant,
     failed: u32,
+    streaks: BTreeMap<ApiKey, Streak>,
+    pub notices: Notices,
     closing: bool,
     /// Whether the application is in a poll, and when it last was.
     is_polled: bool,

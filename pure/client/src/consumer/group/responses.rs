@@ -4,8 +4,8 @@ use super::{Group, Phase};
 use crate::admin::{Refused, coordinator};
 use crate::cluster::{Call, Failure};
 use crate::consumer::fetcher::Fetcher;
-use crate::consumer::{ConsumerEvent, Context};
-use types::{ErrorCode, Text};
+use crate::consumer::{ConsumerEvent, ConsumerNotice, Context, offsets};
+use types::{ErrorCode, Instant, Text};
 use wire::*;
 
 impl Group {
@@ -16,6 +16,9 @@ impl Group {
         call: Call,
         result: &Result<Response, Failure>,
     ) {
+        if let Some(request) = self.retried_request(call) {
+            self.note_result(context.now.at, request, result);
+        }
         if self.finding == Some(call) {
             self.finding = None;
             return self.found(context, result);
@@ -47,6 +50,32 @@ impl Group {
             Phase::Syncing(pending) if pending == call => self.on_sync_response(context, fetcher, result),
             Phase::Leaving(pending) if pending == call => self.phase = Phase::Left,
             _ => {}
+        }
+    }
+
+    /// The API of a call that the group retries by itself.
+    fn retried_request(&self, call: Call) -> Option<ApiKey> {
+        let heartbeat = if self.uses_consumer_protocol() { ApiKey::ConsumerGroupHeartbeat } else { ApiKey::Heartbeat };
+        let requests = [
+            (self.finding == Some(call), ApiKey::FindCoordinator),
+            (self.heartbeat == Some(call), heartbeat),
+            (self.offset_fetch.is_some_and(|(pending, _)| pending == call), ApiKey::OffsetFetch),
+            (self.phase == Phase::Joining(call), ApiKey::JoinGroup),
+            (self.phase == Phase::Syncing(call), ApiKey::SyncGroup),
+        ];
+        requests.into_iter().find_map(|(is_pending, request)| is_pending.then_some(request))
+    }
+
+    fn note_result(&mut self, now: Instant, request: ApiKey, result: &Result<Response, Failure>) {
+        let cause = result.as_ref().map_err(|failure| *failure).map(error_code);
+        let streak = self.streaks.entry(request).or_default();
+        if matches!(cause, Ok(ErrorCode::NONE | ErrorCode::REBALANCE_IN_PROGRESS)) {
+            streak.end();
+        } else if cause != Ok(ErrorCode::MEMBER_ID_REQUIRED)
+            && let Some(for_ms) = streak.extend(now)
+        {
+            let group = self.options.id.clone();
+            self.notices.push_limited(now, cause, ConsumerNotice::GroupFailing { group, request, cause, for_ms });
         }
     }
 
@@ -127,6 +156,11 @@ impl Group {
 pub(super) fn error_code(response: &Response) -> ErrorCode {
     match response {
         Response::Heartbeat(response) => response.error_code,
+        Response::ConsumerGroupHeartbeat(response) => response.error_code,
+        Response::JoinGroup(response) => response.error_code,
+        Response::SyncGroup(response) => response.error_code,
+        Response::FindCoordinator(response) => coordinator(response).err().map_or(ErrorCode::NONE, |it| it.code),
+        Response::OffsetFetch(response) => offsets::read_committed_offsets(response, |_| Some(Text::default())).1,
         Response::OffsetCommit(response) => {
             let codes = response.topics.iter().flat_map(|topic| &topic.partitions).map(|known| known.error_code);
             codes.into_iter().find(|code| !code.is_ok()).unwrap_or(ErrorCode::NONE)

@@ -1,5 +1,7 @@
 //! Tests the consumer engine against a fake broker whose responses each test controls.
 
+mod notices;
+
 use super::buffer::{Buffer, Ends};
 use super::*;
 use crate::{LinkId, Options};
@@ -146,6 +148,8 @@ struct Fake {
     /// A fetch that waits for records, with its deadline.
     held: Option<(u64, LinkId, i32, i16, FetchRequest)>,
     seen: Vec<String>,
+    /// Every response of this API has this error.
+    error: Option<(ApiKey, ErrorCode)>,
 }
 
 impl Fake {
@@ -170,6 +174,7 @@ impl Fake {
             topics: Vec::new(),
             held: None,
             seen: Vec::new(),
+            error: None,
         }
     }
 
@@ -236,7 +241,11 @@ impl Fake {
     }
 
     fn reply(&mut self, link: LinkId, id: i32, version: i16, response: &Response) {
-        let mut bytes = BytesMut::from(&wire::encode_response(id, version, response).buffer[..]);
+        let mut response = response.clone();
+        if let Some((_, code)) = self.error.filter(|(key, _)| *key == response.key()) {
+            *error_of(&mut response) = code;
+        }
+        let mut bytes = BytesMut::from(&wire::encode_response(id, version, &response).buffer[..]);
         self.engine.handle(self.now(), Event::Received(link, &mut bytes));
         assert!(bytes.is_empty(), "a response is consumed completely");
     }
@@ -442,6 +451,29 @@ impl Fake {
         std::iter::from_fn(|| self.engine.poll_event()).collect()
     }
 
+    fn notices(&mut self) -> Vec<String> {
+        std::iter::from_fn(|| self.engine.poll_notice()).map(|notice| notice.to_string()).collect()
+    }
+
+    /// Advances time with polls that end at once. Returns the offsets of their records.
+    fn consume(&mut self, ms: u64) -> Vec<i64> {
+        let mut offsets = Vec::new();
+        for _ in 0..ms / 100 {
+            offsets.extend(self.poll());
+            self.engine.end_poll(self.now());
+            self.pass(100);
+        }
+        offsets
+    }
+
+    /// A consumer that subscribes to `a`, which has five records.
+    fn subscribed(options: ConsumerOptions) -> Fake {
+        let mut fake = Fake::new(options);
+        fake.log = 0..5;
+        fake.engine.subscribe(fake.now(), ["a".into()]);
+        fake
+    }
+
     /// The requests since the last call, without the routine ones.
     fn requests(&mut self) -> String {
         let seen = std::mem::take(&mut self.seen);
@@ -453,6 +485,23 @@ impl Fake {
     fn group_requests(&mut self) -> String {
         self.seen.retain(|name| name != "Fetch" && !name.starts_with("from"));
         self.requests()
+    }
+}
+
+fn error_of(response: &mut Response) -> &mut ErrorCode {
+    match response {
+        Response::Fetch(it) => &mut it.responses[0].partitions[0].error_code,
+        Response::ListOffsets(it) => &mut it.topics[0].partitions[0].error_code,
+        Response::OffsetForLeaderEpoch(it) => &mut it.topics[0].partitions[0].error_code,
+        Response::OffsetFetch(it) => &mut it.topics[0].partitions[0].error_code,
+        Response::OffsetCommit(it) => &mut it.topics[0].partitions[0].error_code,
+        Response::Metadata(it) => &mut it.error_code,
+        Response::FindCoordinator(it) => &mut it.error_code,
+        Response::JoinGroup(it) => &mut it.error_code,
+        Response::SyncGroup(it) => &mut it.error_code,
+        Response::Heartbeat(it) => &mut it.error_code,
+        Response::ConsumerGroupHeartbeat(it) => &mut it.error_code,
+        other => panic!("no error is defined for {other:?}"),
     }
 }
 
