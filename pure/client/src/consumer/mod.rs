@@ -202,8 +202,8 @@ impl Consumer {
     /// Moves to a position, or resets it by a policy. Returns false if the partition is not assigned.
     pub fn seek(&mut self, now: Now, partition: &TopicPartition, to: Result<Position, Reset>) -> bool {
         // The committed offset is no longer needed.
-        if self.group.as_mut().is_some_and(|group| group.cancel_offset_fetch(partition)) {
-            self.fetcher.assign(partition.clone(), None);
+        if let Some(group) = &mut self.group {
+            group.start(&mut self.fetcher, partition, None);
         }
         let is_assigned = self.fetcher.seek(partition, to);
         self.drive(now);
@@ -212,7 +212,8 @@ impl Consumer {
 
     /// Pauses or resumes a partition. Returns false if it is not assigned.
     pub fn pause(&mut self, now: Now, partition: &TopicPartition, is_paused: bool) -> bool {
-        let is_assigned = self.fetcher.pause(partition, is_paused);
+        let is_awaiting = self.group.as_mut().is_some_and(|group| group.pause(partition, is_paused));
+        let is_assigned = self.fetcher.pause(partition, is_paused) || is_awaiting;
         self.drive(now);
         is_assigned
     }
@@ -342,6 +343,22 @@ impl Consumer {
     /// The assigned partitions, and whether each is paused.
     pub fn assigned(&self) -> impl Iterator<Item = (&TopicPartition, bool)> {
         self.fetcher.assigned()
+    }
+
+    /// All assigned partitions. Unlike `assigned`, it includes those whose committed offsets are still being fetched.
+    #[must_use]
+    pub fn owned(&self) -> BTreeSet<TopicPartition> {
+        self.all_assigned().map(|(partition, _)| partition.clone()).collect()
+    }
+
+    /// The paused ones of the `owned` partitions.
+    #[must_use]
+    pub fn paused(&self) -> BTreeSet<TopicPartition> {
+        self.all_assigned().filter(|(_, is_paused)| *is_paused).map(|(partition, _)| partition.clone()).collect()
+    }
+
+    fn all_assigned(&self) -> impl Iterator<Item = (&TopicPartition, bool)> {
+        self.fetcher.assigned().chain(self.group.iter().flat_map(Group::awaiting))
     }
 
     /// The lag in offsets, as of the last fetch response.

@@ -112,16 +112,15 @@ impl Group {
         let by_id = |id| context.cluster.topic_by_id(id).map(|known| known.name.clone());
         let (found, code) = offsets::read_committed_offsets(response, by_id);
         for (partition, position) in found {
-            if !self.awaiting_offsets.remove(&partition) {
+            let position = Some(position).filter(|position| position.offset >= Offset::ZERO);
+            if !self.start(fetcher, &partition, position) {
                 continue;
             }
-            let position = Some(position).filter(|position| position.offset >= Offset::ZERO);
             let committed = position.map(|position| position.offset);
             context.events.push_back(ConsumerEvent::Found { spot: partition.clone(), committed, asked_at });
             if let Some(Position { epoch, .. }) = position {
                 context.cluster.saw_epoch(&partition, epoch);
             }
-            fetcher.assign(partition, position);
         }
         // If the response omits partitions, back off before retrying.
         if code.is_ok() && !self.awaiting_offsets.is_empty() { ErrorCode::COORDINATOR_LOAD_IN_PROGRESS } else { code }

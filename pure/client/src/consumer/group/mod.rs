@@ -12,7 +12,7 @@ use super::assignor::{Assignor, Members};
 use super::fetcher::{Fetcher, Mode};
 use super::notices::{Notices, Streak};
 use super::offsets::Commit;
-use super::{CommitError, ConsumerEvent, Context, GroupOptions, GroupProtocol, TopicPartition};
+use super::{CommitError, ConsumerEvent, Context, GroupOptions, GroupProtocol, Position, TopicPartition};
 use crate::cluster::{Call, Failure, Target};
 use heartbeats::Heartbeats;
 use std::collections::{BTreeMap, BTreeSet};
@@ -84,6 +84,8 @@ pub struct Group {
     /// Partitions whose committed offsets are not known yet. `offset_fetch` is the request in flight.
     awaiting_offsets: BTreeSet<TopicPartition>,
     offset_fetch: Option<(Call, Instant)>,
+    /// Those of `awaiting_offsets` that start paused.
+    paused: BTreeSet<TopicPartition>,
     /// For the leader: the members' subscriptions, and the partition counts that it assigned with.
     members: Members,
     planned: BTreeMap<Text, i32>,
@@ -128,14 +130,36 @@ impl Group {
     /// Assigns partitions manually, starting from the group's committed offsets.
     pub fn assign(&mut self, now: Instant, awaiting_offsets: BTreeSet<TopicPartition>) {
         self.awaiting_offsets = awaiting_offsets;
+        self.paused.clear();
         self.offset_fetch = None;
         self.is_manual = true;
         self.next_auto_commit = now.plus_ms(self.options.auto_commit_ms.unwrap_or(0));
     }
 
-    /// Stops waiting for a partition's committed offset. Returns whether it was pending.
-    pub fn cancel_offset_fetch(&mut self, partition: &TopicPartition) -> bool {
-        self.awaiting_offsets.remove(partition)
+    /// Hands a partition to the fetcher, if it awaits its committed offset. Returns whether it did.
+    pub fn start(&mut self, fetcher: &mut Fetcher, partition: &TopicPartition, from: Option<Position>) -> bool {
+        let is_awaiting = self.awaiting_offsets.remove(partition);
+        if is_awaiting {
+            fetcher.assign(partition.clone(), from);
+            fetcher.pause(partition, self.paused.remove(partition));
+        }
+        is_awaiting
+    }
+
+    /// Pauses or resumes a partition, if it awaits its committed offset. Returns whether it did.
+    pub fn pause(&mut self, partition: &TopicPartition, is_paused: bool) -> bool {
+        let is_awaiting = self.awaiting_offsets.contains(partition);
+        if is_awaiting && is_paused {
+            self.paused.insert(partition.clone());
+        } else {
+            self.paused.remove(partition);
+        }
+        is_awaiting
+    }
+
+    /// The partitions that await their committed offsets, and whether each is paused.
+    pub fn awaiting(&self) -> impl Iterator<Item = (&TopicPartition, bool)> {
+        self.awaiting_offsets.iter().map(|partition| (partition, self.paused.contains(partition)))
     }
 
     /// Sets the subscription pattern, for a coordinator that resolves it.
@@ -307,6 +331,7 @@ impl Group {
             fetcher.unassign(partition);
             self.owned.remove(partition);
             self.awaiting_offsets.remove(partition);
+            self.paused.remove(partition);
         }
     }
 
@@ -315,6 +340,7 @@ impl Group {
         let partitions: Vec<TopicPartition> = std::mem::take(&mut self.owned).into_iter().collect();
         partitions.iter().for_each(|partition| fetcher.unassign(partition));
         self.awaiting_offsets.clear();
+        self.paused.clear();
         self.surplus.clear();
         self.revoking.clear();
         // Lost partitions need no revocation.

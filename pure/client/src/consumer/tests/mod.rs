@@ -1,5 +1,6 @@
 //! Tests the consumer engine against a fake broker whose responses each test controls.
 
+mod assignment;
 mod notices;
 
 use super::buffer::{Buffer, Ends};
