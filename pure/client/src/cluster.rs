@@ -354,6 +354,18 @@ impl Cluster {
         self.metadata.topic(topic).is_some()
     }
 
+    /// Removes the other topics from future metadata requests, which could create them again after their deletion.
+    pub(crate) fn retain_wanted(&mut self, is_needed: impl FnMut(&Text) -> bool) {
+        let count = self.wanted.len();
+        self.wanted.retain(is_needed);
+        let Some((call, _)) = self.refresh.filter(|_| self.wanted.len() < count) else { return };
+        // The current request may still be waiting for a connection.
+        let held = self.held.iter_mut().find(|(_, held)| held.call == call).map(|(_, held)| &mut held.request);
+        if let Some(Request::Metadata(MetadataRequest { topics: Some(topics), .. })) = held {
+            topics.retain(|topic| topic.name.as_ref().is_some_and(|name| self.wanted.contains(name)));
+        }
+    }
+
     /// Requests metadata now, to discover the brokers even if no topic is wanted.
     pub fn learn(&mut self, now: Instant) {
         self.refresh_at = now;

@@ -34,6 +34,7 @@ use fetcher::{Fetcher, Mode};
 use group::Group;
 use regex_lite::Regex;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::RangeInclusive;
 use topic_errors::TopicErrors;
 use types::{Instant, Now, Offset, PartitionIndex, Text};
 
@@ -42,6 +43,11 @@ const POLL_EVERY_MS: u64 = 10;
 
 /// A topic name and a partition index.
 pub type TopicPartition = (Text, PartitionIndex);
+
+/// The range of all partitions of a topic.
+fn partitions_of(topic: &Text) -> RangeInclusive<TopicPartition> {
+    (topic.clone(), PartitionIndex(i32::MIN))..=(topic.clone(), PartitionIndex(i32::MAX))
+}
 
 /// The state that the fetcher and the group share during one step.
 pub(crate) struct Context<'a> {
@@ -117,12 +123,19 @@ impl Consumer {
     }
 
     fn subscribe_to(&mut self, now: Now, topics: BTreeSet<Text>) {
+        let Some(group) = &mut self.group else { return };
+        group.subscribe(topics.clone());
+        self.forget_unused_topics();
         for topic in &topics {
             self.cluster.want(now.at, topic);
         }
-        if let Some(group) = &mut self.group {
-            group.subscribe(topics);
-        }
+    }
+
+    fn forget_unused_topics(&mut self) {
+        self.cluster.retain_wanted(|topic| match &self.group {
+            Some(group) => group.needs(topic) || group.has_manual(&self.fetcher, topic),
+            None => self.fetcher.has_topic(topic),
+        });
     }
 
     /// Subscribes to all current and future topics whose whole name matches. The topics are refreshed every
@@ -143,6 +156,8 @@ impl Consumer {
 
     fn forget_pattern(&mut self, now: Now) {
         if self.pattern.take().is_some() {
+            self.cluster
+                .retain_wanted(|topic| self.group.as_ref().is_some_and(|it| it.has_manual(&self.fetcher, topic)));
             self.cluster.want_all(now.at, false);
             if let Some(group) = &mut self.group {
                 group.set_pattern(None);
@@ -184,6 +199,9 @@ impl Consumer {
             group.commit_before(&mut context, &self.fetcher);
         }
         self.fetcher.unassign_all();
+        let partitions: Vec<_> = partitions.into_iter().collect();
+        let topics: BTreeSet<&Text> = partitions.iter().map(|((topic, _), _)| topic).collect();
+        self.cluster.retain_wanted(|topic| topics.contains(topic));
         let mut awaiting_offsets = BTreeSet::new();
         for (partition, from) in partitions {
             self.cluster.want(now.at, &partition.0);
@@ -456,6 +474,7 @@ impl Consumer {
         self.fetcher.drive(&mut context);
         let subscribed = self.group.iter().flat_map(Group::topics);
         self.topic_errors.check(&mut context, subscribed, self.fetcher.assigned().map(|(partition, _)| partition));
+        self.forget_unused_topics();
     }
 
     #[must_use]

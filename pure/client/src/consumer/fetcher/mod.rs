@@ -8,11 +8,11 @@ mod responses;
 use super::buffer::{Buffer, ConsumedRecord, Ends, Position};
 use super::fetch_session::{FetchTarget, Session};
 use super::notices::{Notices, Streak};
-use super::{ConsumerEvent, ConsumerOptions, TopicPartition};
+use super::{ConsumerEvent, ConsumerOptions, TopicPartition, partitions_of};
 use crate::admin::OffsetAt;
 use crate::cluster::Call;
 use std::collections::{BTreeMap, VecDeque};
-use types::{Instant, LeaderEpoch, NodeId, Offset, Timestamp};
+use types::{Instant, LeaderEpoch, NodeId, Offset, Text, Timestamp};
 
 /// The most responses buffered for one partition, however small they are.
 const BUFFERS_MAX: usize = 64;
@@ -206,6 +206,10 @@ impl Fetcher {
 
     pub fn assigned(&self) -> impl Iterator<Item = (&TopicPartition, bool)> {
         self.states.iter().map(|(partition, partition_state)| (partition, partition_state.is_paused))
+    }
+
+    pub fn has_topic(&self, topic: &Text) -> bool {
+        self.states.range(partitions_of(topic)).next().is_some()
     }
 
     pub fn position(&self, partition: &TopicPartition) -> Option<Position> {

@@ -75,7 +75,7 @@ impl Group {
     pub(super) fn plan(&mut self, context: &mut Context, node: NodeId, until: Instant) {
         let topics = self.planned_topics();
         let now = context.now.at;
-        let unknown = topics.iter().filter(|topic| !context.cluster.want(now, topic)).count();
+        let unknown = topics.iter().filter(|topic| self.needs(topic) && !context.cluster.want(now, topic)).count();
         if unknown > 0 && now < until {
             return;
         }

@@ -155,9 +155,6 @@ impl Group {
         }
         let added: Vec<TopicPartition> = wanted.difference(&self.owned).cloned().collect();
         if !added.is_empty() {
-            for (topic, _) in &added {
-                context.cluster.want(context.now.at, topic);
-            }
             self.take(context, added, wanted.into_iter().collect());
         }
     }

@@ -12,7 +12,9 @@ use super::assignor::{Assignor, Members};
 use super::fetcher::{Fetcher, Mode};
 use super::notices::{Notices, Streak};
 use super::offsets::Commit;
-use super::{CommitError, ConsumerEvent, Context, GroupOptions, GroupProtocol, Position, TopicPartition};
+use super::{
+    CommitError, ConsumerEvent, Context, GroupOptions, GroupProtocol, Position, TopicPartition, partitions_of,
+};
 use crate::cluster::{Call, Failure, Target};
 use heartbeats::Heartbeats;
 use std::collections::{BTreeMap, BTreeSet};
@@ -174,6 +176,18 @@ impl Group {
     /// The subscribed topics.
     pub fn topics(&self) -> &BTreeSet<Text> {
         &self.topics
+    }
+
+    /// Whether this member subscribes to the topic or, as the leader, assigns it to others.
+    pub fn needs(&self, topic: &Text) -> bool {
+        self.topics.contains(topic)
+            || self.members.iter().any(|(id, member)| *id != self.member_id && member.topics.contains(topic))
+    }
+
+    /// Whether partitions of the topic are assigned, but not by the group.
+    pub fn has_manual(&self, fetcher: &Fetcher, topic: &Text) -> bool {
+        let is_in = |partitions: &BTreeSet<TopicPartition>| partitions.range(partitions_of(topic)).next().is_some();
+        (fetcher.has_topic(topic) || is_in(&self.awaiting_offsets)) && !is_in(&self.owned)
     }
 
     pub fn is_subscribed(&self) -> bool {
@@ -343,6 +357,7 @@ impl Group {
         self.paused.clear();
         self.surplus.clear();
         self.revoking.clear();
+        self.members.clear();
         // Lost partitions need no revocation.
         context.events.retain(|event| !matches!(event, ConsumerEvent::Revoked { .. }));
         if !partitions.is_empty() {

@@ -124,7 +124,8 @@ impl ShareConsumer {
     /// Replaces the subscription. The next poll joins the group, and an empty subscription leaves it. Records that the
     /// application holds can still be acknowledged.
     pub fn subscribe(&mut self, now: Now, topics: BTreeSet<Text>) {
-        self.cluster.wanted = topics.iter().map(Text::detached).collect();
+        self.cluster.retain_wanted(|topic| topics.contains(topic));
+        self.cluster.wanted.extend(topics.iter().map(Text::detached));
         if topics.is_empty() {
             self.membership.leave(now.at);
         } else {

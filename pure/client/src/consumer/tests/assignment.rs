@@ -18,3 +18,52 @@ fn a_partition_can_be_paused_before_its_committed_offset_arrives() {
         assert_eq!(fake.consume(1000), [3, 4]);
     }
 }
+
+#[test]
+fn topics_that_are_no_longer_consumed_are_no_longer_requested() {
+    let starts: [fn(&mut Consumer, Now); 3] = [
+        |engine, now| engine.subscribe(now, ["a".into()]),
+        |engine, now| engine.subscribe_pattern(now, "a").expect("it is a pattern"),
+        |engine, now| engine.assign(now, [(partition_a0(), None)]),
+    ];
+    let changes: [fn(&mut Consumer, Now); 3] = [
+        Consumer::unsubscribe,
+        |engine, now| engine.assign(now, [(("b".into(), PartitionIndex(0)), None)]),
+        |engine, now| engine.subscribe(now, ["b".into()]),
+    ];
+    for options in [member(Assignor::Range), newer_member()] {
+        // A subscription does not end a manual assignment.
+        for (start, change) in (0..8).map(|case| (case / 3, case % 3)) {
+            let mut fake = Fake::new(options.clone());
+            starts[start](&mut fake.engine, Now { at: Instant(0), wall: Timestamp(0) });
+            fake.consume(1000);
+            fake.named.clear();
+            let now = fake.now();
+            changes[change](&mut fake.engine, now);
+            fake.engine.cluster.refresh_soon(now.at);
+            fake.consume(2000);
+            assert!(!fake.named.contains("a") && fake.named.contains("b") == (change > 0), "{start} {change}");
+        }
+    }
+}
+
+#[test]
+fn a_leader_requests_the_topics_of_other_members_until_they_leave() {
+    let mut fake = Fake::subscribed(member(Assignor::CooperativeSticky));
+    for other in [Some("b"), None] {
+        (fake.other_member, fake.heartbeat) = (other, ErrorCode::REBALANCE_IN_PROGRESS);
+        fake.consume(5000);
+        fake.named.clear();
+        fake.engine.cluster.refresh_soon(fake.now().at);
+        fake.consume(2000);
+        assert_eq!(fake.named, other.into_iter().chain(["a"]).map(Text::from).collect());
+    }
+}
+
+#[test]
+fn an_unsent_metadata_request_loses_an_unsubscribed_topic() {
+    let mut fake = Fake::subscribed(member(Assignor::Range));
+    fake.engine.unsubscribe(fake.now());
+    fake.pass(1000);
+    assert!(fake.named.is_empty());
+}

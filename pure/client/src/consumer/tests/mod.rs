@@ -149,6 +149,10 @@ struct Fake {
     /// A fetch that waits for records, with its deadline.
     held: Option<(u64, LinkId, i32, i16, FetchRequest)>,
     seen: Vec<String>,
+    /// The topics that Metadata requests have named.
+    named: BTreeSet<Text>,
+    /// The topic of a second member of the classic group.
+    other_member: Option<&'static str>,
     /// Every response of this API has this error.
     error: Option<(ApiKey, ErrorCode)>,
 }
@@ -175,6 +179,8 @@ impl Fake {
             topics: Vec::new(),
             held: None,
             seen: Vec::new(),
+            named: BTreeSet::new(),
+            other_member: None,
             error: None,
         }
     }
@@ -284,7 +290,10 @@ impl Fake {
                 ];
                 ApiVersionsResponse { api_keys: keys.iter().map(range).collect(), ..Default::default() }.into()
             }
-            Request::Metadata(_) => self.metadata(),
+            Request::Metadata(request) => {
+                self.named.extend(request.topics.into_iter().flatten().filter_map(|topic| topic.name));
+                self.metadata()
+            }
             Request::ListOffsets(request) => {
                 let requested = request.topics[0].partitions[0].timestamp;
                 self.seen.push(format!("for {requested}"));
@@ -385,13 +394,21 @@ impl Fake {
                     metadata: protocol.metadata.clone(),
                     ..Default::default()
                 };
+                let other = self.other_member.map(|topic| JoinGroupResponseMember {
+                    member_id: "n".into(),
+                    metadata: protocol::encode_subscription(&Member {
+                        topics: [topic.into()].into(),
+                        ..Member::default()
+                    }),
+                    ..Default::default()
+                });
                 self.heartbeat = ErrorCode::NONE;
                 JoinGroupResponse {
                     generation_id: 1,
                     protocol_name: Some(protocol.name.clone()),
                     leader: "m".into(),
                     member_id: "m".into(),
-                    members: vec![own],
+                    members: [own].into_iter().chain(other).collect(),
                     ..Default::default()
                 }
                 .into()
