@@ -307,10 +307,11 @@ impl Consumer {
         }
     }
 
-    /// Releases the partitions of a [`ConsumerEvent::Revoked`].
+    /// Releases the partitions of a [`ConsumerEvent::Revoked`]. Offsets that were stored since then are auto-committed.
     pub fn release(&mut self, now: Now) {
         if let Some(group) = &mut self.group {
-            group.release(&mut self.fetcher);
+            let mut context = Context { now, cluster: &mut self.cluster, events: &mut self.events };
+            group.release(&mut context, &mut self.fetcher);
             self.drive(now);
         }
     }

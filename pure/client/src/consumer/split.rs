@@ -5,14 +5,15 @@ use std::collections::BTreeMap;
 use types::{Now, Offset};
 
 impl Consumer {
-    /// From now on, it commits the stored offsets instead of the positions, also between polls.
+    /// From now on, it commits the stored offsets instead of the positions, also between polls. The records of earlier
+    /// polls count as processed.
     pub fn use_stored_offsets(&mut self) {
-        self.fetcher.mode = Mode::Stored;
+        self.fetcher.set_mode(Mode::Stored);
     }
 
     /// As `use_stored_offsets`, and records come only from `next_record_of`.
     pub fn split(&mut self) {
-        self.fetcher.mode = Mode::Split;
+        self.fetcher.set_mode(Mode::Split);
     }
 
     #[must_use]

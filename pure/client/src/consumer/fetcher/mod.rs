@@ -153,6 +153,8 @@ pub struct Fetcher {
     options: ConsumerOptions,
     states: BTreeMap<TopicPartition, PartitionState>,
     sessions: BTreeMap<NodeId, Session>,
+    /// The last end that each session has reported for its partitions. It does not repeat an unchanged one.
+    session_ends: BTreeMap<NodeId, BTreeMap<TopicPartition, Offset>>,
     fetches: BTreeMap<Call, InFlightFetch>,
     lookups: BTreeMap<Call, Vec<TopicPartition>>,
     /// The partitions with buffered records, in polling order.
@@ -167,6 +169,12 @@ pub struct Fetcher {
 impl Fetcher {
     pub fn new(options: ConsumerOptions) -> Fetcher {
         Fetcher { options, ..Fetcher::default() }
+    }
+
+    pub fn set_mode(&mut self, mode: Mode) {
+        if std::mem::replace(&mut self.mode, mode) == Mode::Polled {
+            self.states.values_mut().for_each(|partition_state| partition_state.stored = None);
+        }
     }
 
     pub fn assign(&mut self, partition: TopicPartition, from: Option<Position>) {

@@ -171,6 +171,13 @@ impl Fetcher {
         let session = self.sessions.entry(node).or_insert_with(|| Session::new(enabled));
         let offsets = wanted.clone();
         let (changed, removed) = session.difference(wanted);
+        let ends = self.session_ends.entry(node).or_default();
+        if session.epoch <= 0 {
+            ends.clear();
+        }
+        for (partition, _) in &removed {
+            ends.remove(partition);
+        }
         let mut topics: BTreeMap<Text, FetchTopic> = BTreeMap::new();
         for ((name, partition), target) in changed {
             let new = || FetchTopic { topic: name.clone(), topic_id: target.topic, ..Default::default() };

@@ -191,8 +191,31 @@ impl Fetcher {
             for partition in &topic.partitions {
                 let topic_partition = (name.clone(), PartitionIndex(partition.partition_index));
                 if let Some((topic_partition, target)) = pending.offsets.get_key_value(&topic_partition) {
+                    self.remember_end(pending.node, topic_partition, partition);
                     self.fetched_of(context, (topic_partition, target.offset, pending), partition);
                 }
+            }
+        }
+        self.restore_ends(pending);
+    }
+
+    fn remember_end(&mut self, node: NodeId, partition: &TopicPartition, data: &wire::fetch_response::PartitionData) {
+        let ends = self.session_ends.entry(node).or_default();
+        let end = if self.options.read_committed { data.last_stable_offset } else { data.high_watermark };
+        if data.error_code.is_ok() && data.preferred_read_replica < 0 {
+            ends.insert(partition.clone(), Offset(end));
+        } else {
+            ends.remove(partition);
+        }
+    }
+
+    /// An incremental response omits a partition that is at its unchanged end, also after a seek or a new assignment.
+    fn restore_ends(&mut self, pending: &InFlightFetch) {
+        let Some(ends) = self.session_ends.get(&pending.node) else { return };
+        for (partition, state) in self.states.iter_mut().filter(|(_, it)| it.end.is_none() && it.state == State::At) {
+            let offset = state.next().offset;
+            if pending.offsets.get(partition).is_some_and(|target| target.offset == offset) {
+                state.end = ends.get(partition).copied().filter(|end| *end <= offset);
             }
         }
     }

@@ -52,19 +52,23 @@ impl Group {
     }
 
     pub(super) fn auto_commit(&mut self, context: &mut Context, node: NodeId, fetcher: &Fetcher) {
-        let Some(interval_ms) = self.options.auto_commit_ms else { return };
-        self.next_auto_commit = context.now.at.plus_ms(interval_ms);
+        if let Some(commit) = self.prepare_auto_commit(context.now.at, fetcher) {
+            self.overtake(&commit.offsets);
+            self.send_commit(context, node, commit);
+        }
+    }
+
+    /// Restarts the interval, and returns the processed offsets if there are any to commit.
+    pub(super) fn prepare_auto_commit(&mut self, now: Instant, fetcher: &Fetcher) -> Option<Commit> {
+        self.next_auto_commit = now.plus_ms(self.options.auto_commit_ms?);
         let positions = fetcher.processed().into_iter();
         let is_owned = |partition: &TopicPartition| self.is_manual || self.owned.contains(partition);
         let owned =
             positions.filter(|(partition, _)| is_owned(partition) && !self.awaiting_offsets.contains(partition));
         let offsets: BTreeMap<TopicPartition, OffsetAndMetadata> =
             owned.map(|(partition, offset)| (partition, offset.into())).collect();
-        if !offsets.is_empty() && (self.is_manual || self.generation >= 0) {
-            self.overtake(&offsets);
-            let overtaken = BTreeSet::new();
-            self.send_commit(context, node, Commit { number: None, offsets, was_sent: false, overtaken });
-        }
+        let may_commit = !offsets.is_empty() && (self.is_manual || self.generation >= 0);
+        may_commit.then(|| Commit { number: None, offsets, was_sent: false, overtaken: BTreeSet::new() })
     }
 
     /// A retried automatic commit must not overwrite a newer commit.

@@ -212,8 +212,13 @@ impl Group {
         self.is_revoking() && self.revoking.contains(partition)
     }
 
-    pub fn release(&mut self, fetcher: &mut Fetcher) {
+    pub fn release(&mut self, context: &mut Context, fetcher: &mut Fetcher) {
         if self.phase == Phase::Revoking {
+            if fetcher.mode != Mode::Polled
+                && let Some(commit) = self.prepare_auto_commit(context.now.at, fetcher)
+            {
+                self.commit(context, commit);
+            }
             let partitions = std::mem::take(&mut self.revoking);
             self.unassign(&partitions, fetcher);
             self.phase = Phase::Committing;

@@ -67,3 +67,53 @@ fn an_unsent_metadata_request_loses_an_unsubscribed_topic() {
     fake.pass(1000);
     assert!(fake.named.is_empty());
 }
+
+#[test]
+fn splitting_marks_polled_records_unless_offsets_are_stored() {
+    for (stores, processed) in [(false, 5), (true, 0)] {
+        let mut fake = Fake::subscribed(member(Assignor::Range));
+        if stores {
+            fake.engine.use_stored_offsets();
+        }
+        fake.consume(1000);
+        fake.engine.split();
+        assert_eq!(fake.engine.processed()[&partition_a0()], Offset(processed));
+    }
+}
+
+#[test]
+fn the_lag_is_known_at_an_end_that_the_session_does_not_repeat() {
+    let mut fake = Fake::new(ConsumerOptions::default());
+    (fake.log, fake.session_id) = (0..5, 1);
+    let lag = |fake: &mut Fake| {
+        fake.consume(1500);
+        fake.engine.current_lag(&partition_a0())
+    };
+    for from in [0, 5] {
+        fake.engine.assign(fake.now(), [(partition_a0(), Some(Offset(from)))]);
+        assert_eq!(lag(&mut fake), Some(0));
+    }
+    for (to, expected) in [(Ok(Offset(5).into()), Some(0)), (Err(Reset::Latest), Some(0)), (Ok(Offset(2).into()), None)]
+    {
+        fake.engine.seek(fake.now(), &partition_a0(), to);
+        assert_eq!(lag(&mut fake), expected);
+    }
+}
+
+#[test]
+fn offsets_stored_during_a_revocation_are_committed_at_the_release() {
+    for (options, heartbeat) in
+        [(member(Assignor::Range), ErrorCode::REBALANCE_IN_PROGRESS), (newer_member(), ErrorCode::NONE)]
+    {
+        let mut fake = Fake::subscribed(options);
+        fake.engine.use_stored_offsets();
+        assert_eq!(fake.consume(1000).len(), 5);
+        (fake.heartbeat, fake.assigns) = (heartbeat, false);
+        fake.consume(4000);
+        assert!(fake.events().contains(&ConsumerEvent::Revoked { spots: vec![partition_a0()] }));
+        fake.engine.store_offset(&partition_a0(), Offset(4));
+        fake.engine.release(fake.now());
+        fake.assigns = true;
+        assert_eq!(fake.consume(3000), [4]);
+    }
+}

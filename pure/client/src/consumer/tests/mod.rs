@@ -149,6 +149,8 @@ struct Fake {
     /// A fetch that waits for records, with its deadline.
     held: Option<(u64, LinkId, i32, i16, FetchRequest)>,
     seen: Vec<String>,
+    /// With an id other than 0, incremental fetch responses omit all partitions.
+    session_id: i32,
     /// The topics that Metadata requests have named.
     named: BTreeSet<Text>,
     /// The topic of a second member of the classic group.
@@ -179,6 +181,7 @@ impl Fake {
             topics: Vec::new(),
             held: None,
             seen: Vec::new(),
+            session_id: 0,
             named: BTreeSet::new(),
             other_member: None,
             error: None,
@@ -344,6 +347,10 @@ impl Fake {
 
     /// `None` if there are no records yet and the fetch may still wait.
     fn fetch(&mut self, link: LinkId, request: &FetchRequest, is_due: bool) -> Option<Response> {
+        let session_id = self.session_id;
+        if request.session_epoch > 0 {
+            return is_due.then(|| FetchResponse { session_id, ..Default::default() }.into());
+        }
         let requested = &request.topics[0].partitions;
         if requested.iter().all(|requested| requested.fetch_offset == self.log.end) && !is_due {
             return None;
@@ -364,7 +371,7 @@ impl Fake {
         self.seen.push(format!("from {}", offsets.collect::<Vec<_>>().join("+")));
         let partitions = requested.iter().map(|requested| self.fetch_one(requested)).collect();
         let topic = FetchableTopicResponse { topic: "a".into(), partitions, ..Default::default() };
-        Some(FetchResponse { responses: vec![topic], ..Default::default() }.into())
+        Some(FetchResponse { session_id, responses: vec![topic], ..Default::default() }.into())
     }
 
     fn fetch_one(&self, requested: &wire::fetch_request::FetchPartition) -> PartitionData {
