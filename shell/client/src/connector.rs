@@ -24,6 +24,7 @@ pub struct Dialer {
     pub send_buffer_bytes: Option<u32>,
     /// `receive.buffer.bytes`, or None for the OS default.
     pub receive_buffer_bytes: Option<u32>,
+    pub tcp: Tcp,
     /// The TLS connector, if TLS is enabled.
     pub tls: Option<Arc<Tls>>,
     /// The SASL credentials, if SASL is enabled.
@@ -32,6 +33,41 @@ pub struct Dialer {
     pub redirect: Option<((String, u16), SocketAddr)>,
     /// Rotates which of a host's addresses is tried first.
     pub turn: Arc<AtomicUsize>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct Tcp {
+    pub keepalive: bool,
+    pub nodelay: bool,
+    pub family: Family,
+}
+
+impl Default for Tcp {
+    fn default() -> Tcp {
+        Tcp { keepalive: true, nodelay: true, family: Family::Any }
+    }
+}
+
+/// librdkafka's `broker.address.family`.
+#[derive(Clone, Copy, Debug)]
+pub enum Family {
+    Any,
+    V4,
+    V6,
+}
+
+impl Family {
+    fn select(self, mut addresses: Vec<SocketAddr>) -> Result<Vec<SocketAddr>> {
+        match self {
+            Family::Any => return Ok(addresses),
+            Family::V4 => addresses.retain(SocketAddr::is_ipv4),
+            Family::V6 => addresses.retain(SocketAddr::is_ipv6),
+        }
+        if addresses.is_empty() {
+            return Err(Error::new(ErrorKind::NotFound, "the host has no address in broker.address.family"));
+        }
+        Ok(addresses)
+    }
 }
 
 /// How long a connection attempt runs before the next address is tried in parallel.
@@ -46,7 +82,7 @@ impl Dialer {
     pub async fn dial(&self, host: &str, port: u16) -> Result<Stream> {
         let mut addresses: Vec<SocketAddr> = match &self.redirect {
             Some((from, to)) if (from.0.as_str(), from.1) == (host, port) => vec![*to],
-            Some(_) | None => lookup_host((host, port)).await?.collect(),
+            Some(_) | None => self.tcp.family.select(lookup_host((host, port)).await?.collect())?,
         };
         if addresses.len() > 1 {
             let turn = self.turn.fetch_add(1, Ordering::Relaxed) % addresses.len();
@@ -54,7 +90,7 @@ impl Dialer {
         }
         let stream = self.connect(addresses).await?;
         // Nagle's algorithm would only delay small requests, so a failure is ignored.
-        let _ = stream.set_nodelay(true);
+        let _ = stream.set_nodelay(self.tcp.nodelay);
         match &self.tls {
             Some(tls) => Ok(Box::new(tls.wrap(host, stream).await?)),
             None => Ok(Box::new(stream)),
@@ -84,6 +120,7 @@ impl Dialer {
 
     fn socket(&self, address: SocketAddr) -> Result<TcpSocket> {
         let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+        socket.set_keepalive(self.tcp.keepalive)?;
         if let Some(bytes) = self.send_buffer_bytes {
             socket.set_send_buffer_size(bytes)?;
         }
@@ -106,7 +143,28 @@ impl Dialer {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::AdminConfig;
     use std::time::Instant;
+
+    #[test]
+    fn keepalive_is_on_unless_it_is_disabled() {
+        for (option, expected) in [(None, true), (Some(("socket.keepalive.enable", "false")), false)] {
+            for config in [AdminConfig::from_map(option), AdminConfig::from_librdkafka(option)] {
+                let socket = config.expect("it is valid").dialer.socket(([127, 0, 0, 1], 0).into());
+                assert_eq!(socket.and_then(|socket| socket.keepalive()).ok(), Some(expected));
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn only_the_chosen_address_family_is_dialed() {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("there is a free port");
+        let port = listener.local_addr().expect("it is bound").port();
+        for (family, connects) in [("any", true), ("v4", true), ("v6", false)] {
+            let config = AdminConfig::from_librdkafka([("broker.address.family", family)]).expect("it is valid");
+            assert_eq!(config.dialer.dial("127.0.0.1", port).await.is_ok(), connects, "{family}");
+        }
+    }
 
     #[tokio::test]
     async fn unresponsive_and_closed_addresses_are_skipped() {

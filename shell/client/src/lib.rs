@@ -86,12 +86,14 @@ pub use consumer::{Consumer, ConsumerRecords, PartitionStream, RebalanceFuture, 
 pub use error::Error;
 pub use options::{
     ADMIN, AdminConfig, CONSUMER, Config as ClientConfig, ConsumerConfig, Definition, PRODUCER, ProducerConfig,
-    SHARE_CONSUMER, ShareConsumerConfig, definitions, read_properties,
+    SHARE_CONSUMER, ShareConsumerConfig, definitions, read_properties, register_partitioner,
 };
 pub use partitioners::LibrdkafkaPartitioner;
 pub use producer::{DeliveryFuture, Producer, RecordMetadata, Undelivered};
 pub use security::{Token, TokenSupplier};
 pub use share_consumer::{AcknowledgementResult, CommitResults, ShareConsumer};
+#[cfg(feature = "opentelemetry")]
+pub use telemetry::{propagation::trace_context, spans::start_process_span};
 
 /// Key and trust stores, shared with Vltava's broker. Not part of this crate's stable API.
 #[cfg(feature = "tls")]
@@ -133,4 +135,5 @@ pub mod sources {
     };
     pub use crate::options::providers::{Providers, environment, resolve_all};
     pub use crate::security::jaas::{JaasFile, Section, SystemProperties};
+    pub use crate::security::login_handlers::selects_msk_iam;
 }

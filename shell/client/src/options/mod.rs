@@ -2,6 +2,7 @@
 //! starts.
 
 mod librdkafka;
+mod partitioner_registry;
 pub(crate) mod properties;
 pub(crate) mod providers;
 mod table;
@@ -10,11 +11,12 @@ mod value;
 use crate::clock::seed;
 use crate::connector::Dialer;
 use crate::error::Error;
-use crate::security::{Login, Security, Source, TokenSupplier};
+use crate::security::{IsolatedSupplier, Login, Security, Source, TokenSupplier, login_handlers};
 use client::{
     AcknowledgementMode, Acks, AcquireMode, Codec, ConsumerOptions, GroupOptions, GroupProtocol, Options,
     ProducerOptions, SaslMechanism, ShareConsumerOptions,
 };
+pub use partitioner_registry::register_partitioner;
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
@@ -109,7 +111,7 @@ impl<O: Kind> Config<O> {
     /// their partitions, and consumers read only committed records.
     ///
     /// # Errors
-    /// [`Error::BadOption`] also for an option that has no equivalent.
+    /// [`Error::BadOption`] also for an option that has no equivalent, unless it has its default value.
     pub fn from_librdkafka<K: AsRef<str>, V: AsRef<str>>(
         options: impl IntoIterator<Item = (K, V)>,
     ) -> Result<Config<O>, Error> {
@@ -122,7 +124,7 @@ impl<O: Kind> Config<O> {
         let Settings { stores_offsets_manually, reports_partition_ends, .. } = settings;
         let mut dialer = settings.dialer.clone();
         let security = std::mem::take(&mut settings.security);
-        security.secure(&mut dialer, &settings.given).map_err(Error::BadOption)?;
+        security.secure(&mut dialer, &settings.given, &settings.cluster.bootstrap).map_err(Error::BadOption)?;
         let options = O::build(settings).map_err(Error::BadOption)?;
         Ok(Config { options, dialer, stores_offsets_manually, reports_partition_ends })
     }
@@ -161,7 +163,9 @@ impl<O: Kind> Config<O> {
             return Err(Error::BadOption(format!("{other} is not a security option: set it in the typed options")));
         }
         let security = std::mem::take(&mut settings.security);
-        security.secure(&mut self.dialer, &settings.given).map_err(Error::BadOption)?;
+        security
+            .secure(&mut self.dialer, &settings.given, &self.options.cluster().bootstrap)
+            .map_err(Error::BadOption)?;
         Ok(self)
     }
 
@@ -172,7 +176,7 @@ impl<O: Kind> Config<O> {
     pub fn token_supplier(mut self, supplier: impl TokenSupplier) -> Result<Config<O>, Error> {
         match self.dialer.login.as_mut().and_then(Arc::get_mut) {
             Some(login) if login.mechanism == SaslMechanism::OAuthBearer => {
-                login.source = Source::Supplier(Arc::new(supplier))
+                login.source = Source::Supplier(IsolatedSupplier::new(supplier))
             }
             _ => {
                 let why = "a token supplier requires OAUTHBEARER: set sasl.mechanism=OAUTHBEARER and \
@@ -235,6 +239,7 @@ pub fn read_properties(path: impl AsRef<Path>) -> Result<Vec<(String, String)>, 
 /// The options of one kind of client.
 trait Kind: Sized {
     const CLIENTS: u8;
+    fn cluster(&self) -> &Options;
     /// Validates typed options, which have not been through the parser.
     fn check(&mut self) -> Result<(), String> {
         Ok(())
@@ -245,6 +250,10 @@ trait Kind: Sized {
 impl Kind for Options {
     const CLIENTS: u8 = ADMIN;
 
+    fn cluster(&self) -> &Options {
+        self
+    }
+
     fn build(settings: Settings) -> Result<Options, String> {
         Ok(settings.cluster)
     }
@@ -252,6 +261,10 @@ impl Kind for Options {
 
 impl Kind for ProducerOptions {
     const CLIENTS: u8 = PRODUCER;
+
+    fn cluster(&self) -> &Options {
+        &self.cluster
+    }
 
     fn check(&mut self) -> Result<(), String> {
         reconcile(self, &BTreeSet::new())
@@ -321,6 +334,10 @@ fn reconcile(producer: &mut ProducerOptions, given: &BTreeSet<&'static str>) -> 
 impl Kind for ConsumerOptions {
     const CLIENTS: u8 = CONSUMER;
 
+    fn cluster(&self) -> &Options {
+        &self.cluster
+    }
+
     fn check(&mut self) -> Result<(), String> {
         let Some(group) = &self.group else { return Ok(()) };
         check_heartbeat(group)
@@ -361,6 +378,10 @@ fn check_heartbeat(group: &GroupOptions) -> Result<(), String> {
 
 impl Kind for ShareConsumerOptions {
     const CLIENTS: u8 = SHARE_CONSUMER;
+
+    fn cluster(&self) -> &Options {
+        &self.cluster
+    }
 
     fn check(&mut self) -> Result<(), String> {
         check_share_options(self)
@@ -453,7 +474,8 @@ impl Settings {
     fn parse(clients: u8, mut options: Vec<(String, String)>) -> Result<Settings, Error> {
         let mut settings = Settings::new();
         providers::resolve_all(&mut options).map_err(Error::BadOption)?;
-        for (name, value) in options {
+        settings.security.is_msk_iam = login_handlers::selects_msk_iam(&options);
+        for (name, value) in login_handlers::translate(options).map_err(Error::BadOption)? {
             settings.set(clients, &name, value.trim()).map_err(Error::BadOption)?;
         }
         Ok(settings)
@@ -461,7 +483,7 @@ impl Settings {
 
     fn set(&mut self, clients: u8, name: &str, value: &str) -> Result<(), String> {
         let Some(row) = table::TABLE.iter().find(|row| row.name == name && row.clients & clients != 0) else {
-            return Err(unknown(clients, name, value));
+            return Err(unknown(clients, name, value, &[]));
         };
         self.given.insert(row.name);
         let is_secret = ["password", "secret", "jaas.config", ".key"].iter().any(|end| name.ends_with(end));
@@ -471,8 +493,11 @@ impl Settings {
     }
 }
 
-/// The error message for an unknown option.
-fn unknown(clients: u8, name: &str, value: &str) -> String {
+/// Enough for a missing `.max`.
+const SUGGESTION_EDITS_MAX: usize = 4;
+
+/// The error message for an unknown option. It may suggest one of the table or of `more_names`.
+fn unknown(clients: u8, name: &str, value: &str, more_names: &[&str]) -> String {
     let refused = table::REFUSED.iter().find(|(prefix, client_types, _)| {
         client_types & clients != 0 && (name == *prefix || prefix.ends_with('.') && name.starts_with(prefix))
     });
@@ -482,15 +507,18 @@ fn unknown(clients: u8, name: &str, value: &str) -> String {
     if table::TABLE.iter().any(|row| row.name == name) {
         return format!("{name} does not apply to this type of client: remove it");
     }
-    let names = table::TABLE.iter().filter(|row| row.clients & clients != 0).map(|row| row.name);
-    let nearest =
-        names.max_by(|one, other| strsim::jaro_winkler(name, one).total_cmp(&strsim::jaro_winkler(name, other)));
+    let names = table::TABLE.iter().map(|row| row.name).chain(more_names.iter().copied());
+    let (distance, nearest) =
+        names.map(|known| (strsim::damerau_levenshtein(name, known), known)).min().expect("there are options");
     // A line that continues a secret without a backslash is read as a name.
-    let is_misspelled = table::TABLE.iter().any(|row| strsim::damerau_levenshtein(name, row.name) <= 2);
+    let is_misspelled = distance <= 2;
     if !(is_misspelled || properties::is_setting_name(name) && !value.is_empty()) {
         return "unknown option, not shown because it may be part of a secret; a value that spans lines needs a backslash at each line break".to_owned();
     }
-    format!("unknown option {name}: did you mean {}?", nearest.unwrap_or_default())
+    if distance > (name.len() / 4).clamp(1, SUGGESTION_EDITS_MAX) {
+        return format!("unknown option {name}: remove it");
+    }
+    format!("unknown option {name}: did you mean {nearest}?")
 }
 
 /// Returns the options of the given client types: a bit mask of [`PRODUCER`], [`CONSUMER`], [`SHARE_CONSUMER`] and

@@ -1,14 +1,12 @@
 //! The table of client options, with defaults, descriptions and parsers, and the list of unsupported options with
 //! alternatives.
 
-use super::Settings;
 use super::value::*;
+use super::{Settings, partitioner_registry};
 use crate::admin::addresses;
 use crate::security::kerberos::Renewal;
 use crate::security::{Kind as StoreKind, Secret, ssl_options, tls};
-use client::{
-    AcknowledgementMode, Acks, AcquireMode, Assignor, Codec, GroupProtocol, Partitioning, Reset, SaslMechanism, Text,
-};
+use client::{AcknowledgementMode, Acks, AcquireMode, Assignor, Codec, GroupProtocol, Reset, SaslMechanism, Text};
 
 /// Selects producer options in [`definitions`](crate::definitions).
 pub const PRODUCER: u8 = 1;
@@ -108,6 +106,7 @@ pub const TABLE: &[Definition] = &[
         "Whether to fall back to bootstrap.servers when no broker is connected: rebootstrap or none"),
     row("send.buffer.bytes", ALL, "-1", Buffer(|s| &mut s.dialer.send_buffer_bytes), "SO_SNDBUF; -1 uses the OS default"),
     row("receive.buffer.bytes", ALL, "-1", Buffer(|s| &mut s.dialer.receive_buffer_bytes), "SO_RCVBUF; -1 uses the OS default"),
+    row("socket.keepalive.enable", ALL, "true", Boolean(|s| &mut s.dialer.tcp.keepalive), "SO_KEEPALIVE, with the intervals of the OS"),
     row("retries", PRODUCER | ADMIN, "2147483647", Other(|s, v| put(&mut s.cluster.retries_max, number(v, 0..=u32::MAX >> 1))),
         "Maximum number of retries of a failed request"),
     row("enable.metrics.push", ALL, "false", Other(|_, v| only(v, &["false"], "metrics are not pushed: read `metrics()`")),
@@ -186,7 +185,8 @@ pub const TABLE: &[Definition] = &[
     row("compression.zstd.level", PRODUCER, "3", Number(|s| &mut s.levels[2], -131_072, 22), "-131072 (fastest) to 22 (smallest)"),
     row("key.serializer", PRODUCER, "bytes", Other(serializer), "Only bytes; use TypedProducer for other key types"),
     row("value.serializer", PRODUCER, "bytes", Other(serializer), "Only bytes; use TypedProducer for other value types"),
-    row("partitioner.class", PRODUCER, "", Other(partitioner), "DefaultPartitioner, UniformStickyPartitioner or RoundRobinPartitioner"),
+    row("partitioner.class", PRODUCER, "", Other(|s, v| put(&mut s.producer.partitioning, partitioner_registry::named(v))),
+        "DefaultPartitioner, UniformStickyPartitioner, RoundRobinPartitioner or a registered name"),
     row("partitioner.ignore.keys", PRODUCER, "false", Boolean(|s| &mut s.producer.ignores_keys), "Whether the default partitioner ignores keys"),
     row("partitioner.adaptive.partitioning.enable", PRODUCER, "true", Boolean(|s| &mut s.producer.is_adaptive),
         "Whether partitions with fewer waiting batches are chosen more often"),
@@ -319,18 +319,4 @@ fn kind(text: &str) -> Result<Option<StoreKind>, String> {
 
 fn mechanism(text: &str) -> Result<Option<SaslMechanism>, String> {
     choice(text, &SaslMechanism::ALL.map(|known| (known.name(), (known != SaslMechanism::Gssapi).then_some(known))))
-}
-
-fn partitioner(settings: &mut Settings, name: &str) -> Result<(), String> {
-    settings.producer.partitioning = match name.rsplit('.').next().unwrap_or_default() {
-        "" | "DefaultPartitioner" => Partitioning::Default,
-        "UniformStickyPartitioner" => Partitioning::UniformSticky,
-        "RoundRobinPartitioner" => Partitioning::RoundRobin,
-        _ => {
-            let why = "expected DefaultPartitioner, UniformStickyPartitioner or RoundRobinPartitioner; for a custom \
-                       `Partitioner`, set `ProducerOptions::partitioning`";
-            return Err(why.to_owned());
-        }
-    };
-    Ok(())
 }

@@ -4,11 +4,11 @@ use super::endpoint::Endpoint;
 use super::jaas::{Jaas, JaasFile, SystemProperties};
 use super::kerberos::{Initiator, LoginOptions};
 use super::tls::Tls;
-use super::token::TokenSupplier;
-use super::{Sasl, Secret};
+use super::{IsolatedSupplier, Sasl, Secret};
 use base64ct::{Base64, Base64UrlUnpadded, Encoding};
 use client::{Credentials, SaslMechanism};
 use serde_json::{Map, Value, json};
+use std::collections::BTreeMap;
 use std::io::{Error, Result};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -41,7 +41,8 @@ pub enum Source {
         is_delegation_token: bool,
     },
     Kerberos(Initiator),
-    Supplier(Arc<dyn TokenSupplier>),
+    Token(Secret),
+    Supplier(IsolatedSupplier),
     Endpoint(Box<Endpoint>),
     File(String),
     /// An unsigned token with these claims and this lifetime.
@@ -55,9 +56,7 @@ impl Login {
     pub fn of_user(mechanism: SaslMechanism, username: String, secret: String) -> Option<Login> {
         let source = match mechanism {
             SaslMechanism::Gssapi => return None,
-            SaslMechanism::OAuthBearer => {
-                Source::Supplier(Arc::new(move || std::future::ready(Ok(secret.clone().into()))))
-            }
+            SaslMechanism::OAuthBearer => Source::Token(Secret(secret)),
             SaslMechanism::Plain | SaslMechanism::ScramSha256 | SaslMechanism::ScramSha512 => {
                 Source::Password { username, password: Secret(secret), is_delegation_token: false }
             }
@@ -106,7 +105,7 @@ impl Login {
                 Source::Password { username, password: Secret(password), is_delegation_token: is_token }
             }
         };
-        let extensions = take_all(&mut jaas, EXTENSION);
+        let extensions = [take_all(&mut jaas, EXTENSION), options.extensions].concat();
         jaas.iter().flat_map(|jaas| jaas.options.keys()).try_for_each(|name| check_unused(name))?;
         Ok(Login { mechanism, source, extensions })
     }
@@ -124,9 +123,9 @@ impl Login {
                 return Ok(Credentials::Password { username, password, nonce, is_delegation_token });
             }
             Source::Kerberos(initiator) => return initiator.credentials(host).await,
+            Source::Token(token) => (token.0.clone(), Vec::new()),
             Source::Supplier(supplier) => {
-                let token =
-                    supplier.token().await.map_err(|why| Error::other(format!("the token supplier failed: {why}")))?;
+                let token = supplier.token().await?;
                 (token.value, token.extensions)
             }
             Source::Endpoint(endpoint) => (endpoint.token().await?, Vec::new()),
@@ -165,16 +164,29 @@ fn login_module(options: &Sasl, mechanism: SaslMechanism, module: &str) -> std::
     section.module(module).ok_or_else(missing).map(Some)
 }
 
-/// Without a login module, the default ticket cache is used.
 fn kerberos(options: &Sasl, jaas: Option<Jaas>) -> std::result::Result<Source, String> {
     if jaas.is_none() && options.kerberos_service.is_empty() {
         let why = "sasl.mechanism is GSSAPI by default: set sasl.kerberos.service.name for Kerberos, or set sasl.mechanism to \
                    PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER";
         return Err(why.to_owned());
     }
-    let module = jaas.map_or_else(|| [("useTicketCache".to_owned(), "true".to_owned())].into(), |jaas| jaas.options);
+    if jaas.is_some() && (options.kerberos_keytab.is_some() || options.kerberos_principal.is_some()) {
+        let why = "sasl.kerberos.keytab and sasl.kerberos.principal conflict with the JAAS login module: remove them";
+        return Err(why.to_owned());
+    }
+    let module = jaas.map_or_else(|| kerberos_module(options), |jaas| jaas.options);
     Initiator::new(LoginOptions::new(&module, &options.kerberos_service)?, options.kerberos_renewal)
         .map(Source::Kerberos)
+}
+
+/// Stands in for a login module. Without a keytab, the default ticket cache is used.
+fn kerberos_module(options: &Sasl) -> BTreeMap<String, String> {
+    let mut module = match &options.kerberos_keytab {
+        Some(keytab) => vec![("useKeyTab", "true"), ("keyTab", keytab.as_str())],
+        None => vec![("useTicketCache", "true")],
+    };
+    module.extend(options.kerberos_principal.as_deref().map(|principal| ("principal", principal)));
+    module.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
 }
 
 /// Refuses an option that would be ignored. An unknown name is not printed: it may be the tail of a misquoted password.
@@ -247,4 +259,21 @@ fn unsecured(mut claims: Map<String, Value>, lifetime: Duration) -> String {
     claims.insert("exp".to_owned(), json!((now + lifetime).as_secs()));
     let part = |value: Value| Base64UrlUnpadded::encode_string(value.to_string().as_bytes());
     format!("{}.{}.", part(json!({ "alg": "none" })), part(Value::Object(claims)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_keytab_and_a_principal_stand_for_a_login_module() {
+        for (keytab, module) in [(Some("/a b"), "useKeyTab=true keyTab=\"/a b\""), (None, "useTicketCache=true")] {
+            let (kerberos_keytab, kerberos_principal) = (keytab.map(str::to_owned), Some("me".to_owned()));
+            let options = Sasl { kerberos_keytab, kerberos_principal, ..Sasl::default() };
+            let jaas =
+                Jaas::parse(&format!("Krb5LoginModule required principal=me {module};"), PLAIN).expect("it is valid");
+            assert_eq!(kerberos_module(&options), jaas.options);
+            assert!(kerberos(&options, Some(jaas)).is_err_and(|why| why.contains("conflict")));
+        }
+    }
 }

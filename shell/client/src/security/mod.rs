@@ -7,12 +7,18 @@ mod credentials;
 pub mod download;
 #[cfg(feature = "oauth")]
 mod endpoint;
+mod isolated_supplier;
 pub mod jaas;
 pub mod kerberos;
 #[cfg(feature = "tls")]
 pub mod key_store;
+pub mod login_handlers;
+#[cfg(feature = "msk-iam")]
+mod msk_iam;
 #[cfg(not(feature = "oauth"))]
 mod no_endpoint;
+#[cfg(not(feature = "msk-iam"))]
+mod no_msk_iam;
 #[cfg(not(feature = "tls"))]
 pub mod no_tls;
 pub mod ssl_options;
@@ -27,8 +33,11 @@ pub mod trust;
 use crate::connector::Dialer;
 use client::SaslMechanism;
 pub use credentials::{Login, Source};
+pub use isolated_supplier::IsolatedSupplier;
 #[cfg(not(feature = "oauth"))]
 use no_endpoint as endpoint;
+#[cfg(not(feature = "msk-iam"))]
+use no_msk_iam as msk_iam;
 #[cfg(not(feature = "tls"))]
 pub use no_tls as tls;
 pub use ssl_options::Kind;
@@ -55,6 +64,7 @@ pub struct Security {
     pub protocol: (bool, bool),
     pub tls: ssl_options::Options,
     pub sasl: Sasl,
+    pub is_msk_iam: bool,
 }
 
 /// `sasl.*`
@@ -72,6 +82,11 @@ pub struct Sasl {
     pub client_secret: Secret,
     pub scope: String,
     pub login_backoff: Backoff,
+    /// librdkafka's `sasl.oauthbearer.extensions`.
+    pub extensions: Vec<(String, String)>,
+    /// librdkafka's alternative to a login module.
+    pub kerberos_principal: Option<String>,
+    pub kerberos_keytab: Option<String>,
     pub kerberos_service: String,
     pub kerberos_renewal: kerberos::Renewal,
 }
@@ -92,19 +107,25 @@ impl Default for Backoff {
 
 impl Security {
     /// Applies the options to a dialer. `given` names those that were set explicitly.
-    pub fn secure(self, dialer: &mut Dialer, given: &BTreeSet<&'static str>) -> Result<(), String> {
+    pub fn secure(
+        self,
+        dialer: &mut Dialer,
+        given: &BTreeSet<&'static str>,
+        bootstrap: &[(String, u16)],
+    ) -> Result<(), String> {
         let (is_tls, is_sasl) = self.protocol;
         let set = |prefix: &str| given.iter().find(|name| name.starts_with(prefix));
         if let Some(name) = set("sasl.").filter(|_| !is_sasl) {
             return Err(format!("{name} requires SASL: set security.protocol to SASL_SSL or SASL_PLAINTEXT"));
         }
         // `sasl.kerberos.service.name` is common in files for other mechanisms.
-        let inapplicable: &[&str] = match self.sasl.mechanism {
-            None => &["sasl.username", "sasl.password", "sasl.oauthbearer."],
-            Some(SaslMechanism::OAuthBearer) => {
-                &["sasl.username", "sasl.password", "sasl.kerberos.ticket.", "sasl.kerberos.min."]
-            }
-            Some(_) => &["sasl.oauthbearer.", "sasl.kerberos.ticket.", "sasl.kerberos.min."],
+        let kerberos =
+            ["sasl.kerberos.ticket.", "sasl.kerberos.min.", "sasl.kerberos.keytab", "sasl.kerberos.principal"];
+        let (password, oauth) = (["sasl.username", "sasl.password"], ["sasl.oauthbearer."]);
+        let inapplicable = match self.sasl.mechanism {
+            None => [&password[..], &oauth].concat(),
+            Some(SaslMechanism::OAuthBearer) => [&password[..], &kerberos].concat(),
+            Some(_) => [&oauth[..], &kerberos].concat(),
         };
         if let Some(name) = inapplicable.iter().find_map(|prefix| set(prefix)) {
             return Err(format!("{name} does not apply to this sasl.mechanism: remove it, or change the mechanism"));
@@ -115,7 +136,11 @@ impl Security {
         }
         let tls = if is_used { Some(Arc::new(Tls::new(self.tls)?)) } else { None };
         if is_sasl {
-            dialer.login = Some(Arc::new(Login::new(self.sasl, tls.clone())?));
+            let mut login = Login::new(self.sasl, tls.clone())?;
+            if self.is_msk_iam {
+                login.source = msk_iam::source(bootstrap)?;
+            }
+            dialer.login = Some(Arc::new(login));
         }
         dialer.tls = tls.filter(|_| is_tls);
         Ok(())

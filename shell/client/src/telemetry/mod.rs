@@ -1,5 +1,13 @@
 //! The hooks through which the producer and the consumer record spans.
 
+#[cfg(not(feature = "opentelemetry"))]
 mod disabled;
+#[cfg(feature = "opentelemetry")]
+pub(crate) mod propagation;
+#[cfg(feature = "opentelemetry")]
+pub(crate) mod spans;
 
+#[cfg(not(feature = "opentelemetry"))]
 pub(crate) use disabled::{ProcessSpan, SendSpan, on_send};
+#[cfg(feature = "opentelemetry")]
+pub(crate) use spans::{ProcessSpan, SendSpan, on_send};

@@ -1,4 +1,4 @@
-//! Reads the client files that managed services publish, including those for Amazon MSK's IAM authentication.
+//! Amazon MSK's IAM authentication.
 //!
 //! MSK accepts an IAM signature as an OAUTHBEARER token, so both of AWS's files are translated to that mechanism.
 
@@ -7,56 +7,23 @@ mod supplier;
 #[cfg(test)]
 mod tests;
 
-use vltava_client::stores::Jaas;
-use vltava_client::{AdminConfig, Error};
+use super::jaas::Jaas;
+use super::login_handlers::{IAM_TOKEN_HANDLER, LOGIN_HANDLER, MECHANISM, Properties, value};
+use super::{IsolatedSupplier, Source};
 
-type Properties = Vec<(String, String)>;
-
-const MECHANISM: &str = "sasl.mechanism";
 const JAAS: &str = "sasl.jaas.config";
-const LOGIN_HANDLER: &str = "sasl.login.callback.handler.class";
 const CLIENT_HANDLER: &str = "sasl.client.callback.handler.class";
 const IAM_MODULE: &str = "software.amazon.msk.auth.iam.IAMLoginModule";
 const IAM_HANDLER: &str = "software.amazon.msk.auth.iam.IAMClientCallbackHandler";
-const IAM_TOKEN_HANDLER: &str = "software.amazon.msk.auth.iam.IAMOAuthBearerLoginCallbackHandler";
-/// They request tokens from `sasl.oauthbearer.token.endpoint.url`, as the client does.
-const KAFKA_HANDLERS: [&str; 2] = [
-    "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginCallbackHandler",
-    "org.apache.kafka.common.security.oauthbearer.secured.OAuthBearerLoginCallbackHandler",
-];
 
-/// As `parse`, for a mirror's source.
-pub fn admin_config(properties: Properties) -> Result<AdminConfig, String> {
-    parse(properties).map_err(|error| error.to_string())
+pub fn source(bootstrap: &[(String, u16)]) -> Result<Source, String> {
+    let region = region(bootstrap, |name| std::env::var(name).ok())?;
+    Ok(Source::Supplier(IsolatedSupplier::new(move || supplier::token(region.clone()))))
 }
 
-/// As `AdminConfig::from_map`, for properties whose config providers are resolved.
-pub fn parse(mut properties: Properties) -> Result<AdminConfig, Error> {
-    if !is_selected(&properties) {
-        if value(&properties, "sasl.oauthbearer.token.endpoint.url").is_some() {
-            properties.retain(|(name, class)| name != LOGIN_HANDLER || !KAFKA_HANDLERS.contains(&class.trim()));
-        }
-        return AdminConfig::from_map(properties);
-    }
-    let config = AdminConfig::from_map(translate(properties).map_err(Error::BadOption)?)?;
-    let region = region(&config.options.bootstrap, |name| std::env::var(name).ok()).map_err(Error::BadOption)?;
-    config.token_supplier(move || supplier::token(region.clone()))
-}
-
-/// Whether the properties ask for IAM authentication.
-pub fn is_selected(properties: &[(String, String)]) -> bool {
-    let is_mechanism = |name| value(properties, MECHANISM).is_some_and(|it| it.eq_ignore_ascii_case(name));
-    is_mechanism("AWS_MSK_IAM")
-        || is_mechanism("OAUTHBEARER") && value(properties, LOGIN_HANDLER) == Some(IAM_TOKEN_HANDLER)
-}
-
-fn value<'a>(properties: &'a [(String, String)], name: &str) -> Option<&'a str> {
-    properties.iter().rfind(|(known, _)| known == name).map(|(_, value)| value.trim())
-}
-
-fn translate(mut properties: Properties) -> Result<Properties, String> {
+pub fn translate(mut properties: Properties) -> Result<Properties, String> {
     if let Some((name, _)) = properties.iter().find(|(name, _)| name.starts_with("sasl.oauthbearer.")) {
-        let name = if vltava_client::sources::is_setting_name(name) { name } else { "sasl.oauthbearer.*" };
+        let name = if crate::sources::is_setting_name(name) { name } else { "sasl.oauthbearer.*" };
         return Err(format!("{name} does not apply to IAM authentication: remove it"));
     }
     match value(&properties, JAAS) {

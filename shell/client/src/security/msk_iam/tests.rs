@@ -2,6 +2,7 @@
 
 use super::signature::Signer;
 use super::*;
+use crate::AdminConfig;
 use object_store::aws::AwsCredential;
 
 const MSK: &str = "bootstrap.servers=b-1.demo.abc123.c2.kafka.eu-west-1.amazonaws.com:9098
@@ -26,7 +27,7 @@ const OAUTH: &str = "sasl.mechanism=OAUTHBEARER
 
 fn read(parts: &[&str]) -> Result<AdminConfig, String> {
     let pairs = parts.iter().flat_map(|part| part.lines()).filter_map(|line| line.trim().split_once('='));
-    admin_config(pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect())
+    AdminConfig::from_map(pairs).map_err(|error| error.to_string())
 }
 
 #[test]
@@ -40,6 +41,13 @@ fn published_files_are_accepted() {
         let config = format!("{:?}", read(&file).expect("it is valid"));
         assert!(config.contains(&format!("mechanism: {mechanism}")), "{config}");
     }
+}
+
+#[test]
+fn typed_options_supply_the_region() {
+    let typed = AdminConfig::from(read(&[MSK, IAM]).expect("it is valid").options);
+    let secured = typed.secured([("security.protocol", "SASL_SSL"), ("sasl.mechanism", "AWS_MSK_IAM")]);
+    secured.and_then(|config| config.ready(|options| options)).expect("it has a token source");
 }
 
 #[test]

@@ -1,11 +1,11 @@
 //! Signs a token for each authentication, with the AWS credentials of the process.
 
 use super::signature::Signer;
+use crate::Token;
+use object_store::RetryConfig;
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, AwsCredentialProvider};
-use object_store::{ClientConfigKey, RetryConfig};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
-use vltava_client::Token;
 
 pub const ADVICE: &str =
     "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or give the process a web identity, container or instance role";
@@ -41,8 +41,6 @@ fn provider(region: &str) -> Result<AwsCredentialProvider, String> {
         .with_s3_express(false)
         .with_region(sts_region)
         .with_retry(RetryConfig { max_retries: 2, retry_timeout: RETRY_TIME, ..RetryConfig::default() })
-        // A pooled connection would belong to the runtime of an earlier caller.
-        .with_config(AmazonS3ConfigKey::Client(ClientConfigKey::PoolMaxIdlePerHost), "0")
         .build();
     Ok(shared.insert(store.map_err(|error| cause(&error))?.credentials().clone()).clone())
 }

@@ -1,0 +1,269 @@
+//! Translates librdkafka's option names, values and defaults. Any other option keeps its meaning from the table.
+
+mod catalog;
+
+use super::value::{choice, number};
+use super::{CONSUMER, PRODUCER, Settings, table, unknown};
+use crate::LibrdkafkaPartitioner;
+use crate::connector::Family;
+use client::{Codec, GroupProtocol};
+
+const RENAMED: &[(&str, &str)] = &[
+    ("metadata.broker.list", "bootstrap.servers"),
+    ("topic.metadata.refresh.interval.ms", "metadata.max.age.ms"),
+    ("socket.send.buffer.bytes", "send.buffer.bytes"),
+    ("socket.receive.buffer.bytes", "receive.buffer.bytes"),
+    ("socket.timeout.ms", "request.timeout.ms"),
+    ("sasl.mechanisms", "sasl.mechanism"),
+    ("sasl.oauthbearer.client.id", "sasl.oauthbearer.client.credentials.client.id"),
+    ("sasl.oauthbearer.client.secret", "sasl.oauthbearer.client.credentials.client.secret"),
+    ("ssl.ca.location", "ssl.truststore.location"),
+    ("ssl.ca.pem", "ssl.truststore.certificates"),
+    ("ssl.certificate.location", "ssl.keystore.certificate.chain"),
+    ("ssl.certificate.pem", "ssl.keystore.certificate.chain"),
+    ("ssl.key.location", "ssl.keystore.key"),
+    ("ssl.key.pem", "ssl.keystore.key"),
+    ("message.max.bytes", "max.request.size"),
+    ("max.in.flight", "max.in.flight.requests.per.connection"),
+    ("queue.buffering.max.kbytes", "buffer.memory"),
+    ("queue.buffering.max.ms", "linger.ms"),
+    ("message.send.max.retries", "retries"),
+    ("message.timeout.ms", "delivery.timeout.ms"),
+    ("compression.codec", "compression.type"),
+    ("request.required.acks", "acks"),
+    ("fetch.wait.max.ms", "fetch.max.wait.ms"),
+    ("fetch.message.max.bytes", "max.partition.fetch.bytes"),
+];
+
+/// Where they differ from the table's. Each applies to the clients that have the option.
+const DEFAULTS: &[(&str, &str)] = &[
+    ("client.id", "rdkafka"),
+    ("socket.connection.setup.timeout.ms", "30000"),
+    ("connections.max.idle.ms", "-1"),
+    ("reconnect.backoff.ms", "100"),
+    ("reconnect.backoff.max.ms", "10000"),
+    ("allow.auto.create.topics", "false"),
+    ("isolation.level", "read_committed"),
+    ("max.request.size", "1000000"),
+    ("buffer.memory", "1073741824"),
+    ("delivery.timeout.ms", "300000"),
+];
+
+/// What to use instead of the options with these prefixes, where they have no equivalent.
+const ALTERNATIVES: &[(&str, &str)] = &[
+    ("api.version.", "versions are always negotiated, so remove it"),
+    ("broker.version.", "versions are always negotiated, so remove it"),
+    ("enable.ssl.certificate.verification", "set ssl.ca.location"),
+    ("https.ca.", "add the CA to ssl.ca.location"),
+    ("sasl.oauthbearer.", "use `token_supplier`"),
+    ("enable.sasl.oauthbearer.", "use `token_supplier`"),
+    ("statistics.interval.ms", "read `metrics` and `broker_stats`"),
+    ("debug", "subscribe to the `tracing` events"),
+    ("log", "subscribe to the `tracing` events"),
+    ("queue.buffering.max.messages", "set queue.buffering.max.kbytes"),
+    ("batch.num.messages", "set batch.size"),
+    ("sticky.partitioning.linger.ms", "set batch.size"),
+    ("queued.min.messages", "set queued.max.messages.kbytes"),
+    ("receive.message.max.bytes", "set fetch.max.bytes"),
+    ("fetch.error.backoff.ms", "set retry.backoff.ms"),
+    ("topic.metadata.refresh.fast.", "set retry.backoff.ms"),
+    ("topic.metadata.propagation.max.ms", "set max.block.ms"),
+    ("auto.commit.enable", "set enable.auto.commit"),
+];
+
+/// They depend on other options, so they are applied last.
+const DEPENDENT: [&str; 2] = ["compression.level", "queued.max.messages.kbytes"];
+
+pub(super) fn parse(clients: u8, options: &[(String, String)]) -> Result<Settings, String> {
+    let mut settings = Settings::new();
+    let applies = |name: &str| table::TABLE.iter().any(|row| row.name == name && row.clients & clients != 0);
+    for (name, value) in DEFAULTS.iter().filter(|(name, _)| applies(name)) {
+        settings.set(clients, name, value)?;
+    }
+    settings.given.clear();
+    settings.producer.partitioning = LibrdkafkaPartitioner::default().into();
+    let is_last = |index: &usize| options[index + 1..].iter().all(|(later, _)| *later != options[*index].0);
+    let mut ordered = Vec::from_iter((0..options.len()).filter(is_last).map(|index| &options[index]));
+    ordered.sort_by_key(|(name, _)| DEPENDENT.contains(&name.as_str()));
+    for (name, value) in ordered {
+        let value = catalog::normalized(name, value);
+        if catalog::is_default(name, value) {
+            set_default(&mut settings, clients, name, value);
+        } else if is_in_table(name) || catalog::names().any(|known| known == name) {
+            let with_name = |why: String| if why.contains(name) { why } else { format!("{name}: {why}") };
+            set(&mut settings, clients, name, value).map_err(with_name)?;
+        } else {
+            return Err(unknown(clients, name, value, &Vec::from_iter(catalog::names())));
+        }
+    }
+    adjust(&mut settings, clients)?;
+    Ok(settings)
+}
+
+fn is_in_table(name: &str) -> bool {
+    table::TABLE.iter().any(|row| row.name == name)
+}
+
+fn renamed(name: &str) -> &str {
+    RENAMED.iter().find(|(theirs, _)| *theirs == name).map_or(name, |(_, ours)| ours)
+}
+
+/// A default takes effect where this client has the option, and does not count as given, so it conflicts with nothing.
+fn set_default(settings: &mut Settings, clients: u8, name: &str, value: &str) {
+    let ours = renamed(name);
+    // These would override what another option says.
+    let yields = matches!(name, "metadata.max.age.ms" | "queued.max.messages.kbytes" | "sasl.kerberos.principal");
+    if value.is_empty() || yields || given_limit(settings, ours).is_some() {
+        return;
+    }
+    let given = settings.given.clone();
+    let is_applied = set(settings, clients, name, value).is_ok();
+    // Unless these two are given, they are derived from other options.
+    if !(is_applied && matches!(ours, "enable.idempotence" | "delivery.timeout.ms")) {
+        settings.given = given;
+    }
+}
+
+/// The value so far of a limit that stands for two distinct options of librdkafka. The lower one applies.
+fn given_limit(settings: &Settings, ours: &str) -> Option<u64> {
+    let limit = match ours {
+        "request.timeout.ms" => settings.cluster.request_timeout_ms,
+        "metadata.max.age.ms" => settings.cluster.metadata_max_age_ms,
+        _ => return None,
+    };
+    settings.given.contains(ours).then_some(limit)
+}
+
+fn set(settings: &mut Settings, clients: u8, name: &str, value: &str) -> Result<(), String> {
+    let boolean = || choice(value, &[("true", true), ("false", false)]);
+    match name {
+        "partitioner" if clients == PRODUCER => {
+            settings.producer.partitioning = choice(value, LibrdkafkaPartitioner::NAMED)?.into();
+        }
+        "enable.auto.offset.store" if clients == CONSUMER => settings.stores_offsets_manually = !boolean()?,
+        "enable.partition.eof" if clients == CONSUMER => settings.reports_partition_ends = boolean()?,
+        "allow.auto.create.topics" if clients == PRODUCER => settings.cluster.allow_auto_create_topics = boolean()?,
+        "queued.max.messages.kbytes" if clients == CONSUMER => {
+            let bytes = number(value, 1..=i32::MAX >> 10)? << 10;
+            settings.consumer.fetch_bytes_max = settings.consumer.fetch_bytes_max.min(bytes);
+        }
+        // No limit on the count, as here.
+        "queue.buffering.max.messages" if clients == PRODUCER && value == "0" => {}
+        "socket.nagle.disable" => settings.dialer.tcp.nodelay = boolean()?,
+        "broker.address.family" => {
+            settings.dialer.tcp.family =
+                choice(value, &[("any", Family::Any), ("v4", Family::V4), ("v6", Family::V6)])?;
+        }
+        "sasl.oauthbearer.method" => {
+            choice(value, &[("default", ()), ("oidc", ())])?;
+            settings.given.insert("sasl.oauthbearer.method");
+        }
+        "sasl.oauthbearer.extensions" => {
+            settings.security.sasl.extensions = value.split(',').map(extension).collect::<Result<_, _>>()?;
+            settings.given.insert("sasl.oauthbearer.extensions");
+        }
+        "sasl.kerberos.principal" => {
+            settings.security.sasl.kerberos_principal = Some(value.to_owned());
+            settings.given.insert("sasl.kerberos.principal");
+        }
+        "sasl.kerberos.keytab" => {
+            settings.security.sasl.kerberos_keytab = Some(value.to_owned());
+            settings.security.sasl.kerberos_principal.get_or_insert_with(|| "kafkaclient".to_owned());
+            settings.given.insert("sasl.kerberos.keytab");
+        }
+        "compression.level" if clients == PRODUCER => match settings.producer.codec.0 {
+            _ if value == "-1" => {}
+            Codec::None | Codec::Snappy => return Err(format!("{name} requires gzip, lz4 or zstd")),
+            codec @ (Codec::Gzip | Codec::Lz4 | Codec::Zstd) => {
+                settings.set(clients, &format!("compression.{codec}.level"), value)?;
+            }
+        },
+        // The system's CAs are the default.
+        "ssl.ca.location" if value == "probe" => {}
+        _ => set_in_table(settings, clients, name, value)?,
+    }
+    Ok(())
+}
+
+fn set_in_table(settings: &mut Settings, clients: u8, name: &str, value: &str) -> Result<(), String> {
+    let ours = renamed(name);
+    if !is_in_table(ours) {
+        let instead = ALTERNATIVES.iter().find(|(prefix, _)| name.starts_with(prefix)).map_or("remove it", |it| it.1);
+        // The value may be a secret.
+        return Err(format!("this client accepts {name} only at its default value: {instead}"));
+    }
+    store_type(name).into_iter().try_for_each(|(name, value)| settings.set(clients, name, value))?;
+    let value = translate(name, value)?;
+    if given_limit(settings, ours).is_some_and(|limit| value.parse().is_ok_and(|new: u64| new > limit)) {
+        return Ok(());
+    }
+    settings.set(clients, ours, &value)
+}
+
+fn extension(pair: &str) -> Result<(String, String), String> {
+    let (name, value) = pair.split_once('=').ok_or("expected NAME=VALUE,NAME=VALUE")?;
+    Ok((name.trim().to_owned(), value.trim().to_owned()))
+}
+
+fn store_type(name: &str) -> Option<(&'static str, &'static str)> {
+    match name {
+        "ssl.ca.location" | "ssl.ca.pem" => Some(("ssl.truststore.type", "PEM")),
+        "ssl.key.location" | "ssl.key.pem" => Some(("ssl.keystore.type", "PEM")),
+        "ssl.keystore.location" => Some(("ssl.keystore.type", "PKCS12")),
+        _ => None,
+    }
+}
+
+fn translate(name: &str, value: &str) -> Result<String, String> {
+    Ok(match (name, value.to_ascii_lowercase().as_str()) {
+        ("bootstrap.servers" | "metadata.broker.list", _) => {
+            Vec::from_iter(value.split([',', ' ']).filter(|it| !it.is_empty()).map(with_port)).join(",")
+        }
+        ("auto.offset.reset", "smallest" | "beginning") => "earliest".into(),
+        ("auto.offset.reset", "largest" | "end") => "latest".into(),
+        ("auto.offset.reset", "error") => "none".into(),
+        ("ssl.endpoint.identification.algorithm", "none") => String::new(),
+        ("socket.send.buffer.bytes" | "socket.receive.buffer.bytes" | "connections.max.idle.ms", "0") => "-1".into(),
+        ("message.timeout.ms" | "delivery.timeout.ms" | "auto.commit.interval.ms", "0") => i32::MAX.to_string(),
+        ("topic.metadata.refresh.interval.ms", "-1" | "0") => i32::MAX.to_string(),
+        ("queue.buffering.max.kbytes", _) => (number(value, 1..=u64::from(u32::MAX))? << 10).to_string(),
+        ("queue.buffering.max.ms" | "linger.ms", _) if let Ok(ms) = value.parse::<f64>() => ms.ceil().to_string(),
+        ("ssl.certificate.location" | "ssl.key.location", _) => {
+            std::fs::read_to_string(value).map_err(|error| format!("cannot read the file: {error}"))?
+        }
+        _ => value.to_owned(),
+    })
+}
+
+fn with_port(address: &str) -> String {
+    let has_port = address.rsplit_once(':').is_some_and(|(_, port)| !port.ends_with(']') && !port.starts_with('/'));
+    if has_port { address.to_owned() } else { format!("{address}:9092") }
+}
+
+/// The defaults that depend on other options.
+fn adjust(settings: &mut Settings, clients: u8) -> Result<(), String> {
+    let Settings { cluster, producer, given, group, security, .. } = settings;
+    if !given.contains("enable.idempotence") {
+        producer.idempotent = producer.transactional_id.is_some();
+    }
+    if producer.idempotent && !given.contains("max.in.flight.requests.per.connection") {
+        producer.in_flight_max = producer.in_flight_max.min(5);
+    }
+    let sasl = &mut security.sasl;
+    if sasl.kerberos_service.is_empty() && sasl.jaas.0.is_empty() && sasl.jaas_file.is_empty() {
+        sasl.kerberos_service = "kafka".to_owned();
+    }
+    if given.contains("sasl.oauthbearer.method") && sasl.token_url.is_empty() {
+        return Err("sasl.oauthbearer.method=oidc requires sasl.oauthbearer.token.endpoint.url: set it".to_owned());
+    }
+    // librdkafka allows a delivery timeout below the request timeout.
+    if given.contains("delivery.timeout.ms") {
+        let left_ms = producer.delivery_timeout_ms.saturating_sub(producer.linger_ms).max(1);
+        cluster.request_timeout_ms = cluster.request_timeout_ms.min(left_ms);
+    }
+    const STRATEGY: &str = "partition.assignment.strategy";
+    if clients == CONSUMER && group.protocol == GroupProtocol::Classic && !given.contains(STRATEGY) {
+        settings.set(clients, STRATEGY, "range,roundrobin")?;
+    }
+    Ok(())
+}
