@@ -9,12 +9,13 @@ const READING_MS_MAX: u64 = 50;
 
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
-    origin: tokio::time::Instant,
+    /// Not Tokio's clock, which a test may pause on the application's runtime but not on the I/O thread.
+    origin: std::time::Instant,
 }
 
 impl Clock {
     pub fn start() -> Clock {
-        Clock { origin: tokio::time::Instant::now() }
+        Clock { origin: std::time::Instant::now() }
     }
 
     pub fn now(self) -> Now {
@@ -39,7 +40,7 @@ impl Clock {
 
     /// Converts an instant of the engines to Tokio's.
     pub fn moment(self, at: Instant) -> tokio::time::Instant {
-        self.origin + Duration::from_micros(at.0)
+        (self.origin + Duration::from_micros(at.0)).into()
     }
 }
 

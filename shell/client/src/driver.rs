@@ -1,5 +1,5 @@
-//! Drives an engine. A background task handles sockets and timers, and callers run commands on their own tasks, under
-//! one lock.
+//! Drives an engine. A task on an I/O thread handles sockets and timers, and callers run commands on their own threads,
+//! under one lock.
 //!
 //! A command changes the engine immediately, and wakes the task only if work is due before its next timer. The driver
 //! is the same for every engine.
@@ -8,27 +8,38 @@ use crate::clock::Clock;
 use crate::connection::{Connection, SocketEvent};
 use crate::connector::Dialer;
 use crate::error::Error;
+use crate::io_thread::IoThread;
 use client::{Event, Instant, LinkId, Now, Transmit};
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
 use tokio::time::Sleep;
+use tracing::instrument::WithSubscriber;
+use tracing::subscriber::NoSubscriber;
 
 /// How long an engine may take to finish its pending work after its last handle is dropped.
 const SHUTDOWN_TIMEOUT_MS: u64 = 30_000;
+/// The least time between two warnings about one broker.
+const WARNING_INTERVAL_MS: u64 = 30_000;
 
 /// An engine and the callers that wait for it.
 pub trait Engine: Send + 'static {
     /// Results for waiting callers, collected under the lock and delivered outside it.
     type Completions: Default + Send;
+    /// Whether it works without a caller to report failed connections to, so that they are logged as warnings.
+    const WORKS_IN_BACKGROUND: bool = true;
     fn handle(&mut self, now: Now, event: Event<'_>);
     fn poll_transmit(&mut self) -> Option<Transmit>;
     fn next_wake(&self) -> Option<Instant>;
+    /// When `settle` has work for the waiting callers, even if the engine has none.
+    fn settle_at(&self) -> Option<Instant> {
+        None
+    }
     fn settle(&mut self, now: Now, completions: &mut Self::Completions);
     /// Delivers the completions to their callers, and leaves `completions` empty.
     fn deliver_completions(_completions: &mut Self::Completions) {}
@@ -72,7 +83,7 @@ struct Inner<E> {
     /// Wakes the task.
     kick: Notify,
     clock: Clock,
-    runtime: Handle,
+    thread: Arc<IoThread>,
     /// The last connection failure, for timeout messages.
     last_problem: Mutex<LastProblem>,
 }
@@ -116,8 +127,8 @@ impl<E: Engine> Drop for Owner<E> {
 }
 
 impl<E: Engine> Owner<E> {
-    /// Starts an engine's task on the current runtime.
-    pub fn start(engine: E, clock: Clock, dialer: Dialer) -> Shared<E> {
+    /// Starts an engine's task on an I/O thread.
+    pub fn start(engine: E, clock: Clock, dialer: Dialer, thread: Arc<IoThread>) -> Shared<E> {
         let held = Held {
             engine,
             read: clock.now(),
@@ -130,27 +141,40 @@ impl<E: Engine> Owner<E> {
             held: Mutex::new(held),
             kick: Notify::new(),
             clock,
-            runtime: Handle::current(),
+            thread,
             last_problem: Mutex::default(),
         });
+        let owner = Owner(inner.clone());
         let driver = Driver {
-            inner: inner.clone(),
+            inner,
+            application: Handle::try_current().ok(),
+            warned_at: BTreeMap::new(),
             dialer,
             links: BTreeMap::new(),
             events: Vec::new(),
             completions: E::Completions::default(),
-            timer: Box::pin(tokio::time::sleep(Duration::ZERO)),
+            timer: Box::pin(owner.sleep(Duration::ZERO)),
             deadline: None,
         };
-        tokio::spawn(driver.run());
-        Arc::new(Owner(inner))
+        // The creator's subscriber may be local to its thread. Without one, a global one may still be installed later.
+        let task: Pin<Box<dyn Future<Output = ()> + Send>> =
+            match tracing::dispatcher::get_default(|current| current.is::<NoSubscriber>()) {
+                true => Box::pin(driver.run()),
+                false => Box::pin(driver.run().with_current_subscriber()),
+            };
+        owner.0.thread.runtime.spawn(task);
+        Arc::new(owner)
+    }
+
+    pub fn thread(&self) -> Arc<IoThread> {
+        self.0.thread.clone()
     }
 
     /// Runs a command on the engine. The task performs the resulting I/O.
     ///
     /// # Errors
     ///
-    /// [`Error::Closed`] if the engine's runtime has shut down.
+    /// [`Error::Closed`] if the engine has stopped.
     pub fn with<R>(&self, command: impl FnOnce(&mut E, Now) -> R) -> Result<R, Error> {
         self.apply(|engine, now| {
             let done = command(engine, now);
@@ -167,7 +191,7 @@ impl<E: Engine> Owner<E> {
         }
         let now = inner.clock.after(&mut held.read);
         let (done, wake) = command(&mut held.engine, now);
-        let is_kick = !held.is_kicked && wake.is_some_and(|wake| wake < held.armed);
+        let is_kick = !held.is_kicked && [wake, held.engine.settle_at()].iter().flatten().any(|at| *at < held.armed);
         held.is_kicked |= is_kick;
         drop(held);
         if is_kick {
@@ -191,15 +215,19 @@ impl<E: Engine> Owner<E> {
         denied.map_or(Ok(()), |problem| Err(Error::Authentication(problem)))
     }
 
-    /// Sleeps on the engine's runtime, whichever runtime is current.
+    /// Sleeps with the I/O thread's timer, so that it works on any executor.
     pub fn sleep(&self, timeout: Duration) -> Sleep {
-        let _inside = self.0.runtime.enter();
+        let _inside = self.0.thread.runtime.enter();
         tokio::time::sleep(timeout)
     }
 }
 
 struct Driver<E: Engine> {
     inner: Arc<Inner<E>>,
+    /// The runtime in which the client was created. Callbacks run in its context, so that they can spawn tasks there.
+    application: Option<Handle>,
+    /// When the failure of each address was last logged as a warning.
+    warned_at: BTreeMap<String, Instant>,
     dialer: Dialer,
     links: BTreeMap<LinkId, Connection>,
     /// The socket events that the engine has not handled yet.
@@ -217,6 +245,8 @@ impl<E: Engine> Driver<E> {
         let (mut is_first, mut is_done) = (true, false);
         poll_fn(|context| {
             loop {
+                // The runtime learns of ready sockets only when this task yields.
+                ready!(tokio::task::coop::poll_proceed(context)).made_progress();
                 let mut is_busy = std::mem::take(&mut is_first);
                 if kicked.as_mut().poll(context).is_ready() {
                     kicked.set(inner.kick.notified());
@@ -224,17 +254,23 @@ impl<E: Engine> Driver<E> {
                 }
                 is_busy |= self.timer.as_mut().poll(context).is_ready();
                 self.poll_links(context);
-                if is_done && self.links.values().all(Connection::is_flushed) {
+                let is_late = || self.deadline.is_some_and(|deadline| deadline <= inner.clock.now().at);
+                if is_done && (self.links.values().all(Connection::is_flushed) || is_late()) {
                     return Poll::Ready(());
                 }
                 if !is_busy && self.events.is_empty() {
                     return Poll::Pending;
                 }
                 is_done = self.turn();
-                E::deliver_completions(&mut self.completions);
+                self.deliver_completions();
             }
         })
         .await;
+    }
+
+    fn deliver_completions(&mut self) {
+        let _application = self.application.as_ref().map(Handle::enter);
+        E::deliver_completions(&mut self.completions);
     }
 
     fn poll_links(&mut self, context: &mut Context<'_>) {
@@ -266,7 +302,7 @@ impl<E: Engine> Driver<E> {
         while let Some(transmit) = held.engine.poll_transmit() {
             self.transmit(&mut held.engine, transmit);
         }
-        let wake = held.engine.next_wake().into_iter().chain(self.deadline).min();
+        let wake = [held.engine.next_wake(), held.engine.settle_at(), self.deadline].into_iter().flatten().min();
         // Never in the past, so that other tasks can run, and never beyond the timer's range.
         let soonest = Instant(now.at.0 + 1000);
         held.armed = wake.unwrap_or(Instant(u64::MAX)).clamp(soonest, now.at.plus_ms(3_600_000));
@@ -285,16 +321,23 @@ impl<E: Engine> Driver<E> {
             SocketEvent::Received => engine.handle(now, Event::Received(id, &mut link.inbox)),
             SocketEvent::Identified(credentials) => engine.handle(now, Event::Identified(id, credentials)),
             SocketEvent::Ended { why, is_denied } => {
-                tracing::debug!(broker = %link.address, error = %why, "disconnected");
-                let problem = format!("{}: {why}", link.address);
+                let address = std::mem::take(&mut link.address);
                 self.links.remove(&id);
-                self.on_problem(engine, problem, is_denied);
+                self.on_problem(engine, address, &why, is_denied);
                 engine.handle(now, if is_denied { Event::Denied(id) } else { Event::Closed(id) });
             }
         }
     }
 
-    fn on_problem(&self, engine: &mut E, problem: String, is_denied: bool) {
+    fn on_problem(&mut self, engine: &mut E, address: String, why: &str, is_denied: bool) {
+        let (problem, now) = (format!("{address}: {why}"), self.inner.clock.now().at);
+        self.warned_at.retain(|_, at| now < at.plus_ms(WARNING_INTERVAL_MS));
+        if E::WORKS_IN_BACKGROUND && !self.warned_at.contains_key(&address) {
+            tracing::warn!(broker = %address, error = %why, "the connection to a broker failed");
+            self.warned_at.insert(address, now);
+        } else {
+            tracing::debug!(broker = %address, error = %why, "disconnected");
+        }
         if is_denied {
             engine.denied(&problem)
         } else {
@@ -322,9 +365,7 @@ impl<E: Engine> Driver<E> {
             }
             Transmit::Close { link, why, is_denied } => {
                 if let (Some(closed), Some(why)) = (self.links.remove(&link), why) {
-                    tracing::debug!(broker = %closed.address, error = %why, "disconnected");
-                    let problem = format!("{}: {why}", closed.address);
-                    self.on_problem(engine, problem, is_denied);
+                    self.on_problem(engine, closed.address, &why, is_denied);
                 }
             }
         }
@@ -337,6 +378,6 @@ impl<E: Engine> Drop for Driver<E> {
         held.has_ended = true;
         held.engine.end(&mut self.completions);
         drop(held);
-        E::deliver_completions(&mut self.completions);
+        self.deliver_completions();
     }
 }

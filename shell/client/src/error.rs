@@ -27,7 +27,7 @@ pub enum Error {
     Serialization(String),
     /// A transactional operation failed. Its [`ErrorGroup`] says how to recover.
     Transaction(TransactionError),
-    /// The client was closed, or its runtime has shut down.
+    /// The client was closed.
     Closed,
     /// The subscription pattern is not a valid regular expression.
     BadPattern(String),

@@ -1,4 +1,4 @@
-//! An async Rust client for Apache Kafka and Vltava, built on Tokio.
+//! A Rust client for Apache Kafka and Vltava, async or [`blocking`].
 //!
 //! [`Producer`] sends records, [`Consumer`] reads them, [`ShareConsumer`] processes them as a queue, and [`Client`]
 //! administers the cluster. All are configured with Kafka's option names through [`ClientConfig`], and [`definitions`]
@@ -25,8 +25,9 @@
 //! # }
 //! ```
 //!
-//! Each client runs a task on the Tokio runtime in which it was created, which needs the time and I/O drivers. Dropping
-//! a client stops its task and closes its connections once pending work finishes, or after 30 seconds.
+//! Each producer and consumer has an I/O thread, and admin clients share one. Heartbeats and retries therefore continue
+//! while the application blocks, and the futures work on any executor. Dropping a client closes its connections once
+//! pending work finishes, or after 30 seconds.
 //!
 //! This crate provides the I/O. The protocol is implemented by the deterministic state machines in
 //! `vltava-client-engine`.
@@ -38,13 +39,16 @@ struct Readme;
 
 mod admin;
 mod aliases;
+pub mod blocking;
 mod clock;
 mod connection;
 mod connector;
 mod consumer;
 mod driver;
 mod error;
+mod io_thread;
 mod options;
+mod panics;
 mod partitioners;
 mod producer;
 mod security;
@@ -89,7 +93,7 @@ pub use options::{
     SHARE_CONSUMER, ShareConsumerConfig, definitions, read_properties, register_partitioner,
 };
 pub use partitioners::LibrdkafkaPartitioner;
-pub use producer::{DeliveryFuture, Producer, RecordMetadata, Undelivered};
+pub use producer::{DeliveryFuture, Producer, RecordMetadata, TrySendError, Undelivered};
 pub use security::{Token, TokenSupplier};
 pub use share_consumer::{AcknowledgementResult, CommitResults, ShareConsumer};
 #[cfg(feature = "opentelemetry")]

@@ -4,14 +4,15 @@
 
 use crate::consumer::Consumer;
 use crate::error::Error;
+use crate::panics;
 use crate::producer::{DeliveryFuture, Producer};
 use bytes::Bytes;
-use client::{ConsumedRecord, Offset, ProducerRecord, TopicPartition, Uuid};
+use client::{Consumed, ConsumedRecord, ProducerRecord, TopicPartition, Uuid};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 use std::fmt::Display;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 /// Serializes a key or value for a topic. `None` is null. It is synchronous, so fetch schemas beforehand.
@@ -150,66 +151,93 @@ pub struct TypedRecord<K, V> {
     pub record: ConsumedRecord,
 }
 
+/// A record whose key or value could not be deserialized.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct DeserializationError {
+    /// The topic and partition.
+    pub partition: TopicPartition,
+    /// The raw record. Seek to `record.offset.next()` to skip it.
+    pub record: ConsumedRecord,
+    /// The deserializer's error.
+    pub error: Error,
+}
+
+impl Display for DeserializationError {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let DeserializationError { partition: (_, partition), record, error } = self;
+        write!(f, "partition {partition}, offset {}: {error}; seek past it to continue", record.offset)
+    }
+}
+
+impl std::error::Error for DeserializationError {}
+
 /// A consumer that deserializes keys and values.
 pub struct TypedConsumer<K, V> {
     /// The underlying consumer, for subscribing, seeking and committing.
     pub consumer: Consumer,
     key: Box<dyn Deserializer<K>>,
     value: Box<dyn Deserializer<V>>,
+    last_failure: Mutex<Option<DeserializationError>>,
 }
 
 impl<K, V> TypedConsumer<K, V> {
     /// Wraps a consumer with a key deserializer and a value deserializer.
     pub fn new(consumer: Consumer, key: impl Deserializer<K> + 'static, value: impl Deserializer<V> + 'static) -> Self {
-        TypedConsumer { consumer, key: Box::new(key), value: Box::new(value) }
+        TypedConsumer { consumer, key: Box::new(key), value: Box::new(value), last_failure: Mutex::default() }
     }
 
     /// Polls and deserializes records, stopping before the first that cannot be deserialized.
     ///
     /// # Errors
-    /// [`Error::Serialization`] if that is the first record of the poll. The message has its partition and offset, and
-    /// the error repeats until you seek past it. Also any error of [`Consumer::poll`].
+    /// [`Error::Serialization`] if that is the first record of the poll, also if its deserializer panics.
+    /// [`last_failure`](Self::last_failure) then has the record, and the error repeats until you seek past it. Also any
+    /// error of [`Consumer::poll`].
     pub async fn poll(&self, timeout: Duration) -> Result<Vec<TypedRecord<K, V>>, Error> {
-        let mut typed = Vec::new();
-        let mut polled = self.consumer.poll(timeout).await?.into_iter();
-        let (mut problem, mut unreturned) = (None, BTreeMap::new());
-        for consumed in polled.by_ref() {
-            let Err((offset, error)) = self.read(&consumed.spot, consumed.records, &mut typed) else { continue };
-            unreturned.insert(consumed.spot, offset);
-            problem = Some(error);
-            break;
-        }
-        // A partition can have several runs, and must resume at the first record that is not returned.
-        for rest in polled {
-            if let Some(first) = rest.records.first() {
-                unreturned.entry(rest.spot).or_insert(first.offset);
+        *self.failure() = None;
+        let polled = self.consumer.poll(timeout).await?;
+        let (mut typed, mut failure, mut unreturned) = (Vec::new(), None, BTreeMap::new());
+        for Consumed { spot, records, .. } in polled {
+            for record in records {
+                let offset = record.offset;
+                if failure.is_none() {
+                    match self.read(&spot.0, &record) {
+                        Ok((key, value)) => {
+                            typed.push(TypedRecord { spot: spot.clone(), key, value, record });
+                            continue;
+                        }
+                        Err(error) => failure = Some(DeserializationError { partition: spot.clone(), record, error }),
+                    }
+                }
+                // A partition can have several runs, and must resume at the first record that is not returned.
+                unreturned.entry(spot).or_insert(offset);
+                break;
             }
         }
         if !unreturned.is_empty() {
             self.consumer.rewind(&unreturned);
         }
-        problem.filter(|_| typed.is_empty()).map_or(Ok(typed), Err)
-    }
-
-    /// Deserializes records until one fails, and returns that one's offset and error.
-    fn read(
-        &self,
-        spot: &TopicPartition,
-        records: Vec<ConsumedRecord>,
-        typed: &mut Vec<TypedRecord<K, V>>,
-    ) -> Result<(), (Offset, Error)> {
-        for record in records {
-            let failed = |error: Error| (record.offset, bad_at(spot, record.offset, &error));
-            let key = (self.key)(&spot.0, record.key.as_ref()).map_err(failed)?;
-            let value = (self.value)(&spot.0, record.value.as_ref()).map_err(failed)?;
-            typed.push(TypedRecord { spot: spot.clone(), key, value, record });
+        match failure.filter(|_| typed.is_empty()) {
+            Some(failure) => Err(Error::Serialization(self.failure().insert(failure).to_string())),
+            None => Ok(typed),
         }
-        Ok(())
     }
-}
 
-fn bad_at(spot: &TopicPartition, offset: Offset, error: &Error) -> Error {
-    Error::Serialization(format!("partition {}, offset {offset}: {error}; seek past it to continue", spot.1))
+    /// Returns the record at which the last poll failed with [`Error::Serialization`].
+    #[must_use]
+    pub fn last_failure(&self) -> Option<DeserializationError> {
+        self.failure().clone()
+    }
+
+    fn failure(&self) -> MutexGuard<'_, Option<DeserializationError>> {
+        self.last_failure.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// A panic would drop the poll's other records, although their offsets count as consumed.
+    fn read(&self, topic: &str, record: &ConsumedRecord) -> Result<(K, V), Error> {
+        panics::catch(|| Ok(((self.key)(topic, record.key.as_ref())?, (self.value)(topic, record.value.as_ref())?)))
+            .unwrap_or_else(|panic| Err(bad(topic, format!("the deserializer panicked: {}", panics::message(&panic)))))
+    }
 }
 
 #[cfg(test)]

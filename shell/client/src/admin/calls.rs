@@ -29,17 +29,17 @@ impl Client {
                 Err(error) => self.may_retry(error, deadline)?,
                 done => return done,
             }
-            tokio::time::sleep(RETRY_WAIT).await;
+            self.shared.sleep(RETRY_WAIT).await;
         }
     }
 
     /// Returns the error unless it is retriable and the deadline has not passed.
-    pub(crate) fn may_retry(&self, error: Error, deadline: tokio::time::Instant) -> Result<(), Error> {
+    pub(crate) fn may_retry(&self, error: Error, deadline: std::time::Instant) -> Result<(), Error> {
         let is_retriable = match &error {
             Error::Refused(refused) => refused.is_retriable(),
             error => matches!(error, Error::TimedOut { .. } | Error::Disconnected { .. }),
         };
-        if is_retriable && tokio::time::Instant::now() < deadline { Ok(()) } else { Err(error) }
+        if is_retriable && std::time::Instant::now() < deadline { Ok(()) } else { Err(error) }
     }
 
     /// Sends a request, with retries until the API timeout.
@@ -49,7 +49,7 @@ impl Client {
 
     pub(crate) async fn call_until<Q: AdminRequest>(
         &self,
-        deadline: tokio::time::Instant,
+        deadline: std::time::Instant,
         target: Target,
         request: &Q,
     ) -> Result<Q::Answer, Error> {
@@ -62,18 +62,18 @@ impl Client {
         }
     }
 
-    async fn back_off(&self, error: Error, deadline: tokio::time::Instant) -> Result<(), Error> {
+    async fn back_off(&self, error: Error, deadline: std::time::Instant) -> Result<(), Error> {
         self.may_retry(error, deadline)?;
         // Another broker may be the controller by now.
         self.shared.with(|state, now| state.engine.cluster.learn(now.at))?;
-        tokio::time::sleep(RETRY_WAIT).await;
+        self.shared.sleep(RETRY_WAIT).await;
         Ok(())
     }
 
     /// Sends a request without retries, for callers that must choose the broker again after a failure.
     pub(crate) async fn call_once<Q: AdminRequest>(
         &self,
-        deadline: tokio::time::Instant,
+        deadline: std::time::Instant,
         target: Target,
         request: &Q,
     ) -> Result<Q::Answer, Error> {
@@ -84,7 +84,7 @@ impl Client {
     /// Sends a wire message without retries. The timeout may exceed `request.timeout.ms`.
     #[doc(hidden)]
     pub async fn call_raw(&self, target: Target, request: Request, timeout_ms: u64) -> Result<Response, Error> {
-        let deadline = tokio::time::Instant::now() + Duration::from_millis(timeout_ms);
+        let deadline = std::time::Instant::now() + Duration::from_millis(timeout_ms);
         self.exchange(deadline, target, request, send_uncapped).await
     }
 
@@ -96,7 +96,7 @@ impl Client {
         request: Q,
         timeout: Duration,
     ) -> Result<Q::Answer, Error> {
-        let deadline = tokio::time::Instant::now() + timeout;
+        let deadline = std::time::Instant::now() + timeout;
         loop {
             let response = self.exchange(deadline, target, request.request(), send_uncapped).await;
             let error = match response.and_then(|response| Ok(request.read(response)?)) {
@@ -110,13 +110,13 @@ impl Client {
     /// Not generic, so that it is compiled once rather than for each request type.
     async fn exchange(
         &self,
-        deadline: tokio::time::Instant,
+        deadline: std::time::Instant,
         target: Target,
         request: Request,
         call: fn(&mut Admin, client::Instant, Target, Request, u64) -> u64,
     ) -> Result<Response, Error> {
         let (reply, receiver) = oneshot::channel();
-        let left = deadline.saturating_duration_since(tokio::time::Instant::now());
+        let left = deadline.saturating_duration_since(std::time::Instant::now());
         let timeout_ms = u64::try_from(left.as_millis()).unwrap_or(u64::MAX).max(1);
         self.shared.with(|state, now| {
             // A client that connects lazily has no metadata yet, and so does not know the nodes that a response may
@@ -132,8 +132,8 @@ impl Client {
     }
 
     /// The deadline of a call that starts now.
-    pub(crate) fn deadline(&self) -> tokio::time::Instant {
-        tokio::time::Instant::now() + self.api_timeout()
+    pub(crate) fn deadline(&self) -> std::time::Instant {
+        std::time::Instant::now() + self.api_timeout()
     }
 
     pub(crate) fn api_timeout(&self) -> Duration {

@@ -21,11 +21,13 @@ use crate::connector::Dialer;
 use crate::consumer::Consumer;
 use crate::driver::{Engine, Owner, Shared, forward};
 use crate::error::Error;
+use crate::io_thread::IoThread;
 use crate::options::AdminConfig;
 use crate::producer::Producer;
 use client::admin::Response;
 use client::{Admin, ConsumerOptions, Discovery, Failure, Now, Options, ProducerOptions};
 use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
@@ -70,22 +72,24 @@ impl Client {
         Client::bootstrap(config, Discovery::Brokers).await
     }
 
-    /// As `new`, but connects on first use. Must be called in a Tokio runtime.
+    /// As `new`, but connects on first use, and does its I/O on the current Tokio runtime.
     #[doc(hidden)]
     pub fn lazy(config: AdminConfig) -> Result<Client, Error> {
         let (options, dialer) = config.ready(|options| options)?;
-        Ok(Client::start(options, dialer))
+        Ok(Client::start(options, dialer, IoThread::current()))
     }
 
     async fn bootstrap(config: AdminConfig, discovery: Discovery) -> Result<Client, Error> {
         let (options, dialer) = config.ready(|options| options)?;
         let (reply, receiver) = oneshot::channel();
         let left = options.bootstrap.iter().map(|(host, port)| address(host, *port)).collect();
-        let client = Client::start_with(options, dialer, discovery, Some(Bootstrap { left, reply }));
+        let client =
+            Client::start_with((options, dialer), IoThread::for_admin()?, discovery, Some(Bootstrap { left, reply }));
         let timeout = Duration::from_millis(client.options.connect_timeout_ms);
-        match tokio::time::timeout(timeout, receiver).await {
-            Ok(result) => result.map_err(|_| Error::Closed)??,
-            Err(_) => {
+        tokio::select! {
+            biased;
+            result = receiver => result.map_err(|_| Error::Closed)??,
+            () = client.shared.sleep(timeout) => {
                 let silent = client.options.bootstrap.iter().map(|(host, port)| format!("{host}:{port}: no response"));
                 let problems = client.shared.last_problem().map_or_else(|| silent.collect(), |problem| vec![problem]);
                 return Err(Error::Unreachable { problems });
@@ -95,18 +99,23 @@ impl Client {
     }
 
     /// Starts the driver, which connects lazily.
-    pub(crate) fn start(options: Options, dialer: Dialer) -> Client {
-        Client::start_with(options, dialer, Discovery::Brokers, None)
+    pub(crate) fn start(options: Options, dialer: Dialer, thread: Arc<IoThread>) -> Client {
+        Client::start_with((options, dialer), thread, Discovery::Brokers, None)
     }
 
-    fn start_with(options: Options, dialer: Dialer, discovery: Discovery, bootstrap: Option<Bootstrap>) -> Client {
+    fn start_with(
+        (options, dialer): (Options, Dialer),
+        thread: Arc<IoThread>,
+        discovery: Discovery,
+        bootstrap: Option<Bootstrap>,
+    ) -> Client {
         let clock = Clock::start();
         let mut engine = Admin::with_discovery(options.clone(), discovery);
         if bootstrap.is_some() {
             engine.cluster.learn(clock.now().at);
         }
         let state = AdminState { engine, open: HashMap::new(), bootstrap, problems: Vec::new() };
-        Client { shared: Owner::start(state, clock, dialer.clone()), options, dialer, clock }
+        Client { shared: Owner::start(state, clock, dialer.clone(), thread), options, dialer, clock }
     }
 
     /// Creates a producer with its own connections. It uses this client's security settings and replaces
@@ -114,14 +123,22 @@ impl Client {
     #[must_use]
     pub fn producer(&self, mut options: ProducerOptions) -> Producer {
         options.cluster = self.derived_options(options.cluster.allow_auto_create_topics);
-        Producer::start(options, self.clock, self.dialer.clone())
+        Producer::start(options, self.clock, self.dialer.clone(), self.derived_thread(Producer::THREAD))
     }
 
     /// Creates a consumer with its own connections. It inherits the same settings as a [producer](Client::producer).
     #[must_use]
     pub fn consumer(&self, mut options: ConsumerOptions) -> Consumer {
         options.cluster = self.derived_options(options.cluster.allow_auto_create_topics);
-        Consumer::start(options, self.clone())
+        Consumer::start(options, self.clone(), self.derived_thread(Consumer::THREAD))
+    }
+
+    /// A thread for a derived client, whose constructor cannot fail.
+    fn derived_thread(&self, name: &str) -> Arc<IoThread> {
+        IoThread::start(name).unwrap_or_else(|error| {
+            tracing::warn!(%error, "sharing the admin client's I/O thread");
+            self.shared.thread()
+        })
     }
 
     /// The clock and connection settings that a derived client shares.
@@ -176,6 +193,7 @@ struct AdminState {
 
 impl Engine for AdminState {
     type Completions = ();
+    const WORKS_IN_BACKGROUND: bool = false;
 
     forward!(now => now.at);
 

@@ -3,6 +3,7 @@
 use super::Client;
 use crate::connection::address;
 use crate::error::Error;
+use crate::io_thread::IoThread;
 use crate::options::AdminConfig;
 use client::admin::*;
 use client::{Discovery, ErrorCode, Target, Text};
@@ -22,7 +23,7 @@ impl Client {
     /// connect only once.
     pub async fn direct(config: AdminConfig) -> Result<(Client, NodeVersions), Error> {
         let (options, dialer) = config.ready(|options| options)?;
-        let client = Client::start_with(options, dialer, Discovery::Direct, None);
+        let client = Client::start_with((options, dialer), IoThread::for_admin()?, Discovery::Direct, None);
         match client.call_once(client.deadline(), Target::Any, &DescribeNode).await {
             Ok(versions) => Ok((client, versions)),
             Err(Error::TimedOut { problem } | Error::Disconnected { problem }) => {

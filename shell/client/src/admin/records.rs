@@ -133,7 +133,7 @@ impl Client {
                 };
                 for (partition, result) in results {
                     let may_retry = |refused: &Refused| match refused.code {
-                        ErrorCode::REQUEST_TIMED_OUT => repeats_timeouts && tokio::time::Instant::now() < deadline,
+                        ErrorCode::REQUEST_TIMED_OUT => repeats_timeouts && std::time::Instant::now() < deadline,
                         _ => self.may_retry(refused.clone().into(), deadline).is_ok(),
                     };
                     if !result.as_ref().is_err_and(may_retry) && left.remove(&partition) {
@@ -143,7 +143,7 @@ impl Client {
             }
             if !left.is_empty() {
                 self.may_retry(problem, deadline)?;
-                tokio::time::sleep(RETRY_WAIT).await;
+                self.shared.sleep(RETRY_WAIT).await;
             }
         }
         Ok(done.into_iter().collect())
@@ -153,7 +153,7 @@ impl Client {
     async fn by_leader(
         &self,
         partitions: &BTreeSet<TopicPartition>,
-        deadline: tokio::time::Instant,
+        deadline: std::time::Instant,
     ) -> Result<BTreeMap<Option<NodeId>, Vec<TopicPartition>>, Error> {
         let names: BTreeSet<Text> = partitions.iter().map(|(name, _)| name.clone()).collect();
         let request = DescribeTopics { names: Some(names.into_iter().collect()) };

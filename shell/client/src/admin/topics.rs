@@ -34,7 +34,7 @@ impl Client {
         for _ in 0..50 {
             match self.topic(name.clone()).await {
                 Ok(topic) if topic.partitions.iter().all(|partition| partition.leader.is_some()) => break,
-                _ => tokio::time::sleep(RETRY_WAIT).await,
+                _ => self.shared.sleep(RETRY_WAIT).await,
             }
         }
         Ok(())

@@ -5,12 +5,11 @@ use crate::error::Error;
 use client::admin::Refused;
 use client::{CommitError, ErrorCode, Offset, OffsetAndMetadata, Text, TopicPartition};
 use std::collections::BTreeMap;
-use std::pin::pin;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
 /// The backoff after a retriable commit error.
-const RETRY_WAIT: Duration = Duration::from_millis(100);
+pub(super) const RETRY_WAIT: Duration = Duration::from_millis(100);
 
 impl Consumer {
     /// Commits the current positions, which cover every record returned so far. With stored offsets or partition streams,
@@ -50,7 +49,7 @@ impl Consumer {
         &self,
         offsets: BTreeMap<TopicPartition, P>,
     ) -> Result<(), Error> {
-        let mut deadline = pin!(self.shared.sleep(self.client.api_timeout()));
+        let deadline = self.client.deadline();
         loop {
             let (reply, receiver) = oneshot::channel();
             self.send_commit(offsets.clone(), move |result| {
@@ -63,14 +62,14 @@ impl Consumer {
                 Err(CommitError::Refused(code)) => Refused { code, message: None }.is_retriable(),
                 Err(CommitError::NoMember) | Ok(()) => false,
             };
-            if !is_retriable || deadline.is_elapsed() {
+            if !is_retriable || std::time::Instant::now() >= deadline {
                 return result.map_err(|error| self.commit_error(error));
             }
-            tokio::select! { () = self.shared.sleep(RETRY_WAIT) => {}, () = deadline.as_mut() => {} }
+            self.shared.sleep(RETRY_WAIT).await;
         }
     }
 
-    /// Commits offsets without waiting or retrying. `done` receives the result and must not block.
+    /// Commits offsets without waiting or retrying. `done` receives the result on the I/O thread, and must not block.
     pub fn commit_async<P: Into<OffsetAndMetadata>>(
         &self,
         offsets: BTreeMap<TopicPartition, P>,
@@ -105,8 +104,8 @@ fn commit_error(error: CommitError, group: Option<&Text>, last_problem: Option<S
         CommitError::NoMember | CommitError::Refused(ErrorCode::UNKNOWN_MEMBER_ID | ErrorCode::ILLEGAL_GENERATION) => {
             Error::refused(
                 ErrorCode::UNKNOWN_MEMBER_ID,
-                "failed to commit offsets: this consumer is not an active member of its group; if processing took \
-                 longer than max.poll.interval.ms, increase that or reduce max.poll.records",
+                "failed to commit offsets: this consumer is not an active member of its group, because it has not joined \
+                 yet, was not polled within max.poll.interval.ms, or lost contact for longer than its session timeout",
             )
         }
         CommitError::Refused(code) => Error::of_code(code),

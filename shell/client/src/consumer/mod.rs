@@ -2,8 +2,10 @@
 
 mod commits;
 mod listener;
+mod partition_ends;
 mod partitions;
 mod positions;
+mod rebalance;
 mod records;
 mod state;
 mod stream;
@@ -14,19 +16,19 @@ pub use records::ConsumerRecords;
 pub use stream::RecordStream;
 
 use crate::admin::Client;
-use crate::driver::{Engine, Owner, Shared};
+use crate::driver::{Owner, Shared};
 use crate::error::Error;
+use crate::io_thread::IoThread;
 use crate::options::ConsumerConfig;
 use client::{
-    ConsumedRecord, ConsumerEvent, ConsumerMetrics, ConsumerOptions, ErrorCode, GroupMetadata, Now, Offset, Text,
+    Consumed, ConsumedRecord, ConsumerMetrics, ConsumerOptions, ErrorCode, GroupMetadata, Instant, Now, Offset, Text,
     TopicPartition,
 };
+use rebalance::{Change, Listener};
 use state::{ConsumerState, PollStep};
-use std::collections::{HashMap, VecDeque};
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{Mutex, Notify, oneshot};
+use tokio::sync::Notify;
 
 /// The default close timeout of the Java consumer.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -44,56 +46,58 @@ pub struct Consumer {
     shared: Shared<ConsumerState>,
     /// Signals that a poll may have something to return.
     wakeup: Arc<Notify>,
-    /// Locked for the duration of a poll.
-    listener: Mutex<Box<dyn RebalanceListener>>,
+    role: Role,
     /// The group id, if one is configured.
     group: Option<Text>,
     read_committed: bool,
     stores_offsets_manually: bool,
+    reports_partition_ends: bool,
     client: Client,
+}
+
+#[derive(Debug)]
+enum Role {
+    Application,
+    /// The handle that a listener's callback receives.
+    Listener,
 }
 
 /// Subscription and polling.
 impl Consumer {
-    /// Starts a consumer on the current Tokio runtime. It connects on first use.
+    pub(crate) const THREAD: &str = "vltava-consumer";
+
+    /// Starts a consumer. It connects on first use.
     ///
     /// # Errors
     /// [`Error::BadOption`] if `bootstrap.servers` is empty or options conflict.
     pub fn new(config: ConsumerConfig) -> Result<Consumer, Error> {
-        let stores_offsets_manually = config.stores_offsets_manually;
+        let ConsumerConfig { stores_offsets_manually, reports_partition_ends, .. } = config;
         let (options, dialer) = config.ready(|options| &mut options.cluster)?;
-        let client = Client::start(options.cluster.clone(), dialer);
-        let consumer = Consumer { stores_offsets_manually, ..Consumer::start(options, client) };
+        let thread = IoThread::start(Consumer::THREAD)?;
+        let client = Client::start(options.cluster.clone(), dialer, thread.clone());
+        let mut consumer = Consumer::start(options, client, thread);
+        consumer.stores_offsets_manually = stores_offsets_manually;
+        consumer.reports_partition_ends = reports_partition_ends;
         if stores_offsets_manually {
             consumer.act(|state, _| state.engine.use_stored_offsets())?;
         }
         Ok(consumer)
     }
 
-    pub(crate) fn start(options: ConsumerOptions, client: Client) -> Consumer {
+    pub(crate) fn start(options: ConsumerOptions, client: Client, thread: Arc<IoThread>) -> Consumer {
         let wakeup = Arc::new(Notify::new());
         let read_committed = options.read_committed;
-        let state = ConsumerState {
-            group: options.group.as_ref().map(|group| group.id.clone()),
-            engine: client::Consumer::new(options),
-            wakeup: wakeup.clone(),
-            events: VecDeque::new(),
-            commits: HashMap::new(),
-            completed_commits: Vec::new(),
-            is_revoking: false,
-            missing: None,
-            streams: Default::default(),
-            closing: None,
-        };
+        let state = ConsumerState::new(options, wakeup.clone());
         let group = state.group.clone();
         let (clock, dialer) = client.parts();
         Consumer {
-            shared: Owner::start(state, clock, dialer),
+            shared: Owner::start(state, clock, dialer, thread),
             wakeup,
-            listener: Mutex::new(Box::new(())),
+            role: Role::Application,
             group,
             read_committed,
             stores_offsets_manually: false,
+            reports_partition_ends: false,
             client,
         }
     }
@@ -104,11 +108,15 @@ impl Consumer {
         &self,
         partitions: impl IntoIterator<Item = (TopicPartition, Option<Offset>)>,
     ) -> Result<(), Error> {
-        self.shared.with(|state, now| {
-            state.engine.assign(now, partitions);
-            state.wake_streams();
-            state.wakeup.notify_one();
-        })
+        self.reassign(|engine, now| engine.assign(now, partitions)).await
+    }
+
+    /// Changes the subscription or assignment, which a waiting poll must act on.
+    async fn reassign<R>(&self, change: impl FnOnce(&mut client::Consumer, Now) -> R) -> Result<R, Error> {
+        self.finish_unsubscribe().await?;
+        let result = self.act(|state, now| change(&mut state.engine, now));
+        self.wakeup.notify_waiters();
+        result
     }
 
     /// Subscribes to topics, replacing the previous subscription. The next poll joins the group.
@@ -122,7 +130,7 @@ impl Consumer {
     /// Like [`Consumer::subscribe_to`], for names of type [`Text`].
     pub async fn subscribe(&self, topics: impl IntoIterator<Item = Text>) -> Result<(), Error> {
         self.check_group()?;
-        self.shared.with(|state, now| state.engine.subscribe(now, topics))
+        self.reassign(|engine, now| engine.subscribe(now, topics)).await
     }
 
     /// Subscribes to all topics whose entire name matches a regular expression. New topics are discovered within
@@ -132,7 +140,7 @@ impl Consumer {
     /// [`Error::BadPattern`], or the error of [`Consumer::subscribe_to`].
     pub async fn subscribe_pattern(&self, pattern: &str) -> Result<(), Error> {
         self.check_group()?;
-        let done = self.shared.with(|state, now| state.engine.subscribe_pattern(now, pattern))?;
+        let done = self.reassign(|engine, now| engine.subscribe_pattern(now, pattern)).await?;
         done.map_err(|why| Error::BadPattern(format!("`{pattern}`: {why}")))
     }
 
@@ -141,31 +149,37 @@ impl Consumer {
         self.group.as_ref().map(|_| ()).ok_or_else(|| Error::refused(ErrorCode::INVALID_GROUP_ID, why))
     }
 
-    /// Sets the rebalance listener. Waits for a running poll to finish.
-    pub async fn set_listener(&self, listener: impl RebalanceListener + 'static) {
-        *self.listener.lock().await = Box::new(listener);
-    }
-
-    /// Leaves the group and clears the assignment.
-    pub async fn unsubscribe(&self) -> Result<(), Error> {
-        self.revoke_all().await?;
-        self.shared.with(|state, now| state.engine.unsubscribe(now))
-    }
-
-    /// Calls the listener's `revoked` with the whole assignment.
-    async fn revoke_all(&self) -> Result<(), Error> {
-        self.shared.with(|state, _| state.end_streams())?;
-        let partitions: Vec<TopicPartition> = self.assignment()?.into_iter().collect();
-        if self.group.is_some() && !partitions.is_empty() {
-            self.listener.lock().await.revoked(self, &partitions).await;
+    fn check_role(&self) -> Result<(), Error> {
+        let why = "a rebalance listener cannot poll, unsubscribe or replace itself: do that after its callback";
+        match self.role {
+            Role::Application => Ok(()),
+            Role::Listener => Err(Error::BadOption(why.to_owned())),
         }
-        Ok(())
+    }
+
+    /// Sets the rebalance listener. Waits for a running callback to finish.
+    pub async fn set_listener(&self, listener: impl RebalanceListener + 'static) {
+        let mut listener = Listener::Idle(Box::new(listener));
+        let swapped = self.run_steps(|state, _| {
+            state.listener_step().unwrap_or_else(|| {
+                std::mem::swap(&mut state.listener, &mut listener);
+                PollStep::Ready(())
+            })
+        });
+        if let Err(error) = swapped.await {
+            tracing::error!(%error, "failed to set the rebalance listener");
+        }
+    }
+
+    /// Leaves the group and clears the assignment. Once the listener's `revoked` has begun, cancelling does not stop this.
+    pub async fn unsubscribe(&self) -> Result<(), Error> {
+        self.revoke_all(Change::Unsubscribed).await
     }
 
     /// Returns up to `max.poll.records` records, or none after `timeout`. Also performs rebalances and auto-commits.
     ///
-    /// Cancelling the future loses no records. If it is cancelled during [`RebalanceListener::revoked`], that callback
-    /// counts as complete. A topic that does not exist yet is not an error.
+    /// Cancelling the future loses no records. A [`RebalanceListener`] callback that has begun runs to its end, and polls
+    /// wait for it, even beyond `timeout`. A topic that does not exist yet is not an error.
     ///
     /// # Errors
     /// [`Error::NoOffset`], [`Error::OutOfRange`], [`Error::Truncated`] or [`Error::Unreadable`] if a partition cannot
@@ -174,74 +188,62 @@ impl Consumer {
     /// [`Error::Refused`] on every poll if the coordinator rejects the member. With `TOPIC_AUTHORIZATION_FAILED` or
     /// `INVALID_TOPIC_EXCEPTION`, it recurs periodically while other topics are still consumed.
     pub async fn poll(&self, timeout: Duration) -> Result<ConsumerRecords, Error> {
-        self.poll_by(timeout, |state, now| state.poll(now, usize::MAX)).await
+        let timeout_us = u64::try_from(timeout.as_micros()).unwrap_or(u64::MAX);
+        let mut deadline = None;
+        // Buffered records must not keep the thread from its other tasks.
+        tokio::task::consume_budget().await;
+        self.run_steps(|state, now| {
+            let deadline = *deadline.get_or_insert(Instant(now.at.0.saturating_add(timeout_us.max(1))));
+            state.poll(now, usize::MAX, |state, runs| {
+                let ends = if self.reports_partition_ends { state.take_ends(usize::MAX) } else { Vec::new() };
+                if runs.is_empty() && ends.is_empty() && now.at < deadline {
+                    state.keep_waiting(now, Some(deadline));
+                    return None;
+                }
+                Some(ConsumerRecords { runs, ends })
+            })
+        })
+        .await
     }
 
-    async fn poll_by(
-        &self,
-        timeout: Duration,
-        poll: impl Fn(&mut ConsumerState, Now) -> PollStep,
-    ) -> Result<ConsumerRecords, Error> {
-        let mut listener = self.listener.lock().await;
-        let _polling = Polling(self);
-        let mut deadline = pin!(self.shared.sleep(timeout));
+    /// Runs `step` under the lock, and again after each wake-up, until it is ready. Nothing is held in between, so the
+    /// future can be dropped or left unpolled at any time.
+    async fn run_steps<T>(&self, mut step: impl FnMut(&mut ConsumerState, Now) -> PollStep<T>) -> Result<T, Error> {
+        self.check_role()?;
         loop {
             let wakeup = self.wakeup.notified();
-            match self.act(&poll)? {
-                PollStep::Records(records) => return Ok(records),
-                PollStep::Event(event) => {
-                    self.handle_event(&mut **listener, event).await?;
-                    continue;
+            let next = self.shared.with(|state, now| {
+                let next = step(state, now);
+                if matches!(next, PollStep::Idle | PollStep::Wait) {
+                    state.keep_waiting(now, None);
                 }
-                PollStep::Nothing => {}
+                next
+            })?;
+            if let Some(result) = self.perform(next)? {
+                return Ok(result);
             }
-            self.shared.admitted()?;
-            tokio::select! {
-                () = wakeup => {}
-                () = deadline.as_mut() => return Ok(ConsumerRecords::default()),
-            }
+            wakeup.await;
         }
     }
 
-    async fn handle_event(&self, listener: &mut dyn RebalanceListener, event: ConsumerEvent) -> Result<(), Error> {
-        match event {
-            ConsumerEvent::Assigned { added, .. } => listener.assigned(self, &added).await,
-            ConsumerEvent::Revoked { spots: partitions } => {
-                listener.revoked(self, &partitions).await;
-                self.act(ConsumerState::release)?;
-            }
-            ConsumerEvent::Lost { spots: partitions } => listener.lost(self, &partitions).await,
-            ConsumerEvent::Stuck { spot, position, code: ErrorCode::OFFSET_OUT_OF_RANGE } => {
-                return Err(Error::OutOfRange { spot, position });
-            }
-            ConsumerEvent::Stuck { spot, position, code } => return Err(Error::Unreadable { spot, position, code }),
-            ConsumerEvent::NoOffset { spot } => return Err(Error::NoOffset { spot }),
-            ConsumerEvent::Truncated { spot, position, diverged_at } => {
-                return Err(Error::Truncated { spot, position, diverged_at });
-            }
-            ConsumerEvent::Refused { code, message } => {
-                let group = self.group.as_deref().unwrap_or_default();
-                let why = message.as_ref().map(|text| format!(": {text}")).unwrap_or_default();
-                let error = Error::refused(code, &format!("failed to join group `{group}`{why}"));
-                // The next poll reports it again.
-                self.shared.with(|state, _| state.events.push_back(ConsumerEvent::Refused { code, message }))?;
-                return Err(error);
-            }
-            ConsumerEvent::TopicRefused { topic, code } => return Err(Error::of_topic(&topic, code)),
-            ConsumerEvent::PollOverdue { .. }
-            | ConsumerEvent::Committed { .. }
-            | ConsumerEvent::Found { .. }
-            | ConsumerEvent::Missing { .. } => {}
+    /// Returns `None` if the call continues after the next wake-up.
+    fn perform<T>(&self, step: PollStep<T>) -> Result<Option<T>, Error> {
+        match step {
+            PollStep::Ready(result) => return Ok(Some(result)),
+            PollStep::Failed(error) => return Err(error),
+            PollStep::Callback(callback) => self.start_callback(callback),
+            PollStep::Panic(panic) => std::panic::resume_unwind(panic),
+            PollStep::Idle => self.shared.admitted()?,
+            PollStep::Wait => {}
         }
-        Ok(())
+        Ok(None)
     }
 
     /// The next buffered record. None if there is none, or if a rebalance or another event is pending, which needs
     /// `poll_one`.
     fn next_record(&self) -> Option<(TopicPartition, ConsumedRecord)> {
-        let _exclusive = self.listener.try_lock().ok()?;
         let next = |state: &mut ConsumerState, now| {
-            if state.is_revoking || !state.events.is_empty() {
+            if !state.is_settled() {
                 return (None, None);
             }
             let (next, needs_wake) = state.engine.next_record(now);
@@ -250,9 +252,10 @@ impl Consumer {
         self.shared.apply(next).ok()?
     }
 
-    /// As `poll`, for at most one record.
-    async fn poll_one(&self, timeout: Duration) -> Result<ConsumerRecords, Error> {
-        self.poll_by(timeout, |state, now| state.poll(now, 1)).await
+    /// As `poll`, for one record and without a timeout.
+    async fn poll_one(&self) -> Result<(TopicPartition, ConsumedRecord), Error> {
+        let first = |runs: Vec<Consumed>| runs.into_iter().find_map(|mut run| Some((run.spot, run.records.pop()?)));
+        self.run_steps(|state, now| state.poll(now, 1, |_, runs| first(runs))).await
     }
 
     /// Returns a stream of records. The position advances only as the stream yields each record, so dropping it loses
@@ -292,15 +295,13 @@ impl Consumer {
 
 /// Closing.
 impl Consumer {
-    /// Runs a command on the engine, then the commit callbacks that it made due, outside the lock.
+    /// Runs a command on the engine, and takes the events that it causes.
     fn act<R>(&self, command: impl FnOnce(&mut ConsumerState, Now) -> R) -> Result<R, Error> {
-        let (done, mut completed_commits) = self.shared.with(|state, now| {
+        self.shared.with(|state, now| {
             let done = command(state, now);
             state.take_events();
-            (done, std::mem::take(&mut state.completed_commits))
-        })?;
-        ConsumerState::deliver_completions(&mut completed_commits);
-        Ok(done)
+            done
+        })
     }
 
     /// Commits if auto-commit is enabled, then leaves the group so that it rebalances without waiting for the session
@@ -311,31 +312,26 @@ impl Consumer {
         self.close_within(CLOSE_TIMEOUT).await;
     }
 
-    /// Like [`Consumer::close`], with a timeout. Returns `false` if the coordinator may not have been notified.
+    /// Like [`Consumer::close`], with a timeout, which includes the listener's `revoked` and cancels it. Returns `false`
+    /// if the coordinator may not have been notified.
     pub async fn close_within(self, timeout: Duration) -> bool {
-        let (reply, receiver) = oneshot::channel();
-        let result = self.revoke_all().await.and_then(|()| {
-            self.shared.with(|state, now| {
-                state.engine.close(now);
-                if !state.engine.is_closed() {
-                    state.closing = Some(reply);
-                }
-            })
-        });
-        if result.is_err() {
-            return false;
+        let close = async {
+            self.revoke_all(Change::Closed).await?;
+            self.run_steps(|state, _| if state.engine.is_closed() { PollStep::Ready(()) } else { PollStep::Wait }).await
+        };
+        tokio::select! {
+            biased;
+            closed = close => closed.is_ok(),
+            () = self.shared.sleep(timeout) => false,
         }
-        // The sender is dropped if the engine has stopped, which also counts as having left.
-        tokio::select! { _ = receiver => true, () = self.shared.sleep(timeout) => false }
     }
 }
 
-/// Ends the poll in the engine when its future completes or is cancelled.
-struct Polling<'a>(&'a Consumer);
-
-impl Drop for Polling<'_> {
+impl Drop for Consumer {
     fn drop(&mut self) {
-        // This fails only if the engine has already stopped.
-        let _ = self.0.shared.with(|state, now| state.engine.end_poll(now));
+        // This cancels a running callback, whose handle would keep the engine alive.
+        if matches!(self.role, Role::Application) {
+            drop(self.shared.with(|state, _| state.take_listener()));
+        }
     }
 }

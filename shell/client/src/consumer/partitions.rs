@@ -1,7 +1,7 @@
 //! A stream for each assigned partition. It takes records straight from the fetch buffers.
 
-use super::state::{ConsumerState, PollStep};
-use super::{Consumer, ConsumerRecords};
+use super::Consumer;
+use super::state::ConsumerState;
 use crate::driver::Owner;
 use crate::error::Error;
 use client::{ConsumedRecord, Instant, Now, TopicPartition};
@@ -10,10 +10,6 @@ use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Waker, ready};
-use std::time::Duration;
-
-/// The timeout of each poll. The next one starts immediately.
-const POLL: Duration = Duration::from_secs(60);
 
 /// The records of one partition, from [`Consumer::next_partition`]. It ends when the partition is revoked or lost, or the
 /// consumer is closed.
@@ -50,17 +46,10 @@ impl Consumer {
     /// The same as [`Consumer::poll`].
     pub async fn next_partition(&self) -> Result<PartitionStream, Error> {
         self.act(|state, _| state.engine.split())?;
-        loop {
-            self.poll_by(POLL, |state, now| match state.poll(now, 0) {
-                PollStep::Nothing if state.unread().is_some() => PollStep::Records(ConsumerRecords::default()),
-                step => step,
-            })
-            .await?;
-            if let Some((assignment, partition)) = self.act(ConsumerState::open_stream)? {
-                let (shared, stores_offsets) = (Arc::downgrade(&self.shared), !self.stores_offsets_manually);
-                return Ok(PartitionStream { shared, partition, assignment, stores_offsets });
-            }
-        }
+        let opened = self.run_steps(|state, now| state.poll(now, 0, |state, _| state.open_stream(now)));
+        let (assignment, partition) = opened.await?;
+        let (shared, stores_offsets) = (Arc::downgrade(&self.shared), !self.stores_offsets_manually);
+        Ok(PartitionStream { shared, partition, assignment, stores_offsets })
     }
 }
 
@@ -79,8 +68,9 @@ impl ConsumerState {
 
     fn open_stream(&mut self, now: Now) -> Option<(u64, TopicPartition)> {
         let (assignment, partition) = self.unread()?;
-        if assignment <= self.streams.last_opened
-            && let Some(offset) = self.engine.processed().remove(&partition)
+        // An earlier stream, or `process`, has taken records that it did not finish.
+        if let Some(offset) = self.engine.processed().remove(&partition)
+            && self.engine.position(&partition) != Some(offset)
         {
             self.engine.seek(now, &partition, Ok(offset.into()));
         }
@@ -132,8 +122,6 @@ impl PartitionStream {
         }
         if record.is_none() {
             state.streams.waiting.insert(self.assignment, (self.partition.clone(), waker.clone()));
-            // `next_partition` reports a batch that cannot be read.
-            state.wakeup.notify_one();
         }
         let wake_at = needs_wake.then(|| state.engine.next_wake()).flatten();
         (record.map_or(Poll::Pending, |record| Poll::Ready(Some(record))), wake_at)
@@ -144,7 +132,7 @@ impl Stream for PartitionStream {
     type Item = ConsumedRecord;
 
     fn poll_next(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<ConsumedRecord>> {
-        // Buffered records must not keep the thread from heartbeats and other partitions.
+        // Buffered records must not keep the thread from other partitions.
         ready!(tokio::task::coop::poll_proceed(context)).made_progress();
         let take = |state: &mut ConsumerState, now| self.take(state, now, context.waker());
         self.shared.upgrade().and_then(|shared| shared.apply(take).ok()).unwrap_or(Poll::Ready(None))
@@ -158,7 +146,7 @@ impl Drop for PartitionStream {
         let _ = shared.with(|state, _| {
             if state.is_current(self.assignment, &self.partition) {
                 state.streams.dropped.push((self.assignment, self.partition.clone()));
-                state.wakeup.notify_one();
+                state.wakeup.notify_waiters();
             }
         });
     }

@@ -1,9 +1,10 @@
 //! Seeking, pausing, positions and offset lookups.
 
 use super::Consumer;
+use super::state::ConsumerState;
 use crate::error::Error;
 use client::admin::OffsetAt;
-use client::{ConsumerEvent, Now, Offset, OffsetAndMetadata, Position, Reset, Timestamp, TopicPartition};
+use client::{Now, Offset, OffsetAndMetadata, Position, Reset, Timestamp, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
 
 impl Consumer {
@@ -34,10 +35,9 @@ impl Consumer {
         let _ = self.shared.with(|state, now| {
             for (partition, offset) in offsets {
                 state.engine.seek(now, partition, Ok((*offset).into()));
+                // An error at a later position would tell the application to seek past these records. It recurs after them.
+                state.on_seek(partition);
             }
-            // An error at a later position would tell the application to seek past these records. It recurs after them.
-            state.take_events();
-            state.events.retain(|it| !matches!(it, ConsumerEvent::Stuck { spot, .. } if offsets.contains_key(spot)));
         });
     }
 
@@ -46,27 +46,31 @@ impl Consumer {
         partitions: impl IntoIterator<Item = TopicPartition>,
         to: Result<Position, Reset>,
     ) -> Result<(), Error> {
-        self.each(partitions, |engine, now, partition| engine.seek(now, partition, to))
+        self.each(partitions, |state, now, partition| {
+            state.on_seek(partition);
+            state.engine.seek(now, partition, to)
+        })
     }
 
     /// Stops returning records from these partitions. They stay assigned.
     pub fn pause(&self, partitions: impl IntoIterator<Item = TopicPartition>) -> Result<(), Error> {
-        self.each(partitions, |engine, now, partition| engine.pause(now, partition, true))
+        self.each(partitions, |state, now, partition| state.engine.pause(now, partition, true))
     }
 
     /// Resumes paused partitions.
     pub fn resume(&self, partitions: impl IntoIterator<Item = TopicPartition>) -> Result<(), Error> {
-        let resumed = self.each(partitions, |engine, now, partition| engine.pause(now, partition, false));
+        let resumed = self.each(partitions, |state, now, partition| state.engine.pause(now, partition, false));
+        self.wakeup.notify_waiters();
         self.shared.with(|state, _| state.wake_streams()).and(resumed)
     }
 
     fn each(
         &self,
         partitions: impl IntoIterator<Item = TopicPartition>,
-        act: impl Fn(&mut client::Consumer, Now, &TopicPartition) -> bool,
+        act: impl Fn(&mut ConsumerState, Now, &TopicPartition) -> bool,
     ) -> Result<(), Error> {
         for topic_partition in partitions {
-            if !self.shared.with(|state, now| act(&mut state.engine, now, &topic_partition))? {
+            if !self.shared.with(|state, now| act(state, now, &topic_partition))? {
                 return Err(Error::NotAssigned { spot: topic_partition });
             }
         }
@@ -80,10 +84,7 @@ impl Consumer {
 
     /// Returns the paused partitions.
     pub fn paused(&self) -> Result<BTreeSet<TopicPartition>, Error> {
-        self.shared.with(|state, _| {
-            let paused = state.engine.assigned().filter(|(_, is_paused)| *is_paused);
-            paused.map(|(partition, _)| partition.clone()).collect()
-        })
+        self.shared.with(|state, _| state.engine.paused())
     }
 
     /// Returns the offset of the next record to consume, or `None` if it is not known yet.

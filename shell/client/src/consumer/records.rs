@@ -1,10 +1,13 @@
 //! The result of a poll.
 
-use client::{Consumed, ConsumedRecord, TopicPartition};
+use client::{Consumed, ConsumedRecord, Offset, TopicPartition};
 
 /// The records of one poll, in offset order within each partition. Keys, values and headers share the fetch buffer.
 #[derive(Clone, Debug, Default)]
-pub struct ConsumerRecords(pub(super) Vec<Consumed>);
+pub struct ConsumerRecords {
+    pub(super) runs: Vec<Consumed>,
+    pub(super) ends: Vec<(TopicPartition, Offset)>,
+}
 
 impl ConsumerRecords {
     /// Returns whether there are no records.
@@ -16,27 +19,25 @@ impl ConsumerRecords {
     /// Returns the total number of records.
     #[must_use]
     pub fn count(&self) -> usize {
-        self.0.iter().map(|consumed| consumed.records.len()).sum()
+        self.runs.iter().map(|consumed| consumed.records.len()).sum()
     }
 
     /// Returns the records in runs of one partition each. A partition can have several runs, and a run can be empty.
     #[must_use]
     pub fn partitions(&self) -> &[Consumed] {
-        &self.0
+        &self.runs
+    }
+
+    /// Returns the partitions whose end this poll has reached, with their positions. It is empty without
+    /// [`report_partition_ends`](crate::ConsumerConfig::report_partition_ends).
+    #[must_use]
+    pub fn partition_ends(&self) -> &[(TopicPartition, Offset)] {
+        &self.ends
     }
 
     /// Iterates over all records with their partitions.
     pub fn iter(&self) -> impl Iterator<Item = (&TopicPartition, &ConsumedRecord)> {
-        self.0.iter().flat_map(|consumed| consumed.records.iter().map(move |record| (&consumed.spot, record)))
-    }
-}
-
-impl ConsumerRecords {
-    pub(super) fn into_records(self) -> impl Iterator<Item = (TopicPartition, ConsumedRecord)> {
-        let one = |Consumed { spot, records, .. }| {
-            records.into_iter().map(move |record| (TopicPartition::clone(&spot), record))
-        };
-        self.0.into_iter().flat_map(one)
+        self.runs.iter().flat_map(|consumed| consumed.records.iter().map(move |record| (&consumed.spot, record)))
     }
 }
 
@@ -45,6 +46,6 @@ impl IntoIterator for ConsumerRecords {
     type IntoIter = std::vec::IntoIter<Consumed>;
 
     fn into_iter(self) -> Self::IntoIter {
-        self.0.into_iter()
+        self.runs.into_iter()
     }
 }

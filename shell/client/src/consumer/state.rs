@@ -1,17 +1,30 @@
 //! Adapts the consumer engine to the driver, and queues its events for the next poll.
 
-use super::ConsumerRecords;
 use super::partitions::Streams;
+use super::rebalance::{Callback, Change, Listener};
 use crate::driver::{Engine, forward};
-use client::{CommitError, ConsumerEvent, Now, Text};
-use std::collections::{HashMap, VecDeque};
+use crate::error::Error;
+use crate::panics::{self, Panic};
+use client::{
+    CommitError, Consumed, ConsumerEvent, ConsumerOptions, ErrorCode, Instant, Now, Offset, Text, TopicPartition,
+};
+use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::Notify;
 
-pub(super) enum PollStep {
-    Records(ConsumerRecords),
-    Event(ConsumerEvent),
-    Nothing,
+/// The least and the most time between the wake-ups of a waiting poll.
+const RECHECK_MS: (u64, u64) = (10, 500);
+
+/// What a call does after it has released the lock.
+pub(super) enum PollStep<T> {
+    Ready(T),
+    Failed(Error),
+    Callback(Callback),
+    Panic(Panic),
+    /// It waits for a broker, unless authentication has failed.
+    Idle,
+    /// It waits for something else.
+    Wait,
 }
 
 type Done = Box<dyn FnOnce(Result<(), CommitError>) + Send>;
@@ -27,17 +40,50 @@ pub(super) struct ConsumerState {
     /// The events for the next poll.
     pub(super) events: VecDeque<ConsumerEvent>,
     pub(super) commits: HashMap<u64, Done>,
-    pub(super) completed_commits: CompletedCommits,
-    /// A poll has passed a revocation to the listener, and the partitions are not released yet.
-    pub(super) is_revoking: bool,
+    completed_commits: CompletedCommits,
+    pub(super) listener: Listener,
+    pub(super) poll_interval_ms: u64,
+    pub(super) auto_commit_ms: Option<u64>,
+    /// When the waiting calls are woken, even if nothing has happened.
+    recheck_at: Option<Instant>,
     /// Describes the last topic or partition that did not exist.
     pub(super) missing: Option<String>,
     pub(super) streams: Streams,
-    pub(super) closing: Option<oneshot::Sender<()>>,
+    /// The assignment and position at which each partition's end was last reported.
+    pub(super) reported_ends: BTreeMap<TopicPartition, (u64, Offset)>,
+}
+
+/// Notifications that are delivered outside the lock, in this order.
+#[derive(Default)]
+pub(super) struct Completions {
+    commits: CompletedCommits,
+    wakeup: Option<Arc<Notify>>,
 }
 
 impl ConsumerState {
+    pub(super) fn new(options: ConsumerOptions, wakeup: Arc<Notify>) -> ConsumerState {
+        let group = options.group.as_ref();
+        ConsumerState {
+            group: group.map(|group| group.id.clone()),
+            poll_interval_ms: group.map_or(u64::MAX, |group| group.poll_interval_max_ms),
+            auto_commit_ms: group.and_then(|group| group.auto_commit_ms),
+            engine: client::Consumer::new(options),
+            wakeup,
+            events: VecDeque::new(),
+            commits: HashMap::new(),
+            completed_commits: Vec::new(),
+            listener: Listener::Idle(Box::new(())),
+            recheck_at: None,
+            missing: None,
+            streams: Streams::default(),
+            reported_ends: BTreeMap::new(),
+        }
+    }
+
     pub(super) fn take_events(&mut self) {
+        while let Some(notice) = self.engine.poll_notice() {
+            tracing::warn!(group = self.group.as_deref(), "{notice}");
+        }
         while let Some(event) = self.engine.poll_event() {
             trace(self.group.as_deref().unwrap_or_default(), &event);
             match event {
@@ -60,6 +106,8 @@ impl ConsumerState {
                     tracing::warn!("{missing}; waiting for it to be created");
                     self.missing = Some(missing);
                 }
+                // The engine repeats errors, also while the application does not poll.
+                event if !is_rebalance(&event) && self.events.contains(&event) => {}
                 event => {
                     // Lost partitions need no revocation.
                     if matches!(event, ConsumerEvent::Lost { .. }) {
@@ -72,28 +120,92 @@ impl ConsumerState {
         self.wake_streams();
     }
 
-    /// At most `records_max` records, and `max.poll.records`.
-    pub(super) fn poll(&mut self, now: Now, records_max: usize) -> PollStep {
-        // The poll that reported the revocation was cancelled.
-        if self.is_revoking {
-            self.release(now);
+    /// Polls for at most `records_max` records, and lets `ready` turn them into the call's result. Events come first.
+    pub(super) fn poll<T>(
+        &mut self,
+        now: Now,
+        records_max: usize,
+        ready: impl FnOnce(&mut Self, Vec<Consumed>) -> Option<T>,
+    ) -> PollStep<T> {
+        if let Some(step) = self.listener_step() {
+            return step;
         }
-        if self.events.is_empty() {
-            let polled = self.engine.poll_up_to(now, records_max);
-            if !polled.is_empty() {
-                return PollStep::Records(ConsumerRecords(polled));
-            }
-            self.take_events();
+        let polled = self.poll_engine(now, records_max);
+        if polled.is_empty() && !self.events.is_empty() {
+            return self.next_event();
         }
-        let event = self.events.pop_front();
-        self.is_revoking = matches!(event, Some(ConsumerEvent::Revoked { .. }));
-        event.map_or(PollStep::Nothing, PollStep::Event)
+        ready(self, polled).map_or(PollStep::Idle, PollStep::Ready)
     }
 
-    pub(super) fn release(&mut self, now: Now) {
-        self.is_revoking = false;
-        self.engine.release(now);
+    /// The engine's poll never stays open, because a pending future may never be polled again. A waiting call is woken
+    /// at intervals instead, and the application counts as polling only while it responds.
+    pub(super) fn poll_engine(&mut self, now: Now, records_max: usize) -> Vec<Consumed> {
+        let polled = if self.events.is_empty() { self.engine.poll_up_to(now, records_max) } else { Vec::new() };
+        self.engine.end_poll(now);
+        self.take_events();
+        polled
     }
+
+    /// Schedules the next wake-up of the waiting calls, no later than `deadline`.
+    pub(super) fn keep_waiting(&mut self, now: Now, deadline: Option<Instant>) {
+        let wait_ms = (self.poll_interval_ms / 10).min(self.auto_commit_ms.unwrap_or(u64::MAX));
+        let regular = now.at.plus_ms(wait_ms.clamp(RECHECK_MS.0, RECHECK_MS.1));
+        self.recheck_at = [self.recheck_at, Some(regular), deadline].into_iter().flatten().min();
+    }
+
+    /// Whether the application has seen every change of the assignment, and every error.
+    pub(super) fn is_settled(&self) -> bool {
+        self.events.is_empty() && matches!(self.listener, Listener::Idle(_))
+    }
+
+    pub(super) fn next_event<T>(&mut self) -> PollStep<T> {
+        self.events.pop_front().map_or(PollStep::Wait, |event| self.on_event(event))
+    }
+
+    pub(super) fn on_event<T>(&mut self, event: ConsumerEvent) -> PollStep<T> {
+        PollStep::Failed(match event {
+            ConsumerEvent::Assigned { added, .. } => return self.begin_callback(Change::Assigned, added),
+            ConsumerEvent::Revoked { spots } => return self.begin_callback(Change::Revoked, spots),
+            ConsumerEvent::Lost { spots } => return self.begin_callback(Change::Lost, spots),
+            ConsumerEvent::Stuck { spot, position, code: ErrorCode::OFFSET_OUT_OF_RANGE } => {
+                Error::OutOfRange { spot, position }
+            }
+            ConsumerEvent::Stuck { spot, position, code } => Error::Unreadable { spot, position, code },
+            ConsumerEvent::NoOffset { spot } => Error::NoOffset { spot },
+            ConsumerEvent::Truncated { spot, position, diverged_at } => {
+                Error::Truncated { spot, position, diverged_at }
+            }
+            ConsumerEvent::Refused { code, message } => {
+                let group = self.group.as_deref().unwrap_or_default();
+                let why = message.as_ref().map(|text| format!(": {text}")).unwrap_or_default();
+                let error = Error::refused(code, &format!("failed to join group `{group}`{why}"));
+                // The member has given up, so every poll reports it.
+                if self.engine.is_closed() {
+                    self.events.push_back(ConsumerEvent::Refused { code, message });
+                }
+                error
+            }
+            ConsumerEvent::TopicRefused { topic, code } => Error::of_topic(&topic, code),
+            ConsumerEvent::PollOverdue { .. }
+            | ConsumerEvent::Committed { .. }
+            | ConsumerEvent::Found { .. }
+            | ConsumerEvent::Missing { .. } => unreachable!("`take_events` does not queue these"),
+        })
+    }
+
+    /// Forgets the unreported errors at a partition's position, after that was moved.
+    pub(super) fn on_seek(&mut self, partition: &TopicPartition) {
+        use ConsumerEvent::{NoOffset, Stuck, Truncated};
+        self.take_events();
+        self.reported_ends.remove(partition);
+        self.events.retain(
+            |it| !matches!(it, Stuck { spot, .. } | NoOffset { spot } | Truncated { spot, .. } if spot == partition),
+        );
+    }
+}
+
+fn is_rebalance(event: &ConsumerEvent) -> bool {
+    matches!(event, ConsumerEvent::Assigned { .. } | ConsumerEvent::Revoked { .. } | ConsumerEvent::Lost { .. })
 }
 
 fn trace(group: &str, event: &ConsumerEvent) {
@@ -109,28 +221,24 @@ fn trace(group: &str, event: &ConsumerEvent) {
 }
 
 impl Engine for ConsumerState {
-    type Completions = CompletedCommits;
+    type Completions = Completions;
 
     forward!(now => now);
 
-    fn settle(&mut self, _now: Now, completed_commits: &mut CompletedCommits) {
+    fn settle_at(&self) -> Option<Instant> {
+        if self.completed_commits.is_empty() { self.recheck_at } else { Some(Instant(0)) }
+    }
+
+    fn settle(&mut self, now: Now, completions: &mut Completions) {
         self.take_events();
-        completed_commits.append(&mut self.completed_commits);
-        // The poll checks whether records have arrived.
-        self.wakeup.notify_one();
-        if self.engine.is_closed()
-            && let Some(reply) = self.closing.take()
-        {
-            let _ = reply.send(());
-        }
+        self.recheck_at.take_if(|at| *at <= now.at);
+        completions.commits.append(&mut self.completed_commits);
+        completions.wakeup = Some(self.wakeup.clone());
     }
 
-    fn denied(&mut self, _problem: &str) {
-        self.wakeup.notify_one();
-    }
-
-    fn deliver_completions(completed_commits: &mut CompletedCommits) {
-        completed_commits.drain(..).for_each(|(done, result)| done(result));
+    fn deliver_completions(completions: &mut Completions) {
+        completions.commits.drain(..).for_each(|(done, result)| panics::call_back(|| done(result)));
+        completions.wakeup.take().inspect(|wakeup| wakeup.notify_waiters());
     }
 
     fn abandon(&mut self, now: Now) {
@@ -142,11 +250,11 @@ impl Engine for ConsumerState {
         self.engine.is_closed()
     }
 
-    fn end(&mut self, completed_commits: &mut CompletedCommits) {
+    fn end(&mut self, completions: &mut Completions) {
         let gone = Err(CommitError::Failed(client::Failure::Disconnected));
-        completed_commits.extend(self.commits.drain().map(|(_, done)| (done, gone)));
+        completions.commits.append(&mut self.completed_commits);
+        completions.commits.extend(self.commits.drain().map(|(_, done)| (done, gone)));
         self.end_streams();
-        self.closing = None;
-        self.wakeup.notify_one();
+        completions.wakeup = Some(self.wakeup.clone());
     }
 }

@@ -36,6 +36,38 @@ impl From<Undelivered> for Error {
     }
 }
 
+/// The error of [`Producer::try_send`](crate::Producer::try_send). The record was not sent.
+#[derive(Clone, Debug)]
+pub enum TrySendError {
+    /// `buffer.memory` is full. Try again after earlier records are acknowledged.
+    Full(Box<ProducerRecord>),
+    /// Trying again will not help, for example because the record is too large.
+    Failed(Undelivered),
+}
+
+impl std::fmt::Display for TrySendError {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            TrySendError::Full(record) => {
+                write!(f, "a record for {} was not sent: buffer.memory is full", record.topic)
+            }
+            TrySendError::Failed(undelivered) => undelivered.fmt(f),
+        }
+    }
+}
+
+impl std::error::Error for TrySendError {}
+
+/// Discards the record. A full buffer becomes [`Error::TimedOut`], as from `send`.
+impl From<TrySendError> for Error {
+    fn from(error: TrySendError) -> Error {
+        match error {
+            TrySendError::Full(_) => Error::TimedOut { problem: Some(error.to_string()) },
+            TrySendError::Failed(undelivered) => undelivered.error,
+        }
+    }
+}
+
 /// The acknowledgement of a record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordMetadata {
@@ -57,15 +89,30 @@ pub struct RecordMetadata {
 #[derive(Debug)]
 #[must_use = "the record is only queued: await this future, or commit its transaction, to confirm delivery"]
 pub struct DeliveryFuture {
-    pub(super) batch: Arc<Batch>,
-    pub(super) index: i32,
-    pub(super) timestamp: Timestamp,
-    pub(super) sizes: (Option<u32>, Option<u32>),
+    batch: Arc<Batch>,
+    index: i32,
+    timestamp: Timestamp,
+    sizes: (Option<u32>, Option<u32>),
     /// The index of this future's waker in the batch.
-    pub(super) waiting: Option<usize>,
+    waiting: Option<usize>,
 }
 
 impl DeliveryFuture {
+    pub(super) fn new(batch: &Arc<Batch>, index: i32, timestamp: Timestamp, record: &ProducerRecord) -> DeliveryFuture {
+        if index == 0 {
+            // All records of a batch have the same topic.
+            let _ = batch.topic.set(record.topic.detached());
+        }
+        let size = |part: &Option<bytes::Bytes>| part.as_ref().map(|it| u32::try_from(it.len()).unwrap_or(u32::MAX));
+        let sizes = (size(&record.key), size(&record.value));
+        DeliveryFuture { batch: batch.clone(), index, timestamp, sizes, waiting: None }
+    }
+
+    /// Blocks the thread until the record is acknowledged or has failed.
+    pub fn wait(self) -> Result<RecordMetadata, Error> {
+        crate::blocking::wait(self)
+    }
+
     fn metadata(&self, outcome: &Outcome) -> Result<RecordMetadata, Error> {
         let part = outcome.iter().rev().find(|(first, _)| *first <= self.index);
         let (first, result) = part.ok_or(Error::Closed)?;
@@ -80,11 +127,11 @@ impl DeliveryFuture {
         })
     }
 
-    pub(super) fn call_back(self, callback: Callback) {
-        let batch = self.batch.clone();
-        let mut waiting = batch.waiting();
+    pub(super) fn call_back(&self, callback: Callback) {
+        let copy = DeliveryFuture { batch: self.batch.clone(), waiting: None, ..*self };
+        let mut waiting = self.batch.waiting();
         // `resolve` sets the outcome before it takes the waiters, so check it under the lock.
-        let Some(outcome) = batch.outcome.get() else { return waiting.callbacks.push((self, callback)) };
+        let Some(outcome) = self.batch.outcome.get() else { return waiting.callbacks.push((copy, callback)) };
         drop(waiting);
         callback(self.metadata(outcome));
     }
@@ -103,12 +150,12 @@ impl Future for DeliveryFuture {
 /// The location of the first record of each part of a batch, by that record's index. A batch is rarely split.
 pub(super) type Outcome = Vec<(i32, Result<RecordLocation, Error>)>;
 
-type Callback = Box<dyn FnOnce(Result<RecordMetadata, Error>) + Send>;
+pub(crate) type Callback = Box<dyn FnOnce(Result<RecordMetadata, Error>) + Send>;
 
 /// A batch's result, shared by the futures of its records.
 #[derive(Debug, Default)]
 pub(super) struct Batch {
-    pub(super) topic: OnceLock<Text>,
+    topic: OnceLock<Text>,
     outcome: OnceLock<Outcome>,
     waiting: Mutex<Waiting>,
 }
@@ -160,7 +207,7 @@ impl Batch {
         let Waiting { wakers, callbacks } = std::mem::take(&mut *self.waiting());
         wakers.into_iter().for_each(Waker::wake);
         for (future, callback) in callbacks {
-            callback(future.metadata(outcome));
+            crate::panics::call_back(|| callback(future.metadata(outcome)));
         }
     }
 }

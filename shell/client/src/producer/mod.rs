@@ -1,41 +1,48 @@
 //! The async producer: sending with backpressure, flushing and closing. The engine builds the batches.
 
+mod admission;
 mod delivery;
 mod state;
 mod transactions;
+mod waiting;
 
-pub use delivery::{DeliveryFuture, RecordMetadata, Undelivered};
+pub use delivery::{DeliveryFuture, RecordMetadata, TrySendError, Undelivered};
 
 use crate::clock::Clock;
 use crate::connector::Dialer;
 use crate::driver::{Owner, Shared};
 use crate::error::Error;
+use crate::io_thread::IoThread;
 use crate::options::ProducerConfig;
-use client::{
-    EnqueueError, ErrorCode, Partition, PartitionIndex, ProducerMetrics, ProducerOptions, ProducerRecord, SendError,
-    Text,
-};
+use crate::telemetry;
+use admission::{SendCall, permanent};
+use client::{Instant, Partition, ProducerMetrics, ProducerOptions, ProducerRecord, SendError, Text};
+use delivery::{Batch, Callback};
 use state::{ProducerState, failed};
-use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
+use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::sync::Notify;
+use waiting::Origin;
 
 /// Sends records in batches. By default it is idempotent: retries neither duplicate nor reorder a partition's records.
 ///
 /// Clones are cheap and share one queue. After the last is dropped, queued records are still sent for up to 30 seconds,
-/// while the runtime lives. Use [`Producer::close`] to wait for them.
+/// while the process lives. Use [`Producer::close`] to wait for them.
 #[derive(Clone, Debug)]
 pub struct Producer {
     shared: Shared<ProducerState>,
     /// Signals that a blocked call may now succeed.
     progress: Arc<Notify>,
     block: Duration,
+    origin: fn() -> Origin,
 }
 
 impl Producer {
-    /// Starts a producer on the current Tokio runtime. It connects on first use.
+    pub(crate) const THREAD: &str = "vltava-producer";
+
+    /// Starts a producer. It connects on first use.
     ///
     /// ```no_run
     /// # async fn example() -> Result<(), vltava_client::Error> {
@@ -54,22 +61,19 @@ impl Producer {
     /// [`Error::BadOption`] if `bootstrap.servers` is empty or options conflict.
     pub fn new(config: ProducerConfig) -> Result<Producer, Error> {
         let (options, dialer) = config.ready(|options| &mut options.cluster)?;
-        Ok(Producer::start(options, Clock::start(), dialer))
+        Ok(Producer::start(options, Clock::start(), dialer, IoThread::start(Producer::THREAD)?))
     }
 
-    pub(crate) fn start(options: ProducerOptions, clock: Clock, dialer: Dialer) -> Producer {
+    pub(crate) fn start(options: ProducerOptions, clock: Clock, dialer: Dialer, thread: Arc<IoThread>) -> Producer {
         let progress = Arc::new(Notify::new());
         let block = Duration::from_millis(options.block_ms_max);
-        let sender = ProducerState {
-            is_transactional: options.transactional_id.is_some(),
-            engine: client::Producer::new(options),
-            progress: progress.clone(),
-            metadata_epoch: 0,
-            oldest_barrier: None,
-            offsets: BTreeMap::new(),
-            last_problem: None,
-        };
-        Producer { shared: Owner::start(sender, clock, dialer), progress, block }
+        let shared = Owner::start(ProducerState::new(options, progress.clone()), clock, dialer, thread);
+        Producer { shared, progress, block, origin: || Origin::Task(tokio::task::try_id()) }
+    }
+
+    /// For a handle whose futures are always awaited on the thread that created them.
+    pub(crate) fn for_threads(self) -> Producer {
+        Producer { origin: || Origin::Thread(std::thread::current().id()), ..self }
     }
 
     /// Enqueues a record, waiting for topic metadata and for space in `buffer.memory` if necessary.
@@ -77,26 +81,50 @@ impl Producer {
     /// Returns a future for the acknowledgement. The record is sent whether or not that is awaited. If this call itself
     /// is cancelled, the record is not sent.
     ///
+    /// A topic's records are enqueued in the order in which their futures are first polled, also when they have to wait,
+    /// so `join_all` and `buffered` keep their order. A waiting future that is no longer polled is overtaken.
+    ///
     /// # Errors
     /// [`Error::TimedOut`] after `max.block.ms`, [`Error::Refused`] if the record is too large or the topic is not
-    /// writable, or [`Error::Closed`] if the runtime is shutting down.
+    /// writable, or [`Error::Closed`] if the producer has stopped.
     ///
     /// The returned future fails with [`Error::Refused`] if the broker rejects the record, or with [`Error::TimedOut`]
     /// after `delivery.timeout.ms` (default two minutes).
     pub async fn send(&self, record: ProducerRecord) -> Result<DeliveryFuture, Error> {
-        // A send loop that never has to wait would starve the other tasks of this thread.
-        tokio::task::consume_budget().await;
-        match self.offer(&record)? {
-            Ok(future) => Ok(future),
-            Err(_) => {
-                let taken = self.when_possible(|| self.offer(&record), &record.topic, record.partition).await;
-                if taken.is_err() {
-                    let timed_out = SendError::TimedOut { was_sent: false };
-                    self.shared.with(|sender, _| sender.engine.fail_transaction(&timed_out))?;
-                }
-                taken
-            }
+        self.enqueue(record, &mut None).await
+    }
+
+    async fn enqueue(
+        &self,
+        mut record: ProducerRecord,
+        callback: &mut Option<Callback>,
+    ) -> Result<DeliveryFuture, Error> {
+        let span = telemetry::on_send(&mut record);
+        let call = SendCall { record: &record, callback, origin: self.origin, place: None };
+        let mut sending = Sending { shared: &self.shared, call };
+        let result = std::future::poll_fn(|context| sending.poll(context)).await;
+        if let Some(span) = span {
+            end_span(span, result.as_ref().map_err(Error::clone));
         }
+        result
+    }
+
+    /// Enqueues a record without waiting, even if its topic's metadata is not known yet. Like [`send`](Producer::send),
+    /// it returns a future for the acknowledgement.
+    ///
+    /// # Errors
+    /// [`TrySendError`], with the record. A full buffer does not fail an open transaction.
+    pub fn try_send(&self, mut record: ProducerRecord) -> Result<DeliveryFuture, TrySendError> {
+        let span = telemetry::on_send(&mut record);
+        let mut record = Some(record);
+        let mut take = || record.take().expect("a command fails only if it does not run");
+        let result = self.shared.apply(|sender, now| (sender.try_send(now, take()), None));
+        let result =
+            result.unwrap_or_else(|error| Err(TrySendError::Failed(Undelivered { error, record: Box::new(take()) })));
+        if let Some(span) = span {
+            end_span(span, result.as_ref().map_err(|error| error.clone().into()));
+        }
+        result
     }
 
     /// Sends a record and waits for its acknowledgement. For throughput, run many calls concurrently or use
@@ -126,15 +154,15 @@ impl Producer {
     }
 
     /// Like [`send`](Producer::send), with a delivery callback. It is called exactly once, even if the record cannot be
-    /// enqueued. It usually runs on the producer's I/O task, so it must not block.
+    /// enqueued. It usually runs on the producer's I/O thread, so it must not block. A panic there is logged.
     pub async fn send_with(
         &self,
         record: ProducerRecord,
         callback: impl FnOnce(Result<RecordMetadata, Error>) + Send + 'static,
     ) {
-        match self.send(record).await {
-            Ok(future) => future.call_back(Box::new(callback)),
-            Err(error) => callback(Err(error)),
+        let mut callback: Option<Callback> = Some(Box::new(callback));
+        if let (Err(error), Some(callback)) = (self.enqueue(record, &mut callback).await, callback) {
+            callback(Err(error));
         }
     }
 
@@ -144,8 +172,14 @@ impl Producer {
     /// [`Error::TimedOut`] after `max.block.ms`, or [`Error::Refused`] if the topic does not exist.
     pub async fn partitions_for(&self, topic: impl Into<Text>) -> Result<Vec<Partition>, Error> {
         let topic = topic.into();
-        let lookup = || self.shared.apply(|sender, now| (sender.engine.partitions(now, &topic), Some(now.at)));
-        self.when_possible(lookup, &topic, None).await
+        let lookup = || {
+            let found = self.shared.with(|sender, now| sender.engine.partitions(now, &topic))?;
+            found.as_ref().err().and_then(permanent).map_or(Ok(found), |error| Err(failed(error, None)))
+        };
+        match self.until_done(lookup).await? {
+            Ok(partitions) => Ok(partitions),
+            Err(refusal) => Err(self.shared.with(|sender, _| sender.blocked(&topic, None, &refusal))?),
+        }
     }
 
     /// Returns a snapshot of the producer's metrics.
@@ -158,26 +192,6 @@ impl Producer {
     #[must_use]
     pub fn broker_stats(&self) -> Vec<crate::BrokerStats> {
         self.shared.with(|state, _| state.engine.broker_stats()).unwrap_or_default()
-    }
-
-    /// Retries `attempt` until it succeeds or `max.block.ms` expires.
-    async fn when_possible<R>(
-        &self,
-        attempt: impl Fn() -> Result<Result<R, EnqueueError>, Error>,
-        topic: &Text,
-        partition: Option<PartitionIndex>,
-    ) -> Result<R, Error> {
-        let attempt = || {
-            Ok(match attempt()? {
-                Ok(done) => Ok(Ok(done)),
-                // Waiting does not fix these errors.
-                Err(EnqueueError::Unknown(
-                    code @ (ErrorCode::INVALID_TOPIC_EXCEPTION | ErrorCode::TOPIC_AUTHORIZATION_FAILED),
-                )) => Ok(Err(Error::of_code(code))),
-                Err(reason) => Err(reason),
-            })
-        };
-        self.until_done(attempt).await?.unwrap_or_else(|reason| Err(self.blocked(topic, partition, &reason)))
     }
 
     /// Retries `attempt` until it has a result. After `max.block.ms`, returns the last reason why it has none.
@@ -193,68 +207,31 @@ impl Producer {
             self.shared.admitted()?;
             tokio::select! {
                 () = progress => {}
-                () = deadline.as_mut() => return Ok(tried),
+                () = deadline.as_mut() => return attempt(),
             }
         }
-    }
-
-    fn offer(&self, record: &ProducerRecord) -> Result<Result<DeliveryFuture, EnqueueError>, Error> {
-        let offered = self.shared.apply(|sender, now| match sender.engine.send(now, record) {
-            Ok(taken) => {
-                if taken.index == 0 {
-                    // All records of a batch have the same topic.
-                    let _ = taken.ticket.topic.set(record.topic.detached());
-                }
-                let (batch, index, timestamp) = (taken.ticket.clone(), taken.index, taken.timestamp);
-                let size = |part: &Option<bytes::Bytes>| {
-                    part.as_ref().map(|bytes| u32::try_from(bytes.len()).unwrap_or(u32::MAX))
-                };
-                let sizes = (size(&record.key), size(&record.value));
-                (Ok(DeliveryFuture { batch, index, timestamp, sizes, waiting: None }), taken.wake)
-            }
-            Err(reason) => {
-                if let EnqueueError::Refused(error) = &reason {
-                    sender.engine.fail_transaction(error);
-                }
-                (Err(reason), Some(now.at))
-            }
-        })?;
-        match offered {
-            Err(EnqueueError::Refused(error)) => Err(failed(error, None)),
-            other => Ok(other),
-        }
-    }
-
-    /// The error for a record that timed out waiting for metadata or buffer space.
-    fn blocked(&self, topic: &Text, partition: Option<PartitionIndex>, reason: &EnqueueError) -> Error {
-        let what = match (reason, partition) {
-            (EnqueueError::Unknown(code), _) if !code.is_ok() => return Error::of_code(*code),
-            (EnqueueError::Unknown(_), Some(partition)) => {
-                format!("the metadata has no partition {partition} of topic `{topic}`")
-            }
-            (EnqueueError::Unknown(_), None) => format!("no metadata for topic `{topic}`"),
-            (EnqueueError::Full | EnqueueError::Refused(_), _) => "buffer.memory is full".to_owned(),
-        };
-        self.timed_out(&what)
     }
 
     fn timed_out(&self, what: &str) -> Error {
-        let cause = self.shared.last_problem().map_or_else(String::new, |last_problem| format!("; {last_problem}"));
-        Error::TimedOut { problem: Some(format!("{what} after max.block.ms ({} ms){cause}", self.block.as_millis())) }
+        self.shared.with(|sender, _| sender.timed_out(what)).unwrap_or_else(|closed| closed)
     }
 
     /// Sends all queued records without waiting for `linger.ms`, and waits until each is acknowledged or has failed.
-    /// Failures are reported only to the records' futures and callbacks.
+    /// Failures are reported only to the records' futures and callbacks, which have run when this returns.
     ///
     /// With `acks=0`, it waits until the brokers have read the records, or their connections have failed.
     pub async fn flush(&self) {
         let open = self.shared.with(|sender, now| {
-            sender.engine.flush(now);
-            sender.engine.open().cloned().collect::<Vec<_>>()
+            sender.flush(now);
+            sender.open()
         });
         // An engine that has stopped has no open batches.
         for batch in open.unwrap_or_default() {
             batch.done().await;
+        }
+        let last = Arc::<Batch>::default();
+        if self.shared.apply(|sender, now| (sender.flushes.push(last.clone()), Some(now.at))).is_ok() {
+            last.done().await;
         }
         self.confirm_sent().await;
     }
@@ -305,11 +282,57 @@ impl Producer {
     pub async fn close_within(self, timeout: Duration) -> Result<(), Error> {
         let deadline = self.shared.sleep(timeout);
         tokio::select! {
+            biased;
             () = self.finish() => return Ok(()),
             () = deadline => {}
         }
-        self.shared.apply(|sender, now| (sender.engine.abort(), Some(now.at)))?;
+        self.shared.apply(|sender, now| {
+            sender.fail_accepted(Instant(u64::MAX), &Error::Closed);
+            (sender.engine.abort(), Some(now.at))
+        })?;
         let problem = format!("the producer did not finish sending within {} ms", timeout.as_millis());
         Err(Error::TimedOut { problem: Some(problem) })
+    }
+}
+
+fn end_span(span: telemetry::SendSpan, enqueued: Result<&DeliveryFuture, Error>) {
+    match enqueued {
+        Ok(future) => future.call_back(Box::new(move |result| span.end(&result))),
+        Err(error) => span.end(&Err(error)),
+    }
+}
+
+/// Gives up a call's place in the waiting queue when it completes or is cancelled.
+struct Sending<'a> {
+    shared: &'a Owner<ProducerState>,
+    call: SendCall<'a>,
+}
+
+impl Sending<'_> {
+    fn poll(&mut self, context: &mut Context<'_>) -> Poll<Result<DeliveryFuture, Error>> {
+        // A send loop that never has to wait would starve the other tasks of this thread.
+        let must_yield = self.call.place.is_none()
+            && tokio::task::coop::poll_proceed(context).map(|budget| budget.made_progress()).is_pending();
+        let call = &mut self.call;
+        let polled =
+            self.shared.apply(|sender, now| (sender.poll_send(now, call, context.waker(), must_yield), None))?;
+        let error = match polled {
+            Poll::Ready(Err(error)) if call.place.is_some() => error,
+            Poll::Pending if !must_yield && let Err(denied) = self.shared.admitted() => denied,
+            polled => return polled,
+        };
+        self.shared.with(|sender, _| sender.engine.fail_transaction(&SendError::TimedOut { was_sent: false }))?;
+        Poll::Ready(Err(error))
+    }
+}
+
+impl Drop for Sending<'_> {
+    fn drop(&mut self) {
+        if let Some(number) = self.call.place
+            && let Ok(Some(next)) =
+                self.shared.apply(|sender, now| (sender.leave(now, &self.call.record.topic, number), None))
+        {
+            next.wake();
+        }
     }
 }

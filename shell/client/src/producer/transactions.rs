@@ -1,11 +1,10 @@
 //! The producer's transactional API.
 
 use super::Producer;
-use super::delivery::Batch;
+use super::state::ProducerState;
 use crate::error::Error;
-use client::{Ending, GroupMetadata, Now, OffsetAndMetadata, TopicPartition, TransactionError};
+use client::{Ending, ErrorCode, GroupMetadata, Instant, Now, OffsetAndMetadata, TopicPartition, TransactionError};
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::task::Poll;
 use tokio::sync::oneshot;
 
@@ -33,7 +32,8 @@ impl Producer {
     /// # }
     /// ```
     pub async fn init_transactions(&self) -> Result<(), Error> {
-        self.until_ready("init_transactions is still in progress", |engine, now| engine.init_transactions(now)).await
+        self.until_ready("init_transactions is still in progress", |sender, now| sender.engine.init_transactions(now))
+            .await
     }
 
     /// Begins a transaction. Consumers with `isolation.level=read_committed` see its records only after it commits.
@@ -58,6 +58,7 @@ impl Producer {
             Ok(result)
         })?;
         tokio::select! {
+            biased;
             result = requested.map_err(Error::Transaction)? => result.map_err(|_| Error::Closed)?.map_err(Error::Transaction),
             () = self.shared.sleep(self.block) => Err(self.timed_out("the offsets are not part of the transaction yet")),
         }
@@ -65,28 +66,43 @@ impl Producer {
 
     /// Flushes the transaction's records and commits it. Fails if any of them failed.
     pub async fn commit_transaction(&self) -> Result<(), Error> {
-        self.until_ready("the commit is still in progress", |engine, now| engine.end_transaction(now, Ending::Commit))
+        self.until_ready("the commit is still in progress", |sender, now| sender.end_transaction(now, Ending::Commit))
             .await
     }
 
     /// Aborts the transaction and discards its unsent records.
     pub async fn abort_transaction(&self) -> Result<(), Error> {
-        self.until_ready("the abort is still in progress", |engine, now| engine.end_transaction(now, Ending::Abort))
+        self.until_ready("the abort is still in progress", |sender, now| sender.end_transaction(now, Ending::Abort))
             .await
     }
 
     async fn until_ready(
         &self,
         what: &str,
-        operation: impl Fn(&mut client::Producer<Arc<Batch>>, Now) -> Poll<Result<(), TransactionError>>,
+        operation: impl Fn(&mut ProducerState, Now) -> Poll<Result<(), TransactionError>>,
     ) -> Result<(), Error> {
         let attempt = || {
-            let polled = self.shared.with(|sender, now| operation(&mut sender.engine, now))?;
+            let polled = self.shared.with(|sender, now| operation(sender, now))?;
             Ok(if let Poll::Ready(done) = polled { Ok(done) } else { Err(()) })
         };
         match self.until_done(attempt).await? {
             Ok(done) => done.map_err(Error::Transaction),
             Err(()) => Err(self.timed_out(what)),
         }
+    }
+}
+
+impl ProducerState {
+    /// The records that `try_send` has accepted belong to the transaction, even if the engine does not have them yet.
+    fn end_transaction(&mut self, now: Now, ending: Ending) -> Poll<Result<(), TransactionError>> {
+        if self.is_transactional && self.accepted_bytes > 0 {
+            if ending == Ending::Commit {
+                return Poll::Pending;
+            }
+            let aborted = Error::refused(ErrorCode::INVALID_TXN_STATE, "the record's transaction was aborted");
+            self.fail_accepted(Instant(u64::MAX), &aborted);
+            self.due_at = Some(now.at);
+        }
+        self.engine.end_transaction(now, ending)
     }
 }

@@ -52,6 +52,7 @@ impl ShareConsumer {
             state.commits.insert(number, reply);
         })?;
         tokio::select! {
+            biased;
             results = results => results.map_err(|_| Error::Closed),
             () = self.shared.sleep(self.api_timeout) => Err(Error::TimedOut { problem: self.shared.last_problem() }),
         }

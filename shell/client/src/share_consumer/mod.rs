@@ -10,6 +10,7 @@ use crate::clock::Clock;
 use crate::connector::Dialer;
 use crate::driver::{Engine, Owner, Shared};
 use crate::error::Error;
+use crate::io_thread::IoThread;
 use crate::options::{ShareConsumerConfig, check_share_options};
 use client::{Now, ShareConsumerMetrics, ShareConsumerOptions, ShareRecord, Text, TopicPartition};
 use state::{Completions, ShareState};
@@ -49,26 +50,27 @@ impl Client {
         check_share_options(&options).map_err(Error::BadOption)?;
         options.cluster = self.derived_options(options.cluster.allow_auto_create_topics);
         let (clock, dialer) = self.parts();
-        Ok(ShareConsumer::start(options, clock, dialer))
+        ShareConsumer::start(options, clock, dialer)
     }
 }
 
 /// Subscription and polling.
 impl ShareConsumer {
-    /// Starts a share consumer on the current Tokio runtime. It connects on first use.
+    /// Starts a share consumer. It connects on first use.
     ///
     /// # Errors
     /// [`Error::BadOption`] if `bootstrap.servers` or `group.id` is empty.
     pub fn new(config: ShareConsumerConfig) -> Result<ShareConsumer, Error> {
         let (options, dialer) = config.ready(|options| &mut options.cluster)?;
-        Ok(ShareConsumer::start(options, Clock::start(), dialer))
+        ShareConsumer::start(options, Clock::start(), dialer)
     }
 
-    fn start(options: ShareConsumerOptions, clock: Clock, dialer: Dialer) -> ShareConsumer {
+    fn start(options: ShareConsumerOptions, clock: Clock, dialer: Dialer) -> Result<ShareConsumer, Error> {
+        let thread = IoThread::start("vltava-share")?;
         let wakeup = Arc::new(Notify::new());
         let api_timeout = Duration::from_millis(options.cluster.api_timeout_ms);
-        let shared = Owner::start(ShareState::new(options, wakeup.clone()), clock, dialer);
-        ShareConsumer { shared, wakeup, polling: Mutex::new(()), api_timeout }
+        let shared = Owner::start(ShareState::new(options, wakeup.clone()), clock, dialer, thread);
+        Ok(ShareConsumer { shared, wakeup, polling: Mutex::new(()), api_timeout })
     }
 
     /// Subscribes to topics, replacing the previous subscription. The next poll joins the group.
@@ -171,7 +173,7 @@ impl ShareConsumer {
     /// Commits explicit acknowledgements, releases all other records and leaves the group. Waits for up to 30 seconds.
     /// In implicit mode, call [`commit_sync`](Self::commit_sync) first to accept the records of the last poll.
     ///
-    /// Dropping a consumer does the same in the background, for as long as its runtime runs.
+    /// Dropping a consumer does the same in the background, for as long as the process runs.
     ///
     /// # Errors
     /// The first failure among the acknowledgements that this call commits, or [`Error::TimedOut`].
@@ -193,6 +195,7 @@ impl ShareConsumer {
             results.into_values().collect()
         };
         tokio::select! {
+            biased;
             result = finished => result,
             () = self.shared.sleep(timeout) => Err(Error::TimedOut { problem: self.shared.last_problem() }),
         }

@@ -143,7 +143,7 @@ impl Engine for ShareState {
     }
 
     fn deliver_completions(completions: &mut Completions) {
-        completions.callbacks.drain(..).for_each(|(callback, result)| callback(result));
+        completions.callbacks.drain(..).for_each(|(callback, result)| crate::panics::call_back(|| callback(result)));
         // A send fails only if the caller has stopped waiting.
         for (reply, results) in completions.commits.drain(..) {
             let _ = reply.send(results);
