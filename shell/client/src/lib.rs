@@ -87,6 +87,7 @@ pub use client::{
     TopicPartition, TransactionError, Uuid, partition_of_key,
 };
 pub use consumer::{Consumer, ConsumerRecords, PartitionStream, RebalanceFuture, RebalanceListener, RecordStream};
+pub use consumer::{FailedRecord, FailureAction, ProcessError, ProcessOptions};
 pub use error::Error;
 pub use options::{
     ADMIN, AdminConfig, CONSUMER, Config as ClientConfig, ConsumerConfig, Definition, PRODUCER, ProducerConfig,

@@ -5,6 +5,7 @@ mod listener;
 mod partition_ends;
 mod partitions;
 mod positions;
+mod process;
 mod rebalance;
 mod records;
 mod state;
@@ -12,6 +13,7 @@ mod stream;
 
 pub use listener::{RebalanceFuture, RebalanceListener};
 pub use partitions::PartitionStream;
+pub use process::{FailedRecord, FailureAction, ProcessError, ProcessOptions};
 pub use records::ConsumerRecords;
 pub use stream::RecordStream;
 

@@ -45,7 +45,7 @@ impl Consumer {
     /// # Errors
     /// The same as [`Consumer::poll`].
     pub async fn next_partition(&self) -> Result<PartitionStream, Error> {
-        self.act(|state, _| state.engine.split())?;
+        self.act(|state, _| state.check_not_processing().map(|()| state.engine.split()))??;
         let opened = self.run_steps(|state, now| state.poll(now, 0, |state, _| state.open_stream(now)));
         let (assignment, partition) = opened.await?;
         let (shared, stores_offsets) = (Arc::downgrade(&self.shared), !self.stores_offsets_manually);

@@ -49,6 +49,7 @@ pub(super) struct ConsumerState {
     /// Describes the last topic or partition that did not exist.
     pub(super) missing: Option<String>,
     pub(super) streams: Streams,
+    pub(super) is_processing: bool,
     /// The assignment and position at which each partition's end was last reported.
     pub(super) reported_ends: BTreeMap<TopicPartition, (u64, Offset)>,
 }
@@ -76,6 +77,7 @@ impl ConsumerState {
             recheck_at: None,
             missing: None,
             streams: Streams::default(),
+            is_processing: false,
             reported_ends: BTreeMap::new(),
         }
     }
