@@ -148,3 +148,26 @@ pub async fn read(consumer: &Consumer, count: usize) -> Result<Vec<ConsumedRecor
     }
     Ok(records)
 }
+
+/// A member of this test's group, which reads its topic from the start.
+pub async fn member(bootstrap: &str, more: &[(&str, &str)]) -> Result<Consumer, Error> {
+    let group = readers();
+    let base = [("bootstrap.servers", bootstrap), ("group.id", &group), ("auto.offset.reset", "earliest")];
+    let consumer = Consumer::new(vltava_client::ConsumerConfig::from_map([&base, more].concat())?)?;
+    consumer.subscribe([topic()]).await?;
+    Ok(consumer)
+}
+
+pub async fn in_time<T>(future: impl Future<Output = T>) -> T {
+    tokio::time::timeout(2 * TIMEOUT_MAX, future).await.expect("it completes")
+}
+
+/// Waits for a condition that nothing signals.
+pub async fn until(condition: impl Fn() -> bool) {
+    in_time(async {
+        while !condition() {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    })
+    .await;
+}

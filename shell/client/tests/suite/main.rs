@@ -3,13 +3,16 @@
 
 mod basics;
 mod consuming;
+mod enqueueing;
 mod failures;
 mod fake;
 mod guides;
 mod harness;
+mod interruptions;
 mod librdkafka;
 mod named_partitioners;
 mod partition_streams;
+mod processing;
 mod producing;
 mod secured;
 mod security;

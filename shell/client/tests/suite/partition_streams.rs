@@ -22,10 +22,6 @@ fn config(bootstrap: &str, more: &[(&str, &str)]) -> Result<ConsumerConfig, Erro
     ConsumerConfig::from_librdkafka([&base, more].concat())
 }
 
-async fn in_time<T>(future: impl Future<Output = T>) -> T {
-    timeout(2 * TIMEOUT_MAX, future).await.expect("it completes")
-}
-
 async fn await_commit(client: &Client, offset: i64) {
     let read = async || client.committed_offsets(readers()).await.ok()?.remove(&topic_partition(0));
     in_time(async {

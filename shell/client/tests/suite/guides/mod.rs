@@ -1,6 +1,7 @@
 //! Runs the code of the manual's client guides against a real broker.
 
 mod clients;
+mod programs;
 mod security;
 mod share_consumer;
 
@@ -13,7 +14,14 @@ fn blocks<'a>(page: &'a str, language: &str) -> Vec<&'a str> {
 fn every_rust_block_appears_verbatim_in_these_tests() {
     for (page, source) in [
         (include_str!("../../../../../docs/producer.md"), include_str!("clients.rs")),
-        (include_str!("../../../../../docs/consumer.md"), include_str!("clients.rs")),
+        (
+            include_str!("../../../../../docs/consumer.md"),
+            concat!(
+                include_str!("clients.rs"),
+                include_str!("../../../examples/worker.rs"),
+                include_str!("../../../examples/blocking.rs")
+            ),
+        ),
         (include_str!("../../../../../docs/share-consumer.md"), include_str!("share_consumer.rs")),
         (include_str!("../../../../../docs/from-rdkafka.md"), include_str!("../../../examples/concurrent.rs")),
         (security::PAGE, include_str!("security.rs")),

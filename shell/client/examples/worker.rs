@@ -1,0 +1,44 @@
+//! A worker that handles records concurrently, in order for each key. Values that are not text go to `TOPIC-failed`.
+//! On Ctrl-C or SIGTERM, it finishes and commits its work.
+//!
+//! `cargo run -p vltava-client --example worker -- 127.0.0.1:9092 workers orders`
+
+use std::time::Duration;
+use tokio::signal::unix::{SignalKind, signal};
+use vltava_client::*;
+
+#[tokio::main]
+async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    let args: Vec<String> = std::env::args().collect();
+    let [_, bootstrap, group, topic] = &args[..] else { return Err("usage: worker BROKER GROUP TOPIC".into()) };
+    let servers = ("bootstrap.servers", bootstrap.as_str());
+    let producer = Producer::new(ProducerConfig::from_map([servers])?)?;
+    let options = [servers, ("group.id", group), ("auto.offset.reset", "earliest")];
+    let consumer = Consumer::new(ConsumerConfig::from_map(options)?)?;
+    consumer.subscribe_to([topic.as_str()]).await?;
+    let mut terminate = signal(SignalKind::terminate())?;
+    let shutdown = async {
+        tokio::select! { _ = tokio::signal::ctrl_c() => {}, _ = terminate.recv() => {} }
+    };
+    Ok(work(consumer, &producer, shutdown).await?)
+}
+
+pub async fn work(consumer: Consumer, producer: &Producer, shutdown: impl Future + Send) -> Result<(), ProcessError> {
+    let dead_letter = async |FailedRecord { partition, record, .. }| {
+        let topic = format!("{}-failed", partition.0).into();
+        let copy = ProducerRecord { topic, key: record.key, value: record.value, ..ProducerRecord::default() };
+        if producer.deliver(copy).await.is_ok() { FailureAction::Skip } else { FailureAction::Stop }
+    };
+    let options = ProcessOptions::new(100).on_failure(dead_letter).shutdown(shutdown);
+    let result = consumer.process(options, handle).await;
+    consumer.close().await;
+    result
+}
+
+async fn handle((topic, partition): TopicPartition, record: ConsumedRecord) -> Result<(), std::str::Utf8Error> {
+    let order = str::from_utf8(record.value.as_deref().unwrap_or_default())?;
+    // A call to a database or another service goes here.
+    tokio::time::sleep(Duration::from_millis(10)).await;
+    println!("{topic}-{partition} at {}: {order:?}", record.offset);
+    Ok(())
+}

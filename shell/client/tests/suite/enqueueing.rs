@@ -1,0 +1,100 @@
+//! The order of waiting sends, `try_send`, and callbacks that misbehave.
+
+use crate::harness::*;
+use futures_util::future::join_all;
+use futures_util::{FutureExt, StreamExt, stream};
+use std::sync::mpsc;
+use std::time::Duration;
+use vltava_client::*;
+
+/// Its buffer holds about 30 records.
+fn small_producer(bootstrap: &str, more: &[(&str, &str)]) -> Result<Producer, Error> {
+    Producer::new(ProducerConfig::from_map(
+        [&[("bootstrap.servers", bootstrap), ("buffer.memory", "1000")], more].concat(),
+    )?)
+}
+
+#[track_caller]
+fn assert_in_order<E: std::fmt::Debug>(results: Vec<Result<RecordMetadata, E>>) {
+    let offsets = Vec::from_iter(results.into_iter().map(|result| result.expect("it is stored").offset));
+    assert!(offsets.is_sorted(), "{offsets:?}");
+}
+
+#[test]
+fn concurrent_sends_keep_their_order() {
+    with_cluster(async |bootstrap| {
+        for buffer_bytes in ["1000", "1000000"] {
+            let producer = small_producer(&bootstrap, &[("buffer.memory", buffer_bytes)])?;
+            let calls = || (0..500).map(|_| producer.deliver(record(0, "a")));
+            assert_in_order(join_all(calls()).await);
+            assert_in_order(stream::iter(calls()).buffered(200).collect().await);
+            // All of them miss their turn.
+            let block = async { std::thread::sleep(Duration::from_millis(600)) };
+            assert_in_order(tokio::join!(join_all(calls()), block).0);
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn a_send_that_is_not_polled_blocks_no_other_and_can_be_cancelled() {
+    with_cluster(async |bootstrap| {
+        let producer = small_producer(&bootstrap, &[])?;
+        let (mut suspended, mut missing) =
+            (Box::pin(producer.send(record(0, "a"))), Box::pin(producer.send(record(9, "a"))));
+        assert!(suspended.as_mut().now_or_never().is_none() && missing.as_mut().now_or_never().is_none());
+        tokio::select! {
+            stored = producer.deliver(record(0, "b")) => assert_eq!(stored?.offset, Some(Offset(0))),
+            result = &mut missing => panic!("{result:?}"),
+        }
+        drop(suspended);
+        assert_eq!(producer.try_send(record(0, "c"))?.await?.offset, Some(Offset(1)));
+        Ok(())
+    });
+}
+
+#[test]
+fn try_send_keeps_the_order_before_metadata_is_known_and_joins_the_transaction() {
+    with_cluster(async |bootstrap| {
+        let producer = small_producer(&bootstrap, &[("transactional.id", &topic()), ("linger.ms", "60000")])?;
+        producer.init_transactions().await?;
+        producer.begin_transaction()?;
+        let deliveries = [producer.try_send(record(0, "a"))?, producer.try_send(record(0, "b"))?];
+        producer.commit_transaction().await?;
+        assert_in_order(join_all(deliveries).await);
+        assert_eq!(read(&member(&bootstrap, &[("isolation.level", "read_committed")]).await?, 2).await?.len(), 2);
+        Ok(())
+    });
+}
+
+#[test]
+fn try_send_is_bounded_and_times_out_without_a_broker() {
+    run(async {
+        let bootstrap = crate::fake::broker(|_, _| None).await;
+        let producer = small_producer(&bootstrap, &[("request.timeout.ms", "1000"), ("delivery.timeout.ms", "2000")])?;
+        let send = |bytes| producer.try_send(ProducerRecord::new("t", vec![0; bytes]));
+        let accepted = send(600)?;
+        assert!(matches!(send(600), Err(TrySendError::Full(_))));
+        assert!(matches!(send(2000), Err(TrySendError::Failed(_))));
+        in_time(producer.flush()).await;
+        assert!(matches!(accepted.now_or_never(), Some(Err(Error::TimedOut { .. }))));
+        Ok(())
+    });
+}
+
+#[test]
+fn a_callback_that_panics_or_would_deadlock_affects_no_other() {
+    with_cluster(async |bootstrap| {
+        let (producer, (report, reports)) = (small_producer(&bootstrap, &[])?, mpsc::channel());
+        let blocking = blocking::Producer::from(producer.clone());
+        producer.send_with(record(0, "a"), |_| panic!("a bug in a callback")).await;
+        producer.send_with(record(0, "b"), move |_| blocking.flush()).await;
+        // A task that a callback spawns belongs to the application's runtime.
+        let spawn = move |result| drop(report.send(tokio::spawn(async { (result, std::thread::current().id()) })));
+        producer.send_with(record(0, "c"), spawn).await;
+        in_time(producer.close()).await;
+        let (stored, thread) = reports.try_recv().expect("the callback has run").await.expect("its task runs");
+        assert_eq!((stored?.offset, thread), (Some(Offset(2)), std::thread::current().id()));
+        Ok(())
+    });
+}

@@ -1,0 +1,91 @@
+//! A consumer whose futures are cancelled or left pending, and whose listener or deserializer misbehaves.
+
+use crate::harness::*;
+use futures_util::{FutureExt, StreamExt};
+use std::panic::AssertUnwindSafe;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+use vltava_client::*;
+
+/// Slowly rewinds partition 0 and pauses the other, and never finishes a revocation.
+struct Rewind {
+    panics_first: bool,
+}
+
+impl RebalanceListener for Rewind {
+    fn assigned<'a>(&'a mut self, consumer: &'a Consumer, partitions: &'a [TopicPartition]) -> RebalanceFuture<'a> {
+        Box::pin(async move {
+            consumer.pause([partitions[1].clone()]).expect("it is assigned");
+            sleep(Duration::from_millis(300)).await;
+            assert!(!std::mem::take(&mut self.panics_first), "a bug in a listener");
+            assert!(matches!(consumer.poll(Duration::ZERO).await, Err(Error::BadOption(_))));
+            consumer.seek(partitions[0].clone(), Offset(0)).await.expect("it is assigned");
+        })
+    }
+
+    fn revoked<'a>(&'a mut self, _: &'a Consumer, _: &'a [TopicPartition]) -> RebalanceFuture<'a> {
+        Box::pin(std::future::pending())
+    }
+}
+
+#[test]
+fn assigned_completes_despite_cancelled_polls_and_a_panic_but_close_is_bounded() {
+    with_cluster(async |bootstrap| {
+        produce(&Client::connect(&bootstrap).await?, vec![record(0, "a")]).await?;
+        let consumer = member(&bootstrap, &[("auto.offset.reset", "latest")]).await?;
+        consumer.set_listener(Rewind { panics_first: true }).await;
+        let poll = async || loop {
+            if let Ok(records) = timeout(Duration::from_millis(20), consumer.poll(TIMEOUT_MAX)).await {
+                return records;
+            }
+        };
+        assert!(in_time(AssertUnwindSafe(poll()).catch_unwind()).await.is_err());
+        assert_eq!(in_time(poll()).await?.count(), 1);
+        assert_eq!(consumer.paused()?, [topic_partition(1)].into());
+        assert!(!in_time(consumer.close_within(Duration::from_millis(100))).await);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_pending_stream_neither_counts_as_polling_nor_blocks_unsubscribe() {
+    with_cluster(async |bootstrap| {
+        produce(&Client::connect(&bootstrap).await?, vec![record(0, "a")]).await?;
+        let consumer = member(&bootstrap, &[("max.poll.interval.ms", "3000")]).await?;
+        let mut stream = consumer.stream();
+        in_time(stream.next()).await.expect("it has not ended")?;
+        assert!(stream.next().now_or_never().is_none());
+        until(|| consumer.assignment().is_ok_and(|partitions| partitions.is_empty())).await;
+        in_time(consumer.unsubscribe()).await
+    });
+}
+
+#[test]
+fn a_partition_end_is_reported_after_its_records_and_again_after_more() {
+    with_client(async |client| {
+        let consumer = client.consumer(ConsumerOptions::default());
+        consumer.assign([(topic_partition(0), Some(Offset(0)))]).await?;
+        assert_eq!(in_time(consumer.next_partition_end()).await?, (topic_partition(0), Offset(0)));
+        produce(&client, vec![record(0, "a"); 2]).await?;
+        assert!(consumer.next_partition_end().now_or_never().is_none());
+        assert_eq!(in_time(consumer.stream().take(2).count()).await, 2);
+        assert_eq!(in_time(consumer.next_partition_end()).await?, (topic_partition(0), Offset(2)));
+        Ok(())
+    });
+}
+
+#[test]
+fn a_panicking_deserializer_loses_no_record_and_its_failure_can_be_skipped() {
+    with_client(async |client| {
+        produce(&client, vec![record(0, "1"), record(0, "x"), record(0, "3")]).await?;
+        let parse = |topic: &str, data: Option<&Bytes>| Ok(serial::read_json::<u8>(topic, data).expect("a number"));
+        let typed = serial::TypedConsumer::new(client.consumer(ConsumerOptions::default()), serial::read_bytes, parse);
+        typed.consumer.assign([(topic_partition(0), Some(Offset(0)))]).await?;
+        assert_eq!(typed.poll(TIMEOUT_MAX).await?[0].value, 1);
+        assert!(matches!(typed.poll(TIMEOUT_MAX).await, Err(Error::Serialization(_))));
+        let failure = typed.last_failure().expect("the poll has failed");
+        typed.consumer.seek(failure.partition, failure.record.offset.next()).await?;
+        assert_eq!((typed.poll(TIMEOUT_MAX).await?[0].value, typed.last_failure()), (3, None));
+        Ok(())
+    });
+}
