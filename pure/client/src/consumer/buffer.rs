@@ -46,6 +46,7 @@ pub struct Position {
 
 /// The batch that is being read.
 struct Open {
+    batch: Bytes,
     body: Bytes,
     records: Records<'static>,
     header: Header,
@@ -54,6 +55,8 @@ struct Open {
 pub struct Buffer {
     rest: Bytes,
     open: Option<Open>,
+    /// The size of its own allocation, once it no longer shares the response's.
+    detached_bytes: Option<usize>,
     /// The first offset and producer of each aborted transaction, in descending order. `None` for `read_uncommitted`.
     aborted: Option<Vec<(Offset, ProducerId)>>,
     aborting: BTreeSet<ProducerId>,
@@ -92,12 +95,42 @@ impl Buffer {
             list
         });
         let aborting = BTreeSet::new();
-        Some(Buffer { rest: records, open: None, aborted, aborting, check_crcs, broken: None, ends, next })
+        Some(Buffer {
+            rest: records,
+            open: None,
+            detached_bytes: None,
+            aborted,
+            aborting,
+            check_crcs,
+            broken: None,
+            ends,
+            next,
+        })
     }
 
     /// The bytes of the batches that have not been decoded yet.
     pub fn waiting_bytes(&self) -> usize {
         self.rest.len()
+    }
+
+    /// Copies the unread batches, so that they do not keep the other partitions of their response alive.
+    pub fn detach(&mut self) {
+        if self.detached_bytes.is_none() {
+            // The open batch is decoded again, which skips the records below the position.
+            let open = self.open.take().map(|open| open.batch).unwrap_or_default();
+            self.rest = [&open[..], &self.rest[..]].concat().into();
+            self.detached_bytes = Some(self.rest.len());
+        }
+    }
+
+    /// The memory of a detached buffer, including the batches that were read and the decompressed one.
+    pub fn held_bytes(&self) -> usize {
+        let decompressed = self.open.as_ref().map(|open| open.body.len().saturating_sub(open.batch.len()));
+        self.detached_bytes.unwrap_or(self.rest.len()) + decompressed.unwrap_or(0)
+    }
+
+    pub fn largest_batch_bytes(&self) -> usize {
+        Batches::new(&self.rest).map_while(Result::ok).map(|(_, batch)| batch.len()).max().unwrap_or(0)
     }
 
     /// Appends records from `position` until `out` holds `room`, and advances `position`. Returns whether the buffer is
@@ -170,7 +203,7 @@ impl Buffer {
         }
         let opened = record::shared_records(&batch, DECOMPRESSED_BATCH_BYTES_MAX);
         let (body, records) = opened.map_err(|invalid| invalid.code())?;
-        self.open = Some(Open { body, records, header });
+        self.open = Some(Open { batch, body, records, header });
         Ok(Step::On)
     }
 

@@ -54,6 +54,13 @@ impl Session {
         (changed, forgotten)
     }
 
+    /// Makes the next request list a partition even if its target is unchanged.
+    pub(crate) fn relist(&mut self, partition: &TopicPartition) {
+        if let Some(target) = self.known.get_mut(partition) {
+            target.offset = Offset::NONE;
+        }
+    }
+
     /// Handles a response. Returns false if the session has ended, so that the next request must be a full one.
     pub fn on_response(&mut self, code: ErrorCode, id: i32) -> bool {
         if !code.is_ok() {

@@ -2,6 +2,7 @@
 //!
 //! Independent of groups: the caller supplies each start position, or leaves it to the reset policy.
 
+mod budget;
 mod requests;
 mod responses;
 
@@ -90,6 +91,9 @@ struct PartitionState {
     not_before: Instant,
     failed: u32,
     streak: Streak,
+    /// In split mode, the broker and the size of the last fetch, and an estimate of the next batch's size.
+    sized: Option<(NodeId, i32)>,
+    batch_bytes: usize,
     /// The position that was out of range, until the reset completes.
     reset_from: Option<Offset>,
 }
@@ -112,6 +116,10 @@ impl PartitionState {
 
     fn buffered_bytes(&self) -> usize {
         self.queue.iter().map(Buffer::waiting_bytes).sum()
+    }
+
+    fn held_bytes(&self) -> usize {
+        self.queue.iter().map(Buffer::held_bytes).sum()
     }
 
     fn is_full(&self, enough_bytes: usize) -> bool {
@@ -172,6 +180,9 @@ impl Fetcher {
     }
 
     pub fn set_mode(&mut self, mode: Mode) {
+        if mode == Mode::Split && self.mode != mode {
+            self.states.values_mut().flat_map(|partition_state| &mut partition_state.queue).for_each(Buffer::detach);
+        }
         if std::mem::replace(&mut self.mode, mode) == Mode::Polled {
             self.states.values_mut().for_each(|partition_state| partition_state.stored = None);
         }
@@ -205,7 +216,9 @@ impl Fetcher {
     /// Pauses or resumes a partition. Returns false if it is not assigned.
     pub fn pause(&mut self, partition: &TopicPartition, is_paused: bool) -> bool {
         let Some(partition_state) = self.states.get_mut(partition) else { return false };
-        if partition_state.is_paused && !is_paused && !partition_state.queue.is_empty() {
+        if is_paused {
+            partition_state.queue.iter_mut().for_each(Buffer::detach);
+        } else if partition_state.is_paused && !partition_state.queue.is_empty() && !self.turn.contains(partition) {
             self.turn.push_back(partition.clone());
         }
         partition_state.is_paused = is_paused;
@@ -302,7 +315,9 @@ impl Fetcher {
             match read {
                 Ok(false) => {}
                 Ok(true) => {
-                    has_room = true;
+                    // The response to a fetch in flight prompts the next one.
+                    let is_busy = |(node, _)| self.fetches.values().any(|fetch| fetch.node == node);
+                    has_room |= !partition_state.sized.is_some_and(is_busy);
                     self.turn.pop_front();
                     partition_state.queue.pop_front();
                     if !partition_state.queue.is_empty() {

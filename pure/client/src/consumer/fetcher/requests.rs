@@ -50,6 +50,7 @@ impl Fetcher {
             .filter(|partition_state| !partition_state.is_paused && partition_state.state == State::At);
         let buffered_bytes = read.map(PartitionState::buffered_bytes).sum();
         let enough_bytes = self.enough_bytes(buffered_bytes);
+        let budget = self.budget();
         for (partition, partition_state) in &mut self.states {
             let topic = context.cluster.topic(&partition.0);
             let Some((topic, known)) = topic.and_then(|topic| Some((topic.id, topic.partition(partition.1)?))) else {
@@ -81,7 +82,9 @@ impl Fetcher {
                     let replica = partition_state.preferred.map(|(node, _)| node);
                     let is_known = |node: &NodeId| context.cluster.brokers().any(|broker| broker.node == *node);
                     let node = replica.filter(is_known).unwrap_or(leader);
-                    if partition_state.is_full(enough_bytes) {
+                    if budget
+                        .map_or_else(|| partition_state.is_full(enough_bytes), |it| it.is_spent_by(partition_state))
+                    {
                         *full.entry(node).or_default() += 1;
                         continue;
                     }
@@ -167,9 +170,10 @@ impl Fetcher {
         (node, max_wait_ms): (NodeId, i32),
         wanted: BTreeMap<TopicPartition, FetchTarget>,
     ) {
+        let in_flight = InFlightFetch { node, at: now, offsets: wanted.clone() };
+        self.size_fetch(&in_flight);
         let enabled = self.options.sessions;
         let session = self.sessions.entry(node).or_insert_with(|| Session::new(enabled));
-        let offsets = wanted.clone();
         let (changed, removed) = session.difference(wanted);
         let ends = self.session_ends.entry(node).or_default();
         if session.epoch <= 0 {
@@ -179,7 +183,9 @@ impl Fetcher {
             ends.remove(partition);
         }
         let mut topics: BTreeMap<Text, FetchTopic> = BTreeMap::new();
-        for ((name, partition), target) in changed {
+        for (topic_partition, target) in changed {
+            let sized = self.states.get(&topic_partition).and_then(|partition_state| partition_state.sized);
+            let (name, partition) = topic_partition;
             let new = || FetchTopic { topic: name.clone(), topic_id: target.topic, ..Default::default() };
             topics.entry(name.clone()).or_insert_with(new).partitions.push(FetchPartition {
                 partition: partition.0,
@@ -187,7 +193,7 @@ impl Fetcher {
                 fetch_offset: target.offset.0,
                 last_fetched_epoch: LeaderEpoch::NONE.0,
                 log_start_offset: Offset::NONE.0,
-                partition_max_bytes: self.options.partition_bytes_max,
+                partition_max_bytes: sized.map_or(self.options.partition_bytes_max, |(_, bytes)| bytes),
                 ..Default::default()
             });
         }
@@ -211,6 +217,6 @@ impl Fetcher {
         // An incremental request without changed partitions does not show whether the session uses names.
         let version_max = if session.is_named { last_with_names(ApiKey::Fetch) } else { i16::MAX };
         let call = cluster.call_in(now, Target::Node(node), request, (0, version_max));
-        self.fetches.insert(call, InFlightFetch { node, at: now, offsets });
+        self.fetches.insert(call, in_flight);
     }
 }

@@ -1,6 +1,6 @@
 //! Handles fetch and offset responses: buffers records, resets positions and detects log truncation.
 
-use super::{Fetcher, InFlightFetch, PartitionState, Reset, State};
+use super::{Fetcher, InFlightFetch, Mode, PartitionState, Reset, State};
 use crate::admin::to_topic_partition;
 use crate::cluster::{Call, Cluster, Failure};
 use crate::consumer::buffer::{Buffer, Ends, Position};
@@ -178,6 +178,7 @@ impl Fetcher {
             return;
         }
         self.response_count += 1;
+        let bytes_before = self.response_bytes;
         for topic in &response.responses {
             let by_id = || {
                 pending
@@ -197,6 +198,9 @@ impl Fetcher {
             }
         }
         self.restore_ends(pending);
+        if self.mode == Mode::Split && self.response_bytes > bytes_before {
+            self.enlarge_unserved(pending);
+        }
     }
 
     fn remember_end(&mut self, node: NodeId, partition: &TopicPartition, data: &wire::fetch_response::PartitionData) {
@@ -276,8 +280,13 @@ impl Fetcher {
         let aborted = data.aborted_transactions.iter().flatten();
         let aborted = aborted.map(|aborted| (Offset(aborted.first_offset), ProducerId(aborted.producer_id)));
         let aborted = read_committed.then(|| aborted.collect());
-        if let Some(buffer) = Buffer::new(records.clone(), aborted, self.options.check_crcs, ends) {
-            if partition_state.queue.is_empty() && !partition_state.is_paused {
+        if let Some(mut buffer) = Buffer::new(records.clone(), aborted, self.options.check_crcs, ends) {
+            if self.mode == Mode::Split {
+                partition_state.batch_bytes = buffer.largest_batch_bytes();
+            }
+            if self.mode == Mode::Split || partition_state.is_paused {
+                buffer.detach();
+            } else if partition_state.queue.is_empty() {
                 self.turn.push_back(partition.clone());
             }
             partition_state.queue.push_back(buffer);

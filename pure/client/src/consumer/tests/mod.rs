@@ -1,6 +1,7 @@
 //! Tests the consumer engine against a fake broker whose responses each test controls.
 
 mod assignment;
+mod budget;
 mod notices;
 
 use super::buffer::{Buffer, Ends};
@@ -149,6 +150,8 @@ struct Fake {
     /// A fetch that waits for records, with its deadline.
     held: Option<(u64, LinkId, i32, i16, FetchRequest)>,
     seen: Vec<String>,
+    /// Whether fetch responses respect the size of each partition.
+    limits_bytes: bool,
     /// With an id other than 0, incremental fetch responses omit all partitions.
     session_id: i32,
     /// The topics that Metadata requests have named.
@@ -181,6 +184,7 @@ impl Fake {
             topics: Vec::new(),
             held: None,
             seen: Vec::new(),
+            limits_bytes: false,
             session_id: 0,
             named: BTreeSet::new(),
             other_member: None,
@@ -369,7 +373,17 @@ impl Fake {
         }
         let offsets = requested.iter().map(|requested| requested.fetch_offset.to_string());
         self.seen.push(format!("from {}", offsets.collect::<Vec<_>>().join("+")));
-        let partitions = requested.iter().map(|requested| self.fetch_one(requested)).collect();
+        let mut partitions: Vec<_> = requested.iter().map(|requested| self.fetch_one(requested)).collect();
+        // The first batch of a response is whole.
+        let mut bytes_min = batch(at(0), &["x"]).len();
+        for (data, requested) in partitions.iter_mut().zip(requested).filter(|_| self.limits_bytes) {
+            if let Some(Records::Bytes(records)) = &mut data.records
+                && !records.is_empty()
+            {
+                let bytes_max = usize::try_from(requested.partition_max_bytes).expect("it is positive");
+                records.truncate(bytes_max.max(std::mem::take(&mut bytes_min)));
+            }
+        }
         let topic = FetchableTopicResponse { topic: "a".into(), partitions, ..Default::default() };
         Some(FetchResponse { session_id, responses: vec![topic], ..Default::default() }.into())
     }
