@@ -81,7 +81,7 @@ impl<T: Default> Producer<T> {
             identity_not_before: Instant(0),
             topics: Topics::default(),
             requests: BTreeMap::new(),
-            barriers: Barriers::default(),
+            barriers: Barriers::new(options.buffer_bytes),
             buffered_bytes: 0,
             split_batches: BTreeMap::new(),
             deliveries: VecDeque::new(),

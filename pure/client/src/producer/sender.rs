@@ -64,7 +64,9 @@ impl<T: Default> Producer<T> {
             self.cluster.refresh_soon(now.at);
         }
         for (leader, queue_ids) in by_leader {
-            if self.cluster.load(now.at, leader).is_some_and(|load| load < self.options.in_flight_max) {
+            if self.cluster.load(now.at, leader).is_some_and(|load| load < self.options.in_flight_max)
+                && self.barriers.has_room(leader)
+            {
                 self.send_to(now, leader, queue_ids, stamp.flatten());
             }
         }
@@ -83,13 +85,14 @@ impl<T: Default> Producer<T> {
         let mut topics: BTreeMap<usize, TopicProduceData> = BTreeMap::new();
         let (mut room, mut taken, mut deadline) = (usize::MAX, Vec::new(), Instant(u64::MAX));
         let mut bytes = 0;
+        let step_bytes = if self.options.acks == Acks::None { self.barriers.step_bytes() } else { usize::MAX };
         for queue_id in due {
             let state = &mut self.topics.states[queue_id.0];
             let first = state.queue(queue_id.1).take(now.at, identity, room, &mut self.metrics);
             let Some((serial, batch)) = first else { continue };
             deadline = deadline.min(state.queue(queue_id.1).deadline(serial));
             // The first batch is sent whatever its size; the broker enforces its own limit.
-            room = room.min(self.options.request_bytes_max).saturating_sub(batch.len());
+            room = room.min(self.options.request_bytes_max).min(step_bytes).saturating_sub(batch.len());
             bytes += batch.len();
             let topic_id = self.cluster.topic(&state.name).map_or(TopicId::ZERO, |known| known.id);
             let topic = topics.entry(queue_id.0).or_insert_with(|| TopicProduceData {

@@ -1042,3 +1042,20 @@ fn acks_0_keeps_the_batches_that_a_broker_does_not_read() {
     // Five barriers, each behind a mebibyte.
     assert_eq!(fake.engine.metrics().records_delivered, 1 + 5 * 11);
 }
+
+#[test]
+fn acks_0_writes_a_part_of_the_buffer_to_a_broker_that_does_not_read() {
+    for (buffer_bytes, in_flight_max) in [(20_000, 5), (1 << 20, 1_000_000)] {
+        let options =
+            ProducerOptions { acks: Acks::None, buffer_bytes, in_flight_max, batch_bytes: 1, ..Default::default() };
+        let mut fake = Fake::new(0, options);
+        fake.play("send 0; pass 10");
+        let record = ProducerRecord::new(TOPIC, format!("{:.<1000}", 1)).partition(0);
+        while fake.engine.send(fake.now(), &record).is_ok() {
+            fake.engine.handle(fake.now(), Event::Wake);
+            assert!(fake.engine.metrics().bytes_sent < buffer_bytes as u64 / 2);
+        }
+        fake.pass(10);
+        assert!(fake.engine.is_idle());
+    }
+}
