@@ -11,7 +11,7 @@ use crate::stats::{BrokerStats, Stats};
 use crate::{Event, LinkId, Transmit};
 use sasl::SaslMechanism;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use types::{Instant, LeaderEpoch, NodeId, PartitionIndex, Rng, Text, TopicId, with_defaults};
+use types::{ErrorCode, Instant, LeaderEpoch, NodeId, PartitionIndex, Rng, Text, TopicId, with_defaults};
 use wire::metadata_request::MetadataRequestTopic;
 use wire::{ApiKey, MetadataRequest, Request, Response};
 
@@ -324,6 +324,9 @@ impl Cluster {
         }
         self.expire(now);
         self.on_metadata_response(now);
+        if self.results.iter().any(|(_, result)| self.shows_moved_coordinator(result)) {
+            self.refresh_soon(now);
+        }
         self.refresh(now);
         self.dispatch(now);
     }
@@ -472,6 +475,12 @@ impl Cluster {
         let (_, result) = self.results.remove(at);
         self.refresh = None;
         let response = match (self.discovery, result) {
+            (_, Ok(Response::Metadata(response))) if !response.error_code.is_ok() => {
+                if response.error_code == ErrorCode::REBOOTSTRAP_REQUIRED && self.options.rebootstraps {
+                    self.rebootstrap();
+                }
+                None
+            }
             (_, Ok(Response::Metadata(response))) => Some(response),
             (Discovery::Controllers, Ok(Response::DescribeCluster(response))) => {
                 let listed = discovery::controllers(&response);
@@ -486,6 +495,7 @@ impl Cluster {
         };
         let complete = response.is_some_and(|response| {
             self.metadata.update(now, &response, all);
+            self.close_moved();
             self.epoch += 1;
             self.is_complete()
         });
@@ -497,6 +507,36 @@ impl Cluster {
             self.backoff_ms(self.refresh_failed)
         };
         self.refresh_at = self.refresh_at.min(now.plus_ms(wait_ms));
+    }
+
+    /// Forgets the brokers, so that the next request goes to a bootstrap server (KIP-1102).
+    fn rebootstrap(&mut self) {
+        self.metadata.brokers.clear();
+        self.close_links(self.links.keys().copied().collect());
+    }
+
+    /// Closes the connections to the former addresses of brokers, where other brokers may be listening now.
+    fn close_moved(&mut self) {
+        let moved =
+            self.links.iter().filter(|(_, (peer, link))| self.address(*peer).is_some_and(|it| it != link.address));
+        self.close_links(moved.map(|(id, _)| *id).collect());
+    }
+
+    fn close_links(&mut self, ids: Vec<LinkId>) {
+        for (id, (peer, link)) in self.links.extract_if(.., |id, _| ids.contains(id)) {
+            self.attempts.remove(&peer);
+            link.close(Failure::Disconnected, &mut self.results);
+            self.transmits.push_back(Transmit::Close { link: id, why: None, is_denied: false });
+        }
+    }
+
+    /// Whether a FindCoordinator response contradicts the cached address. `NOT_COORDINATOR` alone prompts no refresh.
+    fn shows_moved_coordinator(&self, result: &Result<Response, Failure>) -> bool {
+        let Ok(Response::FindCoordinator(response)) = result else { return false };
+        let batched = response.coordinators.first().map(|it| (it.node_id, &it.host, it.port));
+        let (node, host, port) = batched.unwrap_or((response.node_id, &response.host, response.port));
+        let known = self.metadata.brokers.get(&NodeId(node)).filter(|_| !host.is_empty());
+        known.is_some_and(|known| known.host != host.as_str() || i32::from(known.port) != port)
     }
 
     /// Falls back to Metadata, for a bootstrap server that lists no controllers.
@@ -621,7 +661,8 @@ impl Cluster {
         let max_ms = self.options.connect_timeout_ms_max.max(self.options.connect_timeout_ms);
         let by = now.plus_ms(timeout_ms.min(max_ms));
         let session_percent = if self.options.sasl.is_some() { 85 + self.rng.below(11) } else { 0 };
-        let link = Connection::new(&self.options, by, session_percent, self.stats.connect(&host, port));
+        let stats_index = self.stats.connect(&host, port);
+        let link = Connection::new(&self.options, by, session_percent, ((host.clone(), port), stats_index));
         self.links.insert(id, (peer, link));
         self.transmits.push_back(Transmit::Connect { link: id, host, port });
         Some(id)

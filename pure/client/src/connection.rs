@@ -67,6 +67,7 @@ pub type CallResult = (Call, Result<Response, Failure>);
 pub struct Connection {
     /// Its address in the statistics.
     pub stats_index: usize,
+    pub address: (String, u16),
     client_id: Text,
     /// The highest version to use for an API, if lower than this library supports.
     caps: BTreeMap<ApiKey, i16>,
@@ -123,9 +124,15 @@ fn denied(why: String) -> Broken {
 }
 
 impl Connection {
-    pub fn new(options: &Options, connect_by: Instant, session_percent: u64, stats_index: usize) -> Connection {
+    pub fn new(
+        options: &Options,
+        connect_by: Instant,
+        session_percent: u64,
+        (address, stats_index): ((String, u16), usize),
+    ) -> Connection {
         Connection {
             stats_index,
+            address,
             client_id: Text::from(options.client_id.as_str()),
             caps: options.version_caps.clone(),
             versions: Versions::new(),

@@ -2,6 +2,7 @@
 
 mod assignment;
 mod budget;
+mod connections;
 mod notices;
 
 use super::buffer::{Buffer, Ends};
@@ -150,6 +151,10 @@ struct Fake {
     /// A fetch that waits for records, with its deadline.
     held: Option<(u64, LinkId, i32, i16, FetchRequest)>,
     seen: Vec<String>,
+    /// The hosts of brokers 1 and 2.
+    addresses: [&'static str; 2],
+    /// The next request of this API gets no response.
+    ignored: Option<ApiKey>,
     /// Whether fetch responses respect the size of each partition.
     limits_bytes: bool,
     /// With an id other than 0, incremental fetch responses omit all partitions.
@@ -184,6 +189,8 @@ impl Fake {
             topics: Vec::new(),
             held: None,
             seen: Vec::new(),
+            addresses: ["b", "follower"],
+            ignored: None,
             limits_bytes: false,
             session_id: 0,
             named: BTreeSet::new(),
@@ -228,7 +235,10 @@ impl Fake {
                     self.hosts.insert(link, host);
                     self.engine.handle(self.now(), Event::Connected(link));
                 }
-                Transmit::Close { .. } => {}
+                Transmit::Close { link, .. } => {
+                    self.hosts.remove(&link);
+                    self.held.take_if(|held| held.1 == link);
+                }
                 Transmit::Identify { .. } => panic!("no broker in this test requires authentication"),
                 Transmit::Send { link, bytes } => {
                     let mut reader = Reader::new(bytes.slice(4..));
@@ -237,6 +247,7 @@ impl Fake {
                     let request = Request::decode(key, &mut reader, version).expect("it is one of its version");
                     self.seen.push(key.to_string());
                     match request {
+                        _ if self.ignored == Some(key) => self.ignored = None,
                         Request::Fetch(_) if version > 12 => panic!("topics are identified by name in this test"),
                         Request::Fetch(fetch) => self.held = Some((self.now + 500, link, id, version, fetch)),
                         request => {
@@ -256,6 +267,13 @@ impl Fake {
 
     fn reply(&mut self, link: LinkId, id: i32, version: i16, response: &Response) {
         let mut response = response.clone();
+        if self.hosts[&link] != self.addresses[0] && self.preferred < 0 && self.addresses[0] != "b" {
+            match response.key() {
+                ApiKey::Fetch => *error_of(&mut response) = ErrorCode::NOT_LEADER_OR_FOLLOWER,
+                ApiKey::JoinGroup => *error_of(&mut response) = ErrorCode::NOT_COORDINATOR,
+                _ => {}
+            }
+        }
         if let Some((_, code)) = self.error.filter(|(key, _)| *key == response.key()) {
             *error_of(&mut response) = code;
         }
@@ -273,7 +291,7 @@ impl Fake {
                     // Versions that use topic names, not ids.
                     max_version: match key {
                         ApiKey::Fetch => self.fetch_max,
-                        ApiKey::Metadata => 12,
+                        ApiKey::Metadata => 13,
                         ApiKey::FindCoordinator => 3,
                         key => (*key.versions().end()).min(7),
                     },
@@ -331,7 +349,7 @@ impl Fake {
             port: 1,
             ..Default::default()
         };
-        let brokers = [(1, "b"), (2, "follower")].map(broker).to_vec();
+        let brokers = [(1, self.addresses[0]), (2, self.addresses[1])].map(broker).to_vec();
         let partition = |partition_index| MetadataResponsePartition {
             partition_index,
             leader_id: 1,
@@ -407,7 +425,10 @@ impl Fake {
 
     fn coordinate(&mut self, request: Request) -> Response {
         match request {
-            Request::FindCoordinator(_) => FindCoordinatorResponse { node_id: 1, ..Default::default() }.into(),
+            Request::FindCoordinator(_) => {
+                FindCoordinatorResponse { node_id: 1, host: self.addresses[0].into(), port: 1, ..Default::default() }
+                    .into()
+            }
             Request::JoinGroup(request) => {
                 let protocol = &request.protocols[0];
                 let own = JoinGroupResponseMember {
