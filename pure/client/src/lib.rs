@@ -9,6 +9,7 @@ mod cluster;
 mod connection;
 mod consumer;
 mod discovery;
+mod error_codes;
 mod metadata;
 mod producer;
 mod protocol;

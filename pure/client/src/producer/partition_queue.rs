@@ -1,6 +1,7 @@
 //! One partition's queued and in-flight batches, with their order and sequence numbers.
 
 use super::{ProducerMetrics, ProducerOptions, ProducerRecord};
+use crate::error_codes::is_retriable;
 use bytes::Bytes;
 use record::{Builder, Template};
 use std::collections::VecDeque;
@@ -377,24 +378,7 @@ impl<T> PartitionQueue<T> {
                 }
             }
             ErrorCode::INVALID_PRODUCER_EPOCH => Verdict::OutOfOrder,
-            ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
-            | ErrorCode::UNKNOWN_TOPIC_ID
-            | ErrorCode::INCONSISTENT_TOPIC_ID
-            | ErrorCode::LEADER_NOT_AVAILABLE
-            | ErrorCode::NOT_LEADER_OR_FOLLOWER
-            | ErrorCode::FENCED_LEADER_EPOCH
-            | ErrorCode::UNKNOWN_LEADER_EPOCH
-            | ErrorCode::REQUEST_TIMED_OUT
-            | ErrorCode::NETWORK_EXCEPTION
-            | ErrorCode::NOT_ENOUGH_REPLICAS
-            | ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND
-            | ErrorCode::KAFKA_STORAGE_ERROR
-            | ErrorCode::THROTTLING_QUOTA_EXCEEDED
-            | ErrorCode::CONCURRENT_TRANSACTIONS
-            | ErrorCode::COORDINATOR_LOAD_IN_PROGRESS
-            | ErrorCode::COORDINATOR_NOT_AVAILABLE
-            | ErrorCode::NOT_COORDINATOR
-            | ErrorCode::CORRUPT_MESSAGE => Verdict::Again,
+            code if is_retriable(code) => Verdict::Again,
             _ => Verdict::Refused,
         }
     }

@@ -1,6 +1,7 @@
 //! Tests the producer engine against a scripted broker: the order of requests and the handling of responses.
 
 use super::*;
+use crate::error_codes;
 use crate::{GroupMetadata, LinkId, Options};
 use bytes::{Bytes, BytesMut};
 use std::fmt::Write;
@@ -1057,5 +1058,58 @@ fn acks_0_writes_a_part_of_the_buffer_to_a_broker_that_does_not_read() {
         }
         fake.pass(10);
         assert!(fake.engine.is_idle());
+    }
+}
+
+#[test]
+fn every_produce_error_is_retried_or_fails_only_its_batch() {
+    use ErrorCode as E;
+    let of_sequences = [E::OUT_OF_ORDER_SEQUENCE_NUMBER, E::UNKNOWN_PRODUCER_ID, E::INVALID_PRODUCER_EPOCH];
+    let denials = [E::CLUSTER_AUTHORIZATION_FAILED, E::UNSUPPORTED_VERSION];
+    for code in error_codes::all() {
+        for (request, is_retried) in [
+            ("Produce", error_codes::is_retriable(code) || of_sequences.contains(&code)),
+            ("InitProducerId", !denials.contains(&code)),
+        ] {
+            let mut fake = Fake::new(0, ProducerOptions::default());
+            fake.play(&format!("fail {request} {}; send 0; pass 500; send 0; pass 500", code.0));
+            assert_eq!(fake.logs[0], if is_retried { &[0, 1][..] } else { &[1] }, "{request} {code}");
+        }
+    }
+}
+
+#[test]
+fn every_error_within_a_transaction_is_retried_abortable_or_final() {
+    use ErrorCode as E;
+    let finals = [
+        E::PRODUCER_FENCED,
+        E::INVALID_PRODUCER_EPOCH,
+        E::INVALID_PRODUCER_ID_MAPPING,
+        E::INVALID_TXN_STATE,
+        E::TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+        E::CLUSTER_AUTHORIZATION_FAILED,
+        E::UNSUPPORTED_VERSION,
+        E::UNSUPPORTED_FOR_MESSAGE_FORMAT,
+    ];
+    for request in ["AddPartitionsToTxn", "AddOffsetsToTxn", "FindCoordinator", "TxnOffsetCommit", "EndTxn"] {
+        for code in error_codes::all() {
+            let mut fake = Fake::transactional(1);
+            fake.play(&format!("init; fail {request} {}; begin; send 0; offsets; commit", code.0));
+            let is_retried = error_codes::is_transient(code) || code == E::OPERATION_NOT_ATTEMPTED;
+            assert_eq!(fake.seen.ends_with("commit: ok\n"), is_retried, "{}", fake.seen);
+            if !is_retried && request != "EndTxn" {
+                fake.play("abort; begin; send 0; commit");
+                assert_eq!(fake.seen.ends_with("commit: ok\n"), !finals.contains(&code), "{}", fake.seen);
+            }
+        }
+    }
+}
+
+#[test]
+fn transactions_can_be_initialized_once_the_acl_is_granted() {
+    for request in ["FindCoordinator", "InitProducerId"] {
+        let mut fake = Fake::transactional(1);
+        fake.play(&format!("fail {request} 53; init; init; begin; send 0; commit"));
+        assert!(fake.seen.contains("init: Fatal") && fake.seen.ends_with("commit: ok\n"), "{}", fake.seen);
     }
 }

@@ -17,9 +17,11 @@ impl<T: Default> Producer<T> {
     /// Obtains the producer id and epoch, and fences earlier producers with the same `transactional.id`. Like
     /// `end_transaction`, call it until it is ready, which can happen after any `handle`.
     pub fn init_transactions(&mut self, now: Now) -> Poll<Result<(), TransactionError>> {
-        if self.transaction()?.init().is_pending() {
-            self.drive_transaction(now);
+        let done = self.transaction()?.init();
+        if done.is_ready() {
+            return done;
         }
+        self.drive_transaction(now);
         self.transaction()?.init()
     }
 

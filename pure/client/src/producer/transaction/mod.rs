@@ -95,6 +95,8 @@ pub struct Transaction {
     is_v2: bool,
     /// Why the transaction cannot be committed.
     error: Option<TransactionError>,
+    /// `init` has returned an authorization error, so its next call starts over.
+    may_init_again: bool,
     coordinator: Option<NodeId>,
     group_coordinator: Option<(Text, NodeId)>,
     in_flight: Option<(Call, Step)>,
@@ -124,7 +126,12 @@ impl Transaction {
     /// Obtains the producer id and epoch, which fences earlier producers with this transactional id. Ready once that is
     /// done.
     pub fn init(&mut self) -> Poll<Result<(), TransactionError>> {
+        if std::mem::take(&mut self.may_init_again) {
+            self.error = None;
+        }
         if let Some(error) = &self.error {
+            let denials = [ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED, ErrorCode::CLUSTER_AUTHORIZATION_FAILED];
+            self.may_init_again = self.phase == Phase::Initializing && denials.contains(&error.code);
             return Poll::Ready(Err(error.clone()));
         }
         match self.phase {

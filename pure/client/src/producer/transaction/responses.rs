@@ -3,6 +3,7 @@
 use super::{Context, Ending, Phase, Step, Transaction, TransactionError};
 use crate::admin::coordinator;
 use crate::cluster::{Call, Failure};
+use crate::error_codes::is_transient;
 use crate::producer::Identity;
 use types::{ErrorCode, ProducerEpoch, ProducerId};
 use wire::Response;
@@ -141,13 +142,7 @@ impl Transaction {
                 }
                 self.back_off(context, code);
             }
-            ErrorCode::COORDINATOR_LOAD_IN_PROGRESS
-            | ErrorCode::CONCURRENT_TRANSACTIONS
-            | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
-            | ErrorCode::OPERATION_NOT_ATTEMPTED
-            | ErrorCode::THROTTLING_QUOTA_EXCEEDED
-            | ErrorCode::KAFKA_STORAGE_ERROR
-            | ErrorCode::NOT_ENOUGH_REPLICAS => self.back_off(context, code),
+            _ if is_transient(code) || code == ErrorCode::OPERATION_NOT_ATTEMPTED => self.back_off(context, code),
             // Older coordinators have no separate code for fencing.
             ErrorCode::INVALID_PRODUCER_EPOCH => self.fail(ErrorCode::PRODUCER_FENCED, message, false),
             ErrorCode::TRANSACTION_ABORTABLE
@@ -162,7 +157,13 @@ impl Transaction {
                 let is_open = matches!(self.phase, Phase::Open | Phase::Ending(Ending::Commit));
                 self.fail(code, message, is_open);
             }
-            _ => self.fail(code, message, false),
+            ErrorCode::INVALID_TXN_STATE | ErrorCode::UNSUPPORTED_FOR_MESSAGE_FORMAT => self.fail(code, message, false),
+            // An abort undoes whatever these requests did. After a failed EndTxn, the outcome is unknown.
+            _ => {
+                let may_abort =
+                    matches!(step, Step::AddPartitions | Step::AddOffsets | Step::FindGroup | Step::CommitOffsets);
+                self.fail(code, message, may_abort);
+            }
         }
     }
 
