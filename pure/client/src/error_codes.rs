@@ -45,7 +45,7 @@ pub fn is_retriable(code: ErrorCode) -> bool {
 /// Whether a request that is safe to repeat is retried without an error for the application. Brokers report passing
 /// faults, such as those of remote storage, as `UNKNOWN_SERVER_ERROR`.
 pub fn is_transient(code: ErrorCode) -> bool {
-    is_retriable(code) || code == ErrorCode::UNKNOWN_SERVER_ERROR
+    is_retriable(code) || matches!(code, ErrorCode::UNKNOWN_SERVER_ERROR | ErrorCode::OFFSET_MOVED_TO_TIERED_STORAGE)
 }
 
 /// Every known error, and one from a future broker.

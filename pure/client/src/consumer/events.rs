@@ -31,7 +31,10 @@ pub enum ConsumerEvent {
     /// The group's committed offset for a partition, and when it was requested.
     Found { spot: TopicPartition, committed: Option<Offset>, asked_at: Instant },
     /// The position is out of range and `auto.offset.reset` is `none`, the topic is not authorized, or a batch is
-    /// corrupt. `UNSUPPORTED_FOR_MESSAGE_FORMAT` means a message in format v0 or v1.
+    /// corrupt. `UNSUPPORTED_FOR_MESSAGE_FORMAT` means a message in format v0 or v1. Other errors that do not pass by
+    /// themselves are reported likewise. Except for an out-of-range position, the consumer keeps trying.
+    ///
+    /// Like `NoOffset` and `Truncated`, it repeats every ten seconds of polling unless the partition is paused.
     Stuck { spot: TopicPartition, position: Offset, code: ErrorCode },
     /// The partition has no committed offset, and `auto.offset.reset` is `none`.
     NoOffset { spot: TopicPartition },
@@ -41,6 +44,7 @@ pub enum ConsumerEvent {
     TopicRefused { topic: Text, code: ErrorCode },
     /// A subscribed or assigned topic or partition does not exist. The consumer waits for it.
     Missing { topic: Text, partition: Option<PartitionIndex> },
-    /// Joining the group failed with a non-retriable error, with the coordinator's message if there is one.
+    /// The coordinator rejected the member, with its message if there is one. Unless the consumer `is_closed` now, it tries
+    /// again and reports each further rejection, at most one per poll.
     Refused { code: ErrorCode, message: Option<Text> },
 }

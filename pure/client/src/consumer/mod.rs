@@ -256,7 +256,7 @@ impl Consumer {
                 return polled;
             }
         }
-        let mut has_room = false;
+        let mut has_room = self.fetcher.begin_poll(now.at, &mut self.events);
         while room > 0 {
             let (consumed, frees) = self.fetcher.poll(room, &mut self.events);
             has_room |= frees;
@@ -474,7 +474,8 @@ impl Consumer {
         }
         self.fetcher.drive(&mut context);
         let subscribed = self.group.iter().flat_map(Group::topics);
-        self.topic_errors.check(&mut context, subscribed, self.fetcher.assigned().map(|(partition, _)| partition));
+        let assigned = self.fetcher.assigned().chain(self.group.iter().flat_map(Group::awaiting));
+        self.topic_errors.check(&mut context, subscribed, assigned.map(|(partition, _)| partition));
         self.forget_unused_topics();
     }
 

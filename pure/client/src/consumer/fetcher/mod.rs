@@ -3,6 +3,7 @@
 //! Independent of groups: the caller supplies each start position, or leaves it to the reset policy.
 
 mod budget;
+mod errors;
 mod requests;
 mod responses;
 
@@ -91,6 +92,10 @@ struct PartitionState {
     not_before: Instant,
     failed: u32,
     streak: Streak,
+    /// Why only a seek can help.
+    error: Option<Box<ConsumerEvent>>,
+    /// When an error may be reported again.
+    report_at: Instant,
     /// In split mode, the broker and the size of the last fetch, and an estimate of the next batch's size.
     sized: Option<(NodeId, i32)>,
     batch_bytes: usize,
@@ -171,6 +176,8 @@ pub struct Fetcher {
     pub response_count: u64,
     pub response_bytes: u64,
     now: Instant,
+    /// When a poll last looked for stuck partitions.
+    checked_at: Instant,
 }
 
 /// Assignment, seeking and polling.
@@ -250,7 +257,8 @@ impl Fetcher {
             let offset = stored(&partition).map_or(position.offset, |stored| stored.min(position.offset));
             (partition, offset)
         };
-        self.positions().into_iter().map(offset).collect()
+        // A partition that is stuck without an offset has nothing to commit.
+        self.positions().into_iter().map(offset).filter(|(_, offset)| *offset >= Offset::ZERO).collect()
     }
 
     /// Returns false if the partition is not assigned.
@@ -326,7 +334,7 @@ impl Fetcher {
                 }
                 Err(code) => {
                     self.turn.pop_front();
-                    partition_state.state = State::Stuck;
+                    partition_state.suspend(self.now.max(self.checked_at));
                     events.push_back(ConsumerEvent::Stuck { spot: partition, position, code });
                     continue;
                 }

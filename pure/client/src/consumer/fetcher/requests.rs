@@ -16,6 +16,8 @@ use wire::*;
 const PARTITIONS_FEW: usize = 4;
 /// The wait of a fetch that leaves out full partitions.
 const EARLY_WAIT_MS: i32 = 20;
+/// A fetch stops waiting this long before `request.timeout.ms`, which would fail it and the requests behind it.
+const RESPONSE_MS: u64 = 1000;
 
 /// A position lookup: by reset policy, or a validation against the leader's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -66,11 +68,14 @@ impl Fetcher {
             match partition_state.state {
                 _ if now < partition_state.not_before => {}
                 State::Unknown(Reset::None) => {
-                    partition_state.state = State::Stuck;
-                    context.events.push_back(ConsumerEvent::NoOffset { spot: partition.clone() });
+                    partition_state.stop(context, ConsumerEvent::NoOffset { spot: partition.clone() });
                 }
                 State::Unknown(reset) => {
                     lookups.entry((leader, Lookup::List(reset))).or_default().push(partition.clone())
+                }
+                State::At if partition_state.position.offset < Offset::ZERO => {
+                    let (position, code) = (partition_state.position.offset, ErrorCode::OFFSET_OUT_OF_RANGE);
+                    partition_state.stop(context, ConsumerEvent::Stuck { spot: partition.clone(), position, code });
                 }
                 State::At if is_new_leader && next.epoch != LeaderEpoch::NONE => {
                     lookups.entry((leader, Lookup::Validate)).or_default().push(partition.clone());
@@ -105,6 +110,8 @@ impl Fetcher {
         if !is_split && buffered_bytes >= usize::try_from(self.options.fetch_bytes_max).unwrap_or(0).max(1) {
             return;
         }
+        let timeout_ms = context.cluster.options.request_timeout_ms;
+        let wait_ms_max = i32::try_from(timeout_ms - RESPONSE_MS.min(timeout_ms / 2)).unwrap_or(i32::MAX);
         for (node, wanted) in fetches {
             // A fetch without the full partitions could block until the others have records, and delay the next fetch
             // of the full ones. Even if records are known to exist, wait for several partitions: each request costs
@@ -112,7 +119,7 @@ impl Fetcher {
             let is_early = full.get(&node).is_some_and(|full| !ready.contains(&node) || wanted.len() * 3 < *full);
             types::mark!("fetch-waits-for-full-partitions", is_early && !is_split);
             let is_busy = self.fetches.values().any(|in_flight| in_flight.node == node);
-            let wait_ms = self.options.fetch_wait_ms.min(if is_early { EARLY_WAIT_MS } else { i32::MAX });
+            let wait_ms = self.options.fetch_wait_ms.min(if is_early { EARLY_WAIT_MS } else { wait_ms_max });
             if is_busy || is_early && !is_split {
                 continue;
             }

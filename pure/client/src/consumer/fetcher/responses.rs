@@ -6,6 +6,7 @@ use crate::cluster::{Call, Cluster, Failure};
 use crate::consumer::buffer::{Buffer, Ends, Position};
 use crate::consumer::notices::Cause;
 use crate::consumer::{ConsumerEvent, ConsumerNotice, Context, TopicPartition};
+use crate::error_codes::is_transient;
 use types::{ErrorCode, Instant, LeaderEpoch, NodeId, Offset, PartitionIndex, ProducerId};
 use wire::*;
 
@@ -16,10 +17,7 @@ impl Fetcher {
             match result {
                 Ok(Response::ListOffsets(response)) => self.listed(context, call, response),
                 Ok(Response::OffsetForLeaderEpoch(response)) => self.validated(context, call, response),
-                // Brokers before Kafka 2.1 cannot validate positions.
-                Err(Failure::Unsupported) => {
-                    partitions.iter().for_each(|partition| self.mark_validated(context.cluster, partition))
-                }
+                Err(Failure::Unsupported) => partitions.iter().for_each(|it| self.unsupported(context, call, it)),
                 _ => context.cluster.refresh_soon(context.now.at),
             }
             // Unresolved lookups are retried after a backoff.
@@ -51,11 +49,25 @@ impl Fetcher {
         true
     }
 
+    fn unsupported(&mut self, context: &mut Context, call: Call, partition: &TopicPartition) {
+        let state = self.states.get(partition).map(|partition_state| partition_state.state);
+        if state == Some(State::Validating(call)) {
+            // Brokers before Kafka 2.1 cannot validate positions.
+            self.mark_validated(context.cluster, partition);
+        } else if matches!(state, Some(State::Resetting(_, pending)) if pending == call) {
+            self.report(context, partition, ErrorCode::UNSUPPORTED_VERSION);
+        }
+    }
+
     fn failed(&mut self, context: &mut Context, pending: &InFlightFetch, cause: Cause) {
         context.cluster.refresh_soon(context.now.at);
         for partition in pending.offsets.keys() {
             self.fail(context, partition);
-            self.note_failure(context.now.at, partition, cause);
+            match cause {
+                Ok(code) if !is_transient(code) => self.report(context, partition, code),
+                Err(Failure::Unsupported) => self.report(context, partition, ErrorCode::UNSUPPORTED_VERSION),
+                Ok(_) | Err(_) => self.note_failure(context.now.at, partition, cause),
+            }
         }
     }
 
@@ -68,7 +80,11 @@ impl Fetcher {
     /// Handles a partition's error in a response, before the request is retried.
     fn on_error(&mut self, context: &mut Context, partition: &TopicPartition, code: ErrorCode) {
         context.cluster.refresh_soon(context.now.at);
-        self.note_failure(context.now.at, partition, Ok(code));
+        if is_transient(code) {
+            self.note_failure(context.now.at, partition, Ok(code));
+        } else {
+            self.report(context, partition, code);
+        }
     }
 
     fn fail(&mut self, context: &mut Context, partition: &TopicPartition) {
@@ -126,6 +142,11 @@ impl Fetcher {
                 if partition_state.state != State::Validating(call) {
                     continue;
                 }
+                // Before Kafka 2.3, only brokers are authorized to send this request.
+                if data.error_code == ErrorCode::CLUSTER_AUTHORIZATION_FAILED {
+                    self.mark_validated(context.cluster, &partition);
+                    continue;
+                }
                 if !data.error_code.is_ok() {
                     self.on_error(context, &partition, data.error_code);
                     continue;
@@ -150,10 +171,9 @@ impl Fetcher {
         let Some(partition_state) = self.states.get_mut(&partition) else { return };
         match (self.options.reset, end) {
             (Reset::None, _) => {
-                partition_state.state = State::Stuck;
                 let position = partition_state.position.offset;
                 let diverged_at = end.map(|end| end.offset);
-                context.events.push_back(ConsumerEvent::Truncated { spot: partition, position, diverged_at });
+                partition_state.stop(context, ConsumerEvent::Truncated { spot: partition, position, diverged_at });
             }
             (_, Some(end)) => {
                 let (from, to) = (partition_state.position.offset, end.offset);
@@ -236,7 +256,13 @@ impl Fetcher {
         };
         let Some(partition_state) = self.states.get_mut(partition).filter(is_awaited) else { return };
         let from_replica = partition_state.preferred.is_some_and(|(node, _)| node == pending.node);
+        let is_listed = |node| context.cluster.brokers().any(|broker| broker.node == NodeId(node));
         match data.error_code {
+            // The leader returns no records until the consumer turns to that replica.
+            ErrorCode::NONE if data.preferred_read_replica >= 0 && !is_listed(data.preferred_read_replica) => {
+                self.on_error(context, partition, ErrorCode::REPLICA_NOT_AVAILABLE);
+                self.fail(context, partition);
+            }
             ErrorCode::NONE if data.preferred_read_replica >= 0 => {
                 let until = context.now.at.plus_ms(context.cluster.options.metadata_max_age_ms);
                 partition_state.preferred = Some((NodeId(data.preferred_read_replica), until));
@@ -250,11 +276,12 @@ impl Fetcher {
                 self.fail(context, partition)
             }
             ErrorCode::OFFSET_OUT_OF_RANGE if reset != Reset::None => partition_state.reset(reset),
-            code @ (ErrorCode::OFFSET_OUT_OF_RANGE
-            | ErrorCode::TOPIC_AUTHORIZATION_FAILED
-            | ErrorCode::CORRUPT_MESSAGE) => {
-                partition_state.state = State::Stuck;
-                context.events.push_back(ConsumerEvent::Stuck { spot: partition.clone(), position: offset, code });
+            code @ (ErrorCode::TOPIC_AUTHORIZATION_FAILED | ErrorCode::CORRUPT_MESSAGE) => {
+                partition_state.not_before = context.now.at.plus_ms(context.cluster.options.retry_backoff_ms.1.max(1));
+                self.report(context, partition, code);
+            }
+            code @ ErrorCode::OFFSET_OUT_OF_RANGE => {
+                partition_state.stop(context, ConsumerEvent::Stuck { spot: partition.clone(), position: offset, code });
             }
             code => {
                 self.on_error(context, partition, code);

@@ -14,6 +14,8 @@ use wire::*;
 
 /// How long a leader waits for metadata of the topics that other members subscribe to.
 const PLANNING_MS: u64 = 1000;
+/// The least time in which a coordinator is expected to respond, however short the session is.
+const RESPONSE_MS: u64 = 6000;
 
 impl Group {
     /// Whether this member keeps its partitions during a rebalance, which requires all its assignors to be cooperative.
@@ -106,7 +108,10 @@ impl Group {
             assignments,
             ..Default::default()
         };
-        let timeout_ms = self.options.poll_interval_max_ms.max(context.cluster.options.request_timeout_ms);
+        // The coordinator waits for the leader's assignment until the leader's session expires.
+        let wait_ms =
+            self.options.session_timeout_ms.saturating_add(RESPONSE_MS).min(self.options.poll_interval_max_ms);
+        let timeout_ms = wait_ms.max(context.cluster.options.request_timeout_ms);
         let call = context.cluster.call_for(context.now.at, Target::Coordinator(node), request, timeout_ms);
         self.phase = Phase::Syncing(call);
     }
@@ -136,7 +141,10 @@ impl Group {
             group_instance_id: self.options.instance_id.clone(),
             ..Default::default()
         };
-        self.heartbeat = Some(context.cluster.call(context.now.at, Target::Coordinator(node), request));
+        // The successor of a hung coordinator waits only one session for this member.
+        let timeout_ms =
+            self.options.session_timeout_ms.max(RESPONSE_MS).min(context.cluster.options.request_timeout_ms);
+        self.heartbeat = Some(context.cluster.call_for(context.now.at, Target::Coordinator(node), request, timeout_ms));
         self.next_heartbeat = context.now.at.plus_ms(self.options.heartbeat_ms);
     }
 
@@ -163,9 +171,6 @@ impl Group {
                 self.phase = Phase::Committing;
                 return;
             }
-            code @ (ErrorCode::INCONSISTENT_GROUP_PROTOCOL
-            | ErrorCode::INVALID_SESSION_TIMEOUT
-            | ErrorCode::GROUP_MAX_SIZE_REACHED) => return self.refused(context, fetcher, code, None),
             code => return self.on_result(context, fetcher, Ok(code)),
         }
         let chosen = response.protocol_name.as_deref().unwrap_or_default();

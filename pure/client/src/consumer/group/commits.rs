@@ -147,6 +147,7 @@ impl Group {
         let is_last =
             commit.number.is_none() && (self.closing || matches!(self.phase, Phase::Committing | Phase::Revoking));
         let is_retriable = match result {
+            Err(CommitError::Refused(ErrorCode::REQUEST_TIMED_OUT)) => true,
             Err(CommitError::Refused(code)) => Refused { code, message: None }.is_retriable(),
             Err(CommitError::Failed(failure)) => !matches!(failure, Failure::Unsupported | Failure::Denied),
             Err(CommitError::NoMember) | Ok(()) => false,
@@ -168,9 +169,14 @@ impl Group {
                     | ErrorCode::FENCED_INSTANCE_ID
                     | ErrorCode::NOT_COORDINATOR
                     | ErrorCode::COORDINATOR_NOT_AVAILABLE
+                    | ErrorCode::REQUEST_TIMED_OUT
                     | ErrorCode::REBALANCE_IN_PROGRESS)
         );
-        let is_known = !matches!(code, Err(_) | Ok(ErrorCode::NOT_COORDINATOR | ErrorCode::COORDINATOR_NOT_AVAILABLE));
+        let is_known = !matches!(
+            code,
+            Err(_)
+                | Ok(ErrorCode::NOT_COORDINATOR | ErrorCode::COORDINATOR_NOT_AVAILABLE | ErrorCode::REQUEST_TIMED_OUT)
+        );
         if is_about_member && !(self.is_manual && is_known) {
             self.on_result(context, fetcher, code);
         }

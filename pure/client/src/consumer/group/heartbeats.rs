@@ -2,6 +2,7 @@
 //!
 //! Commits, revocation and leaving are shared with the classic protocol. The assignor runs on the coordinator.
 
+use super::responses::is_refusal;
 use super::{Context, Fetcher, Group, Phase, TopicPartition, millis};
 use crate::admin::{indexes_by_topic, to_topic_partition};
 use crate::cluster::{Call, Cluster, Failure, Target};
@@ -194,9 +195,13 @@ impl Group {
             | ErrorCode::UNSUPPORTED_VERSION
             | ErrorCode::UNSUPPORTED_ASSIGNOR
             | ErrorCode::INVALID_REGULAR_EXPRESSION
-            | ErrorCode::UNRELEASED_INSTANCE_ID
-            | ErrorCode::GROUP_MAX_SIZE_REACHED) => {
+            | ErrorCode::UNRELEASED_INSTANCE_ID) => {
                 return self.refused(context, fetcher, code, response.error_message.as_ref().map(Text::detached));
+            }
+            // The group was deleted while this member was away.
+            ErrorCode::GROUP_ID_NOT_FOUND if !is_joining => return self.lose(context, fetcher),
+            code if is_refusal(code) => {
+                return self.rejoin_later(context, fetcher, code, response.error_message.as_ref().map(Text::detached));
             }
             code => {
                 self.heartbeats.reported = None;

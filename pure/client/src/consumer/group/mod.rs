@@ -97,6 +97,8 @@ pub struct Group {
     failed: u32,
     streaks: BTreeMap<ApiKey, Streak>,
     pub notices: Notices,
+    /// A refusal has been reported since the last poll.
+    has_reported: bool,
     closing: bool,
     /// Whether the application is in a poll, and when it last was.
     is_polled: bool,
@@ -196,6 +198,7 @@ impl Group {
 
     /// Returns true unless a poll was already in progress.
     pub fn begin_poll(&mut self) -> bool {
+        self.has_reported = false;
         !std::mem::replace(&mut self.is_polled, true)
     }
 

@@ -4,7 +4,8 @@ use super::{Group, Phase};
 use crate::admin::{Refused, coordinator};
 use crate::cluster::{Call, Failure};
 use crate::consumer::fetcher::Fetcher;
-use crate::consumer::{ConsumerEvent, ConsumerNotice, Context, offsets};
+use crate::consumer::{CommitError, ConsumerEvent, ConsumerNotice, Context, offsets};
+use crate::error_codes::is_transient;
 use types::{ErrorCode, Instant, Text};
 use wire::*;
 
@@ -21,7 +22,7 @@ impl Group {
         }
         if self.finding == Some(call) {
             self.finding = None;
-            return self.found(context, result);
+            return self.found(context, fetcher, result);
         }
         if self.heartbeat == Some(call) {
             self.heartbeat = None;
@@ -43,7 +44,11 @@ impl Group {
                 Ok(Response::OffsetFetch(response)) => Ok(self.on_offsets(context, response, asked_at, fetcher)),
                 other => other.as_ref().map_err(|failure| *failure).map(error_code),
             };
-            return self.on_result(context, fetcher, code);
+            return match code {
+                // Rejoining would not help, and would make the whole group rebalance.
+                Ok(code) if is_refusal(code) => self.report(context, code, None),
+                code => self.on_result(context, fetcher, code),
+            };
         }
         match self.phase {
             Phase::Joining(pending) if pending == call => self.on_join_response(context, fetcher, result),
@@ -79,7 +84,7 @@ impl Group {
         }
     }
 
-    fn found(&mut self, context: &mut Context, result: &Result<Response, Failure>) {
+    fn found(&mut self, context: &mut Context, fetcher: &mut Fetcher, result: &Result<Response, Failure>) {
         if let Ok(Response::FindCoordinator(response)) = result {
             match coordinator(response) {
                 Ok(node) if context.cluster.brokers().any(|broker| broker.node == node) => {
@@ -87,12 +92,16 @@ impl Group {
                     self.failed = 0;
                     return;
                 }
-                Err(Refused { code: code @ ErrorCode::GROUP_AUTHORIZATION_FAILED, message })
-                    if self.is_subscribed() || !self.awaiting_offsets.is_empty() =>
-                {
-                    self.phase = Phase::Left;
-                    let message = message.map(Text::from);
-                    return context.events.push_back(ConsumerEvent::Refused { code, message });
+                Err(Refused { code, message }) if !is_transient(code) => {
+                    for (commit, _) in self.held.drain(..) {
+                        commit.done(context.events, Err(CommitError::Refused(code)));
+                    }
+                    if self.closing {
+                        self.phase = Phase::Left;
+                    }
+                    if self.is_subscribed() || !self.awaiting_offsets.is_empty() {
+                        return self.rejoin_later(context, fetcher, code, message.map(Text::from));
+                    }
                 }
                 Ok(_) | Err(_) => {}
             }
@@ -120,18 +129,18 @@ impl Group {
                 self.member_id = Text::default();
                 self.lose(context, fetcher);
             }
-            Ok(
-                code @ (ErrorCode::FENCED_INSTANCE_ID
-                | ErrorCode::GROUP_AUTHORIZATION_FAILED
-                | ErrorCode::INVALID_GROUP_ID),
-            ) => self.refused(context, fetcher, code, None),
-            Ok(ErrorCode::NOT_COORDINATOR | ErrorCode::COORDINATOR_NOT_AVAILABLE) | Err(_) => {
+            Ok(code @ (ErrorCode::FENCED_INSTANCE_ID | ErrorCode::INVALID_GROUP_ID)) => {
+                self.refused(context, fetcher, code, None)
+            }
+            Ok(code) if is_refusal(code) => self.rejoin_later(context, fetcher, code, None),
+            Ok(ErrorCode::NOT_COORDINATOR | ErrorCode::COORDINATOR_NOT_AVAILABLE | ErrorCode::REQUEST_TIMED_OUT)
+            | Err(_) => {
                 self.coordinator = None;
                 self.back_off(context);
             }
             Ok(code) => {
-                if code == ErrorCode::TOPIC_AUTHORIZATION_FAILED {
-                    // A metadata response reveals which topic it is.
+                if matches!(code, ErrorCode::TOPIC_AUTHORIZATION_FAILED | ErrorCode::UNKNOWN_TOPIC_ID) {
+                    // A metadata response reveals which topic it is, or the id of a recreated one.
                     context.cluster.refresh_soon(context.now.at);
                 }
                 self.back_off(context);
@@ -139,6 +148,31 @@ impl Group {
         }
     }
 
+    /// Handles a refusal whose cause may be fixed. The member gives up its partitions, because its session will expire.
+    pub(super) fn rejoin_later(
+        &mut self,
+        context: &mut Context,
+        fetcher: &mut Fetcher,
+        code: ErrorCode,
+        message: Option<Text>,
+    ) {
+        if matches!(self.phase, Phase::Leaving(_) | Phase::Left) {
+            return;
+        }
+        if !self.is_manual {
+            self.lose(context, fetcher);
+        }
+        self.report(context, code, message);
+    }
+
+    fn report(&mut self, context: &mut Context, code: ErrorCode, message: Option<Text>) {
+        if !std::mem::replace(&mut self.has_reported, true) {
+            context.events.push_back(ConsumerEvent::Refused { code, message });
+        }
+        self.back_off(context);
+    }
+
+    /// Ends the membership for good.
     pub(super) fn refused(
         &mut self,
         context: &mut Context,
@@ -150,6 +184,23 @@ impl Group {
         self.phase = Phase::Left;
         context.events.push_back(ConsumerEvent::Refused { code, message });
     }
+}
+
+/// Whether an error lasts until someone fixes its cause, and has no handling of its own in `on_result`.
+pub(super) fn is_refusal(code: ErrorCode) -> bool {
+    let is_handled = matches!(
+        code,
+        ErrorCode::NONE
+            | ErrorCode::REBALANCE_IN_PROGRESS
+            | ErrorCode::ILLEGAL_GENERATION
+            | ErrorCode::UNKNOWN_MEMBER_ID
+            | ErrorCode::FENCED_MEMBER_EPOCH
+            | ErrorCode::STALE_MEMBER_EPOCH
+            | ErrorCode::FENCED_INSTANCE_ID
+            | ErrorCode::INVALID_GROUP_ID
+            | ErrorCode::TOPIC_AUTHORIZATION_FAILED
+    );
+    !is_handled && !is_transient(code)
 }
 
 /// The response's error, or the first partition-level error.

@@ -3,6 +3,7 @@
 mod assignment;
 mod budget;
 mod connections;
+mod errors;
 mod notices;
 
 use super::buffer::{Buffer, Ends};
@@ -151,6 +152,8 @@ struct Fake {
     /// A fetch that waits for records, with its deadline.
     held: Option<(u64, LinkId, i32, i16, FetchRequest)>,
     seen: Vec<String>,
+    /// Whether fetched batches fail their checksums.
+    is_corrupt: bool,
     /// The hosts of brokers 1 and 2.
     addresses: [&'static str; 2],
     /// The next request of this API gets no response.
@@ -163,8 +166,9 @@ struct Fake {
     named: BTreeSet<Text>,
     /// The topic of a second member of the classic group.
     other_member: Option<&'static str>,
-    /// Every response of this API has this error.
+    /// Every response of this API has this error, or with `fails_once` the next one.
     error: Option<(ApiKey, ErrorCode)>,
+    fails_once: bool,
 }
 
 impl Fake {
@@ -189,6 +193,7 @@ impl Fake {
             topics: Vec::new(),
             held: None,
             seen: Vec::new(),
+            is_corrupt: false,
             addresses: ["b", "follower"],
             ignored: None,
             limits_bytes: false,
@@ -196,6 +201,7 @@ impl Fake {
             named: BTreeSet::new(),
             other_member: None,
             error: None,
+            fails_once: false,
         }
     }
 
@@ -276,10 +282,12 @@ impl Fake {
         }
         if let Some((_, code)) = self.error.filter(|(key, _)| *key == response.key()) {
             *error_of(&mut response) = code;
+            self.error.take_if(|_| self.fails_once);
         }
         let mut bytes = BytesMut::from(&wire::encode_response(id, version, &response).buffer[..]);
         self.engine.handle(self.now(), Event::Received(link, &mut bytes));
-        assert!(bytes.is_empty(), "a response is consumed completely");
+        let has_rebootstrapped = self.engine.cluster.brokers().next().is_none();
+        assert!(bytes.is_empty() || has_rebootstrapped, "a response is consumed completely");
     }
 
     fn respond(&mut self, request: Request) -> Response {
@@ -409,6 +417,7 @@ impl Fake {
     fn fetch_one(&self, requested: &wire::fetch_request::FetchPartition) -> PartitionData {
         let end = self.log.end.min(requested.fetch_offset + self.at_once);
         let records = (requested.fetch_offset..end).flat_map(|offset| batch(at(offset), &["x"]));
+        let records = records.map(|byte| if self.is_corrupt && byte == b'x' { b'y' } else { byte });
         let is_in_range = self.log.contains(&requested.fetch_offset) || requested.fetch_offset == self.log.end;
         PartitionData {
             partition_index: requested.partition,
