@@ -8,7 +8,7 @@ use crate::harness::*;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 use vltava_client::{Client, Consumer, ConsumerConfig, Error, Offset, PartitionIndex};
 
 fn config(bootstrap: &str, more: &[(&str, &str)]) -> Result<ConsumerConfig, Error> {
