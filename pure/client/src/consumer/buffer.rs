@@ -4,7 +4,7 @@
 
 use bytes::Bytes;
 use record::{Batches, EndTransaction, Header, Invalid, Records, TimestampType};
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use types::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 use types::{ErrorCode, Instant, LeaderEpoch, Offset, ProducerId, Text, Timestamp};
 
@@ -26,6 +26,24 @@ pub struct ConsumedRecord {
     pub value: Option<Bytes>,
     /// The headers in order. Names can repeat.
     pub headers: Vec<(Text, Option<Bytes>)>,
+}
+
+impl ConsumedRecord {
+    /// Returns a copy that does not keep the fetch buffer alive.
+    #[must_use]
+    pub fn detached(&self) -> ConsumedRecord {
+        let copy = |bytes: &Option<Bytes>| bytes.as_deref().map(Bytes::copy_from_slice);
+        let headers = self.headers.iter().map(|(name, value)| (name.detached(), copy(value))).collect();
+        ConsumedRecord { key: copy(&self.key), value: copy(&self.value), headers, ..*self }
+    }
+
+    /// Returns the memory of such a copy.
+    #[must_use]
+    pub fn size_bytes(&self) -> usize {
+        let part = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
+        let header = |header: &(Text, Option<Bytes>)| size_of_val(header) + header.0.len() + part(&header.1);
+        size_of_val(self) + part(&self.key) + part(&self.value) + self.headers.iter().map(header).sum::<usize>()
+    }
 }
 
 /// The offsets in a fetch response, and when its request was sent.
@@ -55,6 +73,8 @@ struct Open {
 pub struct Buffer {
     rest: Bytes,
     open: Option<Open>,
+    /// The records that `trim` has left instead of batches.
+    kept: VecDeque<ConsumedRecord>,
     /// The size of its own allocation, once it no longer shares the response's.
     detached_bytes: Option<usize>,
     /// The first offset and producer of each aborted transaction, in descending order. `None` for `read_uncommitted`.
@@ -98,6 +118,7 @@ impl Buffer {
         Some(Buffer {
             rest: records,
             open: None,
+            kept: VecDeque::new(),
             detached_bytes: None,
             aborted,
             aborting,
@@ -121,6 +142,27 @@ impl Buffer {
             self.rest = [&open[..], &self.rest[..]].concat().into();
             self.detached_bytes = Some(self.rest.len());
         }
+    }
+
+    /// Keeps about `bytes` of the records from `position`, and drops the rest. Returns whether there are any.
+    pub fn trim(&mut self, mut position: Position, bytes: usize) -> bool {
+        let (mut kept, mut kept_bytes, mut one) = (VecDeque::new(), 0, Vec::new());
+        // An unreadable batch is reported when it has been fetched again.
+        while kept_bytes < bytes
+            && self.read(&mut position, 1, &mut one).is_ok()
+            && let Some(record) = one.pop()
+        {
+            kept_bytes += record.size_bytes();
+            self.next = Position { offset: record.offset.next(), epoch: record.leader_epoch };
+            kept.push_back(record.detached());
+        }
+        (self.rest, self.open, self.broken) = (Bytes::new(), None, None);
+        (self.kept, self.detached_bytes) = (kept, Some(kept_bytes));
+        self.is_trimmed()
+    }
+
+    pub fn is_trimmed(&self) -> bool {
+        !self.kept.is_empty()
     }
 
     /// The memory of a detached buffer, including the batches that were read and the decompressed one.
@@ -180,6 +222,13 @@ impl Buffer {
                     out.push(shared(&record, &open.header, &open.body));
                 }
             }
+            return Ok(Step::Full);
+        }
+        while let Some(record) = self.kept.pop_front_if(|_| out.len() < room) {
+            *position = Position { offset: record.offset.next(), epoch: record.leader_epoch };
+            out.push(record);
+        }
+        if self.is_trimmed() {
             return Ok(Step::Full);
         }
         let (header, length) = match Batches::new(&self.rest).next() {

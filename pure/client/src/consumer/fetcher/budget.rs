@@ -1,17 +1,17 @@
 //! Divides `fetch.max.bytes` among partitions that are read separately.
 //!
 //! A common limit would let slow partitions starve the others, so each has its own. A partition whose batches exceed it
-//! holds about one batch.
+//! is left to `oversized`.
 
 use super::{BUFFERS_MAX, Fetcher, InFlightFetch, Mode, PartitionState};
 
 /// A partition holds up to two responses, and the frame that one of them is copied from.
-const RESPONSES_HELD: usize = 3;
+pub(super) const RESPONSES_HELD: usize = 3;
 
 /// The size of a partition's fetch.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Budget {
-    guaranteed_bytes: usize,
+    pub(super) guaranteed_bytes: usize,
     /// For a partition with a backlog, which also gets a part of the memory that idle ones leave unused.
     backlog_bytes: usize,
 }
@@ -22,7 +22,9 @@ impl Budget {
     }
 
     pub(super) fn is_spent_by(self, partition_state: &PartitionState) -> bool {
-        partition_state.queue.len() >= BUFFERS_MAX || partition_state.held_bytes() > self.bytes_of(partition_state)
+        partition_state.queue.len() >= BUFFERS_MAX
+            || partition_state.is_trimmed()
+            || partition_state.held_bytes() > self.bytes_of(partition_state)
     }
 }
 

@@ -4,6 +4,7 @@
 
 mod budget;
 mod errors;
+mod oversized;
 mod requests;
 mod responses;
 
@@ -99,6 +100,8 @@ struct PartitionState {
     /// In split mode, the broker and the size of the last fetch, and an estimate of the next batch's size.
     sized: Option<(NodeId, i32)>,
     batch_bytes: usize,
+    /// When records last arrived.
+    served_at: Instant,
     /// The position that was out of range, until the reset completes.
     reset_from: Option<Offset>,
 }
@@ -178,6 +181,8 @@ pub struct Fetcher {
     now: Instant,
     /// When a poll last looked for stuck partitions.
     checked_at: Instant,
+    /// When the next turn of an oversized batch expires.
+    trim_at: Option<Instant>,
 }
 
 /// Assignment, seeking and polling.
@@ -354,6 +359,7 @@ impl Fetcher {
             .values()
             .map(|partition_state| partition_state.not_before)
             .chain(preferred)
+            .chain(self.trim_at)
             .filter(|at| *at > self.now)
             .min()
     }

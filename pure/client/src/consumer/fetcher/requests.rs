@@ -53,6 +53,9 @@ impl Fetcher {
         let buffered_bytes = read.map(PartitionState::buffered_bytes).sum();
         let enough_bytes = self.enough_bytes(buffered_bytes);
         let budget = self.budget();
+        if let Some(budget) = budget {
+            self.trim_oversized(now, budget);
+        }
         for (partition, partition_state) in &mut self.states {
             let topic = context.cluster.topic(&partition.0);
             let Some((topic, known)) = topic.and_then(|topic| Some((topic.id, topic.partition(partition.1)?))) else {
@@ -112,17 +115,21 @@ impl Fetcher {
         }
         let timeout_ms = context.cluster.options.request_timeout_ms;
         let wait_ms_max = i32::try_from(timeout_ms - RESPONSE_MS.min(timeout_ms / 2)).unwrap_or(i32::MAX);
-        for (node, wanted) in fetches {
+        for (node, mut wanted) in fetches {
             // A fetch without the full partitions could block until the others have records, and delay the next fetch
             // of the full ones. Even if records are known to exist, wait for several partitions: each request costs
             // both sides.
             let is_early = full.get(&node).is_some_and(|full| !ready.contains(&node) || wanted.len() * 3 < *full);
             types::mark!("fetch-waits-for-full-partitions", is_early && !is_split);
             let is_busy = self.fetches.values().any(|in_flight| in_flight.node == node);
-            let wait_ms = self.options.fetch_wait_ms.min(if is_early { EARLY_WAIT_MS } else { wait_ms_max });
             if is_busy || is_early && !is_split {
                 continue;
             }
+            let is_partial = budget.is_some_and(|budget| self.defer_oversized(&mut wanted, budget)) || is_early;
+            if wanted.is_empty() {
+                continue;
+            }
+            let wait_ms = self.options.fetch_wait_ms.min(if is_partial { EARLY_WAIT_MS } else { wait_ms_max });
             if context.cluster.load(now, node).is_some() {
                 self.fetch(now, context.cluster, (node, wait_ms), wanted);
             } else {

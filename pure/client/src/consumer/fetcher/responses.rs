@@ -267,7 +267,7 @@ impl Fetcher {
                 let until = context.now.at.plus_ms(context.cluster.options.metadata_max_age_ms);
                 partition_state.preferred = Some((NodeId(data.preferred_read_replica), until));
             }
-            ErrorCode::NONE => self.buffered(partition, pending.at, data),
+            ErrorCode::NONE => self.buffered(context.now.at, partition, pending, data),
             // A follower may not have the offset yet, or any more. The leader is authoritative.
             ErrorCode::OFFSET_OUT_OF_RANGE | ErrorCode::CORRUPT_MESSAGE if from_replica => {
                 partition_state.preferred = None
@@ -290,14 +290,20 @@ impl Fetcher {
         }
     }
 
-    fn buffered(&mut self, partition: &TopicPartition, asked_at: Instant, data: &wire::fetch_response::PartitionData) {
+    fn buffered(
+        &mut self,
+        now: Instant,
+        partition: &TopicPartition,
+        fetch: &InFlightFetch,
+        data: &wire::fetch_response::PartitionData,
+    ) {
         let Some(partition_state) = self.states.get_mut(partition) else { return };
         let read_committed = self.options.read_committed;
         let ends = Ends {
             high_watermark: Offset(data.high_watermark),
             last_stable_offset: Offset(data.last_stable_offset),
             log_start_offset: Offset(data.log_start_offset),
-            asked_at,
+            asked_at: fetch.at,
         };
         partition_state.failed = 0;
         partition_state.streak.end();
@@ -310,6 +316,7 @@ impl Fetcher {
         if let Some(mut buffer) = Buffer::new(records.clone(), aborted, self.options.check_crcs, ends) {
             if self.mode == Mode::Split {
                 partition_state.batch_bytes = buffer.largest_batch_bytes();
+                partition_state.served_at = now;
             }
             if self.mode == Mode::Split || partition_state.is_paused {
                 buffer.detach();

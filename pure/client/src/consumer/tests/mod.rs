@@ -160,6 +160,7 @@ struct Fake {
     ignored: Option<ApiKey>,
     /// Whether fetch responses respect the size of each partition.
     limits_bytes: bool,
+    batch_records: u16,
     /// With an id other than 0, incremental fetch responses omit all partitions.
     session_id: i32,
     /// The topics that Metadata requests have named.
@@ -197,6 +198,7 @@ impl Fake {
             addresses: ["b", "follower"],
             ignored: None,
             limits_bytes: false,
+            batch_records: 1,
             session_id: 0,
             named: BTreeSet::new(),
             other_member: None,
@@ -401,7 +403,7 @@ impl Fake {
         self.seen.push(format!("from {}", offsets.collect::<Vec<_>>().join("+")));
         let mut partitions: Vec<_> = requested.iter().map(|requested| self.fetch_one(requested)).collect();
         // The first batch of a response is whole.
-        let mut bytes_min = batch(at(0), &["x"]).len();
+        let mut bytes_min = batch(at(0), &vec!["x"; self.batch_records.into()]).len();
         for (data, requested) in partitions.iter_mut().zip(requested).filter(|_| self.limits_bytes) {
             if let Some(Records::Bytes(records)) = &mut data.records
                 && !records.is_empty()
@@ -416,7 +418,11 @@ impl Fake {
 
     fn fetch_one(&self, requested: &wire::fetch_request::FetchPartition) -> PartitionData {
         let end = self.log.end.min(requested.fetch_offset + self.at_once);
-        let records = (requested.fetch_offset..end).flat_map(|offset| batch(at(offset), &["x"]));
+        let (first, count) = (
+            requested.fetch_offset - requested.fetch_offset % i64::from(self.batch_records),
+            self.batch_records.into(),
+        );
+        let records = (first..end).step_by(count).flat_map(|offset| batch(at(offset), &vec!["x"; count]));
         let records = records.map(|byte| if self.is_corrupt && byte == b'x' { b'y' } else { byte });
         let is_in_range = self.log.contains(&requested.fetch_offset) || requested.fetch_offset == self.log.end;
         PartitionData {

@@ -8,11 +8,11 @@
 //! covers exactly the handled records, and the partition's next owner repeats none.
 
 use bytes::Bytes;
-use client::{ConsumedRecord, Offset, Text};
+use client::{ConsumedRecord, Offset};
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 
-/// The memory of an unfinished record beyond its key, value and headers.
-const RECORD_BYTES: usize = 256;
+/// The memory that tracking an unfinished record takes.
+const TRACKING_BYTES: usize = 160;
 
 /// Records are numbered in the order of their arrival, because a seek or a truncation can repeat offsets.
 #[derive(Default)]
@@ -29,7 +29,8 @@ pub(super) struct Backlog {
 
 impl Backlog {
     pub(super) fn push(&mut self, record: &ConsumedRecord) {
-        let record = detached(record);
+        // It would otherwise keep its whole fetch response in memory.
+let record = record.detached();
         self.last_number += 1;
         self.bytes += size_bytes(&record);
         self.unfinished.insert((record.offset, self.last_number));
@@ -88,17 +89,8 @@ impl Backlog {
     }
 }
 
-/// Copies a record, which would otherwise keep its whole fetch response in memory.
-fn detached(record: &ConsumedRecord) -> ConsumedRecord {
-    let copy = |bytes: &Option<Bytes>| bytes.as_deref().map(Bytes::copy_from_slice);
-    let headers = record.headers.iter().map(|(name, value)| (name.detached(), copy(value))).collect();
-    ConsumedRecord { key: copy(&record.key), value: copy(&record.value), headers, ..*record }
-}
-
 fn size_bytes(record: &ConsumedRecord) -> usize {
-    let part = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
-    let header = |header: &(Text, Option<Bytes>)| size_of_val(header) + header.0.len() + part(&header.1);
-    RECORD_BYTES + part(&record.key) + part(&record.value) + record.headers.iter().map(header).sum::<usize>()
+    record.size_bytes() + TRACKING_BYTES
 }
 
 #[cfg(test)]
