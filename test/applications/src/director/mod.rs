@@ -1,0 +1,238 @@
+//! Runs one seed: starts, commands and kills its applications, and adds what the cluster shows to their history.
+
+mod proxy;
+pub mod topics;
+
+use crate::plan::Plan;
+use crate::records::Records;
+use crate::{Result, history};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
+use std::io::{Read, Write};
+use std::path::Path;
+use std::process::{ChildStdin, Command, Stdio};
+use std::time::{Duration, Instant};
+use tokio::time::{sleep, timeout};
+use vltava_client::{AdminConfig, Client, Offset, PartitionIndex};
+use vltava_process::Process;
+
+const TICK: Duration = Duration::from_millis(200);
+/// Half of the session timeout. If the coordinator takes this long to respond, sessions may expire without a fault.
+const OVERLOAD: Duration = Duration::from_secs(3);
+pub const OVERLOADED: &str = "disturbed by an overloaded machine";
+
+/// What the seeds of a run share.
+pub struct Site {
+    pub bootstrap: String,
+    /// Distinguishes the topics and groups of this run.
+    pub prefix: String,
+    pub limit: Duration,
+    pub kills_broker: bool,
+}
+
+struct Director<'a> {
+    site: &'a Site,
+    plan: &'a Plan,
+    name: String,
+    admin: Client,
+    history: File,
+    tail: (File, Vec<u8>),
+    proxy: Vec<String>,
+    members: BTreeMap<u32, (Process, ChildStdin)>,
+    inputs: Vec<(i64, PartitionIndex, Offset)>,
+    ended: BTreeSet<i64>,
+    verbs: BTreeSet<String>,
+    committed: BTreeMap<PartitionIndex, Offset>,
+    observed_at: Option<Instant>,
+    awaited: String,
+}
+
+/// Returns the history, which is also at `path`.
+pub async fn run(site: &Site, plan: &Plan, path: &Path) -> Result<String> {
+    let mut director = Director {
+        site,
+        plan,
+        name: format!("{}-{}", site.prefix, plan.seed),
+        admin: Client::lazy(AdminConfig::from_map([("bootstrap.servers", &site.bootstrap)])?)?,
+        history: File::options().create_new(true).append(true).open(path)?,
+        tail: (File::open(path)?, Vec::new()),
+        proxy: Vec::new(),
+        members: BTreeMap::new(),
+        inputs: Vec::new(),
+        ended: BTreeSet::new(),
+        verbs: BTreeSet::new(),
+        committed: BTreeMap::new(),
+        observed_at: None,
+        awaited: "the topics".to_owned(),
+    };
+    match timeout(site.limit, director.direct()).await {
+        Ok(Ok(())) => {}
+        Ok(Err(error)) => director.event(format_args!("error {error}")),
+        Err(_) => director.event(format_args!("hang waiting for {}", director.awaited)),
+    }
+    director.members.clear();
+    for topic in [format!("{}-output", director.name), director.name] {
+        // Most seeds have only one of them.
+        let _ = director.admin.delete_topic(topic).await;
+    }
+    Ok(std::fs::read_to_string(path)?)
+}
+
+impl Director<'_> {
+    async fn direct(&mut self) -> Result {
+        let plan = self.plan;
+        if self.site.kills_broker || plan.is("network", "cuts") || plan.is("group", "idle") {
+            self.event(format_args!("disturbed by plan"));
+        }
+        if !plan.is("network", "sound") {
+            let (host, port) = vltava_client::addresses(&self.site.bootstrap)?.swap_remove(0);
+            let proxy = proxy::start(plan, (host.clone(), port)).await?;
+            self.proxy = vec![host, port.to_string(), proxy.to_string()];
+        }
+        if plan.is("role", "consumer") && !plan.is("api", "transform") {
+            return self.direct_group().await;
+        }
+        let output = topics::create(&self.admin, &format!("{}-output", self.name), plan.number("partitions")).await?;
+        if plan.is("role", "producer") {
+            self.start(1)?;
+            self.reap(1).await?;
+        } else {
+            self.direct_group().await?;
+            for (id, partition, _) in &self.inputs {
+                self.event(format_args!("send {id} {partition}"));
+                self.event(format_args!("acked {id}"));
+            }
+        }
+        self.audit(output).await
+    }
+
+    /// Writes the input in waves, and changes the group while its members work on each.
+    async fn direct_group(&mut self) -> Result {
+        let (plan, producer) = (self.plan, self.prepare_input().await?);
+        if plan.is("start", "reset") && plan.is("auto.offset.reset", "latest") {
+            self.start(1)?;
+            self.until("the first positions", |it| it.verbs.contains("positioned")).await?;
+        }
+        let waves = if plan.is("load", "bulk") { 1 } else { 4 };
+        let (size, mut rng) = (Records::of(plan).count / waves, types::Rng::new(plan.seed));
+        for wave in 0..waves {
+            self.feed(&producer, wave * size..(wave + 1) * size).await?;
+            sleep(Duration::from_millis(rng.below(150))).await;
+            self.change_group(wave).await?;
+            self.until("a record of the last wave", |it| it.ended.last() >= Some(&(wave * size))).await?;
+        }
+        self.until("all records", |it| it.inputs.iter().all(|(id, ..)| it.ended.contains(id))).await?;
+        // Otherwise the run could end before the survivors have taken over.
+        if plan.is("api", "transform") || plan.is("api", "process") && plan.is("group", "kill") {
+            let is_done = |it: &Self| it.inputs.iter().all(|(_, index, offset)| it.committed.get(index) > Some(offset));
+            self.until("the last commits", is_done).await?;
+        }
+        let members = Vec::from_iter(self.members.keys().copied());
+        members.iter().try_for_each(|member| self.command(*member, "close"))?;
+        for member in members {
+            self.reap(member).await?;
+        }
+        self.observe_commits().await;
+        Ok(())
+    }
+
+    async fn change_group(&mut self, wave: i64) -> Result {
+        match (wave, self.plan.get("group")) {
+            (0, _) if self.members.is_empty() => self.start(1),
+            (_, "single") => Ok(()),
+            (1, _) => self.start(2),
+            (2, "join") | (3, "kill") => self.start(3),
+            (2, "kill") => {
+                self.members.remove(&1);
+                history::append(&self.history, 1, format_args!("killed"));
+                self.reap(1).await
+            }
+            (2, command @ ("idle" | "resubscribe")) => {
+                self.command(1, command)?;
+                self.until(&format!("member 1 to {command}"), |it| it.verbs.contains("obeyed")).await
+            }
+            (2, change) => {
+                self.command(1, if change == "drop" { "drop" } else { "close" })?;
+                self.reap(1).await?;
+                // It has the `group.instance.id` of member 1.
+                if change == "restart" { self.start(11) } else { Ok(()) }
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn start(&mut self, member: u32) -> Result {
+        let mut command = Command::new(std::env::args_os().next().ok_or("the program has no name")?);
+        command.args(["member", &self.plan.seed.to_string(), &member.to_string(), &self.name, &self.site.bootstrap]);
+        let mut child = command.args(&self.proxy).stdin(Stdio::piped()).stdout(self.history.try_clone()?).spawn()?;
+        let commands = child.stdin.take().expect("it is piped");
+        self.members.insert(member, (Process::adopt(child), commands));
+        self.observed_at.get_or_insert_with(Instant::now);
+        Ok(())
+    }
+
+    fn command(&self, member: u32, command: &str) -> Result {
+        self.event(format_args!("command {member} {command}"));
+        Ok(writeln!(&self.members.get(&member).ok_or("a member exited early")?.1, "{command}")?)
+    }
+
+    async fn reap(&mut self, member: u32) -> Result {
+        self.until(&format!("member {member} to exit"), |it| !it.members.contains_key(&member)).await?;
+        if self.plan.is("api", "transform") {
+            self.producer(Some(member)).await?;
+        }
+        Ok(())
+    }
+
+    async fn until(&mut self, what: &str, is_done: impl Fn(&Self) -> bool) -> Result {
+        self.awaited = what.to_owned();
+        while !is_done(self) {
+            sleep(TICK).await;
+            self.observe_members()?;
+            if self.plan.is("role", "consumer") {
+                self.observe_commits().await;
+            }
+        }
+        self.awaited = "the cluster".to_owned();
+        Ok(())
+    }
+
+    fn observe_members(&mut self) -> Result {
+        let (file, unread) = &mut self.tail;
+        file.read_to_end(unread)?;
+        let partial = unread.split_off(unread.iter().rposition(|byte| *byte == b'\n').unwrap_or(0));
+        for event in history::parse(&String::from_utf8(std::mem::replace(unread, partial))?) {
+            match event.verb {
+                "end" => self.ended.extend(event.numbers.first()),
+                "positioned" | "obeyed" => _ = self.verbs.insert(event.verb.to_owned()),
+                "error" => return Err("stopped after a member's error".into()),
+                _ => {}
+            }
+        }
+        for (member, (mut process, commands)) in std::mem::take(&mut self.members) {
+            match process.status()? {
+                None => _ = self.members.insert(member, (process, commands)),
+                Some(status) if status.success() => {}
+                Some(status) => return Err(format!("member {member} ended with {status}").into()),
+            }
+        }
+        Ok(())
+    }
+
+    async fn observe_commits(&mut self) {
+        // The group may not exist yet.
+        for ((_, partition), offset) in self.admin.committed_offsets(self.name.as_str()).await.unwrap_or_default() {
+            if self.committed.insert(partition, offset) != Some(offset) {
+                self.event(format_args!("committed {partition} {offset}"));
+            }
+        }
+        if self.observed_at.replace(Instant::now()).is_some_and(|at| at.elapsed() > OVERLOAD) && !self.site.kills_broker
+        {
+            self.event(format_args!("{OVERLOADED}"));
+        }
+    }
+
+    fn event(&self, event: std::fmt::Arguments<'_>) {
+        history::append(&self.history, 0, event);
+    }
+}
