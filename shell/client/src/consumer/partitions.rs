@@ -46,7 +46,7 @@ impl Consumer {
     /// The same as [`Consumer::poll`].
     pub async fn next_partition(&self) -> Result<PartitionStream, Error> {
         self.act(|state, _| state.check_not_processing().map(|()| state.engine.split()))??;
-        let opened = self.run_steps(|state, now| state.poll(now, 0, |state, _| state.open_stream(now)));
+        let opened = self.run_steps(|state, now| state.poll(now, 0, |state, _| state.open_stream()));
         let (assignment, partition) = opened.await?;
         let (shared, stores_offsets) = (Arc::downgrade(&self.shared), !self.stores_offsets_manually);
         Ok(PartitionStream { shared, partition, assignment, stores_offsets })
@@ -66,14 +66,18 @@ impl ConsumerState {
         new.map(|(assignment, partition)| (assignment, partition.clone())).or_else(dropped)
     }
 
-    fn open_stream(&mut self, now: Now) -> Option<(u64, TopicPartition)> {
-        let (assignment, partition) = self.unread()?;
-        // An earlier stream, or `process`, has taken records that it did not finish.
-        if let Some(offset) = self.engine.processed().remove(&partition)
-            && self.engine.position(&partition) != Some(offset)
-        {
-            self.engine.seek(now, &partition, Ok(offset.into()));
+    /// Moves partitions back to their first unprocessed record, because their reader is gone.
+    pub(super) fn take_back(&mut self, now: Now, is_selected: impl Fn(&TopicPartition) -> bool) {
+        for (partition, offset) in self.engine.processed() {
+            if is_selected(&partition) && self.engine.position(&partition) != Some(offset) {
+                self.on_seek(&partition);
+                self.engine.seek(now, &partition, Ok(offset.into()));
+            }
         }
+    }
+
+    fn open_stream(&mut self) -> Option<(u64, TopicPartition)> {
+        let (assignment, partition) = self.unread()?;
         self.streams.dropped.retain(|(_, dropped)| *dropped != partition);
         self.streams.last_opened = self.streams.last_opened.max(assignment);
         Some((assignment, partition))
@@ -143,8 +147,9 @@ impl Drop for PartitionStream {
     fn drop(&mut self) {
         let Some(shared) = self.shared.upgrade() else { return };
         // This fails only if the engine has already stopped.
-        let _ = shared.with(|state, _| {
+        let _ = shared.with(|state, now| {
             if state.is_current(self.assignment, &self.partition) {
+                state.take_back(now, |partition| *partition == self.partition);
                 state.streams.dropped.push((self.assignment, self.partition.clone()));
                 state.wakeup.notify_waiters();
             }

@@ -86,6 +86,10 @@ fn errors_panics_and_timeouts_are_retried_and_then_go_to_the_policy() {
         let error = result.expect_err("the policy stops it").to_string();
         assert!(error.ends_with("-0 at offset 2 (attempt 2): the handler panicked: a bug"), "{error}");
         assert_eq!((calls.all(), committed(&consumer).await?), (vec![0, 0, 0, 1, 1, 2, 2], 2));
+
+        consumer.seek(topic_partition(0), Offset(3)).await?;
+        let result = in_time(consumer.process(ProcessOptions::new(4).retries(0), handler)).await;
+        assert!(matches!(result, Err(ProcessError::Handler(failed)) if failed.record.offset == Offset(3)));
         Ok(())
     });
 }

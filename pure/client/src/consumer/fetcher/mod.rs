@@ -219,7 +219,9 @@ impl Fetcher {
     pub fn seek(&mut self, partition: &TopicPartition, to: Result<Position, Reset>) -> bool {
         let Some(partition_state) = self.states.get_mut(partition) else { return false };
         let state = to.map_or_else(State::Unknown, |_| State::At);
-        let PartitionState { is_paused, assignment, stored, .. } = *partition_state;
+        let PartitionState { is_paused, assignment, stored, position, .. } = *partition_state;
+        // Only unprocessed records keep the commit behind the new position.
+        let stored = stored.filter(|stored| *stored < position.offset);
         *partition_state =
             PartitionState { is_paused, assignment, stored, ..PartitionState::new(state, to.unwrap_or(NO_POSITION)) };
         true

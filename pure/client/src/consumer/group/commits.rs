@@ -46,7 +46,8 @@ impl Group {
     }
 
     pub(super) fn auto_commit_if_due(&mut self, context: &mut Context, node: NodeId, fetcher: &Fetcher) {
-        if (self.is_polled || fetcher.mode != Mode::Polled) && context.now.at >= self.next_auto_commit {
+        let may_commit = self.is_polled || fetcher.mode != Mode::Polled && !self.has_new_partitions;
+        if may_commit && context.now.at >= self.next_auto_commit {
             self.auto_commit(context, node, fetcher);
         }
     }

@@ -99,6 +99,9 @@ pub struct Group {
     pub notices: Notices,
     /// A refusal has been reported since the last poll.
     has_reported: bool,
+    /// Partitions were assigned since the last poll began. The application may still seek, so their positions must not be
+    /// committed in the background.
+    has_new_partitions: bool,
     closing: bool,
     /// Whether the application is in a poll, and when it last was.
     is_polled: bool,
@@ -198,7 +201,7 @@ impl Group {
 
     /// Returns true unless a poll was already in progress.
     pub fn begin_poll(&mut self) -> bool {
-        self.has_reported = false;
+        (self.has_reported, self.has_new_partitions) = (false, false);
         !std::mem::replace(&mut self.is_polled, true)
     }
 
@@ -302,7 +305,9 @@ impl Group {
         for commit in std::mem::take(&mut self.held).into_iter().filter_map(|(commit, _)| commit.rest()) {
             self.send_commit(context, node, commit);
         }
-        if self.closing {
+        // The last commit needs the generation that a cooperative rebalance is about to return.
+        let is_rejoining = matches!(self.phase, Phase::Joining(_) | Phase::Assigning(_) | Phase::Syncing(_));
+        if self.closing && !(is_rejoining && !self.owned.is_empty() && self.options.auto_commit_ms.is_some()) {
             return self.leave(context, node, fetcher);
         }
         match self.phase {
@@ -342,6 +347,7 @@ impl Group {
     /// Adds newly assigned partitions to the owned ones.
     fn take(&mut self, context: &mut Context, added: Vec<TopicPartition>, all: Vec<TopicPartition>) {
         self.awaiting_offsets.extend(added.iter().cloned());
+        self.has_new_partitions |= !added.is_empty();
         self.owned.extend(added.iter().cloned());
         // The response to an OffsetFetch for an earlier assignment may be stale.
         self.offset_fetch = None;

@@ -30,7 +30,7 @@ pub(super) struct Backlog {
 impl Backlog {
     pub(super) fn push(&mut self, record: &ConsumedRecord) {
         // It would otherwise keep its whole fetch response in memory.
-let record = record.detached();
+        let record = record.detached();
         self.last_number += 1;
         self.bytes += size_bytes(&record);
         self.unfinished.insert((record.offset, self.last_number));

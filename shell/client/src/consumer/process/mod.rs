@@ -43,7 +43,7 @@ impl Consumer {
     /// Handlers run inside this future, so they can borrow. Spawn those that compute or block, and await the result.
     ///
     /// # Errors
-    /// [`ProcessError`], after draining. Calling this again resumes at the first unfinished record.
+    /// [`ProcessError`], after draining. Calling this again resumes at the first unfinished record, unless you seek past it.
     pub async fn process<F, E>(
         &self,
         options: ProcessOptions<'_>,
@@ -70,7 +70,7 @@ impl Consumer {
             return Err(Error::BadOption("the concurrency of `process` must be at least 1".to_owned()).into());
         }
         self.check_role()?;
-        let (poll_interval_ms, has_auto_commit) = self.act(|state, _| state.begin_processing())??;
+        let (poll_interval_ms, has_auto_commit) = self.act(ConsumerState::begin_processing)??;
         let attempts = Attempts { consumer: self, handler, retries, timeout: Duration::from_millis(poll_interval_ms) };
         let drain_ms = u64::try_from(limits.drain_timeout.as_millis()).unwrap_or(u64::MAX).min(poll_interval_ms / 2);
         let mut processor = Processor {
@@ -90,10 +90,17 @@ impl Consumer {
     }
 
     /// Commits the finished work. A cooperative rebalance can fail a commit for partitions that this member keeps.
-    async fn commit_finished(&self) -> Result<(), Error> {
+    async fn commit_finished(&self, last_opened: u64) -> Result<(), Error> {
         let commit = async {
             loop {
-                let offsets = self.shared.with(|state, _| state.engine.processed())?;
+                let offsets = self.shared.with(|state, _| {
+                    // The listener may still move the position of a later assignment.
+                    let mut offsets = state.engine.processed();
+                    offsets.retain(|partition, _| {
+                        state.engine.assignment_of(partition).is_none_or(|it| it <= last_opened)
+                    });
+                    offsets
+                })?;
                 if offsets.is_empty() || self.group.is_none() {
                     return Ok(());
                 }
@@ -116,11 +123,12 @@ impl Consumer {
 
 impl ConsumerState {
     /// Returns `max.poll.interval.ms`, and whether the engine commits periodically.
-    fn begin_processing(&mut self) -> Result<(u64, bool), Error> {
+    fn begin_processing(&mut self, now: Now) -> Result<(u64, bool), Error> {
         self.check_not_processing()?;
         self.is_processing = true;
         self.end_streams();
         self.engine.split();
+        self.take_back(now, |_| true);
         Ok((self.poll_interval_ms, self.auto_commit_ms.is_some()))
     }
 
@@ -210,7 +218,7 @@ impl<'a> Processor<'a, '_> {
         self.has_uncommitted_drain |= !over.is_empty();
         let is_due = !is_stopping && self.commit.is_none() && self.commit_at.is_some_and(|at| at <= now.at);
         if drain_deadline.is_none() && std::mem::take(&mut self.has_uncommitted_drain) || is_due {
-            self.commit = Some(Box::pin(self.consumer.commit_finished()));
+            self.commit = Some(Box::pin(self.consumer.commit_finished(self.scheduler.last_opened)));
             self.commit_at = self.commit_at.map(|_| now.at.plus_ms(COMMIT_INTERVAL_MS));
         }
         let is_drained = drain_deadline.is_none() && self.commit.is_none();
@@ -222,7 +230,7 @@ impl<'a> Processor<'a, '_> {
             (None, Some(_)) => state.next_event(),
             (None, None) if is_stopping => PollStep::Wait,
             (None, None) => {
-                self.scheduler.open(&mut state.engine, now);
+                self.scheduler.open(&state.engine);
                 PollStep::Idle
             }
         };
@@ -275,6 +283,9 @@ impl<'a> Processor<'a, '_> {
 impl Drop for Processor<'_, '_> {
     fn drop(&mut self) {
         // This fails only if the engine has already stopped.
-        let _ = self.consumer.shared.with(|state, _| state.is_processing = false);
+        let _ = self.consumer.shared.with(|state, now| {
+            state.is_processing = false;
+            state.take_back(now, |_| true);
+        });
     }
 }

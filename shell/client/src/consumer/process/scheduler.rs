@@ -11,6 +11,7 @@ pub(super) struct Scheduler {
     buffer_bytes: usize,
     drain_ms: u64,
     used_bytes: usize,
+    pub(super) last_opened: u64,
     partitions: BTreeMap<u64, Partition>,
     /// The partitions that may have a record to start. They take turns, after `last_started`.
     candidates: BTreeSet<u64>,
@@ -31,16 +32,12 @@ impl Scheduler {
     }
 
     /// Adds the newly assigned partitions.
-    pub(super) fn open(&mut self, engine: &mut Engine, now: Now) {
+    pub(super) fn open(&mut self, engine: &Engine) {
         let assigned = engine.assigned().filter_map(|(id, _)| Some((engine.assignment_of(id)?, id)));
         let new = assigned.filter(|(assignment, _)| !self.partitions.contains_key(assignment));
         let new = Vec::from_iter(new.map(|(assignment, id)| (assignment, id.clone())));
-        let processed = if new.is_empty() { return } else { engine.processed() };
         for (assignment, id) in new {
-            // An earlier call has taken records that it did not finish.
-            if let Some(offset) = processed.get(&id).filter(|offset| engine.position(&id) != Some(**offset)) {
-                engine.seek(now, &id, Ok((*offset).into()));
-            }
+            self.last_opened = self.last_opened.max(assignment);
             self.partitions.insert(assignment, Partition { id, backlog: Backlog::default(), draining_since: None });
             self.candidates.insert(assignment);
         }
