@@ -9,11 +9,11 @@ pub type RebalanceFuture<'a> = Pin<Box<dyn Future<Output = ()> + Send + 'a>>;
 
 /// Rebalance callbacks, like Java's `ConsumerRebalanceListener`.
 ///
-/// They begin inside [`Consumer::poll`], `unsubscribe` and `close`. They may commit, seek and pause, but cannot call
+/// They run inside [`Consumer::poll`], `unsubscribe` and `close`. They may commit, seek and pause, but cannot call
 /// `poll`, `unsubscribe` or `set_listener`. Their time counts towards `max.poll.interval.ms`.
 ///
-/// A callback that has to wait continues on another thread, so it finishes even if the poll is cancelled. A panic resumes
-/// in the poll, and after one in `assigned`, the next poll calls that again.
+/// If that call is cancelled, the callback finishes on another thread. A panic resumes in the poll, and after one in
+/// `assigned`, the next poll calls that again.
 pub trait RebalanceListener: Send + Sync {
     /// Called with newly assigned partitions. Those retained through a cooperative rebalance are not included.
     fn assigned<'a>(&'a mut self, _consumer: &'a Consumer, _partitions: &'a [TopicPartition]) -> RebalanceFuture<'a> {

@@ -26,7 +26,7 @@ use client::{
     Consumed, ConsumedRecord, ConsumerMetrics, ConsumerOptions, ErrorCode, GroupMetadata, Instant, Now, Offset, Text,
     TopicPartition,
 };
-use rebalance::{Change, Listener};
+use rebalance::{Change, DetachOnDrop, Listener, PendingCallback};
 use state::{ConsumerState, PollStep};
 use std::sync::Arc;
 use std::time::Duration;
@@ -49,6 +49,7 @@ pub struct Consumer {
     /// Signals that a poll may have something to return.
     wakeup: Arc<Notify>,
     role: Role,
+    callback: PendingCallback,
     /// The group id, if one is configured.
     group: Option<Text>,
     read_committed: bool,
@@ -96,6 +97,7 @@ impl Consumer {
             shared: Owner::start(state, clock, dialer, thread),
             wakeup,
             role: Role::Application,
+            callback: PendingCallback::default(),
             group,
             read_committed,
             stores_offsets_manually: false,
@@ -161,10 +163,12 @@ impl Consumer {
 
     /// Sets the rebalance listener. Waits for a running callback to finish.
     pub async fn set_listener(&self, listener: impl RebalanceListener + 'static) {
-        let mut listener = Listener::Idle(Box::new(listener));
+        let mut listener: Box<dyn RebalanceListener> = Box::new(listener);
         let swapped = self.run_steps(|state, _| {
             state.listener_step().unwrap_or_else(|| {
-                std::mem::swap(&mut state.listener, &mut listener);
+                if let Listener::Idle(current) = &mut state.listener {
+                    std::mem::swap(current, &mut listener);
+                }
                 PollStep::Ready(())
             })
         });
@@ -185,9 +189,9 @@ impl Consumer {
     ///
     /// # Errors
     /// [`Error::NoOffset`], [`Error::OutOfRange`], [`Error::Truncated`] or [`Error::Unreadable`] if a partition cannot
-    /// be consumed. Later polls skip it until you seek.
+    /// be consumed. Later polls skip it, and report it again every 10 seconds, until you seek or pause it.
     ///
-    /// [`Error::Refused`] on every poll if the coordinator rejects the member. With `TOPIC_AUTHORIZATION_FAILED` or
+    /// [`Error::Refused`] for as long as the coordinator rejects the member. With `TOPIC_AUTHORIZATION_FAILED` or
     /// `INVALID_TOPIC_EXCEPTION`, it recurs periodically while other topics are still consumed.
     pub async fn poll(&self, timeout: Duration) -> Result<ConsumerRecords, Error> {
         let timeout_us = u64::try_from(timeout.as_micros()).unwrap_or(u64::MAX);
@@ -212,10 +216,14 @@ impl Consumer {
     /// future can be dropped or left unpolled at any time.
     async fn run_steps<T>(&self, mut step: impl FnMut(&mut ConsumerState, Now) -> PollStep<T>) -> Result<T, Error> {
         self.check_role()?;
+        let mut guard = None;
         loop {
             let wakeup = self.wakeup.notified();
             let next = self.shared.with(|state, now| {
                 let next = step(state, now);
+                if matches!(next, PollStep::Callback(_) | PollStep::Listener) {
+                    guard.get_or_insert_with(|| DetachOnDrop(self));
+                }
                 if matches!(next, PollStep::Idle | PollStep::Wait) {
                     state.keep_waiting(now, None);
                 }
@@ -224,7 +232,8 @@ impl Consumer {
             if let Some(result) = self.perform(next)? {
                 return Ok(result);
             }
-            wakeup.await;
+            // A listener that wakes itself must not keep the thread from its other tasks.
+            tokio::task::coop::cooperative(wakeup).await;
         }
     }
 
@@ -236,6 +245,7 @@ impl Consumer {
             PollStep::Callback(callback) => self.start_callback(callback),
             PollStep::Panic(panic) => std::panic::resume_unwind(panic),
             PollStep::Idle => self.shared.admitted()?,
+            PollStep::Listener => self.poll_callback(),
             PollStep::Wait => {}
         }
         Ok(None)

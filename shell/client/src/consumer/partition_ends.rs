@@ -5,6 +5,8 @@ use super::state::{ConsumerState, PollStep};
 use crate::error::Error;
 use client::{Offset, TopicPartition};
 
+const RECHECK_MS: u64 = 20;
+
 impl Consumer {
     /// Waits until all records of a partition have been returned, as of the last fetch response, and returns the
     /// partition with its position. It is reported again after further records or a seek.
@@ -12,7 +14,14 @@ impl Consumer {
     /// Use this beside a stream, because it does not poll. Cancelling the future loses nothing. A poll loop can use
     /// [`ConsumerRecords::partition_ends`](crate::ConsumerRecords::partition_ends) instead.
     pub async fn next_partition_end(&self) -> Result<(TopicPartition, Offset), Error> {
-        self.run_steps(|state, _| state.take_ends(1).pop().map_or(PollStep::Wait, PollStep::Ready)).await
+        self.run_steps(|state, now| {
+            // Taking a buffered record wakes no other call.
+            if state.engine.assigned().any(|(partition, _)| state.engine.has_records_of(partition)) {
+                state.keep_waiting(now, Some(now.at.plus_ms(RECHECK_MS)));
+            }
+            state.take_ends(1).pop().map_or(PollStep::Wait, PollStep::Ready)
+        })
+        .await
     }
 }
 

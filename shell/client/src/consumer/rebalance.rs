@@ -1,16 +1,17 @@
 //! Runs the rebalance listener's callbacks, one at a time and each to its end.
 //!
-//! A callback starts inside the call that found its event. If it has to wait, it moves to a thread of its own, because
-//! that call may be cancelled or left unpolled at any await point. Polls return nothing until it has finished.
+//! A pending callback belongs to the consumer, and any call that waits for it polls it. If that call is cancelled, the
+//! callback moves to a thread of its own, because it may hold a lock that the application needs before its next poll.
 
 use super::state::{ConsumerState, PollStep};
-use super::{Consumer, RebalanceListener, Role};
+use super::{Consumer, RebalanceFuture, RebalanceListener, Role};
 use crate::error::Error;
 use crate::panics::{self, Panic};
 use client::{ConsumerEvent, Now, TopicPartition};
-use std::task::{Context, Waker};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Wake, Waker};
 use tokio::runtime::Handle;
-use tokio::sync::oneshot;
+use tokio::sync::{Notify, oneshot};
 use tracing::Instrument;
 use tracing::instrument::WithSubscriber;
 
@@ -41,6 +42,32 @@ pub(super) struct Callback {
     cancelled: oneshot::Receiver<()>,
 }
 
+#[derive(Default)]
+pub(super) struct PendingCallback(Mutex<Option<RebalanceFuture<'static>>>);
+
+impl std::fmt::Debug for PendingCallback {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("PendingCallback")
+    }
+}
+
+/// Held by a call that has polled a callback.
+pub(super) struct DetachOnDrop<'a>(pub(super) &'a Consumer);
+
+impl Drop for DetachOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.detach_callback();
+    }
+}
+
+struct WakeCalls(Arc<Notify>);
+
+impl Wake for WakeCalls {
+    fn wake(self: Arc<Self>) {
+        self.0.notify_waiters();
+    }
+}
+
 impl ConsumerState {
     pub(super) fn take_listener(&mut self) -> Listener {
         std::mem::replace(&mut self.listener, Listener::Idle(Box::new(())))
@@ -50,7 +77,7 @@ impl ConsumerState {
     pub(super) fn listener_step<T>(&mut self) -> Option<PollStep<T>> {
         match self.listener {
             Listener::Idle(_) => return None,
-            Listener::Running { .. } => return Some(PollStep::Wait),
+            Listener::Running { .. } => return Some(PollStep::Listener),
             Listener::Panicked(..) => {}
         }
         let Listener::Panicked(listener, panic) = self.take_listener() else { return None };
@@ -122,7 +149,7 @@ impl Consumer {
             return Ok(());
         }
         self.run_steps(|state, _| match state.listener {
-            Listener::Running { change: Change::Unsubscribed, .. } => PollStep::Wait,
+            Listener::Running { change: Change::Unsubscribed, .. } => PollStep::Listener,
             Listener::Running { .. } | Listener::Idle(_) | Listener::Panicked(..) => PollStep::Ready(()),
         })
         .await
@@ -133,14 +160,30 @@ impl Consumer {
             shared: self.shared.clone(),
             wakeup: self.wakeup.clone(),
             role: Role::Listener,
+            callback: PendingCallback::default(),
             group: self.group.clone(),
             client: self.client.clone(),
             ..*self
         };
-        let mut running = Box::pin(consumer.run_callback(callback).in_current_span().with_current_subscriber());
-        if running.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_ready() {
-            return;
+        *self.pending_callback() = Some(Box::pin(consumer.run_callback(callback)));
+        self.poll_callback();
+    }
+
+    fn pending_callback(&self) -> MutexGuard<'_, Option<RebalanceFuture<'static>>> {
+        self.callback.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn poll_callback(&self) {
+        let Some(mut running) = self.pending_callback().take() else { return };
+        let waker = Waker::from(Arc::new(WakeCalls(self.wakeup.clone())));
+        if running.as_mut().poll(&mut Context::from_waker(&waker)).is_pending() {
+            *self.pending_callback() = Some(running);
         }
+    }
+
+    pub(super) fn detach_callback(&self) {
+        let Some(running) = self.pending_callback().take() else { return };
+        let running = running.in_current_span().with_current_subscriber();
         // The listener's timers, sockets and tasks belong to the application's runtime.
         let application = Handle::try_current().ok();
         self.shared.thread().runtime.spawn_blocking(move || {

@@ -20,6 +20,8 @@ pub(super) enum PollStep<T> {
     Ready(T),
     Failed(Error),
     Callback(Callback),
+    /// It waits for a callback that has begun.
+    Listener,
     Panic(Panic),
     /// It waits for a broker, unless authentication has failed.
     Idle,

@@ -89,3 +89,30 @@ fn a_panicking_deserializer_loses_no_record_and_its_failure_can_be_skipped() {
         Ok(())
     });
 }
+
+#[test]
+fn a_listener_runs_in_the_task_of_a_poll_that_is_not_cancelled() {
+    tokio::task_local!(static START: Offset);
+    struct SeekToStart;
+    impl RebalanceListener for SeekToStart {
+        fn assigned<'a>(&'a mut self, consumer: &'a Consumer, partitions: &'a [TopicPartition]) -> RebalanceFuture<'a> {
+            Box::pin(async move {
+                sleep(Duration::from_millis(300)).await;
+                assert_eq!(
+                    consumer.committed(partitions.to_vec()).await,
+                    Ok([].into()),
+                    "nothing is committed before the seek"
+                );
+                consumer.seek(partitions[0].clone(), START.get()).await.expect("it is assigned");
+            })
+        }
+    }
+    with_cluster(async |bootstrap| {
+        produce(&Client::connect(&bootstrap).await?, vec![record(0, "a"); 2]).await?;
+        let consumer = member(&bootstrap, &[("auto.commit.interval.ms", "10")]).await?;
+        consumer.set_listener(SeekToStart).await;
+        let _stream = START.scope(Offset(1), in_time(consumer.next_partition())).await?;
+        assert_eq!(consumer.position(&topic_partition(0))?, Some(Offset(1)));
+        Ok(())
+    });
+}

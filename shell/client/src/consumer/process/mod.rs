@@ -282,6 +282,7 @@ impl<'a> Processor<'a, '_> {
 
 impl Drop for Processor<'_, '_> {
     fn drop(&mut self) {
+        self.consumer.detach_callback();
         // This fails only if the engine has already stopped.
         let _ = self.consumer.shared.with(|state, now| {
             state.is_processing = false;
