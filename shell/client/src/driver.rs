@@ -99,7 +99,7 @@ struct Held<E> {
     engine: E,
     /// The last reading of the monotonic and wall clocks.
     read: Now,
-    /// When the task's timer fires, unless it is woken earlier.
+    /// The time for which the task's timer is set.
     armed: Instant,
     is_kicked: bool,
     is_abandoned: bool,
@@ -149,6 +149,7 @@ impl<E: Engine> Owner<E> {
             inner,
             application: Handle::try_current().ok(),
             warned_at: BTreeMap::new(),
+            unlogged: Vec::new(),
             dialer,
             links: BTreeMap::new(),
             events: Vec::new(),
@@ -191,7 +192,8 @@ impl<E: Engine> Owner<E> {
         }
         let now = inner.clock.after(&mut held.read);
         let (done, wake) = command(&mut held.engine, now);
-        let is_kick = !held.is_kicked && [wake, held.engine.settle_at()].iter().flatten().any(|at| *at < held.armed);
+        let is_kick = !held.is_kicked
+            && [wake, held.engine.settle_at()].iter().flatten().any(|at| *at < held.armed || *at <= now.at);
         held.is_kicked |= is_kick;
         drop(held);
         if is_kick {
@@ -228,6 +230,8 @@ struct Driver<E: Engine> {
     application: Option<Handle>,
     /// When the failure of each address was last logged as a warning.
     warned_at: BTreeMap<String, Instant>,
+    /// Connections and their failures. They are logged outside the lock, because a subscriber may use this producer.
+    unlogged: Vec<(String, Result<(), String>)>,
     dialer: Dialer,
     links: BTreeMap<LinkId, Connection>,
     /// The socket events that the engine has not handled yet.
@@ -262,6 +266,7 @@ impl<E: Engine> Driver<E> {
                     return Poll::Pending;
                 }
                 is_done = self.turn();
+                self.log();
                 self.deliver_completions();
             }
         })
@@ -271,6 +276,21 @@ impl<E: Engine> Driver<E> {
     fn deliver_completions(&mut self) {
         let _application = self.application.as_ref().map(Handle::enter);
         E::deliver_completions(&mut self.completions);
+    }
+
+    fn log(&mut self) {
+        for (broker, result) in self.unlogged.drain(..) {
+            let now = self.inner.clock.now().at;
+            self.warned_at.retain(|_, at| now < at.plus_ms(WARNING_INTERVAL_MS));
+            match result {
+                Ok(()) => tracing::debug!(%broker, "connected"),
+                Err(error) if E::WORKS_IN_BACKGROUND && !self.warned_at.contains_key(&broker) => {
+                    tracing::warn!(%broker, %error, "the connection to a broker failed");
+                    self.warned_at.insert(broker, now);
+                }
+                Err(error) => tracing::debug!(%broker, %error, "disconnected"),
+            }
+        }
     }
 
     fn poll_links(&mut self, context: &mut Context<'_>) {
@@ -303,10 +323,9 @@ impl<E: Engine> Driver<E> {
             self.transmit(&mut held.engine, transmit);
         }
         let wake = [held.engine.next_wake(), held.engine.settle_at(), self.deadline].into_iter().flatten().min();
-        // Never in the past, so that other tasks can run, and never beyond the timer's range.
-        let soonest = Instant(now.at.0 + 1000);
-        held.armed = wake.unwrap_or(Instant(u64::MAX)).clamp(soonest, now.at.plus_ms(3_600_000));
-        self.timer.as_mut().reset(inner.clock.moment(held.armed));
+        // Never beyond the timer's range, and never in the past, so that other tasks can run.
+        held.armed = wake.unwrap_or(Instant(u64::MAX)).min(now.at.plus_ms(3_600_000));
+        self.timer.as_mut().reset(inner.clock.moment(held.armed.max(now.at.plus_ms(1))));
         self.deadline.is_some_and(|deadline| held.engine.is_done() || deadline <= now.at)
     }
 
@@ -315,7 +334,7 @@ impl<E: Engine> Driver<E> {
         let Some(link) = self.links.get_mut(&id) else { return };
         match socket_event {
             SocketEvent::Connected => {
-                tracing::debug!(broker = %link.address, "connected");
+                self.unlogged.push((link.address.clone(), Ok(())));
                 engine.handle(now, Event::Connected(id));
             }
             SocketEvent::Received => engine.handle(now, Event::Received(id, &mut link.inbox)),
@@ -330,14 +349,8 @@ impl<E: Engine> Driver<E> {
     }
 
     fn on_problem(&mut self, engine: &mut E, address: String, why: &str, is_denied: bool) {
-        let (problem, now) = (format!("{address}: {why}"), self.inner.clock.now().at);
-        self.warned_at.retain(|_, at| now < at.plus_ms(WARNING_INTERVAL_MS));
-        if E::WORKS_IN_BACKGROUND && !self.warned_at.contains_key(&address) {
-            tracing::warn!(broker = %address, error = %why, "the connection to a broker failed");
-            self.warned_at.insert(address, now);
-        } else {
-            tracing::debug!(broker = %address, error = %why, "disconnected");
-        }
+        let problem = format!("{address}: {why}");
+        self.unlogged.push((address, Err(why.to_owned())));
         if is_denied {
             engine.denied(&problem)
         } else {
