@@ -2,11 +2,13 @@
 
 use super::delivery::{Batch, Callback, DeliveryFuture, TrySendError, Undelivered};
 use super::state::{ProducerState, failed};
-use super::waiting::{CHECK_INTERVAL_MS, Entry, Kind, Origin, PendingSend};
+use super::waiting::{CHECK_INTERVAL_MS, Entry, Kind, Origin, PendingSend, is_missing};
 use crate::error::Error;
 use crate::panics;
-use client::{EnqueueError, ErrorCode, Instant, Now, PartitionIndex, ProducerRecord, RecordLocation, SendError, Text};
-use std::sync::Arc;
+use client::{
+    Ending, EnqueueError, ErrorCode, Instant, Now, PartitionIndex, ProducerRecord, RecordLocation, SendError, Text,
+};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Poll, Waker};
 
 /// The memory that a record takes in a waiting queue, beyond its size in a batch.
@@ -19,7 +21,8 @@ type Attempt = Result<Result<DeliveryFuture, Error>, EnqueueError>;
 pub(super) struct SendCall<'a> {
     pub(super) record: &'a ProducerRecord,
     /// Taken when the record is enqueued. That happens under the lock, so a partition's callbacks run in order.
-    pub(super) callback: &'a mut Option<Callback>,
+    /// The mutex only keeps the future `Sync`.
+    pub(super) callback: &'a mut Mutex<Option<Callback>>,
     pub(super) origin: fn() -> Origin,
     /// Its number in the waiting queue.
     pub(super) place: Option<u64>,
@@ -34,13 +37,13 @@ impl ProducerState {
         waker: &Waker,
         must_yield: bool,
     ) -> Poll<Result<DeliveryFuture, Error>> {
-        let topic = &call.record.topic;
+        let (topic, callback) = (&call.record.topic, call.callback.get_mut().unwrap_or_else(PoisonError::into_inner));
         let number = match call.place {
             Some(number) => number,
             None => {
                 if !must_yield
                     && self.waiting.get(topic).is_none_or(|queue| queue.lets_through((call.origin)()))
-                    && let Ok(result) = self.offer(now, call.record, call.callback)
+                    && let Ok(result) = self.offer(now, call.record, callback)
                 {
                     return Poll::Ready(result);
                 }
@@ -56,7 +59,7 @@ impl ProducerState {
         let refusal = match is_turn {
             _ if must_yield => None,
             false => queue.refusal.clone(),
-            true => match self.offer(now, call.record, call.callback) {
+            true => match self.offer(now, call.record, callback) {
                 Ok(result) => return Poll::Ready(result),
                 Err(refusal) => Some(refusal),
             },
@@ -91,7 +94,7 @@ impl ProducerState {
             }
         }
         if is_too_large || !self.waiting.contains_key(&record.topic) {
-            match self.offer(now, &record, &mut None) {
+            match self.offer_accepted(now, &record, &mut None) {
                 Ok(Ok(future)) => return Ok(future),
                 Ok(Err(error)) => return Err(TrySendError::Failed(Undelivered { error, record: Box::new(record) })),
                 Err(EnqueueError::Full) => return Err(TrySendError::Full(Box::new(record))),
@@ -100,9 +103,9 @@ impl ProducerState {
         }
         let (result, timestamp) = (Arc::<Batch>::default(), *record.timestamp.get_or_insert(now.wall));
         let future = DeliveryFuture::new(&result, 0, timestamp, &record);
-        let (topic, partition, deadline) = (record.topic.clone(), record.partition, now.at.plus_ms(self.delivery_ms));
+        let (topic, deadline) = (record.topic.clone(), now.at.plus_ms(self.delivery_ms));
         self.accepted_bytes += size + ENTRY_BYTES;
-        self.wait(now, &topic, Entry { deadline, partition, kind: Kind::Accepted(record, result) });
+        self.wait(now, &topic, Entry { deadline, partition: None, kind: Kind::Accepted(record, result) });
         Ok(future)
     }
 
@@ -111,6 +114,17 @@ impl ProducerState {
         self.waiting.entry(topic.clone()).or_default().push(self.last_number, entry);
         self.check_at.get_or_insert(now.at.plus_ms(CHECK_INTERVAL_MS));
         self.last_number
+    }
+
+    /// Unlike `send`, `try_send` does not wait for a partition to be created.
+    fn offer_accepted(&mut self, now: Now, record: &ProducerRecord, callback: &mut Option<Callback>) -> Attempt {
+        let attempt = self.offer(now, record, callback);
+        if attempt.is_ok() || !is_missing(self.engine.cluster().topic(&record.topic), record.partition) {
+            return attempt;
+        }
+        let error = SendError::Refused { code: ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, message: None };
+        self.engine.fail_transaction(&error);
+        Ok(Err(failed(error, None)))
     }
 
     fn offer(&mut self, now: Now, record: &ProducerRecord, callback: &mut Option<Callback>) -> Attempt {
@@ -161,6 +175,10 @@ impl ProducerState {
         if !self.waiting.is_empty() {
             self.check_at.get_or_insert(now.at.plus_ms(CHECK_INTERVAL_MS));
         }
+        if self.commits_accepted {
+            // The caller's next attempt gets the result.
+            let _ = self.end_transaction(now, Ending::Commit);
+        }
         if self.flushes_accepted {
             self.flush(now);
         }
@@ -180,7 +198,7 @@ impl ProducerState {
             });
             result.resolve(vec![(0, location)]);
         });
-        let error = match panics::catch(|| self.offer(now, &record, &mut Some(forward))) {
+        let error = match panics::catch(|| self.offer_accepted(now, &record, &mut Some(forward))) {
             Ok(attempt) => attempt.ok()?.err(),
             Err(panic) => {
                 let why = format!("the partitioner panicked: {}", panics::message(&panic));

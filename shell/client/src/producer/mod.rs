@@ -20,7 +20,7 @@ use client::{Instant, Partition, ProducerMetrics, ProducerOptions, ProducerRecor
 use delivery::{Batch, Callback};
 use state::{ProducerState, failed};
 use std::pin::pin;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::sync::Notify;
@@ -29,7 +29,7 @@ use waiting::Origin;
 /// Sends records in batches. By default it is idempotent: retries neither duplicate nor reorder a partition's records.
 ///
 /// Clones are cheap and share one queue. After the last is dropped, queued records are still sent for up to 30 seconds,
-/// while the process lives. Use [`Producer::close`] to wait for them.
+/// while the process lives. Use [`Producer::close`] to wait for them and their callbacks.
 #[derive(Clone, Debug)]
 pub struct Producer {
     shared: Shared<ProducerState>,
@@ -91,13 +91,13 @@ impl Producer {
     /// The returned future fails with [`Error::Refused`] if the broker rejects the record, or with [`Error::TimedOut`]
     /// after `delivery.timeout.ms` (default two minutes).
     pub async fn send(&self, record: ProducerRecord) -> Result<DeliveryFuture, Error> {
-        self.enqueue(record, &mut None).await
+        self.enqueue(record, &mut Mutex::new(None)).await
     }
 
     async fn enqueue(
         &self,
         mut record: ProducerRecord,
-        callback: &mut Option<Callback>,
+        callback: &mut Mutex<Option<Callback>>,
     ) -> Result<DeliveryFuture, Error> {
         let span = telemetry::on_send(&mut record);
         let call = SendCall { record: &record, callback, origin: self.origin, place: None };
@@ -160,8 +160,10 @@ impl Producer {
         record: ProducerRecord,
         callback: impl FnOnce(Result<RecordMetadata, Error>) + Send + 'static,
     ) {
-        let mut callback: Option<Callback> = Some(Box::new(callback));
-        if let (Err(error), Some(callback)) = (self.enqueue(record, &mut callback).await, callback) {
+        let mut callback = Mutex::new(Some(Box::new(callback) as Callback));
+        if let Err(error) = self.enqueue(record, &mut callback).await
+            && let Ok(Some(callback)) = callback.into_inner()
+        {
             callback(Err(error));
         }
     }
@@ -229,11 +231,15 @@ impl Producer {
         for batch in open.unwrap_or_default() {
             batch.done().await;
         }
+        self.finish_callbacks().await;
+        self.confirm_sent().await;
+    }
+
+    async fn finish_callbacks(&self) {
         let last = Arc::<Batch>::default();
         if self.shared.apply(|sender, now| (sender.flushes.push(last.clone()), Some(now.at))).is_ok() {
             last.done().await;
         }
-        self.confirm_sent().await;
     }
 
     /// With `acks=0`, whether a connection has failed or was closed before its broker confirmed reading the records on it,
@@ -290,6 +296,8 @@ impl Producer {
             sender.fail_accepted(Instant(u64::MAX), &Error::Closed);
             (sender.engine.abort(), Some(now.at))
         })?;
+        // The program may exit next.
+        self.finish_callbacks().await;
         let problem = format!("the producer did not finish sending within {} ms", timeout.as_millis());
         Err(Error::TimedOut { problem: Some(problem) })
     }

@@ -42,6 +42,8 @@ pub(super) struct ProducerState {
     pub(super) may_admit: bool,
     /// A flush waits for accepted records, so they must not linger.
     pub(super) flushes_accepted: bool,
+    /// The commit begins once the engine has the accepted records.
+    pub(super) commits_accepted: bool,
     /// The next periodic check of the waiting queues.
     pub(super) check_at: Option<Instant>,
     /// When the engine must run because of the calls since it last did.
@@ -76,6 +78,7 @@ impl ProducerState {
             last_number: 0,
             may_admit: false,
             flushes_accepted: false,
+            commits_accepted: false,
             check_at: None,
             due_at: None,
             completions: Completions::default(),
@@ -149,7 +152,7 @@ impl Engine for ProducerState {
     fn abandon(&mut self, now: Now) {
         self.flush(now);
         // This fails, harmlessly, if no transaction is open or a commit is in progress.
-        let _ = self.engine.end_transaction(now, Ending::Abort);
+        let _ = self.end_transaction(now, if self.commits_accepted { Ending::Commit } else { Ending::Abort });
     }
 
     fn is_done(&self) -> bool {

@@ -94,11 +94,13 @@ impl Producer {
 
 impl ProducerState {
     /// The records that `try_send` has accepted belong to the transaction, even if the engine does not have them yet.
-    fn end_transaction(&mut self, now: Now, ending: Ending) -> Poll<Result<(), TransactionError>> {
-        if self.is_transactional && self.accepted_bytes > 0 {
-            if ending == Ending::Commit {
-                return Poll::Pending;
-            }
+    pub(super) fn end_transaction(&mut self, now: Now, ending: Ending) -> Poll<Result<(), TransactionError>> {
+        let has_accepted = self.is_transactional && self.accepted_bytes > 0;
+        self.commits_accepted = has_accepted && ending == Ending::Commit;
+        if self.commits_accepted {
+            return Poll::Pending;
+        }
+        if has_accepted {
             let aborted = Error::refused(ErrorCode::INVALID_TXN_STATE, "the record's transaction was aborted");
             self.fail_accepted(Instant(u64::MAX), &aborted);
             self.due_at = Some(now.at);

@@ -28,6 +28,7 @@ pub(crate) enum Origin {
 
 pub(super) struct Entry {
     pub(super) deadline: Instant,
+    /// The partition whose creation it would wait for.
     pub(super) partition: Option<PartitionIndex>,
     pub(super) kind: Kind,
 }
@@ -59,7 +60,7 @@ pub(super) struct Queue {
     /// The entries below this number are passed over.
     front: u64,
     accepted_count: usize,
-    /// The number of entries of each origin. It is zero if all of them have left since the engine last refused one.
+    /// The number of entries of each origin. It is zero if all of them have left since the last refusal or check.
     origins: HashMap<Origin, usize>,
     /// Why the engine last refused an entry.
     pub(super) refusal: Option<EnqueueError>,
@@ -120,6 +121,7 @@ impl Queue {
 
     /// Wakes the futures that have timed out or must show that they are still polled, and passes over those that are not.
     pub(super) fn check(&mut self, now: Instant, topic: Option<&Topic>, wakers: &mut Vec<Waker>) {
+        self.origins.retain(|_, entries| *entries > 0);
         let first = self.first(topic).map(|(number, _)| number);
         let (mut is_suspect, mut is_leading) = (false, true);
         for (number, entry) in self.entries.range_mut(self.front..) {
@@ -157,6 +159,6 @@ impl Entry {
     }
 }
 
-fn is_missing(topic: Option<&Topic>, partition: Option<PartitionIndex>) -> bool {
+pub(super) fn is_missing(topic: Option<&Topic>, partition: Option<PartitionIndex>) -> bool {
     topic.zip(partition).is_some_and(|(topic, index)| !topic.partitions.is_empty() && topic.partition(index).is_none())
 }

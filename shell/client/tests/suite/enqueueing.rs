@@ -48,6 +48,8 @@ fn a_send_that_is_not_polled_blocks_no_other_and_can_be_cancelled() {
             result = &mut missing => panic!("{result:?}"),
         }
         drop(suspended);
+        let unknown = async { producer.try_send(record(9, "c"))?.await }.await.expect_err("there is no such partition");
+        assert_eq!(unknown.code(), Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
         assert_eq!(producer.try_send(record(0, "c"))?.await?.offset, Some(Offset(1)));
         Ok(())
     });
@@ -60,7 +62,8 @@ fn try_send_keeps_the_order_before_metadata_is_known_and_joins_the_transaction()
         producer.init_transactions().await?;
         producer.begin_transaction()?;
         let deliveries = [producer.try_send(record(0, "a"))?, producer.try_send(record(0, "b"))?];
-        producer.commit_transaction().await?;
+        // A cancelled commit continues.
+        drop(producer.commit_transaction().now_or_never());
         assert_in_order(join_all(deliveries).await);
         assert_eq!(read(&member(&bootstrap, &[("isolation.level", "read_committed")]).await?, 2).await?.len(), 2);
         Ok(())
@@ -78,6 +81,9 @@ fn try_send_is_bounded_and_times_out_without_a_broker() {
         assert!(matches!(send(2000), Err(TrySendError::Failed(_))));
         in_time(producer.flush()).await;
         assert!(matches!(accepted.now_or_never(), Some(Err(Error::TimedOut { .. }))));
+        let accepted = send(600)?;
+        assert!(producer.close_within(Duration::ZERO).await.is_err());
+        assert_eq!(accepted.now_or_never(), Some(Err(Error::Closed)));
         Ok(())
     });
 }
@@ -98,3 +104,10 @@ fn a_callback_that_panics_or_would_deadlock_affects_no_other() {
         Ok(())
     });
 }
+
+/// Released programs may depend on these auto traits.
+const _: fn(&Producer, &Consumer) = |producer, consumer| {
+    fn check(_: impl Send + Sync) {}
+    check((producer.deliver(record(0, "")), producer.send_with(record(0, ""), drop), producer.clone().close()));
+    check((consumer.set_listener(()), consumer.subscribe([]), consumer.assign([]), consumer.commit_sync()));
+};
