@@ -100,8 +100,7 @@ struct PartitionState {
     /// In split mode, the broker and the size of the last fetch, and an estimate of the next batch's size.
     sized: Option<(NodeId, i32)>,
     batch_bytes: usize,
-    /// When records last arrived.
-    served_at: Instant,
+    turn: oversized::Turn,
     /// The position that was out of range, until the reset completes.
     reset_from: Option<Offset>,
 }

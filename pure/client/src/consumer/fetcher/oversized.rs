@@ -1,17 +1,30 @@
 //! Bounds the memory of separately read partitions whose batches exceed their [part of the budget](super::budget).
 //!
 //! A broker returns whole batches, so 300 partitions with batches of 1 MiB would hold 300 MiB. Instead they take turns
-//! in another `fetch.max.bytes`: 50 at a time by default. While that is full, a partition that has not read its batch
-//! within `TURN_MS` keeps only the next few records, and fetches the batch again after those.
+//! in another `fetch.max.bytes`: 50 at a time by default. While that is full, a partition that is read too slowly keeps
+//! only its next few records, and fetches the batch again after those.
 
 use super::budget::{Budget, RESPONSES_HELD};
 use super::{Fetcher, PartitionState, State};
 use crate::consumer::TopicPartition;
 use crate::consumer::fetch_session::FetchTarget;
 use std::collections::BTreeMap;
-use types::Instant;
+use types::{Instant, Offset};
 
-const TURN_MS: u64 = 500;
+/// A turn ends after this long without a record being read.
+const STALL_MS: u64 = 500;
+/// The longest turn. Slow readers therefore discard at most `fetch.max.bytes` in this time.
+const TURN_MS_MAX: u64 = 5000;
+/// A partition's place in the queue moves back by this multiple of its last turn, so fast readers do not wait for slow ones.
+const SLOWNESS_WEIGHT: u64 = 100;
+
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Turn {
+    pub(super) began: Instant,
+    lasted_ms: u64,
+    /// The position, and when it was first seen.
+    progress: (Offset, Instant),
+}
 
 impl PartitionState {
     /// A trimmed partition has none, even with one huge record, so trimming always makes room.
@@ -37,11 +50,17 @@ impl Fetcher {
     /// Ends the turns that have expired, if there is no room for others.
     pub(super) fn trim_oversized(&mut self, now: Instant, budget: Budget) {
         self.trim_at = None;
-        if self.free_bytes(budget) > 0 {
-            return;
-        }
+        let has_room = self.free_bytes(budget) > 0;
         for holder in self.states.values_mut().filter(|it| it.oversized_bytes(budget) > 0) {
-            let until = holder.served_at.plus_ms(TURN_MS);
+            let turn = &mut holder.turn;
+            turn.lasted_ms = now.ms_since(turn.began);
+            if turn.progress.0 != holder.position.offset {
+                turn.progress = (holder.position.offset, now);
+            }
+            if has_room {
+                continue;
+            }
+            let until = turn.progress.1.max(turn.began).plus_ms(STALL_MS).min(turn.began.plus_ms(TURN_MS_MAX));
             if now < until {
                 self.trim_at = Some(self.trim_at.map_or(until, |at| at.min(until)));
                 continue;
@@ -59,7 +78,7 @@ impl Fetcher {
         if waiting.is_empty() {
             return false;
         }
-        waiting.sort_by_key(|(_, it)| it.served_at);
+        waiting.sort_by_key(|(_, it)| it.turn.began.plus_ms(it.turn.lasted_ms.min(TURN_MS_MAX) * SLOWNESS_WEIGHT));
         // Each broker may have a response on its way.
         let mut room = self.free_bytes(budget).div_ceil(self.sessions.len().max(RESPONSES_HELD));
         let count = wanted.len();

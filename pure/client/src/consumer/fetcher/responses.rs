@@ -316,7 +316,7 @@ impl Fetcher {
         if let Some(mut buffer) = Buffer::new(records.clone(), aborted, self.options.check_crcs, ends) {
             if self.mode == Mode::Split {
                 partition_state.batch_bytes = buffer.largest_batch_bytes();
-                partition_state.served_at = now;
+                partition_state.turn.began = now;
             }
             if self.mode == Mode::Split || partition_state.is_paused {
                 buffer.detach();

@@ -37,7 +37,7 @@ fn oversized_batches_take_turns_and_lose_no_record() {
     let batch_bytes = batch(at(0), &["x"; 200]).len();
     let mut fake = split(i32::try_from(8 * batch_bytes).expect("it is small"), PARTITIONS, 200);
     let mut next = BTreeMap::new();
-    for round in 0..700 {
+    for round in 0..1200 {
         // At first, only the last partition is read.
         for index in if round < 300 { 29 } else { 0 }..PARTITIONS {
             if let (Some(record), _) = fake.engine.next_record_of(fake.now(), &partition(index)) {
