@@ -62,13 +62,16 @@ impl Fetcher {
 
     /// A broker exceeds the size only for the first partition with records. Those that a response with records has passed
     /// over request more next time, or they might never be first.
-    pub(super) fn enlarge_unserved(&mut self, fetch: &InFlightFetch) {
+    pub(super) fn enlarge_unserved(&mut self, fetch: &InFlightFetch, response_bytes: u64) {
+        // Without room for them, a response says nothing about their batches.
+        let room = i64::from(self.options.fetch_bytes_max).saturating_sub_unsigned(response_bytes);
         for (partition, target) in &fetch.offsets {
             let is_unserved = |it: &&mut PartitionState| {
                 it.failed == 0 && it.next().offset == target.offset && it.end.is_none_or(|end| end > target.offset)
             };
             if let Some(partition_state) = self.states.get_mut(partition).filter(is_unserved)
                 && let Some((_, bytes)) = partition_state.sized
+                && i64::from(bytes) <= room
             {
                 partition_state.batch_bytes = usize::try_from(bytes).unwrap_or(0).saturating_mul(2);
             }

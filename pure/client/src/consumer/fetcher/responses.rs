@@ -219,7 +219,7 @@ impl Fetcher {
         }
         self.restore_ends(pending);
         if self.mode == Mode::Split && self.response_bytes > bytes_before {
-            self.enlarge_unserved(pending);
+            self.enlarge_unserved(pending, self.response_bytes - bytes_before);
         }
     }
 

@@ -14,6 +14,8 @@ use wire::*;
 
 /// The most commits that may wait for coordinator discovery.
 const HELD_COMMITS_MAX: usize = 100;
+/// With this many commits in flight, a periodic one waits, so that they do not pile up before a slow coordinator.
+const IN_FLIGHT_MAX: usize = 5;
 
 impl Group {
     /// Auto-commits the positions of a manual assignment before it is replaced.
@@ -47,7 +49,7 @@ impl Group {
 
     pub(super) fn auto_commit_if_due(&mut self, context: &mut Context, node: NodeId, fetcher: &Fetcher) {
         let may_commit = self.is_polled || fetcher.mode != Mode::Polled && !self.has_new_partitions;
-        if may_commit && context.now.at >= self.next_auto_commit {
+        if may_commit && self.commits.len() < IN_FLIGHT_MAX && context.now.at >= self.next_auto_commit {
             self.auto_commit(context, node, fetcher);
         }
     }
