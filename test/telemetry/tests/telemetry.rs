@@ -10,8 +10,8 @@ use std::sync::{Mutex, Once};
 use tracing::{Instrument, info_span};
 use tracing_subscriber::prelude::*;
 use vltava_client::{
-    ConsumedRecord, Consumer, ConsumerConfig, ConsumerRecords, Error, Producer, ProducerConfig, ProducerRecord, Text,
-    start_process_span, trace_context,
+    ConsumedRecord, Consumer, ConsumerConfig, ConsumerRecords, Error, ProcessOptions, Producer, ProducerConfig,
+    ProducerRecord, Text, start_process_span, trace_context,
 };
 use vltava_process::{DEADLINE, Process, free_address, poll, vltava};
 
@@ -165,6 +165,26 @@ fn a_failed_send_has_an_error_status() {
         let send = span("send large");
         assert!(matches!(send.status, Status::Error { .. }));
         assert!(attributes(&send).ends_with("error.type=MESSAGE_TOO_LARGE"), "{send:?}");
+        Ok(())
+    });
+}
+
+#[test]
+fn each_attempt_of_a_handler_has_a_span() {
+    check("jobs", async |producer, consumer| {
+        producer.deliver(ProducerRecord::new("jobs", "v")).await?;
+        let handler = |_, _| async {
+            tokio::task::yield_now().await;
+            info_span!("work").in_scope(|| Err("no database"))
+        };
+        assert!(consumer.process(ProcessOptions::new(1).retries(1), handler).await.is_err());
+        let send = span("send jobs");
+        for _ in 0..2 {
+            let process = span("process jobs");
+            assert_descendants(&[&send, &process, &span("work")]);
+            assert_eq!(process.status, Status::error("no database"));
+            assert!(attributes(&process).ends_with("group.name=billing error.type=_OTHER"), "{process:?}");
+        }
         Ok(())
     });
 }
