@@ -14,7 +14,6 @@ pub mod json_field;
 pub mod maintenance;
 pub mod mirror;
 pub mod move_progress;
-pub mod msk_iam;
 pub mod names;
 pub mod offset_reset;
 pub mod plan;

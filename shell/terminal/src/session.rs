@@ -163,7 +163,7 @@ impl Connection {
         ];
         let defaults = defaults.map(|(name, value)| (name.to_owned(), value.to_owned()));
         let servers = ("bootstrap.servers".to_owned(), self.bootstrap.clone());
-        operations::msk_iam::parse(defaults.into_iter().chain(options).chain([servers]).collect())
+        AdminConfig::from_map(defaults.into_iter().chain(options).chain([servers]))
     }
 
     /// Whether an option was given.
@@ -174,8 +174,8 @@ impl Connection {
     /// The given properties that apply to these client types.
     pub fn of(&self, clients: u8) -> Vec<(&str, &str)> {
         let mut names: Vec<&str> = definitions(clients).map(|known| known.name).collect();
-        // The library does not parse these. Producers and consumers authenticate as the session's client does.
-        if operations::msk_iam::is_selected(&self.options) {
+        // These are incomplete without the address and the login handler. Producers and consumers authenticate as the session's client does.
+        if vltava_client::sources::selects_msk_iam(&self.options) {
             names.retain(|name| !["security.", "ssl.", "sasl."].iter().any(|prefix| name.starts_with(prefix)));
         }
         let options = self.options.iter().map(|(name, value)| (name.as_str(), value.as_str()));

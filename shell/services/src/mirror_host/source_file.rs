@@ -73,7 +73,7 @@ impl SourceFile {
             let id = ("client.id".to_owned(), AdminConfig::default().options.client_id);
             AdminConfig::from_librdkafka([id].into_iter().chain(options.clone())).map_err(|error| error.to_string())
         } else {
-            operations::msk_iam::admin_config(options.clone())
+            AdminConfig::from_map(options.clone()).map_err(|error| error.to_string())
         };
         config.map_err(|why| self.problem(&without_values(why, &options)))
     }
