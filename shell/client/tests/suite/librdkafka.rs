@@ -152,6 +152,7 @@ fn typical_application_settings_are_accepted() {
         "request.timeout.ms=10000 delivery.timeout.ms=15000 enable.idempotence=true",
         "queue.buffering.max.ms=0 message.max.bytes=1000000000",
         "queue.buffering.max.messages=0 batch.num.messages=10000 socket.keepalive.enable=true",
+        "security.protocol=sasl_plaintext sasl.mechanism=OAUTHBEARER sasl.oauthbearer.method=oidc",
     ] {
         ProducerConfig::from_librdkafka(pairs(text)).expect(text);
     }
@@ -164,7 +165,6 @@ fn errors_suggest_a_fix_and_hide_secrets() {
         ("go.events.channel.size=1", "unknown option go.events.channel.size: remove it"),
         ("batch.num.messages=1", "set batch.size"),
         ("sasl.oauthbearer.assertion.private.key.passphrase=hidden", "only at its default value"),
-        ("sasl.oauthbearer.method=oidc", "requires sasl.oauthbearer.token.endpoint.url"),
         ("security.protocol=sasl_plaintext sasl.mechanism=PLAIN sasl.kerberos.keytab=a", "keytab does not apply"),
     ] {
         let error = ProducerConfig::from_librdkafka(pairs(given)).unwrap_err().to_string();

@@ -154,9 +154,9 @@ fn set(settings: &mut Settings, clients: u8, name: &str, value: &str) -> Result<
             settings.dialer.tcp.family =
                 choice(value, &[("any", Family::Any), ("v4", Family::V4), ("v6", Family::V6)])?;
         }
+        // The endpoint URL selects the method. Without one, the client needs a token supplier to start.
         "sasl.oauthbearer.method" => {
             choice(value, &[("default", ()), ("oidc", ())])?;
-            settings.given.insert("sasl.oauthbearer.method");
         }
         "sasl.oauthbearer.extensions" => {
             settings.security.sasl.extensions = value.split(',').map(extension).collect::<Result<_, _>>()?;
@@ -252,9 +252,6 @@ fn adjust(settings: &mut Settings, clients: u8) -> Result<(), String> {
     let sasl = &mut security.sasl;
     if sasl.kerberos_service.is_empty() && sasl.jaas.0.is_empty() && sasl.jaas_file.is_empty() {
         sasl.kerberos_service = "kafka".to_owned();
-    }
-    if given.contains("sasl.oauthbearer.method") && sasl.token_url.is_empty() {
-        return Err("sasl.oauthbearer.method=oidc requires sasl.oauthbearer.token.endpoint.url: set it".to_owned());
     }
     // librdkafka allows a delivery timeout below the request timeout.
     if given.contains("delivery.timeout.ms") {
