@@ -10,8 +10,8 @@ use vltava_process::{DEADLINE, Process, binary, free_address, without_settings};
 const SETTINGS: [&str; 8] = [
     "group.initial.rebalance.delay.ms=0",
     "group.consumer.assignment.interval.ms=0",
-    "group.consumer.min.heartbeat.interval.ms=300",
-    "group.consumer.heartbeat.interval.ms=300",
+    "group.consumer.min.heartbeat.interval.ms=500",
+    "group.consumer.heartbeat.interval.ms=500",
     "group.consumer.min.session.timeout.ms=6000",
     "group.consumer.session.timeout.ms=6000",
     "transaction.state.log.num.partitions=5",

@@ -44,7 +44,13 @@ fn run(options: &Options) -> Result<bool> {
     let directory = std::env::temp_dir().join(&prefix);
     fs::create_dir(&directory)?;
     let (cluster, bootstrap) = Cluster::start(options, &directory)?;
-    let site = Site { bootstrap, prefix, limit: options.limit, kills_broker: options.kill_interval.is_some() };
+    let site = Site {
+        bootstrap,
+        prefix,
+        limit: options.limit,
+        kills_broker: options.kill_interval.is_some(),
+        next_start: std::time::Instant::now().into(),
+    };
     let result = match options.is_rate {
         #[cfg(feature = "current")]
         true => runtime().block_on(rate::run(&site)).map(|()| drop(cluster)).map(|()| true),

@@ -17,8 +17,8 @@ pub const USAGE: &str = "usage: vltava-applications [rate] [OPTIONS]
   --count N [--from N]    fresh seeds
   --only NAME=VALUE       only seeds with this choice, such as api=process; repeatable
   --list                  print the seeds' choices instead of running them
-  --jobs N                seeds at a time (40)
-  --limit SECONDS         when a seed counts as hung (240)
+  --jobs N                the most seeds at a time (40); fewer while the broker is slow
+  --limit SECONDS         the time without progress that counts as a hang (180)
   --bin PATH              the vltava binary to start
   --kafka                 start Apache Kafka instead
   --bootstrap HOST:PORT   use a running cluster instead
@@ -39,7 +39,7 @@ pub struct Options {
 
 impl Options {
     pub fn parse(arguments: &[String]) -> Option<Options> {
-        let mut options = Options { jobs: 40, limit: Duration::from_secs(240), ..Options::default() };
+        let mut options = Options { jobs: 40, limit: Duration::from_secs(180), ..Options::default() };
         let (mut seeds, mut count, mut from, mut only) = (GATE, None, None, Vec::new());
         let mut words = arguments.iter();
         while let Some(word) = words.next() {

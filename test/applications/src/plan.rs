@@ -3,7 +3,7 @@
 use std::fmt;
 use types::Rng;
 
-/// Named choices. Those with a dot in their name, and `acks`, are options of the client under test.
+/// Named choices. Those with a dot in their name, `acks` and `retries` are options of the client under test.
 #[derive(Clone, Default)]
 pub struct Plan {
     pub seed: u64,
@@ -83,6 +83,7 @@ impl Plan {
         self.draw("max.poll.records", "1 7 500*2");
         self.draw("max.partition.fetch.bytes", "700 1048576");
         self.draw("handler", "quick slow*3 blocking stalling panicking*2");
+        self.fix("request.timeout.ms=120000 default.api.timeout.ms=120000");
         self.membership();
         self.offsets();
         if self.is("api", "process") {
@@ -114,7 +115,7 @@ impl Plan {
         self.draw("partition.assignment.strategy", "range,cooperative-sticky roundrobin sticky cooperative-sticky*2");
         let never_expires = self.is("group", "single join") && !self.is("network", "cuts") && self.is("static", "no");
         self.draw_if(never_expires && self.is("handler", "quick slow blocking"), "session.timeout.ms", "45000", "6000");
-        self.draw("heartbeat.interval.ms", "300");
+        self.draw("heartbeat.interval.ms", "500");
     }
 
     fn offsets(&mut self) {
@@ -182,7 +183,10 @@ impl Plan {
     }
 
     pub fn options(&self) -> impl Iterator<Item = (&'static str, &'static str)> {
-        self.choices.iter().map(|it| (it.name, it.value)).filter(|(name, _)| name.contains('.') || *name == "acks")
+        self.choices
+            .iter()
+            .map(|it| (it.name, it.value))
+            .filter(|(name, _)| name.contains('.') || ["acks", "retries"].contains(name))
     }
 
     pub fn is_supported(&self) -> bool {

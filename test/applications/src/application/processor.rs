@@ -22,6 +22,8 @@ pub async fn run(consumer: &Consumer) -> Result<(), Error> {
         tokio::select! {
             result = catch(consumer.process(options, move |_, record| handle(record, failures))) => match result {
                 Some(Ok(())) => return Ok(()),
+                // Its last commit does not wait for a broker that is down.
+                Some(Err(ProcessError::Consumer(error @ Error::TimedOut { .. }))) => event!("expelled {error}"),
                 Some(Err(ProcessError::Consumer(error))) => return Err(error),
                 Some(Err(error)) => assert!(plan.is("policy", "stop"), "{error}"),
                 None => assert!(plan.is("listener", "panicking"), "a handler's panic ended `process`"),

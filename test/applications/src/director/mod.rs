@@ -6,19 +6,23 @@ pub mod topics;
 use crate::plan::Plan;
 use crate::records::Records;
 use crate::{Result, history};
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{Read, Write};
 use std::path::Path;
 use std::process::{ChildStdin, Command, Stdio};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 use vltava_client::{AdminConfig, Client, Offset, PartitionIndex};
 use vltava_process::Process;
 
 const TICK: Duration = Duration::from_millis(200);
 /// Half of the session timeout. If the coordinator takes this long to respond, sessions may expire without a fault.
 const OVERLOAD: Duration = Duration::from_secs(3);
+/// A response that takes this long delays new seeds.
+const CONGESTION: Duration = Duration::from_millis(300);
 pub const OVERLOADED: &str = "disturbed by an overloaded machine";
 
 /// What the seeds of a run share.
@@ -28,6 +32,21 @@ pub struct Site {
     pub prefix: String,
     pub limit: Duration,
     pub kills_broker: bool,
+    pub next_start: Mutex<Instant>,
+}
+
+impl Site {
+    /// Starts seeds one by one, and only while the broker keeps up.
+    async fn admit(&self) {
+        while *self.next_start.lock().expect("no holder panics") > Instant::now() {
+            sleep(TICK).await;
+        }
+        self.delay_starts(Duration::from_millis(40));
+    }
+
+    fn delay_starts(&self, delay: Duration) {
+        *self.next_start.lock().expect("no holder panics") = Instant::now() + delay;
+    }
 }
 
 struct Director<'a> {
@@ -44,11 +63,14 @@ struct Director<'a> {
     verbs: BTreeSet<String>,
     committed: BTreeMap<PartitionIndex, Offset>,
     observed_at: Option<Instant>,
+    progressed_at: &'a Cell<Instant>,
     awaited: String,
 }
 
 /// Returns the history, which is also at `path`.
 pub async fn run(site: &Site, plan: &Plan, path: &Path) -> Result<String> {
+    site.admit().await;
+    let progressed_at = &Cell::new(Instant::now());
     let mut director = Director {
         site,
         plan,
@@ -63,12 +85,17 @@ pub async fn run(site: &Site, plan: &Plan, path: &Path) -> Result<String> {
         verbs: BTreeSet::new(),
         committed: BTreeMap::new(),
         observed_at: None,
+        progressed_at,
         awaited: "the topics".to_owned(),
     };
-    match timeout(site.limit, director.direct()).await {
-        Ok(Ok(())) => {}
-        Ok(Err(error)) => director.event(format_args!("error {error}")),
-        Err(_) => director.event(format_args!("hang waiting for {}", director.awaited)),
+    let hang = async {
+        while let Some(left) = site.limit.checked_sub(progressed_at.get().elapsed()) {
+            sleep(left).await;
+        }
+    };
+    tokio::select! {
+        result = director.direct() => result.unwrap_or_else(|error| director.event(format_args!("error {error}"))),
+        () = hang => director.event(format_args!("hang waiting for {}", director.awaited)),
     }
     director.members.clear();
     for topic in [format!("{}-output", director.name), director.name] {
@@ -193,6 +220,7 @@ impl Director<'_> {
                 self.observe_commits().await;
             }
         }
+        self.progressed_at.set(Instant::now());
         self.awaited = "the cluster".to_owned();
         Ok(())
     }
@@ -203,7 +231,7 @@ impl Director<'_> {
         let partial = unread.split_off(unread.iter().rposition(|byte| *byte == b'\n').unwrap_or(0));
         for event in history::parse(&String::from_utf8(std::mem::replace(unread, partial))?) {
             match event.verb {
-                "end" => self.ended.extend(event.numbers.first()),
+                "end" | "acked" if self.ended.insert(event.numbers[0]) => self.progressed_at.set(Instant::now()),
                 "positioned" | "obeyed" => _ = self.verbs.insert(event.verb.to_owned()),
                 "error" => return Err("stopped after a member's error".into()),
                 _ => {}
@@ -220,11 +248,15 @@ impl Director<'_> {
     }
 
     async fn observe_commits(&mut self) {
+        let asked_at = Instant::now();
         // The group may not exist yet.
         for ((_, partition), offset) in self.admin.committed_offsets(self.name.as_str()).await.unwrap_or_default() {
             if self.committed.insert(partition, offset) != Some(offset) {
                 self.event(format_args!("committed {partition} {offset}"));
             }
+        }
+        if asked_at.elapsed() > CONGESTION {
+            self.site.delay_starts(asked_at.elapsed().min(OVERLOAD));
         }
         if self.observed_at.replace(Instant::now()).is_some_and(|at| at.elapsed() > OVERLOAD) && !self.site.kills_broker
         {

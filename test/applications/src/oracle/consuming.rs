@@ -113,7 +113,8 @@ impl<'a> Oracle<'a> {
             match (event.verb, event.numbers.first().and_then(|id| inputs.get_key_value(id))) {
                 ("abandon", Some((id, _))) => _ = begun.remove(id),
                 ("begin", Some((id, input))) => {
-                    if begun.insert(id, index).is_some_and(|first| !self.may_repeat(input, first..index)) {
+                    let Some(first) = begun.insert(id, index) else { continue };
+                    if !self.may_repeat(input, first..index) {
                         self.report("duplicate", event, "repeats without a cause, or from below the committed offset");
                     }
                 }
