@@ -15,6 +15,8 @@ const USAGE: &str = "usage: cargo xtask COMMAND [OPTIONS]
                           --minutes N; see test/sim/README.md
   planted [NAME...]       count the seeds that find each planted bug
   fuzz [OPTIONS]          run the fuzz targets: --seconds N, or --case N
+  applications [OPTIONS]  run generated applications of the Rust client; see
+                          test/applications/README.md
   tidy                    check dependency rules, generated code and style
   codegen [--check]       generate the protocol messages from their schemas
   dist [--target TRIPLE]  build a binary, its archive, a Debian package and an
@@ -49,6 +51,7 @@ fn main() -> ExitCode {
         "sim" => suites::sim(options),
         "planted" => planted::run(options),
         "fuzz" => suites::fuzz(options),
+        "applications" => suites::applications(options),
         "compare" => suites::compare(options),
         "bench" => suites::bench(options),
         "roundtrip" | "crash" | "chain" | "chaos" | "pauses" | "takeover" | "ensemble" | "drills" | "tiered"

@@ -4,6 +4,11 @@ use crate::{binaries, cargo, command, execute};
 
 pub const BUILD_SIM: &str = "cargo build --profile sim --package vltava-sim";
 
+pub fn applications(options: &[String]) -> Result<(), String> {
+    let needs_broker = !["--bin", "--bootstrap", "--kafka", "--list"].iter().any(|flag| has(options, flag));
+    run("vltava-applications", needs_broker, &[], options)
+}
+
 pub fn compare(options: &[String]) -> Result<(), String> {
     run("vltava-compare", !has(options, "--vltava"), &[], options)
 }

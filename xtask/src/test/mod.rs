@@ -56,6 +56,7 @@ const BASIC: Tier = Tier {
     // The tests of real processes wait for most of their time, so several share a core.
     foreground: &[
         "cargo test --workspace --exclude vltava-broker --exclude vltava-sim --no-fail-fast -- --skip simulation:: --skip ten_thousand_partitions --test-threads ${RUST_TEST_THREADS:-6}",
+        r#""$BIN"/vltava-applications"#,
     ],
     // Selecting `vltava` too keeps the features of the build above.
     background: &[
@@ -74,6 +75,7 @@ const FOREIGN: Tier = Tier {
         // The tests that start Kafka run apart, so that its JVMs do not make the others miss deadlines.
         "cargo test --workspace --test foreign -- --ignored --skip kafka:: --skip takeover:: --skip sasl:: --skip oracle:: --skip registry_speed --skip the_rust_example --test-threads 2",
         "cargo test --workspace --test foreign -- --ignored kafka:: takeover:: --test-threads 2",
+        r#""$BIN"/vltava-applications --kafka --jobs 20"#,
         r#""$BIN"/vltava-compare --seconds ${VLTAVA_COMPARE_SECONDS:-60}"#,
         r#""$BIN"/vltava-compare tiered --seeds 1"#,
         "cargo test --quiet --workspace --lib -- --ignored key_stores",
@@ -111,6 +113,10 @@ const LONG: Tier = Tier {
         "cargo xtask compare directories --minutes 60",
         "cargo xtask takeover",
         "cargo xtask ensemble",
+        "cargo xtask applications --bin target/release/vltava --count 2000",
+        "cargo xtask applications --bin target/release/vltava --count 200 --only api=process --kill-broker 10",
+        "cargo xtask applications --kafka --count 200 --only api=process --kill-broker 20",
+        "cargo xtask applications rate --bin target/release/vltava",
         "cargo xtask roundtrip",
         "cargo xtask crash",
         "cargo xtask chain",
