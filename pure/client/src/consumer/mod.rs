@@ -469,6 +469,8 @@ impl Consumer {
     fn drive(&mut self, now: Now) {
         self.match_topics(now);
         let mut context = Context { now, cluster: &mut self.cluster, events: &mut self.events };
+        // First, so that the group commits no position of the former topic.
+        self.fetcher.restart_recreated(&mut context);
         if let Some(group) = &mut self.group {
             group.drive(&mut context, &mut self.fetcher);
         }

@@ -24,6 +24,8 @@ pub enum ConsumerNotice {
     OffsetReset { partition: TopicPartition, from: Offset, to: Offset },
     /// The log was truncated below the position, which moved back to where the logs diverge.
     Truncated { partition: TopicPartition, from: Offset, to: Offset },
+    /// The topic was deleted and created again, so the position moved to its start.
+    Recreated { partition: TopicPartition },
     /// A partition keeps failing. `cause` is the broker's error code, or the reason for having no response.
     PartitionFailing { partition: TopicPartition, cause: Result<ErrorCode, Failure>, for_ms: u64 },
     /// A request of the group keeps failing.
@@ -46,6 +48,9 @@ impl fmt::Display for ConsumerNotice {
                  {} offsets repeat with other records",
                 to.0.abs_diff(from.0)
             ),
+            ConsumerNotice::Recreated { partition: (topic, index) } => {
+                write!(f, "topic `{topic}` was deleted and created again, so partition {index} is read from its start")
+            }
             ConsumerNotice::PartitionFailing { partition: (topic, index), cause, for_ms } => {
                 write!(f, "failed to fetch {topic}-{index} for {} s: {}; retrying", for_ms / 1000, describe(*cause))
             }

@@ -116,3 +116,24 @@ fn a_listener_runs_in_the_task_of_a_poll_that_is_not_cancelled() {
         Ok(())
     });
 }
+
+#[test]
+fn a_recreated_topic_is_read_from_its_start() {
+    // Old brokers have no topic ids.
+    if is_outside() {
+        return;
+    }
+    with_client(async |client| {
+        produce(&client, vec![record(0, "old")]).await?;
+        let consumer = client.consumer(ConsumerOptions::default());
+        consumer.assign([(topic_partition(0), Some(Offset(0)))]).await?;
+        read(&consumer, 1).await?;
+        consumer.pause([topic_partition(0)])?;
+        client.delete_topic(topic()).await?;
+        client.create_topic(NewTopic { name: topic(), ..NewTopic::default() }).await?;
+        produce(&client, vec![record(0, "first"), record(0, "second")]).await?;
+        consumer.resume([topic_partition(0)])?;
+        assert_eq!(read(&consumer, 1).await?[0].value, Some("first".into()));
+        Ok(())
+    });
+}

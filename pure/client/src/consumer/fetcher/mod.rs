@@ -5,6 +5,7 @@
 mod budget;
 mod errors;
 mod oversized;
+mod recreation;
 mod requests;
 mod responses;
 
@@ -15,7 +16,7 @@ use super::{ConsumerEvent, ConsumerOptions, TopicPartition, partitions_of};
 use crate::admin::OffsetAt;
 use crate::cluster::Call;
 use std::collections::{BTreeMap, VecDeque};
-use types::{Instant, LeaderEpoch, NodeId, Offset, Text, Timestamp};
+use types::{Instant, LeaderEpoch, NodeId, Offset, Text, Timestamp, TopicId};
 
 /// The most responses buffered for one partition, however small they are.
 const BUFFERS_MAX: usize = 64;
@@ -82,6 +83,8 @@ struct PartitionState {
     state: State,
     /// The next offset to return from a poll. Meaningless until it has been looked up.
     position: Position,
+    /// The id of the topic that the position belongs to, from its first fetch on.
+    topic_id: Option<TopicId>,
     /// The leader epoch in which the position was validated.
     validated: LeaderEpoch,
     queue: VecDeque<Buffer>,
@@ -182,6 +185,9 @@ pub struct Fetcher {
     checked_at: Instant,
     /// When the next turn of an oversized batch expires.
     trim_at: Option<Instant>,
+    /// The metadata that topic ids were last compared with.
+    metadata_epoch: u64,
+    cluster_id: Option<Text>,
 }
 
 /// Assignment, seeking and polling.

@@ -86,6 +86,7 @@ impl Fetcher {
                 // After an unreadable batch there is no valid offset to fetch from.
                 State::At if !partition_state.is_paused && next.offset >= Offset::ZERO => {
                     partition_state.validated = leader_epoch;
+                    partition_state.topic_id = Some(topic).filter(|id| !id.is_zero());
                     partition_state.preferred = partition_state.preferred.filter(|(_, until)| now < *until);
                     let replica = partition_state.preferred.map(|(node, _)| node);
                     let is_known = |node: &NodeId| context.cluster.brokers().any(|broker| broker.node == *node);

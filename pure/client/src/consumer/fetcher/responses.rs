@@ -186,7 +186,7 @@ impl Fetcher {
     }
 
     fn fetched(&mut self, context: &mut Context, pending: &InFlightFetch, response: &FetchResponse) {
-        let session = self.sessions.get_mut(&pending.node).expect("a connection that requested credentials exists");
+        let session = self.sessions.get_mut(&pending.node).expect("sending a fetch creates its session");
         if !session.on_response(response.error_code, response.session_id) {
             let is_of_session = matches!(
                 response.error_code,
