@@ -26,6 +26,8 @@ pub enum ConsumerNotice {
     Truncated { partition: TopicPartition, from: Offset, to: Offset },
     /// The topic was deleted and created again, so the position moved to its start.
     Recreated { partition: TopicPartition },
+    /// Separately read partitions have dropped fetched records to stay within their memory.
+    BuffersFull,
     /// A partition keeps failing. `cause` is the broker's error code, or the reason for having no response.
     PartitionFailing { partition: TopicPartition, cause: Result<ErrorCode, Failure>, for_ms: u64 },
     /// A request of the group keeps failing.
@@ -51,6 +53,10 @@ impl fmt::Display for ConsumerNotice {
             ConsumerNotice::Recreated { partition: (topic, index) } => {
                 write!(f, "topic `{topic}` was deleted and created again, so partition {index} is read from its start")
             }
+            ConsumerNotice::BuffersFull => f.write_str(
+                "fetch.max.bytes cannot hold one batch of each partition, so they take turns and slow ones fetch their \
+                 batches repeatedly; increase it",
+            ),
             ConsumerNotice::PartitionFailing { partition: (topic, index), cause, for_ms } => {
                 write!(f, "failed to fetch {topic}-{index} for {} s: {}; retrying", for_ms / 1000, describe(*cause))
             }

@@ -47,6 +47,8 @@ impl Consumer {
     pub fn next_record_of(&mut self, now: Now, partition: &TopicPartition) -> (Option<ConsumedRecord>, bool) {
         self.fetcher.select(partition);
         let (next, needs_wake) = self.take_record(now);
-        (next.map(|(_, record)| record), needs_wake)
+        // A stalled reader would keep the whole batch alive after its turn.
+        let is_oversized = self.fetcher.is_oversized(partition);
+        (next.map(|(_, record)| if is_oversized { record.detached() } else { record }), needs_wake)
     }
 }

@@ -29,6 +29,13 @@ impl Budget {
 }
 
 impl Fetcher {
+    pub(super) fn guaranteed_bytes(&self) -> usize {
+        let total_bytes = usize::try_from(self.options.fetch_bytes_max).unwrap_or(0) / RESPONSES_HELD;
+        (total_bytes / self.states.len().max(1))
+            .min(usize::try_from(self.options.partition_bytes_max).unwrap_or(0))
+            .max(1)
+    }
+
     /// `None` unless the partitions are read separately.
     pub(super) fn budget(&self) -> Option<Budget> {
         if self.mode != Mode::Split {
@@ -36,7 +43,7 @@ impl Fetcher {
         }
         let total_bytes = usize::try_from(self.options.fetch_bytes_max).unwrap_or(0) / RESPONSES_HELD;
         let bytes_max = usize::try_from(self.options.partition_bytes_max).unwrap_or(0).max(1);
-        let guaranteed_bytes = (total_bytes / self.states.len().max(1)).clamp(1, bytes_max);
+        let guaranteed_bytes = self.guaranteed_bytes();
         let free_bytes = total_bytes.saturating_sub(self.states.values().map(PartitionState::held_bytes).sum());
         let behind = self.states.values().filter(|it| !it.is_paused && it.has_more()).count();
         Some(Budget {

@@ -6,10 +6,10 @@
 
 use super::budget::{Budget, RESPONSES_HELD};
 use super::{Fetcher, PartitionState, State};
-use crate::consumer::TopicPartition;
 use crate::consumer::fetch_session::FetchTarget;
+use crate::consumer::{ConsumerNotice, TopicPartition};
 use std::collections::BTreeMap;
-use types::{Instant, Offset};
+use types::{ErrorCode, Instant, Offset};
 
 /// A turn ends after this long without a record being read.
 const STALL_MS: u64 = 500;
@@ -28,8 +28,8 @@ pub(super) struct Turn {
 
 impl PartitionState {
     /// A trimmed partition has none, even with one huge record, so trimming always makes room.
-    fn oversized_bytes(&self, budget: Budget) -> usize {
-        Some(self.held_bytes()).filter(|held| *held > 2 * budget.guaranteed_bytes && !self.is_trimmed()).unwrap_or(0)
+    fn oversized_bytes(&self, guaranteed_bytes: usize) -> usize {
+        Some(self.held_bytes()).filter(|held| *held > 2 * guaranteed_bytes && !self.is_trimmed()).unwrap_or(0)
     }
 
     fn needs_turn(&self, budget: Budget) -> bool {
@@ -42,8 +42,12 @@ impl PartitionState {
 }
 
 impl Fetcher {
+    pub fn is_oversized(&self, partition: &TopicPartition) -> bool {
+        self.states.get(partition).is_some_and(|it| it.oversized_bytes(self.guaranteed_bytes()) > 0)
+    }
+
     fn free_bytes(&self, budget: Budget) -> usize {
-        let held = self.states.values().map(|it| it.oversized_bytes(budget)).sum();
+        let held = self.states.values().map(|it| it.oversized_bytes(budget.guaranteed_bytes)).sum();
         usize::try_from(self.options.fetch_bytes_max).unwrap_or(0).max(1).saturating_sub(held)
     }
 
@@ -51,7 +55,7 @@ impl Fetcher {
     pub(super) fn trim_oversized(&mut self, now: Instant, budget: Budget) {
         self.trim_at = None;
         let has_room = self.free_bytes(budget) > 0;
-        for holder in self.states.values_mut().filter(|it| it.oversized_bytes(budget) > 0) {
+        for holder in self.states.values_mut().filter(|it| it.oversized_bytes(budget.guaranteed_bytes) > 0) {
             let turn = &mut holder.turn;
             turn.lasted_ms = now.ms_since(turn.began);
             if turn.progress.0 != holder.position.offset {
@@ -65,6 +69,7 @@ impl Fetcher {
                 self.trim_at = Some(self.trim_at.map_or(until, |at| at.min(until)));
                 continue;
             }
+            self.notices.push_limited(now, Ok(ErrorCode::NONE), ConsumerNotice::BuffersFull);
             holder.queue.truncate(1);
             let is_stuck = holder.state == State::Stuck;
             holder.queue.retain_mut(|buffer| !is_stuck && buffer.trim(holder.position, budget.guaranteed_bytes));
