@@ -6,6 +6,7 @@
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::{Router, routing};
+use tokio::signal::unix::{SignalKind, signal};
 use vltava_client::{Bytes, Producer, ProducerConfig, ProducerRecord, Text, TrySendError};
 
 #[tokio::main]
@@ -16,8 +17,11 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     };
     let producer = Producer::new(ProducerConfig::from_map([("bootstrap.servers", bootstrap)])?)?;
     let listener = tokio::net::TcpListener::bind(address).await?;
-    let interrupted = async { drop(tokio::signal::ctrl_c().await) };
-    axum::serve(listener, service(producer.clone(), topic)).with_graceful_shutdown(interrupted).await?;
+    let mut terminate = signal(SignalKind::terminate())?;
+    let shutdown = async move {
+        tokio::select! { _ = tokio::signal::ctrl_c() => {}, _ = terminate.recv() => {} }
+    };
+    axum::serve(listener, service(producer.clone(), topic)).with_graceful_shutdown(shutdown).await?;
     producer.close().await;
     Ok(())
 }

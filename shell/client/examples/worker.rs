@@ -31,7 +31,7 @@ pub async fn work(consumer: Consumer, producer: &Producer, shutdown: impl Future
     };
     let options = ProcessOptions::new(100).on_failure(dead_letter).shutdown(shutdown);
     let result = consumer.process(options, handle).await;
-    consumer.close().await;
+    consumer.close_within(Duration::from_secs(2)).await;
     result
 }
 

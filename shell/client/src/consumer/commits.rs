@@ -95,7 +95,7 @@ impl Consumer {
     }
 }
 
-fn commit_error(error: CommitError, group: Option<&Text>, last_problem: Option<String>) -> Error {
+pub(super) fn commit_error(error: CommitError, group: Option<&Text>, last_problem: Option<String>) -> Error {
     match error {
         CommitError::Failed(failure) => Error::of_failure(failure, last_problem),
         CommitError::NoMember if group.is_none() => {

@@ -95,7 +95,8 @@ impl ConsumerState {
                     let done = number.and_then(|number| self.commits.remove(&number));
                     self.completed_commits.extend(done.map(|done| (done, result)));
                     if let (None, Err(error)) = (number, result) {
-                        tracing::warn!(group = %self.group.as_deref().unwrap_or_default(), ?error, "failed to auto-commit offsets");
+                        let error = super::commits::commit_error(error, self.group.as_ref(), None);
+                        tracing::warn!(group = %self.group.as_deref().unwrap_or_default(), %error, "failed to auto-commit offsets");
                     }
                 }
                 ConsumerEvent::PollOverdue { interval_ms } => tracing::warn!(

@@ -507,6 +507,11 @@ fn unknown(clients: u8, name: &str, value: &str, more_names: &[&str]) -> String 
     if table::TABLE.iter().any(|row| row.name == name) {
         return format!("{name} does not apply to this type of client: remove it");
     }
+    if librdkafka::catalog::names().any(|known| known == name) {
+        return format!(
+            "unknown option {name}: it is librdkafka's, so use `from_librdkafka` or the Java client's equivalent"
+        );
+    }
     let names = table::TABLE.iter().map(|row| row.name).chain(more_names.iter().copied());
     let (distance, nearest) =
         names.map(|known| (strsim::damerau_levenshtein(name, known), known)).min().expect("there are options");

@@ -69,6 +69,7 @@ fn invalid_options_are_reported_with_a_fix() {
     for (options, expected) in [
         (&[("linger.mss", "5")][..], "unknown option linger.mss: did you mean linger.ms?"),
         (&[("request.timeout", "5")], "did you mean request.timeout.ms?"),
+        (&[("enable.auto.offset.store", "false")], "unknown option enable.auto.offset.store: it is librdkafka's"),
         (&[("schema.registry.url", "a")], "unknown option schema.registry.url: remove it"),
         (&[("linger.ms", "-5")], "linger.ms=-5: expected an integer from 0 to"),
         (&[("acks", "2")], "acks=2: expected one of `all`, `-1`, `1`, `0`"),

@@ -1,6 +1,6 @@
 //! Translates librdkafka's option names, values and defaults. Any other option keeps its meaning from the table.
 
-mod catalog;
+pub(super) mod catalog;
 
 use super::value::{choice, number};
 use super::{CONSUMER, PRODUCER, Settings, table, unknown};
