@@ -80,7 +80,7 @@ impl Connection {
         !self.is_unsent && self.outbox.is_empty() || !matches!(self.state, State::Open(_))
     }
 
-    /// Sends as much as the socket accepts, and reads once.
+    /// Sends as much as the socket accepts, and reads up to the end of a response.
     pub fn poll(&mut self, context: &mut Context<'_>) -> Poll<SocketEvent> {
         if let Some(Poll::Ready(found)) = self.identifying.as_mut().map(|finding| finding.as_mut().poll(context)) {
             self.identifying = None;
@@ -121,9 +121,13 @@ impl Connection {
         if spare == 0 || self.inbox.is_empty() && spare < READ_BYTES / 4 {
             self.inbox.reserve(READ_BYTES);
         }
-        let count = ready!(pin!(stream.read_buf(&mut self.inbox)).poll(context))?;
-        if count == 0 {
-            return Poll::Ready(Err(Error::new(ErrorKind::UnexpectedEof, "the broker closed the connection")));
+        // Once the engine has checked a response's length and reserved its space, only its end is worth a turn.
+        let announced = self.inbox.first_chunk().map(|length| (u32::from_be_bytes(*length) as usize).saturating_add(4));
+        let wanted = announced.unwrap_or(0).clamp(self.inbox.len() + 1, self.inbox.capacity());
+        while self.inbox.len() < wanted {
+            if ready!(pin!(stream.read_buf(&mut self.inbox)).poll(context))? == 0 {
+                return Poll::Ready(Err(Error::new(ErrorKind::UnexpectedEof, "the broker closed the connection")));
+            }
         }
         self.hints.pop();
         Poll::Ready(Ok(SocketEvent::Received))
