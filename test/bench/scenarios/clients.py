@@ -58,6 +58,8 @@ def compare(trial: Trial, records: int, record_bytes: int, codec: str = "none") 
         measure("produce", client, topic, TUNING[client][0])
         if topic != shared:
             trial.delete(topic)
+    # The later producers may have pushed the topic out of the page cache, and only the first consumer would pay for it.
+    run(trial, clients[0], shared, TUNING[clients[0]][1], mode="consume", **load)
     for client in clients:
         measure("consume", client, shared, TUNING[client][1])
     trial.delete(shared)
