@@ -55,7 +55,7 @@ const BASIC: Tier = Tier {
     setup: &[BUILD],
     // The tests of real processes wait for most of their time, so several share a core.
     foreground: &[
-        "cargo test --workspace --exclude vltava-broker --exclude vltava-sim --no-fail-fast -- --skip simulation:: --skip ten_thousand_partitions --test-threads ${RUST_TEST_THREADS:-6}",
+        "cargo test --workspace --exclude vltava-broker --exclude vltava-sim --no-fail-fast -- --skip simulation:: --skip ten_thousand_partitions --skip requests_just_below_the_limits --test-threads ${RUST_TEST_THREADS:-6}",
         r#""$BIN"/vltava-applications"#,
     ],
     // Selecting `vltava` too keeps the features of the build above.
@@ -80,8 +80,8 @@ const FOREIGN: Tier = Tier {
         r#""$BIN"/vltava-compare tiered --seeds 1"#,
         "cargo test --quiet --workspace --lib -- --ignored key_stores",
         "cargo test --workspace --test foreign -- --ignored sasl:: --skip oracle",
-        // In the quick build, it needs a core of its own to stay within the console's time limit for a stream.
-        "cargo test --workspace --test commands -- ten_thousand_partitions",
+        // In the quick build, these need the cores for themselves to stay within their time limits.
+        "cargo test --workspace --test commands -- ten_thousand_partitions requests_just_below_the_limits --test-threads 1",
         r#"test/conform/mirror/run "$BIN"/vltava slow-remote-reads"#,
         r#"test/console/run "$BIN"/vltava"#,
     ],
