@@ -90,17 +90,17 @@ impl Producer {
     ///
     /// The returned future fails with [`Error::Refused`] if the broker rejects the record, or with [`Error::TimedOut`]
     /// after `delivery.timeout.ms` (default two minutes).
-    pub async fn send(&self, record: ProducerRecord) -> Result<DeliveryFuture, Error> {
-        self.enqueue(record, &mut Mutex::new(None)).await
+    pub async fn send(&self, mut record: ProducerRecord) -> Result<DeliveryFuture, Error> {
+        self.enqueue(&mut record, &mut Mutex::new(None)).await
     }
 
     async fn enqueue(
         &self,
-        mut record: ProducerRecord,
+        record: &mut ProducerRecord,
         callback: &mut Mutex<Option<Callback>>,
     ) -> Result<DeliveryFuture, Error> {
-        let span = telemetry::on_send(&mut record);
-        let call = SendCall { record: &record, callback, origin: self.origin, place: None };
+        let span = telemetry::on_send(record);
+        let call = SendCall { record, callback, origin: self.origin, place: None };
         let mut sending = Sending { shared: &self.shared, call };
         let result = std::future::poll_fn(|context| sending.poll(context)).await;
         if let Some(span) = span {
@@ -157,11 +157,11 @@ impl Producer {
     /// enqueued. It usually runs on the producer's I/O thread, so it must not block. A panic there is logged.
     pub async fn send_with(
         &self,
-        record: ProducerRecord,
+        mut record: ProducerRecord,
         callback: impl FnOnce(Result<RecordMetadata, Error>) + Send + 'static,
     ) {
         let mut callback = Mutex::new(Some(Box::new(callback) as Callback));
-        if let Err(error) = self.enqueue(record, &mut callback).await
+        if let Err(error) = self.enqueue(&mut record, &mut callback).await
             && let Ok(Some(callback)) = callback.into_inner()
         {
             callback(Err(error));
