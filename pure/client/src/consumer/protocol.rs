@@ -50,12 +50,15 @@ pub fn decode_subscription(bytes: &Bytes, instance_id: Option<&Text>) -> Option<
     })
 }
 
-pub fn encode_assignment(partitions: &[TopicPartition]) -> Bytes {
+/// The user data of an assignment that needs a second rebalance. Other clients' cooperative assignors ignore it.
+const REJOIN: &[u8] = b"rejoin";
+
+pub fn encode_assignment(partitions: &[TopicPartition], must_rejoin: bool) -> Bytes {
     use wire::consumer_protocol_assignment::TopicPartition;
     let topics = indexes_by_topic(partitions);
     let assignment = ConsumerProtocolAssignment {
         assigned_partitions: topics.map(|(topic, partitions)| TopicPartition { topic, partitions }).collect(),
-        ..Default::default()
+        user_data: must_rejoin.then(|| Bytes::from_static(REJOIN)),
     };
     let mut writer = Writer::with_capacity(2 + assignment.size(ASSIGNMENT_VERSION));
     writer.i16(ASSIGNMENT_VERSION);
@@ -63,10 +66,18 @@ pub fn encode_assignment(partitions: &[TopicPartition]) -> Bytes {
     writer.buffer.freeze()
 }
 
-pub fn decode_assignment(bytes: &Bytes) -> Option<BTreeSet<TopicPartition>> {
+fn read_assignment(bytes: &Bytes) -> Option<ConsumerProtocolAssignment> {
     let mut reader = Reader::new(bytes.clone());
     let version = reader.i16().ok()?.min(ConsumerProtocolAssignment::MAX);
-    let assignment = ConsumerProtocolAssignment::decode(&mut reader, version).ok()?;
+    ConsumerProtocolAssignment::decode(&mut reader, version).ok()
+}
+
+pub fn must_rejoin(assignment: &Bytes) -> bool {
+    read_assignment(assignment).is_some_and(|assignment| assignment.user_data.as_deref() == Some(REJOIN))
+}
+
+pub fn decode_assignment(bytes: &Bytes) -> Option<BTreeSet<TopicPartition>> {
+    let assignment = read_assignment(bytes)?;
     let topics = assignment.assigned_partitions.iter().map(|topic| (&topic.topic, &topic.partitions));
     Some(topic_partitions(topics).collect())
 }

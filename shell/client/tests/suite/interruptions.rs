@@ -137,3 +137,42 @@ fn a_recreated_topic_is_read_from_its_start() {
         Ok(())
     });
 }
+
+#[test]
+fn a_static_member_that_restarts_within_a_cooperative_rebalance_strands_no_partition() {
+    struct Crash(tokio::sync::mpsc::UnboundedSender<()>);
+    impl RebalanceListener for Crash {
+        fn revoked<'a>(&'a mut self, _: &'a Consumer, _: &'a [TopicPartition]) -> RebalanceFuture<'a> {
+            let _ = self.0.send(());
+            Box::pin(std::future::pending())
+        }
+    }
+    // Old brokers have no static members.
+    if is_outside() {
+        return;
+    }
+    with_cluster(async |bootstrap| {
+        let start = async |id| {
+            let strategy = ("partition.assignment.strategy", "cooperative-sticky");
+            member(&bootstrap, &[strategy, ("group.instance.id", id), ("heartbeat.interval.ms", "100")]).await
+        };
+        let owns = |consumer: &Consumer, count| consumer.assignment().is_ok_and(|it| it.len() == count);
+        let (first, second, (revoking, mut revoked)) =
+            (start("a").await?, start("b").await?, tokio::sync::mpsc::unbounded_channel());
+        first.set_listener(Crash(revoking)).await;
+        let join = async {
+            until(|| owns(&first, 2)).await;
+            second.poll(Duration::MAX).await
+        };
+        tokio::select! {
+            _ = in_time(revoked.recv()) => {}
+            polled = async { tokio::try_join!(first.poll(Duration::MAX), join) } => panic!("{polled:?}"),
+        }
+        drop(first);
+        let first = start("a").await?;
+        tokio::select! {
+            () = until(|| owns(&first, 1) && owns(&second, 1)) => Ok(()),
+            polled = async { tokio::try_join!(first.poll(Duration::MAX), second.poll(Duration::MAX)) } => panic!("{polled:?}"),
+        }
+    });
+}

@@ -4,7 +4,9 @@ use super::{Group, Phase, millis};
 use crate::cluster::{Cluster, Failure, Target};
 use crate::consumer::assignor::{Assignor, Member};
 use crate::consumer::fetcher::Fetcher;
-use crate::consumer::protocol::{decode_assignment, decode_subscription, encode_assignment, encode_subscription};
+use crate::consumer::protocol::{
+    decode_assignment, decode_subscription, encode_assignment, encode_subscription, must_rejoin,
+};
 use crate::consumer::{Context, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
 use types::{ErrorCode, Instant, NodeId, Text};
@@ -85,11 +87,20 @@ impl Group {
         let assignment = self.assignor.assign(&self.members, &self.planned);
         let one = |(member_id, partitions): (&Text, &Vec<TopicPartition>)| SyncGroupRequestAssignment {
             member_id: member_id.clone(),
-            assignment: encode_assignment(partitions),
+            assignment: encode_assignment(partitions, self.needs_reminder(member_id, partitions)),
             ..Default::default()
         };
         let assignments = assignment.iter().map(one).collect();
         self.sync(context, node, assignments);
+    }
+
+    /// Whether a static member must give up partitions and rejoin. If it restarted first, it would get its assignment back
+    /// without a rebalance, and those partitions would have no owner, so the assignment itself has to say so.
+    fn needs_reminder(&self, member_id: &Text, assigned: &[TopicPartition]) -> bool {
+        let is_static = |member: &&Member| member.instance_id.is_some();
+        let Some(member) = self.members.get(member_id).filter(is_static) else { return false };
+        let assigned = BTreeSet::from_iter(assigned);
+        matches!(self.assignor, Assignor::CooperativeSticky) && member.owned.iter().any(|it| !assigned.contains(it))
     }
 
     /// The topics that any member subscribes to. Known only to the leader.
@@ -222,7 +233,8 @@ impl Group {
         let added: Vec<TopicPartition> = assigned.difference(&self.owned).cloned().collect();
         // Partitions that move to another member are revoked first, followed by another rebalance.
         self.surplus = self.owned.difference(&assigned).cloned().collect();
-        self.phase = if self.surplus.is_empty() { Phase::Stable } else { Phase::Unjoined };
+        self.phase =
+            if self.surplus.is_empty() && !must_rejoin(&response.assignment) { Phase::Stable } else { Phase::Unjoined };
         self.previous.clone_from(&assigned);
         self.previous_generation = self.generation;
         self.take(context, added, assigned.into_iter().collect());
