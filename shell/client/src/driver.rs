@@ -17,7 +17,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::runtime::Handle;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, oneshot};
 use tokio::time::Sleep;
 use tracing::instrument::WithSubscriber;
 use tracing::subscriber::NoSubscriber;
@@ -147,7 +147,7 @@ impl<E: Engine> Owner<E> {
         let owner = Owner(inner.clone());
         let driver = Driver {
             inner,
-            application: Handle::try_current().ok(),
+            application: Application::current(),
             warned_at: BTreeMap::new(),
             unlogged: Vec::new(),
             dialer,
@@ -224,10 +224,36 @@ impl<E: Engine> Owner<E> {
     }
 }
 
+/// The Tokio runtime in which the client was created. Callbacks run in its context, so that they can spawn tasks there.
+/// A dropped client ends with it, or one test's leftover records would reach the broker of the next.
+enum Application {
+    None,
+    /// The sender belongs to an idle task on it.
+    Running(Handle, oneshot::Receiver<()>),
+    Ended,
+}
+
+impl Application {
+    fn current() -> Application {
+        let Ok(runtime) = Handle::try_current() else { return Application::None };
+        let (mut alive, ended) = oneshot::channel();
+        runtime.spawn(async move { alive.closed().await });
+        Application::Running(runtime, ended)
+    }
+
+    fn has_ended(&mut self, context: &mut Context<'_>) -> bool {
+        if let Application::Running(_, ended) = self
+            && Pin::new(ended).poll(context).is_ready()
+        {
+            *self = Application::Ended;
+        }
+        matches!(self, Application::Ended)
+    }
+}
+
 struct Driver<E: Engine> {
     inner: Arc<Inner<E>>,
-    /// The runtime in which the client was created. Callbacks run in its context, so that they can spawn tasks there.
-    application: Option<Handle>,
+    application: Application,
     /// When the failure of each address was last logged as a warning.
     warned_at: BTreeMap<String, Instant>,
     /// Connections and their failures. They are logged outside the lock, because a subscriber may use this producer.
@@ -256,6 +282,9 @@ impl<E: Engine> Driver<E> {
                     kicked.set(inner.kick.notified());
                     is_busy = true;
                 }
+                if self.application.has_ended(context) && inner.lock().is_abandoned {
+                    return Poll::Ready(());
+                }
                 is_busy |= self.timer.as_mut().poll(context).is_ready();
                 self.poll_links(context);
                 let is_late = || self.deadline.is_some_and(|deadline| deadline <= inner.clock.now().at);
@@ -274,7 +303,10 @@ impl<E: Engine> Driver<E> {
     }
 
     fn deliver_completions(&mut self) {
-        let _application = self.application.as_ref().map(Handle::enter);
+        let _application = match &self.application {
+            Application::Running(runtime, _) => Some(runtime.enter()),
+            Application::None | Application::Ended => None,
+        };
         E::deliver_completions(&mut self.completions);
     }
 

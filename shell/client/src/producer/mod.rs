@@ -29,7 +29,8 @@ use waiting::Origin;
 /// Sends records in batches. By default it is idempotent: retries neither duplicate nor reorder a partition's records.
 ///
 /// Clones are cheap and share one queue. After the last is dropped, queued records are still sent for up to 30 seconds,
-/// while the process lives. Use [`Producer::close`] to wait for them and their callbacks.
+/// unless the Tokio runtime in which it was created shuts down.
+/// Use [`Producer::close`] to wait for them and their callbacks.
 #[derive(Clone, Debug)]
 pub struct Producer {
     shared: Shared<ProducerState>,

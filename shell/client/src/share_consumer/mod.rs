@@ -173,7 +173,7 @@ impl ShareConsumer {
     /// Commits explicit acknowledgements, releases all other records and leaves the group. Waits for up to 30 seconds.
     /// In implicit mode, call [`commit_sync`](Self::commit_sync) first to accept the records of the last poll.
     ///
-    /// Dropping a consumer does the same in the background, for as long as the process runs.
+    /// Dropping a consumer does the same in the background, for as long as its runtime runs.
     ///
     /// # Errors
     /// The first failure among the acknowledgements that this call commits, or [`Error::TimedOut`].

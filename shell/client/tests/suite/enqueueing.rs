@@ -111,3 +111,16 @@ const _: fn(&Producer, &Consumer) = |producer, consumer| {
     check((producer.deliver(record(0, "")), producer.send_with(record(0, ""), drop), producer.clone().close()));
     check((consumer.set_listener(()), consumer.subscribe([]), consumer.assign([]), consumer.commit_sync()));
 };
+
+#[test]
+fn a_dropped_producer_ends_with_its_runtime() {
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").expect("there is a free port");
+    let (bootstrap, mut delivery) = (silent.local_addr().expect("it is bound").to_string(), None);
+    run(async {
+        // If the producer lived on, the record would time out.
+        let producer = small_producer(&bootstrap, &[("request.timeout.ms", "1000"), ("delivery.timeout.ms", "20000")])?;
+        delivery = Some(producer.try_send(ProducerRecord::new("t", "a"))?);
+        Ok(())
+    });
+    assert_eq!(delivery.map(DeliveryFuture::wait), Some(Err(Error::Closed)));
+}

@@ -119,7 +119,8 @@ fn transact(cluster: &Cluster, topic: &str, transaction: Transaction) -> Outcome
         Transaction::Open { timeout_ms } => ("open", timeout_ms),
         Transaction::Committed => ("committed", 60_000),
     };
-    cluster.query(async |client| {
+    // Dropped after its runtime, so that it does not abort the transaction.
+    let _producer = cluster.query(async |client| {
         let transactional_id = Some(TRANSACTIONAL_ID.into());
         let producer =
             client.producer(ProducerOptions { transactional_id, transaction_timeout_ms, ..ProducerOptions::default() });
@@ -130,6 +131,7 @@ fn transact(cluster: &Cluster, topic: &str, transaction: Transaction) -> Outcome
         if let Transaction::Committed = transaction {
             producer.commit_transaction().await?;
         }
-        Ok(())
-    })
+        Ok(producer)
+    })?;
+    Ok(())
 }
