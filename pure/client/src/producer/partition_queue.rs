@@ -194,9 +194,9 @@ impl<T: Default> PartitionQueue<T> {
 }
 
 impl<T> PartitionQueue<T> {
-    /// Whether a record of this size fits into the open batch, if there is one.
+    /// Whether a record of this size fits into an open batch.
     pub fn takes_another(&self, size: usize, options: &ProducerOptions) -> bool {
-        self.queue.back().is_none_or(|batch| batch.has_room(size, options.batch_bytes))
+        self.queue.back().is_some_and(|batch| batch.has_room(size, options.batch_bytes))
     }
 
     /// The ticket of the batch that a record was just appended to.

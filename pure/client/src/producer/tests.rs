@@ -1113,3 +1113,17 @@ fn transactions_can_be_initialized_once_the_acl_is_granted() {
         assert!(fake.seen.contains("init: Fatal") && fake.seen.ends_with("commit: ok\n"), "{}", fake.seen);
     }
 }
+
+#[test]
+fn the_sticky_partitioner_leaves_no_partial_batch_behind_a_prompt_sender() {
+    let mut fake = Fake::new(2, ProducerOptions { batch_bytes: 1000, ..ProducerOptions::default() });
+    fake.engine.options.linger_ms = 60_000;
+    assert!(fake.engine.partitions(fake.now(), &TOPIC).is_err());
+    fake.pass(10);
+    for _ in 0..200 {
+        let record = ProducerRecord::new(TOPIC, format!("{:0100}...", 1));
+        fake.engine.send(fake.now(), &record).expect("the topic is known");
+        fake.pass(10);
+        assert!(fake.engine.open().count() <= 1);
+    }
+}

@@ -69,7 +69,8 @@ impl<T: Default> TopicState<T> {
 
     fn stick(&mut self, now: Instant, size: usize, options: &ProducerOptions, cluster: &mut Cluster) -> PartitionIndex {
         let queues = &self.queues;
-        let has_room = |at: PartitionIndex| existing(queues, at).is_none_or(|queue| queue.takes_another(size, options));
+        let has_room =
+            |at: PartitionIndex| existing(queues, at).is_some_and(|queue| queue.takes_another(size, options));
         if let Some(partition) = self.sticky.stay(size, options.batch_bytes, has_room) {
             return partition;
         }
