@@ -1,6 +1,6 @@
 //! AlterConfigs and IncrementalAlterConfigs.
 
-use super::elections::reconsider;
+use super::elections::reconsider_configured;
 use super::{ConfigChange, config_changes, min_isr, repeated};
 use crate::api_error::refuse;
 use crate::config::{self, Overrides, Resource, ResourceKind, Settings};
@@ -34,7 +34,7 @@ pub(super) fn alter(
     if records.iter().any(affects_leaders) {
         // In one batch, so that the new configs and the resulting partition changes become visible together.
         let image = super::after(image, &records);
-        records.extend(reconsider(&image, &settings.with_dynamic(&image)));
+        records.extend(reconsider_configured(&image, &settings.with_dynamic(&image)));
     }
     (records, altered)
 }

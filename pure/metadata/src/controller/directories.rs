@@ -54,6 +54,10 @@ fn assign_one(
     let rules = Rules::new(image, settings);
     let rules = if lost { rules.without(broker.id) } else { rules };
     let topic_rules = rules.topic(topic);
+    types::mark!(
+        "directory-assigned-beside-unconfirmed-leader",
+        topic_rules.min_isr == 1 && partition.isr.len() == 1 && !partition.eligible_leader_replicas.is_empty()
+    );
     let mut change = Change::new(&rules, &topic_rules, partition);
     if let Some(assigned) = change.after.directories.get_mut(position) {
         *assigned = directory;

@@ -166,11 +166,18 @@ pub(super) fn balance(image: &Image, settings: &Settings) -> (Vec<Record>, bool)
     (records, false)
 }
 
-/// Retries the elections of leaderless partitions, and recomputes ELRs, since `min.insync.replicas` may have changed.
+/// Retries the elections of leaderless partitions, and recomputes ELRs.
 pub(super) fn reconsider(image: &Image, settings: &Settings) -> Vec<Record> {
-    let rules = Rules::new(image, settings);
-    let affects = |partition: &Partition| partition.leader.is_none() || !partition.eligible_leader_replicas.is_empty();
-    walk(&rules, affects, |_| ())
+    walk(&Rules::new(image, settings), is_unsettled, |_| ())
+}
+
+/// As `reconsider`, in the batch of a config change. A leader commits under a lower `min.insync.replicas` as soon as it sees it.
+pub(super) fn reconsider_configured(image: &Image, settings: &Settings) -> Vec<Record> {
+    walk(&Rules::new(image, settings), is_unsettled, |change| change.let_leader_commit_alone())
+}
+
+fn is_unsettled(partition: &Partition) -> bool {
+    partition.leader.is_none() || !partition.eligible_leader_replicas.is_empty()
 }
 
 /// When ELR is enabled, the last ISR of each leaderless partition becomes its ELR.

@@ -56,6 +56,8 @@ fn alter_one(
         return Err(ErrorCode::INELIGIBLE_REPLICA);
     }
     let mut change = Change::new(&rules, &topic_rules, partition);
+    // The request proves that it runs.
+    change.let_leader_commit_alone();
     let wanted: BTreeSet<NodeId> = request.isr.iter().map(|(node, _)| *node).collect();
     if wanted != partition.isr.iter().copied().collect() {
         change.after.isr = request.isr.iter().map(|(node, _)| *node).collect();

@@ -139,6 +139,9 @@ impl<'a> Change<'a> {
     pub fn new(rules: &'a Rules<'a>, topic: &'a TopicRules, before: &'a Partition) -> Change<'a> {
         let election = if topic.unclean { Election::Unclean } else { Election::Online };
         let after = before.clone();
+        let is_unconfirmed = before.isr.len() == 1
+            && !before.eligible_leader_replicas.is_empty()
+            && confirms_sole_leader(rules.image, before);
         Change {
             rules,
             topic,
@@ -150,7 +153,7 @@ impl<'a> Change<'a> {
             scrubbed: None,
             damaged: None,
             older_copy: None,
-            eligible_below: 0,
+            eligible_below: if is_unconfirmed { 2 } else { 0 },
         }
     }
 
@@ -175,6 +178,21 @@ impl<'a> Change<'a> {
             types::mark!("last-follower-stays-eligible", self.before.isr.len() == 2);
             self.eligible_below = 2;
         }
+    }
+
+    /// Clears the ELR of a sole leader if `min.insync.replicas` allows that. Other changes keep it.
+    pub fn let_leader_commit_alone(&mut self) {
+        self.eligible_below = 0;
+    }
+
+    /// Whether removing these replicas would leave committed records with fewer copies than `min.insync.replicas`.
+    ///
+    /// Example, with a minimum of 2: while 4 is down, a move from [5, 4] to [4, 2] commits records on 5 and 2. Without 5, a power
+    /// loss on 2 would lose them. A replica that is down is needed only for a second copy, or it could never be replaced.
+    pub fn needs_any_of(&self, removed: &[NodeId]) -> bool {
+        let remaining = |nodes: &[NodeId]| nodes.iter().filter(|node| !removed.contains(node)).count();
+        let Partition { replicas, isr, .. } = &self.after;
+        !removed.is_empty() && remaining(isr) < self.topic.min_isr.min(remaining(replicas)).min(isr.len().max(2))
     }
 
     /// The replica may have lost its log tail. It leaves the ISR and ELR unless it is their only member and no
@@ -251,8 +269,11 @@ impl<'a> Change<'a> {
     }
 
     fn complete_reassignment(&mut self) {
+        let needs_removed = self.needs_any_of(&self.after.removing_replicas);
+        types::mark!("reassignment-keeps-second-copy", needs_removed && self.scrubbed.is_some());
         let after = &mut self.after;
         if !after.is_ready_to_complete()
+            || needs_removed
             || self.rules.image.awaited_scrub(after).is_some_and(|node| self.scrubbed != Some(node))
         {
             return;

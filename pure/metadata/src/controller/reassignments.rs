@@ -77,7 +77,8 @@ fn directory(image: &Image, before: &Partition, node: NodeId) -> types::Uuid {
 }
 
 /// Removes the adding replicas and keeps the removing ones. An added replica that is in sync may have the only intact copy, so its
-/// removal waits for a scrub, unless an original replica is out of sync and would block that.
+/// removal waits for a scrub, unless an original replica is out of sync and would block that. It also stays until the original
+/// replicas are in sync, if they have too few copies of the committed records.
 fn cancel(
     change: &mut Change<'_>,
     rules: &Rules<'_>,
@@ -97,12 +98,14 @@ fn cancel(
         );
         return Err(Refused::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message));
     }
+    let is_needed = holders.iter().any(stays) && change.needs_any_of(&before.adding_replicas);
     let placed = before.replicas.iter().copied().zip(before.directories.iter().copied());
     let after = &mut change.after;
     (after.replicas, after.directories) = placed.filter(|(node, _)| stays(node)).unzip();
     let is_in_sync = |node: &NodeId| before.isr.contains(node);
     let may_wait = rules.compares_logs(&before) && !after.replicas.is_empty() && after.replicas.iter().all(is_in_sync);
-    after.removing_replicas = after.adding_replicas.drain(..).filter(|node| may_wait && is_in_sync(node)).collect();
+    let waits = |node: &NodeId| may_wait && is_in_sync(node) || is_needed && before.counts_on(*node);
+    after.removing_replicas = after.adding_replicas.drain(..).filter(waits).collect();
     after.replicas.extend(&after.removing_replicas);
     after.directories.extend(after.removing_replicas.iter().map(|node| directory(rules.image, &before, *node)));
     after.isr.retain(|node| after.replicas.contains(node));

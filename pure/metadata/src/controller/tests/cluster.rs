@@ -714,6 +714,41 @@ fn lowering_the_replication_factor_waits_for_all_target_replicas() {
     );
 }
 
+#[test]
+fn a_reassignment_leaves_committed_records_on_min_insync_replicas() {
+    let moving = "create t 5,4; set t min.insync.replicas 2; fence 4; reassign t-0 4,2; isr t-0 5,2";
+    let rejoin = "register 4; beat 4; isr t-0 5,2,4";
+    for (steps, expected) in [
+        ("beat 5".to_owned(), "5@0 [4,2,5] isr [5,2] adding [2] removing [5]"),
+        ("fence 5".to_owned(), "2@1 [4,2,5] isr [2] elr [5] adding [2] removing [5]"),
+        (rejoin.to_owned(), "4@1 [4,2] isr [2,4]"),
+        ("cancel t-0".to_owned(), "5@0 [4,5,2] isr [5,2] removing [2]"),
+        (format!("cancel t-0; {rejoin}"), "5@1 [4,5] isr [5,4]"),
+        // The way out if 4 never returns.
+        ("reassign t-0 5,2".to_owned(), "5@1 [5,2] isr [5,2]"),
+    ] {
+        let mut scenario = Scenario::of(5);
+        scenario.play(&format!("{moving}; {steps}"));
+        assert_eq!(scenario.play("show t"), expected, "{steps}");
+    }
+}
+
+#[test]
+fn dead_replicas_are_replaced_one_by_one_below_min_insync_replicas() {
+    let mut scenario = Scenario::of(5);
+    scenario.play("create t 1,2,3; set t min.insync.replicas 3; fence 2; fence 3; reassign t-0 1,4,3; isr t-0 1,4");
+    assert_eq!(scenario.play("show t"), "1@1 [1,4,3] isr [1,4] elr [3]");
+}
+
+#[test]
+fn unrelated_changes_leave_the_last_follower_of_an_unconfirmed_leader_eligible() {
+    let mut scenario = Scenario::of(2);
+    scenario.play("create t 1,2; fence 2; reassign t-0 2,1");
+    scenario.decide(Command::RetryElections);
+    assert_eq!(scenario.play("show t"), "1@0 [2,1] isr [1] elr [2]");
+    assert_eq!(scenario.play("isr t-0 1; show t"), "ok\n1@0 [2,1] isr [1]");
+}
+
 /// The stored broker-level and cluster-wide values of `min.insync.replicas`.
 fn minimums(image: &Image) -> String {
     let of_brokers = image.configured().filter(|(resource, _)| resource.kind == ResourceKind::Broker);
