@@ -13,7 +13,7 @@ use types::{ErrorCode, Instant, Offset};
 
 /// A turn ends after this long without a record being read.
 const STALL_MS: u64 = 500;
-/// The longest turn. Slow readers therefore discard at most `fetch.max.bytes` in this time.
+/// The longest turn. Slow readers discard up to `fetch.max.bytes` in this time, and stalled ones in each `STALL_MS`.
 const TURN_MS_MAX: u64 = 5000;
 /// A partition's place in the queue moves back by this multiple of its last turn, so fast readers do not wait for slow ones.
 const SLOWNESS_WEIGHT: u64 = 100;

@@ -25,6 +25,9 @@ pub struct Heartbeats {
     reported: Option<Reported>,
     /// The latest target assignment from the coordinator.
     target: Option<BTreeMap<TopicId, Vec<i32>>>,
+    /// The coordinator has revoked a partition that this member had not taken yet. It waits for a report of the owned
+    /// partitions, although those have not changed.
+    is_report_awaited: bool,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -66,12 +69,13 @@ impl Group {
             | Phase::Left => {}
         }
         let reported = self.to_report();
-        let has_changed = self.heartbeats.reported.as_ref() != Some(&reported);
+        let has_changed = self.heartbeats.is_report_awaited || self.heartbeats.reported.as_ref() != Some(&reported);
         let is_due = has_changed || self.next_heartbeat <= context.now.at;
         if self.generation >= 0 && self.heartbeat.is_none() && is_due {
             self.heartbeat =
                 Some(self.send_heartbeat(context, node, self.generation, has_changed.then_some(&reported)));
             self.heartbeats.reported = Some(reported);
+            self.heartbeats.is_report_awaited = false;
         }
     }
 
@@ -221,7 +225,18 @@ impl Group {
         self.next_heartbeat = now.plus_ms(u64::try_from(response.heartbeat_interval_ms).unwrap_or(0).max(1));
         if let Some(assignment) = &response.assignment {
             let topics = assignment.topic_partitions.iter().map(|topic| (topic.topic_id, topic.partitions.clone()));
-            self.heartbeats.target = Some(topics.collect());
+            self.set_target(context.cluster, topics.collect());
         }
+    }
+
+    fn set_target(&mut self, cluster: &Cluster, target: BTreeMap<TopicId, Vec<i32>>) {
+        for (id, indexes) in self.heartbeats.target.iter().flatten() {
+            let stays = BTreeSet::from_iter(target.get(id).into_iter().flatten());
+            let name = cluster.topic_by_id(*id).map(|topic| &topic.name);
+            let is_owned =
+                |index: &i32| name.is_some_and(|name| self.owned.contains(&to_topic_partition(name, *index)));
+            self.heartbeats.is_report_awaited |= indexes.iter().any(|index| !stays.contains(index) && !is_owned(index));
+        }
+        self.heartbeats.target = Some(target);
     }
 }

@@ -117,3 +117,20 @@ fn offsets_stored_during_a_revocation_are_committed_at_the_release() {
         assert_eq!(fake.consume(3000), [4]);
     }
 }
+
+#[test]
+fn a_partition_that_is_assigned_and_revoked_between_polls_is_reported_as_released() {
+    let mut fake = Fake::new(newer_member());
+    fake.assigns = false;
+    fake.engine.subscribe(fake.now(), ["a".into()]);
+    fake.poll();
+    fake.pass(500);
+    fake.engine.end_poll(fake.now());
+    fake.seen.clear();
+    for assigns in [true, false] {
+        fake.assigns = assigns;
+        fake.pass(3000);
+    }
+    let requests = fake.group_requests();
+    assert_eq!((requests.matches("owns 1").count(), requests.matches("owns 0").count()), (0, 1), "{requests}");
+}
