@@ -21,12 +21,15 @@ pub struct PartitionStream {
     shared: Weak<Owner<ConsumerState>>,
     partition: TopicPartition,
     assignment: u64,
+    generation: u64,
     stores_offsets: bool,
 }
 
 /// Streams are identified by the numbers of their assignments.
 #[derive(Default)]
 pub(super) struct Streams {
+    /// Counts the calls of `process`, after each of which the same assignments get new streams.
+    generation: u64,
     last_opened: u64,
     /// The streams up to this one have ended, even if their partitions are still assigned.
     last_ended: u64,
@@ -47,9 +50,9 @@ impl Consumer {
     pub async fn next_partition(&self) -> Result<PartitionStream, Error> {
         self.act(|state, _| state.check_not_processing().map(|()| state.engine.split()))??;
         let opened = self.run_steps(|state, now| state.poll(now, 0, |state, _| state.open_stream()));
-        let (assignment, partition) = opened.await?;
+        let (generation, assignment, partition) = opened.await?;
         let (shared, stores_offsets) = (Arc::downgrade(&self.shared), !self.stores_offsets_manually);
-        Ok(PartitionStream { shared, partition, assignment, stores_offsets })
+        Ok(PartitionStream { shared, partition, assignment, generation, stores_offsets })
     }
 }
 
@@ -76,11 +79,11 @@ impl ConsumerState {
         }
     }
 
-    fn open_stream(&mut self) -> Option<(u64, TopicPartition)> {
+    fn open_stream(&mut self) -> Option<(u64, u64, TopicPartition)> {
         let (assignment, partition) = self.unread()?;
         self.streams.dropped.retain(|(_, dropped)| *dropped != partition);
         self.streams.last_opened = self.streams.last_opened.max(assignment);
-        Some((assignment, partition))
+        Some((self.streams.generation, assignment, partition))
     }
 
     pub(super) fn wake_streams(&mut self) {
@@ -96,6 +99,14 @@ impl ConsumerState {
         self.streams.last_ended = self.streams.last_opened;
         self.wake_streams();
     }
+
+    /// Ends the streams, but lets `next_partition` return their partitions again.
+    pub(super) fn reset_streams(&mut self) {
+        let Streams { generation, last_ended, waiting, .. } = std::mem::take(&mut self.streams);
+        self.streams =
+            Streams { generation: generation + 1, last_opened: last_ended, last_ended, ..Streams::default() };
+        waiting.into_values().for_each(|(_, waker)| waker.wake());
+    }
 }
 
 impl PartitionStream {
@@ -110,13 +121,17 @@ impl PartitionStream {
         std::future::poll_fn(|context| Pin::new(&mut *self).poll_next(context)).await
     }
 
+    fn is_open(&self, state: &ConsumerState) -> bool {
+        self.generation == state.streams.generation && state.is_current(self.assignment, &self.partition)
+    }
+
     fn take(
         &self,
         state: &mut ConsumerState,
         now: Now,
         waker: &Waker,
     ) -> (Poll<Option<ConsumedRecord>>, Option<Instant>) {
-        if !state.is_current(self.assignment, &self.partition) {
+        if !self.is_open(state) {
             return (Poll::Ready(None), None);
         }
         let (record, needs_wake) = state.engine.next_record_of(now, &self.partition);
@@ -148,7 +163,7 @@ impl Drop for PartitionStream {
         let Some(shared) = self.shared.upgrade() else { return };
         // This fails only if the engine has already stopped.
         let _ = shared.with(|state, now| {
-            if state.is_current(self.assignment, &self.partition) {
+            if self.is_open(state) {
                 state.take_back(now, |partition| *partition == self.partition);
                 state.streams.dropped.push((self.assignment, self.partition.clone()));
                 state.wakeup.notify_waiters();

@@ -93,3 +93,17 @@ fn errors_panics_and_timeouts_are_retried_and_then_go_to_the_policy() {
         Ok(())
     });
 }
+
+#[test]
+fn processing_ends_the_partition_streams_and_returns_their_partitions_afterwards() {
+    with_cluster(async |bootstrap| {
+        let consumer = consumer_of(&bootstrap, "ab", &[]).await?;
+        let mut before = consumer.next_partition().await?;
+        let options = ProcessOptions::new(1).drain_timeout(Duration::ZERO).shutdown(async {});
+        consumer.process(options, |_, _| std::future::pending::<Result<(), Error>>()).await.expect("it shuts down");
+        let mut after = consumer.next_partition().await?;
+        assert!(before.recv().await.is_none());
+        assert_eq!(after.recv().await.map(|record| record.offset), Some(Offset(0)));
+        Ok(())
+    });
+}

@@ -126,7 +126,7 @@ impl ConsumerState {
     fn begin_processing(&mut self, now: Now) -> Result<(u64, bool), Error> {
         self.check_not_processing()?;
         self.is_processing = true;
-        self.end_streams();
+        self.reset_streams();
         self.engine.split();
         self.take_back(now, |_| true);
         Ok((self.poll_interval_ms, self.auto_commit_ms.is_some()))
