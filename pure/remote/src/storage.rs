@@ -124,12 +124,6 @@ impl Tuning {
     }
 }
 
-/// Whether Kafka Streams gives such a name to a repartition topic, including those of named and unnamed foreign-key joins.
-fn is_repartition_name(topic: &str) -> bool {
-    let suffixes = ["-repartition", "-subscription-registration-topic", "-subscription-response-topic"];
-    suffixes.iter().any(|suffix| topic.ends_with(suffix)) || topic.contains("-KTABLE-FK-JOIN-SUBSCRIPTION-")
-}
-
 /// As a repartition topic of Kafka Streams. A restore returns its consumers to the restore point, so they need its records again.
 /// The share coordinator likewise deletes state whose replacement may not be uploaded yet.
 pub(crate) fn is_purged_by_consumer<D: Disk>(log: &Log<D>, manifest: &Manifest) -> bool {
@@ -139,7 +133,7 @@ pub(crate) fn is_purged_by_consumer<D: Disk>(log: &Log<D>, manifest: &Manifest) 
     !config.cleanup.compact
         && config.retention_ms.is_none()
         && config.retention_bytes.is_none()
-        && (topic == "__share_group_state" || is_repartition_name(topic) || has_transactions())
+        && (topic == "__share_group_state" || types::streams_topics::is_repartition(topic) || has_transactions())
 }
 
 /// Admits a transfer once the previous one has been paid for at the current rate.

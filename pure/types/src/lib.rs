@@ -12,6 +12,7 @@ pub mod marks;
 pub mod memory;
 mod protocol;
 mod rng;
+pub mod streams_topics;
 mod text;
 mod time;
 

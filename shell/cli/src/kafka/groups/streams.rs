@@ -53,7 +53,7 @@ async fn run(given: &Arguments, session: &Session) -> Result<(), CliError> {
         "describe" => describe(given, session, &names).await,
         "delete" => delete(given, session, &names).await,
         "reset-offsets" => {
-            let is_foreign = |topic: &&str| !names.iter().any(|group| is_internal_topic(topic, group));
+            let is_foreign = |topic: &&str| !names.iter().any(|group| types::streams_topics::is_internal(topic, group));
             if let Some(topic) = given.all("delete-internal-topic").find(is_foreign) {
                 return Err(given.usage(format!("`{topic}` is not named like an internal topic of the group")));
             }
@@ -240,7 +240,7 @@ pub(super) async fn topics_to_delete(given: &Arguments, session: &Session, group
         return Ok(internal_topics(&STREAMS.describe(session, group).await?));
     }
     let mut topics = Vec::new();
-    for topic in given.all("delete-internal-topic").filter(|topic| is_internal_topic(topic, group)) {
+    for topic in given.all("delete-internal-topic").filter(|topic| types::streams_topics::is_internal(topic, group)) {
         topics.push(session.topic(topic).await?.name);
     }
     Ok(topics)
@@ -251,25 +251,13 @@ fn internal_topics(group: &GroupDescription) -> Vec<Text> {
     let inputs = input_topics(group);
     let named =
         subtopologies(group).flat_map(|part| part.repartition_source_topics.iter().chain(&part.changelog_topics));
-    let (internal, kept): (BTreeSet<&Text>, _) =
-        named.filter(|topic| !inputs.contains(topic)).partition(|topic| is_internal_topic(topic, &group.id));
+    let (internal, kept): (BTreeSet<&Text>, _) = named
+        .filter(|topic| !inputs.contains(topic))
+        .partition(|topic| types::streams_topics::is_internal(topic, &group.id));
     for topic in kept {
         notice!("warning: keeping the topic {}, which is not named like an internal topic", printable(topic));
     }
     internal.into_iter().cloned().collect()
-}
-
-fn is_internal_topic(topic: &str, application: &str) -> bool {
-    const SUFFIXES: [&str; 4] =
-        ["-changelog", "-repartition", "-subscription-registration-topic", "-subscription-response-topic"];
-    const FOREIGN_KEY_JOINS: [&str; 2] =
-        ["-KTABLE-FK-JOIN-SUBSCRIPTION-REGISTRATION", "-KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE"];
-    let numbered = topic.strip_suffix("-topic").and_then(|rest| rest.rsplit_once('-'));
-    let is_join = numbered.is_some_and(|(stem, number)| {
-        let is_number = !number.is_empty() && number.bytes().all(|byte| byte.is_ascii_digit());
-        is_number && FOREIGN_KEY_JOINS.iter().any(|suffix| stem.ends_with(suffix))
-    });
-    topic.starts_with(&format!("{application}-")) && (is_join || SUFFIXES.iter().any(|suffix| topic.ends_with(suffix)))
 }
 
 /// Tries every topic. One that does not exist counts as deleted.
@@ -281,20 +269,4 @@ pub(super) async fn delete_topics(session: &Session, topics: Vec<Text>) -> Resul
         failures.extend(error.map(session.context(format!("deleting the internal topic `{topic}`"))));
     }
     reset::combined(failures)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn internal_topics_are_recognized_by_name() {
-        for topic in ["app-store-changelog", "app-x-repartition", "app-KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE-0014-topic"]
-        {
-            assert!(is_internal_topic(topic, "app") && !is_internal_topic(topic, "ap"), "{topic}");
-        }
-        for topic in ["app-orders", "store-changelog", "app-KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE-x-topic"] {
-            assert!(!is_internal_topic(topic, "app"), "{topic}");
-        }
-    }
 }
