@@ -20,10 +20,17 @@ pub fn is_copied_producer(id: ProducerId) -> bool {
 /// The header of a complete batch in a copy. Verify the checksum first, because this may compute a new one.
 #[must_use]
 pub fn copied_header(header: &Header, batch: &[u8], leader_epoch: LeaderEpoch) -> Header {
-    let mut copy = Header { leader_epoch, ..*header };
-    if header.has_producer() && !is_copied_producer(header.producer_id) {
-        copy.producer_id = copied_producer(header.producer_id);
-        copy.seal(&batch[HEADER_BYTES..]);
+    let copy = Header { leader_epoch, ..*header };
+    match header.has_producer() && !is_copied_producer(header.producer_id) {
+        true => header_with_producer(&copy, batch, copied_producer(header.producer_id)),
+        false => copy,
     }
-    copy
+}
+
+/// The header of a complete batch under another producer id. Verify the checksum first, because this computes a new one.
+#[must_use]
+pub fn header_with_producer(header: &Header, batch: &[u8], producer_id: ProducerId) -> Header {
+    let mut changed = Header { producer_id, ..*header };
+    changed.seal(&batch[HEADER_BYTES..]);
+    changed
 }

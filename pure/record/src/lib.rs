@@ -41,7 +41,7 @@ pub use builder::{Builder, Template, halve, with_producer};
 pub use clean::{Cleaned, Cleaning, clean, empty_batch};
 pub use codec::{compress, decompress};
 pub use control::{ControlType, EndTransaction};
-pub use copy::{copied_header, copied_producer, is_copied_producer};
+pub use copy::{copied_header, copied_producer, header_with_producer, is_copied_producer};
 pub use decompress::release_buffers;
 pub use error::{Invalid, Rejected};
 pub use header::{Attributes, Codec, Crc32, Crc32c, HEADER_BYTES, Header, TimestampType, crc_matches, crc32c};

@@ -44,7 +44,7 @@ pub use inventory::{Backlog, Inventory, Uploaded};
 pub use job::{Done, Job, JobClass};
 pub use keys::{ManifestId, ObjectId, PartitionKeys, Term};
 pub use manager::{Manager, PartitionStatus};
-pub use manifest::{Extent, Manifest, Retention, Retired};
+pub use manifest::{Extent, Manifest, Retention, Retired, Rewind};
 pub use memory::MemoryBucket;
 pub use parallel::Parallel;
 pub use partition::{Needs, Role};

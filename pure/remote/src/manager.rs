@@ -3,7 +3,7 @@
 use crate::context::{Context, Problem, ProblemKind, Shared};
 use crate::job::{Done, Job, JobClass, Outcome};
 use crate::partition::{Needs, Partition, Restart, Role};
-use crate::{PartitionKeys, Progress, Storage, Tuning, Wait};
+use crate::{PartitionKeys, Progress, Rewind, Storage, Tuning, Wait};
 use log::{Chunk, Dated, Disk, Error, Log};
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -156,6 +156,11 @@ impl<D: Disk> Manager<D> {
         let Some(log) = log.filter(|_| is_current) else { return Ok(()) };
         let (state, mut context) = self.open(now, done.partition);
         state.job_done(&mut context, log, done.outcome)
+    }
+
+    /// An elected replica removes those records from the manifest, instead of adopting them.
+    pub fn set_rewind(&mut self, now: Now, partition: TopicPartition, rewind: Option<Rewind>) {
+        self.open(now, partition).0.rewind = rewind;
     }
 
     /// Makes `take_due` return the partition at once.

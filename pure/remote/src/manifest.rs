@@ -83,6 +83,13 @@ pub struct Retired {
     pub extent: Extent,
 }
 
+/// A mirror's failback has given up what the leaders before `epoch` uploaded from `end` on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Rewind {
+    pub epoch: LeaderEpoch,
+    pub end: Offset,
+}
+
 /// Every offset.
 pub(crate) const ALL: std::ops::Range<Offset> = Offset::ZERO..Offset(i64::MAX);
 
@@ -235,6 +242,19 @@ impl Manifest {
         let ended = self.epochs.partition_point(|(_, first)| *first <= self.start).saturating_sub(1);
         self.epochs.drain(..ended);
         self.extents.drain(..self.extents.partition_point(|extent| extent.end <= self.start)).collect()
+    }
+
+    /// Without the extents that reach beyond the rewind's end. `None` if it has none, or continues after that rewind.
+    pub(crate) fn rewound(&self, rewind: Rewind) -> Option<Manifest> {
+        if self.end <= rewind.end || self.epochs.last()?.0 >= rewind.epoch {
+            return None;
+        }
+        let mut rest = Manifest { fingerprint: None, ..self.clone() };
+        rest.extents.retain(|extent| extent.end <= rewind.end);
+        rest.end = rest.extents.last().map_or(self.start.min(rewind.end), |last| last.end);
+        rest.high_watermark = rest.end;
+        rest.epochs.retain(|(_, first)| *first < rest.end);
+        Some(rest)
     }
 
     /// Adds a segment. Unless it begins at `end`, everything before it must have been trimmed.

@@ -8,7 +8,7 @@ use crate::offload::{self, Offload};
 use crate::reader::{Lookup, Reader, Wait};
 use crate::recall::Recalling;
 use crate::writer::{Leader, Writer};
-use crate::{Index, Manifest, PartitionKeys, View, retention};
+use crate::{Index, Manifest, PartitionKeys, Rewind, View, retention};
 use log::{Disk, Error, Log, Reason, Resume, Span};
 use std::sync::Arc;
 use types::{Instant, LeaderEpoch, Offset};
@@ -80,6 +80,7 @@ pub(crate) struct Partition<D: Disk> {
     pub reader: Reader,
     pub writer: Option<Box<Writer<D::File>>>,
     pub restart: Option<Restart>,
+    pub rewind: Option<Rewind>,
     /// The records below this offset are due at this time, whatever the upload interval.
     pub early_upload: Option<(Offset, Instant)>,
     offload: Offload,
@@ -98,6 +99,7 @@ impl<D: Disk> Partition<D> {
             reader: Reader::default(),
             writer: None,
             restart: None,
+            rewind: None,
             early_upload: None,
             offload: Offload::default(),
             recalling: Recalling::Idle,
@@ -248,6 +250,7 @@ impl<D: Disk> Partition<D> {
     /// Fences earlier leaders, then adopts what they have uploaded. Returns whether the log was restarted.
     fn catch_up(&mut self, context: &mut Context<'_, D>, log: &mut Log<D>, epoch: LeaderEpoch) -> Result<bool, Error> {
         let writer = self.writer.as_mut().expect("an elected replica has a writer");
+        writer.rewind = self.rewind;
         writer.drive(context, &mut self.reader, log, None)?;
         // A writer that was passive may claim the partition after all, while this replica waits for its downloads.
         self.caught_up.take_if(|_| !writer.is_settled());
@@ -276,7 +279,8 @@ impl<D: Disk> Partition<D> {
                     return Ok(false);
                 }
             }
-            if !manifest.extents.is_empty() {
+            // A mirror gets the markers from its source, at their offsets.
+            if !manifest.extents.is_empty() && self.rewind.is_none() {
                 log.end_uploaded_transactions(context.now, epoch, manifest.end, &index.aborted)?;
             }
         }

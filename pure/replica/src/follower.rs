@@ -170,6 +170,25 @@ impl<D: Disk> Replica<D> {
         Ok(restart_at)
     }
 
+    /// Ends a log that has no record of `epoch` at `end`, because the unclean election of that epoch has given up the rest.
+    /// Returns whether it was longer. Apply the role of that epoch next.
+    pub fn rewind(&mut self, now: Now, epoch: LeaderEpoch, end: Offset) -> bool {
+        let Ok(log) = &mut self.log else { return false };
+        if log.end_offset() <= end || log.latest_epoch().is_none_or(|latest| latest >= epoch) {
+            return false;
+        }
+        log.set_unclean_epoch(epoch);
+        log.evict_all_chunks();
+        let truncated = log.discard(now, Span::From(end), Reason::Diverged);
+        self.high_watermark = self.high_watermark.min(log.end_offset());
+        if self.is_leader() {
+            self.await_leadership();
+        }
+        // A failure takes the replica offline.
+        let _ = self.truncated(truncated);
+        true
+    }
+
     /// For a replica that a reassignment adds, once it has caught up. The old replicas are deleted when it reports that, so a
     /// power loss must not take the records that they had on disk. Only the first call counts, or it might never join the ISR.
     pub fn sync_before_joining(&mut self) {

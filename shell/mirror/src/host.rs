@@ -1,6 +1,6 @@
 //! What a worker needs from the broker that runs it.
 
-use crate::{LocalBoxFuture, Result, Source, Spec};
+use crate::{LocalBoxFuture, Result, SchemaIds, Source, Spec};
 use client::{Options, Target};
 use futures_util::future::{AbortHandle, FutureExt, abortable};
 use metadata::Image;
@@ -37,6 +37,9 @@ pub trait Host {
     /// Copies the schemas that the source's registry has now, with their ids, or with `is_dry_run` checks that it could.
     /// Returns `None` if the source names no registry. The future may be dropped at any point.
     fn copy_schemas(&self, spec: &Spec, is_dry_run: bool) -> LocalBoxFuture<'static, Result<Option<SchemaSummary>>>;
+
+    /// The schemas in the subjects of these topics here.
+    fn schema_ids(&self, topics: Vec<String>) -> LocalBoxFuture<'static, Result<SchemaIds>>;
 
     fn log(&self, is_warning: bool, line: &str);
 }

@@ -13,6 +13,7 @@ mod groups;
 mod host;
 mod peer;
 pub mod requests;
+mod schemas;
 pub mod status;
 mod supervisor;
 pub mod verify;
@@ -22,6 +23,7 @@ pub use error::{Error, Result};
 pub use futures_util::future::LocalBoxFuture;
 pub use host::{Endpoint, Host, SchemaSummary, Transport};
 pub use metadata::mirror::{Link, Patterns, Phase, Promotion, Source, Spec};
+pub use schemas::{SchemaId, SchemaIds};
 pub use worker::Worker;
 
 /// A topic's name and a partition's index.

@@ -1,13 +1,14 @@
 //! The admin requests that manage links: AlterMirror for the controller, and QueryMirror for a broker's worker.
 
+use crate::status::DivergedTopic;
 use crate::verify;
 use client::admin::{AdminRequest, Refused};
 use metadata::acl::Acl;
-use metadata::mirror::SourceTopic;
+use metadata::mirror::{Cut, SourceTopic};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::marker::PhantomData;
-use types::{ErrorCode, Text};
+use types::{ErrorCode, PartitionIndex, Text};
 use wire::alter_mirror_request::{AlteredMirrorTopic, MirrorTopicConfig, MirroredAcl};
 use wire::{AlterMirrorRequest, QueryMirrorRequest, Request, Response};
 
@@ -32,7 +33,22 @@ pub enum Query {
     /// A `FailoverPlan`.
     PlanFailover { link: String, topics: Vec<String> },
     /// A `Vec<PromotedTopic>` of the links from this cluster.
-    Promoted { cluster_id: String },
+    Promoted {
+        cluster_id: String,
+        /// Earlier releases take every topic in the result for an exact copy.
+        #[serde(default)]
+        with_failovers: bool,
+    },
+    /// A `Vec<Redelivery>` for the source's share groups.
+    Redeliveries { link: String, topics: Vec<String> },
+    /// A `Vec<DivergedTopic>`.
+    PlanSetAside { link: String, topics: Vec<String> },
+    /// Removes the diverged records, which the client has saved.
+    SetAside { link: String, saved: Vec<DivergedTopic> },
+    /// Responds once the schemas that the source has now are here.
+    CopySchemas { link: String },
+    /// `SchemaIds`.
+    SchemaIds { topics: Vec<String> },
     /// A `verify::Report`.
     Verify(verify::Request),
 }
@@ -47,11 +63,21 @@ impl Query {
         Typed(self, PhantomData)
     }
 
-    /// Such a query needs `Alter` on the cluster.
-    pub(crate) fn contacts_source(&self) -> bool {
+    /// Whether it needs `Alter` on the cluster. Brokers need not have that for their own queries.
+    pub(crate) fn is_privileged(&self) -> bool {
         match self {
-            Query::Check { .. } | Query::PlanPromotion { .. } | Query::Verify(_) => true,
-            Query::Links { .. } | Query::Local { .. } | Query::PlanFailover { .. } | Query::Promoted { .. } => false,
+            Query::Check { .. }
+            | Query::PlanPromotion { .. }
+            | Query::Verify(_)
+            | Query::Redeliveries { .. }
+            | Query::PlanSetAside { .. }
+            | Query::SetAside { .. } => true,
+            Query::Links { .. }
+            | Query::Local { .. }
+            | Query::PlanFailover { .. }
+            | Query::Promoted { .. }
+            | Query::CopySchemas { .. }
+            | Query::SchemaIds { .. } => false,
         }
     }
 }
@@ -87,7 +113,19 @@ impl AdminRequest for Alter {
             Action::Promote(topics) => ("promote", String::new(), named(topics)),
             Action::Failover(topics) => ("failover", String::new(), named(topics)),
             Action::Remove => ("remove", String::new(), Vec::new()),
-            Action::SyncTopics { topics, .. } => ("sync-topics", String::new(), topics.iter().map(topic).collect()),
+            Action::SyncTopics { topics, now } => {
+                ("sync-topics", now.0.to_string(), topics.iter().map(topic).collect())
+            }
+            Action::AdoptDiverged { topics, since } => {
+                ("adopt-diverged", since.0.to_string(), topics.iter().map(topic).collect())
+            }
+            Action::Rewind { topic, cuts } => {
+                let configs = cuts.iter().map(cut).collect();
+                ("rewind", String::new(), vec![AlteredMirrorTopic { topic_id: *topic, configs, ..Default::default() }])
+            }
+            Action::Recreate { topic, .. } => {
+                ("recreate", String::new(), vec![AlteredMirrorTopic { topic_id: *topic, ..Default::default() }])
+            }
             Action::SyncAcls(_) => ("sync-acls", String::new(), Vec::new()),
             Action::Advance(topics) => ("advance", String::new(), named(topics)),
             Action::Refuse(reason) => ("refuse", reason.chars().take(2_000).collect(), Vec::new()),
@@ -128,6 +166,10 @@ fn topic(topic: &SourceTopic) -> AlteredMirrorTopic {
         configs: topic.configs.clone().into_iter().map(config).collect(),
         ..Default::default()
     }
+}
+
+fn cut((index, cut): &(PartitionIndex, Cut)) -> MirrorTopicConfig {
+    MirrorTopicConfig { name: index.to_string().into(), value: cut.to_string().into(), ..Default::default() }
 }
 
 fn acl(acl: &Acl) -> MirroredAcl {

@@ -111,6 +111,30 @@ pub struct SupervisorStatus {
     pub problems: Vec<String>,
     /// Facts that need no action, such as a topic that the source has deleted.
     pub notes: Vec<String>,
+    /// Of the last planned promotion that this broker has carried out.
+    pub sample_check: Option<SampleCheck>,
+}
+
+/// What a planned promotion has compared with the source.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct SampleCheck {
+    pub samples: usize,
+    /// They could not be read in time.
+    pub skipped_samples: usize,
+    pub partitions: usize,
+}
+
+/// Records that a share group has finished, and would get again here because an earlier one is unfinished.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Redelivery {
+    pub group: String,
+    pub topic: String,
+    pub partition: i32,
+    pub start_offset: i64,
+    /// `None` if the source does not tell.
+    pub records: Option<i64>,
 }
 
 /// What a failover would do now.
@@ -139,7 +163,7 @@ pub struct PartitionLoss {
     pub open_transactions: usize,
 }
 
-/// A topic after a planned promotion, for the check of a reversed link.
+/// A topic after its promotion, for the check of a reversed link.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct PromotedTopic {
@@ -147,6 +171,52 @@ pub struct PromotedTopic {
     pub source_id: String,
     /// Where the copy of each partition ended.
     pub ends: Vec<i64>,
+    pub partitions: Vec<PromotedPartition>,
+    pub is_failover: bool,
+    /// The copy had all records of this time.
+    pub complete_at_ms: Option<i64>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct PromotedPartition {
+    /// The last stable offset when the copy ended.
+    pub stable: i64,
+    /// The original's leader epoch of a recently copied batch.
+    pub last_epoch: Option<i32>,
+}
+
+/// A topic of a reversed link that may have records which the source lacks.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DivergedTopic {
+    pub name: String,
+    pub id: String,
+    pub partitions: Vec<DivergedPartition>,
+    /// Why it is emptied instead of truncated.
+    pub copied_again: Option<String>,
+}
+
+/// The log here has the offsets from `start` to `end`. Those from `first` on must be saved, and those from `cut` on are removed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DivergedPartition {
+    pub partition: i32,
+    pub start: i64,
+    pub first: i64,
+    pub cut: i64,
+    pub end: i64,
+    /// Where the source's copy of it ended.
+    pub copied: i64,
+}
+
+impl DivergedTopic {
+    /// Whether saving this plan's records has saved those of a newer one.
+    pub(crate) fn includes(&self, newer: &DivergedTopic) -> bool {
+        let is_saved = |new: &DivergedPartition| {
+            let mut old = self.partitions.iter().filter(|old| old.partition == new.partition);
+            new.first == new.end || old.any(|old| old.first <= new.first && old.end == new.end)
+        };
+        self.id == newer.id && newer.partitions.iter().all(is_saved)
+    }
 }
 
 impl PartitionStatus {

@@ -6,7 +6,7 @@ use crate::peer::Peer;
 use crate::requests::Query;
 use crate::status::{LinkStatus, TopicStatus};
 use crate::supervisor::{self, Findings, Supervisor};
-use crate::{Host, Link, Result, Spec, check, verify};
+use crate::{Host, Link, Result, Spec, check, schemas, verify};
 use bytes::Bytes;
 use client::Target;
 use client::admin::AdminRequest;
@@ -21,6 +21,7 @@ use types::{NodeId, PartitionIndex, Text};
 
 const TICK_MS: u64 = 50;
 const STATUS_TIMEOUT_MS: u64 = 3_000;
+pub(crate) const UNKNOWN_QUERY: &str = "this broker does not know the query";
 
 pub struct Worker {
     host: Rc<dyn Host>,
@@ -30,6 +31,7 @@ pub struct Worker {
     /// The image that the tasks follow.
     image: RefCell<Arc<Image>>,
     links: RefCell<BTreeMap<Text, Tasks>>,
+    schema_requests: schemas::Requests,
 }
 
 #[derive(Default)]
@@ -48,7 +50,8 @@ struct Supervision {
 impl Worker {
     pub fn new(host: Rc<dyn Host>) -> Rc<Worker> {
         let (memory, local) = (Memory::new(host.budget(), host.request_bytes_max()), Peer::local(&host));
-        Rc::new(Worker { host, memory, local, image: RefCell::default(), links: RefCell::default() })
+        let (image, links, schema_requests) = Default::default();
+        Rc::new(Worker { host, memory, local, image, links, schema_requests })
     }
 
     /// Runs until the cluster has no link. Call it again when it has one.
@@ -108,9 +111,8 @@ impl Worker {
 
     /// Responds to the JSON of a [`Query`].
     pub async fn query(&self, query: &[u8], may_alter: bool) -> Result<Bytes> {
-        let query: Query =
-            serde_json::from_slice(query).map_err(|_| "this broker does not know the query".to_owned())?;
-        if query.contacts_source() && !may_alter {
+        let query: Query = serde_json::from_slice(query).map_err(|_| UNKNOWN_QUERY.to_owned())?;
+        if query.is_privileged() && !may_alter {
             return Err("not authorized: this needs the Alter operation on the cluster".to_owned().into());
         }
         let image = self.host.image();
@@ -128,8 +130,27 @@ impl Worker {
             Query::PlanFailover { link, topics } => {
                 serde_json::to_vec(&supervisor(&link)?.plan_failover(&topics).await?)
             }
-            Query::Promoted { cluster_id } => {
-                serde_json::to_vec(&supervisor::reversal::promoted(&self.local, &cluster_id).await?)
+            Query::Promoted { cluster_id, with_failovers } => {
+                serde_json::to_vec(&supervisor::reversal::promoted(&self.local, &cluster_id, with_failovers).await?)
+            }
+            Query::Redeliveries { link, topics } => {
+                serde_json::to_vec(&supervisor(&link)?.redeliveries(&topics).await?)
+            }
+            Query::PlanSetAside { link, topics } => {
+                serde_json::to_vec(&supervisor(&link)?.plan_set_aside(&topics).await?)
+            }
+            Query::SetAside { link, saved } => {
+                supervisor(&link)?.set_aside(&saved).await.map(|()| serde_json::to_vec(&()))?
+            }
+            Query::CopySchemas { link } => {
+                let copying = image.schema_link().filter(|it| it.name == *link && !it.is_paused);
+                let spec = &copying.ok_or_else(|| format!("link {link} does not copy schemas"))?.spec;
+                self.schema_requests.copy(&*self.host, spec).await.map(|()| serde_json::to_vec(&()))?
+            }
+            Query::SchemaIds { mut topics } => {
+                topics.retain(|topic| image.mirrored_topic(topic).is_some());
+                image.schema_link().ok_or("no link copies schemas".to_owned())?;
+                serde_json::to_vec(&self.host.schema_ids(topics).await?)
             }
             Query::Verify(request) => {
                 serde_json::to_vec(&verify::run(&self.host, &*find(&request.link)?, &request).await?)
@@ -140,7 +161,7 @@ impl Worker {
 }
 
 /// Two brokers may take themselves for it while their images differ. Both then commit only safe offsets.
-fn supervising_broker(image: &Image) -> Option<NodeId> {
+pub(crate) fn supervising_broker(image: &Image) -> Option<NodeId> {
     image
         .alive_brokers()
         .map(|broker| broker.id)

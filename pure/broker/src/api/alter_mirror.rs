@@ -4,10 +4,10 @@ use super::authorization::Caller;
 use super::{Outcome, Request, Shard, ShardOp, Step};
 use ::metadata::acl::{Acl, Operation};
 use ::metadata::controller::{Command, Reply};
-use ::metadata::mirror::{Action, Change, SourceTopic, Spec};
+use ::metadata::mirror::{Action, Change, Cut, SourceTopic, Spec};
 use types::codec::TaggedFields;
 use types::{ErrorCode, PartitionIndex, Timestamp, TopicPartition};
-use wire::alter_mirror_request::{AlteredMirrorTopic, MirroredAcl};
+use wire::alter_mirror_request::{AlteredMirrorTopic, MirrorTopicConfig, MirroredAcl};
 use wire::alter_mirror_response::MirrorFailure;
 use wire::{AlterMirrorRequest, AlterMirrorResponse};
 
@@ -53,6 +53,7 @@ pub(super) fn is_from_link(shard: &Shard, fields: &TaggedFields) -> Result<bool,
 
 fn action(body: &AlterMirrorRequest, now: Timestamp) -> Result<Action, String> {
     let names = || body.topics.iter().map(|topic| topic.name.detached()).collect();
+    let since = body.argument.parse().map_or(now, Timestamp).min(now);
     Ok(match (body.action.as_str(), &body.topics[..]) {
         ("create", _) => Action::Create(Spec::parse(&body.argument)?),
         ("alter", _) => Action::Alter(Spec::parse(&body.argument)?),
@@ -61,7 +62,15 @@ fn action(body: &AlterMirrorRequest, now: Timestamp) -> Result<Action, String> {
         ("promote", _) => Action::Promote(names()),
         ("failover", _) => Action::Failover(names()),
         ("remove", _) => Action::Remove,
-        ("sync-topics", topics) => Action::SyncTopics { topics: topics.iter().map(source_topic).collect(), now },
+        ("sync-topics", topics) => Action::SyncTopics { topics: topics.iter().map(source_topic).collect(), now: since },
+        ("adopt-diverged", topics) => {
+            Action::AdoptDiverged { topics: topics.iter().map(source_topic).collect(), since }
+        }
+        ("rewind", [it]) => Action::Rewind {
+            topic: it.topic_id,
+            cuts: it.configs.iter().map(cut).collect::<Option<_>>().ok_or("invalid offsets")?,
+        },
+        ("recreate", [it]) => Action::Recreate { topic: it.topic_id, now },
         ("sync-acls", _) => Action::SyncAcls(body.acls.iter().map(acl).collect()),
         ("advance", _) => Action::Advance(names()),
         ("refuse", _) => Action::Refuse(body.argument.to_string()),
@@ -71,6 +80,10 @@ fn action(body: &AlterMirrorRequest, now: Timestamp) -> Result<Action, String> {
         },
         _ => return Err("unknown action".to_owned()),
     })
+}
+
+fn cut(entry: &MirrorTopicConfig) -> Option<(PartitionIndex, Cut)> {
+    Some((PartitionIndex(entry.name.parse().ok()?), Cut::parse(&entry.value)?))
 }
 
 fn source_topic(topic: &AlteredMirrorTopic) -> SourceTopic {

@@ -203,13 +203,16 @@ impl Replicas {
     /// The job that opens the log in the directory `name` from its checkpointed offsets.
     pub(super) fn recovery(&mut self, context: &Context, row: &CheckpointRow, name: &str, trust: Trust) -> Recover {
         let last_run = &self.directories[row.directory].last_run;
+        // After a crash, the row may still count the records that a failback has removed.
+        let cut = context.image.mirror_cut(row.partition).map(|(_, cut)| cut);
+        let cut = cut.filter(|cut| !row.is_final() && row.recovery_point.max(committed_offset(row, trust)) <= cut.end);
         let recovery = Recovery {
             disk: self.directories.disk(row.directory).clone(),
             identity: Identity { folder: name.into(), topic: row.partition.topic },
             config: self.configs.get(context, row.partition.topic, &row.topic),
             now: context.now,
             trust,
-            recovery_point: row.recovery_point,
+            recovery_point: cut.map_or(row.recovery_point, |cut| cut.stable.min(row.recovery_point)),
             start_offset: row.log_start_offset,
             cleaned_to: row.cleaned_to,
         };
@@ -220,12 +223,12 @@ impl Replicas {
             refuses_loss: is_repairable
                 && context.image.metadata_version() >= metadata::MetadataVersion::DIRECTORIES
                 && directory != Some(metadata::GIVEN_UP),
-            committed_offset: is_repairable.then(|| committed_offset(row, trust)),
+            committed_offset: is_repairable.then(|| cut.map_or(committed_offset(row, trust), |_| types::Offset::ZERO)),
             is_takeover: last_run.is_takeover,
             // It was created after the last checkpoint, when it would have been empty.
             summary: row.summary.or(is_repairable.then(Summary::empty)),
             is_final: row.is_final() && (row.summary.is_some() || !is_repairable),
-            is_only_replica: is_only_replica(context, row.partition) && is_current,
+            is_only_replica: is_only_replica(context, row.partition) && is_current && cut.is_none(),
         };
         let leader_epoch = context.image.partition(row.partition).map(|state| state.leader_epoch);
         Recover { recovery, evidence, segments: row.segments.clone(), leader_epoch, serves_damaged: false }

@@ -190,6 +190,7 @@ impl Replicas {
         }
         self.review_missing(context, partition);
         self.review_unreadable(context, partition);
+        self.apply_cut(context, partition);
         let must_catch_up = self.note_election(context, partition);
         self.assume_role(context, partition, must_catch_up);
     }

@@ -1,12 +1,12 @@
 //! AlterMirror: the life of a link, and the phases of its topics.
 
-use super::{acls, mirror_topics};
+use super::{acls, mirror_failback, mirror_topics};
 use crate::acl::{Acl, Permission};
 use crate::api_error::refuse;
 use crate::config::Settings;
 use crate::generated::{Record, RemoveAccessControlEntryRecord};
 use crate::mirror::{Action, Altered, Change, Link, MirroredTopic, Spec};
-use crate::mirror::{acl_record, link_record, pause_records, stop_record, topic_record};
+use crate::mirror::{acl_record, cut_record, link_record, pause_records, stop_record, topic_record};
 use crate::{Image, KafkaRelease, Refused, registry_topic, upgrade};
 use std::collections::BTreeSet;
 use types::{ErrorCode, Rng, Text};
@@ -39,8 +39,13 @@ pub(super) fn alter(
         Action::Refuse(_) => change_phases(image, link()?, &change.action, &[])?,
         Action::Remove => remove(image, link()?)?,
         Action::SyncTopics { topics, now } => {
-            mirror_topics::sync((image, settings), (link()?, *now), topics, (rng, &mut failures))
+            mirror_topics::sync((image, settings), (link()?, *now), (topics, false), (rng, &mut failures))
         }
+        Action::AdoptDiverged { topics, since } => {
+            mirror_topics::sync((image, settings), (link()?, *since), (topics, true), (rng, &mut failures))
+        }
+        Action::Rewind { topic, cuts } => mirror_failback::rewind((image, settings), (link()?, *topic), cuts)?,
+        Action::Recreate { topic, now } => mirror_failback::recreate((image, settings), (link()?, *topic), *now, rng)?,
         Action::SyncAcls(acls) => sync_acls(image, link()?, acls, (rng, &mut failures)),
         Action::Stop { partition, reason } => {
             let is_own = image.read_only_mirror(partition.topic).is_some_and(|(_, topic)| topic.link == *name);
@@ -51,6 +56,8 @@ pub(super) fn alter(
     let after = super::after(image, &records);
     let obsolete = after.mirrors().stops.keys().filter(|it| after.read_only_mirror(it.topic).is_none());
     records.extend(obsolete.map(|partition| stop_record(*partition, None)));
+    let obsolete = after.mirrors().cuts.keys().filter(|it| after.mirror_of(it.topic).is_none());
+    records.extend(obsolete.map(|partition| cut_record(*partition, None)));
     // Only a planned promotion has seen the source's last schema. Otherwise copied records may use ids that are unknown here.
     if image.schema_link().is_some() && after.schema_link().is_none() && !matches!(change.action, Action::Advance(_)) {
         records.push(registry_topic::replacement_record(image));

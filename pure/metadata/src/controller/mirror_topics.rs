@@ -4,9 +4,9 @@ use super::min_isr::MINIMUM;
 use super::{NewPartitions, NewTopic, config_changes, partitions, topics};
 use crate::api_error::refuse;
 use crate::config::{self, Overrides, Resource, ResourceKind, Settings};
-use crate::mirror::{Link, MirroredTopic, Phase, SourceTopic, topic_record};
+use crate::mirror::{DIVERGED, Link, MirroredTopic, Phase, SourceTopic, stop_record, topic_record};
 use crate::{Delta, Image, Record, Refused, Topic, registry_topic, remote_storage};
-use types::{Rng, Text, Timestamp};
+use types::{PartitionIndex, Rng, Text, Timestamp, TopicPartition};
 
 /// Bounds one decision. The link repeats its request for the other topics.
 const RECORDS_MAX: usize = 10_000;
@@ -14,13 +14,13 @@ const RECORDS_MAX: usize = 10_000;
 pub(super) fn sync(
     (image, settings): (&Image, &Settings),
     (link, now): (&Link, Timestamp),
-    sources: &[SourceTopic],
+    (sources, are_diverged): (&[SourceTopic], bool),
     (rng, failures): (&mut Rng, &mut Vec<(Text, String)>),
 ) -> Vec<Record> {
     let has = |phase| image.link_topics(&link.name).any(|(_, topic)| topic.phase == phase);
     // A promotion of all topics includes those that appear meanwhile.
     let phase = if has(Phase::Finishing) && !has(Phase::Mirroring) { Phase::Finishing } else { Phase::Mirroring };
-    let mut sync = Sync { image: image.clone(), settings, link, now, phase };
+    let mut sync = Sync { image: image.clone(), settings, link, now, phase, are_diverged };
     let mut records = Vec::new();
     for source in sources {
         match sync.topic(source, rng) {
@@ -48,6 +48,8 @@ struct Sync<'a> {
     now: Timestamp,
     /// The phase of new topics.
     phase: Phase,
+    /// The adopted topics start stopped.
+    are_diverged: bool,
 }
 
 impl Sync<'_> {
@@ -89,6 +91,13 @@ impl Sync<'_> {
         let entry = MirroredTopic { link: link.name.clone(), id, source_id: source.id, since: self.now, phase };
         // First, so that the topic is never writable.
         records.insert(0, topic_record(name, Some(&entry)));
+        if let Some(topic) = existing.filter(|_| self.are_diverged) {
+            let indexes = (0..topic.partition_count().max(source.partitions)).map(PartitionIndex);
+            records.splice(
+                ..0,
+                indexes.map(|partition| stop_record(TopicPartition { topic: id, partition }, Some(DIVERGED))),
+            );
+        }
         Ok(records)
     }
 

@@ -24,6 +24,7 @@ mod liveness;
 mod log_comparison;
 mod log_reports;
 mod min_isr;
+mod mirror_failback;
 mod mirror_links;
 mod mirror_topics;
 mod partition_change;

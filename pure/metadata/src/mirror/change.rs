@@ -1,9 +1,9 @@
 //! Requests to the controller that change a link.
 
-use super::{Phase, Spec};
+use super::{Cut, Phase, Spec};
 use crate::acl::Acl;
 use crate::config::Overrides;
-use types::{Text, Timestamp, TopicId, TopicPartition};
+use types::{PartitionIndex, Text, Timestamp, TopicId, TopicPartition};
 
 #[derive(Clone, Debug)]
 pub struct Change {
@@ -28,6 +28,20 @@ pub enum Action {
     /// Creates these topics, or adds their new partitions and settings. Only brokers request this and the following actions.
     SyncTopics {
         topics: Vec<SourceTopic>,
+        /// For adopted topics, when they last equalled the source.
+        now: Timestamp,
+    },
+    /// As `SyncTopics`, for adopted topics that may have records which the source lacks. They stay stopped until `Rewind` or `Recreate`.
+    AdoptDiverged {
+        topics: Vec<SourceTopic>,
+        since: Timestamp,
+    },
+    Rewind {
+        topic: TopicId,
+        cuts: Vec<(PartitionIndex, Cut)>,
+    },
+    Recreate {
+        topic: TopicId,
         now: Timestamp,
     },
     /// Makes these the ACLs that the link has copied.

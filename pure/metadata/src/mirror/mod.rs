@@ -8,15 +8,28 @@ mod stored;
 
 pub use change::{Action, Altered, Change, SourceTopic};
 pub use spec::{Patterns, Source, Spec, is_followed};
-pub(crate) use stored::{Mirrors, acl_record, link_record, topic_record};
+pub(crate) use stored::{Mirrors, acl_record, cut_record, link_record, topic_record};
 pub use stored::{is_stored_in, stop_record};
 
 use crate::{Image, Record, Topic};
 use std::sync::Arc;
-use types::{Text, Timestamp, TopicId, TopicPartition};
+use types::{LeaderEpoch, Offset, PartitionIndex, Text, Timestamp, TopicId, TopicPartition};
 
 /// The broker setting with the directory of the sources' properties files.
 pub const SOURCES_DIR: &str = "vltava.mirror.sources.dir";
+
+/// Why the partitions of a diverged topic are stopped. The text is stored, and identifies that state.
+pub(crate) const DIVERGED: &str =
+    "it may have records that the source lacks. Save and remove them with `vltava mirror set-aside LINK --to DIR`";
+
+/// The diverged records that a failback removes from a partition: those from `offset` to `end`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Cut {
+    /// The transactions that began below this have the same outcome in the source.
+    pub stable: Offset,
+    pub offset: Offset,
+    pub end: Offset,
+}
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Link {
@@ -159,6 +172,21 @@ impl Image {
     #[must_use]
     pub fn mirror_stop(&self, partition: TopicPartition) -> Option<&Text> {
         self.mirrors().stops.get(&partition)
+    }
+
+    /// Whether the topic waits for its diverged records to be set aside.
+    #[must_use]
+    pub fn is_diverged(&self, topic: &MirroredTopic) -> bool {
+        let first = TopicPartition { topic: topic.id, partition: PartitionIndex(0) };
+        topic.phase.is_copying()
+            && self.topic(topic.id).is_some()
+            && self.mirror_stop(first).is_some_and(|reason| *reason == *DIVERGED)
+    }
+
+    /// With the first leader epoch after it. A log that has no record of that epoch must end at the cut.
+    #[must_use]
+    pub fn mirror_cut(&self, partition: TopicPartition) -> Option<(LeaderEpoch, Cut)> {
+        self.mirrors().cuts.get(&partition).copied()
     }
 
     /// Whether a link's request was decided before the link's last change, or after a change that this image lacks.

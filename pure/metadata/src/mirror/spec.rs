@@ -11,6 +11,8 @@ const TEXT_BYTES_MAX: usize = 24_000;
 const NAME_BYTES_MAX: usize = 100;
 const CONNECTIONS_MAX: u16 = 64;
 const QUIET_MS_MAX: u64 = 3_600_000;
+/// Stands for all topics whose records Kafka Streams deletes once it has processed them.
+const REPARTITION_TOPICS: &str = ".*-repartition";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Spec {
@@ -62,8 +64,7 @@ impl Spec {
         Spec {
             topics: patterns(".*"),
             groups: patterns(".*"),
-            // Kafka Streams deletes these records as soon as it has processed them.
-            gaps_allowed: patterns(".*-repartition"),
+            gaps_allowed: patterns(REPARTITION_TOPICS),
             ..Spec::without_patterns(source)
         }
     }
@@ -98,6 +99,18 @@ impl Spec {
             || ["__amazon_msk_canary", "__confluent", "_redpanda."].iter().any(|prefix| name.starts_with(prefix))
             || name.starts_with("_confluent") && !name.starts_with("_confluent-ksql-");
         !is_of_platform && self.topics.matches(name) && !self.excluded_topics.matches(name)
+    }
+
+    #[must_use]
+    pub fn allows_gaps(&self, topic: &str) -> bool {
+        let has_default = || self.gaps_allowed.iter().any(|pattern| pattern == REPARTITION_TOPICS);
+        self.gaps_allowed.matches(topic) || types::streams_topics::is_repartition(topic) && has_default()
+    }
+
+    /// Whether mirrors keep the records that the source has deleted.
+    #[must_use]
+    pub fn has_own_retention(&self) -> bool {
+        self.configs.keys().any(|name| name.starts_with("retention."))
     }
 
     /// Whether the link sets this topic setting, so that nobody else may.

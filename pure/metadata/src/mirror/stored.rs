@@ -5,20 +5,23 @@
 //! | `vltava.link.NAME` | `EPOCH IS_PAUSED REFUSAL`, then the lines of the `Spec` |
 //! | `vltava.topic.NAME` | `LINK TOPIC_ID SOURCE_TOPIC_ID SINCE_MS PHASE` |
 //! | `vltava.stop.TOPIC_ID.PARTITION` | The reason |
+//! | `vltava.cut.TOPIC_ID.PARTITION` | `LEADER_EPOCH STABLE OFFSET END` |
 //! | `vltava.acl.ACL_ID` | The link that has copied the ACL |
 
-use super::{Link, MirroredTopic, Phase, Spec};
+use super::{Cut, Link, MirroredTopic, Phase, Spec};
 use crate::Record;
 use crate::config::ResourceKind;
 use crate::snapshot::config_record;
 use imbl::OrdMap;
+use std::fmt;
 use std::sync::Arc;
-use types::{PartitionIndex, Text, Timestamp, TopicPartition, Uuid};
+use types::{LeaderEpoch, Offset, PartitionIndex, Text, Timestamp, TopicPartition, Uuid};
 
 const BROKER_ID: &str = "-3";
 const LINK: &str = "vltava.link.";
 const TOPIC: &str = "vltava.topic.";
 const STOP: &str = "vltava.stop.";
+const CUT: &str = "vltava.cut.";
 const ACL: &str = "vltava.acl.";
 const REASON_CHARS_MAX: usize = 2_000;
 
@@ -27,6 +30,7 @@ pub(crate) struct Mirrors {
     pub links: OrdMap<Text, Arc<Link>>,
     pub topics: OrdMap<Text, MirroredTopic>,
     pub stops: OrdMap<TopicPartition, Text>,
+    pub cuts: OrdMap<TopicPartition, (LeaderEpoch, Cut)>,
     pub acls: OrdMap<Uuid, Text>,
 }
 
@@ -39,6 +43,8 @@ impl Mirrors {
             set(&mut self.topics, name.into(), value.and_then(parse_topic));
         } else if let Some(partition) = key.strip_prefix(STOP).and_then(parse_partition) {
             set(&mut self.stops, partition, value.map(Text::from));
+        } else if let Some(partition) = key.strip_prefix(CUT).and_then(parse_partition) {
+            set(&mut self.cuts, partition, value.and_then(parse_cut));
         } else if let Some(id) = key.strip_prefix(ACL).and_then(Uuid::parse) {
             set(&mut self.acls, id, value.map(Text::from));
         }
@@ -74,6 +80,13 @@ pub fn stop_record(TopicPartition { topic, partition }: TopicPartition, reason: 
     record(format!("{STOP}{topic}.{partition}"), reason.map(one_line))
 }
 
+pub(crate) fn cut_record(
+    TopicPartition { topic, partition }: TopicPartition,
+    cut: Option<(LeaderEpoch, Cut)>,
+) -> Record {
+    record(format!("{CUT}{topic}.{partition}"), cut.map(|(epoch, cut)| format!("{epoch} {cut}")))
+}
+
 pub(crate) fn acl_record(id: Uuid, link: Option<&str>) -> Record {
     record(format!("{ACL}{id}"), link.map(str::to_owned))
 }
@@ -98,6 +111,27 @@ fn parse_topic(text: &str) -> Option<MirroredTopic> {
     let (link, id, source_id) = (words.next()?.into(), Uuid::parse(words.next()?)?, Uuid::parse(words.next()?)?);
     let since = Timestamp(words.next()?.parse().ok()?);
     Some(MirroredTopic { link, id, source_id, since, phase: Phase::named(words.next()?)? })
+}
+
+fn parse_cut(text: &str) -> Option<(LeaderEpoch, Cut)> {
+    let (epoch, cut) = text.split_once(' ')?;
+    Some((LeaderEpoch(epoch.parse().ok()?), Cut::parse(cut)?))
+}
+
+impl Cut {
+    /// Reads the text that `Display` writes.
+    #[must_use]
+    pub fn parse(text: &str) -> Option<Cut> {
+        let mut offsets = text.split(' ').map(|word| word.parse().ok().map(Offset));
+        let cut = Cut { stable: offsets.next()??, offset: offsets.next()??, end: offsets.next()?? };
+        [Offset::ZERO, cut.stable, cut.offset, cut.end].is_sorted().then_some(cut)
+    }
+}
+
+impl fmt::Display for Cut {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {} {}", self.stable, self.offset, self.end)
+    }
 }
 
 fn parse_partition(text: &str) -> Option<TopicPartition> {

@@ -19,7 +19,7 @@ use crate::partition::{Agreement, compare_elected, compare_view};
 use crate::progress::Samples;
 use crate::reader::Reader;
 use crate::view::Listing;
-use crate::{Bucket, ErrorKind, Extent, Manifest, ObjectId, Progress, Result, Term, Tuning, Uploaded, View};
+use crate::{Bucket, ErrorKind, Extent, Manifest, ObjectId, Progress, Result, Rewind, Term, Tuning, Uploaded, View};
 use bytes::Bytes;
 use commit::Commit;
 use garbage::{Garbage, Swept};
@@ -75,6 +75,7 @@ pub(crate) struct Writer<F> {
     pub is_read_only: bool,
     /// The log may have another history than the bucket, so it must take nothing from there.
     pub is_disputed: bool,
+    pub rewind: Option<Rewind>,
     /// The records that the log has left to the bucket, while its manifest lacks them.
     required: Option<Uploaded>,
     phase: Phase,
@@ -115,6 +116,7 @@ impl<F: log::DiskFile> Writer<F> {
             epoch,
             is_read_only,
             is_disputed: false,
+            rewind: None,
             required: None,
             phase: Phase::Survey { is_passive: false },
             last_id: ObjectId::default(),
@@ -216,8 +218,12 @@ impl<F: log::DiskFile> Writer<F> {
         reader: &mut Reader,
         log: &mut Log<D>,
         leader: Option<Leader>,
-        view: &View,
+        stored: &View,
     ) -> std::result::Result<(), Error> {
+        let view = &match self.rewind.filter(|_| leader.is_none() && !self.is_read_only) {
+            Some(rewind) => rewound(context, log, stored, rewind)?,
+            None => stored.clone(),
+        };
         let has_uploads = log.config().remote.uploads && (leader.is_none() || log.end_offset() > Offset::ZERO);
         let is_needless = !has_uploads && view.newest_term.is_none() && !log.has_remote_records();
         types::mark!(
@@ -289,7 +295,7 @@ impl<F: log::DiskFile> Writer<F> {
                     // This replica may have missed a DeleteRecords. An empty manifest does not prove that it had the same records.
                     log.discard(context.now, Span::Before(base.start), Reason::RemoteStart)?;
                 }
-                (self.previous, self.inherited_end) = (view.clone(), log.end_offset());
+                (self.previous, self.inherited_end) = (stored.clone(), log.end_offset());
                 if view.id.is_none() {
                     Arc::make_mut(&mut self.previous.manifest).origin = Some(self.last_id);
                 }
@@ -304,7 +310,7 @@ impl<F: log::DiskFile> Writer<F> {
                     view.id.is_some() || log.epoch_at(log.start_offset()).is_some_and(|it| it < self.epoch);
                 self.schedule =
                     if is_successor { Schedule::after(context, &base, log.end_offset()) } else { Schedule::default() };
-                let removed = if base.extents.is_empty() { view.manifest.extents.clone() } else { Vec::new() };
+                let removed = stored.manifest.extents[base.extents.len()..].to_vec();
                 self.commit_without(context, log, (base, removed), leader);
                 self.garbage.request_sweep();
             }
@@ -403,6 +409,24 @@ fn start<D: Disk>(
     work: impl FnOnce(&dyn Bucket) -> Outcome<D::File> + Send + 'static,
 ) {
     context.start(class, move |bucket| job::Outcome::Written(token, work(bucket)));
+}
+
+/// The view that an elected replica continues after a failback. Whole extents are removed, so the log may begin behind the
+/// remaining ones. It then restarts at their end, and the mirror link copies the rest again.
+fn rewound<D: Disk>(
+    context: &Context<'_, D>,
+    log: &mut Log<D>,
+    stored: &View,
+    rewind: Rewind,
+) -> std::result::Result<View, Error> {
+    if log.latest_epoch() >= Some(rewind.epoch) || stored.id.is_none() {
+        return Ok(stored.clone());
+    }
+    let manifest = stored.manifest.rewound(rewind).map_or(stored.manifest.clone(), Arc::new);
+    if log.has_remote_records() && manifest.next_offset() < log.local_start_offset() {
+        log.discard(context.now, Span::All { restart_at: log.start_offset() }, Reason::Unverified)?;
+    }
+    Ok(View { manifest, ..stored.clone() })
 }
 
 /// Whether the topic neither uploads to the bucket nor needs anything from it.

@@ -87,7 +87,7 @@ fn a_link_is_created_promoted_reversed_and_removed() {
         here: produce lakes < new
         here: produce rivers < early => read-only mirror & exit 1
         here: mirror promote old --dry-run => would succeed
-        here: mirror promote old => promoted 2 topics
+        here: mirror promote old => no difference in 2 samples of 1 partition & promoted 2 topics
         here: produce rivers < d
         here: mirror promote old => promoted 2 topics
         here: topic describe rivers => !read-only
@@ -236,6 +236,57 @@ fn records_that_only_the_source_has_are_reported_after_a_failover() {
 }
 
 #[test]
+fn a_failback_sets_the_diverged_records_aside_and_copies_only_new_ones() {
+    let bucket = "vltava.remote.storage.url=file://FOLDER-bucket
+        vltava.remote.upload.interval.ms=200
+        remote.log.manager.task.interval.ms=200";
+    let (pair, runtime) = (Pair::with(bucket), runtime());
+    pair.check(
+        "source: topic create payments --partitions 2 --config flush.messages=1
+        source: topic create state --partitions 1 --config cleanup.policy=compact --config flush.messages=1
+        source: topic create bulk --partitions 1 --config remote.storage.enable=true --config local.retention.ms=1
+        source: produce state -K : < a:1",
+    );
+    let records = format!("{}\n", "x".repeat(10_000)).repeat(400);
+    assert!(pair.source.feed("produce bulk -X compression.type=none", records.as_bytes()).status.success());
+    let open = runtime.block_on(transactions::open(&pair.source, "payer"));
+    pair.check(
+        "here: CREATE\nhere~ mirror verify old => no difference in 403 records\nhere: mirror failover old --yes",
+    );
+    runtime.block_on(open.commit_transaction()).expect("nothing fences the source");
+    let saved = pair.source.file("saved");
+    let reverse = "mirror create back --source-bootstrap $HERE --quiet-period 200ms --reverse";
+    pair.check(&format!(
+        "source: produce bulk < lost
+        source: produce state -K : < a:lost
+        source: group reset-offsets readers bulk --to-latest --execute
+        here: produce bulk < new|newer
+        here: produce payments -p 0 < new
+        here: group reset-offsets readers bulk --to-offset 399 --execute
+        source: {reverse} => promoted by a failover & --set-aside DIR & exit 1
+        source: {reverse} --set-aside {saved} => bulk 1 1 & payments 2 2 & state is copied again in full
+        source: mirror set-aside back --to {saved} => no topic has diverged records
+        source~ mirror verify back => no difference in 408 records
+        source: consume bulk -p 0 --offset 400 --exit-at-end --format %o=%v => 400=new 401=newer
+        source: READ payments --read-committed => 2=new & !=x
+        source: READ state => 0=1 & !lost
+        source: topic describe state => flush.messages=1
+        source: topic describe bulk => remote.storage.enable=true"
+    ));
+    let copied_bytes = runtime.block_on(async {
+        let client = Client::connect(pair.source.bootstrap()).await.expect("the broker is running");
+        operations::mirror::statuses(&client, None).await.expect("it has a link")[0].copied_bytes
+    });
+    assert!(copied_bytes < records.len() as u64 / 100, "{copied_bytes} bytes were copied");
+    pair.check(&format!(
+        "source: mirror promote back
+        source: group describe readers => 399
+        source: produce bulk --from-json --file {saved}/bulk.jsonl
+        source: consume bulk -p 0 --offset 402 --exit-at-end --format %o=%v => 402=lost"
+    ));
+}
+
+#[test]
 fn changes_of_the_source_follow_or_stop_the_copy() {
     let pair = Pair::start();
     pair.check(
@@ -245,6 +296,7 @@ fn changes_of_the_source_follow_or_stop_the_copy() {
         source: produce outrun < a
         here: CREATE --exclude-topics local.*
         here~ mirror verify old => no difference in 3 records
+        here~ mirror failover old --dry-run => no offset is known to be lost, partial or aborted
         here: mirror pause old => paused link old
         here: mirror describe old => state paused & time remaining unknown
         here: mirror promote old => is paused & exit 1

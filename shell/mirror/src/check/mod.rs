@@ -27,6 +27,16 @@ const TOPICS_PER_REQUEST: usize = 200;
 /// The highest ListOffsets versions of these Kafka releases.
 const KAFKA_2_2: i16 = 5;
 const KAFKA_3_0: i16 = 7;
+const STOP_REPLICA: i16 = 5;
+/// The oldest versions with record batches, lookups by time, the cluster id, and all offsets of a group.
+const NEEDED_APIS: [(ApiKey, i16); 6] = [
+    (ApiKey::Fetch, 4),
+    (ApiKey::ListOffsets, 1),
+    (ApiKey::Metadata, 2),
+    (ApiKey::OffsetFetch, 2),
+    (ApiKey::ListGroups, 0),
+    (ApiKey::DescribeConfigs, 0),
+];
 
 struct Check {
     host: Rc<dyn Host>,
@@ -106,9 +116,12 @@ impl Check {
         let calls = overview.brokers.iter().map(|it| self.source.request(Target::Node(it.node), DescribeApiVersions));
         for (broker, apis) in overview.brokers.iter().zip(join_all(calls).await) {
             let name = format!("source broker {} at {}:{}", broker.node, broker.host, broker.port);
-            match apis.map(|apis| Some(*apis.get(&ApiKey::ListOffsets.number())?.broker.as_ref()?.end())) {
-                Ok(Some(version @ KAFKA_2_2..)) => self.is_before_kafka_3 |= version < KAFKA_3_0,
-                Ok(_) => problems.push(format!("{name} is too old: a link needs Kafka 2.2 or later")),
+            match apis {
+                Ok(apis) => {
+                    let newest = |key: i16| Some(*apis.get(&key)?.broker.as_ref()?.end());
+                    self.is_before_kafka_3 |= newest(ApiKey::ListOffsets.number()) < Some(KAFKA_3_0);
+                    problems.extend(shortcoming(&newest).map(|why| format!("{name} {why}")));
+                }
                 Err(error) => problems.push(format!("cannot connect to {name}, its advertised address: {error}")),
             }
         }
@@ -141,6 +154,17 @@ impl Check {
     }
 }
 
+/// Why a broker with these API versions cannot be a source.
+fn shortcoming(newest: &dyn Fn(i16) -> Option<i16>) -> Option<String> {
+    // Before KIP-207, a new leader of Kafka reports an outdated high watermark, which would make a safe point too early. Other
+    // brokers have that version of ListOffsets too, but not the API with which Kafka's controller stops replicas.
+    if newest(ApiKey::ListOffsets.number()) < Some(KAFKA_2_2) && newest(STOP_REPLICA).is_some() {
+        return Some("is too old: a link needs Kafka 2.2 or later".to_owned());
+    }
+    let (key, version) = NEEDED_APIS.iter().find(|(key, version)| newest(key.number()) < Some(*version))?;
+    Some(format!("does not offer {key:?} in version {version} or later, which a link needs"))
+}
+
 /// A warning for each pattern, except the default ones, that matches none of the source's names.
 fn idle_patterns(option: &str, [given, default]: [&Patterns; 2], names: &[&Text]) -> Vec<String> {
     let matches = |pattern: &str| Patterns::new([pattern]).is_ok_and(|it| names.iter().any(|name| it.matches(name)));
@@ -151,4 +175,17 @@ fn idle_patterns(option: &str, [given, default]: [&Patterns; 2], names: &[&Text]
 
 fn is_compacted(topic: &SourceTopic) -> bool {
     topic.configs.get("cleanup.policy").is_some_and(|policy| policy.contains("compact"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_source_is_judged_by_the_apis_that_a_link_needs() {
+        let without = |missing: &[i16]| shortcoming(&|key| (!missing.contains(&key)).then_some(4)).unwrap_or_default();
+        assert!(without(&[]).contains("too old"));
+        assert_eq!(without(&[STOP_REPLICA]), "");
+        assert!(without(&[STOP_REPLICA, ApiKey::DescribeConfigs.number()]).contains("DescribeConfigs"));
+    }
 }

@@ -28,7 +28,7 @@ pub struct Report {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Finding {
-    /// One of `source`, `permissions`, `topics`, `format`, `groups`, `acls`, `space`, `compaction` and `schemas`.
+    /// One of `source`, `permissions`, `topics`, `divergence`, `format`, `groups`, `acls`, `space`, `compaction` and `schemas`.
     pub check: String,
     /// Empty if it concerns the whole link.
     pub topics: Vec<String>,

@@ -26,8 +26,7 @@ impl Check {
         let bytes = |it: &SourceTopic| sizes.get(&it.name).unwrap_or(&0).saturating_mul(self.replicas(it));
         let needed = sum(self.new_topics.iter().filter(|it| !is_tiered(&it.configs)).map(bytes));
         self.report.needed_bytes = Some(needed);
-        let keeps_less =
-            self.spec.start_time.is_some() || self.spec.configs.keys().any(|it| it.starts_with("retention."));
+        let keeps_less = self.spec.start_time.is_some() || self.spec.has_own_retention();
         let sizes =
             format!("all replicas of the whole topics need {} MiB, and {} MiB are free here", needed >> 20, free >> 20);
         if needed > free && !keeps_less {

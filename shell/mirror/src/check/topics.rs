@@ -87,14 +87,22 @@ impl Check {
                 (Some(entry), Some(topic)) if entry.id == topic.id => {}
                 (_, Some(_)) if self.spec.is_reverse => adopted.push(name.clone()),
                 (_, Some(_)) => {
-                    let message = "a topic of this name already exists here: delete it, or use --exclude-topics";
+                    let message = "a topic of this name already exists here: use --reverse if the source was copied from it, \
+                                   or else delete it, or use --exclude-topics";
                     self.report.problem("topics", Some(name), message);
                 }
                 (_, None) => {}
             }
         }
         for (name, result) in reversal::check(&self.source, &self.local, &adopted).await? {
-            result.unwrap_or_else(|error| self.report.problem("topics", Some(&name), error.message));
+            match result.map(|it| it.divergence) {
+                Ok(None) => {}
+                Ok(Some(why)) => {
+                    let message = format!("{why}: save and remove those records with --set-aside DIR, or exclude it");
+                    self.report.problem("divergence", Some(&name), message);
+                }
+                Err(error) => self.report.problem("topics", Some(&name), error.message),
+            }
         }
         Ok(())
     }

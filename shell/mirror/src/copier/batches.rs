@@ -19,11 +19,13 @@ pub(crate) struct Continuation {
     pub last: Option<Header>,
     /// The source has removed records within these offsets.
     pub is_thinned: bool,
+    /// This cluster's own producers whose transactions a failback has reopened. The source has the rest of each under the copied id.
+    pub reopened: Vec<ProducerId>,
 }
 
 impl Continuation {
     pub fn new(end: Offset, leader_epoch: LeaderEpoch) -> Continuation {
-        Continuation { bytes: Vec::new(), end, leader_epoch, last: None, is_thinned: false }
+        Continuation { bytes: Vec::new(), end, leader_epoch, last: None, is_thinned: false, reopened: Vec::new() }
     }
 
     /// Adds a batch whose checksum was verified. Returns false if the gap before it needs another append.
@@ -38,7 +40,13 @@ impl Continuation {
             return Ok(false);
         }
         let copy = record::copied_header(header, batch, self.leader_epoch);
-        self.bytes.extend_from_slice(&copy.encode());
+        match self.reopened.iter().copied().find(|own| record::copied_producer(*own) == header.producer_id) {
+            Some(own) => {
+                self.reopened.retain(|other| *other != own || !header.attributes.is_control());
+                self.bytes.extend_from_slice(&record::header_with_producer(&copy, batch, own).encode());
+            }
+            None => self.bytes.extend_from_slice(&copy.encode()),
+        }
         self.bytes.extend_from_slice(&batch[HEADER_BYTES..]);
         self.is_thinned |= header.record_count <= header.last_offset_delta;
         (self.end, self.last) = (header.next_offset(), Some(Header { leader_epoch: header.leader_epoch, ..copy }));
@@ -77,6 +85,7 @@ impl Continuation {
             let (base_offset, leader_epoch) = (self.end, self.leader_epoch);
             let template = Template { base_offset, leader_epoch, producer_id, producer_epoch, ..Template::default() };
             self.bytes.extend_from_slice(&EndTransaction { commit: false, coordinator_epoch: 0 }.batch(template, now));
+            self.reopened.retain(|own| *own != producer_id);
             self.end = self.end.next();
         }
     }

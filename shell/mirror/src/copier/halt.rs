@@ -13,6 +13,8 @@ pub(super) enum Halt {
     Failed(Error),
     /// The source has offsets that it neither returns nor shows to be empty. The lane keeps fetching them.
     Withheld(Range<Offset>),
+    /// The next batch may use a schema that is not here, and the last copy of the schemas has failed.
+    AwaitsSchema(Error),
     /// An outdated source broker looks the same, so this is no proof of a divergence.
     SourceBehind {
         source_end: Offset,
@@ -55,6 +57,7 @@ impl fmt::Display for Halt {
                 "the source returns no records at offset {start}, although its log ends at {end}. The link keeps trying; \
                  check the source's load and its reads from tiered storage"
             ),
+            Halt::AwaitsSchema(error) => write!(f, "its next records wait for their schemas: {error}"),
             Halt::SourceBehind { source_end, end } => write!(
                 f,
                 "the source's log, which ends at offset {source_end}, is older than this copy, which ends at {end}: the source \

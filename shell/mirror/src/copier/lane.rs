@@ -4,14 +4,14 @@ use super::halt::Halt;
 use super::pace::Share;
 use super::partition::{Assignment, SourceLog, Stage, Step};
 use super::{Context, Shared};
-use crate::peer::{Append, EARLIEST, LATEST, Peer, Route, group_by, records_of};
-use crate::{Error, Name, Result};
+use crate::peer::{Append, EARLIEST, Fetched, LATEST, Peer, Route, group_by, records_of};
+use crate::{Error, Name, Result, checkpoints};
 use client::{FetchSession, FetchTarget, Target};
 use futures_util::future::join4;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
-use types::{ErrorCode, Instant, LeaderEpoch, NodeId, Now, Offset, PartitionIndex};
+use types::{ErrorCode, Instant, LeaderEpoch, NodeId, Now, Offset};
 use wire::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic};
 use wire::fetch_response::PartitionData;
 use wire::{FetchRequest, FetchResponse, Response};
@@ -79,7 +79,8 @@ impl Lane {
                 host.sleep_until(allowed_at).await;
             }
             let has_checked = self.check().await;
-            let (started, members) = (host.now(), self.select(|it| it.step != Step::Unchecked));
+            let (started, mut members) = (host.now(), self.select(|it| it.step != Step::Unchecked));
+            members.retain(|it| !it.borrow().schemas.is_holding());
             let Some(bytes) = self.share.fetch_bytes().filter(|_| !members.is_empty()) else {
                 host.sleep(IDLE_MS).await;
                 continue;
@@ -138,7 +139,9 @@ impl Lane {
             return false;
         }
         let all = Vec::from_iter(members.iter().map(|it| it.borrow().name.clone()).zip(routes));
-        for ((member, (_, route)), log) in members.iter().zip(&all).zip(self.source_logs(&members, &all).await) {
+        let mut logs = self.source_logs(&members, &all).await;
+        self.reload_checkpoints(&members, &mut logs).await;
+        for ((member, (_, route)), log) in members.iter().zip(&all).zip(logs) {
             match log.map_err(Halt::in_source).and_then(|log| member.borrow_mut().check(started, *route, &log)) {
                 // A full fetch replaces the session, so that the response has every partition.
                 Ok(()) => self.session.epoch = 0,
@@ -146,6 +149,23 @@ impl Lane {
             }
         }
         true
+    }
+
+    /// Only the stored checkpoint tells whether a safe point has included a partition that the source has outrun.
+    async fn reload_checkpoints(&self, members: &[Shared], logs: &mut [Result<SourceLog>]) {
+        let mut outrun = Vec::from_iter(members.iter().zip(logs));
+        outrun.retain(|(it, log)| log.as_ref().is_ok_and(|log| it.borrow().would_restart(log.start)));
+        if outrun.is_empty() {
+            return;
+        }
+        let mut loaded = checkpoints::load(&self.local, &self.context.link).await;
+        for (member, log) in outrun {
+            let partition = &mut *member.borrow_mut();
+            match &mut loaded {
+                Ok(all) => partition.checkpoint = Some(all.remove(&partition.name).unwrap_or_default()),
+                Err(error) => *log = Err(error.clone()),
+            }
+        }
     }
 
     async fn source_logs(&self, members: &[Shared], all: &[(Name, Route)]) -> Vec<Result<SourceLog>> {
@@ -178,23 +198,22 @@ impl Lane {
         (0..all.len()).map(log).collect()
     }
 
-    /// Asks about the compacted partitions for which the source returns nothing, the longest overdue first.
+    /// Asks about the compacted partitions for which the source returns nothing, the longest overdue first. One that has records
+    /// spoils the evidence for its whole group, so each failure halves the next group.
     async fn probe(&self) {
         let started = self.now().at;
         let mut due = self.select(|it| it.step != Step::Unchecked);
         due.retain(|it| it.borrow().probe_at().is_some_and(|at| at <= started));
         due.sort_by_key(|it| it.borrow().probe_at());
-        for member in due.iter().take_while(|_| self.now().at.ms_since(started) < PROBING_MS_MAX) {
-            let (name, route, offset, newest) = {
-                let mut it = member.borrow_mut();
-                let (Some(offset), Some(route)) = (it.fetch_offset(), it.assignment().map(|it| it.route)) else {
-                    continue;
-                };
-                (it.name.clone(), route, offset, it.last().map(|it| it.max_timestamp))
-            };
+        let probes = due.into_iter().filter_map(|it| Some((it.clone().borrow().probe()?, it)));
+        let (mut probes, mut members): (Vec<_>, Vec<_>) = probes.unzip();
+        while let Some(first) = probes.first().filter(|_| self.now().at.ms_since(started) < PROBING_MS_MAX) {
+            let alike = probes.iter().take_while(|it| it.route.leader == first.route.leader);
+            let count = alike.take(members[0].borrow().probe_group_max()).count();
             // A failure proves nothing, and the next fetch meets it too if it matters.
-            let tail = self.source.cleaned_tail((&name, route), offset, newest).await.unwrap_or(None);
-            member.borrow_mut().probed(self.now().at, tail);
+            let tails = self.source.cleaned_tails(&Vec::from_iter(probes.drain(..count))).await.unwrap_or(None);
+            let mut tails = tails.into_iter().flatten();
+            members.drain(..count).for_each(|it| it.borrow_mut().probed(self.now().at, count, tails.next()));
         }
     }
 
@@ -283,7 +302,7 @@ impl Lane {
         let is_empty = fetched.bytes == 0 && throttle_ms == 0;
         let (mut appends, mut appending, mut current) = (Vec::new(), Vec::new(), Vec::new());
         for member in members {
-            let data = fetched.take(member);
+            let data = member.borrow().route().and_then(|route| fetched.take(&member.borrow().name, route.topic_id));
             // A throttled response omits partitions that have changed.
             if data.is_none() && throttle_ms > 0 {
                 continue;
@@ -349,28 +368,5 @@ impl Lane {
             Append { name: partition.name.clone(), route: partition.here, records: next.bytes.into() },
             next.last,
         )))
-    }
-}
-
-/// The partitions of a response, which names their topics or has their ids.
-struct Fetched {
-    partitions: BTreeMap<(Name, types::TopicId), PartitionData>,
-    bytes: usize,
-}
-
-impl Fetched {
-    fn new(response: FetchResponse) -> Fetched {
-        let partitions = BTreeMap::from_iter(response.responses.into_iter().flat_map(|topic| {
-            let key =
-                move |it: &PartitionData| ((topic.topic.clone(), PartitionIndex(it.partition_index)), topic.topic_id);
-            topic.partitions.into_iter().map(move |it| (key(&it), it))
-        }));
-        Fetched { bytes: partitions.values().map(|it| records_of(it).len()).sum(), partitions }
-    }
-
-    fn take(&mut self, member: &Shared) -> Option<PartitionData> {
-        let mut it = member.borrow_mut();
-        let by_id = ((types::Text::default(), it.name.1), it.assignment()?.route.topic_id);
-        self.partitions.remove(&by_id).or_else(|| self.partitions.remove(&(it.name.clone(), types::Uuid::ZERO)))
     }
 }

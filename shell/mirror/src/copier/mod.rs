@@ -9,6 +9,7 @@ mod lane;
 mod pace;
 mod partition;
 mod router;
+mod schema_gate;
 #[cfg(test)]
 mod tests;
 
@@ -20,7 +21,7 @@ use crate::status::{LinkStatus, PartitionState};
 use crate::{Host, Link, Name, Spec};
 use lane::{Lane, LaneKey, Members};
 use metadata::Image;
-use metadata::config::Resource;
+use metadata::config::{Overrides, Resource};
 use metadata::mirror::MirroredTopic;
 use pace::Pace;
 use partition::{Partition, Rules, Stage};
@@ -31,6 +32,8 @@ use types::{Instant, Text, TopicPartition};
 
 /// A lane without partitions then gives up its connections and its memory.
 const LANE_IDLE_MS: u64 = 3_000;
+/// Kafka's, for a source that does not show the setting.
+const DEFAULT_DELETE_RETENTION_MS: i64 = 86_400_000;
 
 type Shared = Rc<RefCell<Partition>>;
 
@@ -40,7 +43,7 @@ pub(crate) struct Copier {
     lanes: BTreeMap<LaneKey, Running>,
     /// The partitions whose problem is in the log.
     logged: BTreeSet<Name>,
-    _router: Task,
+    _tasks: Vec<Task>,
 }
 
 /// What the router and the lanes share.
@@ -91,12 +94,12 @@ impl Copier {
             pace: RefCell::new(pace),
             partitions: RefCell::new(partitions),
         });
-        Copier {
-            _router: host.start(router::run(context.clone())),
-            context,
-            lanes: BTreeMap::new(),
-            logged: BTreeSet::new(),
+        let mut tasks = vec![host.start(router::run(context.clone()))];
+        if link.spec.copies_schemas && !link.is_paused {
+            tasks.push(host.start(schema_gate::look_up(context.clone())));
+            tasks.push(host.start(schema_gate::request_copies(context.clone())));
         }
+        Copier { _tasks: tasks, context, lanes: BTreeMap::new(), logged: BTreeSet::new() }
     }
 
     pub fn fits(&self, link: &Link) -> bool {
@@ -111,11 +114,15 @@ impl Copier {
             let rules = rules(image, &context.spec, topic, entry);
             for (name, route) in local_routes(image, topic) {
                 let Some(here) = route.filter(|route| route.leader == context.host.node()) else { continue };
-                let kept = before.extract_if(name.clone()..=name.clone(), |_, it| it.borrow().here == here).next();
+                let stop = image.mirror_stop(TopicPartition { topic: entry.id, partition: name.1 });
+                // A failback ends a stop.
+                let fits =
+                    |it: &Partition| it.here == here && (stop.is_some() || !matches!(it.stage, Stage::Stopped(_)));
+                let kept = before.extract_if(name.clone()..=name.clone(), |_, it| fits(&it.borrow())).next();
                 let member =
                     kept.map_or_else(|| Rc::new(RefCell::new(Partition::new(name.clone(), here, rules))), |it| it.1);
                 member.borrow_mut().rules = rules;
-                if let Some(reason) = image.mirror_stop(TopicPartition { topic: entry.id, partition: name.1 }) {
+                if let Some(reason) = stop {
                     member.borrow_mut().stage = Stage::Stopped(reason.to_string());
                 }
                 after.insert(name, member);
@@ -180,13 +187,18 @@ impl Copier {
 }
 
 fn rules(image: &Image, spec: &Spec, topic: &Text, entry: &MirroredTopic) -> Rules {
-    let setting = |name| image.overrides(&Resource::topic(topic.clone()))?.get::<str>(name);
-    let is_compacted = setting("cleanup.policy").is_some_and(|policy| policy.contains("compact"));
     Rules {
         source_id: entry.source_id,
         since: entry.since,
-        delete_retention_ms: is_compacted
-            .then(|| setting("delete.retention.ms").and_then(|ms| ms.parse().ok()).unwrap_or(0)),
-        allows_gaps: spec.gaps_allowed.matches(topic),
+        delete_retention_ms: image.overrides(&Resource::topic(topic.clone())).and_then(delete_retention_ms),
+        allows_gaps: spec.allows_gaps(topic),
+        has_own_retention: spec.has_own_retention(),
+        copies_schemas: spec.copies_schemas,
     }
+}
+
+/// `None` unless the topic is compacted.
+pub(crate) fn delete_retention_ms(configs: &Overrides) -> Option<i64> {
+    configs.get("cleanup.policy").filter(|policy| policy.contains("compact"))?;
+    Some(configs.get("delete.retention.ms").and_then(|ms| ms.parse().ok()).unwrap_or(DEFAULT_DELETE_RETENTION_MS))
 }

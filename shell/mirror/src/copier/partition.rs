@@ -3,10 +3,11 @@
 use super::batches::{self, Continuation};
 use super::halt::Halt;
 use super::lane::LaneKey;
-use crate::Name;
+use super::schema_gate::SchemaGate;
 use crate::checkpoints::Checkpoint;
-use crate::peer::{LocalLog, Route};
+use crate::peer::{LocalLog, Probe, Route};
 use crate::status::{Evidence, PartitionState, PartitionStatus};
+use crate::{Error, Name};
 use record::Header;
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -15,12 +16,13 @@ use types::{Instant, LeaderEpoch, Now, Offset, Timestamp, TopicId};
 const RETRY_MS: (u64, u64) = (100, 5_000);
 /// An election is over sooner.
 const FAILING_AFTER_MS: u64 = 15_000;
-/// After empty responses for this long, and then at this interval, the source is asked about the partition alone.
+/// After empty responses for this long, and then at this interval, the source is asked whether the partition has any.
 const PROBE_AFTER_MS: u64 = 5_000;
 /// A partition with more lag moves to the connections for backfill.
 const BEHIND_AFTER_MS: i64 = 5_000;
 /// An idle partition is confirmed to be complete more often than this.
 const CURRENT_MS: u64 = 1_500;
+const PROBE_GROUP_MAX: usize = 64;
 const WATERMARKS_MAX: usize = 64;
 
 /// What the metadata says about the partition's topic.
@@ -31,6 +33,8 @@ pub(super) struct Rules {
     /// `delete.retention.ms`, if the topic is compacted.
     pub delete_retention_ms: Option<i64>,
     pub allows_gaps: bool,
+    pub has_own_retention: bool,
+    pub copies_schemas: bool,
 }
 
 pub(super) struct Partition {
@@ -46,6 +50,7 @@ pub(super) struct Partition {
     pub evidence: Evidence,
     pub problem: Option<Problem>,
     pub source_end: Option<Offset>,
+    pub schemas: SchemaGate,
     starved: Option<Starved>,
     /// Offsets in which the source has shown to have no batch.
     cleaned_tail: Option<Range<Offset>>,
@@ -59,6 +64,8 @@ pub(super) struct Partition {
 struct Starved {
     since: Instant,
     probe_at: Instant,
+    /// How many partitions the next probe may include.
+    group_max: usize,
 }
 
 /// The last batch here, unless it is a filler or deleted.
@@ -126,6 +133,7 @@ impl Partition {
             evidence,
             problem,
             source_end,
+            schemas: SchemaGate::default(),
             starved,
             cleaned_tail: None,
             first_offset,
@@ -135,6 +143,10 @@ impl Partition {
 
     pub fn assignment(&mut self) -> Option<&mut Assignment> {
         if let Stage::Routed(assignment) = &mut self.stage { Some(assignment) } else { None }
+    }
+
+    pub fn route(&self) -> Option<Route> {
+        if let Stage::Routed(assignment) = &self.stage { Some(assignment.route) } else { None }
     }
 
     fn step(&self) -> Option<Step> {
@@ -164,6 +176,14 @@ impl Partition {
             && !has_past
             && self.evidence.epoch_end.is_none()
             && self.evidence.complete_at_ms.is_none()
+    }
+
+    /// Whether the copy begins again if the source's log starts at this offset. No group's position depends on it before its first
+    /// safe point. A compacted log that keeps its older records could miss their tombstones.
+    pub fn would_restart(&self, source_start: Offset) -> bool {
+        let has_safe_point = self.checkpoint.as_ref().is_none_or(|it| it.safe.is_some());
+        let keeps_stale_keys = self.rules.has_own_retention && self.rules.delete_retention_ms.is_some();
+        source_start > self.end() && !self.is_blank() && !has_safe_point && !keeps_stale_keys
     }
 
     pub fn is_behind(&self, now: Timestamp) -> bool {
@@ -206,6 +226,7 @@ impl Partition {
             return Err(Halt::SourceBehind { source_end: source.end, end });
         }
         self.watermarks.clear();
+        self.schemas.reset();
         self.evidence.is_deleted = false;
         (self.source_end, self.cleaned_tail) = (Some(source.end), None);
         if source.start > end {
@@ -240,7 +261,10 @@ impl Partition {
     /// Notes a response without records of any partition, so that this one has not just waited for its turn.
     pub fn starve(&mut self, now: Instant) {
         let Some(missing) = self.missing() else { return };
-        let since = self.starved.get_or_insert(Starved { since: now, probe_at: now.plus_ms(PROBE_AFTER_MS) }).since;
+        let since = self
+            .starved
+            .get_or_insert(Starved { since: now, probe_at: now.plus_ms(PROBE_AFTER_MS), group_max: PROBE_GROUP_MAX })
+            .since;
         if now.ms_since(since) >= FAILING_AFTER_MS {
             let (since, attempts) = self.problem.as_ref().map_or((since, 0), |it| (it.since.min(since), it.attempts));
             self.problem = Some(Problem { halt: Halt::Withheld(missing), since, attempts });
@@ -252,9 +276,28 @@ impl Partition {
         self.rules.delete_retention_ms.and(self.starved).map(|it| it.probe_at)
     }
 
-    pub fn probed(&mut self, now: Instant, cleaned_tail: Option<Range<Offset>>) {
-        self.starved.iter_mut().for_each(|it| it.probe_at = now.plus_ms(PROBE_AFTER_MS));
+    pub fn probe(&self) -> Option<Probe> {
+        let newest_known = self.last().map(|it| it.max_timestamp);
+        Some(Probe { name: self.name.clone(), route: self.route()?, offset: self.fetch_offset()?, newest_known })
+    }
+
+    pub fn probe_group_max(&self) -> usize {
+        self.starved.map_or(1, |it| it.group_max)
+    }
+
+    pub fn probed(&mut self, now: Instant, group: usize, cleaned_tail: Option<Range<Offset>>) {
+        if let Some(starved) = &mut self.starved {
+            (starved.probe_at, starved.group_max) = (now.plus_ms(PROBE_AFTER_MS), group.div_ceil(2));
+        }
         self.cleaned_tail = cleaned_tail;
+    }
+
+    /// Notes that a copy of the schemas, which began at this time, has failed.
+    pub fn await_schema(&mut self, began: Instant, error: &Error) {
+        if self.schemas.is_holding() && self.step().is_some() {
+            let (since, attempts) = self.problem.as_ref().map_or((began, 0), |it| (it.since, it.attempts));
+            self.problem = Some(Problem { halt: Halt::AwaitsSchema(error.clone()), since, attempts });
+        }
     }
 
     /// What to append of a fetch response.
@@ -276,6 +319,8 @@ impl Partition {
             batches.first().map_or(Ok(()), |(header, batch)| self.compare(header, batch))?;
             self.set_step(Step::Copying { begin: Offset::ZERO });
         }
+        let open = self.log.iter().flat_map(|log| &log.open_transactions).map(|(producer, _)| *producer);
+        next.reopened = open.filter(|producer| !record::is_copied_producer(*producer)).collect();
         // The source's log start offset may lie within its first batch.
         let first = batches.first().filter(|(header, _)| !batches::is_filler(header));
         if !self.skip_to(now, first.map_or(offset, |(header, _)| header.base_offset.min(offset)), &mut next)? {
@@ -283,7 +328,8 @@ impl Partition {
         }
         next.bytes.reserve(records.len());
         for (header, batch) in &batches {
-            if !next.add(header, batch)? {
+            let is_new = header.next_offset() > next.end;
+            if is_new && self.rules.copies_schemas && !self.schemas.admits(header, batch) || !next.add(header, batch)? {
                 break;
             }
         }
@@ -313,10 +359,14 @@ impl Partition {
         }
         // Their markers may be among the deleted offsets, and the producer's next marker must not decide them.
         next.abort(self.log.as_ref().map_or(&[], |log| &log.open_transactions), now.wall);
-        if next.end > offset || !self.is_blank() && !self.rules.allows_gaps {
+        let restarts = self.would_restart(offset);
+        if next.end > offset || !self.is_blank() && !self.rules.allows_gaps && !restarts {
             return Err(Halt::Outrun(self.end()..offset));
         }
-        if !self.is_blank() {
+        if restarts && !self.rules.has_own_retention {
+            // The supervisor deletes the earlier records, as the source has.
+            (self.first_offset, self.evidence.began_at_ms) = (Some(offset), Some(now.wall.0));
+        } else if !self.is_blank() {
             self.evidence.gap = Some((self.end().0, offset.0 - 1));
         }
         Ok(next.fill_to(offset, self.last_timestamp()))
@@ -373,10 +423,12 @@ impl Partition {
             (Stage::Routed(_), None) => PartitionState::Copying,
             (Stage::Unrouted { .. }, None) => PartitionState::Waiting,
             (_, Some(problem)) => match problem.halt {
-                Halt::Failed(_) if is_lasting(problem) => PartitionState::Failing,
+                Halt::Failed(_) | Halt::AwaitsSchema(_) if is_lasting(problem) => PartitionState::Failing,
                 Halt::Withheld(_) => PartitionState::Failing,
                 Halt::SourceBehind { .. } if is_lasting(problem) => PartitionState::Stopped,
-                Halt::Failed(_) | Halt::SourceBehind { .. } | Halt::Deleted => PartitionState::Waiting,
+                Halt::Failed(_) | Halt::AwaitsSchema(_) | Halt::SourceBehind { .. } | Halt::Deleted => {
+                    PartitionState::Waiting
+                }
                 Halt::Recreated
                 | Halt::Outrun(_)
                 | Halt::OldFormat { .. }

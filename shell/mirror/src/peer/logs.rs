@@ -7,7 +7,7 @@ use bytes::Bytes;
 use client::Target;
 use futures_util::future::join_all;
 use std::collections::BTreeMap;
-use types::{ErrorCode, LeaderEpoch, NodeId, Offset, ProducerEpoch, ProducerId};
+use types::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex, ProducerEpoch, ProducerId, Text, TopicId};
 use wire::append_mirrored_request::MirroredBatches;
 use wire::append_mirrored_response::MirroredLog;
 use wire::fetch_request::{FetchPartition, FetchTopic};
@@ -15,7 +15,8 @@ use wire::fetch_response::PartitionData;
 use wire::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use wire::offset_for_leader_epoch_request::{OffsetForLeaderPartition, OffsetForLeaderTopic};
 use wire::{
-    AppendMirroredRequest, FetchRequest, ListOffsetsRequest, OffsetForLeaderEpochRequest, Records, Request, Response,
+    AppendMirroredRequest, FetchRequest, FetchResponse, ListOffsetsRequest, OffsetForLeaderEpochRequest, Records,
+    Request, Response,
 };
 
 /// The special timestamps of ListOffsets.
@@ -121,36 +122,53 @@ impl Peer {
     }
 
     /// Fetches uncommitted batches of one partition: at least one, if there is any.
-    pub async fn fetch(
-        &self,
-        ((topic, index), route): (&Name, Route),
-        offset: Offset,
-        max_bytes: i32,
-    ) -> Result<PartitionData> {
-        let partitions = vec![FetchPartition {
-            partition: index.0,
-            current_leader_epoch: route.leader_epoch.0,
-            fetch_offset: offset.0,
-            partition_max_bytes: max_bytes,
+    pub async fn fetch(&self, (name, route): (&Name, Route), offset: Offset, max_bytes: i32) -> Result<PartitionData> {
+        Ok(self.fetch_all(&[(name, route, offset)], max_bytes).await?.remove(0))
+    }
+
+    /// As `fetch`, for partitions of one leader. It fails if any does.
+    pub async fn fetch_all(&self, all: &[(&Name, Route, Offset)], max_bytes: i32) -> Result<Vec<PartitionData>> {
+        let partitions = all.iter().map(|((topic, index), route, offset)| {
+            let partition = FetchPartition {
+                partition: index.0,
+                current_leader_epoch: route.leader_epoch.0,
+                fetch_offset: offset.0,
+                partition_max_bytes: max_bytes,
+                ..Default::default()
+            };
+            ((topic.clone(), route.topic_id), partition)
+        });
+        let topics = group_by(partitions).into_iter();
+        let topics = topics.map(|((topic, topic_id), partitions)| FetchTopic {
+            topic,
+            topic_id,
+            partitions,
             ..Default::default()
-        }];
-        let topics =
-            vec![FetchTopic { topic: topic.clone(), topic_id: route.topic_id, partitions, ..Default::default() }];
-        let request = FetchRequest { max_wait_ms: 500, min_bytes: 1, max_bytes, topics, ..Default::default() };
-        let from = async |node| {
+        });
+        let request =
+            FetchRequest { max_wait_ms: 500, min_bytes: 1, max_bytes, topics: topics.collect(), ..Default::default() };
+        let mut node = all[0].1.leader;
+        for _ in 0..2 {
             let Response::Fetch(response) = self.call(Target::Node(node), request.clone().into(), TIMEOUT_MS).await?
             else {
-                return Err(Error::unexpected());
+                break;
             };
             Error::check(response.error_code, None)?;
-            let data = response.responses.into_iter().flat_map(|topic| topic.partitions).next();
-            let data = data.filter(|it| response.throttle_time_ms == 0 || !records_of(it).is_empty());
-            let data =
-                data.ok_or_else(|| Error::new(ErrorCode::THROTTLING_QUOTA_EXCEEDED, "the fetch was throttled"))?;
-            Error::check(data.error_code, None).map(|()| data)
-        };
-        let data = from(route.leader).await?;
-        if data.preferred_read_replica >= 0 { from(NodeId(data.preferred_read_replica)).await } else { Ok(data) }
+            let (is_throttled, mut fetched) = (response.throttle_time_ms > 0, Fetched::new(response));
+            if is_throttled && fetched.bytes == 0 {
+                return Err(Error::new(ErrorCode::THROTTLING_QUOTA_EXCEEDED, "the fetch was throttled"));
+            }
+            let data = all.iter().map(|(name, route, _)| {
+                let data = fetched.take(name, route.topic_id).ok_or_else(Error::unexpected)?;
+                Error::check(data.error_code, None).map(|()| data)
+            });
+            let data = data.collect::<Result<Vec<_>>>()?;
+            match data.iter().find(|it| it.preferred_read_replica >= 0 && it.preferred_read_replica != node.0) {
+                Some(redirected) => node = NodeId(redirected.preferred_read_replica),
+                None => return Ok(data),
+            }
+        }
+        Err(Error::unexpected())
     }
 
     async fn for_leaders<T>(
@@ -170,6 +188,28 @@ impl Peer {
             own.iter().zip(own_results).for_each(|(at, result)| results[*at] = Some(result));
         }
         results.into_iter().map(|result| result.unwrap_or_else(|| Err(Error::unexpected()))).collect()
+    }
+}
+
+/// The partitions of a response, which names their topics or has their ids.
+pub(crate) struct Fetched {
+    partitions: BTreeMap<(Name, TopicId), PartitionData>,
+    pub bytes: usize,
+}
+
+impl Fetched {
+    pub fn new(response: FetchResponse) -> Fetched {
+        let partitions = BTreeMap::from_iter(response.responses.into_iter().flat_map(|topic| {
+            let key =
+                move |it: &PartitionData| ((topic.topic.clone(), PartitionIndex(it.partition_index)), topic.topic_id);
+            topic.partitions.into_iter().map(move |it| (key(&it), it))
+        }));
+        Fetched { bytes: partitions.values().map(|it| records_of(it).len()).sum(), partitions }
+    }
+
+    pub fn take(&mut self, name: &Name, topic_id: TopicId) -> Option<PartitionData> {
+        let by_id = ((Text::default(), name.1), topic_id);
+        self.partitions.remove(&by_id).or_else(|| self.partitions.remove(&(name.clone(), TopicId::ZERO)))
     }
 }
 

@@ -4,7 +4,8 @@ mod cleaned_tail;
 mod logs;
 mod topology;
 
-pub(crate) use logs::{Append, EARLIEST, LATEST, LocalLog, records_of};
+pub(crate) use cleaned_tail::Probe;
+pub(crate) use logs::{Append, EARLIEST, Fetched, LATEST, LocalLog, records_of};
 pub(crate) use topology::{Route, Topology, local_routes};
 
 use crate::requests::{Action, Alter, Altered, Change};

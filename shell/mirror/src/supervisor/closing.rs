@@ -56,7 +56,7 @@ impl Supervisor {
     }
 
     /// Returns the logs that are available, and why the others are not.
-    async fn describe(&self, topics: &BTreeSet<Text>, is_closing: bool) -> (Logs, BTreeMap<Name, String>) {
+    pub(super) async fn describe(&self, topics: &BTreeSet<Text>, is_closing: bool) -> (Logs, BTreeMap<Name, String>) {
         let ((led, leaderless), mut logs) = (self.partitions(topics), Logs::new());
         let mut failures =
             BTreeMap::from_iter(leaderless.into_iter().map(|name| (name, "it has no leader".to_owned())));

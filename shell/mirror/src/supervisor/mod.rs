@@ -5,20 +5,23 @@
 
 pub(crate) mod acls;
 mod closing;
+mod failback;
 mod group_copy;
 mod late_writes;
 mod promotion;
 pub(crate) mod reversal;
 mod safe_point;
 mod snapshot;
+mod stall;
 pub(crate) mod topics;
 
 use crate::checkpoints::{self, Checkpoint, Checkpoints};
 use crate::peer::{Peer, Route, local_routes};
-use crate::status::{PartitionStatus, SupervisorStatus, summary};
+use crate::status::{PartitionStatus, SampleCheck, SupervisorStatus, summary};
 use crate::{Host, Link, Name, Phase, Result, worker};
 use safe_point::Candidate;
 use snapshot::Groups;
+use stall::Stall;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -49,6 +52,8 @@ pub(crate) struct Supervisor {
     starts: BTreeMap<Name, Offset>,
     /// The log start offsets that were set here. An idle partition's status does not show them.
     raised: BTreeMap<(String, PartitionIndex), Offset>,
+    /// The last reported `Evidence::skipped_to` of each partition.
+    skipped: RefCell<BTreeMap<Name, i64>>,
     /// When the settings of all topics were last compared.
     configs_read_at: Option<Instant>,
     /// The ACLs that were last copied, and the number of ACLs here at that time.
@@ -60,6 +65,9 @@ pub(crate) struct Supervisor {
 pub(crate) struct Findings {
     safe_at_ms: Option<i64>,
     delayed_by: Option<String>,
+    /// `None` while no safe point is expected.
+    stall: Option<Stall>,
+    sample_check: Option<SampleCheck>,
     /// With the time since which the subject has had any.
     problems: BTreeMap<Subject, (Instant, Vec<String>)>,
     logged: BTreeSet<Subject>,
@@ -85,12 +93,19 @@ impl Findings {
         let lasting = self.problems.iter().filter(|(subject, (since, _))| {
             **subject == Subject::LateWrites || now.at.ms_since(*since) >= REPORT_AFTER_MS
         });
+        let is_explained = lasting.clone().any(|(subject, _)| *subject == Subject::SafePoint);
+        let stall =
+            self.stall.as_ref().filter(|_| !is_explained).and_then(|it| it.problem(now.at, self.delayed_by.as_deref()));
         SupervisorStatus {
+            sample_check: self.sample_check,
             node: host.node().0,
             safe_point_age_ms: self.safe_at_ms.map(|at| u64::try_from(now.wall.0 - at).unwrap_or(0)),
             has_compared_groups: self.groups.is_some(),
             delayed_by: self.delayed_by.clone(),
-            problems: lasting.flat_map(|(_, (_, messages))| messages.iter().take(MESSAGES_MAX).cloned()).collect(),
+            problems: lasting
+                .flat_map(|(_, (_, messages))| messages.iter().take(MESSAGES_MAX).cloned())
+                .chain(stall)
+                .collect(),
             notes: self.notes.values().flat_map(|notes| notes.iter().take(MESSAGES_MAX).cloned()).collect(),
         }
     }
@@ -98,7 +113,7 @@ impl Findings {
 
 impl Supervisor {
     pub fn new(host: &Rc<dyn Host>, link: Arc<Link>, findings: Rc<RefCell<Findings>>) -> Supervisor {
-        let (checkpoints, candidate, starts, raised, configs_read_at, copied_acls) = Default::default();
+        let (checkpoints, candidate, starts, raised, skipped, configs_read_at, copied_acls) = Default::default();
         let (source, local, host) = (Peer::source(host, &link.spec), Peer::local(host), host.clone());
         Supervisor {
             host,
@@ -110,6 +125,7 @@ impl Supervisor {
             candidate,
             starts,
             raised,
+            skipped,
             configs_read_at,
             copied_acls,
         }
@@ -130,6 +146,7 @@ impl Supervisor {
         let closed = self.close().await;
         let mut is_ok = self.report_result(Subject::Closing, closed);
         if !self.topics(|phase| phase == Phase::Finishing).is_empty() {
+            self.findings.borrow_mut().stall = None;
             let finished = self.finish().await;
             return self.report_result(Subject::SafePoint, finished);
         }
@@ -137,6 +154,7 @@ impl Supervisor {
         is_ok &= self.checkpoints().await.is_ok();
         let is_open = self.host.image().is_link_open(&self.link.name);
         if is_open && !self.link.is_paused {
+            self.findings.borrow_mut().stall.get_or_insert(Stall::new(self.host.now().at));
             let made = self.make_safe_point().await;
             is_ok &= self.report_result(Subject::SafePoint, made);
             let copied = self.copy_acls().await;
@@ -149,6 +167,7 @@ impl Supervisor {
                 self.report(Subject::Groups, Vec::new());
             }
             let mut findings = self.findings.borrow_mut();
+            findings.stall = None;
             findings.delayed_by = is_open.then(|| "the link is paused".to_owned());
             findings.safe_at_ms = findings.safe_at_ms.filter(|_| is_open);
         }
@@ -212,7 +231,11 @@ impl Supervisor {
     async fn statuses(&self) -> Statuses {
         let partitions =
             worker::gather(&self.local, Some(&self.link.name)).await.into_iter().flat_map(|it| it.partitions);
-        partitions.map(|it| ((it.topic.as_str().into(), PartitionIndex(it.partition)), it)).collect()
+        let statuses =
+            Statuses::from_iter(partitions.map(|it| ((it.topic.as_str().into(), PartitionIndex(it.partition)), it)));
+        self.skipped
+            .replace(statuses.iter().filter_map(|(name, it)| Some((name.clone(), it.evidence.skipped_to?))).collect());
+        statuses
     }
 
     async fn checkpoints(&mut self) -> Result<&Checkpoints> {

@@ -1,14 +1,17 @@
 //! The final safe point of a planned promotion, which is exact if the source does not change around it.
 
 use super::group_copy::Mode;
-use super::safe_point::Candidate;
+use super::safe_point::{Candidate, Delay};
 use super::snapshot::Snapshot;
 use super::{RETRY_MS, Statuses, Subject, Supervisor, title};
 use crate::peer::{LATEST, Route};
 use crate::requests::Action;
-use crate::status::summary;
+use crate::status::{Redelivery, summary};
+use crate::verify::samples;
 use crate::{Error, Name, Phase, Result};
-use std::collections::BTreeSet;
+use client::Target;
+use client::admin::ListShareOffsets;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use types::{Instant, Offset, Text};
 
@@ -93,13 +96,19 @@ impl Supervisor {
         deadline: Instant,
         quiet_ms: u64,
     ) -> Outcome<(BTreeSet<Text>, Snapshot, Statuses)> {
+        // Earlier skips then do not overtake the snapshot.
+        self.statuses().await;
         let whole = Rc::new(self.snapshot(Some(&select(self))).await?);
         let quiet_until = self.host.now().at.plus_ms(quiet_ms);
         let first = restrict(&whole, &select(self));
         object(self.activity(&first).await?)?;
         // Also the other topics, which may have the output of these.
-        let (statuses, delayed_by) = self.await_copy(&mut Candidate::new(whole, Default::default()), deadline).await;
-        object(Vec::from_iter(delayed_by.map(|why| format!("the mirror has not caught up with {why}"))))?;
+        let (statuses, delay) = self.await_copy(&mut Candidate::new(whole, Default::default()), deadline).await;
+        match delay {
+            Some(Delay::Waiting(why)) => object(vec![format!("the mirror has not caught up with {why}")])?,
+            Some(Delay::Overtaken(why)) => return Err(Error::from(why).into()),
+            None => self.compare_samples(&first, &statuses).await?,
+        }
         self.host.sleep_until(quiet_until).await;
         let second = self.snapshot(Some(&select(self))).await?;
         let topics = select(self);
@@ -107,6 +116,50 @@ impl Supervisor {
         object([changes(&first, &second), self.activity(&second).await?, self.uncopied(&second, &statuses)].concat())?;
         self.copy_schemas().await?;
         Ok((topics, second, statuses))
+    }
+
+    /// Equal offsets do not show that the records are equal.
+    async fn compare_samples(&self, snapshot: &Snapshot, statuses: &Statuses) -> Outcome<()> {
+        let logs = snapshot.partitions.iter().map(|(name, source)| {
+            let start = statuses.get(name).map_or(0, |it| self.start_of(name, it).0.max(it.first_offset.unwrap_or(0)));
+            (name.clone(), start.max(source.deleted_to.0)..source.end.0)
+        });
+        let (differences, check) = samples::check(&self.host, &self.link, &logs.collect()).await?;
+        self.findings.borrow_mut().sample_check = Some(check);
+        let advice = "run `vltava mirror verify`, and delete the topic here to copy it again";
+        object(differences.into_iter().map(|difference| format!("{difference}: {advice}")).collect())
+    }
+
+    /// Only the start offsets of share groups can be read from the source, but their lag tells how many later records are finished.
+    pub(crate) async fn redeliveries(&self, named: &[String]) -> Result<Vec<Redelivery>> {
+        let topology = self.source.topology(Some(self.selection(named)?.into_iter().collect()), false).await?;
+        let groups = self.source.list_groups(topology.brokers.iter().copied().collect(), &self.link.spec).await?;
+        let names =
+            topology.topics.values().flat_map(|topic| topic.partitions.iter().map(|it| (topic.name.clone(), it.index)));
+        let all = Vec::from_iter(names.filter_map(|name| topology.route(&name).ok().map(|route| (name, route))));
+        // Before the lags, so that a new record does not count as finished.
+        let ends =
+            BTreeMap::from_iter(all.iter().map(|(name, _)| name).zip(self.source_offsets(&all, LATEST, false).await?));
+        let mut found = Vec::new();
+        for group in groups.values().filter(|it| it.is_share) {
+            for (name, state) in
+                self.source.request(Target::Node(group.coordinator), ListShareOffsets(group.id.clone())).await?
+            {
+                let Some(end) = ends.get(&name) else { continue };
+                let state = state?;
+                let Some(start) = state.start_offset.filter(|start| start < end) else { continue };
+                let (topic, records) = (name.0.to_string(), state.lag.map(|lag| end.minus(start) - lag));
+                found.push(Redelivery {
+                    group: group.id.to_string(),
+                    topic,
+                    partition: name.1.0,
+                    start_offset: start.0,
+                    records,
+                });
+            }
+        }
+        found.retain(|it| it.records.is_none_or(|records| records > 0));
+        Ok(found)
     }
 
     /// The source's open transactions and running consumers.

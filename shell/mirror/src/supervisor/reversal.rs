@@ -2,66 +2,84 @@
 
 use crate::peer::{LATEST, Peer, local_routes};
 use crate::requests::Query;
-use crate::status::PromotedTopic;
+use crate::status::{PromotedPartition, PromotedTopic};
 use crate::{Error, Phase, Promotion, Result, checkpoints};
 use client::Target;
 use std::collections::BTreeMap;
-use types::{ErrorCode, Text};
+use types::{ErrorCode, Text, Timestamp, TopicId};
 
-/// The topics that this cluster has taken over from another in a planned promotion.
-pub(crate) async fn promoted(local: &Peer, cluster_id: &str) -> Result<Vec<PromotedTopic>> {
+/// How an existing topic becomes a mirror.
+#[derive(Clone, Copy)]
+pub(crate) struct Adoption {
+    /// Why it may have records or group offsets that the source lacks.
+    pub divergence: Option<&'static str>,
+    /// When both sides were last equal.
+    pub since: Option<Timestamp>,
+}
+
+/// The topics that this cluster has taken over from another.
+pub(crate) async fn promoted(local: &Peer, cluster_id: &str, with_failovers: bool) -> Result<Vec<PromotedTopic>> {
     let (image, mut promoted) = (local.host.image(), Vec::new());
     for link in image.links().filter(|link| link.spec.cluster_id == cluster_id) {
         let checkpoints = checkpoints::load(local, &link.name).await?;
-        let topics = image.link_topics(&link.name).filter(|(_, it)| it.phase == Phase::Promoted(Promotion::Planned));
-        promoted.extend(topics.map(|(name, topic)| PromotedTopic {
-            name: name.to_string(),
-            source_id: topic.source_id.to_string(),
-            ends: local_routes(&image, name).map_while(|(name, _)| checkpoints.get(&name)?.final_end).collect(),
-        }));
+        for (name, topic) in image.link_topics(&link.name).filter(|(_, it)| !it.phase.is_read_only()) {
+            let ended = local_routes(&image, name)
+                .map_while(|(name, _)| checkpoints.get(&name).filter(|it| it.final_end.is_some()));
+            let ended = Vec::from_iter(ended);
+            let partitions = ended.iter().map(|it| PromotedPartition {
+                stable: it.final_stable.unwrap_or(0),
+                last_epoch: it.evidence.epoch_end.map(|(epoch, _)| epoch).filter(|epoch| *epoch >= 0),
+            });
+            promoted.push(PromotedTopic {
+                name: name.to_string(),
+                source_id: topic.source_id.to_string(),
+                ends: ended.iter().filter_map(|it| it.final_end).collect(),
+                partitions: partitions.collect(),
+                is_failover: topic.phase == Phase::Promoted(Promotion::Failover),
+                complete_at_ms: ended.iter().map(|it| it.evidence.complete_at_ms.unwrap_or(topic.since.0)).min(),
+            });
+        }
     }
+    promoted.retain(|it| with_failovers || !it.is_failover);
     Ok(promoted)
 }
 
-/// Whether each of these existing topics is exactly what the source has copied from here.
-pub(crate) async fn check(source: &Peer, local: &Peer, topics: &[Text]) -> Result<BTreeMap<Text, Result<()>>> {
+/// The topics that the source has taken over from this cluster.
+pub(super) async fn copies(source: &Peer, local: &Peer) -> Result<Vec<PromotedTopic>> {
+    let cluster_id = local.overview(Target::Any, Some(Vec::new())).await?.cluster_id.unwrap_or_default().to_string();
+    let query = Query::Promoted { cluster_id, with_failovers: true };
+    source.request(Target::Any, query.expecting()).await.map_err(|error| match error.code {
+        ErrorCode::UNSUPPORTED_VERSION => Error::new(error.code, "only a link between Vltava clusters can be reversed"),
+        _ => error.context("cannot read the source's links"),
+    })
+}
+
+pub(super) fn copy_of<'a>(copies: &'a [PromotedTopic], name: &str, id: TopicId) -> Option<&'a PromotedTopic> {
+    copies.iter().find(|it| it.name == name && it.source_id == id.to_string() && !it.ends.is_empty())
+}
+
+/// Compares each of these existing topics with what the source has copied from here.
+pub(crate) async fn check(source: &Peer, local: &Peer, topics: &[Text]) -> Result<BTreeMap<Text, Result<Adoption>>> {
     if topics.is_empty() {
         return Ok(BTreeMap::new());
     }
     types::mark!("reversal-checked");
-    let here = local.topology(Some(topics.to_vec()), false).await?;
-    let query = Query::Promoted { cluster_id: here.cluster_id.to_string() };
-    let promoted: Vec<PromotedTopic> =
-        source.request(Target::Any, query.expecting()).await.map_err(|error| match error.code {
-            ErrorCode::UNSUPPORTED_VERSION => {
-                Error::new(error.code, "only a link between Vltava clusters can be reversed")
-            }
-            _ => error.context("cannot read the source's links"),
-        })?;
+    let (here, copies) = (local.topology(Some(topics.to_vec()), false).await?, copies(source, local).await?);
     let mut results = BTreeMap::new();
     for topic in here.topics.values() {
         let names = topic.partitions.iter().map(|it| (topic.name.clone(), it.index));
         let all = names.map(|name| here.route(&name).map(|route| (name, route))).collect::<Result<Vec<_>>>()?;
-        let ends = local
-            .list_offsets(&all, LATEST, false)
-            .await
-            .into_iter()
-            .map(|end| Ok(end?.0))
-            .collect::<Result<Vec<_>>>()?;
-        let why = match promoted
-            .iter()
-            .find(|it| topic.name == *it.name && it.source_id == topic.id.to_string() && !it.ends.is_empty())
-        {
-            Some(copy) if copy.ends == ends => None,
-            Some(_) => {
-                Some("it was written here after its promotion: save those records and delete it here, or exclude it")
-            }
-            None => Some(
-                "the source has no link that has promoted it from here as planned: promote it there first, unless it has failed over",
-            ),
-        };
-        let result = why.map_or(Ok(()), |why| Err(why.to_owned().into()));
-        results.insert(topic.name.clone(), result);
+        let ends = local.list_offsets(&all, LATEST, false).await.into_iter();
+        let ends = ends.map(|end| Ok(end?.0)).collect::<Result<Vec<_>>>()?;
+        let adoption = copy_of(&copies, &topic.name, topic.id).map(|copy| Adoption {
+            divergence: match copy.is_failover {
+                true => Some("it was promoted by a failover, so it may have records here that the source lacks"),
+                false => (copy.ends != ends).then_some("it was written here after its promotion"),
+            },
+            since: copy.complete_at_ms.map(Timestamp),
+        });
+        let why = "the source has no link that has promoted it from here: promote it there first, or export it and delete it here";
+        results.insert(topic.name.clone(), adoption.ok_or(why.to_owned().into()));
     }
     Ok(results)
 }

@@ -6,6 +6,7 @@
 
 use super::group_copy::Mode;
 use super::snapshot::Snapshot;
+use super::stall::Stall;
 use super::{ROUND_MS, Statuses, Subject, Supervisor, title};
 use crate::peer::{TIMEOUT_MS, group_by};
 use crate::status::PartitionStatus;
@@ -29,13 +30,30 @@ pub(super) struct Candidate {
     starts: BTreeMap<Name, Offset>,
 }
 
+/// Why a candidate is no safe point.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Delay {
+    Waiting(String),
+    /// It never will be one.
+    Overtaken(String),
+}
+
 impl Candidate {
     pub fn new(snapshot: Rc<Snapshot>, starts: BTreeMap<Name, Offset>) -> Candidate {
         Candidate { awaited: snapshot.partitions.keys().cloned().collect(), snapshot, starts }
     }
 
-    /// Returns what it still waits for.
-    fn advance(&mut self, statuses: &Statuses) -> Option<String> {
+    fn advance(&mut self, statuses: &Statuses) -> Option<Delay> {
+        let awaited = self.first_awaited(statuses);
+        match self.overtaken(statuses) {
+            Some(name) => {
+                Some(Delay::Overtaken(format!("{}: the source deletes records before they are copied", title(name))))
+            }
+            None => awaited.map(Delay::Waiting),
+        }
+    }
+
+    fn first_awaited(&mut self, statuses: &Statuses) -> Option<String> {
         let obstacle = |name: &Name| {
             let source = &self.snapshot.partitions[name];
             let Some(PartitionStatus { log, confirmed_epoch, problem, .. }) = statuses.get(name) else {
@@ -57,17 +75,31 @@ impl Candidate {
         Some(format!("{}: {}", title(first), obstacle(first)?))
     }
 
-    /// Whether the copy has skipped records that the source deleted after the snapshot. They were processed, but nothing waits for
-    /// their output.
-    fn is_overtaken(&self, statuses: &Statuses) -> bool {
+    /// A partition whose copy has skipped records that the source deleted after the snapshot. They were processed, but nothing waits
+    /// for their output.
+    fn overtaken(&self, statuses: &Statuses) -> Option<&Name> {
         let skipped_to = |name| statuses.get(name)?.evidence.skipped_to;
-        self.snapshot.partitions.iter().any(|(name, it)| it.start < it.end && skipped_to(name) > Some(it.start.0))
+        let mut partitions = self.snapshot.partitions.iter();
+        Some(partitions.find(|(name, it)| it.deleted_to < it.end && skipped_to(name) > Some(it.deleted_to.0))?.0)
+    }
+
+    /// The offsets that it still waits for.
+    fn remaining(&self, statuses: &Statuses) -> i64 {
+        let stable = |name| statuses.get(name).and_then(|it| it.log).map_or(0, |log| log.stable);
+        self.awaited
+            .iter()
+            .map(|name| (self.snapshot.partitions[name].end.0 - stable(name)).max(0))
+            .fold(0, i64::saturating_add)
     }
 
     /// Whether the source still has what it waits for.
     fn is_reachable(&self, newer: &Snapshot) -> bool {
         self.snapshot.partitions.iter().all(|(name, old)| {
-            newer.partitions.get(name).is_some_and(|new| new.route.topic_id == old.route.topic_id && new.end >= old.end)
+            newer.partitions.get(name).is_some_and(|new| {
+                new.route.topic_id == old.route.topic_id
+                    && new.route.leader_epoch >= old.route.leader_epoch
+                    && new.end >= old.end
+            })
         })
     }
 }
@@ -85,11 +117,15 @@ impl Supervisor {
             self.candidate.get_or_insert_with(|| Candidate::new(newest.clone(), starts));
         }
         let mut candidate = self.candidate.take();
-        let (statuses, delayed_by) = match &mut candidate {
+        let (statuses, delay) = match &mut candidate {
             Some(candidate) => self.await_copy(candidate, deadline).await,
-            None => (self.statuses().await, read.as_ref().err().map(ToString::to_string)),
+            None => (self.statuses().await, read.as_ref().err().map(|it| Delay::Waiting(it.to_string()))),
         };
-        candidate.take_if(|candidate| candidate.is_overtaken(&statuses));
+        if let Some((stall, candidate)) = self.findings.borrow_mut().stall.as_mut().zip(candidate.as_ref()) {
+            stall.note_remaining(self.host.now().at, candidate.remaining(&statuses));
+        }
+        candidate.take_if(|_| matches!(delay, Some(Delay::Overtaken(_))));
+        let delayed_by = delay.map(|(Delay::Waiting(why) | Delay::Overtaken(why))| why);
         let reached = candidate.take_if(|_| delayed_by.is_none());
         (self.candidate, self.findings.borrow_mut().delayed_by) = (candidate, delayed_by);
         if let Some(reached) = &reached {
@@ -106,13 +142,13 @@ impl Supervisor {
     }
 
     /// Returns the last statuses, and what the candidate still waits for at the deadline.
-    pub(super) async fn await_copy(&self, candidate: &mut Candidate, deadline: Instant) -> (Statuses, Option<String>) {
+    pub(super) async fn await_copy(&self, candidate: &mut Candidate, deadline: Instant) -> (Statuses, Option<Delay>) {
         let mut pause_ms = POLL_MS.0;
         loop {
             let statuses = self.statuses().await;
-            let delayed_by = candidate.advance(&statuses);
-            if delayed_by.is_none() || self.host.now().at >= deadline {
-                return (statuses, delayed_by);
+            let delay = candidate.advance(&statuses);
+            if !matches!(delay, Some(Delay::Waiting(_))) || self.host.now().at >= deadline {
+                return (statuses, delay);
             }
             self.host.sleep(pause_ms).await;
             pause_ms = (2 * pause_ms).min(POLL_MS.1);
@@ -124,6 +160,7 @@ impl Supervisor {
         self.report(Subject::Groups, self.copy_groups(snapshot, statuses, Mode::Changes).await?);
         let mut findings = self.findings.borrow_mut();
         (findings.groups, findings.safe_at_ms) = (Some(snapshot.groups.clone()), Some(snapshot.at.0));
+        findings.stall = Some(Stall::new(self.host.now().at));
         Ok(())
     }
 
@@ -157,7 +194,7 @@ impl Supervisor {
         statuses: &Statuses,
         source_starts: &BTreeMap<Name, Offset>,
     ) -> Result<()> {
-        let follows = !self.link.spec.configs.keys().any(|name| name.starts_with("retention."));
+        let follows = !self.link.spec.has_own_retention();
         let due = statuses.iter().filter_map(|(name, status)| {
             let start = source_starts.get(name).filter(|_| follows).copied().max(status.first_offset.map(Offset))?;
             let is_due = self.start_of(name, status) < start && start.0 <= status.log?.end;
@@ -185,5 +222,36 @@ impl Supervisor {
     pub(super) fn start_of(&self, name: &Name, status: &PartitionStatus) -> Offset {
         let raised = self.raised.get(&(status.topic_id.clone(), name.1)).copied();
         raised.unwrap_or(Offset::ZERO).max(Offset(status.log.unwrap_or_default().start))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::snapshot::SourcePartition;
+    use super::*;
+    use crate::peer::Route;
+    use crate::status::{Evidence, LogOffsets};
+    use types::{LeaderEpoch, PartitionIndex, Timestamp, Uuid};
+
+    /// The source had offsets 10 to 19, and the copy has reached their end by skipping to 15.
+    fn check(deleted_to: i64) -> Option<Delay> {
+        let name: Name = ("t".into(), PartitionIndex(0));
+        let route = Route { topic_id: Uuid::ZERO, leader: NodeId(1), leader_epoch: LeaderEpoch(0) };
+        let source = SourcePartition { route, start: Offset(10), end: Offset(20), deleted_to: Offset(deleted_to) };
+        let partitions = [(name.clone(), source)].into();
+        let snapshot = Snapshot { at: Timestamp(0), groups: Rc::default(), partitions, completeness: Ok(()) };
+        let status = PartitionStatus {
+            log: Some(LogOffsets { start: 0, stable: 20, end: 20 }),
+            confirmed_epoch: Some(0),
+            evidence: Evidence { skipped_to: Some(15), ..Evidence::default() },
+            ..PartitionStatus::default()
+        };
+        Candidate::new(Rc::new(snapshot), BTreeMap::new()).advance(&[(name, status)].into())
+    }
+
+    #[test]
+    fn only_a_deletion_after_the_snapshot_overtakes_it() {
+        assert!(matches!(check(10), Some(Delay::Overtaken(_))));
+        assert_eq!(check(15), None);
     }
 }

@@ -27,6 +27,8 @@ pub(super) struct SourcePartition {
     pub route: Route,
     pub start: Offset,
     pub end: Offset,
+    /// The records below were deleted before the snapshot. A new leader of the source may still have some of them.
+    pub deleted_to: Offset,
 }
 
 impl Snapshot {
@@ -56,9 +58,10 @@ impl Supervisor {
         let (starts, ends) =
             (self.source_offsets(&all, EARLIEST, false).await?, self.source_offsets(&all, LATEST, false).await?);
         let partitions = all.into_iter().zip(starts.into_iter().zip(ends));
-        let partitions = BTreeMap::from_iter(
-            partitions.map(|((name, route), (start, end))| (name, SourcePartition { route, start, end })),
-        );
+        let partitions = BTreeMap::from_iter(partitions.map(|((name, route), (start, end))| {
+            let deleted_to = start.max(Offset(self.skipped.borrow().get(&name).copied().unwrap_or(0)));
+            (name, SourcePartition { route, start, end, deleted_to })
+        }));
         groups.retain(|_, (_, positions)| {
             positions.retain(|name, _| partitions.contains_key(name));
             !positions.is_empty()
@@ -66,14 +69,8 @@ impl Supervisor {
         Ok(Snapshot { at, groups: Rc::new(groups), partitions, completeness })
     }
 
-    /// Call it after `snapshot`: a schema is registered before the records that use it.
     pub(super) async fn copy_schemas(&self) -> Result<()> {
-        if !self.link.spec.copies_schemas {
-            return Ok(());
-        }
-        let copied = self.host.copy_schemas(&self.link.spec, false).await;
-        let copied = copied.and_then(|it| it.ok_or("the source has no schema.registry.url".to_owned().into()));
-        copied.map(drop).map_err(|error| error.context("cannot copy the schemas"))
+        crate::schemas::copy(&*self.host, &self.link.spec).await
     }
 
     pub(super) async fn source_offsets(

@@ -1,6 +1,7 @@
 //! Creates the source's topics here, and follows their partitions and settings.
 
-use super::{Subject, Supervisor, reversal};
+use super::reversal::{self, Adoption};
+use super::{Subject, Supervisor};
 use crate::peer::{Peer, Topology};
 use crate::requests::Action;
 use crate::{Error, Phase, Result, Spec};
@@ -118,14 +119,22 @@ impl Supervisor {
         let mut adoptions = reversal::check(&self.source, &self.local, &existing).await?;
         for (source, described) in chunk.iter().zip(described) {
             let current = image.overrides(&Resource::topic(source.name.clone())).into_iter().flatten();
-            let adopts = adoptions.remove(&source.name).transpose().map(|it| it.is_some());
-            match adopts.and_then(|adopts| Ok(SourceTopic { adopts, ..described? })) {
-                Ok(it)
+            match adoptions.remove(&source.name).transpose().and_then(|adoption| Ok((described?, adoption))) {
+                Ok((topic, Some(Adoption { divergence, since }))) => {
+                    let (topics, since) =
+                        (vec![SourceTopic { adopts: true, ..topic }], since.unwrap_or(self.host.now().wall));
+                    let action = match divergence {
+                        Some(_) => Action::AdoptDiverged { topics, since },
+                        None => Action::SyncTopics { topics, now: since },
+                    };
+                    failures.extend(self.local.alter(&self.link, action).await?.failures);
+                }
+                Ok((it, None))
                     if self.has_partitions(&image, source)
                         && current
                             .filter(|(name, _)| spec.controls(name))
                             .eq(it.configs.iter().filter(|(name, _)| spec.controls(name))) => {}
-                Ok(topic) => topics.push(topic),
+                Ok((topic, None)) => topics.push(topic),
                 Err(error) => failures.push((source.name.clone(), error.message)),
             }
         }
@@ -166,13 +175,24 @@ pub(crate) async fn describe(source: &Peer, spec: &Spec, topics: &[&Topic]) -> R
     Ok(topics.iter().map(mirror).collect())
 }
 
+/// Redpanda has values that Kafka would refuse.
+fn in_kafka_terms<'a>(name: &str, value: &'a str) -> &'a str {
+    match (name, value.trim()) {
+        // Tombstones never expire. This is a century, because Kafka adds it to the time without checking for overflow.
+        ("delete.retention.ms", "-1") => "3153600000000",
+        ("compression.type", "none") => "uncompressed",
+        _ => value,
+    }
+}
+
 fn mirrored_configs(spec: &Spec, source: &[Config]) -> Result<Overrides> {
     let mut configs = Overrides::new();
     for Config { name, value, source, .. } in source {
         let (Some(value), is_essential) = (value, ESSENTIAL.contains(&name.as_str())) else { continue };
+        let value = in_kafka_terms(name, value);
         if name == OLD_TIMESTAMP_LIMIT {
             for limit in TIMESTAMP_LIMITS {
-                configs.entry(limit.into()).or_insert(value.as_str().into());
+                configs.entry(limit.into()).or_insert(value.into());
             }
         }
         let is_copied = name == MIN_ISR || is_followed(name) && (is_essential || *source == ConfigSource::Topic);

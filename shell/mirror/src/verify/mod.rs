@@ -3,13 +3,14 @@
 mod chunk;
 mod comparison;
 mod progress;
+pub(crate) mod samples;
 #[cfg(test)]
 mod tests;
 
 pub use progress::{Outcome, Progress, Report, Request};
 
 use crate::checkpoints::{self, Checkpoints};
-use crate::peer::{EARLIEST, LATEST, Peer, Route, Topology, records_of};
+use crate::peer::{EARLIEST, LATEST, Peer, Probe, Route, Topology, records_of};
 use crate::{Error, Host, Link, Name, Result};
 use chunk::Chunk;
 use comparison::Rules;
@@ -26,8 +27,10 @@ const WORK_MS: u64 = 3_000;
 const FETCH_BYTES: i32 = 2 << 20;
 /// Two fetches, and the digests of their records.
 const MEMORY_BYTES: usize = 10 << 20;
-/// Tiered storage may return nothing at first.
-const EMPTY_FETCHES_MAX: usize = 4;
+/// Tiered storage may return nothing at first, and so does a broker that throttles.
+const EMPTY_FETCHES_MIN: usize = 4;
+const PATIENCE_MS: u64 = 15_000;
+const EMPTY_PAUSE_MS: u64 = 100;
 /// The indexes of the two sides.
 const SOURCE: usize = 0;
 const HERE: usize = 1;
@@ -38,6 +41,8 @@ struct Verifier<'a> {
     link: &'a Link,
     peers: [Peer; 2],
     topologies: [Topology; 2],
+    /// How long it repeats a fetch that returns nothing.
+    patience_ms: u64,
 }
 
 pub(crate) async fn run(host: &Rc<dyn Host>, link: &Link, request: &Request) -> Result<Report> {
@@ -50,11 +55,7 @@ pub(crate) async fn run(host: &Rc<dyn Host>, link: &Link, request: &Request) -> 
     if !partitions.iter().all(Progress::is_valid) {
         return Err("the state of the comparison is invalid".to_owned().into());
     }
-    let peers = [Peer::source(host, &link.spec), Peer::local(host)];
-    let (source, here) =
-        join(peers[SOURCE].topology(Some(topics.clone()), false), peers[HERE].topology(Some(topics), false)).await;
-    let topologies = [source.map_err(|error| error.context("cannot connect to the source"))?, here?];
-    let verifier = Verifier { host, link, peers, topologies };
+    let verifier = Verifier::connect(host, link, topics, PATIENCE_MS).await?;
     verifier.begin(partitions.iter_mut().filter(|it| it.range.is_none() && it.outcome.is_none()).collect()).await?;
     let deadline = host.now().at.plus_ms(WORK_MS);
     for progress in &mut partitions {
@@ -70,7 +71,20 @@ pub(crate) async fn run(host: &Rc<dyn Host>, link: &Link, request: &Request) -> 
     Ok(Report { partitions })
 }
 
-impl Verifier<'_> {
+impl<'a> Verifier<'a> {
+    async fn connect(
+        host: &'a Rc<dyn Host>,
+        link: &'a Link,
+        topics: Vec<Text>,
+        patience_ms: u64,
+    ) -> Result<Verifier<'a>> {
+        let peers = [Peer::source(host, &link.spec), Peer::local(host)];
+        let (source, here) =
+            join(peers[SOURCE].topology(Some(topics.clone()), false), peers[HERE].topology(Some(topics), false)).await;
+        let topologies = [source.map_err(|error| error.context("cannot connect to the source"))?, here?];
+        Ok(Verifier { host, link, peers, topologies, patience_ms })
+    }
+
     /// Fixes the offsets to compare.
     async fn begin(&self, new: Vec<&mut Progress>) -> Result<()> {
         let names = Vec::from_iter(new.iter().map(|it| name(it)));
@@ -101,7 +115,7 @@ impl Verifier<'_> {
     async fn step(&self, progress: &mut Progress) -> Result<()> {
         let (name, end) = (name(progress), progress.range.unwrap_or_default().1);
         let stepped = match progress.tails {
-            _ if progress.next < end => self.compare(progress).await,
+            _ if progress.next < end => self.compare(progress, FETCH_BYTES).await,
             _ if progress.unmatched.is_empty() => {
                 progress.finish();
                 Ok(())
@@ -119,9 +133,9 @@ impl Verifier<'_> {
         }
     }
 
-    async fn compare(&self, progress: &mut Progress) -> Result<()> {
+    async fn compare(&self, progress: &mut Progress, bytes: i32) -> Result<()> {
         let (name, from) = (name(progress), progress.next);
-        let (source, here) = join(self.fetch(SOURCE, &name, from), self.fetch(HERE, &name, from)).await;
+        let (source, here) = join(self.fetch(SOURCE, &name, from, bytes), self.fetch(HERE, &name, from, bytes)).await;
         progress.compare([records_of(&source?), records_of(&here?)], self.rules(&name.0))
     }
 
@@ -129,7 +143,7 @@ impl Verifier<'_> {
     async fn search(&self, progress: &mut Progress, tails: [i64; 2]) -> Result<()> {
         let (name, from, mut next) = (name(progress), progress.next, i64::MAX);
         for side in [SOURCE, HERE].into_iter().filter(|side| from < tails[*side]) {
-            let chunk = Chunk::read(records_of(&self.fetch(side, &name, from).await?), from, side)?;
+            let chunk = Chunk::read(records_of(&self.fetch(side, &name, from, FETCH_BYTES).await?), from, side)?;
             chunk.digests.iter().for_each(|digest| progress.explain(digest));
             next = next.min(chunk.end);
         }
@@ -141,7 +155,7 @@ impl Verifier<'_> {
     async fn confirm(&self, progress: &mut Progress) -> Result<()> {
         let first = progress.unmatched.iter().min_by_key(|(_, it)| it.0);
         let Some((&key, &Unmatched(offset, side, _))) = first else { return Ok(()) };
-        let chunk = Chunk::read(records_of(&self.fetch(side, &name(progress), offset).await?), offset, side)?;
+        let chunk = Chunk::read(records_of(&self.fetch(side, &name(progress), offset, 1).await?), offset, side)?;
         progress.unmatched.remove(&key);
         if chunk.digests.first().is_some_and(|it| it.offset == offset) {
             let why = format!("only {} has offset {offset}, and no later record has its key", SIDES[side]);
@@ -154,22 +168,28 @@ impl Verifier<'_> {
     }
 
     /// It has no records only if compaction has left none from this offset on.
-    async fn fetch(&self, side: usize, name: &Name, offset: i64) -> Result<PartitionData> {
-        let (route, mut data) = (self.route(side, name)?, PartitionData::default());
-        for _ in 0..EMPTY_FETCHES_MAX {
-            data = self.peers[side].fetch((name, route), Offset(offset), FETCH_BYTES).await.map_err(reading(side))?;
-            if !records_of(&data).is_empty() {
-                return Ok(data);
+    async fn fetch(&self, side: usize, name: &Name, offset: i64, mut bytes: i32) -> Result<PartitionData> {
+        let (peer, route, offset) = (&self.peers[side], self.route(side, name)?, Offset(offset));
+        let (deadline, mut attempts) = (self.host.now().at.plus_ms(self.patience_ms), 0);
+        loop {
+            let attempt = async {
+                let data = peer.fetch((name, route), offset, bytes).await?;
+                let probe = Probe { name: name.clone(), route, offset, newest_known: None };
+                let is_served = !records_of(&data).is_empty()
+                    || self.rules(&name.0).is_compacted && peer.cleaned_tails(&[probe]).await?.is_some();
+                Ok::<_, Error>(is_served.then_some(data))
+            };
+            let failure = match attempt.await.map_err(reading(side)) {
+                Ok(Some(data)) => return Ok(data),
+                Ok(None) => format!("{} returns no records at offset {offset}", SIDES[side]).into(),
+                Err(error) if error.code == ErrorCode::THROTTLING_QUOTA_EXCEEDED => error,
+                Err(error) => return Err(error),
+            };
+            (attempts, bytes) = (attempts + 1, (bytes / 2).max(1));
+            if attempts >= EMPTY_FETCHES_MIN && self.host.now().at >= deadline {
+                return Err(failure);
             }
-        }
-        let tail = match self.rules(&name.0).is_compacted {
-            true => self.peers[side].cleaned_tail((name, route), Offset(offset), None).await.map_err(reading(side))?,
-            false => None,
-        };
-        if tail.is_some() {
-            Ok(data)
-        } else {
-            Err(format!("{} returns no records at offset {offset}", SIDES[side]).into())
+            self.host.sleep(EMPTY_PAUSE_MS).await;
         }
     }
 

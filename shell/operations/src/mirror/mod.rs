@@ -1,18 +1,22 @@
 //! Manages mirror links. Only brokers contact a link's source, so no tool needs its credentials.
 
 mod check;
+mod failback;
 mod lifecycle;
 mod promotion;
 mod summary;
 mod verify;
 
 pub use ::mirror::check::{Finding, Report};
-pub use ::mirror::status::{FailoverPlan, LinkStatus, PartitionLoss, PartitionState, PartitionStatus};
+pub use ::mirror::status::{
+    DivergedTopic, FailoverPlan, LinkStatus, PartitionLoss, PartitionState, PartitionStatus, SampleCheck,
+};
 pub use ::mirror::verify::{Outcome, Progress};
 pub use ::mirror::{Patterns, Phase, Promotion, Source, Spec};
 pub use check::{check, check_change, is_source_reachable, omits_schemas};
+pub use failback::{plan_set_aside, set_aside};
 pub use lifecycle::{alter, await_topics, create, remove, set_paused};
-pub use promotion::{plan_failover, plan_promotion, promote};
+pub use promotion::{plan_failover, plan_promotion, promote, redeliveries};
 pub use summary::{Summary, is_read_only};
 pub use verify::verify;
 

@@ -6,6 +6,7 @@ use crate::error::{Kind, OperationError};
 use crate::session::{AdminSession, Progress, Unit};
 use crate::text::{printable, some};
 use ::mirror::requests::{Action, Query};
+use ::mirror::status::Redelivery;
 use std::collections::BTreeSet;
 use tokio::time::Instant;
 use vltava_client::Target;
@@ -21,6 +22,16 @@ pub async fn plan_promotion(
     }
     let plan = Query::PlanPromotion { link: status.name.clone(), topics: topics.to_vec() };
     query(session, Target::Any, plan).await.map_err(failure(session, "checking the promotion"))
+}
+
+/// What the source's share groups would receive again after a planned promotion.
+pub async fn redeliveries(
+    session: &dyn AdminSession,
+    link: &str,
+    topics: &[String],
+) -> Result<Vec<Redelivery>, OperationError> {
+    let request = Query::Redeliveries { link: link.to_owned(), topics: topics.to_vec() };
+    query(session, Target::Any, request).await.map_err(failure(session, "checking the source's share groups"))
 }
 
 pub async fn plan_failover(

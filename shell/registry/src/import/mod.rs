@@ -21,6 +21,8 @@ pub struct Import {
     pub versions: Vec<SourceVersion>,
     pub configs: Vec<SourceConfig>,
     pub is_dry_run: bool,
+    /// The source was copied from here. A version that it never got, and whose number it has used again, moves to a subject of its own.
+    pub is_reverse: bool,
 }
 
 #[derive(Clone)]
@@ -90,6 +92,12 @@ impl SourceVersion {
 }
 
 impl Destination {
+    /// The ids and GUIDs of the versions in a topic's key and value subjects.
+    pub fn ids_of(&self, topic: &str) -> impl Iterator<Item = (i32, Guid)> {
+        let subjects = ["key", "value"].map(|part| Subject::new(&format!("{topic}-{part}")));
+        subjects.into_iter().flat_map(|subject| self.catalog.versions(&subject)).map(|(_, it)| (it.id, it.guid))
+    }
+
     /// Lets the version share its text with the catalog, or else counts it against the limit.
     pub fn share(&self, mut source: SourceVersion) -> Result<SourceVersion, String> {
         let stored = &mut source.version.stored;

@@ -32,6 +32,9 @@ pub fn decide(catalog: &Catalog, import: &Import, conditions: &Conditions) -> De
     }
     let room_bytes = if import.is_dry_run { usize::MAX } else { BATCH_BYTES };
     let mut plan = Plan { catalog: catalog.clone(), changes: Vec::new(), room_bytes, problems: Vec::new() };
+    if import.is_reverse {
+        plan.set_aside(&import.versions);
+    }
     let uncopied = plan.copy_versions(&import.versions);
     plan.delete_absent(&import.versions, &uncopied);
     import.configs.iter().for_each(|config| plan.copy_config(config, conditions));
@@ -43,6 +46,20 @@ pub fn decide(catalog: &Catalog, import: &Import, conditions: &Conditions) -> De
 }
 
 impl Plan {
+    /// Moves the versions whose numbers the source has given to other schemas. Their ids stay valid, for the records that use them.
+    fn set_aside(&mut self, versions: &[SourceVersion]) {
+        for source in versions {
+            let (subject, number) = &source.place;
+            let own = self.catalog.version(&source.place).filter(|own| own.id != source.id());
+            // A reference would silently lead to the other schema.
+            let is_movable =
+                |_: &&Version| self.room_bytes > 0 && self.catalog.referrers(&source.place).next().is_none();
+            let Some(own) = own.filter(is_movable).cloned() else { continue };
+            self.push(Change::version(&Subject::new(&format!("{}.set-aside-{}", subject.as_str(), own.id)), 1, &own));
+            self.push(Change::tombstone(Key::Schema(subject.clone(), *number)));
+        }
+    }
+
     /// Copies each version after those that it refers to, and returns the ones that remain.
     fn copy_versions<'a>(&mut self, versions: &'a [SourceVersion]) -> BTreeSet<&'a Place> {
         let mut pending = Vec::from_iter(versions.iter().filter(|source| !self.has(source)));
@@ -83,7 +100,8 @@ impl Plan {
 
     fn obstacle(&self, source: &SourceVersion) -> Option<String> {
         let (subject, id, stored) = (&source.place.0, source.id(), &source.version.stored);
-        let remedy = "delete that version permanently in this cluster";
+        let remedy = "this may be the only copy of that schema, and records may use it. Save it with `vltava schema show` \
+                      before you delete that version permanently in this cluster";
         let same_id = self.catalog.uses(SchemaId::Id(id)).find(|(place, _)| place.0.context() == subject.context());
         if let Some(((other, number), _)) = same_id.filter(|(_, own)| !is_same_schema(&own.stored, stored)) {
             return Some(format!("its id {id} has another schema here, in version {number} of '{other}': {remedy}"));

@@ -4,7 +4,7 @@ use super::Broker;
 use super::source_file::SourceFile;
 use super::transport::Pool;
 use crate::mirror_schemas::SchemaCopier;
-use mirror::{Endpoint, Host, LocalBoxFuture, Result, SchemaSummary, Source, Spec, Transport};
+use mirror::{Endpoint, Host, LocalBoxFuture, Result, SchemaIds, SchemaSummary, Source, Spec, Transport};
 use server::extension::NodeView;
 use server::mirroring::Image;
 use std::cell::Cell;
@@ -141,8 +141,12 @@ impl Host for BrokerHost {
     }
 
     fn copy_schemas(&self, spec: &Spec, is_dry_run: bool) -> LocalBoxFuture<'static, Result<Option<SchemaSummary>>> {
-        let copy = self.registry_properties(spec).map(|properties| self.schemas.copy(properties, is_dry_run));
+        let copy = self.registry_properties(spec).map(|properties| self.schemas.copy(properties, spec, is_dry_run));
         Box::pin(async { copy?.await })
+    }
+
+    fn schema_ids(&self, topics: Vec<String>) -> LocalBoxFuture<'static, Result<SchemaIds>> {
+        self.schemas.ids(topics)
     }
 
     fn log(&self, is_warning: bool, line: &str) {

@@ -12,6 +12,8 @@ use vltava_client::{AdminConfig, AdminRequest, Client, Error, ErrorCode, Request
 const FALLBACK_MAX: Duration = Duration::from_secs(10);
 /// A request for any broker may try each of a pool's connections.
 const RECONNECTS_MAX: usize = 32;
+/// The pause after a source has turned a new connection away. MSK's smallest brokers accept four a second.
+const RECONNECT_PAUSE: Duration = Duration::from_millis(500);
 
 #[derive(Clone)]
 pub enum Pool {
@@ -85,6 +87,17 @@ impl Fallback {
     }
 }
 
+/// Whether the source may have ended a new connection because it gets too many. The request was not sent.
+fn is_turned_away(error: &Error) -> bool {
+    match error {
+        Error::Authentication(why) => why.contains("Too many connects"),
+        Error::TimedOut { problem: Some(why) } => {
+            ["closed the connection", "reset by peer", "Broken pipe"].iter().any(|it| why.contains(it))
+        }
+        _ => false,
+    }
+}
+
 #[derive(Clone)]
 struct Call {
     target: Target,
@@ -104,6 +117,9 @@ impl Call {
         for _ in 0..RECONNECTS_MAX {
             match self.clone().send(client).await {
                 Err(Error::TimedOut { problem: Some(why) }) if self.is_early() && why.contains("OAUTHBEARER") => {}
+                Err(error) if is_turned_away(&error) && self.left_ms() > self.timeout_ms / 4 => {
+                    tokio::time::sleep(RECONNECT_PAUSE).await;
+                }
                 result => return result,
             }
         }

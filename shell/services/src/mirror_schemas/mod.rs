@@ -10,10 +10,10 @@ mod tests;
 
 use configs::Schedule;
 use listing::Listing;
-use mirror::{LocalBoxFuture, SchemaSummary};
+use mirror::{LocalBoxFuture, SchemaId, SchemaIds, SchemaSummary, Spec};
 use operations::schemas::{HttpTransport, RegistryClient, Settings};
 use registry::Registry;
-use registry::import::Import;
+use registry::import::{Import, SourceConfig, SourceVersion};
 use source::Source;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -48,15 +48,30 @@ impl SchemaCopier {
     pub fn copy(
         &self,
         properties: Vec<(String, String)>,
+        spec: &Spec,
         is_dry_run: bool,
     ) -> LocalBoxFuture<'static, mirror::Result<Option<SchemaSummary>>> {
-        let registry = self.registry.clone();
+        let (registry, is_reverse) = (self.registry.clone(), spec.is_reverse);
         let session = if is_dry_run { Rc::default() } else { self.session.clone() };
         Box::pin(async move {
             let mut session = session.lock().await;
             *session = Session::renew(session.take(), properties)?;
             let Some(session) = &mut *session else { return Ok(None) };
-            Ok(Some(session.copy(&registry, is_dry_run).await?))
+            let import = |versions, configs| Import { versions, configs, is_dry_run, is_reverse };
+            Ok(Some(session.copy(&registry, &import, is_dry_run).await?))
+        })
+    }
+
+    /// See `mirror::Host::schema_ids`.
+    pub fn ids(&self, topics: Vec<String>) -> LocalBoxFuture<'static, mirror::Result<SchemaIds>> {
+        let registry = self.registry.clone();
+        Box::pin(async move {
+            let destination = registry.destination().await?;
+            let of_topic = |topic: &String| {
+                let ids = destination.ids_of(topic).flat_map(|(id, guid)| [SchemaId::Id(id), SchemaId::Guid(guid.0)]);
+                (topic.clone(), ids.collect())
+            };
+            Ok(topics.iter().map(of_topic).collect())
         })
     }
 }
@@ -73,17 +88,22 @@ impl Session {
         Ok(Some(Session { properties, source, connected_at: Instant::now(), listing, configs }))
     }
 
-    async fn copy(&mut self, registry: &Registry, is_dry_run: bool) -> Result<SchemaSummary, String> {
+    async fn copy(
+        &mut self,
+        registry: &Registry,
+        import: &dyn Fn(Vec<SourceVersion>, Vec<SourceConfig>) -> Import,
+        is_dry_run: bool,
+    ) -> Result<SchemaSummary, String> {
         let destination = registry.destination().await?;
         self.listing.refresh(&self.source, &destination).await?;
         let versions = self.listing.versions.values().cloned().collect();
-        registry.import(Import { versions, configs: Vec::new(), is_dry_run }).await?;
+        registry.import(import(versions, Vec::new())).await?;
 
         let due = self.configs.due(self.listing.versions.values(), destination.promotion);
         // A dry run only checks the permission.
         for scopes in due.chunks(configs::BATCH).take(if is_dry_run { 1 } else { usize::MAX }) {
             let configs = configs::read(&self.source, scopes).await?;
-            registry.import(Import { versions: Vec::new(), configs, is_dry_run }).await?;
+            registry.import(import(Vec::new(), configs)).await?;
             self.configs.mark_copied(scopes);
         }
         Ok(SchemaSummary { subjects: self.listing.subjects().len(), versions: self.listing.versions.len() })

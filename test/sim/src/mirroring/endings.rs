@@ -7,7 +7,7 @@ use super::monitors::{self, PROBE};
 use super::observer::{Attempt, Observer, require};
 use super::site::Site;
 use super::workload::{self, COMPACTED, EXACTLY_ONCE, GROUPS, Guarantee, INPUT, OUTPUT, TOPICS, TRIMMED, Writer};
-use super::{LINK, Path, Run, Tasks, pick};
+use super::{LINK, Path, Run, Tasks, failback, pick};
 use client::TopicPartition;
 use mirror::requests::{Action, Query};
 use mirror::status::{FailoverPlan, PartitionLoss};
@@ -21,19 +21,22 @@ pub enum Ending {
     Promoted(Promotion),
     /// A planned promotion, and a link in the other direction that is promoted too.
     Reversal,
+    /// The same after a failover.
+    Failback,
     Lost(Loss),
 }
 
 /// Where the copy of each partition has ended.
-type Ends = BTreeMap<TopicPartition, i64>;
+pub type Ends = BTreeMap<TopicPartition, i64>;
 
 impl Ending {
     pub fn draw(rng: &mut Rng) -> Ending {
         match rng.below(10) {
             0..3 => Ending::Promoted(Promotion::Planned),
-            3..6 => Ending::Promoted(Promotion::Failover),
+            3 => Ending::Promoted(Promotion::Failover),
+            4 | 5 => Ending::Failback,
             6 => Ending::Reversal,
-            _ => Ending::Lost(pick(rng, &[Loss::UncleanElection, Loss::Recreation, Loss::Deletion, Loss::Compaction])),
+            _ => Ending::Lost(pick(rng, &Loss::ALL)),
         }
     }
 }
@@ -41,13 +44,16 @@ impl Ending {
 pub async fn operate(run: Rc<Run>, [east, west]: [Rc<Site>; 2], ending: Ending) {
     let (run, source) = (&run, Observer::new(&run.runtime, &east));
     let clients = write_history(run, &source).await;
-    if let Ending::Lost(loss) = ending {
+    if let Ending::Lost(loss) = ending
+        && loss != Loss::EarlyDeletion
+    {
         workload::create_topic(run, &source, loss.topic()).await;
     }
     let link = Link::create(run, [&east, &west], false).await;
     match ending {
         Ending::Promoted(promotion) => drop(migrate(&link, clients, promotion, &Ends::new()).await),
         Ending::Reversal => reverse(&link, migrate(&link, clients, Promotion::Planned, &Ends::new()).await).await,
+        Ending::Failback => fail_back(&link, migrate(&link, clients, Promotion::Failover, &Ends::new()).await).await,
         Ending::Lost(loss) => {
             let monitors = mirror(&link).await;
             clients.stop(run).await;
@@ -99,7 +105,7 @@ async fn mirror(link: &Link) -> Tasks {
     monitors
 }
 
-fn inject_faults(link: &Link, for_ms: u64) {
+pub fn inject_faults(link: &Link, for_ms: u64) {
     [&link.source, &link.destination].iter().for_each(|it| link.run.inject_faults(&it.site, for_ms));
 }
 
@@ -120,7 +126,7 @@ async fn migrate(link: &Link, clients: Tasks, promotion: Promotion, own: &Ends) 
         let log = run.until("end all transactions", async || settled_log(destination, name).await).await;
         check_new_records(run, &log, own.get(name).copied().unwrap_or(0)..*end);
     }
-    finish_applications(run, destination, promotion).await;
+    finish_applications(run, destination).await;
     ends
 }
 
@@ -247,7 +253,7 @@ async fn fail_over(link: &Link, clients: Tasks) -> Ends {
     ends
 }
 
-async fn settled_log(observer: &Observer, name: &TopicPartition) -> Attempt<Log> {
+pub async fn settled_log(observer: &Observer, name: &TopicPartition) -> Attempt<Log> {
     let log = observer.log(name).await?;
     require(log.stable == log.end, format!("{log} has an open transaction")).map(|()| log)
 }
@@ -274,6 +280,7 @@ fn check_failed_over(link: &Link, original: &Log, mut copy: Log, loss: Option<&P
         expected.committed.retain(|offset, _| copy.all.contains_key(offset));
         copy.stable = copy.stable.min(end - 1);
     }
+    link.check_schemas(&copy);
     link.compare(&expected, &copy, end);
     (end < original.end).then(|| run.reach(Path::LostRecords));
     (!aborted.is_empty()).then(|| run.reach(Path::AbortedByFailover));
@@ -309,7 +316,7 @@ fn check_new_records(run: &Run, log: &Log, mirrored: std::ops::Range<i64>) {
 }
 
 /// Every committed input has its result: exactly one of the transactional application, unless there was a failover.
-async fn finish_applications(run: &Rc<Run>, observer: &Observer, promotion: Promotion) {
+async fn finish_applications(run: &Rc<Run>, observer: &Observer) {
     let settled = async |topic| {
         let mut logs = Vec::new();
         for name in observer.site.partitions(topic) {
@@ -333,13 +340,27 @@ async fn finish_applications(run: &Rc<Run>, observer: &Observer, promotion: Prom
     for (input, offset) in inputs.iter().flat_map(|log| log.committed.keys().map(move |offset| (log, *offset))) {
         for group in GROUPS {
             let count = results.get(&workload::result_label(group, &input.name, offset)).copied().unwrap_or(0);
-            let may_repeat = group != EXACTLY_ONCE || promotion == Promotion::Failover;
+            let may_repeat = group != EXACTLY_ONCE || run.counts.get().mirror.has(Path::Failover);
             assert!(
                 count == 1 || count > 1 && may_repeat,
                 "{group} has {count} results for offset {offset} of {input}"
             );
         }
     }
+}
+
+async fn fail_back(old: &Link, mut ends: Ends) {
+    let (run, [east, west]) = (&old.run, [&old.source, &old.destination]);
+    // What the standby never got would differ in the end.
+    for topic in east.site.topics().iter().filter(|it| east.site.partitions(it) != west.site.partitions(it)) {
+        run.heal(&east.site).await;
+        delete_topic(run, east, topic).await;
+        ends.retain(|name, _| name.0 != *topic);
+    }
+    let link = failback::reverse(old, &mut ends).await;
+    let clients = workload::start(run, &west.site, None);
+    migrate(&link, clients, run.runtime.pick(&[Promotion::Planned, Promotion::Failover]), &ends).await;
+    run.reach(Path::Failback);
 }
 
 async fn reverse(Link { run, source, destination, .. }: &Link, mut ends: Ends) {

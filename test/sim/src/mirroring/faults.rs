@@ -1,7 +1,7 @@
 //! Random faults in and between the clusters, and crashes that are aimed at the phases of a link.
 
 use super::site::Site;
-use super::{Path, Run, Sim, pick};
+use super::{LINK, Path, Run, Sim, pick};
 use crate::network::Place::Process;
 use crate::node::Crash;
 use mirror::Phase;
@@ -16,8 +16,8 @@ pub struct Faults {
     interval_ms_max: u64,
     next_at: Instant,
     aimed_at: Option<Instant>,
-    /// The phases of the link's topics in the image with this offset.
-    seen: (i64, Vec<Phase>),
+    /// The phases of the link's topics in the image with this offset, and how many of them are diverged.
+    seen: (i64, Vec<Phase>, usize),
     /// The processes that will be started.
     boots: Vec<(Instant, usize)>,
     /// When the traffic from one process to another flows again.
@@ -60,9 +60,12 @@ impl Faults {
         if offset == self.seen.0 {
             return;
         }
-        let (_, before) = std::mem::replace(&mut self.seen, (offset, self.site.phases()));
-        if before != self.seen.1 && self.rng.one_in(2) {
-            let is_short = self.seen.1.iter().any(|it| matches!(it, Phase::Stopping(_)));
+        let image = self.site.image();
+        let diverged = image.link_topics(LINK).filter(|(_, it)| image.is_diverged(it)).count();
+        let (_, before, diverged_before) = std::mem::replace(&mut self.seen, (offset, self.site.phases(), diverged));
+        let is_cut = diverged < diverged_before;
+        if (before != self.seen.1 || is_cut) && self.rng.one_in(2) {
+            let is_short = is_cut || self.seen.1.iter().any(|it| matches!(it, Phase::Stopping(_)));
             let within_ms = pick(&mut self.rng, if is_short { &[30, 80] } else { &[300, 1_500] });
             self.aimed_at = Some(now.plus_ms(self.rng.below(within_ms)));
         }

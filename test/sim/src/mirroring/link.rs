@@ -7,7 +7,7 @@ use super::{LINK, Path, Run};
 use client::TopicPartition;
 use client::admin::{DeleteTopic, DescribeQuorum, OffsetAt};
 use mirror::requests::{Action, Alter, Change, Query};
-use mirror::status::LinkStatus;
+use mirror::status::{FailoverPlan, LinkStatus};
 use mirror::{Source, Spec};
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -28,6 +28,7 @@ impl Link {
         let spec = Spec {
             cluster_id: source.id.to_owned(),
             is_reverse,
+            copies_schemas: true,
             connections: runtime.pick(&[1, 1, 2]),
             quiet_ms: 1_000 + runtime.below(400),
             bytes_per_second_max: runtime.one_in(4).then(|| 5_000 + runtime.below(20_000)),
@@ -80,10 +81,35 @@ impl Link {
         self.run.until("catch up", attempt).await;
     }
 
+    /// Waits for a stored safe point that includes the partition.
+    pub async fn await_safe_point(&self, name: &TopicPartition) {
+        let attempt = async || {
+            let query = Query::PlanFailover { link: LINK.to_owned(), topics: vec![name.0.to_string()] };
+            let plan: FailoverPlan = self.destination.request(query.expecting()).await?;
+            let end = self.source.offset(name, OffsetAt::Latest).await?;
+            let is_safe = plan.partitions.iter().any(|it| it.partition == name.1.0 && it.safe_offset == Some(end));
+            require(is_safe, format!("{:?}", self.status().await?.supervisor))
+        };
+        self.run.until("reach a safe point", attempt).await;
+    }
+
     /// The original and the copy. The original is read last, so it has all that was copied.
     pub async fn logs(&self, name: &TopicPartition) -> (Log, Log) {
         let copy = self.run.until("read the copy", async || self.destination.log(name).await).await;
         (self.run.until("read the source", async || self.source.log(name).await).await, copy)
+    }
+
+    /// No record is readable before its schema.
+    pub fn check_schemas(&self, copy: &Log) {
+        if let Some((offset, id)) =
+            copy.all.iter().filter_map(|(offset, it)| Some((offset, it.schema()?))).max_by_key(|it| it.1)
+        {
+            assert!(
+                id <= self.destination.site.schemas.get(),
+                "offset {offset} of {copy} is exposed without its schema {id}"
+            );
+            self.run.reach(Path::CopiedSchema);
+        }
     }
 
     /// Checks a copy up to an offset.

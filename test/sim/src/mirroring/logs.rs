@@ -1,6 +1,6 @@
 //! Partitions as consumers read them, and the comparison of a copy with its original.
 
-use super::workload::{COMPACTED, EXPIRING};
+use super::workload::{COMPACTED, EXPIRING, SCHEMA_PREFIX};
 use client::TopicPartition;
 use record::{Batches, EndTransaction};
 use std::collections::{BTreeMap, BTreeSet};
@@ -51,6 +51,11 @@ impl PartialEq for Entry {
 }
 
 impl Entry {
+    pub fn schema(&self) -> Option<u8> {
+        let Content::Record { value: Some(value), .. } = &self.content else { return None };
+        value.strip_prefix(SCHEMA_PREFIX)?.bytes().next()
+    }
+
     pub fn label(&self) -> &str {
         if let Content::Record { label, .. } = &self.content { label } else { "" }
     }

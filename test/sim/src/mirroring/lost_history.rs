@@ -1,9 +1,10 @@
-//! The source loses history that the mirror has or needs. That partition must stop, and the others must continue.
+//! The source loses history that the mirror has or needs. That partition must stop if a safe point may depend on it, and
+//! the others must continue.
 
 use super::Path;
 use super::link::{Link, delete_topic};
 use super::observer::{BROKER_TIMEOUT_MS, require};
-use super::workload::{self, DELETE_RETENTION_MS, EXPIRING, FRAGILE, Guarantee, TOPICS, Writer};
+use super::workload::{self, DELETE_RETENTION_MS, EXPIRING, FRAGILE, Guarantee, PURGED, TOPICS, Writer};
 use client::TopicPartition;
 use client::admin::{ElectLeaders, OffsetAt};
 use mirror::requests::Action;
@@ -17,13 +18,24 @@ pub enum Loss {
     Recreation,
     /// Of records that a paused link has not copied.
     Deletion,
+    /// The same before the partition's first safe point, as by the retention of a full topic.
+    EarlyDeletion,
+    /// The same in a topic of Kafka Streams.
+    Purge,
     /// Of a tombstone that a paused link has not copied.
     Compaction,
 }
 
 impl Loss {
+    pub const ALL: [Loss; 6] =
+        [Loss::UncleanElection, Loss::Recreation, Loss::Deletion, Loss::EarlyDeletion, Loss::Purge, Loss::Compaction];
+
     pub fn topic(self) -> &'static str {
-        if self == Loss::Compaction { EXPIRING } else { FRAGILE }
+        match self {
+            Loss::Compaction => EXPIRING,
+            Loss::Purge => PURGED,
+            Loss::UncleanElection | Loss::Recreation | Loss::Deletion | Loss::EarlyDeletion => FRAGILE,
+        }
     }
 
     /// A part of the message that the operator must get.
@@ -31,7 +43,7 @@ impl Loss {
         match self {
             Loss::UncleanElection => "has lost records",
             Loss::Recreation => "recreated the topic",
-            Loss::Deletion => "before they were copied",
+            Loss::Deletion | Loss::EarlyDeletion | Loss::Purge => "before they were copied",
             Loss::Compaction => "delete.retention.ms",
         }
     }
@@ -40,18 +52,28 @@ impl Loss {
 pub async fn run(mut link: Link, loss: Loss) {
     let (run, name) = (&link.run.clone(), &(loss.topic().into(), PartitionIndex(0)));
     run.heal(&link.source.site).await;
+    if loss == Loss::EarlyDeletion {
+        // No safe point includes the new topic meanwhile.
+        link.source.site.is_registry_down.set(true);
+        workload::create_topic(run, &link.source, FRAGILE).await;
+    }
     set(&link, name, Some("value")).await;
     link.catch_up(name).await;
+    if matches!(loss, Loss::Deletion | Loss::Purge) {
+        link.await_safe_point(name).await;
+    }
     run.inject_faults(&link.destination.site, run.runtime.below(10_000));
     match loss {
         Loss::UncleanElection | Loss::Recreation => replace_history(&link, name, loss).await,
-        Loss::Deletion => outrun(&mut link, name).await,
+        Loss::Deletion | Loss::EarlyDeletion | Loss::Purge => outrun(&mut link, name, loss).await,
         Loss::Compaction => expire_tombstone(&link, name).await,
     }
     let mut continuing = Vec::from_iter(TOPICS.iter().flat_map(|topic| link.source.site.partitions(topic)));
     if loss == Loss::Deletion {
         let spec = Spec { gaps_allowed: Patterns::new([FRAGILE]).expect("it is valid"), ..link.spec.clone() };
         link.alter("allow gaps", Action::Alter(spec)).await;
+        continuing.push(name.clone());
+    } else if matches!(loss, Loss::EarlyDeletion | Loss::Purge) {
         continuing.push(name.clone());
     } else if loss != Loss::Compaction && run.runtime.one_in(2) {
         run.heal(&link.destination.site).await;
@@ -105,7 +127,7 @@ async fn replace_history(link: &Link, name: &TopicPartition, loss: Loss) {
     run.reach(if loss == Loss::Recreation { Path::Recreation } else { Path::Divergence });
 }
 
-async fn outrun(link: &mut Link, name: &TopicPartition) {
+async fn outrun(link: &mut Link, name: &TopicPartition, loss: Loss) {
     let Link { run, source, .. } = &*link;
     pause(link).await;
     write(link, name, 3).await;
@@ -115,10 +137,35 @@ async fn outrun(link: &mut Link, name: &TopicPartition) {
     run.trimmed.borrow_mut().insert(name.clone(), before);
     run.until("delete records", async || source.delete_records(name, before).await).await;
     link.alter("resume the link", Action::Resume).await;
-    await_stop(link, name, Loss::Deletion, copy.end).await;
-    link.compare(&original, &link.logs(name).await.1, copy.end);
-    run.reach(Path::Outrun);
+    if loss == Loss::Deletion {
+        await_stop(link, name, loss, copy.end).await;
+        link.compare(&original, &link.logs(name).await.1, copy.end);
+        run.reach(Path::Outrun);
+        if run.runtime.one_in(4) {
+            await_stall_report(link).await;
+        }
+    } else {
+        link.catch_up(name).await;
+        source.site.is_registry_down.set(false);
+        link.await_safe_point(name).await;
+        run.reach(if loss == Loss::Purge { Path::PurgedByStreams } else { Path::OutrunFirstCopy });
+    }
     link.floors.insert(name.clone(), before);
+}
+
+async fn await_stall_report(link: &Link) {
+    link.run.heal(&link.destination.site).await;
+    link.run.runtime.sleep(50_000).await;
+    let attempt = async || {
+        link.run.runtime.sleep(2_000).await;
+        let problems = link.status().await?.supervisor.unwrap_or_default().problems;
+        require(
+            problems.iter().any(|it| it.contains("safe points do not advance") && it.contains(FRAGILE)),
+            format!("{problems:?}"),
+        )
+    };
+    link.run.until("report the stalled safe points", attempt).await;
+    link.run.reach(Path::ReportedStall);
 }
 
 async fn expire_tombstone(link: &Link, name: &TopicPartition) {

@@ -3,6 +3,7 @@
 //! The operator, the clients and the checks are tasks of one actor. Faults are injected between short steps of the world.
 
 mod endings;
+mod failback;
 mod faults;
 mod link;
 mod logs;
@@ -11,6 +12,7 @@ mod monitors;
 mod observer;
 mod paths;
 mod process;
+mod quirks;
 mod runtime;
 mod site;
 mod workload;
@@ -83,8 +85,8 @@ pub fn run(mut rng: Rng, print: bool) -> Outcome {
     let run = Rc::new(Run::new(executor.runtime.clone()));
     for site in [&east, &west] {
         run.say(format!(
-            "{ending:?}: {} has processes {:?}, old: {}, {:?}",
-            site.id, site.processes, site.is_old, site.settings
+            "{ending:?}: {} has processes {:?}, old: {}, {:?}, {:?}",
+            site.id, site.processes, site.is_old, site.quirks, site.settings
         ));
     }
     run.runtime.spawn(endings::operate(run.clone(), [east.clone(), west.clone()], ending));
@@ -110,7 +112,13 @@ fn draw_sites(rng: &mut Rng, ending: Ending) -> [Rc<Site>; 2] {
     let sources = if ending == Ending::Lost(Loss::UncleanElection) { 3 } else { pick(rng, &[1, 2, 2, 3]) };
     let all = sources + pick(rng, &[1, 2, 3, 3]);
     let mut east = Site::draw(rng, "east", (0..sources).collect());
-    east.is_old = ending != Ending::Reversal && rng.one_in(3);
+    match ending {
+        Ending::Failback if rng.one_in(2) => east.add_bucket(rng),
+        Ending::Failback | Ending::Reversal => {}
+        Ending::Promoted(_) | Ending::Lost(_) => {
+            (east.is_old, east.quirks) = (rng.one_in(3), quirks::Quirks::draw(rng))
+        }
+    }
     [east, Site::draw(rng, "west", (sources..all).collect())].map(Rc::new)
 }
 

@@ -3,7 +3,7 @@
 use super::link::Link;
 use super::logs::Log;
 use super::observer::{Attempt, BROKER_TIMEOUT_MS, Observer, Positions};
-use super::workload::{EXPIRING, FRAGILE, GROUPS, INPUT, OUTPUT, TOPICS, TRIMMED, result_label};
+use super::workload::{EXPIRING, FRAGILE, GROUPS, INPUT, OUTPUT, PURGED, TOPICS, TRIMMED, result_label};
 use super::{Path, Run, Tasks};
 use client::TopicPartition;
 use client::admin::{ElectLeaders, OffsetAt, ProduceBatch};
@@ -46,12 +46,13 @@ async fn check_copy(link: &Link, earlier: &mut BTreeMap<TopicPartition, Log>) ->
     let (runtime, site) = (&link.run.runtime, &link.source.site);
     let name = runtime.pick(&site.partitions(&runtime.pick(&site.topics())));
     let copy = link.destination.log(&name).await?;
+    link.check_schemas(&copy);
     if let Some(earlier) = earlier.insert(name.clone(), copy.clone()).filter(|it| it.topic_id == copy.topic_id) {
         assert!(copy.end >= earlier.end, "the copy {earlier} was truncated to {copy}");
         copy.check_against(&earlier, 0..earlier.end);
     }
     // `lost_history` checks these.
-    if ![FRAGILE, EXPIRING].contains(&name.0.as_str())
+    if ![FRAGILE, EXPIRING, PURGED].contains(&name.0.as_str())
         && link.destination.site.phase(&name.0).is_some_and(Phase::is_copying)
     {
         link.compare(&link.source.log(&name).await?, &copy, copy.end);

@@ -9,7 +9,7 @@ use crate::node::{Crash, Input, InputOf, Node, Output, OutputOf, Program, Ticket
 use bytes::Bytes;
 use client::{Admin, Failure, Options, Target};
 use metadata::Image;
-use mirror::{Endpoint, Error, Host, LocalBoxFuture, SchemaSummary, Spec, Transport, Worker};
+use mirror::{Endpoint, Error, Host, LocalBoxFuture, SchemaId, SchemaIds, SchemaSummary, Spec, Transport, Worker};
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -50,7 +50,11 @@ struct SimulatedHost {
     reports: RefCell<Vec<(Ticket, Result<Bytes, String>)>>,
 }
 
-struct SimulatedTransport(Rc<Pool>);
+struct SimulatedTransport {
+    pool: Rc<Pool>,
+    runtime: Rc<Runtime>,
+    source: Option<Rc<Site>>,
+}
 
 impl Program for MirrorProgram {
     type Shard = MirrorShard;
@@ -211,12 +215,27 @@ impl Host for SimulatedHost {
         endpoint.adjust(&mut options);
         let mut admin = Admin::new(options);
         admin.cluster.learn(self.now().at);
-        Ok(Rc::new(SimulatedTransport(Rc::new(Pool::new(&self.runtime, admin)))))
+        let (pool, source) =
+            (Rc::new(Pool::new(&self.runtime, admin)), endpoint.source.as_ref().map(|_| self.remote.clone()));
+        Ok(Rc::new(SimulatedTransport { pool, runtime: self.runtime.clone(), source }))
     }
 
     fn copy_schemas(&self, _: &Spec, _: bool) -> LocalBoxFuture<'static, mirror::Result<Option<SchemaSummary>>> {
-        // No simulated source has a registry.
-        Box::pin(async { Ok(None) })
+        let (runtime, site, remote) = (self.runtime.clone(), self.site.clone(), self.remote.clone());
+        Box::pin(async move {
+            let listed = remote.schemas.get();
+            runtime.sleep_up_to(300).await;
+            if remote.is_registry_down.get() || runtime.now().at < remote.faults_until.get() && runtime.one_in(4) {
+                return Err("the registry is down".to_owned().into());
+            }
+            site.schemas.update(|own| own.max(listed));
+            Ok(Some(SchemaSummary::default()))
+        })
+    }
+
+    fn schema_ids(&self, topics: Vec<String>) -> LocalBoxFuture<'static, mirror::Result<SchemaIds>> {
+        let ids = (1..=self.site.schemas.get()).map(|id| SchemaId::Id(id.into()));
+        Box::pin(std::future::ready(Ok(topics.into_iter().map(|topic| (topic, ids.clone().collect())).collect())))
     }
 
     fn log(&self, is_warning: bool, line: &str) {
@@ -231,9 +250,13 @@ impl Transport for SimulatedTransport {
         request: Request,
         timeout_ms: u64,
     ) -> LocalBoxFuture<'static, mirror::Result<Response>> {
-        let pool = self.0.clone();
+        let (pool, runtime, source) = (self.pool.clone(), self.runtime.clone(), self.source.clone());
         Box::pin(async move {
-            pool.call(target, request, timeout_ms).await.map_err(|failure| {
+            let mut result = pool.call(target, request.clone(), timeout_ms).await;
+            if let (Some(source), Ok(response)) = (source, &mut result) {
+                source.quirks.alter((runtime.now().at, source.faults_until.get()), &request, response);
+            }
+            result.map_err(|failure| {
                 let is_unsupported = failure == Failure::Unsupported;
                 let code = if is_unsupported { ErrorCode::UNSUPPORTED_VERSION } else { ErrorCode::NETWORK_EXCEPTION };
                 Error::new(code, format!("{target:?}: {failure:?}"))

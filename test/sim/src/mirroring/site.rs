@@ -1,8 +1,11 @@
 //! One of the two clusters: its brokers, its settings and its newest metadata.
 
+use super::quirks::Quirks;
 use super::{LINK, Sim, pick};
 use crate::broker::{BrokerProgram, PORT};
+use crate::tiered::FaultyBucket;
 use broker::Settings;
+use broker::remote::Layout;
 use client::TopicPartition;
 use log::MemoryDisk;
 use metadata::Image;
@@ -30,6 +33,11 @@ pub struct Site {
     pub may_lose_power: Vec<usize>,
     /// Producers and mirrors use the API versions of Kafka 2.2 with it.
     pub is_old: bool,
+    pub quirks: Quirks,
+    /// Its schema registry has the ids from 1 to this one.
+    pub schemas: Cell<u8>,
+    pub is_registry_down: Cell<bool>,
+    pub bucket: Option<(Arc<FaultyBucket>, Layout)>,
     /// What the worker takes for the broker's limit. A small one makes fetches end within batches.
     pub request_bytes_max: usize,
     pub settings: Vec<(&'static str, String)>,
@@ -73,12 +81,28 @@ impl Site {
             },
             processes,
             is_old: false,
+            quirks: Quirks::default(),
+            schemas: Cell::default(),
+            is_registry_down: Cell::default(),
+            bucket: None,
             request_bytes_max: pick(rng, &[3_000, 100 << 20]),
             settings: numbers.into_iter().map(|(name, value)| (name, value.to_string())).chain(texts).collect(),
             faults_until: Cell::default(),
             controller: Cell::default(),
             newest: RefCell::default(),
         }
+    }
+
+    pub fn add_bucket(&mut self, rng: &mut Rng) {
+        let layout =
+            Layout { chunk_bytes: 3_000, part_chunks: 2, segment_bytes: 100_000, page_segments: pick(rng, &[3, 100]) };
+        self.bucket = Some((Arc::new(FaultyBucket::for_failback(rng.next_u64())), layout));
+        self.settings.extend([
+            ("vltava.remote.storage.url", "file:///bucket".to_owned()),
+            ("remote.log.manager.task.interval.ms", "500".to_owned()),
+            ("vltava.remote.upload.interval.ms", (500 + rng.below(3_000)).to_string()),
+            ("vltava.remote.deletion.grace.ms", pick(rng, &[0, 2_000]).to_string()),
+        ]);
     }
 
     pub fn program(&self, node: NodeId, rng: &mut Rng) -> BrokerProgram {
@@ -96,7 +120,7 @@ impl Site {
             in_zookeeper: None,
             kerberos: Default::default(),
             registry: Default::default(),
-            bucket: None,
+            bucket: self.bucket.clone(),
             memory: Some(Budget::new(BUDGET_BYTES)),
         }
     }
@@ -115,7 +139,8 @@ impl Site {
 
     pub fn version_caps(&self) -> BTreeMap<ApiKey, i16> {
         let cap = |key: &ApiKey| KAFKA_2_2.get(usize::from(key.number().unsigned_abs())).copied().unwrap_or(-1);
-        ApiKey::ALL.iter().filter(|_| self.is_old).map(|key| (*key, cap(key))).collect()
+        let old = ApiKey::ALL.iter().filter(|_| self.is_old).map(|key| (*key, cap(key)));
+        old.chain(self.quirks.is_redpanda.then_some((ApiKey::ListOffsets, 4))).collect()
     }
 
     pub fn observe(&self, image: &Arc<Image>) {

@@ -25,6 +25,10 @@ pub const EXPIRING: &str = "expiring";
 pub const DELETE_RETENTION_MS: u64 = 2_000;
 /// Its history is lost in the source.
 pub const FRAGILE: &str = "fragile";
+/// Kafka Streams deletes its records.
+pub const PURGED: &str = "app-KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE-0000000014-topic";
+/// The magic byte, and the leading zeros of an id.
+pub const SCHEMA_PREFIX: &str = "\0\0\0\0";
 pub const TOPICS: [&str; 4] = [INPUT, OUTPUT, TRIMMED, COMPACTED];
 
 pub const EXACTLY_ONCE: &str = "exactly-once";
@@ -82,7 +86,7 @@ async fn produce(
     let is_transactional = matches!(guarantee, Guarantee::Transactional(_));
     while !tasks.is_stopped() && !runtime.one_in(12) {
         let mut topics = site.topics();
-        topics.retain(|it| ![Some(FRAGILE), Some(EXPIRING), spared].contains(&Some(it.as_str())));
+        topics.retain(|it| ![Some(FRAGILE), Some(EXPIRING), Some(PURGED), spared].contains(&Some(it.as_str())));
         if is_transactional {
             writer.begin()?;
         }
@@ -147,7 +151,11 @@ pub async fn create_topic(run: &Run, observer: &Observer, name: &str) {
     }
     let retention = DELETE_RETENTION_MS.to_string();
     configs.extend((name == EXPIRING).then_some(("delete.retention.ms", retention.as_str())));
-    configs.extend((is_compacted || name == TRIMMED).then_some(("segment.ms", "1000")));
+    let is_tiered = observer.site.bucket.is_some() && !is_compacted && runtime.one_in(2);
+    if is_tiered {
+        configs.extend([("remote.storage.enable", "true"), ("local.retention.ms", "1000")]);
+    }
+    configs.extend((is_compacted || is_tiered || name == TRIMMED).then_some(("segment.ms", "1000")));
     configs.extend(runtime.one_in(4).then_some(("message.timestamp.type", "LogAppendTime")));
     if name == FRAGILE && observer.site.processes.len() == 3 {
         (topic.partitions, topic.assignment) = (None, vec![vec![NodeId(2), NodeId(3)]]);
@@ -208,7 +216,12 @@ impl Writer {
 
     async fn send(&self, name: &TopicPartition, label: String) -> Attempt<()> {
         let runtime = &self.run.runtime;
-        let value = (!runtime.one_in(4)).then(|| format!("value of {label}"));
+        let (schemas, has_schema) = (&self.site.schemas, [INPUT, COMPACTED].contains(&name.0.as_str()));
+        if has_schema && runtime.one_in(25) && !self.site.is_registry_down.get() {
+            schemas.update(|id| (id + 1).min(127));
+        }
+        let prefix = if has_schema { format!("{SCHEMA_PREFIX}{}", char::from(schemas.get())) } else { String::new() };
+        let value = (!runtime.one_in(4)).then(|| format!("{prefix}value of {label}"));
         self.send_entry(name, (runtime.below(6).to_string(), value), label).await
     }
 

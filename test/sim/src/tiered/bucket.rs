@@ -28,6 +28,7 @@ pub struct State {
     damaged: BTreeMap<String, Bytes>,
     pub partitions: BTreeMap<TopicPartition, Uploads>,
     pub paths: Paths,
+    checks_manifests: bool,
 }
 
 /// How often a run has reached the paths of remote storage.
@@ -71,8 +72,16 @@ enum Change {
 impl FaultyBucket {
     pub fn new(seed: u64) -> FaultyBucket {
         let (late, damaged, partitions, paths) = Default::default();
-        let state = State { rng: Rng::new(seed), failure_percent: 0, late, damaged, partitions, paths };
+        let state =
+            State { rng: Rng::new(seed), failure_percent: 0, late, damaged, partitions, paths, checks_manifests: true };
         FaultyBucket { objects: MemoryBucket::default(), state: Mutex::new(state) }
+    }
+
+    /// A failback takes uploaded records back and deletes topics, so its checks read the logs instead.
+    pub fn for_failback(seed: u64) -> FaultyBucket {
+        let bucket = FaultyBucket::new(seed);
+        bucket.state().checks_manifests = false;
+        bucket
     }
 
     pub fn state(&self) -> MutexGuard<'_, State> {
@@ -165,7 +174,7 @@ impl FaultyBucket {
             Change::Put(key, bytes) => {
                 self.objects.put(&key, bytes.clone()).expect("memory does not fail");
                 state.paths.pages += u64::from(key.ends_with(".page"));
-                if key.ends_with(".manifest") {
+                if key.ends_with(".manifest") && state.checks_manifests {
                     self.note_manifest(state, &key, Manifest::decode(&bytes).expect("a manifest is valid"));
                 }
             }

@@ -24,7 +24,7 @@ impl Replicas {
             return Some(fenced);
         }
         if records.is_empty() {
-            return describe(replica);
+            return describe(replica, is_rewound(context, partition));
         }
         if !is_closing && let Some(why) = self.mirror_obstacle(context, partition, &records) {
             return Some(Outcome::refused(ErrorCode::THROTTLING_QUOTA_EXCEEDED, why));
@@ -48,6 +48,17 @@ impl Replicas {
             return Some(Outcome::Produced(appended));
         }
         self.acknowledge_later(context, partition, appended, acknowledge, to)
+    }
+
+    /// Removes the records that a failback has set aside, unless this replica has already done so.
+    pub(in crate::replicas) fn apply_cut(&mut self, context: &mut Context, partition: TopicPartition) {
+        let Some((epoch, cut)) = context.image.mirror_cut(partition) else { return };
+        if self.table.replica(partition).is_some_and(|replica| replica.rewind(context.now, epoch, cut.offset)) {
+            self.producer_memory.refresh(partition, self.table.peek(partition));
+            self.forget_remote(partition);
+            self.checkpoint_soon(context);
+            self.note_offline(context, partition);
+        }
     }
 
     /// Why the copy must wait. It yields before this cluster's own producers would be refused.
@@ -83,10 +94,16 @@ fn fence(
     (!is_expected).then(|| Outcome::refused(ErrorCode::INVALID_UPDATE_VERSION, "the topic is in another phase"))
 }
 
-fn describe(replica: &Replica) -> Option<Outcome> {
+/// Whether it is a mirror whose cut may have reopened transactions of this cluster's producers. Only the link ends those.
+fn is_rewound(context: &Context, partition: TopicPartition) -> bool {
+    context.image.mirror_cut(partition).is_some() && context.image.read_only_mirror(partition.topic).is_some()
+}
+
+fn describe(replica: &Replica, is_rewound: bool) -> Option<Outcome> {
     let log = replica.log()?;
     let producers = log.oldest_transaction().into_iter().flat_map(|_| log.producers());
-    let open = producers.filter(|(id, it)| it.transaction_start.is_some() && record::is_copied_producer(*id));
+    let open =
+        producers.filter(|(id, it)| it.transaction_start.is_some() && (is_rewound || record::is_copied_producer(*id)));
     Some(Outcome::Mirrored(Box::new(MirroredLog {
         offsets: log.start_offset()..log.end_offset(),
         last_stable_offset: replica.last_stable_offset(),
@@ -113,7 +130,8 @@ pub(super) fn skip_marker(
         return Some(refused);
     }
     // Unless the transaction is from before the topic became the mirror of a reversed link.
-    log.producer(producer).is_none_or(|it| it.transaction_start.is_none()).then(|| {
+    let is_open = log.producer(producer).is_some_and(|it| it.transaction_start.is_some());
+    (!is_open || is_rewound(context, partition)).then(|| {
         Outcome::Produced(Appended {
             base_offset: log.end_offset(),
             end_offset: log.end_offset(),

@@ -1,10 +1,11 @@
 //! `vltava mirror create` and `alter`: check a link's settings against its source, and store them.
 
 use super::settings::{Settings, unset};
-use super::{fields, lines};
+use super::{Selection, fields, lines, set_aside};
 use clap::{ArgGroup, Args};
 use operations::mirror::{self, Finding, Report, Spec};
 use serde_json::json;
+use std::path::PathBuf;
 use terminal::error::CliError;
 use terminal::output::{some, write_out};
 use terminal::selectors::moment;
@@ -29,6 +30,9 @@ pub(super) struct Create {
     /// Turn the topics that the source has promoted from this cluster into its mirrors
     #[arg(long)]
     reverse: bool,
+    /// After a failover, save the records that only this cluster has in this directory, and remove them from the topics
+    #[arg(long, value_name = "DIR", requires = "reverse")]
+    set_aside: Option<PathBuf>,
     /// Skip older records, except in compacted topics: 2026-11-26T10:00:00, or -7d
     #[arg(long, value_name = "TIME", value_parser = moment, allow_hyphen_values = true)]
     start_time: Option<Timestamp>,
@@ -68,17 +72,31 @@ impl Create {
                 "link `{link}` already exists: change it with `vltava mirror alter`"
             )));
         }
-        let report = mirror::check(session, link, &spec).await?;
+        let mut report = mirror::check(session, link, &spec).await?;
+        report.problems.retain(|it| it.check != "divergence" || self.set_aside.is_none());
         if !session.connection.json && report.brokers > 0 {
             write_out(inventory(&report))?;
         }
         accept(session, link, &report, "created")?;
         let spec = Spec { cluster_id: report.cluster_id.clone(), copies_schemas: report.schemas.is_some(), ..spec };
+        let directory = self.set_aside.as_ref().filter(|_| !self.mode.dry_run);
+        directory.map_or(Ok(()), |it| std::fs::create_dir_all(it).map_err(set_aside::cannot_write(it)))?;
         mirror::create(session, link, &spec, self.mode.dry_run).await?;
         if !self.mode.dry_run && !mirror::await_topics(session, link, &report.topics).await {
             session.warn(&format!("not every topic exists here yet: see `vltava mirror describe {link}`"));
         }
-        let json = json!({ "link": link, "check": report });
+        let mut json = json!({ "link": link, "check": report });
+        if let Some(directory) = directory {
+            let selection = Selection { link: link.clone(), topics: report.topics };
+            let outcome = set_aside::run(session, &selection, directory, self.mode).await.inspect_err(|_| {
+                let command = format!("vltava mirror set-aside {link} --to {}", directory.display());
+                session.warn(&format!("the link exists, and its topics are read-only here: continue with `{command}`"));
+            })?;
+            json["set_aside"] = outcome.json();
+            if !session.connection.json {
+                write_out(outcome.text())?;
+            }
+        }
         session.report_change(self.mode, ["create", "created"], &format!("link {link}"), json)
     }
 }

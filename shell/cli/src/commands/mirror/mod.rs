@@ -3,13 +3,15 @@
 mod create;
 mod describe;
 mod failover;
+mod promote;
+mod set_aside;
 mod settings;
 mod verify;
 
 pub use describe::seconds;
 
 use clap::Args;
-use operations::mirror::{self, Promotion};
+use operations::mirror;
 use serde_json::json;
 use terminal::error::CliError;
 use terminal::output::some;
@@ -28,8 +30,9 @@ actions! {
         Pause(Pause),
         Resume(Resume),
         Verify(verify::Verify),
-        Promote(Promote),
+        Promote(promote::Promote),
         Failover(failover::Failover),
+        SetAside(set_aside::SetAside),
         Remove(Remove),
     }
 }
@@ -68,22 +71,6 @@ struct Resume {
     link: String,
 }
 
-/// Make mirrors writable once they equal the source.
-#[derive(Debug, Args)]
-#[command(
-    after_help = "Stop the source's producers and consumers first, or the promotion is refused with exit code 1. \
-The brokers continue if the command is interrupted: run it again to wait for them."
-)]
-struct Promote {
-    #[command(flatten)]
-    selection: Selection,
-    #[command(flatten)]
-    mode: DryRun,
-    /// Promote although the link does not copy the registry that the source's file names
-    #[arg(long)]
-    no_schemas: bool,
-}
-
 /// Remove a link; its promoted topics stay.
 #[derive(Debug, Args)]
 struct Remove {
@@ -118,41 +105,6 @@ impl Resume {
             &format!("link {}", self.link),
             json!({ "link": self.link }),
         )
-    }
-}
-
-impl Promote {
-    async fn run(&self, session: &Session) -> Result<(), CliError> {
-        let Selection { link, topics } = &self.selection;
-        let status = mirror::describe(session, link).await?;
-        let mut selected = status.topics.iter().filter(|it| topics.is_empty() || topics.contains(&it.name));
-        let needs_schemas = !self.no_schemas && selected.any(|it| it.phase == mirror::Phase::Mirroring.name());
-        let mut reasons = Vec::new();
-        if needs_schemas && mirror::omits_schemas(session, link, &mirror::spec_of(&status)?).await {
-            reasons.push(format!(
-                "the source names a registry whose schemas are not copied: run `vltava mirror alter {link} --unset \
-                 no-schemas`, or promote with --no-schemas"
-            ));
-        }
-        if !self.mode.dry_run {
-            if let Some(reason) = reasons.first() {
-                return Err(CliError::failed(format!("the promotion was refused: {reason}")));
-            }
-            let topics = mirror::promote(session, &status, topics, Promotion::Planned).await?;
-            let what = format!("{} of link {link}: restart the clients on this cluster", count(topics.len(), "topic"));
-            return session.report_change(
-                APPLIED,
-                ["promote", "promoted"],
-                &what,
-                json!({ "link": link, "topics": topics }),
-            );
-        }
-        reasons.extend(mirror::plan_promotion(session, &status, topics).await?);
-        session.print(
-            || json!({ "link": link, "promoted": false, "can_promote": reasons.is_empty(), "reasons": reasons }),
-            || if reasons.is_empty() { "the promotion would succeed\n".to_owned() } else { lines("problem", &reasons) },
-        )?;
-        if reasons.is_empty() { Ok(()) } else { Err(CliError::failed("the promotion would be refused")) }
     }
 }
 

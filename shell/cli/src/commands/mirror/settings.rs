@@ -33,7 +33,7 @@ pub(super) struct Settings {
     /// Leave out these groups; may be repeated
     #[arg(long, value_name = "REGEX")]
     exclude_groups: Vec<String>,
-    /// Continue these topics, besides .*-repartition, if the source deletes records before they are copied; may be repeated
+    /// Continue these topics, besides Kafka Streams' repartition topics, if the source deletes records before they are copied; may be repeated
     #[arg(long, value_name = "REGEX", value_parser = topic_pattern)]
     allow_gaps: Vec<String>,
     /// Copy the ACLs of the topics and groups

@@ -140,6 +140,10 @@ impl Host for World {
         panic!("a lane copies no schemas");
     }
 
+    fn schema_ids(&self, _: Vec<String>) -> LocalBoxFuture<'static, crate::Result<crate::SchemaIds>> {
+        panic!("a lane reads no schemas");
+    }
+
     fn log(&self, _: bool, _: &str) {}
 }
 

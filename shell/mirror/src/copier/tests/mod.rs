@@ -6,6 +6,7 @@ use super::batches::is_filler;
 use super::halt::Halt;
 use super::lane::LaneKey;
 use super::partition::{Assignment, Partition, Rules, SourceLog, Stage, Step, Tail};
+use crate::checkpoints::Checkpoint;
 use crate::peer::{LocalLog, Route};
 use crate::status::LogOffsets;
 use record::{Batches, Builder, Template};
@@ -123,6 +124,39 @@ fn deleted_records_stop_the_copy_unless_gaps_are_allowed() {
         .open_transactions
         .push((record::copied_producer(ProducerId(5)), ProducerEpoch(0)));
     assert_eq!(copy.check(9..10, &[batch(9..10, "c")]).unwrap(), "abort 6..7, gap 7..9, 9..10");
+}
+
+#[test]
+fn an_outrun_copy_begins_again_until_its_first_safe_point() {
+    let outrun = |rules, safe| {
+        let mut copy = Copy::begun(rules);
+        copy.partition.checkpoint = Some(Checkpoint { safe, ..Checkpoint::default() });
+        copy.now.wall = Timestamp(5_000);
+        copy.check(9..10, &[batch(9..10, "c")]).ok()?;
+        let status = copy.partition.status(copy.now);
+        Some((status.first_offset, status.evidence.gap))
+    };
+    let (plain, compacted) = (Rules::default(), Rules { delete_retention_ms: Some(1_000), ..Rules::default() });
+    assert_eq!(outrun(plain, None), Some((Some(9), None)));
+    assert_eq!(outrun(compacted, None), Some((Some(9), None)));
+    assert_eq!(outrun(Rules { has_own_retention: true, ..plain }, None), Some((Some(0), Some((3, 8)))));
+    assert_eq!(outrun(Rules { has_own_retention: true, ..compacted }, None), None);
+    assert_eq!(outrun(plain, Some((3, 0))), None);
+}
+
+#[test]
+fn a_record_waits_for_its_schema() {
+    let mut copy = Copy::begun(Rules { copies_schemas: true, ..Rules::default() });
+    let values = ["\0\0\0\0\0\0\0\x09", "\0\0\0\0\x07a", "\0\0\0\0\x07b", "\0\0\0\0\x08a"];
+    let batches = Vec::from_iter((3..).zip(values).map(|(offset, value)| batch(offset..offset + 1, value)));
+    assert_eq!(copy.check(3..7, &batches).unwrap(), "3..4");
+    copy.partition.schemas.offer(&[crate::SchemaId::Id(8)].into());
+    copy.partition.schemas.cover(Offset(4));
+    assert!(copy.partition.schemas.is_holding());
+    copy.partition.schemas.offer(&[crate::SchemaId::Id(7)].into());
+    assert_eq!(copy.check(4..7, &batches[1..]).unwrap(), "4..5, 5..6");
+    copy.partition.schemas.cover(Offset(7));
+    assert_eq!(copy.check(6..7, &batches[3..]).unwrap(), "6..7");
 }
 
 #[test]

@@ -20,7 +20,7 @@ fn source(lines: &[&str]) -> Import {
         });
         SourceVersion::parse(&fields.to_string()).expect("it is valid")
     };
-    Import { versions: lines.iter().map(version).collect(), configs: Vec::new(), is_dry_run: false }
+    Import { versions: lines.iter().map(version).collect(), configs: Vec::new(), is_dry_run: false, is_reverse: false }
 }
 
 impl Topic {
@@ -89,6 +89,17 @@ fn a_conflict_is_named_and_holds_back_only_its_referrers() {
             assert_eq!(topic.listing(), listing);
         }
     }
+}
+
+#[test]
+fn a_failback_keeps_the_id_of_a_version_that_was_never_copied() {
+    let mut topic = linked();
+    assert_eq!(topic.import(&source(&["a 1 1 int", "a 2 2 long"])), Ok(1));
+    let import = Import { is_reverse: true, ..source(&["a 1 1 int", "a 2 1000002 float"]) };
+    assert_eq!(topic.import(&import), Ok(1));
+    topic.compact();
+    assert_eq!(topic.import(&import), Ok(0));
+    assert_eq!(topic.listing(), "a/1=1, a/2=1000002, a.set-aside-2/1=2");
 }
 
 #[test]

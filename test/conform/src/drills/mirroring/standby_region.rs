@@ -3,7 +3,6 @@
 use super::{SINGLE_BROKER, SINGLE_NODE, SINGLE_REGISTRY, SOURCES, TRIO_BROKER, TRIO_REGISTRY};
 use super::{check_read_only, move_applications, register, start_trio, wait_safe_point};
 use crate::drills::cluster::Cluster;
-use crate::drills::load::TOPICS;
 use crate::drills::{Drill, Outcome, ensure, manual};
 
 const PAGE: &str = "standby-region.md";
@@ -80,7 +79,7 @@ fn switch(active: &mut Cluster, standby: &mut Cluster, direction: fn(&str) -> St
     let step = |cluster: &Cluster, fragment| cluster.run(&direction(&cluster.documented(fragment)?));
     active.stop_applications()?;
     step(standby, "mirror promote")?;
-    step(active, "--reverse")?;
+    step(active, "--reverse --bootstrap")?;
     move_applications(active, standby)?;
     check_read_only(standby)?;
     ensure(step(standby, "describe from-west")?.contains("mirroring"), "the reversed link is not mirroring")?;
@@ -108,16 +107,13 @@ fn fail_over(active: &mut Cluster, standby: &mut Cluster) -> Outcome {
 fn rebuild(west: &mut Cluster, east: &mut Cluster) -> Outcome {
     east.start_all()?;
     // Mistake: a reversal would continue the diverged topics.
-    east.refuse(&command(east, "--reverse")?, "promote")?;
+    east.refuse(&command(east, "--reverse --bootstrap")?, "--set-aside")?;
 
     west.stop_applications()?;
     west.wait_output(&command(west, "describe from-east")?, &west.documented("exist only in the source")?)?;
-    step(east, "> lost.jsonl")?;
-    ensure(east.run("wc -l < lost.jsonl")?.trim() == "5", "expected the five lost records")?;
-    for topic in ["lakes", TOPICS[0], TOPICS[1]] {
-        east.run(&command(east, "topic delete")?.replace("lakes", topic))?;
-    }
-    step(east, "west --acls --bootstrap")?;
+    step(east, "--set-aside diverged")?;
+    step(east, "mirror set-aside")?;
+    ensure(east.run("wc -l < diverged/lakes.jsonl")?.trim() == "5", "expected the five lost records")?;
     step(west, "mirror remove")?;
     wait_safe_point(west, east)?;
     east.run(&exchanged(&east.documented("mirror verify")?))?;

@@ -1,0 +1,201 @@
+//! Finds and removes the records that only this cluster has, so that a reversed link can continue its topics after a failover.
+//!
+//! For example, the source had copied offsets 0 to 99 when it took over, and has written its own records from 100 on. This cluster
+//! has other records at 100 to 104. The link adopts the topic, which makes it read-only, but leaves it stopped. A client saves those
+//! five records, and then requests their removal. The replicas truncate their logs to 100, and the link copies from there.
+
+use super::{Supervisor, reversal, title};
+use crate::copier::batches::is_same_batch;
+use crate::groups::{self, Group, Position, Positions};
+use crate::peer::{EARLIEST, Route, Topology, records_of};
+use crate::requests::Action;
+use crate::status::{DivergedPartition, DivergedTopic, LogOffsets, PromotedTopic};
+use crate::{Name, Result, Spec};
+use futures_util::FutureExt;
+use metadata::config::{Overrides, Resource};
+use metadata::mirror::Cut;
+use metadata::remote_storage::is_tiered;
+use record::Batches;
+use std::collections::{BTreeMap, BTreeSet};
+use types::{LeaderEpoch, Offset, PartitionIndex, Text, TopicId};
+
+const SCAN_BYTES: i32 = 4 << 20;
+const SCANS_MAX: usize = 32;
+
+impl Supervisor {
+    /// Those of the named topics that wait for their records to be set aside.
+    pub(crate) async fn plan_set_aside(&self, named: &[String]) -> Result<Vec<DivergedTopic>> {
+        let (image, mut topics) = (self.host.image(), self.selection(named)?);
+        topics.retain(|name| image.mirrored_topic(name).is_some_and(|it| image.is_diverged(it)));
+        if topics.is_empty() {
+            return Ok(Vec::new());
+        }
+        let copies = reversal::copies(&self.source, &self.local).await?;
+        let topology = self.source.topology(Some(topics.iter().cloned().collect()), false).await?;
+        let mut plans = Vec::new();
+        for (name, entry) in image.link_topics(&self.link.name).filter(|(name, _)| topics.contains(*name)) {
+            let copy =
+                reversal::copy_of(&copies, name, entry.id).filter(|_| !topology.is_recreated(name, entry.source_id));
+            let copy = copy.ok_or(format!(
+                "topic {name}: the source no longer has the topic or the link that copied it from here. Export its records, and \
+                 delete it here to copy it again"
+            ))?;
+            let configs = image.overrides(&Resource::topic(name.clone())).cloned().unwrap_or_default();
+            plans.push(self.plan_topic((name, entry.id), (copy, &topology), &configs).await?);
+        }
+        Ok(plans)
+    }
+
+    async fn plan_topic(
+        &self,
+        (topic, id): (&Text, TopicId),
+        (copy, topology): (&PromotedTopic, &Topology),
+        configs: &Overrides,
+    ) -> Result<DivergedTopic> {
+        let (logs, failures) = self.describe(&BTreeSet::from([topic.clone()]), false).await;
+        if let Some((name, why)) = failures.first_key_value() {
+            return Err(format!("{}: {why}", title(name)).into());
+        }
+        let mut partitions = Vec::new();
+        for (name, (route, log)) in &logs {
+            let LogOffsets { start, stable, end } = log.offsets;
+            if stable < end {
+                let advice = "wait for its timeout, or see `vltava transaction list`";
+                return Err(format!("{} has an open transaction here: {advice}", title(name)).into());
+            }
+            let index = usize::try_from(name.1.0).unwrap_or(usize::MAX);
+            let (copied, known) = (copy.ends.get(index).copied().unwrap_or(0), copy.partitions.get(index).copied());
+            let epoch = known.and_then(|it| it.last_epoch).map(LeaderEpoch);
+            let cut = self.common_end((name, *route), topology, (start..copied.min(end), epoch)).await?;
+            // The source has aborted the transactions that were open when its copy ended, and they may be committed here.
+            let first = if cut < end { known.map_or(cut, |it| it.stable.min(cut)).max(start) } else { end };
+            partitions.push(DivergedPartition { partition: name.1.0, start, first, cut, end, copied });
+        }
+        let outage_ms = copy.complete_at_ms.map_or(i64::MAX, |at| self.host.now().wall.0 - at);
+        let copied_again = obstacle_to_cut(&partitions, configs, outage_ms).map(str::to_owned);
+        Ok(DivergedTopic { name: topic.to_string(), id: id.to_string(), partitions, copied_again })
+    }
+
+    /// Up to where in `offsets` both sides are shown to be equal. This cluster may have lost copied records in a power loss, and
+    /// reused their offsets, but not within the leader epoch in which they were copied.
+    async fn common_end(
+        &self,
+        (name, route): (&Name, Route),
+        topology: &Topology,
+        (offsets, epoch): (std::ops::Range<i64>, Option<LeaderEpoch>),
+    ) -> Result<i64> {
+        let mut next = offsets.start;
+        if let Some(epoch) = epoch {
+            next = next.max(self.local.epoch_ends(&[(name.clone(), route)], &[epoch]).await.remove(0)?.0);
+        }
+        if next >= offsets.end {
+            return Ok(offsets.end);
+        }
+        let source = topology.route(name).map_err(|error| error.context(format!("{} in the source", title(name))))?;
+        if epoch.is_none() {
+            // The copy began at this offset, seconds before it ended.
+            next = next.max(self.source_offsets(&[(name.clone(), source)], EARLIEST, false).await?[0].0);
+        }
+        for _ in 0..SCANS_MAX {
+            let from = next;
+            if from < offsets.end {
+                next = self.pass_equal(name, [route, source], from).await?;
+            }
+            if next == from {
+                break;
+            }
+        }
+        Ok(next.min(offsets.end))
+    }
+
+    /// The end of the equal batches in one fetch from each side.
+    async fn pass_equal(&self, name: &Name, [here, source]: [Route; 2], from: i64) -> Result<i64> {
+        let source = match self.source.fetch((name, source), Offset(from), SCAN_BYTES).await {
+            Err(error) if error.code == types::ErrorCode::OFFSET_OUT_OF_RANGE => return Ok(from),
+            fetched => fetched?,
+        };
+        let here = self.local.fetch((name, here), Offset(from), SCAN_BYTES).await?;
+        let [here, source] = [&here, &source].map(|data| {
+            let batches = Batches::new(records_of(data)).map_while(std::result::Result::ok);
+            batches.map(|(header, batch)| record::copied_header(&header, batch, LeaderEpoch::NONE))
+        });
+        let equal = here.zip(source).take_while(|(one, other)| is_same_batch(one, other));
+        Ok(equal.last().map_or(from, |(header, _)| header.next_offset().0))
+    }
+
+    /// Removes the diverged records, if they are the ones that the client has saved.
+    pub(crate) async fn set_aside(&self, saved: &[DivergedTopic]) -> Result<()> {
+        let plans = self.plan_set_aside(&Vec::from_iter(saved.iter().map(|it| it.name.clone()))).await?;
+        if let Some(plan) = plans.iter().find(|plan| !saved.iter().any(|it| it.includes(plan))) {
+            return Err(format!("topic {} has changed since its records were saved: try again", plan.name).into());
+        }
+        self.rewind_groups(&plans).await?;
+        for plan in &plans {
+            let topic = TopicId::parse(&plan.id).ok_or_else(crate::Error::unexpected)?;
+            let cuts = plan.partitions.iter().filter(|it| it.cut < it.end).map(|it| {
+                // Before the end of the copy, it is unknown which transactions the cut reopens.
+                let stable = Offset(if it.cut < it.copied { it.start } else { it.first });
+                (PartitionIndex(it.partition), Cut { stable, offset: Offset(it.cut), end: Offset(it.end) })
+            });
+            let action = match plan.copied_again {
+                Some(_) => Action::Recreate { topic, now: self.host.now().wall },
+                None => Action::Rewind { topic, cuts: cuts.collect() },
+            };
+            self.local
+                .alter(&self.link, action)
+                .await
+                .map_err(|error| error.context(format!("topic {}", plan.name)))?;
+            let line = format!("mirror link {}: removed the diverged records of {}", self.link.name, plan.name);
+            self.host.log(false, &line);
+        }
+        Ok(())
+    }
+
+    /// A group's output may be among the removed records. So the link's groups start over until the first safe point, and the
+    /// others continue at the cut.
+    async fn rewind_groups(&self, plans: &[DivergedTopic]) -> Result<()> {
+        let partitions =
+            plans.iter().flat_map(|plan| plan.partitions.iter().map(|it| ((&*plan.name, it.partition), it)));
+        let partitions = BTreeMap::from_iter(partitions);
+        let rewind = async |group: Group| {
+            let (is_copied, mut commits) = (groups::is_selected(&self.link.spec, &group.id), Positions::new());
+            for (name, position) in self.local.positions(&group, None).await? {
+                let log = partitions.get(&(name.0.as_str(), name.1.0));
+                let offset = log.map(|log| Offset(if is_copied { log.start.min(log.cut) } else { log.cut }));
+                if let Some(offset) = offset.filter(|offset| *offset < position.offset) {
+                    commits.insert(name.clone(), Position { offset, metadata: Text::default() });
+                }
+            }
+            let committed = self.local.commit(&self.link, &group, commits).await;
+            committed.map_err(|error| {
+                error.context(format!("cannot rewind group {:?}, which must have no members here", group.id))
+            })
+        };
+        let brokers = self.host.image().alive_brokers().map(|broker| broker.id).collect();
+        let all = self.local.list_groups(brokers, &Spec::new(self.link.spec.source.clone())).await?;
+        // A group whose coordinator is down is in no listing.
+        let image = self.host.image();
+        let offsets = image.topic_by_name(metadata::names::CONSUMER_OFFSETS);
+        if offsets.iter().flat_map(|topic| &topic.partitions).any(|it| it.leader.is_none()) {
+            return Err("a group coordinator is unavailable here".to_owned().into());
+        }
+        groups::each(all.into_values().map(|group| rewind(group).boxed_local())).await.map(drop)
+    }
+}
+
+/// Why the records below the cuts cannot be continued.
+fn obstacle_to_cut(partitions: &[DivergedPartition], configs: &Overrides, outage_ms: i64) -> Option<&'static str> {
+    let diverged = || partitions.iter().filter(|it| it.cut < it.end);
+    let delete_retention_ms = crate::copier::delete_retention_ms(configs);
+    if delete_retention_ms.is_some() && diverged().next().is_some() {
+        Some("compaction may have removed older records in favor of the diverged ones")
+    } else if delete_retention_ms.is_some_and(|ms| outage_ms > ms / 2) {
+        Some("the source may remove tombstones before they are copied")
+    } else if diverged().any(|it| it.cut < it.start) {
+        Some("its log starts within the diverged records")
+    } else if is_tiered(configs) && diverged().any(|it| it.cut < it.copied) {
+        Some("it is tiered, and may have lost records that the source has")
+    } else {
+        None
+    }
+}
