@@ -1,6 +1,7 @@
 import java.io.ByteArrayInputStream;
 import java.io.IOException;
 import java.io.InputStream;
+import java.io.UncheckedIOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.EnumMap;
@@ -14,7 +15,7 @@ import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentMetadata;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageManager;
 
-/** Kafka's tiered storage, in memory. Reading a segment takes a second while the file `rsm.config.slow.file` exists. */
+/** Kafka's tiered storage, in memory. Reading a segment takes the milliseconds in the file `rsm.config.slow.file`. */
 public class SlowStorage implements RemoteStorageManager {
     private record Segment(byte[] log, Map<IndexType, byte[]> indexes) {}
 
@@ -47,7 +48,7 @@ public class SlowStorage implements RemoteStorageManager {
 
     @Override
     public InputStream fetchLogSegment(RemoteLogSegmentMetadata metadata, int start, int last) {
-        long until = System.nanoTime() + (Files.exists(slowFile) ? 1_000_000_000L : 0);
+        long until = System.nanoTime() + 1_000_000 * delayMs();
         while (System.nanoTime() < until) {
             LockSupport.parkNanos(until - System.nanoTime());
         }
@@ -67,4 +68,13 @@ public class SlowStorage implements RemoteStorageManager {
 
     @Override
     public void close() {}
+
+    private long delayMs() {
+        try {
+            // The file is empty while it is being written.
+            return Long.parseLong("0" + Files.readString(slowFile));
+        } catch (IOException error) {
+            throw new UncheckedIOException(error);
+        }
+    }
 }

@@ -24,10 +24,14 @@ from link import Link
 HERE = Path(__file__).parent
 
 
-def streams(bed: Testbed) -> None:
+def compile_java(bed: Testbed, name: str) -> None:
     classpath = f"{build.kafka_classpath('')}:{jars.streams()}/*"
     compiler = ["javac", "-Xlint:all,-path,-classfile", "-Werror", "-proc:none", "-cp", classpath]
-    output_of(*compiler, "-d", bed.directory, HERE / "WordCount.java")
+    output_of(*compiler, "-d", bed.directory, HERE / f"{name}.java")
+
+
+def streams(bed: Testbed) -> None:
+    compile_java(bed, "WordCount")
     source, destination = bed.kafka(), bed.vltava()
     link, generator, words = Link(source, destination), random.Random(1), Counter[bytes]()
 
@@ -45,7 +49,7 @@ def streams(bed: Testbed) -> None:
     source.create("words")
     source.create("counts")
     link.create("--replication-factor", 3)
-    with word_count(bed, source, "state"):
+    with streams_application(bed, "WordCount", source, "state"):
         for _ in range(3):
             write_words(source)
             check_counts(source)
@@ -60,15 +64,15 @@ def streams(bed: Testbed) -> None:
     kill(source)
     # First with its RocksDB files and their changelog offsets, then with state restored from the changelog.
     for state in ("state", "empty-state"):
-        with word_count(bed, destination, state):
+        with streams_application(bed, "WordCount", destination, state):
             write_words(destination)
             check_counts(destination)
     check_counts(destination)
 
 
 @contextmanager
-def word_count(bed: Testbed, site: Site, state: str) -> Iterator[None]:
-    command = [*kafka_java(bed.directory, jars.streams() / "*"), "WordCount", site.servers, str(bed.directory / state)]
+def streams_application(bed: Testbed, name: str, site: Site, state: str) -> Iterator[None]:
+    command = [*kafka_java(bed.directory, jars.streams() / "*"), name, site.servers, str(bed.directory / state)]
     with (
         (bed.directory / "streams.log").open("ab") as output,
         subprocess.Popen(command, stdin=subprocess.PIPE, stdout=output, stderr=output) as process,

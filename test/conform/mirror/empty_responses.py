@@ -19,12 +19,9 @@ def slow_remote_reads(bed: Testbed) -> None:
     """Remote reads use up each response and then time out, so that the local partitions get nothing either."""
     slow = bed.directory / "slow"
     source = tiered_kafka(bed, slow)
-    source.create(TIERED, {"remote.storage.enable": "true", "local.retention.ms": "1", "segment.bytes": str(1 << 20)})
-    source.write(TIERED, [b"." * 1000] * 4500)
+    write_history(source)
     table = write_table(source)
-    first_segments = f"node1/data/{TIERED}-*/{0:020}.log"
-    eventually("the first segments are only remote", lambda: not list(source.cluster.directory.glob(first_segments)))
-    slow.touch()
+    slow.write_text("1000")
     link = Link(source, bed.vltava(1))
     destination = link.destination
     link.create("--rate", "10M", "--connections", 1)
@@ -39,13 +36,21 @@ def slow_remote_reads(bed: Testbed) -> None:
     assert TABLE in refusal and WITHHELD in refusal, refusal
     health = destination.cli("doctor", succeeds=False)
     assert f"{TABLE}-0: {WITHHELD}" in health, health
-    slow.unlink()
+    slow.write_text("0")
     link.catch_up(TABLE, TIERED)
     promote(link, table)
     assert_same(TIERED, source.read(TIERED), destination.read(TIERED))
 
 
+def write_history(source: Site) -> None:
+    source.create(TIERED, {"remote.storage.enable": "true", "local.retention.ms": "1", "segment.bytes": str(1 << 20)})
+    source.write(TIERED, [b"." * 1000] * 4500)
+    first_segments = f"node1/data/{TIERED}-*/{0:020}.log"
+    eventually("the first segments are only remote", lambda: not list(source.cluster.directory.glob(first_segments)))
+
+
 def tiered_kafka(bed: Testbed, slow: Path) -> Site:
+    slow.write_text("0")
     classes = bed.directory / "classes"
     compiler = ["javac", "-Xlint:all,-path,-classfile", "-Werror", "-proc:none", "-cp", build.kafka_classpath("")]
     output_of(*compiler, "-d", classes, Path(__file__).parent / "SlowStorage.java")

@@ -10,8 +10,11 @@ from collections.abc import Callable
 from harness import log, machine, options
 
 import applications
+import busy_sources
 import copies
 import empty_responses
+import other_brokers
+import refusals
 from clusters import Testbed
 
 CASES: dict[str, Callable[[Testbed], None]] = {
@@ -22,6 +25,15 @@ CASES: dict[str, Callable[[Testbed], None]] = {
     "slow-remote-reads": empty_responses.slow_remote_reads,
     "cleaned-tail": empty_responses.cleaned_tail,
     "cleaned-tail-2.8": empty_responses.cleaned_tail_of_kafka_2_8,
+    "retention-limit": busy_sources.retention_limit,
+    "streams-join": busy_sources.streams_join,
+    "everything-at-once": busy_sources.everything_at_once,
+    "acknowledged-jobs": refusals.acknowledged_jobs,
+    "changed-record": refusals.changed_record,
+    "long-transaction": refusals.long_transaction,
+    "redpanda": other_brokers.redpanda,
+    "event-hubs": other_brokers.event_hubs,
+    "connection-limit": other_brokers.connection_limit,
     "streams": applications.streams,
     "spark": applications.spark,
     "avro": applications.avro,
