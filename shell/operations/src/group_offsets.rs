@@ -18,6 +18,16 @@ pub struct Position {
     pub lag: Option<i64>,
 }
 
+impl Position {
+    /// The records that the group has yet to consume, in a partition with this log start offset and end offset. Deleted
+    /// records do not count.
+    pub fn remaining(&self, is_share: bool, start: Option<i64>, end: Option<i64>) -> Option<i64> {
+        let lag = if is_share { self.lag? } else { end?.saturating_sub(self.offset?.0) };
+        let retained = start.zip(end).map_or(i64::MAX, |(start, end)| end.saturating_sub(start));
+        Some(lag.min(retained).max(0))
+    }
+}
+
 pub type Positions = BTreeMap<TopicPartition, Position>;
 
 /// A group, and where its position is stored.

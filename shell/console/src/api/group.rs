@@ -1,6 +1,6 @@
 //! Describes one group of any type: its members, their assignments, and its lag in records and in seconds.
 
-use super::{groups, lookup};
+use super::lookup;
 use crate::call::Call;
 use crate::error::{ApiError, Doing};
 use crate::records::reader::Reader;
@@ -33,15 +33,20 @@ pub async fn describe(call: &Call) -> Outcome {
     let names = BTreeSet::from_iter(owners.keys().map(|(topic, _)| topic.clone()));
     let topics =
         call.client().overview_of(names.iter().cloned().collect()).await.doing("describing the group's topics")?.topics;
-    let ends = lookup::offsets(call, &topics, OffsetAt::Latest).await;
+    let (starts, ends) = tokio::join!(
+        lookup::offsets(call, &topics, OffsetAt::Earliest),
+        lookup::offsets(call, &topics, OffsetAt::Latest)
+    );
     let lag = |topic_partition: &TopicPartition| {
-        groups::lag(offsets.is_share, positions.get(topic_partition)?, ends.get(topic_partition).copied())
+        let [start, end] = [&starts, &ends].map(|offsets| offsets.get(topic_partition).copied());
+        positions.get(topic_partition)?.remaining(offsets.is_share, start, end)
     };
     let mut lagging: Vec<&TopicPartition> =
         positions.keys().filter(|topic_partition| lag(topic_partition) > Some(0)).collect();
     lagging.sort_by_key(|topic_partition| std::cmp::Reverse(lag(topic_partition)));
     let unread = lagging.iter().take(TIMED_PARTITIONS_MAX).filter_map(|topic_partition| {
-        Some(((*topic_partition).clone(), positions[*topic_partition].offset?.0..*ends.get(*topic_partition)?))
+        let first = positions[*topic_partition].offset?.0.max(starts.get(*topic_partition).copied().unwrap_or(0));
+        Some(((*topic_partition).clone(), first..*ends.get(*topic_partition)?))
     });
     let ages = ages(call, &group.id, unread.collect()).await;
     let seconds = |topic_partition: &TopicPartition| {
@@ -59,7 +64,6 @@ pub async fn describe(call: &Call) -> Outcome {
     let lags: Vec<i64> = positions.keys().filter_map(lag).collect();
     let uncommitted =
         Vec::from_iter(topics.iter().flat_map(lookup::partitions).filter(|it| !positions.contains_key(it)));
-    let starts = lookup::offsets(call, topics.iter().filter(|_| !uncommitted.is_empty()), OffsetAt::Earliest).await;
     let uncommitted_records: Option<i64> =
         uncommitted.iter().map(|it| Some((ends.get(it)? - starts.get(it)?).max(0))).sum();
     let is_complete = lags.len() == positions.len() && uncommitted_records == Some(0);

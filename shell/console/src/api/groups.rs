@@ -106,14 +106,17 @@ async fn positions(call: &Call, groups: &[Listed], topic: Option<&Text>) -> BTre
 }
 
 async fn summaries(call: &Call, topics: &[Topic], rows: &[(&ListedGroup, Option<Positions>)]) -> Value {
-    let ends = lookup::offsets(call, topics, OffsetAt::Latest).await;
+    let (starts, ends) = tokio::join!(
+        lookup::offsets(call, topics, OffsetAt::Earliest),
+        lookup::offsets(call, topics, OffsetAt::Latest)
+    );
     let summary = |(group, positions): &(&ListedGroup, Option<Positions>)| {
         let is_share = GroupOffsets::of_listed(group).is_share;
         let lags = positions
             .iter()
             .flatten()
             .filter(|(_, position)| is_share || position.offset.is_some())
-            .map(|(topic_partition, position)| lag(is_share, position, ends.get(topic_partition).copied()));
+            .map(|(at, position)| position.remaining(is_share, starts.get(at).copied(), ends.get(at).copied()));
         let lags: Option<Vec<i64>> = lags.collect();
         let topics: BTreeSet<&str> = positions.iter().flatten().map(|((topic, _), _)| topic.as_str()).collect();
         let of_topic = |name: &&str| {
@@ -130,9 +133,4 @@ async fn summaries(call: &Call, topics: &[Topic], rows: &[(&ListedGroup, Option<
         })
     };
     rows.iter().map(summary).collect()
-}
-
-/// A share group completes records out of order, so only its coordinator knows its lag.
-pub fn lag(is_share: bool, position: &Position, end: Option<i64>) -> Option<i64> {
-    if is_share { position.lag } else { Some(end?.saturating_sub(position.offset?.0).max(0)) }
 }

@@ -47,8 +47,8 @@ struct List {
 #[derive(Debug, Args)]
 #[command(
     after_help = "COMMITTED is the offset at which the group resumes, END is the partition's end offset, and LAG \
-is the difference. A share group has START instead: all earlier records are complete, and LAG counts the later ones \
-that are not. Tasks of a streams group are written SUBTOPOLOGY_PARTITION.
+is the difference, without deleted records. A share group has START instead: all earlier records are complete, and LAG \
+counts the later ones that are not. Tasks of a streams group are written SUBTOPOLOGY_PARTITION.
 
 Examples:
   vltava group describe readers
@@ -140,9 +140,12 @@ async fn lags(session: &Session, groups: &[ListedGroup]) -> Result<Vec<Option<i6
     let topics = session.request("listing topics", session.client.overview()).await?.topics;
     let partitions = positions.iter().flat_map(Positions::keys).chain(assignments.iter().flatten());
     let consumed: BTreeSet<&Text> = partitions.map(|(topic, _)| topic).collect();
-    let mut ends = BTreeMap::new();
+    let (mut starts, mut ends) = (BTreeMap::new(), BTreeMap::new());
     for topic in topics.iter().filter(|topic| consumed.contains(&topic.name)) {
-        ends.extend(known_offsets(session, topic, OffsetAt::Latest).await);
+        let list = |at| known_offsets(session, topic, at);
+        let (earliest, latest) = tokio::join!(list(OffsetAt::Earliest), list(OffsetAt::Latest));
+        starts.extend(earliest);
+        ends.extend(latest);
     }
     for ((group, positions), assigned) in groups.iter().zip(&positions).zip(&assignments) {
         let has_records = |partition| ends.get(partition).copied().flatten().is_some_and(|end| end.0 > 0);
@@ -152,9 +155,9 @@ async fn lags(session: &Session, groups: &[ListedGroup]) -> Result<Vec<Option<i6
     }
     let lag = |(group, positions): (&ListedGroup, &Positions)| {
         let is_share = GroupOffsets::of_listed(group).is_share;
-        let each = positions.iter().map(|(partition, position)| match is_share {
-            true => position.lag,
-            false => Some(ends.get(partition).copied().flatten()?.minus(position.offset?).max(0)),
+        let each = positions.iter().map(|(partition, position)| {
+            let [start, end] = [&starts, &ends].map(|offsets| offsets.get(partition).copied().flatten().map(|it| it.0));
+            position.remaining(is_share, start, end)
         });
         each.sum::<Option<i64>>().filter(|_| !positions.is_empty())
     };

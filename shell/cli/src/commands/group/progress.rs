@@ -10,11 +10,12 @@ use vltava_client::{
     GroupDescription, GroupType, MemberDescription, NodeId, Offset, OffsetAt, Tasks, Text, TopicPartition,
 };
 
-/// A group with its positions and the end offsets of its partitions.
+/// A group with its positions and the start and end offsets of its partitions.
 pub struct Progress {
     pub group: GroupDescription,
     pub coordinator: NodeId,
     positions: Positions,
+    starts: BTreeMap<TopicPartition, Option<Offset>>,
     ends: BTreeMap<TopicPartition, Option<Offset>>,
 }
 
@@ -31,10 +32,11 @@ impl Progress {
             topic.and_then(|topic| topic.partition(*index)).is_some_and(|known| known.leader.is_some())
         };
         let (led, other): (Vec<TopicPartition>, Vec<TopicPartition>) = partitions.into_iter().partition(is_led);
+        let starts = session.client.list_offsets(led.clone(), OffsetAt::Earliest).await.map_err(doing())?;
         let mut ends = session.client.list_offsets(led, OffsetAt::Latest).await.map_err(doing())?;
         ends.extend(other.into_iter().map(|partition| (partition, None)));
         let coordinator = session.client.coordinator(group.id.as_str()).await.map_err(doing())?;
-        Ok(Progress { group, coordinator, positions, ends })
+        Ok(Progress { group, coordinator, positions, starts, ends })
     }
 
     /// For each partition: the group's offset, the end offset and the lag, and the members that it is assigned to.
@@ -45,10 +47,8 @@ impl Progress {
         }
         self.ends.iter().map(move |(partition, end)| {
             let position = self.positions.get(partition).copied().unwrap_or_default();
-            let lag = match self.is(GroupType::Share) {
-                true => position.lag,
-                false => position.offset.zip(*end).map(|(offset, end)| end.minus(offset).max(0)),
-            };
+            let start = self.starts.get(partition).copied().flatten();
+            let lag = position.remaining(self.is(GroupType::Share), start.map(|it| it.0), end.map(|it| it.0));
             let numbers = [position.offset.map(|offset| offset.0), end.map(|end| end.0), lag];
             (partition, numbers, owners.remove(partition).unwrap_or_default())
         })

@@ -32,6 +32,23 @@ fn await_match(world: &World, command: &str, pattern: &str) {
 }
 
 #[test]
+fn deleted_records_are_not_lag() {
+    let world = world();
+    world.run("produce jobs --partition 0 < d|e|f");
+    world.run("consume jobs --group readers --from-beginning --max-messages 1");
+    world.run("topic delete-records jobs:0 --before 4");
+    for (command, pattern) in [
+        ("group list", r"readers +Empty +\w+ +2\n"),
+        ("group describe readers", r"jobs +0 +1 +6 +2 "),
+        // Scripts expect Kafka's figure from Kafka's tool.
+        ("kafka-consumer-groups --describe --group readers", r"jobs +0 +1 +6 +5 "),
+    ] {
+        let output = world.run(command);
+        assert!(Regex::new(pattern).expect("the pattern is valid").is_match(&output), "{output}");
+    }
+}
+
+#[test]
 fn consumer_groups() {
     let world = world();
     let member = world.spawn("consume jobs --group readers --from-beginning -X group.protocol=consumer");

@@ -28,25 +28,26 @@ pub struct Watermarks {
 impl Watermarks {
     pub fn lags(&mut self, shards: &[MetricsSnapshot], unread: &Found, now: Timestamp) -> Vec<Lag> {
         let partitions = shards.iter().flat_map(|shard| &shard.partitions);
-        let ends: BTreeMap<(&Text, PartitionIndex), Offset> =
-            partitions.map(|one| ((&one.topic, one.partition), one.high_watermark)).collect();
+        let retained: BTreeMap<_, _> =
+            partitions.map(|one| ((&one.topic, one.partition), (one.log_start_offset, one.high_watermark))).collect();
         let groups = || shards.iter().flat_map(|shard| &shard.groups);
         let mut lags = Vec::new();
         let mut before = std::mem::take(&mut self.ends);
         for group in groups() {
             for (topic, partition, committed) in &group.committed {
-                let Some(end) = ends.get(&(topic, *partition)) else { continue };
+                let Some((start, end)) = retained.get(&(topic, *partition)) else { continue };
+                let first_unread = committed.max(start);
                 let key = (topic.clone(), *partition);
                 let samples = self.ends.entry(key).or_insert_with_key(|key| {
                     let mut samples = before.remove(key).unwrap_or_default();
                     add_sample(&mut samples, now, *end);
                     samples
                 });
-                let records = u64::try_from(end.0.saturating_sub(committed.0)).unwrap_or(0);
+                let records = u64::try_from(end.0.saturating_sub(first_unread.0)).unwrap_or(0);
                 let written_at = match unread.get(&(topic.clone(), *partition, *committed)) {
                     Some((Unread::Since(at), _)) => Some(*at),
                     Some((Unread::Nothing, _)) => None,
-                    None => samples.iter().find(|(_, end)| end > committed).map(|(at, _)| *at),
+                    None => samples.iter().find(|(_, end)| end > first_unread).map(|(at, _)| *at),
                 };
                 let since = written_at.map(|at| now.0.saturating_sub(at.0));
                 let seconds = since.filter(|_| records > 0).map_or(0, |ms| u64::try_from(ms / 1000).unwrap_or(0));
@@ -81,6 +82,13 @@ mod tests {
         let group =
             GroupMetrics { group: Text::from("billing"), kind: "classic", state: "Stable", members: 1, committed };
         MetricsSnapshot { partitions: vec![one], groups: vec![group], ..MetricsSnapshot::default() }
+    }
+
+    #[test]
+    fn deleted_records_are_not_lag() {
+        let mut shard = at(1000, 10);
+        shard.partitions[0].log_start_offset = Offset(990);
+        assert_eq!(Watermarks::default().lags(&[shard], &Found::new(), Timestamp(0))[0].records, 10);
     }
 
     #[tokio::test]

@@ -58,11 +58,11 @@ fn per_partition(scrape: &Scrape, value: fn(&SharePartitionMetrics) -> i64) -> V
 }
 
 fn lags(scrape: &Scrape) -> Vec<Sample> {
-    let ends: BTreeMap<_, _> =
-        scrape.partitions().map(|log| ((&log.topic, log.partition), log.high_watermark)).collect();
+    let logs: BTreeMap<_, _> = scrape.partitions().map(|log| ((&log.topic, log.partition), log)).collect();
     per_position(scrape, |at| {
-        let end = ends.get(&(&at.topic, at.partition))?;
-        Some(u64::try_from(end.minus(at.start_offset).saturating_sub(at.complete)).unwrap_or(0))
+        let log = logs.get(&(&at.topic, at.partition))?;
+        let lag = log.high_watermark.minus(at.start_offset).saturating_sub(at.complete);
+        Some(u64::try_from(lag.min(log.high_watermark.minus(log.log_start_offset))).unwrap_or(0))
     })
 }
 

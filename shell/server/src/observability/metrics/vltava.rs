@@ -165,7 +165,8 @@ pub const GROUPS: &[Metric] = &[
     Metric::gauge("vltava_group_lag", |scrape| scrape.per_lag(|lag| lag.records))
         .labels(&["group", "topic", "partition"])
         .help(
-            "Consumer lag: high watermark minus committed offset. The group coordinator reports it only for \
+            "Consumer lag: high watermark minus committed offset, without deleted records. \
+             The group coordinator reports it only for \
              partitions of which it has a replica.",
         ),
     Metric::gauge("vltava_group_lag_seconds", |scrape| scrape.per_lag(|lag| lag.seconds))
