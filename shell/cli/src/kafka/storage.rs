@@ -2,7 +2,7 @@
 //! after the checks that keep a replaced disk from voting with an empty log.
 
 use super::releases::{self, LATEST, METADATA_VERSION, default_levels, feature_level, metadata_version, release_level};
-use server::config::{BOOTSTRAP_FILE, Config, Options, hash_scram_users, stands_for_variables};
+use server::config::{BOOTSTRAP_FILE, Config, Options, StorageConfig, hash_scram_users, stands_for_variables};
 use server::{MetaProperties, read_meta_properties};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -51,14 +51,19 @@ pub const TOOL: Tool = Tool {
     },
 };
 
-fn read_config(path: &str) -> Result<Config, CliError> {
+fn read_config(path: &str) -> Result<StorageConfig, CliError> {
     let mut environment = vltava_client::sources::environment();
     // Kafka's tool does not read the variables of a container image.
     if !stands_for_variables(Path::new(path)) {
         environment.retain(|(name, _)| name != "VLTAVA_KAFKA_ENV");
     }
     let options = Options { config: Some(path.into()), ..Options::default() };
-    Config::read(&options, &environment).map_err(|problems| CliError::failed(problems.join("\n")))
+    let config =
+        StorageConfig::read(&options, &environment).map_err(|problems| CliError::failed(problems.join("\n")))?;
+    for problem in Config::read(&options, &environment).err().unwrap_or_default() {
+        notice!("warning: fix this before the node starts: {problem}");
+    }
+    Ok(config)
 }
 
 /// Replaces each `@FILE` with the file's lines, which keeps passwords out of the process list.
@@ -82,7 +87,7 @@ fn read_if_present(path: &Path) -> Result<Option<Properties>, String> {
 }
 
 /// What `meta.properties` says, or will say after the first start. `None` if the directory is not formatted.
-fn identity(directory: &Path, config: &Config) -> Result<Option<MetaProperties>, String> {
+fn identity(directory: &Path, config: &StorageConfig) -> Result<Option<MetaProperties>, String> {
     if let Some(meta) = read_meta_properties(directory)? {
         return Ok(Some(meta));
     }
@@ -90,7 +95,7 @@ fn identity(directory: &Path, config: &Config) -> Result<Option<MetaProperties>,
     Ok(cluster_id.map(|id| MetaProperties::new(&id, config.settings.node_id())))
 }
 
-fn info(config: &Config) -> Result<(), CliError> {
+fn info(config: &StorageConfig) -> Result<(), CliError> {
     let (mut found, mut problems, mut first) = (Vec::new(), Vec::new(), None::<MetaProperties>);
     for directory in BTreeSet::from_iter(&config.data_dirs) {
         let path = directory.display();
@@ -130,7 +135,7 @@ fn info(config: &Config) -> Result<(), CliError> {
     }
 }
 
-fn format(given: &Arguments, config: &Config) -> Result<(), CliError> {
+fn format(given: &Arguments, config: &StorageConfig) -> Result<(), CliError> {
     let cluster_id = given.need("cluster-id")?;
     if cluster_id.is_empty() || cluster_id.len() > 255 || !cluster_id.bytes().all(|byte| byte.is_ascii_graphic()) {
         return Err(given.usage(
@@ -174,7 +179,7 @@ pub fn scram_users(given: &Arguments) -> Result<String, CliError> {
     users.map_err(|why| given.usage(format!("--add-scram: {why}")))
 }
 
-fn unformatted<'a>(given: &Arguments, config: &'a Config, cluster_id: &str) -> Result<Vec<&'a Path>, CliError> {
+fn unformatted<'a>(given: &Arguments, config: &'a StorageConfig, cluster_id: &str) -> Result<Vec<&'a Path>, CliError> {
     let mut empty = Vec::new();
     for directory in &config.data_dirs {
         // Scripts that look for meta.properties format again if the first start has failed.
@@ -208,7 +213,7 @@ fn unformatted<'a>(given: &Arguments, config: &'a Config, cluster_id: &str) -> R
 }
 
 /// The addresses of a dynamic quorum's first voters, by id.
-fn initial_voters(given: &Arguments, config: &Config) -> Result<BTreeMap<i32, String>, CliError> {
+fn initial_voters(given: &Arguments, config: &StorageConfig) -> Result<BTreeMap<i32, String>, CliError> {
     // From the file, because `config` includes what an earlier `format` has stored.
     let has_variables = stands_for_variables(Path::new(given.need("config")?));
     let variable = std::env::var("KAFKA_CONTROLLER_QUORUM_VOTERS").ok().filter(|_| has_variables);
@@ -247,7 +252,7 @@ fn dynamic_voter(entry: &str) -> Option<(i32, String)> {
     Some((id.parse().ok().filter(|id| *id >= 0)?, address.to_owned()))
 }
 
-fn controller_address(config: &Config) -> Option<String> {
+fn controller_address(config: &StorageConfig) -> Option<String> {
     let name = config.settings.list("controller.listener.names").first()?;
     let entries = ["advertised.listeners", "listeners"].into_iter().flat_map(|setting| config.settings.list(setting));
     let (_, address) =

@@ -18,6 +18,7 @@ pub mod review;
 mod schema_registry;
 mod security;
 mod sources;
+mod storage;
 mod zookeeper;
 
 pub use address::Address;
@@ -29,6 +30,7 @@ pub use enforcement::has_authorizer;
 pub use image::stands_for_variables;
 pub use schema_registry::{RegistryApi, SchemaRegistry};
 pub use security::{ListenerAccess, ListenerAccess as Door};
+pub use storage::StorageConfig;
 pub use zookeeper::ZooKeeper;
 pub(crate) use zookeeper::{JAAS, KEYSTORE, Login, TRUSTSTORE, Tls};
 

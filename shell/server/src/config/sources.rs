@@ -60,6 +60,16 @@ pub fn gather(
     of_image: Vec<RawSetting>,
     environment: &[(String, String)],
 ) -> Result<Gathered, Vec<String>> {
+    gather_only(|_| true, options, of_image, environment)
+}
+
+/// As `gather`. The other settings are neither resolved nor checked.
+pub fn gather_only(
+    is_wanted: fn(&str) -> bool,
+    options: &Options,
+    of_image: Vec<RawSetting>,
+    environment: &[(String, String)],
+) -> Result<Gathered, Vec<String>> {
     let mut problems = Vec::new();
     let mut given = options.config.as_deref().map_or(Ok(Vec::new()), from_file).unwrap_or_else(|problem| {
         problems.push(problem);
@@ -79,6 +89,7 @@ pub fn gather(
     let all = given.iter().chain(&overrides).map(|given| (given.name.as_str(), given.value.as_str()));
     let providers = Providers::new(all, environment.iter().cloned());
     for settings in [&mut given, &mut overrides] {
+        settings.retain(|given| is_wanted(&given.name));
         settings.retain(|given| given.name == "config.providers" || !Providers::owns(&given.name));
         settings.retain_mut(|given| {
             let is_taken = ["listener.name.", "zookeeper.", OWN].iter().any(|start| given.name.starts_with(start));
@@ -96,6 +107,7 @@ pub fn gather(
         }
     }
     let mut foreign = super::image::take_copied_variables(&mut given);
+    foreign.extend(super::image::take_misspelled(&mut given, environment));
     let jaas = security::jaas_file(&given, &overrides, environment);
     let zookeeper = zookeeper::take(&mut given, &mut overrides, &jaas).unwrap_or_else(|problem| {
         problems.push(problem);

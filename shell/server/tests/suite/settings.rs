@@ -109,6 +109,12 @@ fn image_variables_are_opt_in_and_rank_between_the_file_and_our_own() {
     assert_eq!(partitions(&given.env("VLTAVA_NUM_PARTITIONS", "4")), 4);
 }
 
+#[test]
+fn an_image_ignores_a_harmless_misspelling_in_a_file() {
+    let given = Given::new().file("misspelled-in-image", "num.partition=2").env("VLTAVA_KAFKA_ENV", "confluent");
+    assert!(given.read().notes.concat().contains("num.partition (probably misspelled"));
+}
+
 fn with_two_listeners(image: &str, prefix: &str) -> Given {
     let variables = [
         ("LISTENERS", "HOST://127.0.0.1:1,HOST_SASL://127.0.0.1:2"),

@@ -24,6 +24,21 @@ const OF_BROKERS: [&str; 9] = [
     "ssl.principal.mapping.rules",
 ];
 
+/// Security properties that only tune the Java client, and do not decide whom it trusts or who it is.
+const JVM_TUNING: [&str; 9] = [
+    "sasl.kerberos.kinit.cmd",
+    "sasl.kerberos.min.time.before.relogin",
+    "sasl.kerberos.ticket.renew.",
+    "sasl.login.connect.timeout.ms",
+    "sasl.login.read.timeout.ms",
+    "sasl.login.refresh.",
+    "sasl.login.retry.",
+    "ssl.keymanager.algorithm",
+    "ssl.secure.random.implementation",
+];
+/// Properties that change what Kafka's tool writes or reads. On the command line they reach the client, which refuses them.
+const ESSENTIAL: [&str; 2] = ["interceptor.classes", "transaction.two.phase.commit.enable"];
+
 pub struct Connector {
     bootstrap: String,
     /// Whether to find the controllers behind the bootstrap servers, instead of the brokers.
@@ -57,7 +72,13 @@ impl Connector {
                 names.join(", ")
             );
         }
-        properties.extend(given.properties("command-property"));
+        for (name, value) in given.properties("command-property") {
+            if applies(&name, clients) || ESSENTIAL.contains(&name.as_str()) {
+                properties.insert(name, value);
+            } else if !name.ends_with("serializer") {
+                notice!("warning: ignoring the property {name}, which does not apply to this tool");
+            }
+        }
         // Kafka's tools replace these with the classes for byte arrays.
         properties.retain(|name, _| !name.ends_with("serializer"));
         let named = given.one("bootstrap-server").or(given.one("bootstrap-controller")).map(ToOwned::to_owned);
@@ -117,11 +138,11 @@ impl Connector {
     }
 }
 
-/// Whether a property of a shared file is passed to the client. An unknown security property is, so that it is refused.
+/// Whether a property is passed to the client. An unknown security property is, so that it is refused.
 fn applies(name: &str, clients: u8) -> bool {
     let begins = |prefixes: &[&str]| prefixes.iter().any(|prefix| name.starts_with(prefix));
     definitions(clients | ADMIN).any(|known| known.name == name)
-        || begins(&["config.providers", "sasl.", "security.", "ssl."]) && !begins(&OF_BROKERS)
+        || begins(&["config.providers", "sasl.", "security.", "ssl."]) && !begins(&OF_BROKERS) && !begins(&JVM_TUNING)
 }
 
 /// Kafka's clients accept `PLAINTEXT://host:9092`, `:9092` and empty entries.

@@ -155,3 +155,20 @@ fn errors_do_not_print_passwords() {
         }
     }
 }
+
+#[test]
+fn formatting_needs_no_key_stores_or_jaas_files() {
+    let world = World::without_broker();
+    std::fs::create_dir_all(world.file("")).expect("it is writable");
+    let (file, missing) = (world.file("server.properties"), world.file("missing"));
+    let node = NODE.replace("SASL_PLAINTEXT", "SASL_SSL").replace("PORT", "909").replace("FOLDER", &world.file("data"));
+    let more = format!("ssl.keystore.location={missing}\nvltava.sasl.jaas.file={missing}\nnum.partition=3\n");
+    std::fs::write(&file, node + &more).expect("it is writable");
+    let formatted = run(&format!("kafka-storage format --standalone -t {CLUSTER_ID} -c {file}"));
+    assert!(
+        formatted.succeeded && formatted.stderr.contains("fix this before the node starts"),
+        "{}",
+        formatted.stderr
+    );
+    assert!(output(&format!("kafka-storage info -c {file}")).contains(CLUSTER_ID));
+}

@@ -10,7 +10,7 @@ pub(super) use generated::take_copied_variables;
 
 use super::Options;
 use super::address::parse_listener;
-use super::sources::{IMAGE_DEFAULT, RawSetting, from_file, is_service_link};
+use super::sources::{Foreign, IMAGE_DEFAULT, RawSetting, from_file, is_service_link};
 use broker::config::{LISTENER_PREFIX, ResourceKind, find, foreign, nearest};
 use std::path::Path;
 use vltava_client::sources::{Providers, parse_properties, read_properties_text};
@@ -102,6 +102,20 @@ pub fn drop_outdated_defaults(given: &mut Vec<RawSetting>) {
     let bound = Vec::from_iter(listeners.value.split(',').map(socket));
     let is_bound = |it: &RawSetting| it.value.split(',').all(|entry| bound.contains(&socket(entry)));
     given.retain(|it| !it.is_image_default() || it.name != "advertised.listeners" || is_bound(it));
+}
+
+/// A drop-in image treats the unknown names in a file like those of variables: only a misspelled security setting stops it.
+pub(super) fn take_misspelled(given: &mut Vec<RawSetting>, environment: &[(String, String)]) -> Vec<Foreign> {
+    if !environment.iter().any(|(variable, value)| variable == SELECTOR && !value.is_empty()) {
+        return Vec::new();
+    }
+    let is_harmless = |meant: &str| !is_security(meant) && !meant.starts_with("vltava.");
+    let misspelled = given.extract_if(.., |it| {
+        !is_setting(&it.name)
+            && is_harmless(&it.name)
+            && nearest(ResourceKind::Broker, &it.name).is_some_and(is_harmless)
+    });
+    misspelled.map(|it| (it.name, "probably misspelled, and ignored by Kafka too")).collect()
 }
 
 impl Translation {
