@@ -332,9 +332,7 @@ fn unsupported_and_invalid_requests_are_rejected() {
         assert!(response.error_message.as_ref().is_some_and(|it| it.starts_with(message)), "{response:?}");
     };
     let (valid, invalid) = (|| join("m", stateless()), ErrorCode::INVALID_REQUEST);
-    check(StreamsGroupHeartbeatRequest { instance_id: Some("i".into()), ..valid() }, invalid, "Static membership");
-    check(StreamsGroupHeartbeatRequest { task_offsets: Some(Vec::new()), ..valid() }, invalid, "TaskOffsets");
-    check(StreamsGroupHeartbeatRequest { task_end_offsets: Some(Vec::new()), ..valid() }, invalid, "TaskEndOffsets");
+    check(StreamsGroupHeartbeatRequest { instance_id: Some("".into()), ..valid() }, invalid, "InstanceId");
     check(
         StreamsGroupHeartbeatRequest { standby_tasks: None, ..valid() },
         invalid,

@@ -100,6 +100,6 @@ mod tests {
             "confluent.key.subject.name.strategy=io.confluent.kafka.serializers.subject.RecordNameStrategy",
             false,
         );
-        check(Group, "streams.rack.aware.assignment.tags=zone", true);
+        check(Group, "streams.assignor.name=custom", true);
     }
 }

@@ -14,6 +14,8 @@ pub struct GroupConfig {
     pub delivery: ShareDelivery,
     /// `streams.num.standby.replicas`
     pub standby_replicas: u32,
+    /// `streams.rack.aware.assignment.tags`
+    pub rack_aware_tags: Vec<Text>,
     /// `streams.initial.rebalance.delay.ms`
     pub initial_rebalance_delay_ms: u32,
     /// `streams.task.offset.interval.ms`
@@ -79,6 +81,7 @@ impl GroupConfig {
             streams: membership!("streams"),
             delivery: values.delivery(image),
             standby_replicas: values.number("group.streams.num.standby.replicas"),
+            rack_aware_tags: values.list("group.streams.rack.aware.assignment.tags"),
             initial_rebalance_delay_ms: values.number("group.streams.initial.rebalance.delay.ms"),
             task_offset_interval_ms: values.number("group.streams.task.offset.interval.ms"),
             acceptable_recovery_lag: values.long("group.streams.acceptable.recovery.lag"),
@@ -117,6 +120,11 @@ impl Values<'_> {
     fn own(&self, name: &str) -> Option<Value> {
         let stored = self.own?.get(name)?;
         find(ResourceKind::Group, name)?.parse(stored).ok()
+    }
+
+    fn list(&self, setting: &str) -> Vec<Text> {
+        let name = setting.strip_prefix("group.").expect("a broker setting for groups");
+        self.own(name).map_or_else(|| self.settings.list(setting).to_vec(), |own| own.list(name).to_vec())
     }
 
     fn number(&self, setting: &str) -> u32 {

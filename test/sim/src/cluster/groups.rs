@@ -182,7 +182,11 @@ impl Cluster {
             for index in 0..2 + usize::try_from(rng.below(if plan.groups.len() > 1 { 2 } else { 3 })).expect("few") {
                 let options = self.client_options();
                 let rng = &mut self.scenario.rng;
-                let is_static = is_consumer && rng.one_in(3);
+                let is_static = match group_type {
+                    GroupType::Consumer => rng.one_in(3),
+                    GroupType::Streams => options.seed.is_multiple_of(2),
+                    GroupType::Share => false,
+                };
                 // A classic group does not rebalance when a static member returns. It would miss a new subscription, and
                 // the second round of a cooperative rebalance.
                 let may_be_classic = is_mixed && !(is_static && is_cooperative);

@@ -1,6 +1,6 @@
 //! StreamsGroupHeartbeat 0 to 1 (KIP-1071).
 //!
-//! Version 1 has task offsets, and its response says how often to report them.
+//! The response of version 1 says how often to report task offsets, and which client tags are missing.
 
 mod internal_topics;
 mod request;
@@ -62,7 +62,7 @@ fn validate(
         topology,
         client_id: request.client_id.clone().unwrap_or_default(),
         client_host: shard.connections.client_host(request.slot.connection),
-        ..request::heartbeat(body, request.version)?
+        ..request::heartbeat(body)?
     };
     heartbeat.validate()?;
     Ok(heartbeat)

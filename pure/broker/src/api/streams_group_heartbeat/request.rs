@@ -13,17 +13,8 @@ const UNCHANGED_TIMEOUT: i32 = -1;
 
 /// Leaves out the topology and the client's identity. Only the ids and task offsets are detached: the coordinator keeps nothing else
 /// except through its records.
-pub(super) fn heartbeat(body: StreamsGroupHeartbeatRequest, version: i16) -> Result<Heartbeat, Failure> {
+pub(super) fn heartbeat(body: StreamsGroupHeartbeatRequest) -> Result<Heartbeat, Failure> {
     let invalid = |message| Err(Failure::new(ErrorCode::INVALID_REQUEST, message));
-    let unsupported = [
-        (body.instance_id.is_some(), "Static membership is not yet supported."),
-        (version == 0 && body.task_offsets.is_some(), "TaskOffsets need version 1."),
-        (version == 0 && body.task_end_offsets.is_some(), "TaskEndOffsets need version 1."),
-        (version == 0 && body.warmup_tasks.as_ref().is_some_and(|it| !it.is_empty()), "WarmupTasks need version 1."),
-    ];
-    if let Some((_, message)) = unsupported.into_iter().find(|(is_used, _)| *is_used) {
-        return invalid(message);
-    }
     let owned = match (body.active_tasks, body.standby_tasks, body.warmup_tasks) {
         (None, None, None) => None,
         (Some(active), Some(standby), Some(warmup)) => {
@@ -36,6 +27,7 @@ pub(super) fn heartbeat(body: StreamsGroupHeartbeatRequest, version: i16) -> Res
         member: body.member_id.detached(),
         member_epoch: body.member_epoch,
         endpoints_epoch: body.endpoint_information_epoch,
+        instance: body.instance_id,
         rack: body.rack_id,
         rebalance_timeout_ms: Some(body.rebalance_timeout_ms).filter(|ms| *ms != UNCHANGED_TIMEOUT),
         owned,

@@ -16,11 +16,12 @@ pub(super) fn failure(failure: Failure) -> StreamsGroupHeartbeatResponse {
 }
 
 pub(super) fn success(member_id: Text, reply: HeartbeatReply, version: i16) -> StreamsGroupHeartbeatResponse {
+    let is_known = |status: &&streams::Status| version >= 1 || status.code != streams::StatusCode::MissingClientTags;
     let mut response = StreamsGroupHeartbeatResponse {
         member_id,
         member_epoch: reply.member_epoch,
         heartbeat_interval_ms: reply.heartbeat_interval_ms,
-        status: Some(reply.statuses.iter().map(status).collect()),
+        status: Some(reply.statuses.iter().filter(is_known).map(status).collect()),
         endpoint_information_epoch: reply.endpoints_epoch,
         partitions_by_user_endpoint: reply.endpoints.map(|endpoints| endpoints.into_iter().map(endpoint).collect()),
         ..Default::default()

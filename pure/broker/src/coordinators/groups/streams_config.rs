@@ -11,6 +11,7 @@ pub(super) fn of(settings: &Settings, group: &GroupConfig) -> Config {
         assignment_interval_ms: ms(group.streams.assignment_interval_ms),
         initial_rebalance_delay_ms: ms(group.initial_rebalance_delay_ms),
         standby_replicas: group.standby_replicas as usize,
+        rack_aware_tags: group.rack_aware_tags.clone(),
         task_offset_interval_ms: ms(group.task_offset_interval_ms),
         acceptable_recovery_lag: group.acceptable_recovery_lag,
         max_size: usize::try_from(settings.i64("group.streams.max.size")).unwrap_or(usize::MAX),

@@ -44,6 +44,11 @@ pub fn cases() -> Vec<Case> {
                 f.exchange(1, 1, &join("a", stateless())).task_offset_interval_ms.into()
             },
         ),
+        case("group.streams.rack.aware.assignment.tags=zone streams.rack.aware.assignment.tags=zone", 1..=1, |f| {
+            coordinator(f, 1, "g");
+            let statuses = f.exchange(1, 1, &join("a", stateless())).status.unwrap_or_default();
+            count(statuses.iter().filter(|status| status.status_detail.contains("client.tag.zone")).count())
+        }),
         case("group.streams.acceptable.recovery.lag=7 streams.acceptable.recovery.lag=7", 7..=7, |f| {
             coordinator(f, 1, "g");
             f.exchange(1, 1, &join("a", stateless())).acceptable_recovery_lag

@@ -1,8 +1,10 @@
 //! The sticky task assignor.
 //!
 //! Its goals, in order: the members' numbers of active tasks differ by at most one; a process runs at most one copy of
-//! a task; a task stays where its state is; and the total load is even across members and processes.
+//! a task; its copies differ in their rack-aware tags; a task stays where its state is; and the
+//! total load is even across members and processes.
 
+use super::locations::Locations;
 use super::tasks::{Role, Task, TaskId, Tasks};
 use std::collections::{BTreeMap, BTreeSet};
 use types::Text;
@@ -13,6 +15,8 @@ const LOAD_UNIT: u64 = 1 << 20;
 /// A member with its previous target assignment.
 pub(super) struct Candidate<'a> {
     pub process: &'a Text,
+    /// Its value of each rack-aware tag. The first member of a process speaks for all.
+    pub tags: Vec<Option<&'a Text>>,
     pub previous: &'a Tasks,
 }
 
@@ -40,7 +44,8 @@ pub(super) fn assign(
     by_partition.sort_by_key(|task| placements[*task].id.partition);
     plan.assign_active(&mut placements, &by_partition);
     let replicas = standby_replicas.min(plan.processes.len() - 1);
-    plan.assign_standby(&mut placements, &by_partition, replicas);
+    let tags = Vec::from_iter(plan.processes.iter().map(|process| members[process[0]].tags.as_slice()));
+    plan.assign_standby(&mut placements, &by_partition, replicas, &Locations::new(&tags));
     plan.members.into_iter().map(|member| member.tasks.into_iter().collect()).collect()
 }
 
@@ -139,26 +144,35 @@ impl Plan {
         for task in by_partition {
             let placement = &mut placements[*task];
             if placement.processes.is_empty() {
-                self.place_within(&mut quota, self.best_previous_standby(placement), placement, Role::Active);
+                self.place_within(&mut quota, self.best_previous_standby(placement, |_| true), placement, Role::Active);
             }
         }
         let mut queue = Queue::new(self);
         for placement in placements.iter_mut().filter(|placement| placement.processes.is_empty()) {
-            self.place(queue.take(&placement.processes), placement, Role::Active);
+            self.place(queue.take(|_| true), placement, Role::Active);
         }
     }
 
     /// `replicas` must be less than the number of processes.
-    fn assign_standby(&mut self, placements: &mut [Placement], by_partition: &[usize], replicas: usize) {
+    fn assign_standby(
+        &mut self,
+        placements: &mut [Placement],
+        by_partition: &[usize],
+        replicas: usize,
+        locations: &Locations,
+    ) {
         let stateful = placements.iter().filter(|placement| placement.is_stateful).count();
         let mut quota = Quota::new(placements.len() + stateful * replicas, &self.members);
         let lacks_replica = |placement: &Placement| placement.is_stateful && placement.processes.len() <= replicas;
         for task in by_partition.iter().rev() {
             let placement = &mut placements[*task];
             while lacks_replica(placement) {
-                let previous_active = placement.previous_active.filter(|member| self.is_eligible(*member, placement));
+                let is_eligible = locations.farthest_from(&placement.processes);
+                let previous_active =
+                    placement.previous_active.filter(|member| is_eligible(self.members[*member].process));
+                let previous_standby = self.best_previous_standby(placement, is_eligible);
                 if !self.place_within(&mut quota, previous_active, placement, Role::Standby)
-                    && !self.place_within(&mut quota, self.best_previous_standby(placement), placement, Role::Standby)
+                    && !self.place_within(&mut quota, previous_standby, placement, Role::Standby)
                 {
                     break;
                 }
@@ -167,17 +181,13 @@ impl Plan {
         let mut queue = Queue::new(self);
         for placement in placements.iter_mut().rev() {
             while lacks_replica(placement) {
-                self.place(queue.take(&placement.processes), placement, Role::Standby);
+                self.place(queue.take(locations.farthest_from(&placement.processes)), placement, Role::Standby);
             }
         }
     }
 
-    fn is_eligible(&self, member: usize, placement: &Placement) -> bool {
-        !placement.processes.contains(&self.members[member].process)
-    }
-
-    fn best_previous_standby(&self, placement: &Placement) -> Option<usize> {
-        let eligible = placement.previous_standby.iter().filter(|member| self.is_eligible(**member, placement));
+    fn best_previous_standby(&self, placement: &Placement, is_eligible: impl Fn(usize) -> bool) -> Option<usize> {
+        let eligible = placement.previous_standby.iter().filter(|member| is_eligible(self.members[**member].process));
         eligible.copied().min_by_key(|member| self.members[*member].tasks.len())
     }
 
@@ -224,9 +234,9 @@ impl Queue {
         Queue { order: loads.iter().map(Load::rank).zip(0..).collect(), loads }
     }
 
-    /// Counts one more task for the least loaded member outside the `excluded` processes, and returns that member.
-    fn take(&mut self, excluded: &[usize]) -> usize {
-        let first = self.order.iter().find(|(_, process)| !excluded.contains(process));
+    /// Counts one more task for the least loaded member of the eligible processes, and returns that member.
+    fn take(&mut self, is_eligible: impl Fn(usize) -> bool) -> usize {
+        let first = self.order.iter().find(|(_, process)| is_eligible(*process));
         let (rank, process) = *first.expect("a task has fewer copies than there are processes");
         self.order.remove(&(rank, process));
         let load = &mut self.loads[process];

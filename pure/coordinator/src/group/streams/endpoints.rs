@@ -17,7 +17,7 @@ pub(super) fn partitions(
     topology: &Topology,
     cluster: &dyn Cluster,
 ) -> Vec<EndpointPartitions> {
-    let others = stored.members.iter().filter(|(id, _)| *id != updated.id);
+    let others = stored.members.iter().filter(|(id, _)| *id != updated.stored_id);
     let others = others.filter_map(|(id, metadata)| Some((metadata, stored.current.get(id)?)));
     let topics = input_topics(topology, cluster);
     let mut endpoints = BTreeMap::new();

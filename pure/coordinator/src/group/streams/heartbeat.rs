@@ -10,7 +10,7 @@ use super::target::{self, Delay};
 use super::tasks::{Assignment, Tasks};
 use super::topology::{Configured, Topology};
 use super::validation::{self, invalid, invalid_topology};
-use super::{Step, endpoints, records};
+use super::{Step, endpoints, records, static_members};
 use crate::generated::StreamsGroupMemberMetadataValue as MemberMetadata;
 use crate::generated::streams_group_member_metadata_value::KeyValue;
 use crate::group::command::Failure;
@@ -23,8 +23,11 @@ use types::{ErrorCode, Text, Timestamp};
 const TOPIC_CREATION_MS: i64 = 100;
 
 /// The heartbeat's member, including the changes that are not replayed yet.
+#[derive(Clone, Copy)]
 pub(super) struct Member<'a> {
     pub id: &'a Text,
+    /// Differs from `id` while it replaces a static member.
+    pub stored_id: &'a Text,
     pub metadata: &'a MemberMetadata,
     pub current: &'a CurrentAssignment,
 }
@@ -33,8 +36,9 @@ impl Group {
     pub(super) fn heartbeat(&mut self, step: &mut Step, request: &Heartbeat) -> Result<HeartbeatReply, Failure> {
         let (id, config) = (&request.member, step.metadata.cluster.streams_config(&self.id));
         let owned = request.owned.as_ref().map(Assignment::tasks);
-        self.admit(&config, request, owned.as_ref())?;
-        let metadata = updated_metadata(self.stored.members.get(id), request);
+        let stored_id = &self.stored.identify(request)?;
+        self.admit(&config, request, stored_id, owned.as_ref())?;
+        let metadata = updated_metadata(self.stored.members.get(stored_id), request);
         validation::member_size(&metadata)?;
         let new_topology = self.new_topology(request)?;
         let resolved = self.resolve(step, new_topology.as_ref())?;
@@ -50,28 +54,33 @@ impl Group {
             self.request_shutdown(step, id);
         }
         self.update_task_offsets(request);
-        let has_changed = self.store_member(step, id, &metadata);
+        let inherited = self.stored.inheritance(stored_id, &metadata.process_id);
+        let last =
+            inherited.map(Cow::Owned).or_else(|| self.stored.current.get(id).map(Cow::Borrowed)).unwrap_or_default();
+        let member = Member { id, stored_id, metadata: &metadata, current: &last };
+        let has_changed = self.store_member(step, &member) || self.lacks_target(stored_id);
         step.out.records.extend(new_topology.iter().map(|topology| records::topology(&self.id, &topology.value)));
         let topology = new_topology.as_ref().or(self.stored.topology.as_ref()).expect("it was resolved");
-        let group = self.update_epoch(step, &config, (topology, &resolved), has_changed || self.lacks_target(id));
+        let group = self.update_epoch(step, &config, (topology, &resolved), has_changed);
         self.start_initial_delay(step, &config);
         self.start_timer(step, Timer::Session(id.clone()), config.session_timeout_ms);
 
         let delay = self.assignment_delay(step, &config, group.epoch);
-        let new_tasks = (delay.is_none() && group.epoch > self.stored.target_metadata().epoch).then(|| {
-            let joining = Some((id, &metadata.process_id));
-            self.assign(step, &group, &resolved.configured, joining).remove(id).unwrap_or_default()
-        });
+        let new_tasks = (delay.is_none() && group.epoch > self.stored.target_metadata().epoch)
+            .then(|| self.assign(step, &group, &resolved.configured, Some(&member)).remove(id).unwrap_or_default());
         let no_tasks = Tasks::new();
         let target = match &new_tasks {
             Some(tasks) => Target { epoch: group.epoch, tasks },
             None => Target {
                 epoch: self.stored.target_metadata().epoch,
-                tasks: self.stored.targets.get(id).unwrap_or(&no_tasks),
+                tasks: self.stored.targets.get(stored_id).unwrap_or(&no_tasks),
             },
         };
-        let current = self.reconcile(step, (id, &metadata), target, owned.as_ref());
-        let member = Member { id, metadata: &metadata, current: &current };
+        let next = self.reconcile(step, &member, target, owned.as_ref());
+        let current = next.as_ref().unwrap_or(member.current);
+        let member = Member { current, ..member };
+        let mut statuses = self.statuses(&member, topology, &resolved.configured, delay);
+        statuses.extend(missing_tags(&config, &metadata));
 
         let assigned_at = if new_tasks.is_some() { step.now.wall } else { self.stored.target_metadata().computed_at };
         let progress = progress(step.now.wall, &resolved.configured, delay, (current.state, assigned_at));
@@ -84,7 +93,7 @@ impl Group {
             ),
             task_offset_interval_ms: config.task_offset_interval_ms,
             acceptable_recovery_lag: Some(config.acceptable_recovery_lag),
-            statuses: self.statuses(&member, topology, &resolved.configured, delay),
+            statuses,
             assignment: self
                 .needs_assignment(request, &member, owned.as_ref())
                 .then(|| Assignment::of(current.assigned.keys())),
@@ -103,8 +112,14 @@ impl Group {
         Ok(reply)
     }
 
-    fn admit(&self, config: &Config, request: &Heartbeat, owned: Option<&Tasks>) -> Result<(), Failure> {
-        let is_known = self.stored.members.contains_key(&request.member);
+    fn admit(
+        &self,
+        config: &Config,
+        request: &Heartbeat,
+        stored_id: &Text,
+        owned: Option<&Tasks>,
+    ) -> Result<(), Failure> {
+        let is_known = self.stored.members.contains_key(stored_id);
         let max_size = config.max_size.min(MEMBERS_MAX);
         // Without a topology the member has to join again, which supplies one.
         if request.member_epoch != JOIN_EPOCH && (!is_known || self.stored.topology.is_none()) {
@@ -115,7 +130,7 @@ impl Group {
             return Err(Failure::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message));
         }
         let new = CurrentAssignment::default();
-        validation::member_epoch(self.stored.current.get(&request.member).unwrap_or(&new), request.member_epoch, owned)
+        validation::member_epoch(self.stored.current.get(stored_id).unwrap_or(&new), request.member_epoch, owned)
     }
 
     /// Returns the request's topology if it is the group's first.
@@ -155,17 +170,19 @@ impl Group {
         self.resolved = Some(resolved);
     }
 
-    /// Returns whether the member is new or has changed.
-    fn store_member(&self, step: &mut Step, id: &Text, metadata: &MemberMetadata) -> bool {
-        let known = self.stored.members.get(id);
+    /// Returns whether the member is new, or has changed so that it needs a new assignment.
+    fn store_member(&self, step: &mut Step, member: &Member) -> bool {
+        let Member { id, stored_id, metadata, .. } = *member;
+        let known = self.stored.members.get(stored_id);
         if known.is_none() {
             step.note(&self.id, format!("member {id} of process {} joined", metadata.process_id));
         }
-        let has_changed = known != Some(metadata);
-        if has_changed {
+        if id != stored_id {
+            self.replace_member(step, stored_id, (id, metadata));
+        } else if known != Some(metadata) {
             step.out.records.push(records::member(&self.id, id, metadata));
         }
-        has_changed
+        known.is_none_or(|known| static_members::needs_rebalance(known, metadata))
     }
 
     /// True only if the records of an earlier heartbeat needed several batches and were appended in part.
@@ -201,20 +218,20 @@ impl Group {
     fn reconcile(
         &self,
         step: &mut Step,
-        (id, metadata): (&Text, &MemberMetadata),
+        member: &Member,
         target: Target,
         owned: Option<&Tasks>,
-    ) -> Cow<'_, CurrentAssignment> {
-        let current = self.stored.current.get(id).map(Cow::Borrowed).unwrap_or_default();
+    ) -> Option<CurrentAssignment> {
+        let Member { id, metadata, current, .. } = *member;
         let is_released = |task: &_| self.stored.is_released(task, &metadata.process_id);
-        let Some(next) = current.reconcile(target, owned, is_released) else { return current };
+        let next = current.reconcile(target, owned, is_released)?;
         step.out.records.push(records::current(&self.id, id, &next));
         if next.state == MemberState::UnrevokedTasks {
             self.start_timer(step, Timer::Rebalance(id.clone()), metadata.rebalance_timeout_ms);
         } else {
             step.timers.cancel(&self.timer(Timer::Rebalance(id.clone())));
         }
-        Cow::Owned(next)
+        Some(next)
     }
 
     fn has_new_tasks(&self, member: &Member) -> bool {
@@ -264,17 +281,30 @@ impl Group {
     }
 }
 
+fn missing_tags(config: &Config, member: &MemberMetadata) -> Option<Status> {
+    let missing = config.rack_aware_tags.iter().filter(|key| target::client_tag(member, key).is_none());
+    let settings = Vec::from_iter(missing.map(|key| format!("client.tag.{key}")));
+    (!settings.is_empty()).then(|| Status {
+        code: StatusCode::MissingClientTags,
+        detail: format!(
+            "The group spreads standby tasks by client tags: set {} in the application.",
+            settings.join(", ")
+        ),
+    })
+}
+
 fn updated_metadata(known: Option<&MemberMetadata>, request: &Heartbeat) -> MemberMetadata {
     let known = known.cloned().unwrap_or(MemberMetadata { instance_id: None, rack_id: None, ..Default::default() });
     let tag = |(key, value): (&Text, &Text)| KeyValue { key: key.clone(), value: value.clone(), ..Default::default() };
     MemberMetadata {
+        instance_id: request.instance.clone().or(known.instance_id),
         rack_id: request.rack.clone().or(known.rack_id),
         client_id: request.client_id.clone(),
         client_host: request.client_host.clone(),
         rebalance_timeout_ms: request.rebalance_timeout_ms.unwrap_or(known.rebalance_timeout_ms),
         topology_epoch: request.topology.as_ref().map_or(known.topology_epoch, |topology| topology.epoch),
         process_id: request.process.clone().unwrap_or(known.process_id),
-        user_endpoint: request.endpoint.clone().or(known.user_endpoint),
+        user_endpoint: request.endpoint.clone().or(known.user_endpoint.filter(|_| request.member_epoch != JOIN_EPOCH)),
         client_tags: request.client_tags.as_ref().map_or(known.client_tags, |tags| tags.iter().map(tag).collect()),
         ..known
     }

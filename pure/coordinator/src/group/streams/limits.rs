@@ -2,7 +2,7 @@
 
 /// Members of one group, whatever `group.streams.max.size` says.
 pub const MEMBERS_MAX: usize = 5_000;
-/// A member's client id, process id, rack, endpoint and tags together.
+/// A member's client id, instance id, process id, rack, endpoint and tags together.
 pub const MEMBER_BYTES_MAX: usize = 32 << 10;
 /// The encoded topology, including the configurations of its internal topics.
 pub const TOPOLOGY_BYTES_MAX: usize = 512 << 10;

@@ -1,6 +1,6 @@
 //! How members leave a streams group: by request, or because a timer expires.
 
-use super::messages::{Heartbeat, HeartbeatReply};
+use super::messages::{Heartbeat, HeartbeatReply, STATIC_LEAVE_EPOCH};
 use super::reconciliation::MemberState;
 use super::state::{Group, GroupMetadata};
 use super::{Step, records};
@@ -26,10 +26,13 @@ impl Group {
         if request.shutdown_application && !self.stored.members.is_empty() {
             self.request_shutdown(step, &request.member);
         }
-        if !self.stored.members.contains_key(&request.member) {
+        if !self.stored.members.contains_key(&self.stored.identify(request)?) {
             return Err(unknown_member(&self.id, &request.member));
         }
-        self.remove_member(step, &request.member, "left");
+        match request.member_epoch {
+            STATIC_LEAVE_EPOCH => self.leave_temporarily(step, &request.member),
+            _ => self.remove_member(step, &request.member, "left"),
+        }
         Ok(HeartbeatReply { member_epoch: request.member_epoch, ..HeartbeatReply::default() })
     }
 
@@ -84,6 +87,7 @@ impl Group {
 
     fn is_revoking(&self, id: &Text) -> bool {
         self.stored.current.get(id).is_some_and(|current| current.state == MemberState::UnrevokedTasks)
+            && !self.stored.is_away(id)
     }
 
     fn remove_member(&self, step: &mut Step, id: &Text, reason: &str) {

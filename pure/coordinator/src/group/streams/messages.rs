@@ -11,7 +11,8 @@ use types::{ErrorCode, Text, with_defaults};
 /// The member epoch of a heartbeat that joins the group.
 pub const JOIN_EPOCH: i32 = 0;
 pub const LEAVE_EPOCH: i32 = -1;
-pub(super) const STATIC_LEAVE_EPOCH: i32 = -2;
+/// A static member leaves, and keeps its tasks for its successor.
+pub const STATIC_LEAVE_EPOCH: i32 = -2;
 
 with_defaults! {
     /// The effective settings of one group.
@@ -22,6 +23,7 @@ with_defaults! {
         pub assignment_interval_ms: i32 = 1_000,
         pub initial_rebalance_delay_ms: i32 = 3_000,
         pub standby_replicas: usize = 0,
+        pub rack_aware_tags: Vec<Text> = Vec::new(),
         pub task_offset_interval_ms: i32 = 60_000,
         pub acceptable_recovery_lag: i64 = 10_000,
         /// `group.streams.max.size`
@@ -44,6 +46,7 @@ pub struct Heartbeat {
     pub endpoints_epoch: i32,
     pub client_id: Text,
     pub client_host: Text,
+    pub instance: Option<Text>,
     pub rack: Option<Text>,
     pub rebalance_timeout_ms: Option<i32>,
     pub topology: Option<StreamsGroupTopologyValue>,
@@ -108,6 +111,7 @@ pub enum StatusCode {
     MissingInternalTopics = 3,
     ShutdownApplication = 4,
     AssignmentDelayed = 5,
+    MissingClientTags = 6,
 }
 
 /// A repartition or changelog topic that does not exist yet.

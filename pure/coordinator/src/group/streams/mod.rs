@@ -5,12 +5,14 @@ mod describe;
 mod endpoints;
 mod heartbeat;
 pub mod limits;
+mod locations;
 mod membership;
 mod messages;
 mod offsets;
 mod reconciliation;
 mod records;
 mod state;
+mod static_members;
 mod target;
 mod task_offsets;
 mod tasks;
@@ -46,7 +48,7 @@ pub(super) fn decide(groups: &mut Groups, step: &mut Step, token: Token, command
 fn heartbeat(groups: &mut Groups, step: &mut Step, request: &Heartbeat) -> Result<HeartbeatReply, Failure> {
     request.validate()?;
     let id = &request.group;
-    if request.member_epoch == LEAVE_EPOCH {
+    if matches!(request.member_epoch, LEAVE_EPOCH | STATIC_LEAVE_EPOCH) {
         modern::find::<Group>(groups, id)?;
         return modern::with_group(groups, step, id, false, |group: &mut Group, step| group.leave(step, request));
     }

@@ -99,7 +99,7 @@ pub(in crate::group) struct Group {
     pub(super) id: Text,
     pub(super) stored: Stored,
     pub(super) resolved: Option<Resolved>,
-    /// The first member that requested the application's shutdown. Cleared when the group becomes empty.
+    /// The first member that requested the application's shutdown. Cleared when all members have left.
     pub(super) shutdown_requester: Option<Text>,
     /// Changes whenever the partitions behind the members' endpoints may have changed.
     pub(super) endpoints_epoch: i32,
@@ -133,7 +133,8 @@ impl Group {
             self.task_offsets.remove(id);
         }
         self.stored.apply(change);
-        if self.stored.members.is_empty() {
+        // Otherwise static members would be told to shut down again each time that they return.
+        if self.shutdown_requester.is_some() && self.stored.members.keys().all(|id| self.stored.is_away(id)) {
             self.shutdown_requester = None;
         }
     }
@@ -213,10 +214,15 @@ impl Stored {
     /// Whether a member of this process may start the task. An active task needs its previous owner to have stopped.
     /// Besides, a process has one state directory per task, so none of its members may hold the task in any role.
     pub fn is_released(&self, task: &Task, process: &Text) -> bool {
-        let is_in_process = |holder: &Text| self.members.get(holder).is_some_and(|it| it.process_id == *process);
         let is_owned = task.role == Role::Active && self.holders.contains_key(task);
-        let roles = [Role::Active, Role::Standby, Role::Warmup];
-        !is_owned && !roles.into_iter().flat_map(|role| self.holders_of(role, &task.id)).any(is_in_process)
+        !is_owned && self.holders_in(process, &task.id).next().is_none()
+    }
+
+    /// The members of a process that hold a task in any role.
+    pub fn holders_in(&self, process: &Text, id: &TaskId) -> impl Iterator<Item = &Text> {
+        let holders =
+            [Role::Active, Role::Standby, Role::Warmup].into_iter().flat_map(|role| self.holders_of(role, id));
+        holders.filter(move |holder| self.members.get(*holder).is_some_and(|it| it.process_id == *process))
     }
 
     fn holders_of(&self, role: Role, id: &TaskId) -> &[Text] {

@@ -1,6 +1,7 @@
 //! When a group's target assignment is computed, and the records that store it.
 
 use super::assignor::{self, Candidate};
+use super::heartbeat::Member;
 use super::limits::STANDBY_REPLICAS_MAX;
 use super::membership::Timer;
 use super::messages::Config;
@@ -8,10 +9,12 @@ use super::state::{Group, GroupMetadata, TargetMetadata};
 use super::tasks::Tasks;
 use super::topology::Configured;
 use super::{Step, records};
+use crate::generated::StreamsGroupMemberMetadataValue as MemberMetadata;
 use std::collections::BTreeMap;
 use types::{Text, Timestamp};
 
 const STANDBY_REPLICAS: &str = "num.standby.replicas";
+const RACK_AWARE_TAGS: &str = "rack.aware.assignment.tags";
 
 /// Why the next target assignment has to wait.
 #[derive(Clone, Copy)]
@@ -22,7 +25,14 @@ pub(super) struct Delay {
 
 /// The settings that are stored with the group epoch, because a change needs a new assignment.
 pub(super) fn assignment_configs(config: &Config) -> BTreeMap<Text, Text> {
-    [(Text::from_static(STANDBY_REPLICAS), config.standby_replicas.to_string().into())].into()
+    let tags = Vec::from_iter(config.rack_aware_tags.iter().map(Text::as_str)).join(",");
+    let all = [(STANDBY_REPLICAS, config.standby_replicas.to_string()), (RACK_AWARE_TAGS, tags)];
+    let set = all.into_iter().filter(|(_, value)| !value.is_empty());
+    set.map(|(name, value)| (Text::from_static(name), value.into())).collect()
+}
+
+pub(super) fn client_tag<'a>(member: &'a MemberMetadata, key: &str) -> Option<&'a Text> {
+    member.client_tags.iter().find(|tag| tag.key.as_str() == key).map(|tag| &tag.value)
 }
 
 impl Group {
@@ -59,26 +69,30 @@ impl Group {
         Some(Delay { until, cause: "assignment interval" })
     }
 
-    /// Computes and stores the target assignment. `updated` is the id and process of a member that is not replayed yet.
+    /// Computes and stores the target assignment. `updated` is a member that is not replayed yet.
     pub(super) fn assign(
         &self,
         step: &mut Step,
         metadata: &GroupMetadata,
         configured: &Configured,
-        updated: Option<(&Text, &Text)>,
+        updated: Option<&Member>,
     ) -> BTreeMap<Text, Tasks> {
-        let stored = self.stored.members.iter().map(|(id, member)| (id, &member.process_id));
-        let mut processes: BTreeMap<&Text, &Text> = stored.collect();
-        processes.extend(updated);
+        let mut members = BTreeMap::from_iter(self.stored.members.iter().map(|(id, member)| (id, (id, member))));
+        if let Some(member) = updated {
+            members.remove(member.stored_id);
+            members.insert(member.id, (member.stored_id, member.metadata));
+        }
         let (no_tasks, no_subtopologies) = (Tasks::new(), BTreeMap::new());
-        let candidates: Vec<Candidate> = processes
-            .iter()
-            .map(|(id, process)| Candidate { process, previous: self.stored.targets.get(*id).unwrap_or(&no_tasks) })
-            .collect();
+        let keys = metadata.assignment_configs.get(RACK_AWARE_TAGS).into_iter().flat_map(|keys| keys.split(','));
+        let candidates = Vec::from_iter(members.values().map(|&(stored_id, member)| Candidate {
+            process: &member.process_id,
+            tags: keys.clone().map(|key| client_tag(member, key)).collect(),
+            previous: self.stored.targets.get(stored_id).unwrap_or(&no_tasks),
+        }));
         let replicas = metadata.assignment_configs.get(STANDBY_REPLICAS).and_then(|text| text.parse().ok());
         let replicas = replicas.unwrap_or(0).min(STANDBY_REPLICAS_MAX);
         let assigned = assignor::assign(&candidates, configured.tasks().unwrap_or(&no_subtopologies), replicas);
-        let targets: BTreeMap<Text, Tasks> = processes.into_keys().cloned().zip(assigned).collect();
+        let targets: BTreeMap<Text, Tasks> = members.into_keys().cloned().zip(assigned).collect();
 
         let changed = targets.iter().filter(|(id, tasks)| self.stored.targets.get(*id) != Some(tasks));
         step.out.records.extend(changed.map(|(id, tasks)| records::target(&self.id, id, tasks)));

@@ -34,11 +34,12 @@ impl Heartbeat {
         )?;
         require(!self.member.trim().is_empty(), "MemberId can't be empty.")?;
         require(!self.group.trim().is_empty(), "GroupId can't be empty.")?;
+        require(self.instance.as_ref().is_none_or(|id| !id.trim().is_empty()), "InstanceId can't be empty.")?;
         require(self.rack.as_ref().is_none_or(|rack| !rack.trim().is_empty()), "RackId can't be empty.")?;
         self.validate_sizes()?;
         match self.member_epoch {
             JOIN_EPOCH => self.validate_join(),
-            STATIC_LEAVE_EPOCH => Err(invalid("InstanceId can't be null.")),
+            STATIC_LEAVE_EPOCH if self.instance.is_none() => Err(invalid("InstanceId can't be null.")),
             epoch @ ..STATIC_LEAVE_EPOCH => Err(invalid(format!("MemberEpoch {epoch} is below the minimum of -2."))),
             _ => require(self.topology.is_none(), "Only a join may include a topology."),
         }
@@ -70,7 +71,7 @@ pub(super) fn member_size(member: &MemberMetadata) -> Result<(), Failure> {
     let bytes = member.size(0);
     if bytes > MEMBER_BYTES_MAX {
         return Err(invalid(format!(
-            "The member's client id, process id, rack, endpoint and tags have {bytes} bytes, but the limit is \
+            "The member's ids, rack, endpoint and tags have {bytes} bytes, but the limit is \
              {MEMBER_BYTES_MAX}."
         )));
     }

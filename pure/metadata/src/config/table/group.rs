@@ -61,7 +61,8 @@ pub const TABLE: &[Definition] = &[
         .doc("Time that an empty streams group waits for more members before its first assignment."),
     int("streams.num.standby.replicas", "0").at_least(0).doc("Number of standby replicas of each stateful task."),
     int("streams.num.warmup.replicas", "2").at_least(0).inactive(WARMUP).internal(),
-    list("streams.rack.aware.assignment.tags", "").inactive(STREAMS_ASSIGNOR),
+    list("streams.rack.aware.assignment.tags", "")
+        .doc("Keys of the client tags, such as a zone, in which the copies of a stateful task should differ."),
     int("streams.session.timeout.ms", "45000")
         .at_least(1)
         .doc("A member of a streams group is removed after this time without a heartbeat."),

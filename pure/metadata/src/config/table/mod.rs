@@ -105,8 +105,7 @@ const TIERING_PLUGIN: Reason =
     differs("Not active: tiered storage is built in, and vltava.remote.storage.url enables it.");
 const COPY_LAG: Reason = differs("Not active: a segment is uploaded as soon as it is closed and stable.");
 const SHARE_ASSIGNOR: Reason = differs("Not active: share groups always use the simple assignor.");
-const STREAMS_ASSIGNOR: Reason =
-    differs("Not active: streams groups always use the sticky assignor, without rack awareness.");
+const STREAMS_ASSIGNOR: Reason = differs("Not active: streams groups always use the sticky assignor.");
 const METADATA_RETENTION: Reason = differs(
     "Not active: the metadata log is snapshotted and trimmed by size, following \
     metadata.log.max.record.bytes.between.snapshots.",

@@ -12,6 +12,7 @@ use wire::{ConsumerGroupHeartbeatRequest, Response, ShareGroupHeartbeatRequest, 
 const LEAVE_EPOCH: i32 = -1;
 /// A static member that will return.
 const STATIC_LEAVE_EPOCH: i32 = -2;
+const ASSIGNMENT_DELAYED: i8 = 5;
 
 impl Member {
     pub(super) fn heartbeat(&mut self) -> Outgoing {
@@ -66,6 +67,7 @@ impl Member {
             group_id: self.plan.group.clone(),
             member_id: self.process.id.clone(),
             member_epoch,
+            instance_id: self.plan.instance_id.clone(),
             rebalance_timeout_ms: if is_join { self.rebalance_timeout_ms() } else { -1 },
             topology: is_join.then(|| self.topology()),
             // Two slots are threads of one process.
@@ -126,6 +128,9 @@ impl Member {
             Response::ConsumerGroupHeartbeat(response) => fields!(response, partitions!(response)),
             Response::ShareGroupHeartbeat(response) => fields!(response, partitions!(response)),
             Response::StreamsGroupHeartbeat(response) => {
+                if let Some(active) = response.active_tasks.as_ref().filter(|_| self.plan.instance_id.is_some()) {
+                    self.check_inheritance(tasks(active), response);
+                }
                 standby = response.standby_tasks.as_ref().map(tasks);
                 fields!(response, response.active_tasks.as_ref().map(|active| Some(tasks(active))))
             }
@@ -157,6 +162,16 @@ impl Member {
         if self.process.owned_changed {
             self.process.next_request = now;
         }
+    }
+
+    /// A static member that joins in its predecessor's epoch has caused no rebalance, so it must have all of its tasks.
+    fn check_inheritance(&mut self, active: Assignment, response: &wire::StreamsGroupHeartbeatResponse) {
+        let (epoch, last) = &self.last_tasks;
+        let is_delayed = response.status.iter().flatten().any(|status| status.status_code == ASSIGNMENT_DELAYED);
+        if self.process.epoch == 0 && response.member_epoch == *epoch && !is_delayed {
+            assert!(active.is_superset(last), "{} does not inherit {last:?}: {response:?}", self.process.id);
+        }
+        self.last_tasks = (response.member_epoch, active);
     }
 
     /// `None` if a topic is not in the metadata yet.

@@ -100,6 +100,8 @@ pub struct Member {
     pub(super) rng: Rng,
     pub(super) connection: Connection,
     pub(super) process: Process,
+    /// The last active tasks that a static streams member in this slot received, and in which epoch.
+    pub(super) last_tasks: (i32, Assignment),
     processes: u64,
     next_act: Instant,
 }
@@ -108,7 +110,16 @@ impl Member {
     pub fn new(plan: MemberPlan, history: SharedHistory, seed: u64) -> Member {
         let connection = Connection::new(plan.options.clone(), plan.group.clone());
         let process = Process { has_ended: true, ..Process::default() };
-        Member { plan, history, rng: Rng::new(seed), connection, process, processes: 0, next_act: Instant(0) }
+        Member {
+            plan,
+            history,
+            rng: Rng::new(seed),
+            connection,
+            process,
+            last_tasks: Default::default(),
+            processes: 0,
+            next_act: Instant(0),
+        }
     }
 
     pub(super) fn ownership(&self) -> RefMut<'_, Ownership> {

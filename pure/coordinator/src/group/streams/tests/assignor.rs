@@ -22,7 +22,8 @@ fn ranges(ranges: &[(i32, bool)]) -> BTreeMap<Text, TaskRange> {
 
 /// Reassigns, checks the invariants, and returns how many active tasks left a member that is still there.
 fn rebalance(members: &mut Members, subtopologies: &BTreeMap<Text, TaskRange>, replicas: usize) -> usize {
-    let candidates: Vec<_> = members.iter().map(|(process, previous)| Candidate { process, previous }).collect();
+    let candidates: Vec<_> =
+        members.iter().map(|(process, previous)| Candidate { process, tags: Vec::new(), previous }).collect();
     let assigned = assign(&candidates, subtopologies, replicas);
     let active = |tasks: &Tasks| tasks.iter().filter(|task| task.role == Role::Active).cloned().collect::<Tasks>();
     let moved = members.iter().zip(&assigned).map(|((_, old), new)| active(old).difference(new).count()).sum();
@@ -83,6 +84,39 @@ fn random_groups_are_balanced_and_move_few_tasks() {
                 assert!(moved <= total / members.len(), "seed {seed}: moved {moved} tasks");
             }
             assert_eq!(rebalance(&mut members, &subtopologies, replicas), 0, "seed {seed}");
+        }
+    }
+}
+
+#[test]
+fn the_copies_of_a_task_span_as_many_zones_as_possible() {
+    let names = Vec::from_iter((0..9).map(|number| Text::from(number.to_string())));
+    for seed in 0..200 {
+        let mut rng = Rng::new(seed);
+        let mut below = |bound: usize| usize::try_from(rng.below(bound as u64)).unwrap();
+        let (replicas, mut assigned) = (1 + below(3), vec![Tasks::new(); 2 + below(8)]);
+        // The second round starts from an assignment for other zones.
+        for _ in 0..2 {
+            let zones = Vec::from_iter(assigned.iter().map(|_| &names[below(3)]));
+            let candidates = Vec::from_iter(assigned.iter().enumerate().map(|(at, previous)| Candidate {
+                process: &names[at],
+                tags: vec![Some(zones[at]), Some(&names[at]), None],
+                previous,
+            }));
+            assigned = assign(&candidates, &ranges(&[(12, true)]), replicas);
+            for partition in 0..12 {
+                let holders = assigned
+                    .iter()
+                    .zip(&zones)
+                    .filter(|(tasks, _)| tasks.iter().any(|it| it.id.partition == partition));
+                let used = Vec::from_iter(holders.map(|(_, zone)| zone));
+                assert_eq!(used.len(), zones.len().min(1 + replicas), "seed {seed}");
+                assert_eq!(
+                    BTreeSet::from_iter(used).len(),
+                    BTreeSet::from_iter(&zones).len().min(1 + replicas),
+                    "seed {seed}"
+                );
+            }
         }
     }
 }

@@ -2,6 +2,7 @@ mod assignor;
 mod random;
 mod records;
 mod script;
+mod static_members;
 
 use super::limits::{MEMBER_BYTES_MAX, TASKS_MAX};
 use super::*;
@@ -459,10 +460,28 @@ fn invalid_heartbeats_are_rejected() {
         INVALID_REQUEST InstanceId can't be null.
         INVALID_REQUEST MemberEpoch -3 is below the minimum of -2.
         INVALID_REQUEST Only a join may include a topology.
-        INVALID_REQUEST The member's client id, process id, rack, endpoint and tags have 32783 bytes, but the limit is 32768.
+        INVALID_REQUEST The member's ids, rack, endpoint and tags have 32783 bytes, but the limit is 32768.
         INVALID_REQUEST Subtopology 1 does not exist in the topology.
         INVALID_REQUEST Subtopology 0 has 4 tasks, so task 4 does not exist.
         INVALID_REQUEST The member reports 20001 tasks, but the limit is 20000.
-    "#]].assert_eq(&transcript);
+    "#]]
+    .assert_eq(&transcript);
     assert_eq!(app.fixture.log, log);
+}
+
+#[test]
+fn standby_tasks_move_to_another_zone_once_the_tag_is_configured() {
+    check(
+        "topic s 1; topology s +log; topic log 1; set standby 1; beat a zone=x; beat b zone=x; beat c zone=y; describe
+         set zones 1; beat a; describe; beat d",
+        expect![[r#"
+            beat a zone=x: epoch=2 [0_0]
+            beat b zone=x: epoch=3 [s0_0]
+            beat c zone=y: epoch=4 []
+            describe: Reconciling epoch=4 assigned=4 a@2[0_0] b@3[s0_0] c@4[]
+            beat a: epoch=5
+            describe: Reconciling epoch=5 assigned=5 a@5[0_0] b@3[s0_0]->[] c@4[]->[s0_0]
+            beat d: epoch=6 [] MissingClientTags
+        "#]],
+    );
 }

@@ -71,7 +71,7 @@ impl App {
     pub fn receive(&mut self, id: &str, result: &Result<Box<HeartbeatReply>, Failure>) {
         let client = self.clients.entry(id.to_owned()).or_default();
         match result {
-            Ok(reply) if reply.member_epoch == LEAVE_EPOCH => *client = Client::default(),
+            Ok(reply) if reply.member_epoch < JOIN_EPOCH => *client = Client::default(),
             Ok(reply) => {
                 (client.epoch, client.endpoints_epoch) = (reply.member_epoch, reply.endpoints_epoch);
                 client.target = reply.assignment.as_ref().map_or(client.target.clone(), Assignment::tasks);
@@ -114,6 +114,7 @@ impl App {
             "standby" => config.standby_replicas = value.into(),
             "delay" => config.initial_rebalance_delay_ms = value.into(),
             "interval" => config.assignment_interval_ms = value.into(),
+            "zones" => config.rack_aware_tags = Vec::from_iter((value == 1).then(|| "zone".into())),
             "size" => config.max_size = value.into(),
             "fast" => self.fixture.config.fast_rebalance = value == 1,
             _ => panic!("unknown setting {name}"),
@@ -133,6 +134,9 @@ impl App {
                 ("topology", epoch) => request.topology.as_mut().unwrap().epoch = epoch.parse().unwrap(),
                 ("endpoint", _) => request.endpoint = Some(Endpoint { host: id[..1].into(), ..Endpoint::default() }),
                 ("leave", _) => (request.member_epoch, request.topology) = (LEAVE_EPOCH, None),
+                ("away", _) => (request.member_epoch, request.topology) = (STATIC_LEAVE_EPOCH, None),
+                ("as", instance) => request.instance = Some(instance.into()),
+                ("zone", zone) => request.client_tags = Some([("zone".into(), zone.into())].into()),
                 ("shutdown", _) => request.shutdown_application = true,
                 ("quiet", _) => request.owned = None,
                 ("slow" | "lost", _) => {}
