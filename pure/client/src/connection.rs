@@ -180,6 +180,8 @@ impl Connection {
     /// The highest version of a request within this range that both sides support.
     pub fn version(&self, key: ApiKey, (min, max): Range) -> Option<i16> {
         let (low, high) = self.versions.get(&key).copied()?;
+        // The broker may offer versions that Kafka 4 removed, which lack fields that this client relies on.
+        let low = low.max(*key.versions().start());
         let version = high.min(self.cap(key).max(low)).min(protocol::version_max(key)).min(max);
         Some(version).filter(|version| *version >= low.max(min))
     }

@@ -119,6 +119,25 @@ impl<D: Disk> Replica<D> {
         }
     }
 
+    /// The result of ListOffsets 0, in descending order: the end, which counts as written `now`, and the first offsets of
+    /// the segments. A timestamp leaves out those that were written later.
+    pub fn list_segment_offsets(
+        &mut self,
+        spec: OffsetSpec,
+        isolation: Isolation,
+        count_max: usize,
+        now: Timestamp,
+    ) -> Result<Vec<Offset>, Failure> {
+        let is_earliest = spec == OffsetSpec::Earliest;
+        let highest = if is_earliest { spec } else { OffsetSpec::Latest };
+        let highest = self.list_offset(highest, isolation, LeaderEpoch::NONE)?.offset;
+        let (log, _) = self.leading()?;
+        let starts = log.segment_starts().filter(|(offset, _)| !is_earliest && *offset < highest);
+        let all = std::iter::once((highest, now)).chain(starts);
+        let earlier = all.skip_while(|(_, written)| matches!(spec, OffsetSpec::At(limit) if *written > limit));
+        Ok(earlier.map(|(offset, _)| offset).take(count_max).collect())
+    }
+
     /// The largest epoch at or below `epoch` with the offset after its last record; -1 and -1 where none is known.
     pub fn offset_for_leader_epoch(
         &mut self,

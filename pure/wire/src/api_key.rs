@@ -68,7 +68,8 @@ impl ApiKey {
         self.facts().name
     }
 
-    /// All versions in the schema, including an unstable latest one.
+    /// The versions of Kafka 4, including an unstable latest one. Some messages also have older ones, which the broker
+    /// serves and nothing here sends.
     #[must_use]
     pub const fn versions(self) -> RangeInclusive<i16> {
         let facts = self.facts();

@@ -77,10 +77,9 @@ macro_rules! one_of {
     };
 }
 
-macro_rules! bodies {
-    ($($key:ident $request:ident $response:ident = $($fact:expr),*;)*) => {
-        $(body!($key $request);
-        body!($key $response);
+macro_rules! call {
+    ($key:ident $request:ident $response:ident) => {
+        body!($key $request);
         impl Call for $request {
             const KEY: ApiKey = ApiKey::$key;
             type Response = $response;
@@ -90,7 +89,14 @@ macro_rules! bodies {
             fn decode_response(r: &mut Reader, version: i16) -> Result<$response, DecodeError> {
                 $response::decode(r, version)
             }
-        })*
+        }
+    };
+}
+
+macro_rules! bodies {
+    ($($key:ident $request:ident $response:ident = $($fact:expr),*;)*) => {
+        $(call!($key $request $response);
+        body!($key $response);)*
         one_of!(
             /// Any request.
             Request: $($key $request),*
@@ -103,3 +109,9 @@ macro_rules! bodies {
 }
 
 for_each_key!(bodies);
+
+call!(ListOffsets LegacyListOffsetsRequest LegacyListOffsetsResponse);
+body!(ListOffsets LegacyListOffsetsResponse);
+call!(OffsetCommit LegacyOffsetCommitRequest OffsetCommitResponse);
+call!(DescribeConfigs LegacyDescribeConfigsRequest LegacyDescribeConfigsResponse);
+body!(DescribeConfigs LegacyDescribeConfigsResponse);

@@ -107,7 +107,7 @@ impl Subject {
         let is_request = !rng.one_in(3);
         let name = format!("{key}{}", if is_request { "Request" } else { "Response" });
         let message = MESSAGES.iter().find(|message| message.name == name).expect("the schema has each key's messages");
-        let versions: Vec<i16> = key.versions().collect();
+        let versions: Vec<i16> = message.versions.clone().collect();
         Subject { message, key: *key, is_request, version: *pick(rng, &versions) }
     }
 

@@ -1,7 +1,8 @@
 //! Parses and validates message schemas.
 //!
-//! A message is a line `KIND [KEY] NAME VERSIONS [flexible VERSIONS] [on LISTENER..] [unstable]`; below it, indented by
-//! two spaces for each level, a field is a line `NAME TYPE [in VERSIONS] [null [VERSIONS]] [tag N] [classic] [= DEFAULT]`.
+//! A message is a line `KIND [KEY] NAME VERSIONS [flexible VERSIONS] [on LISTENER..] [unstable] [current VERSIONS]`;
+//! below it, indented by two spaces for each level, a field is a line
+//! `NAME TYPE [in VERSIONS] [null [VERSIONS]] [tag N] [classic] [= DEFAULT]`.
 //! A field of a structure that is not yet defined is followed by that structure's fields, one level deeper;
 //! `struct NAME` defines one ahead. Left-out versions are all those of what surrounds the field.
 
@@ -127,6 +128,8 @@ pub struct Message {
     /// The first flexible version.
     pub flexible: Option<i16>,
     pub unstable: bool,
+    /// The first version that Kafka 4 still has.
+    pub current: i16,
     /// The message itself, then the structures in it.
     pub structs: Vec<Struct>,
 }
@@ -181,7 +184,8 @@ impl Parser<'_> {
         let name = words.next().ok_or("a message needs a name")?.to_owned();
         let all = Versions { low: 0, high: i16::MAX };
         let versions = Versions::parse(words.next().ok_or("a message needs versions")?, all)?;
-        let mut message = Message { kind, key, versions, flexible: None, unstable: false, structs: vec![] };
+        let mut message =
+            Message { kind, key, versions, flexible: None, unstable: false, current: versions.low, structs: vec![] };
         while let Some(word) = words.next() {
             match word {
                 "flexible" => {
@@ -190,6 +194,9 @@ impl Parser<'_> {
                 }
                 // The listeners that serve it in Kafka are documentation only.
                 "on" | "broker" | "controller" => {}
+                "current" => {
+                    message.current = Versions::parse(words.next().ok_or("current needs versions")?, versions)?.low
+                }
                 "unstable" => message.unstable = true,
                 _ => return Err(format!("{word} means nothing for a message")),
             }

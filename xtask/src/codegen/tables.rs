@@ -71,7 +71,7 @@ fn keys(messages: &[Message]) -> String {
             out,
             "{name} {name}Request {name}Response = {}, {}..={}, {}, {};",
             request.key.unwrap_or(-1),
-            request.versions.low,
+            request.current,
             request.versions.high,
             request.flexible.unwrap_or(i16::MAX),
             request.unstable,

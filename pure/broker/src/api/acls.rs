@@ -1,4 +1,4 @@
-//! DescribeAcls, CreateAcls and DeleteAcls 1 to 3.
+//! DescribeAcls, CreateAcls and DeleteAcls 0 to 3.
 //!
 //! 1 has prefixed patterns (KIP-290), 2 is flexible, 3 has the User resource type (KIP-373).
 

@@ -1,4 +1,4 @@
-//! AlterReplicaLogDirs 1 and 2: moves replicas between this broker's log directories (KIP-113). 2 is flexible.
+//! AlterReplicaLogDirs 0 to 2: moves replicas between this broker's log directories (KIP-113). 2 is flexible.
 //!
 //! Responds once the move has started; DescribeLogDirs shows its progress. As in Kafka, a request for a replica that is
 //! not here fails, but its directory is remembered for a later reassignment.

@@ -1,4 +1,4 @@
-//! CreateTopics 2 to 7.
+//! CreateTopics 0 to 7.
 //!
 //! 4 accepts -1 for the defaults (KIP-464), 5 is flexible and returns the topic as it was created (KIP-525), 7 its id
 //! (KIP-516).

@@ -1,4 +1,4 @@
-//! CreateDelegationToken 1 to 3, RenewDelegationToken and ExpireDelegationToken 1 and 2, DescribeDelegationToken 1 to 3
+//! CreateDelegationToken 0 to 3, RenewDelegationToken and ExpireDelegationToken 0 to 2, DescribeDelegationToken 0 to 3
 //! (KIP-48). A token authenticates as its owner for a limited time, so that the owner's password need not be
 //! distributed.
 //!
@@ -93,7 +93,7 @@ pub(crate) fn start_create(shard: &mut Shard, request: Request, body: CreateDele
 pub(crate) fn start_renew(shard: &mut Shard, request: Request, body: RenewDelegationTokenRequest) -> Step {
     let refuse = |shard: &mut Shard, request: &Request, error_code| {
         shard.context.metrics.error(request.key, error_code);
-        request.reply(&RenewDelegationTokenResponse { error_code, ..Default::default() })
+        request.reply(&RenewDelegationTokenResponse { error_code, expiry_timestamp_ms: -1, ..Default::default() })
     };
     let token = match owned(shard, &request, &body.hmac) {
         Ok(token) => token,
@@ -112,7 +112,7 @@ pub(crate) fn start_renew(shard: &mut Shard, request: Request, body: RenewDelega
 pub(crate) fn start_expire(shard: &mut Shard, request: Request, body: ExpireDelegationTokenRequest) -> Step {
     let refuse = |shard: &mut Shard, request: &Request, error_code| {
         shard.context.metrics.error(request.key, error_code);
-        request.reply(&ExpireDelegationTokenResponse { error_code, ..Default::default() })
+        request.reply(&ExpireDelegationTokenResponse { error_code, expiry_timestamp_ms: -1, ..Default::default() })
     };
     let token = match owned(shard, &request, &body.hmac) {
         Ok(token) => token,

@@ -1,4 +1,4 @@
-//! DeleteTopics 1 to 6.
+//! DeleteTopics 0 to 6.
 //!
 //! 4 is flexible, 5 has messages (KIP-599), 6 deletes by id too (KIP-516).
 

@@ -1,17 +1,18 @@
-//! DescribeConfigs 1 to 4: config values with their sources and synonyms.
+//! DescribeConfigs 0 to 4: config values with their sources and synonyms.
 //!
-//! 3 has types and documentation (KIP-569), 4 is flexible.
+//! 1 has sources and synonyms (KIP-226), 3 has types and documentation (KIP-569), 4 is flexible.
 
 use super::authorization::Caller;
 use super::request_limits::refuse_repeats;
 use super::{Request, Shard, Step, loggers};
 use ::metadata::acl::Operation;
-use ::metadata::config::{ConfigEntry, Resource, ResourceKind, definitions, describe};
+use ::metadata::config::{ConfigEntry, Resource, ResourceKind, Source, definitions, describe};
 use types::limits::DESCRIBED_CONFIGS_MAX;
 use types::{ErrorCode, Text};
 use wire::describe_configs_request::DescribeConfigsResource;
 use wire::describe_configs_response::{DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym};
-use wire::{DescribeConfigsRequest, DescribeConfigsResponse};
+use wire::legacy_describe_configs_response::{LegacyConfig, LegacyResult};
+use wire::{DescribeConfigsRequest, DescribeConfigsResponse, LegacyDescribeConfigsResponse};
 
 pub(crate) fn start(shard: &mut Shard, request: Request, body: DescribeConfigsRequest) -> Step {
     // Topics must exist to be described, so the cluster bounds their number.
@@ -38,7 +39,28 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: DescribeConfigsRe
         shard.context.metrics.error(request.key, result.error_code);
         results.push(result);
     }
+    if request.is_legacy() {
+        let results = results.into_iter().map(legacy_result).collect();
+        return request.reply(&LegacyDescribeConfigsResponse { throttle_time_ms: 0, results });
+    }
     request.reply(&DescribeConfigsResponse { results, ..Default::default() })
+}
+
+fn legacy_result(result: DescribeConfigsResult) -> LegacyResult {
+    let DescribeConfigsResult { error_code, error_message, resource_type, resource_name, configs, .. } = result;
+    // Clients take every config of a topic that is not a default for the topic's own.
+    let is_default = |source| match resource_type == ResourceKind::Topic.code() {
+        true => source != Source::DynamicTopic.code(),
+        false => source == Source::Default.code(),
+    };
+    let configs = configs.into_iter().map(|config| LegacyConfig {
+        name: config.name,
+        value: config.value,
+        read_only: config.read_only,
+        is_default: is_default(config.config_source),
+        is_sensitive: config.is_sensitive,
+    });
+    LegacyResult { error_code, error_message, resource_type, resource_name, configs: configs.collect() }
 }
 
 fn one(shard: &Shard, caller: &Caller, requested: &DescribeConfigsResource) -> DescribeConfigsResult {

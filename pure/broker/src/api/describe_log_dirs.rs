@@ -1,4 +1,4 @@
-//! DescribeLogDirs 1 to 5: replica sizes and free space per log directory.
+//! DescribeLogDirs 0 to 5: replica sizes and free space per log directory.
 //!
 //! 2 is flexible, 3 has a top-level error (KIP-784), 4 the sizes of the volume (KIP-827), 5 says whether a directory is
 //! cordoned.

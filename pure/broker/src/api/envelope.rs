@@ -31,7 +31,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: Reader) -> Result
         }
         Ok(_) | Err(Refused::Respond { .. }) => Ok(refuse(shard, &request, ErrorCode::INVALID_REQUEST)),
         // The forwarding broker then closes the client's connection, which makes the client negotiate versions again.
-        Err(Refused::Close(_)) => Ok(refuse(shard, &request, ErrorCode::UNSUPPORTED_VERSION)),
+        Err(Refused::Close(_) | Refused::Unsupported(_)) => Ok(refuse(shard, &request, ErrorCode::UNSUPPORTED_VERSION)),
     }
 }
 

@@ -84,10 +84,10 @@ fn distinct(topics: Vec<ListOffsetsTopic>) -> (Vec<(Text, Vec<ListOffsetsPartiti
 }
 
 /// The special values, each of which has a first version.
-fn query(timestamp: i64, version: i16) -> Result<OffsetSpec, ErrorCode> {
+pub(super) fn query(timestamp: i64, version: i16) -> Result<OffsetSpec, ErrorCode> {
     let spec = OffsetSpec::from_timestamp(timestamp).ok_or(ErrorCode::UNSUPPORTED_VERSION)?;
     let since = match spec {
-        OffsetSpec::Latest | OffsetSpec::Earliest | OffsetSpec::At(_) => 1,
+        OffsetSpec::Latest | OffsetSpec::Earliest | OffsetSpec::At(_) => 0,
         OffsetSpec::MaxTimestamp => 7,
         OffsetSpec::EarliestLocal => 8,
         OffsetSpec::LatestTiered => 9,
@@ -97,16 +97,17 @@ fn query(timestamp: i64, version: i16) -> Result<OffsetSpec, ErrorCode> {
 }
 
 /// Before version 5, clients know LEADER_NOT_AVAILABLE but not OFFSET_NOT_AVAILABLE.
+pub(super) fn error_before_v5(code: ErrorCode) -> ErrorCode {
+    if code == ErrorCode::OFFSET_NOT_AVAILABLE { ErrorCode::LEADER_NOT_AVAILABLE } else { code }
+}
+
 fn partition_result_before_v5(
     requested: ListOffsetsPartition,
     outcome: Outcome,
 ) -> (ErrorCode, ListOffsetsPartitionResponse) {
-    let (mut code, mut response) = partition_result(requested, outcome);
-    if code == ErrorCode::OFFSET_NOT_AVAILABLE {
-        code = ErrorCode::LEADER_NOT_AVAILABLE;
-        response.error_code = code;
-    }
-    (code, response)
+    let (code, mut response) = partition_result(requested, outcome);
+    response.error_code = error_before_v5(code);
+    (response.error_code, response)
 }
 
 fn partition_result(requested: ListOffsetsPartition, outcome: Outcome) -> (ErrorCode, ListOffsetsPartitionResponse) {

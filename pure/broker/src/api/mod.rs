@@ -57,6 +57,7 @@ mod leave_group;
 mod list_config_resources;
 mod list_groups;
 mod list_offsets;
+mod list_offsets_v0;
 mod list_partition_reassignments;
 mod list_transactions;
 mod loggers;
@@ -102,6 +103,7 @@ mod write_txn_markers;
 use crate::interface::operation::{ControllerOp, Outcome, PartitionOp, ShardOp};
 use crate::interface::{Frame, Part};
 use crate::requests::Refused;
+use crate::requests::unsupported::{Cause, Unsupported};
 use crate::requests::{Request, SlotId};
 use crate::shard::Shard;
 use crate::shard::requests::{Api, Step};
@@ -140,10 +142,10 @@ serve! {
         // UNSUPPORTED_VERSION, as Kafka does.
         (Produce, 0, 13) => produce::start,
         (Fetch, 4, 18) => decoded(fetch::start),
-        (ListOffsets, 1, 11) => decoded(list_offsets::start),
+        (ListOffsets, 0, 11) => decoded_by_age(list_offsets_v0::start, list_offsets::start),
         (Metadata, 0, 13) => decoded(metadata::start),
-        (OffsetCommit, 2, 10) => decoded(offset_commit::start),
-        (OffsetFetch, 1, 10) => decoded(offset_fetch::start),
+        (OffsetCommit, 0, 10) => decoded_by_age(offset_commit::start_legacy, offset_commit::start),
+        (OffsetFetch, 0, 10) => decoded(offset_fetch::start),
         (FindCoordinator, 0, 6) => decoded(find_coordinator::start),
         (JoinGroup, 0, 9) => decoded(join_group::start),
         (Heartbeat, 0, 4) => decoded(heartbeat::start),
@@ -153,29 +155,29 @@ serve! {
         (ListGroups, 0, 5) => decoded(list_groups::start),
         (SaslHandshake, 0, 1) => decoded(sasl::start_handshake),
         (ApiVersions, 0, 5) => decoded(api_versions::start),
-        (CreateTopics, 2, 7) => decoded(create_topics::start),
-        (DeleteTopics, 1, 6) => decoded(delete_topics::start),
+        (CreateTopics, 0, 7) => decoded(create_topics::start),
+        (DeleteTopics, 0, 6) => decoded(delete_topics::start),
         (DeleteRecords, 0, 2) => decoded(delete_records::start),
         (InitProducerId, 0, 5) => decoded(init_producer_id::start),
         (AddPartitionsToTxn, 0, 5) => decoded(add_partitions_to_txn::start),
         (AddOffsetsToTxn, 0, 4) => decoded(add_offsets_to_txn::start),
         (EndTxn, 0, 5) => decoded(end_txn::start),
-        (WriteTxnMarkers, 1, 2) => decoded(write_txn_markers::start),
+        (WriteTxnMarkers, 0, 2) => decoded(write_txn_markers::start),
         (TxnOffsetCommit, 0, 6) => decoded(txn_offset_commit::start),
-        (OffsetForLeaderEpoch, 2, 4) => decoded(offset_for_leader_epoch::start),
-        (DescribeAcls, 1, 3) => decoded(acls::start_describe),
-        (CreateAcls, 1, 3) => decoded(acls::start_create),
-        (DeleteAcls, 1, 3) => decoded(acls::start_delete),
-        (DescribeConfigs, 1, 4) => decoded(describe_configs::start),
+        (OffsetForLeaderEpoch, 0, 4) => decoded(offset_for_leader_epoch::start),
+        (DescribeAcls, 0, 3) => decoded(acls::start_describe),
+        (CreateAcls, 0, 3) => decoded(acls::start_create),
+        (DeleteAcls, 0, 3) => decoded(acls::start_delete),
+        (DescribeConfigs, 0, 4) => decoded(describe_configs::start),
         (AlterConfigs, 0, 2) => decoded(alter_configs::start),
-        (AlterReplicaLogDirs, 1, 2) => decoded(alter_replica_log_dirs::start),
-        (DescribeLogDirs, 1, 5) => decoded(describe_log_dirs::start),
+        (AlterReplicaLogDirs, 0, 2) => decoded(alter_replica_log_dirs::start),
+        (DescribeLogDirs, 0, 5) => decoded(describe_log_dirs::start),
         (SaslAuthenticate, 0, 2) => decoded(sasl::start_authenticate),
         (CreatePartitions, 0, 3) => decoded(create_partitions::start),
-        (CreateDelegationToken, 1, 3) => decoded(delegation_tokens::start_create),
-        (RenewDelegationToken, 1, 2) => decoded(delegation_tokens::start_renew),
-        (ExpireDelegationToken, 1, 2) => decoded(delegation_tokens::start_expire),
-        (DescribeDelegationToken, 1, 3) => decoded(delegation_tokens::start_describe),
+        (CreateDelegationToken, 0, 3) => decoded(delegation_tokens::start_create),
+        (RenewDelegationToken, 0, 2) => decoded(delegation_tokens::start_renew),
+        (ExpireDelegationToken, 0, 2) => decoded(delegation_tokens::start_expire),
+        (DescribeDelegationToken, 0, 3) => decoded(delegation_tokens::start_describe),
         (DeleteGroups, 0, 3) => decoded(delete_groups::start),
         (IncrementalAlterConfigs, 0, 1) => decoded(alter_configs::start_incremental),
         (OffsetDelete, 0, 0) => decoded(offset_delete::start),
@@ -312,6 +314,25 @@ fn decoded<M: wire::Call>(
     }
 }
 
+/// As `decoded`, for an API whose versions before Kafka 4 have a message of their own.
+fn decoded_by_age<L: wire::Call, M: wire::Call>(
+    legacy: fn(&mut Shard, Request, L) -> Step,
+    current: fn(&mut Shard, Request, M) -> Step,
+) -> impl FnOnce(&mut Shard, Request, Reader) -> Result<Step, DecodeError> {
+    move |shard, request, body| match request.is_legacy() {
+        true => decoded(legacy)(shard, request, body),
+        false => decoded(current)(shard, request, body),
+    }
+}
+
+/// Reports a client whose request is in a version that is advertised, but always fails.
+fn refuse_version(shard: &mut Shard, request: &Request, cause: Cause) -> ErrorCode {
+    let client_id = request.client_id.clone();
+    let unsupported = Unsupported { key: request.key.number(), version: request.version, client_id, cause };
+    shard.report_unsupported(request.slot.connection, &unsupported);
+    ErrorCode::UNSUPPORTED_VERSION
+}
+
 /// Whether a request is served before this node has the cluster's metadata: ApiVersions, SASL, and requests between
 /// nodes. Anything else would see an empty cluster, so it waits. So does a node-only request from a client, because the
 /// ACLs that decide it are not loaded either.
@@ -336,20 +357,22 @@ fn open(slot: SlotId, frame: Bytes) -> Result<(Request, Reader), Refused> {
     let mut start = reader.clone();
     let (code, version) = (start.i16().map_err(malformed)?, start.i16().map_err(malformed)?);
     let served = all_served().find(|(key, ..)| *key as i16 == code);
-    let Some((key, min, max)) = served.copied() else {
-        let name = ApiKey::from_number(code).map_or("(unknown)".to_owned(), |key| format!("({key})"));
-        // Every header version has the client id at this position.
-        let client = start.i32().and_then(|_| start.nullable_text(false)).ok().flatten().unwrap_or_default();
-        return Err(Refused::Close(format!("unsupported API key {code} {name} from client {client:?}")));
+    let unsupported = |mut start: Reader, cause| {
+        // Every header version has the client id at this position. Without one, this is some other protocol.
+        match start.i32().and_then(|_| start.nullable_text(false)) {
+            Ok(client_id) => Refused::Unsupported(Unsupported { key: code, version, client_id, cause }),
+            Err(error) => malformed(error),
+        }
     };
+    let Some((key, min, max)) = served.copied() else { return Err(unsupported(start, Cause::UnknownApi)) };
     if version < min || version > max {
         if key == ApiKey::ApiVersions {
             let correlation_id = start.i32().map_err(malformed)?;
             return Err(Refused::Respond { key, frame: api_versions::unsupported(correlation_id) });
         }
-        return Err(Refused::Close(format!(
-            "unsupported {key:?} version {version}; supported versions are {min} to {max}"
-        )));
+        let needs_old_format = key == ApiKey::Fetch && (0..min).contains(&version);
+        let cause = if needs_old_format { Cause::MessageFormat } else { Cause::UnknownVersion { min, max } };
+        return Err(unsupported(start, cause));
     }
     let (_, header) = wire::RequestHeader::read(&mut reader).map_err(malformed)?;
     let request = Request {

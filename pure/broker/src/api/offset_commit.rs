@@ -1,5 +1,6 @@
-//! OffsetCommit 2 to 10.
+//! OffsetCommit 0 to 10.
 //!
+//! 0 is for offsets in ZooKeeper, and fails as in Kafka 3.9 with KRaft. 1 may give the time of the commit.
 //! 2 to 4 may name a retention, 6 has leader epochs, 7 static members (KIP-345), 8 is flexible, 9 serves the new group
 //! protocol (KIP-848), 10 names topics by id (KIP-516).
 
@@ -10,14 +11,43 @@ use ::metadata::acl::{Operation, ResourceType};
 use coordinator::group::command::{
     Command, CommitPartition, CommitTopic, Generation, OffsetCommit, Reply, TopicErrors,
 };
-use types::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, Text, TopicPartition};
-use wire::offset_commit_request::OffsetCommitRequestTopic;
+use std::collections::BTreeMap;
+use types::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, Text, Timestamp, TopicPartition};
+use wire::legacy_offset_commit_request::LegacyTopic;
+use wire::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use wire::offset_commit_response::{OffsetCommitResponsePartition, OffsetCommitResponseTopic};
-use wire::{OffsetCommitRequest, OffsetCommitResponse};
+use wire::{LegacyOffsetCommitRequest, OffsetCommitRequest, OffsetCommitResponse};
+
+/// The times that the client has given, by topic and partition.
+type CommitTimes = BTreeMap<(Text, i32), Timestamp>;
 
 pub(crate) fn start(shard: &mut Shard, request: Request, body: OffsetCommitRequest) -> Step {
+    commit(shard, request, body, &CommitTimes::new())
+}
+
+pub(crate) fn start_legacy(shard: &mut Shard, request: Request, legacy: LegacyOffsetCommitRequest) -> Step {
+    let LegacyOffsetCommitRequest { group_id, generation_id, member_id, topics } = legacy;
+    let mut body =
+        OffsetCommitRequest { group_id, generation_id_or_member_epoch: generation_id, member_id, ..Default::default() };
+    let mut times = CommitTimes::new();
+    for LegacyTopic { name, partitions } in topics {
+        let dated = partitions.iter().filter(|part| part.commit_timestamp >= 0);
+        times.extend(dated.map(|part| ((name.clone(), part.partition_index), Timestamp(part.commit_timestamp))));
+        let partitions = partitions.into_iter().map(|part| OffsetCommitRequestPartition {
+            partition_index: part.partition_index,
+            committed_offset: part.committed_offset,
+            committed_metadata: part.committed_metadata,
+            ..Default::default()
+        });
+        body.topics.push(OffsetCommitRequestTopic { name, partitions: partitions.collect(), ..Default::default() });
+    }
+    commit(shard, request, body, &times)
+}
+
+fn commit(shard: &mut Shard, request: Request, body: OffsetCommitRequest, times: &CommitTimes) -> Step {
+    let supported = super::offset_fetch::check_version(shard, &request);
     let caller = Caller::of(shard, &request);
-    let allowed = caller.may(shard, Operation::Read, ResourceType::Group, &body.group_id);
+    let allowed = caller.may(shard, Operation::Read, ResourceType::Group, &body.group_id).and(supported);
     let allowed = allowed.and(super::alter_mirror::is_from_link(shard, &body.unknown_tagged_fields).map(drop));
     let mut known = Vec::with_capacity(body.topics.len());
     let mut refused: Vec<TopicErrors> = Vec::new();
@@ -35,7 +65,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: OffsetCommitReque
                 });
                 (topic.name, topic.topic_id) = (name.clone(), id);
                 if !topic.partitions.is_empty() {
-                    known.push(commit_topic(name, id, &mut topic));
+                    known.push(commit_topic(name, id, &mut topic, times));
                 }
             }
             Err(code) => {
@@ -107,14 +137,21 @@ fn merge(topics: &mut Vec<TopicErrors>, refused: Vec<TopicErrors>) {
     }
 }
 
-fn commit_topic(name: Text, id: types::TopicId, topic: &mut OffsetCommitRequestTopic) -> CommitTopic {
-    let partition = |part: wire::offset_commit_request::OffsetCommitRequestPartition| CommitPartition {
+fn commit_topic(
+    name: Text,
+    id: types::TopicId,
+    topic: &mut OffsetCommitRequestTopic,
+    times: &CommitTimes,
+) -> CommitTopic {
+    let partition = |part: OffsetCommitRequestPartition| CommitPartition {
         partition: PartitionIndex(part.partition_index),
         offset: Offset(part.committed_offset),
         leader_epoch: LeaderEpoch(part.committed_leader_epoch),
         metadata: part.committed_metadata.map(|text| text.detached()).unwrap_or_default(),
+        committed_at: times.get(&(name.clone(), part.partition_index)).copied(),
     };
-    CommitTopic { name, id, partitions: std::mem::take(&mut topic.partitions).into_iter().map(partition).collect() }
+    let partitions = std::mem::take(&mut topic.partitions).into_iter().map(partition).collect();
+    CommitTopic { name, id, partitions }
 }
 
 fn indexes(topic: &CommitTopic) -> Vec<PartitionIndex> {

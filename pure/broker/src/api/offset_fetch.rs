@@ -1,11 +1,12 @@
-//! OffsetFetch 1 to 10.
+//! OffsetFetch 0 to 10.
 //!
+//! 0 is for offsets in ZooKeeper, and fails as in Kafka 3.9 with KRaft.
 //! 2 asks for all topics by null, 5 has leader epochs, 6 is flexible, 7 may ask for stable offsets only (KIP-447), 8
 //! asks for several groups (KIP-709), 9 serves the new group protocol (KIP-848), 10 names topics by id (KIP-516).
 
 use super::authorization::Caller;
 use super::request_limits::refuse_repeats;
-use super::{Outcome, Request, Shard, Step};
+use super::{Cause, Outcome, Request, Shard, Step, refuse_version};
 use crate::coordinators::Groups;
 use ::metadata::Image;
 use ::metadata::acl::{Operation, ResourceType};
@@ -22,6 +23,7 @@ use wire::{OffsetFetchRequest, OffsetFetchResponse};
 type Shape = (Text, Vec<OffsetFetchResponseTopics>, Vec<OffsetFetchRequestTopics>);
 
 pub(crate) fn start(shard: &mut Shard, request: Request, body: OffsetFetchRequest) -> Step {
+    let supported = check_version(shard, &request);
     let requires_stable = body.require_stable;
     let groups = if request.version >= 8 { body.groups } else { vec![only_group(body)] };
     if let Some(refused) = refuse_repeats(&request, groups.iter().flat_map(entries)) {
@@ -31,7 +33,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: OffsetFetchReques
     let mut shape = Vec::with_capacity(groups.len());
     let caller = Caller::of(shard, &request);
     for group in groups {
-        let allowed = caller.may(shard, Operation::Describe, ResourceType::Group, &group.group_id);
+        let allowed = caller.may(shard, Operation::Describe, ResourceType::Group, &group.group_id).and(supported);
         let (fetch, refused) = translate(shard, (&request, &caller), &group, requires_stable);
         let refused = if allowed.is_ok() { refused } else { Vec::new() };
         shard_ops.push(
@@ -64,6 +66,11 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: OffsetFetchReques
         }
         request.reply(&response(&request, groups))
     })
+}
+
+/// Also for OffsetCommit. A client whose offsets are in ZooKeeper must not take their absence here for a new group.
+pub(super) fn check_version(shard: &mut Shard, request: &Request) -> Result<(), ErrorCode> {
+    if request.version == 0 { Err(refuse_version(shard, request, Cause::OffsetsInZooKeeper)) } else { Ok(()) }
 }
 
 /// A group with a topic and partition, or alone.
@@ -140,7 +147,7 @@ fn refused_topic(topic: &OffsetFetchRequestTopics, error_code: ErrorCode) -> Off
     }
 }
 
-/// Commits from Kafka before 4.2 lack the topic id, which is all that newer clients receive.
+/// Commits from Kafka before 4.1, or at its `metadata.version`, lack the topic id, which is all that newer clients receive.
 fn identify(image: &Image, topic: FetchedTopic) -> FetchedTopic {
     match image.topic_by_name(&topic.name) {
         Some(known) if topic.id.is_zero() => FetchedTopic { id: known.id, ..topic },

@@ -1,4 +1,4 @@
-//! OffsetForLeaderEpoch 2 to 4: the end offset of a leader epoch (KIP-279, KIP-320).
+//! OffsetForLeaderEpoch 0 to 4: the end offset of a leader epoch (KIP-279, KIP-320).
 //!
 //! 3 names the replica, 4 is flexible.
 

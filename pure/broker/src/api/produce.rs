@@ -35,6 +35,7 @@ struct RequestedTopic {
 
 pub(crate) fn start(shard: &mut Shard, request: Request, body: Reader) -> Result<Step, DecodeError> {
     if request.version < 3 {
+        super::refuse_version(shard, &request, super::Cause::MessageFormat);
         return reject_old_version(&request, body);
     }
     let produce: ProduceRequest = request.decode(body)?;

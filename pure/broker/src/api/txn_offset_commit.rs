@@ -123,6 +123,7 @@ fn known(
         offset: Offset(part.committed_offset),
         leader_epoch: LeaderEpoch(part.committed_leader_epoch),
         metadata: part.committed_metadata.as_ref().map(Text::detached).unwrap_or_default(),
+        committed_at: None,
     };
     let exists = |part: &&TxnOffsetCommitRequestPartition| may.is_ok() && (0..count).contains(&part.partition_index);
     let partitions = topic.partitions.iter().filter(exists).map(commit).collect();

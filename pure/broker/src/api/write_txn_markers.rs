@@ -1,4 +1,4 @@
-//! WriteTxnMarkers 1 and 2: a coordinator or an administrator writes transaction markers to partitions that this broker
+//! WriteTxnMarkers 0 to 2: a coordinator or an administrator writes transaction markers to partitions that this broker
 //! leads.
 //!
 //! 2 carries the transaction version, which says whether the producer epoch was bumped (KIP-1228).

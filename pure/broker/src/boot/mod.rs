@@ -147,6 +147,7 @@ pub(crate) fn boot(
         rack: settings.text("broker.rack").filter(|rack| !rack.is_empty()).cloned(),
         peer_name: Text::from(format!("vltava-node-{}", owner.node_id)),
         listeners: start.listeners.clone(),
+        has_zookeeper: start.in_zookeeper.is_some(),
         has_controller_listener: start.peer.is_some(),
         loggers: start.loggers.clone(),
         node_credentials: node_credentials::accepted(&start.security, &start.settings)?,

@@ -3,6 +3,7 @@
 
 mod advertised_address_check;
 mod foreign_cluster;
+mod refused_clients;
 mod registry_memory;
 mod unauthenticated_clients;
 
@@ -14,6 +15,7 @@ use crate::interface::metrics::HealthIssue;
 use advertised_address_check::AdvertisedAddressCheck;
 use foreign_cluster::ForeignCluster;
 use metadata::config::RETENTION_PAUSED;
+use refused_clients::RefusedClients;
 use std::collections::{BTreeMap, BTreeSet};
 use unauthenticated_clients::UnauthenticatedClients;
 
@@ -66,6 +68,7 @@ pub(crate) struct Health {
     logged: BTreeSet<&'static str>,
     pub advertised_address: AdvertisedAddressCheck,
     pub foreign_cluster: ForeignCluster,
+    pub refused: RefusedClients,
     pub unauthenticated: UnauthenticatedClients,
 }
 

@@ -41,6 +41,8 @@ pub struct Node {
     pub cluster_id: Text,
     /// Of the log directory with the metadata log.
     pub directory_id: Uuid,
+    /// Whether `zookeeper.connect` is set.
+    pub(crate) has_zookeeper: bool,
     /// The number of all shards.
     pub shards: u16,
     /// Shard 0 runs only the control plane, and hosts no partitions.

@@ -267,6 +267,11 @@ pub enum PartitionOp {
     Unsubscribe {
         session: i32,
     },
+    ListSegmentOffsets {
+        spec: OffsetSpec,
+        isolation: Isolation,
+        count_max: usize,
+    },
     ListOffset {
         spec: OffsetSpec,
         isolation: Isolation,
@@ -327,6 +332,7 @@ impl PartitionOp {
             | PartitionOp::Deny { .. }
             | PartitionOp::Mark { .. }
             | PartitionOp::ListOffset { .. }
+            | PartitionOp::ListSegmentOffsets { .. }
             | PartitionOp::EpochEnd { .. }
             | PartitionOp::AwaitLogStart { .. }
             | PartitionOp::Upload { .. }
@@ -358,6 +364,7 @@ pub enum Outcome<D: Disk = DynDisk> {
     Fetched(Slice<D::File>),
     Changed,
     Listed(ListedOffset),
+    SegmentOffsets(Vec<Offset>),
     EpochEnd {
         epoch: LeaderEpoch,
         end_offset: Offset,
@@ -430,6 +437,7 @@ impl Outcome {
             | Outcome::Fetched(_)
             | Outcome::Changed
             | Outcome::Listed(_)
+            | Outcome::SegmentOffsets(_)
             | Outcome::EpochEnd { .. }
             | Outcome::Deleted { .. }
             | Outcome::Producers(_)

@@ -2,11 +2,11 @@
 //! shorter than a client's timeout.
 
 use crate::context::{Context, Deadline};
-use crate::requests::SlotId;
+use crate::requests::{Request, SlotId};
 use bytes::Bytes;
 use metadata::upgrade::{self, Capability};
 use metadata::{Image, MetadataVersion};
-use types::codec::DecodeError;
+use types::codec::{DecodeError, Reader};
 use types::{Instant, NodeId};
 use wire::ApiKey;
 
@@ -35,6 +35,26 @@ pub(crate) struct Remainder {
     pub frame: Bytes,
     /// Adds the local results to that response, and returns a whole frame.
     pub merge: Box<dyn FnOnce(Bytes) -> Result<Bytes, DecodeError> + Send>,
+}
+
+impl Remainder {
+    /// A request in a version that Kafka 4 removed, converted to the oldest that every controller serves: it may run Kafka 4
+    /// or an earlier release of Vltava. The fields that this adds have the old behavior as their defaults.
+    pub fn of_legacy(request: &Request, mut body: Reader) -> Option<Remainder> {
+        if !request.is_legacy() {
+            return None;
+        }
+        let &Request { key, version, correlation_id, .. } = request;
+        let (message, current) = (wire::Request::decode(key, &mut body, version).ok()?, *key.versions().start());
+        let frame = wire::encode_request(correlation_id, request.client_id.as_ref(), current, &message);
+        let merge = move |forwarded| {
+            let mut reader = Reader::new(forwarded);
+            wire::ResponseHeader::decode(&mut reader, key.response_header_version(current))?;
+            let response = wire::Response::decode(key, &mut reader, current)?;
+            Ok(wire::encode_response(correlation_id, version, &response).buffer.freeze())
+        };
+        Some(Remainder { frame: frame.slice(wire::LENGTH_BYTES..), merge: Box::new(merge) })
+    }
 }
 
 /// The requests that wait for a controller.

@@ -19,6 +19,7 @@ pub(crate) mod peers;
 pub(crate) mod quotas;
 pub(crate) mod sasl_authentication;
 pub(crate) mod throttle_time;
+pub(crate) mod unsupported;
 pub(crate) mod usage;
 
 use crate::interface::ConnId;
@@ -49,6 +50,13 @@ pub(crate) struct Request {
     pub envelope: Option<Envelope>,
 }
 
+impl Request {
+    /// Whether Kafka 4 has removed this version (KIP-896).
+    pub fn is_legacy(&self) -> bool {
+        self.version < *self.key.versions().start()
+    }
+}
+
 /// The Envelope request that carried a forwarded request.
 #[derive(Clone, Debug)]
 pub(crate) struct Envelope {
@@ -61,6 +69,8 @@ pub(crate) struct Envelope {
 /// Why a request does not start.
 pub(crate) enum Refused {
     Close(String),
+    /// The connection is closed, and the client reported.
+    Unsupported(unsupported::Unsupported),
     /// The response is sent without decoding the request.
     Respond {
         key: ApiKey,

@@ -8,8 +8,8 @@ use wire::{ApiKey, LENGTH_BYTES};
 fn first_version(key: ApiKey) -> Option<i16> {
     use ApiKey::*;
     match key {
-        DescribeGroups | FindCoordinator | Heartbeat | LeaveGroup | ListGroups | SyncGroup => Some(1),
-        JoinGroup | ListOffsets => Some(2),
+        DeleteTopics | DescribeGroups | FindCoordinator | Heartbeat | LeaveGroup | ListGroups | SyncGroup => Some(1),
+        CreateTopics | JoinGroup | ListOffsets | OffsetForLeaderEpoch => Some(2),
         Metadata | OffsetCommit | OffsetFetch => Some(3),
         Produce
         | ApiVersions
@@ -77,7 +77,9 @@ mod tests {
     use wire::{Body, EnvelopeResponse};
 
     fn check(body: &dyn Body, expected: i32) {
-        for version in body.key().versions() {
+        let name = format!("{}Response", body.key());
+        let message = wire::sample::MESSAGES.iter().find(|it| it.name == name).expect("it is in the schema");
+        for version in message.versions.clone() {
             let field = ThrottleTimeField { key: body.key(), version, is_enveloped: false };
             let mut frame: Frame<()> = Frame::of(wire::encode_response(7, version, body).buffer.freeze());
             let first = first_version(body.key()).is_none_or(|first| version >= first);

@@ -18,6 +18,10 @@ impl Shard {
     /// Forwards a request to the controller, now or as soon as there is one.
     pub(crate) fn forward(&mut self, slot: SlotId, frame: Bytes, remainder: Option<Remainder>) {
         let until = self.context.now.at.plus_ms(CONTROLLER_WAIT_MS);
+        let remainder = remainder.or_else(|| {
+            let (request, body) = (self.api.open)(slot, frame.clone()).ok()?;
+            Remainder::of_legacy(&request, body)
+        });
         self.try_forward(Forwarding { slot, frame, until, remainder });
     }
 

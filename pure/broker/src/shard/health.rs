@@ -42,6 +42,7 @@ impl Shard {
         all.extend(self.shares.health_issues(&self.context));
         all.extend(self.health.advertised_address.health_issue(self.context.now.at));
         all.extend(self.health.foreign_cluster.health_issue(&self.context));
+        all.extend(self.health.refused.health_issues(self.context.now.at));
         all.extend(self.health.unauthenticated.health_issues(self.context.now.at));
         all
     }

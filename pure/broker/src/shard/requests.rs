@@ -5,10 +5,11 @@
 
 use crate::interface::operation::{CallId, Outcome, ReplyTo, ShardOp};
 use crate::interface::usage::Counter;
-use crate::interface::{ConnId, Frame, Message, Output};
+use crate::interface::{ConnId, Frame, Level, Message, Output};
 use crate::requests::connections::{ClosedConnection, Next};
 use crate::requests::forwarding::{Route, is_for_controller};
 use crate::requests::quotas::Throttler;
+use crate::requests::unsupported::Unsupported;
 use crate::requests::{ReadHeader, Refused, Request, SlotId, calls};
 use crate::shard::Shard;
 use crate::shard::topic_deletion::FinalUploads;
@@ -102,6 +103,10 @@ impl Shard {
         let (request, reader) = match (self.api.open)(slot, frame.clone()) {
             Ok(opened) => opened,
             Err(Refused::Close(reason)) => return self.drop_connection(slot.connection, Some(reason)),
+            Err(Refused::Unsupported(request)) => {
+                self.report_unsupported(slot.connection, &request);
+                return self.drop_connection(slot.connection, Some(format!("unsupported request: {request}")));
+            }
             Err(Refused::Respond { key, frame }) => {
                 self.connections.start(slot, key, arrival, None);
                 return self.respond(slot, Some(Frame::of(frame)));
@@ -139,6 +144,17 @@ impl Shard {
                 let reason = format!("malformed {key:?} request (version {version}): {error}");
                 self.drop_connection(slot.connection, Some(reason));
             }
+        }
+    }
+
+    pub(crate) fn report_unsupported(&mut self, connection: ConnId, request: &Unsupported) {
+        // Whoever has yet to authenticate must not put text into the broker's health.
+        if self.sasl_sessions.admits(self.context.now.at, connection, ApiKey::Metadata).is_err() {
+            return;
+        }
+        let host = self.connections.client_host(connection);
+        if let Some(text) = self.health.refused.note(self.context.now.at, &host, request) {
+            self.context.log(Level::Warn, text);
         }
     }
 

@@ -31,6 +31,7 @@ mod listeners;
 mod matrices;
 mod metrics;
 mod missing_replicas;
+mod old_clients;
 mod producers;
 mod quotas;
 mod remote_storage;

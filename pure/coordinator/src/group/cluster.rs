@@ -33,6 +33,11 @@ pub trait Cluster: Send + Sync {
         false
     }
 
+    /// Whether committed offsets are stored with their topic's id, in a format that older monitors cannot parse.
+    fn stores_topic_ids(&self) -> bool {
+        true
+    }
+
     /// The broker's settings with the group's overrides applied.
     fn consumer_config(&self, group: &str) -> consumer::Config;
 

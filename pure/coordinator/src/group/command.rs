@@ -225,6 +225,8 @@ pub struct CommitPartition {
     pub leader_epoch: LeaderEpoch,
     /// Null on the wire becomes the empty string.
     pub metadata: Text,
+    /// The time from which retention counts, if it is not now.
+    pub committed_at: Option<types::Timestamp>,
 }
 
 /// In the order of the request.

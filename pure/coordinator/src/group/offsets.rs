@@ -8,7 +8,7 @@ use super::command::{
 use super::state::{Committed, Group, State};
 use super::{GroupType, Record, Step, records};
 use types::limits::{GROUP_TEXT_BYTES_MAX, TOPIC_NAME_BYTES_MAX};
-use types::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, Text, Timestamp};
+use types::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, Text, Timestamp, TopicId};
 
 /// Handles OffsetCommit. If `group` does not exist, a commit without a generation creates a simple group with only
 /// offsets, for consumers with manual assignment and for administrators.
@@ -53,6 +53,7 @@ fn commit_topic(
     expires_at: Option<Timestamp>,
     committed: &mut Vec<Record>,
 ) -> TopicErrors {
+    let stored_id = if step.metadata.cluster.stores_topic_ids() { topic.id } else { TopicId::ZERO };
     let mut partitions = Vec::with_capacity(topic.partitions.len());
     for partition in &topic.partitions {
         let error = if topic.name.is_empty() || topic.name.len() > TOPIC_NAME_BYTES_MAX {
@@ -64,9 +65,9 @@ fn commit_topic(
                 offset: partition.offset,
                 leader_epoch: partition.leader_epoch,
                 metadata: partition.metadata.clone(),
-                committed_at: step.now.wall,
+                committed_at: partition.committed_at.unwrap_or(step.now.wall),
                 expires_at,
-                topic: topic.id,
+                topic: stored_id,
             };
             committed.push(records::offset(group, &topic.name, partition.partition, &value));
             ErrorCode::NONE

@@ -1,4 +1,4 @@
-//! Encodes `__consumer_offsets` records in the versions that Kafka 4.3 writes, and decodes all that it reads.
+//! Encodes `__consumer_offsets` records in the versions that Kafka writes, and decodes all that it reads.
 
 use super::command::Generation;
 use super::modern::RecordType;
@@ -16,6 +16,8 @@ use types::{LeaderEpoch, Offset, PartitionIndex, Text, Timestamp};
 const GROUP_VERSION: i16 = 3;
 /// Includes the topic id.
 const OFFSET_VERSION: i16 = 4;
+/// What Kafka writes before 4.1. Monitors of that time, such as Burrow, skip later versions.
+const OFFSET_VERSION_WITHOUT_ID: i16 = 3;
 /// The only version with an expiry timestamp.
 const EXPIRING_OFFSET_VERSION: i16 = 1;
 
@@ -50,7 +52,11 @@ fn group_key(group: &Text) -> Bytes {
 }
 
 pub(super) fn offset(group: &Text, topic: &Text, partition: PartitionIndex, committed: &Committed) -> Record {
-    let version = if committed.expires_at.is_some() { EXPIRING_OFFSET_VERSION } else { OFFSET_VERSION };
+    let version = match committed.expires_at {
+        Some(_) => EXPIRING_OFFSET_VERSION,
+        None if committed.topic.is_zero() => OFFSET_VERSION_WITHOUT_ID,
+        None => OFFSET_VERSION,
+    };
     let value = OffsetCommitValue {
         offset: committed.offset.0,
         leader_epoch: committed.leader_epoch.0,

@@ -28,6 +28,16 @@ impl<D: Disk> Log<D> {
         Ok(None)
     }
 
+    /// The first offset of each segment with the time of its last write, the newest first. Remote records count as a
+    /// part of the oldest.
+    pub fn segment_starts(&self) -> impl Iterator<Item = (types::Offset, Timestamp)> {
+        let first = self.segment_of(self.start);
+        (first..self.segments.len()).rev().map(move |at| {
+            let segment = &self.segments[at];
+            (if at == first { self.start_offset() } else { segment.base }, segment.changed)
+        })
+    }
+
     /// The first of the records that have the largest timestamp.
     pub fn max_timestamp(&mut self) -> Result<Option<Dated>, Error> {
         let first = self.segment_of(self.start);

@@ -10,7 +10,7 @@ pub struct CreateAclsRequest {
 
 impl CreateAclsRequest {
     pub const KEY: i16 = 30;
-    pub const MIN: i16 = 1;
+    pub const MIN: i16 = 0;
     pub const MAX: i16 = 3;
 
     pub fn decode(r: &mut Reader, version: i16) -> Result<Self, DecodeError> {
@@ -80,7 +80,7 @@ impl AclCreation {
         Ok(Self {
             resource_type: r.i8()?,
             resource_name: r.text(flexible)?,
-            resource_pattern_type: r.i8()?,
+            resource_pattern_type: if version >= 1 { r.i8()? } else { 3 },
             principal: r.text(flexible)?,
             host: r.text(flexible)?,
             operation: r.i8()?,
@@ -91,8 +91,11 @@ impl AclCreation {
 
     pub fn size(&self, version: i16) -> usize {
         let flexible = version >= 2;
-        let mut n = 4;
+        let mut n = 3;
         n += size::put_text(flexible, Some(&self.resource_name));
+        if version >= 1 {
+            n += 1;
+        }
         n += size::put_text(flexible, Some(&self.principal));
         n += size::put_text(flexible, Some(&self.host));
         if flexible {
@@ -105,7 +108,9 @@ impl AclCreation {
         let flexible = version >= 2;
         w.i8(self.resource_type);
         w.put_text(flexible, Some(&self.resource_name));
-        w.i8(self.resource_pattern_type);
+        if version >= 1 {
+            w.i8(self.resource_pattern_type);
+        }
         w.put_text(flexible, Some(&self.principal));
         w.put_text(flexible, Some(&self.host));
         w.i8(self.operation);

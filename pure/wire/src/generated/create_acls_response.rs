@@ -11,7 +11,7 @@ pub struct CreateAclsResponse {
 
 impl CreateAclsResponse {
     pub const KEY: i16 = 30;
-    pub const MIN: i16 = 1;
+    pub const MIN: i16 = 0;
     pub const MAX: i16 = 3;
 
     pub fn decode(r: &mut Reader, version: i16) -> Result<Self, DecodeError> {

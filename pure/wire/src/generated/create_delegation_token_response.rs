@@ -20,7 +20,7 @@ pub struct CreateDelegationTokenResponse {
 
 impl CreateDelegationTokenResponse {
     pub const KEY: i16 = 38;
-    pub const MIN: i16 = 1;
+    pub const MIN: i16 = 0;
     pub const MAX: i16 = 3;
 
     pub fn decode(r: &mut Reader, version: i16) -> Result<Self, DecodeError> {

@@ -23,7 +23,7 @@ impl Default for CreateTopicsRequest {
 
 impl CreateTopicsRequest {
     pub const KEY: i16 = 19;
-    pub const MIN: i16 = 2;
+    pub const MIN: i16 = 0;
     pub const MAX: i16 = 7;
 
     pub fn decode(r: &mut Reader, version: i16) -> Result<Self, DecodeError> {
@@ -34,16 +34,19 @@ impl CreateTopicsRequest {
         Ok(Self {
             topics: r.list(flexible, |r| CreatableTopic::decode(r, version))?,
             timeout_ms: r.i32()?,
-            validate_only: r.bool()?,
+            validate_only: if version >= 1 { r.bool()? } else { false },
             unknown_tagged_fields: if flexible { TaggedFields::decode(r)? } else { TaggedFields::default() },
         })
     }
 
     pub fn size(&self, version: i16) -> usize {
         let flexible = version >= 5;
-        let mut n = 5;
+        let mut n = 4;
         n += size::length(flexible, Some(self.topics.len()))
             + self.topics.iter().map(|item| item.size(version)).sum::<usize>();
+        if version >= 1 {
+            n += 1;
+        }
         if flexible {
             n += self.unknown_tagged_fields.size(0);
         }
@@ -57,7 +60,9 @@ impl CreateTopicsRequest {
             item.encode(w, version);
         }
         w.i32(self.timeout_ms);
-        w.bool(self.validate_only);
+        if version >= 1 {
+            w.bool(self.validate_only);
+        }
         if flexible {
             self.unknown_tagged_fields.encode(w);
         }

@@ -11,7 +11,7 @@ pub struct CreateTopicsResponse {
 
 impl CreateTopicsResponse {
     pub const KEY: i16 = 19;
-    pub const MIN: i16 = 2;
+    pub const MIN: i16 = 0;
     pub const MAX: i16 = 7;
 
     pub fn decode(r: &mut Reader, version: i16) -> Result<Self, DecodeError> {
@@ -20,7 +20,7 @@ impl CreateTopicsResponse {
         }
         let flexible = version >= 5;
         Ok(Self {
-            throttle_time_ms: r.i32()?,
+            throttle_time_ms: if version >= 2 { r.i32()? } else { 0 },
             topics: r.list(flexible, |r| CreatableTopicResult::decode(r, version))?,
             unknown_tagged_fields: if flexible { TaggedFields::decode(r)? } else { TaggedFields::default() },
         })
@@ -28,7 +28,10 @@ impl CreateTopicsResponse {
 
     pub fn size(&self, version: i16) -> usize {
         let flexible = version >= 5;
-        let mut n = 4;
+        let mut n = 0;
+        if version >= 2 {
+            n += 4;
+        }
         n += size::length(flexible, Some(self.topics.len()))
             + self.topics.iter().map(|item| item.size(version)).sum::<usize>();
         if flexible {
@@ -39,7 +42,9 @@ impl CreateTopicsResponse {
 
     pub fn encode(&self, w: &mut Writer, version: i16) {
         let flexible = version >= 5;
-        w.i32(self.throttle_time_ms);
+        if version >= 2 {
+            w.i32(self.throttle_time_ms);
+        }
         w.length(flexible, Some(self.topics.len()));
         for item in &self.topics {
             item.encode(w, version);
@@ -86,7 +91,7 @@ impl CreatableTopicResult {
             name: r.text(flexible)?,
             topic_id: if version >= 7 { r.uuid()? } else { Uuid::ZERO },
             error_code: ErrorCode(r.i16()?),
-            error_message: r.nullable_text(flexible)?,
+            error_message: if version >= 1 { r.nullable_text(flexible)? } else { Some(Text::default()) },
             topic_config_error_code: 0,
             num_partitions: if version >= 5 { r.i32()? } else { -1 },
             replication_factor: if version >= 5 { r.i16()? } else { -1 },
@@ -116,7 +121,9 @@ impl CreatableTopicResult {
         if version >= 7 {
             n += 16;
         }
-        n += size::put_text(flexible, self.error_message.as_ref());
+        if version >= 1 {
+            n += size::put_text(flexible, self.error_message.as_ref());
+        }
         if version >= 5 {
             n += 4;
         }
@@ -145,7 +152,9 @@ impl CreatableTopicResult {
             w.uuid(self.topic_id);
         }
         w.i16(self.error_code.0);
-        w.put_text(flexible, self.error_message.as_ref());
+        if version >= 1 {
+            w.put_text(flexible, self.error_message.as_ref());
+        }
         if version >= 5 {
             w.i32(self.num_partitions);
         }

@@ -10,7 +10,7 @@ pub struct DeleteAclsRequest {
 
 impl DeleteAclsRequest {
     pub const KEY: i16 = 31;
-    pub const MIN: i16 = 1;
+    pub const MIN: i16 = 0;
     pub const MAX: i16 = 3;
 
     pub fn decode(r: &mut Reader, version: i16) -> Result<Self, DecodeError> {
@@ -80,7 +80,7 @@ impl DeleteAclsFilter {
         Ok(Self {
             resource_type_filter: r.i8()?,
             resource_name_filter: r.nullable_text(flexible)?,
-            pattern_type_filter: r.i8()?,
+            pattern_type_filter: if version >= 1 { r.i8()? } else { 3 },
             principal_filter: r.nullable_text(flexible)?,
             host_filter: r.nullable_text(flexible)?,
             operation: r.i8()?,
@@ -91,8 +91,11 @@ impl DeleteAclsFilter {
 
     pub fn size(&self, version: i16) -> usize {
         let flexible = version >= 2;
-        let mut n = 4;
+        let mut n = 3;
         n += size::put_text(flexible, self.resource_name_filter.as_ref());
+        if version >= 1 {
+            n += 1;
+        }
         n += size::put_text(flexible, self.principal_filter.as_ref());
         n += size::put_text(flexible, self.host_filter.as_ref());
         if flexible {
@@ -105,7 +108,9 @@ impl DeleteAclsFilter {
         let flexible = version >= 2;
         w.i8(self.resource_type_filter);
         w.put_text(flexible, self.resource_name_filter.as_ref());
-        w.i8(self.pattern_type_filter);
+        if version >= 1 {
+            w.i8(self.pattern_type_filter);
+        }
         w.put_text(flexible, self.principal_filter.as_ref());
         w.put_text(flexible, self.host_filter.as_ref());
         w.i8(self.operation);

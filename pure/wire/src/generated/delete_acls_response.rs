@@ -11,7 +11,7 @@ pub struct DeleteAclsResponse {
 
 impl DeleteAclsResponse {
     pub const KEY: i16 = 31;
-    pub const MIN: i16 = 1;
+    pub const MIN: i16 = 0;
     pub const MAX: i16 = 3;
 
     pub fn decode(r: &mut Reader, version: i16) -> Result<Self, DecodeError> {
@@ -145,7 +145,7 @@ impl DeleteAclsMatchingAcl {
             error_message: r.nullable_text(flexible)?,
             resource_type: r.i8()?,
             resource_name: r.text(flexible)?,
-            pattern_type: r.i8()?,
+            pattern_type: if version >= 1 { r.i8()? } else { 3 },
             principal: r.text(flexible)?,
             host: r.text(flexible)?,
             operation: r.i8()?,
@@ -156,9 +156,12 @@ impl DeleteAclsMatchingAcl {
 
     pub fn size(&self, version: i16) -> usize {
         let flexible = version >= 2;
-        let mut n = 6;
+        let mut n = 5;
         n += size::put_text(flexible, self.error_message.as_ref());
         n += size::put_text(flexible, Some(&self.resource_name));
+        if version >= 1 {
+            n += 1;
+        }
         n += size::put_text(flexible, Some(&self.principal));
         n += size::put_text(flexible, Some(&self.host));
         if flexible {
@@ -173,7 +176,9 @@ impl DeleteAclsMatchingAcl {
         w.put_text(flexible, self.error_message.as_ref());
         w.i8(self.resource_type);
         w.put_text(flexible, Some(&self.resource_name));
-        w.i8(self.pattern_type);
+        if version >= 1 {
+            w.i8(self.pattern_type);
+        }
         w.put_text(flexible, Some(&self.principal));
         w.put_text(flexible, Some(&self.host));
         w.i8(self.operation);

@@ -12,7 +12,7 @@ pub struct DeleteTopicsRequest {
 
 impl DeleteTopicsRequest {
     pub const KEY: i16 = 20;
-    pub const MIN: i16 = 1;
+    pub const MIN: i16 = 0;
     pub const MAX: i16 = 6;
 
     pub fn decode(r: &mut Reader, version: i16) -> Result<Self, DecodeError> {

@@ -11,7 +11,7 @@ pub struct DeleteTopicsResponse {
 
 impl DeleteTopicsResponse {
     pub const KEY: i16 = 20;
-    pub const MIN: i16 = 1;
+    pub const MIN: i16 = 0;
     pub const MAX: i16 = 6;
 
     pub fn decode(r: &mut Reader, version: i16) -> Result<Self, DecodeError> {
@@ -20,7 +20,7 @@ impl DeleteTopicsResponse {
         }
         let flexible = version >= 4;
         Ok(Self {
-            throttle_time_ms: r.i32()?,
+            throttle_time_ms: if version >= 1 { r.i32()? } else { 0 },
             responses: r.list(flexible, |r| DeletableTopicResult::decode(r, version))?,
             unknown_tagged_fields: if flexible { TaggedFields::decode(r)? } else { TaggedFields::default() },
         })
@@ -28,7 +28,10 @@ impl DeleteTopicsResponse {
 
     pub fn size(&self, version: i16) -> usize {
         let flexible = version >= 4;
-        let mut n = 4;
+        let mut n = 0;
+        if version >= 1 {
+            n += 4;
+        }
         n += size::length(flexible, Some(self.responses.len()))
             + self.responses.iter().map(|item| item.size(version)).sum::<usize>();
         if flexible {
@@ -39,7 +42,9 @@ impl DeleteTopicsResponse {
 
     pub fn encode(&self, w: &mut Writer, version: i16) {
         let flexible = version >= 4;
-        w.i32(self.throttle_time_ms);
+        if version >= 1 {
+            w.i32(self.throttle_time_ms);
+        }
         w.length(flexible, Some(self.responses.len()));
         for item in &self.responses {
             item.encode(w, version);

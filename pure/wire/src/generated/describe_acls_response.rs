@@ -25,7 +25,7 @@ impl Default for DescribeAclsResponse {
 
 impl DescribeAclsResponse {
     pub const KEY: i16 = 29;
-    pub const MIN: i16 = 1;
+    pub const MIN: i16 = 0;
     pub const MAX: i16 = 3;
 
     pub fn decode(r: &mut Reader, version: i16) -> Result<Self, DecodeError> {
@@ -96,7 +96,7 @@ impl DescribeAclsResource {
         Ok(Self {
             resource_type: r.i8()?,
             resource_name: r.text(flexible)?,
-            pattern_type: r.i8()?,
+            pattern_type: if version >= 1 { r.i8()? } else { 3 },
             acls: r.list(flexible, |r| AclDescription::decode(r, version))?,
             unknown_tagged_fields: if flexible { TaggedFields::decode(r)? } else { TaggedFields::default() },
         })
@@ -104,8 +104,11 @@ impl DescribeAclsResource {
 
     pub fn size(&self, version: i16) -> usize {
         let flexible = version >= 2;
-        let mut n = 2;
+        let mut n = 1;
         n += size::put_text(flexible, Some(&self.resource_name));
+        if version >= 1 {
+            n += 1;
+        }
         n += size::length(flexible, Some(self.acls.len()))
             + self.acls.iter().map(|item| item.size(version)).sum::<usize>();
         if flexible {
@@ -118,7 +121,9 @@ impl DescribeAclsResource {
         let flexible = version >= 2;
         w.i8(self.resource_type);
         w.put_text(flexible, Some(&self.resource_name));
-        w.i8(self.pattern_type);
+        if version >= 1 {
+            w.i8(self.pattern_type);
+        }
         w.length(flexible, Some(self.acls.len()));
         for item in &self.acls {
             item.encode(w, version);

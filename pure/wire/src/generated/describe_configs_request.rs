@@ -12,7 +12,7 @@ pub struct DescribeConfigsRequest {
 
 impl DescribeConfigsRequest {
     pub const KEY: i16 = 32;
-    pub const MIN: i16 = 1;
+    pub const MIN: i16 = 0;
     pub const MAX: i16 = 4;
 
     pub fn decode(r: &mut Reader, version: i16) -> Result<Self, DecodeError> {
@@ -22,7 +22,7 @@ impl DescribeConfigsRequest {
         let flexible = version >= 4;
         Ok(Self {
             resources: r.list(flexible, |r| DescribeConfigsResource::decode(r, version))?,
-            include_synonyms: r.bool()?,
+            include_synonyms: if version >= 1 { r.bool()? } else { false },
             include_documentation: if version >= 3 { r.bool()? } else { false },
             unknown_tagged_fields: if flexible { TaggedFields::decode(r)? } else { TaggedFields::default() },
         })
@@ -30,9 +30,12 @@ impl DescribeConfigsRequest {
 
     pub fn size(&self, version: i16) -> usize {
         let flexible = version >= 4;
-        let mut n = 1;
+        let mut n = 0;
         n += size::length(flexible, Some(self.resources.len()))
             + self.resources.iter().map(|item| item.size(version)).sum::<usize>();
+        if version >= 1 {
+            n += 1;
+        }
         if version >= 3 {
             n += 1;
         }
@@ -48,7 +51,9 @@ impl DescribeConfigsRequest {
         for item in &self.resources {
             item.encode(w, version);
         }
-        w.bool(self.include_synonyms);
+        if version >= 1 {
+            w.bool(self.include_synonyms);
+        }
         if version >= 3 {
             w.bool(self.include_documentation);
         }

@@ -16,7 +16,7 @@ impl Default for DescribeDelegationTokenRequest {
 
 impl DescribeDelegationTokenRequest {
     pub const KEY: i16 = 41;
-    pub const MIN: i16 = 1;
+    pub const MIN: i16 = 0;
     pub const MAX: i16 = 3;
 
     pub fn decode(r: &mut Reader, version: i16) -> Result<Self, DecodeError> {

@@ -12,7 +12,7 @@ pub struct DescribeLogDirsResponse {
 
 impl DescribeLogDirsResponse {
     pub const KEY: i16 = 35;
-    pub const MIN: i16 = 1;
+    pub const MIN: i16 = 0;
     pub const MAX: i16 = 5;
 
     pub fn decode(r: &mut Reader, version: i16) -> Result<Self, DecodeError> {

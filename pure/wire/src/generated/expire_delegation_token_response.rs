@@ -12,7 +12,7 @@ pub struct ExpireDelegationTokenResponse {
 
 impl ExpireDelegationTokenResponse {
     pub const KEY: i16 = 40;
-    pub const MIN: i16 = 1;
+    pub const MIN: i16 = 0;
     pub const MAX: i16 = 2;
 
     pub fn decode(r: &mut Reader, version: i16) -> Result<Self, DecodeError> {

@@ -11,7 +11,7 @@ pub struct OffsetCommitResponse {
 
 impl OffsetCommitResponse {
     pub const KEY: i16 = 8;
-    pub const MIN: i16 = 2;
+    pub const MIN: i16 = 0;
     pub const MAX: i16 = 10;
 
     pub fn decode(r: &mut Reader, version: i16) -> Result<Self, DecodeError> {

@@ -25,7 +25,7 @@ impl Default for OffsetFetchRequest {
 
 impl OffsetFetchRequest {
     pub const KEY: i16 = 9;
-    pub const MIN: i16 = 1;
+    pub const MIN: i16 = 0;
     pub const MAX: i16 = 10;
 
     pub fn decode(r: &mut Reader, version: i16) -> Result<Self, DecodeError> {

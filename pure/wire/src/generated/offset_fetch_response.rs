@@ -13,7 +13,7 @@ pub struct OffsetFetchResponse {
 
 impl OffsetFetchResponse {
     pub const KEY: i16 = 9;
-    pub const MIN: i16 = 1;
+    pub const MIN: i16 = 0;
     pub const MAX: i16 = 10;
 
     pub fn decode(r: &mut Reader, version: i16) -> Result<Self, DecodeError> {

@@ -17,7 +17,7 @@ impl Default for OffsetForLeaderEpochRequest {
 
 impl OffsetForLeaderEpochRequest {
     pub const KEY: i16 = 23;
-    pub const MIN: i16 = 2;
+    pub const MIN: i16 = 0;
     pub const MAX: i16 = 4;
 
     pub fn decode(r: &mut Reader, version: i16) -> Result<Self, DecodeError> {
@@ -122,7 +122,7 @@ impl OffsetForLeaderPartition {
         let flexible = version >= 4;
         Ok(Self {
             partition: r.i32()?,
-            current_leader_epoch: r.i32()?,
+            current_leader_epoch: if version >= 2 { r.i32()? } else { -1 },
             leader_epoch: r.i32()?,
             unknown_tagged_fields: if flexible { TaggedFields::decode(r)? } else { TaggedFields::default() },
         })
@@ -130,7 +130,10 @@ impl OffsetForLeaderPartition {
 
     pub fn size(&self, version: i16) -> usize {
         let flexible = version >= 4;
-        let mut n = 12;
+        let mut n = 8;
+        if version >= 2 {
+            n += 4;
+        }
         if flexible {
             n += self.unknown_tagged_fields.size(0);
         }
@@ -140,7 +143,9 @@ impl OffsetForLeaderPartition {
     pub fn encode(&self, w: &mut Writer, version: i16) {
         let flexible = version >= 4;
         w.i32(self.partition);
-        w.i32(self.current_leader_epoch);
+        if version >= 2 {
+            w.i32(self.current_leader_epoch);
+        }
         w.i32(self.leader_epoch);
         if flexible {
             self.unknown_tagged_fields.encode(w);

@@ -11,7 +11,7 @@ pub struct OffsetForLeaderEpochResponse {
 
 impl OffsetForLeaderEpochResponse {
     pub const KEY: i16 = 23;
-    pub const MIN: i16 = 2;
+    pub const MIN: i16 = 0;
     pub const MAX: i16 = 4;
 
     pub fn decode(r: &mut Reader, version: i16) -> Result<Self, DecodeError> {
@@ -20,7 +20,7 @@ impl OffsetForLeaderEpochResponse {
         }
         let flexible = version >= 4;
         Ok(Self {
-            throttle_time_ms: r.i32()?,
+            throttle_time_ms: if version >= 2 { r.i32()? } else { 0 },
             topics: r.list(flexible, |r| OffsetForLeaderTopicResult::decode(r, version))?,
             unknown_tagged_fields: if flexible { TaggedFields::decode(r)? } else { TaggedFields::default() },
         })
@@ -28,7 +28,10 @@ impl OffsetForLeaderEpochResponse {
 
     pub fn size(&self, version: i16) -> usize {
         let flexible = version >= 4;
-        let mut n = 4;
+        let mut n = 0;
+        if version >= 2 {
+            n += 4;
+        }
         n += size::length(flexible, Some(self.topics.len()))
             + self.topics.iter().map(|item| item.size(version)).sum::<usize>();
         if flexible {
@@ -39,7 +42,9 @@ impl OffsetForLeaderEpochResponse {
 
     pub fn encode(&self, w: &mut Writer, version: i16) {
         let flexible = version >= 4;
-        w.i32(self.throttle_time_ms);
+        if version >= 2 {
+            w.i32(self.throttle_time_ms);
+        }
         w.length(flexible, Some(self.topics.len()));
         for item in &self.topics {
             item.encode(w, version);
@@ -119,7 +124,7 @@ impl EpochEndOffset {
         Ok(Self {
             error_code: ErrorCode(r.i16()?),
             partition: r.i32()?,
-            leader_epoch: r.i32()?,
+            leader_epoch: if version >= 1 { r.i32()? } else { -1 },
             end_offset: r.i64()?,
             unknown_tagged_fields: if flexible { TaggedFields::decode(r)? } else { TaggedFields::default() },
         })
@@ -127,7 +132,10 @@ impl EpochEndOffset {
 
     pub fn size(&self, version: i16) -> usize {
         let flexible = version >= 4;
-        let mut n = 18;
+        let mut n = 14;
+        if version >= 1 {
+            n += 4;
+        }
         if flexible {
             n += self.unknown_tagged_fields.size(0);
         }
@@ -138,7 +146,9 @@ impl EpochEndOffset {
         let flexible = version >= 4;
         w.i16(self.error_code.0);
         w.i32(self.partition);
-        w.i32(self.leader_epoch);
+        if version >= 1 {
+            w.i32(self.leader_epoch);
+        }
         w.i64(self.end_offset);
         if flexible {
             self.unknown_tagged_fields.encode(w);

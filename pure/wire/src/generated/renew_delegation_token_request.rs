@@ -11,7 +11,7 @@ pub struct RenewDelegationTokenRequest {
 
 impl RenewDelegationTokenRequest {
     pub const KEY: i16 = 39;
-    pub const MIN: i16 = 1;
+    pub const MIN: i16 = 0;
     pub const MAX: i16 = 2;
 
     pub fn decode(r: &mut Reader, version: i16) -> Result<Self, DecodeError> {

@@ -10,33 +10,40 @@ pub struct WriteTxnMarkersRequest {
 
 impl WriteTxnMarkersRequest {
     pub const KEY: i16 = 27;
-    pub const MIN: i16 = 1;
+    pub const MIN: i16 = 0;
     pub const MAX: i16 = 2;
 
     pub fn decode(r: &mut Reader, version: i16) -> Result<Self, DecodeError> {
         if !(Self::MIN..=Self::MAX).contains(&version) {
             return Err(DecodeError::UnknownVersion { version });
         }
+        let flexible = version >= 1;
         Ok(Self {
-            markers: r.list(true, |r| WritableTxnMarker::decode(r, version))?,
-            unknown_tagged_fields: TaggedFields::decode(r)?,
+            markers: r.list(flexible, |r| WritableTxnMarker::decode(r, version))?,
+            unknown_tagged_fields: if flexible { TaggedFields::decode(r)? } else { TaggedFields::default() },
         })
     }
 
     pub fn size(&self, version: i16) -> usize {
+        let flexible = version >= 1;
         let mut n = 0;
-        n += size::length(true, Some(self.markers.len()))
+        n += size::length(flexible, Some(self.markers.len()))
             + self.markers.iter().map(|item| item.size(version)).sum::<usize>();
-        n += self.unknown_tagged_fields.size(0);
+        if flexible {
+            n += self.unknown_tagged_fields.size(0);
+        }
         n
     }
 
     pub fn encode(&self, w: &mut Writer, version: i16) {
-        w.length(true, Some(self.markers.len()));
+        let flexible = version >= 1;
+        w.length(flexible, Some(self.markers.len()));
         for item in &self.markers {
             item.encode(w, version);
         }
-        self.unknown_tagged_fields.encode(w);
+        if flexible {
+            self.unknown_tagged_fields.encode(w);
+        }
     }
 }
 
@@ -53,33 +60,38 @@ pub struct WritableTxnMarker {
 
 impl WritableTxnMarker {
     pub fn decode(r: &mut Reader, version: i16) -> Result<Self, DecodeError> {
+        let flexible = version >= 1;
         Ok(Self {
             producer_id: r.i64()?,
             producer_epoch: r.i16()?,
             transaction_result: r.bool()?,
-            topics: r.list(true, |r| WritableTxnMarkerTopic::decode(r, version))?,
+            topics: r.list(flexible, |r| WritableTxnMarkerTopic::decode(r, version))?,
             coordinator_epoch: r.i32()?,
             transaction_version: if version >= 2 { r.i8()? } else { 0 },
-            unknown_tagged_fields: TaggedFields::decode(r)?,
+            unknown_tagged_fields: if flexible { TaggedFields::decode(r)? } else { TaggedFields::default() },
         })
     }
 
     pub fn size(&self, version: i16) -> usize {
+        let flexible = version >= 1;
         let mut n = 15;
-        n += size::length(true, Some(self.topics.len()))
+        n += size::length(flexible, Some(self.topics.len()))
             + self.topics.iter().map(|item| item.size(version)).sum::<usize>();
         if version >= 2 {
             n += 1;
         }
-        n += self.unknown_tagged_fields.size(0);
+        if flexible {
+            n += self.unknown_tagged_fields.size(0);
+        }
         n
     }
 
     pub fn encode(&self, w: &mut Writer, version: i16) {
+        let flexible = version >= 1;
         w.i64(self.producer_id);
         w.i16(self.producer_epoch);
         w.bool(self.transaction_result);
-        w.length(true, Some(self.topics.len()));
+        w.length(flexible, Some(self.topics.len()));
         for item in &self.topics {
             item.encode(w, version);
         }
@@ -87,7 +99,9 @@ impl WritableTxnMarker {
         if version >= 2 {
             w.i8(self.transaction_version);
         }
-        self.unknown_tagged_fields.encode(w);
+        if flexible {
+            self.unknown_tagged_fields.encode(w);
+        }
     }
 }
 
@@ -100,27 +114,34 @@ pub struct WritableTxnMarkerTopic {
 
 impl WritableTxnMarkerTopic {
     pub fn decode(r: &mut Reader, version: i16) -> Result<Self, DecodeError> {
+        let flexible = version >= 1;
         Ok(Self {
-            name: r.text(true)?,
-            partition_indexes: r.list(true, Reader::i32)?,
-            unknown_tagged_fields: TaggedFields::decode(r)?,
+            name: r.text(flexible)?,
+            partition_indexes: r.list(flexible, Reader::i32)?,
+            unknown_tagged_fields: if flexible { TaggedFields::decode(r)? } else { TaggedFields::default() },
         })
     }
 
     pub fn size(&self, version: i16) -> usize {
+        let flexible = version >= 1;
         let mut n = 0;
-        n += size::put_text(true, Some(&self.name));
-        n += size::length(true, Some(self.partition_indexes.len())) + 4 * self.partition_indexes.len();
-        n += self.unknown_tagged_fields.size(0);
+        n += size::put_text(flexible, Some(&self.name));
+        n += size::length(flexible, Some(self.partition_indexes.len())) + 4 * self.partition_indexes.len();
+        if flexible {
+            n += self.unknown_tagged_fields.size(0);
+        }
         n
     }
 
     pub fn encode(&self, w: &mut Writer, version: i16) {
-        w.put_text(true, Some(&self.name));
-        w.length(true, Some(self.partition_indexes.len()));
+        let flexible = version >= 1;
+        w.put_text(flexible, Some(&self.name));
+        w.length(flexible, Some(self.partition_indexes.len()));
         for item in &self.partition_indexes {
             w.i32(*item);
         }
-        self.unknown_tagged_fields.encode(w);
+        if flexible {
+            self.unknown_tagged_fields.encode(w);
+        }
     }
 }

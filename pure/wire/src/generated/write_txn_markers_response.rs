@@ -10,33 +10,40 @@ pub struct WriteTxnMarkersResponse {
 
 impl WriteTxnMarkersResponse {
     pub const KEY: i16 = 27;
-    pub const MIN: i16 = 1;
+    pub const MIN: i16 = 0;
     pub const MAX: i16 = 2;
 
     pub fn decode(r: &mut Reader, version: i16) -> Result<Self, DecodeError> {
         if !(Self::MIN..=Self::MAX).contains(&version) {
             return Err(DecodeError::UnknownVersion { version });
         }
+        let flexible = version >= 1;
         Ok(Self {
-            markers: r.list(true, |r| WritableTxnMarkerResult::decode(r, version))?,
-            unknown_tagged_fields: TaggedFields::decode(r)?,
+            markers: r.list(flexible, |r| WritableTxnMarkerResult::decode(r, version))?,
+            unknown_tagged_fields: if flexible { TaggedFields::decode(r)? } else { TaggedFields::default() },
         })
     }
 
     pub fn size(&self, version: i16) -> usize {
+        let flexible = version >= 1;
         let mut n = 0;
-        n += size::length(true, Some(self.markers.len()))
+        n += size::length(flexible, Some(self.markers.len()))
             + self.markers.iter().map(|item| item.size(version)).sum::<usize>();
-        n += self.unknown_tagged_fields.size(0);
+        if flexible {
+            n += self.unknown_tagged_fields.size(0);
+        }
         n
     }
 
     pub fn encode(&self, w: &mut Writer, version: i16) {
-        w.length(true, Some(self.markers.len()));
+        let flexible = version >= 1;
+        w.length(flexible, Some(self.markers.len()));
         for item in &self.markers {
             item.encode(w, version);
         }
-        self.unknown_tagged_fields.encode(w);
+        if flexible {
+            self.unknown_tagged_fields.encode(w);
+        }
     }
 }
 
@@ -49,28 +56,35 @@ pub struct WritableTxnMarkerResult {
 
 impl WritableTxnMarkerResult {
     pub fn decode(r: &mut Reader, version: i16) -> Result<Self, DecodeError> {
+        let flexible = version >= 1;
         Ok(Self {
             producer_id: r.i64()?,
-            topics: r.list(true, |r| WritableTxnMarkerTopicResult::decode(r, version))?,
-            unknown_tagged_fields: TaggedFields::decode(r)?,
+            topics: r.list(flexible, |r| WritableTxnMarkerTopicResult::decode(r, version))?,
+            unknown_tagged_fields: if flexible { TaggedFields::decode(r)? } else { TaggedFields::default() },
         })
     }
 
     pub fn size(&self, version: i16) -> usize {
+        let flexible = version >= 1;
         let mut n = 8;
-        n += size::length(true, Some(self.topics.len()))
+        n += size::length(flexible, Some(self.topics.len()))
             + self.topics.iter().map(|item| item.size(version)).sum::<usize>();
-        n += self.unknown_tagged_fields.size(0);
+        if flexible {
+            n += self.unknown_tagged_fields.size(0);
+        }
         n
     }
 
     pub fn encode(&self, w: &mut Writer, version: i16) {
+        let flexible = version >= 1;
         w.i64(self.producer_id);
-        w.length(true, Some(self.topics.len()));
+        w.length(flexible, Some(self.topics.len()));
         for item in &self.topics {
             item.encode(w, version);
         }
-        self.unknown_tagged_fields.encode(w);
+        if flexible {
+            self.unknown_tagged_fields.encode(w);
+        }
     }
 }
 
@@ -83,29 +97,36 @@ pub struct WritableTxnMarkerTopicResult {
 
 impl WritableTxnMarkerTopicResult {
     pub fn decode(r: &mut Reader, version: i16) -> Result<Self, DecodeError> {
+        let flexible = version >= 1;
         Ok(Self {
-            name: r.text(true)?,
-            partitions: r.list(true, |r| WritableTxnMarkerPartitionResult::decode(r, version))?,
-            unknown_tagged_fields: TaggedFields::decode(r)?,
+            name: r.text(flexible)?,
+            partitions: r.list(flexible, |r| WritableTxnMarkerPartitionResult::decode(r, version))?,
+            unknown_tagged_fields: if flexible { TaggedFields::decode(r)? } else { TaggedFields::default() },
         })
     }
 
     pub fn size(&self, version: i16) -> usize {
+        let flexible = version >= 1;
         let mut n = 0;
-        n += size::put_text(true, Some(&self.name));
-        n += size::length(true, Some(self.partitions.len()))
+        n += size::put_text(flexible, Some(&self.name));
+        n += size::length(flexible, Some(self.partitions.len()))
             + self.partitions.iter().map(|item| item.size(version)).sum::<usize>();
-        n += self.unknown_tagged_fields.size(0);
+        if flexible {
+            n += self.unknown_tagged_fields.size(0);
+        }
         n
     }
 
     pub fn encode(&self, w: &mut Writer, version: i16) {
-        w.put_text(true, Some(&self.name));
-        w.length(true, Some(self.partitions.len()));
+        let flexible = version >= 1;
+        w.put_text(flexible, Some(&self.name));
+        w.length(flexible, Some(self.partitions.len()));
         for item in &self.partitions {
             item.encode(w, version);
         }
-        self.unknown_tagged_fields.encode(w);
+        if flexible {
+            self.unknown_tagged_fields.encode(w);
+        }
     }
 }
 
@@ -118,22 +139,29 @@ pub struct WritableTxnMarkerPartitionResult {
 
 impl WritableTxnMarkerPartitionResult {
     pub fn decode(r: &mut Reader, version: i16) -> Result<Self, DecodeError> {
+        let flexible = version >= 1;
         Ok(Self {
             partition_index: r.i32()?,
             error_code: ErrorCode(r.i16()?),
-            unknown_tagged_fields: TaggedFields::decode(r)?,
+            unknown_tagged_fields: if flexible { TaggedFields::decode(r)? } else { TaggedFields::default() },
         })
     }
 
     pub fn size(&self, version: i16) -> usize {
+        let flexible = version >= 1;
         let mut n = 6;
-        n += self.unknown_tagged_fields.size(0);
+        if flexible {
+            n += self.unknown_tagged_fields.size(0);
+        }
         n
     }
 
     pub fn encode(&self, w: &mut Writer, version: i16) {
+        let flexible = version >= 1;
         w.i32(self.partition_index);
         w.i16(self.error_code.0);
-        self.unknown_tagged_fields.encode(w);
+        if flexible {
+            self.unknown_tagged_fields.encode(w);
+        }
     }
 }

@@ -5,10 +5,11 @@ use clap::builder::PossibleValuesParser;
 use console::Term;
 use operations::usage::{ClusterUsage, DIMENSIONS, LONG_WINDOW, Measure, ORDERS, Row, SHORT_WINDOW, whole};
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use std::time::Duration;
 use terminal::error::{CliError, Kind};
 use terminal::output::write_out;
-use terminal::session::{Connection, Session};
+use terminal::session::{Connection, Session, all};
 use terminal::table::{Table, count, printable, size};
 use vltava_client::{NodeId, UsageDimension, UsageKey};
 
@@ -17,6 +18,8 @@ const REFRESH: Duration = Duration::from_secs(2);
 const NAME_CHARS_MAX: usize = 48;
 /// The lines of a table besides its named rows: the heading, other names, the nodes, and a gap.
 const TABLE_LINES: usize = 4;
+/// The refused clients that are named above the tables.
+const REFUSED_MAX: usize = 5;
 
 /// Show which clients and topics use the brokers most.
 ///
@@ -68,7 +71,10 @@ impl Top {
     }
 
     async fn read(&self, session: &Session) -> Result<ClusterUsage, CliError> {
-        ClusterUsage::read(session, self.broker.map(NodeId), if self.long { LONG_WINDOW } else { SHORT_WINDOW }).await
+        let window = if self.long { LONG_WINDOW } else { SHORT_WINDOW };
+        let mut usage = ClusterUsage::read(session, self.broker.map(NodeId), window).await?;
+        usage.warnings.extend(refused_clients(session, &usage.brokers).await);
+        Ok(usage)
     }
 
     /// Continues through an outage, with the last figures below the error.
@@ -117,6 +123,18 @@ impl Top {
         let tables = self.dimensions().map(|(_, it)| format!("\n{}", table(it, &self.rows(usage, it, limit))));
         title + &String::from_iter(tables)
     }
+}
+
+/// In the tables, these clients show only as errors.
+async fn refused_clients(session: &Session, brokers: &[NodeId]) -> Vec<String> {
+    let issues = all(brokers.iter().map(|node| session.with_short_timeout(session.client.health_issues(*node)))).await;
+    let refused = issues.into_iter().flatten().flatten().filter(|issue| issue.kind == "refused_client");
+    let mut warnings = Vec::from_iter(BTreeSet::from_iter(refused.map(|issue| issue.message)));
+    if warnings.len() > REFUSED_MAX {
+        let more = warnings.split_off(REFUSED_MAX).len();
+        warnings.push(format!("`vltava doctor` names {}", count(more, "more refused client")));
+    }
+    warnings
 }
 
 fn table(dimension: UsageDimension, rows: &[Row]) -> Table {

@@ -14,6 +14,7 @@ mod mirror;
 mod mirror_host;
 mod mirror_schemas;
 mod misconfiguration;
+mod old_clients;
 mod produce;
 mod quorum;
 mod schema_validation;

@@ -4,13 +4,14 @@ use super::{consumer_config, share_config, streams_config};
 use coordinator::group::cluster::{Cluster, ClusterChange, Topic};
 use coordinator::group::{consumer, share, streams};
 use metadata::config::{GroupConfig, Settings};
-use metadata::{Delta, Image, TopicChange};
+use metadata::{Delta, Image, MetadataVersion, TopicChange};
 use std::sync::Arc;
 use types::{PartitionIndex, Text, TopicPartition, Uuid};
 
 pub(super) struct Snapshot {
     pub image: Arc<Image>,
     pub settings: Arc<Settings>,
+    pub has_zookeeper: bool,
 }
 
 impl Snapshot {
@@ -40,6 +41,11 @@ impl Cluster for Snapshot {
     /// The consumers of a mirror run elsewhere, and may return only some time after its promotion.
     fn retains_offsets(&self, topic: &str) -> bool {
         self.image.mirrored_topic(topic).is_some()
+    }
+
+    /// A cluster with ZooKeeper comes from Kafka 3 or earlier, whatever `metadata.version` its import was given.
+    fn stores_topic_ids(&self) -> bool {
+        !self.has_zookeeper && self.image.metadata_version() >= MetadataVersion::KAFKA_4_1
     }
 
     fn consumer_config(&self, group: &str) -> consumer::Config {

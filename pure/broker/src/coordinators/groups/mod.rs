@@ -150,7 +150,7 @@ impl Groups {
 
     fn snapshot(&mut self, context: &Context) -> Arc<dyn Cluster> {
         let settings = self.settings.get_or_insert_with(|| Arc::new(context.settings.values.clone())).clone();
-        Arc::new(Snapshot { image: context.image.clone(), settings })
+        Arc::new(Snapshot { image: context.image.clone(), settings, has_zookeeper: context.node.has_zookeeper })
     }
 
     pub(crate) fn metrics(&self) -> Vec<GroupMetrics> {

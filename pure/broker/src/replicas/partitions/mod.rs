@@ -195,6 +195,9 @@ impl Replicas {
             PartitionOp::ListOffset { spec, isolation, current_leader_epoch } => {
                 replica.list_offset(spec, isolation, current_leader_epoch).map(Outcome::Listed)
             }
+            PartitionOp::ListSegmentOffsets { spec, isolation, count_max } => {
+                replica.list_segment_offsets(spec, isolation, count_max, context.now.wall).map(Outcome::SegmentOffsets)
+            }
             PartitionOp::EpochEnd { epoch, current_leader_epoch } => replica
                 .offset_for_leader_epoch(epoch, current_leader_epoch)
                 .map(|(epoch, end_offset)| Outcome::EpochEnd { epoch, end_offset }),

@@ -192,6 +192,7 @@ impl World {
             offset: Offset(i64::try_from(self.rng.below(1000)).unwrap()),
             leader_epoch: LeaderEpoch(-1),
             metadata: Text::default(),
+            committed_at: None,
         };
         let name = TOPICS[usize::try_from(self.rng.below(2)).unwrap()].into();
         Command::OffsetCommit(OffsetCommit {

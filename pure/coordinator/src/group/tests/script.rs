@@ -457,6 +457,7 @@ fn offsets(line: &Line) -> Vec<CommitTopic> {
             offset: Offset(offset.parse().unwrap()),
             leader_epoch: LeaderEpoch(-1),
             metadata: metadata.into(),
+            committed_at: None,
         };
         Some(CommitTopic { name: topic.into(), id: uuid(line.number("id", 0)), partitions: vec![partition] })
     });

@@ -38,13 +38,14 @@ const KNOWN: [&str; 15] = [
     "mirror_stopped",
 ];
 /// Warnings that leave a broker ready, but need an operator or mean that a partition is unavailable.
-const SEVERE: [&str; 10] = [
+const SEVERE: [&str; 11] = [
     "clock_skew",
     "damaged_replicas",
     "election_waiting",
     "foreign_cluster",
     "mirror_worker",
     "moves_blocked",
+    "refused_client",
     "remote_catch_up",
     "remote_conflict",
     "remote_object_damaged",
