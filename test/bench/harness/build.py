@@ -9,7 +9,7 @@ from pathlib import Path
 
 from harness import BENCH, CACHE, ROOT, BenchError, log, output_of
 
-KAFKA_VERSION = os.environ.get("BENCH_KAFKA_VERSION", "4.3.1")
+KAFKA_VERSION = os.environ.get("BENCH_KAFKA_VERSION", "4.4.0")
 
 
 def broker() -> str:

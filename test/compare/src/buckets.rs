@@ -1,11 +1,10 @@
 //! Remote storage in local directories: Kafka's LocalTieredStorage, and Vltava's `file://` back end.
 
+use conform::foreign::KAFKA44_VERSION;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// That of the broker in `test/conform/clients/pom.xml`.
-const KAFKA_VERSION: &str = "4.3.1";
 const SHARED_SETTINGS: &str = "remote.log.manager.task.interval.ms=100 log.retention.check.interval.ms=100 \
     log.initial.task.delay.ms=100 remote.fetch.max.wait.ms=5000";
 const PLUGIN_SETTINGS: &str = "remote.log.storage.system.enable=true \
@@ -67,16 +66,16 @@ pub fn has_records(directory: &Path, topic_id: &str) -> bool {
 
 /// Installs the jar with LocalTieredStorage into `target/foreign`, outside Kafka's classpath.
 fn install_plugin() -> Result<PathBuf, String> {
-    conform::foreign::install_kafka()?;
+    conform::foreign::install_kafka44()?;
     let program = std::env::current_exe().map_err(|error| format!("cannot locate this executable: {error}"))?;
     let cache = program.parent().expect("the executable is in a build directory").with_file_name("foreign");
-    let jar = cache.join(format!("kafka-storage-{KAFKA_VERSION}-test.jar"));
+    let jar = cache.join(format!("kafka-storage-{KAFKA44_VERSION}-test-fixtures.jar"));
     if jar.exists() {
         return Ok(jar);
     }
     let mut maven = Command::new("mvn");
     maven.args(["--quiet", "--batch-mode", "dependency:copy"]).current_dir(&cache);
-    maven.arg(format!("-Dartifact=org.apache.kafka:kafka-storage:{KAFKA_VERSION}:jar:test"));
+    maven.arg(format!("-Dartifact=org.apache.kafka:kafka-storage:{KAFKA44_VERSION}:jar:test-fixtures"));
     match maven.arg(format!("-DoutputDirectory={}", cache.display())).status() {
         Ok(status) if status.success() => Ok(jar),
         Ok(status) => Err(format!("{maven:?} exited with {status}")),

@@ -7,6 +7,7 @@ use std::process::ExitCode;
 
 const USAGE: &str = "usage: cargo xtask compare [OPTIONS]
        cargo xtask compare tiered [OPTIONS]        (tiered storage; always starts both brokers)
+       cargo xtask compare legacy [OPTIONS]        (the versions that Kafka 4 removed, against Kafka 3.9)
        cargo xtask compare directories [OPTIONS]   (see `directories --help`)
 
   --seconds N       how long to run (default: 60)
@@ -22,6 +23,7 @@ fn main() -> ExitCode {
     let result = match arguments.split_first() {
         Some((command, options)) if command == "directories" => directories::run(options),
         Some((command, options)) if command == "tiered" => run_tiered(options),
+        Some((command, options)) if command == "legacy" => run_legacy(options),
         _ => run_scenarios(&arguments),
     };
     match result {
@@ -39,13 +41,25 @@ fn main() -> ExitCode {
 fn run_scenarios(arguments: &[String]) -> Result<u64, String> {
     let (options, kafka, vltava) = parse(arguments)?;
     let accepted = differences::accepted()?;
-    run::run(&options, &scenarios::SCENARIOS, &mut Peers::start(kafka, vltava), &accepted)
+    run::run("compare", &options, &scenarios::SCENARIOS, &mut Peers::start(kafka, vltava), &accepted)
+}
+
+fn run_legacy(arguments: &[String]) -> Result<u64, String> {
+    let (options, kafka, vltava) = parse(arguments)?;
+    let accepted = differences::accepted()?;
+    run::run(
+        "compare legacy",
+        &options,
+        &scenarios::legacy::SCENARIOS,
+        &mut Peers::start_legacy(kafka, vltava),
+        &accepted,
+    )
 }
 
 fn run_tiered(arguments: &[String]) -> Result<u64, String> {
     let (options, None, None) = parse(arguments)? else { return Err(USAGE.to_owned()) };
     let accepted = differences::accepted()?;
-    run::run(&options, &scenarios::tiered::SCENARIOS, &mut Peers::start_tiered()?, &accepted)
+    run::run("compare tiered", &options, &scenarios::tiered::SCENARIOS, &mut Peers::start_tiered()?, &accepted)
 }
 
 type Parsed = (Options, Option<String>, Option<String>);

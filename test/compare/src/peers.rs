@@ -2,6 +2,7 @@
 
 use crate::buckets::Buckets;
 use conform::broker::Broker;
+use conform::foreign::{install_kafka3, install_kafka44};
 use conform::kafka::Kafka;
 
 /// The settings of both brokers, other than their addresses.
@@ -45,6 +46,13 @@ const SETTINGS: &[&str] = &[
     "group.streams.max.session.timeout.ms=600000",
 ];
 
+/// Enables ACLs, and stays within Kafka 3.9's bounds for share groups.
+const LEGACY_SETTINGS: &[&str] = &[
+    "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    "super.users=User:ANONYMOUS",
+    "group.share.record.lock.duration.ms=30000",
+];
+
 /// The addresses of both brokers, and the handles to restart them.
 pub struct Peers {
     kafka: Option<Kafka>,
@@ -58,17 +66,31 @@ impl Peers {
     /// Starts each broker for which no address is given.
     #[must_use]
     pub fn start(kafka: Option<String>, vltava: Option<String>) -> Peers {
-        Peers::start_with(kafka, vltava, None)
+        Peers::start_with(install_kafka44, [kafka, vltava], None, &[])
     }
 
     /// Starts both with tiered storage in a directory each.
     pub fn start_tiered() -> Result<Peers, String> {
-        Ok(Peers::start_with(None, None, Some(Buckets::create()?)))
+        Ok(Peers::start_with(install_kafka44, [None, None], Some(Buckets::create()?), &[]))
     }
 
-    fn start_with(kafka: Option<String>, vltava: Option<String>, buckets: Option<Buckets>) -> Peers {
-        let [for_kafka, for_vltava] = buckets.as_ref().map(Buckets::settings).unwrap_or_default();
-        let started_kafka = kafka.is_none().then(|| Kafka::start(1, &settings_with(&for_kafka)));
+    /// As `start`, with the last Kafka release that serves the request versions before Kafka 4.
+    #[must_use]
+    pub fn start_legacy(kafka: Option<String>, vltava: Option<String>) -> Peers {
+        Peers::start_with(install_kafka3, [kafka, vltava], None, LEGACY_SETTINGS)
+    }
+
+    fn start_with(
+        install: fn() -> Result<String, String>,
+        [kafka, vltava]: [Option<String>; 2],
+        buckets: Option<Buckets>,
+        more: &[&str],
+    ) -> Peers {
+        let mut overrides = buckets.as_ref().map(Buckets::settings).unwrap_or_default();
+        overrides.iter_mut().for_each(|settings| settings.extend(more.iter().map(|it| (*it).to_owned())));
+        let [for_kafka, for_vltava] = overrides;
+        let jars = kafka.is_none().then(|| install().expect("Kafka can be installed"));
+        let started_kafka = jars.map(|jars| Kafka::start_of(Some(&jars), 1, &settings_with(&for_kafka)));
         // Fast rebalances change the heartbeat intervals in responses, and when they are sent.
         let own = ["node.id=0", "vltava.group.fast.rebalance.enable=false"];
         let settings: Vec<&str> = settings_with(&for_vltava).into_iter().chain(own).collect();

@@ -26,6 +26,7 @@ pub struct Options {
 
 /// Runs scenarios until a limit is reached or, without `keep_going`, until responses differ. Returns how many passed.
 pub fn run(
+    command: &str,
     options: &Options,
     all: &[(&str, Scenario)],
     peers: &mut Peers,
@@ -38,7 +39,6 @@ pub fn run(
         return Err(format!("unknown scenario; choose from {}", names.join(", ")));
     }
     let end = Instant::now() + Duration::from_secs(options.seconds);
-    let command = if peers.buckets.is_some() { "compare tiered" } else { "compare" };
     let mut passed = 0;
     let mut kinds: BTreeMap<String, (u64, String)> = BTreeMap::new();
     for seed in options.from..options.from.saturating_add(options.seeds) {

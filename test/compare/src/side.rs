@@ -24,19 +24,8 @@ pub(crate) const NOW_MS: i64 = 3_600_000;
 const NO_RESPONSE: &str = "no answer";
 const CLOSED: &str = "the connection was closed";
 
-/// The topic and group configs that Kafka 4.3 lacks: those of Kafka 4.4, and Vltava's own.
-const NEWER_CONFIGS: &[&str] = &[
-    "errors.deadletterqueue.copy.record.enable",
-    "errors.deadletterqueue.group.enable",
-    "errors.deadletterqueue.topic.name",
-    "max.decompressed.message.bytes",
-    "remote.copy.lag.bytes",
-    "remote.copy.lag.ms",
-    "streams.assignor.name",
-    "streams.rack.aware.assignment.tags",
-    "vltava.share.retry.backoff.max.ms",
-    "vltava.share.retry.backoff.ms",
-];
+/// The group configs that Kafka lacks.
+const OWN_CONFIGS: &[&str] = &["vltava.share.retry.backoff.max.ms", "vltava.share.retry.backoff.ms"];
 
 /// A request and its response.
 pub struct Exchange {
@@ -201,7 +190,7 @@ impl Side {
         let exchanges = std::mem::take(&mut self.exchanges);
         let finish = |mut raw: Raw| {
             raw.reply.rewrite("", &mut |name, value| self.normalize(now, name, value));
-            raw.reply.remove_named(NEWER_CONFIGS);
+            raw.reply.remove_named(OWN_CONFIGS);
             raw.reply.sort();
             // A short id could match part of any number.
             for (id, name) in self.names.iter().filter(|(id, _)| id.len() > 6) {
@@ -328,14 +317,20 @@ fn parse_response<C: Call>(id: i32, version: i16, frame: &Bytes) -> (Tree, Optio
         (header.correlation_id == id).then_some(reader)
     };
     let decoded = body(frame).and_then(|mut reader| {
-        let any = Response::decode(key, &mut reader, version).ok()?;
-        (reader.remaining() == 0).then_some(any)
+        let tree = match (key, version) {
+            (ApiKey::ListOffsets, 0) => Tree::of(&wire::LegacyListOffsetsResponse::decode(&mut reader, 0).ok()?),
+            (ApiKey::DescribeConfigs, 0) => {
+                Tree::of(&wire::LegacyDescribeConfigsResponse::decode(&mut reader, 0).ok()?)
+            }
+            _ => Tree::of(&batches::described(Response::decode(key, &mut reader, version).ok()?)),
+        };
+        (reader.remaining() == 0).then_some(tree)
     });
-    let Some(any) = decoded else {
+    let Some(tree) = decoded else {
         return (placeholder(&format!("one that cannot be read: {:?}", &frame[..frame.len().min(80)])), None);
     };
     let response = body(frame).and_then(|mut reader| C::decode_response(&mut reader, version).ok());
-    (Tree::of(&batches::described(any)), response)
+    (tree, response)
 }
 
 /// A placeholder for a response.

@@ -9,7 +9,7 @@ const POM: &str = "clients/pom.xml";
 const KAFKA3_VERSION: &str = "3.9.1";
 const KAFKA40_VERSION: &str = "4.0.1";
 /// The second oracle, beside the version in `clients/pom.xml`.
-const KAFKA44_VERSION: &str = "4.4.0";
+pub const KAFKA44_VERSION: &str = "4.4.0";
 const FLINK_VERSION: &str = "2.0.0";
 const MINIO_PACKAGE: &str = "clients/minio.txt";
 const SLF4J_VERSION: &str = "1.7.36";

@@ -35,12 +35,7 @@ impl Programs {
         let vltava = vltava.canonicalize().map_err(files::failed(&vltava))?;
         let classpath = match kafka_jars {
             Some(jars) => format!("{}/*", jars.canonicalize().map_err(files::failed(jars))?.display()),
-            None => {
-                conform::foreign::install_kafka()?;
-                // Class-data sharing accepts only jars on the class path.
-                let all = conform::foreign::classpath();
-                all.split(':').filter(|entry| entry.ends_with('*')).collect::<Vec<_>>().join(":")
-            }
+            None => conform::foreign::install_kafka44()?,
         };
         let mut hasher = DefaultHasher::new();
         let installed = std::fs::metadata(classpath.trim_end_matches('*')).and_then(|jars| jars.modified());

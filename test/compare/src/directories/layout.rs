@@ -61,7 +61,7 @@ impl Layout {
         let compacts = !dice.one_in(6);
         let controller_listener = dice.pick(&["CONTROLLER", "CONTROLPLANE", "KRAFT_9090"]);
         let has_dynamic_quorum = dice.one_in(2);
-        let release = dice.pick(&["4.3", "4.3", "4.3", "4.0", if has_dynamic_quorum { "3.9" } else { "3.7" }]);
+        let release = dice.pick(&["4.4", "4.3", "4.3", "4.0", if has_dynamic_quorum { "3.9" } else { "3.7" }]);
         let has_metadata_dir = dice.one_in(5);
         let tuning = [
             "metadata.log.max.record.bytes.between.snapshots=8192",

@@ -36,7 +36,7 @@ const USAGE: &str = "usage: cargo xtask compare directories [OPTIONS]
   --minutes N   start new seeds for this long (default: run one seed)
   --seed N      the first seed (default: taken from the clock)
   --vltava BIN  the binary to test (default: the dev build)
-  --kafka DIR   a directory with the jars of Kafka 4.3 (default: fetched with Maven)";
+  --kafka DIR   a directory with the jars of Kafka 4.4 (default: fetched with Maven)";
 
 #[derive(Default)]
 struct Options {

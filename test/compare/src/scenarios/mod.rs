@@ -1,8 +1,16 @@
 //! The scenarios (`--story`). Each is a seeded sequence of client requests, including edge cases.
 
+/// A protocol message with the given fields, and defaults for the others.
+macro_rules! message {
+    ($($name:ident)::+ { $($field:ident $(: $value:expr)?),* $(,)? }) => {
+        wire::$($name)::+ { $($field $(: $value)?,)* ..Default::default() }
+    };
+}
+
 mod any;
 mod configs;
 mod groups;
+pub mod legacy;
 mod offsets;
 mod operators;
 mod producers;

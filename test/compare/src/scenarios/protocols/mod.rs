@@ -2,13 +2,6 @@
 
 #![expect(clippy::needless_update, reason = "`message!` does not know whether all fields are given")]
 
-/// A protocol message with the given fields, and defaults for the others.
-macro_rules! message {
-    ($($name:ident)::+ { $($field:ident $(: $value:expr)?),* $(,)? }) => {
-        wire::$($name)::+ { $($field $(: $value)?,)* ..Default::default() }
-    };
-}
-
 pub mod consumer;
 pub mod reload;
 pub mod share;

@@ -28,6 +28,8 @@ pub(super) struct Group {
     source: Text,
     changelog: Text,
     members: [Member; 3],
+    /// Of the heartbeats.
+    version: i16,
 }
 
 pub fn run(side: &mut Side, dice: &mut Dice) {
@@ -40,6 +42,7 @@ pub fn run(side: &mut Side, dice: &mut Dice) {
             group.send(side, 0, &StreamsGroupHeartbeatRequest { shutdown_application: true, ..group.request(0) });
             group.heartbeat(side, 1);
         }
+        3 | 4 => group.replace_static_member(side, dice),
         _ => {}
     }
     group.finish(side, dice);
@@ -51,9 +54,17 @@ impl Group {
         [&source, &changelog].into_iter().for_each(|topic| make_topic(side, topic, PARTITIONS, &[]));
         publish_to_coordinators(side);
         wait_for_coordinator(side, &name);
-        configure(side, GROUP, &name, &[("streams.num.standby.replicas", Some(dice.pick(&["0", "2"])))]);
+        configure(
+            side,
+            GROUP,
+            &name,
+            &[
+                ("streams.num.standby.replicas", Some(dice.pick(&["0", "2"]))),
+                ("streams.rack.aware.assignment.tags", dice.pick(&[None, Some("zone")])),
+            ],
+        );
         let members = [0, 1, 2].map(|at| Member { id: Text::from(format!("member-{at}")), ..Member::default() });
-        Group { name, source, changelog, members }
+        Group { name, source, changelog, members, version: dice.version(0..=1) }
     }
 
     /// The group converges after each change, because intermediate task counts depend on which tasks move.
@@ -117,7 +128,7 @@ impl Group {
     }
 
     fn send(&mut self, side: &mut Side, at: usize, request: &StreamsGroupHeartbeatRequest) {
-        let (Some(response), member) = (side.call(0, request), &mut self.members[at]) else { return };
+        let (Some(response), member) = (side.call(self.version, request), &mut self.members[at]) else { return };
         let statuses: Vec<i8> = response.status.iter().flatten().map(|status| status.status_code).collect();
         side.keep_only(&(response.error_code, response.heartbeat_interval_ms, statuses));
         if [ErrorCode::FENCED_MEMBER_EPOCH, ErrorCode::UNKNOWN_MEMBER_ID].contains(&response.error_code)
@@ -154,7 +165,7 @@ impl Group {
         let (mut request, mut topology) = (self.request(at), self.topology());
         match dice.range(0, 10) {
             0 => request.member_epoch += 1,
-            1 => request.instance_id = Some(Text::from("static")),
+            1 => request.instance_id = Some(Text::from(dice.pick(&["", "static"]))),
             2 => request.topology = request.topology.xor(Some(topology)),
             3 => request.standby_tasks = None,
             4 => request.task_offsets = Some(Vec::new()),
@@ -200,6 +211,25 @@ impl Group {
         self.converge(side);
     }
 
+    /// The first member becomes static and is restarted, in its process or in a new one.
+    fn replace_static_member(&mut self, side: &mut Side, dice: &mut Dice) {
+        self.send(side, 0, &StreamsGroupHeartbeatRequest { member_epoch: -1, ..self.request(0) });
+        self.converge(side);
+        let join = StreamsGroupHeartbeatRequest { instance_id: Some(Text::from("restarted")), ..self.request(0) };
+        self.send(side, 0, &join);
+        self.converge(side);
+        let process_id = dice.pick(&[join.process_id.clone(), Some(Text::from("moved"))]);
+        let successor = StreamsGroupHeartbeatRequest { member_id: Text::from("successor"), process_id, ..join.clone() };
+        let leave = StreamsGroupHeartbeatRequest { member_epoch: -2, topology: None, ..join };
+        for request in [&successor, &leave, &successor, &leave] {
+            self.send(side, 0, request);
+            side.note("epoch and tasks", format!("{} {}", self.members[0].epoch, self.members[0].active.len()));
+            self.describe(side, &self.name, None);
+        }
+        self.members[0].id = successor.member_id;
+        self.converge(side);
+    }
+
     /// A second group, whose topics are missing, wrongly partitioned or created by the broker.
     fn try_other_topology(&self, side: &mut Side, dice: &mut Dice) {
         let [group_id, internal] = ["other", "other-internal"].map(|name| side.name(name));
@@ -224,8 +254,13 @@ impl Group {
             }
         }
         let members = ["member", "", ""].map(|id| Member { id: Text::from(id), ..Member::default() });
-        let mut other =
-            Group { name: group_id, source: self.source.clone(), changelog: self.changelog.clone(), members };
+        let mut other = Group {
+            name: group_id,
+            source: self.source.clone(),
+            changelog: self.changelog.clone(),
+            members,
+            version: self.version,
+        };
         other.send(side, 0, &StreamsGroupHeartbeatRequest { topology: Some(topology), ..other.request(0) });
         if variant >= 2 {
             wait_for_topic(side, &internal, PARTITIONS);
