@@ -108,10 +108,10 @@ impl Peers {
     }
 
     /// Restarts both brokers cleanly on their data, if this process started them.
-    pub fn restart(&mut self) {
+    pub fn restart(&mut self, for_vltava: &[&str]) {
         if let (Some(kafka), Some(vltava)) = (&mut self.kafka, &mut self.vltava) {
             vltava.stop();
-            vltava.again();
+            vltava.again_with(for_vltava);
             kafka.restart();
         }
     }

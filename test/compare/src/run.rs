@@ -106,9 +106,9 @@ fn run_scenario(
         });
         drop(restarts);
         // A side that waits keeps the channel open, so the second request has a deadline in case the other side failed.
-        while let Ok(_first) = requested.recv() {
+        while let Ok((for_vltava, _first)) = requested.recv() {
             let _second = requested.recv_timeout(Duration::from_secs(300));
-            peers.restart();
+            peers.restart(for_vltava);
         }
         exchanges.map(|one| one.join().expect("a scenario does not panic"))
     });

@@ -50,6 +50,9 @@ struct Connection {
     open: VecDeque<(i32, i16, String)>,
 }
 
+/// A request to restart both brokers, with settings for Vltava's next run. It is done when the sender is dropped.
+pub type Restart = (&'static [&'static str], Sender<()>);
+
 pub struct Side {
     address: String,
     /// The unique prefix of this run's topic names, group ids and so on.
@@ -64,13 +67,12 @@ pub struct Side {
     exchanges: Vec<Raw>,
     /// A description of the next request for reports.
     about: String,
-    /// Requests a restart of both brokers, which is done when the enclosed sender is dropped.
-    restarts: Sender<Sender<()>>,
+    restarts: Sender<Restart>,
 }
 
 impl Side {
     #[must_use]
-    pub fn new(address: &str, prefix: &str, restarts: Sender<Sender<()>>) -> Side {
+    pub fn new(address: &str, prefix: &str, restarts: Sender<Restart>) -> Side {
         Side {
             address: address.to_owned(),
             prefix: prefix.to_owned(),
@@ -86,10 +88,10 @@ impl Side {
     }
 
     /// Returns once both brokers have been restarted on their data.
-    pub fn restart_broker(&mut self) {
+    pub fn restart_broker(&mut self, for_vltava: &'static [&'static str]) {
         self.connections.clear();
         let (done, waiting) = channel();
-        self.restarts.send(done).expect("the runner outlives the scenario");
+        self.restarts.send((for_vltava, done)).expect("the runner outlives the scenario");
         let _ = waiting.recv();
     }
 

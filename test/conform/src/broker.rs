@@ -33,10 +33,15 @@ impl Broker {
 
     /// Restarts the broker on its data, and waits until it accepts connections.
     pub fn again(&mut self) {
+        self.again_with(&[]);
+    }
+
+    /// As `again`, with settings that apply only to this run.
+    pub fn again_with(&mut self, overrides: &[&str]) {
         assert!(self.process.is_none(), "the broker runs already");
         let mut command = vltava();
         command.args(["serve", "--listen", &self.bootstrap(), "--data-dir"]).arg(self.data());
-        for setting in &self.settings {
+        for setting in self.settings.iter().map(String::as_str).chain(overrides.iter().copied()) {
             command.args(["--set", setting]);
         }
         let mut process = Process::spawn(&mut command, self.log()).expect("the binary starts");

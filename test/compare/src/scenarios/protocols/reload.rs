@@ -49,7 +49,8 @@ fn compact(side: &mut Side) {
     };
     let before = size_bytes(side);
     configure_both(side, true);
-    restart(side);
+    // In Vltava, this delay holds back compaction too.
+    restart(side, &["log.initial.task.delay.ms=0"]);
     // A record in each partition rolls its active segment. Consecutive names hash to consecutive partitions.
     for at in 0..PARTITIONS {
         let request = message!(ShareGroupHeartbeatRequest {
@@ -65,11 +66,11 @@ fn compact(side: &mut Side) {
     });
     assert!(shrank, "{CONSUMER_OFFSETS} was not compacted within 30 s");
     configure_both(side, false);
-    restart(side);
+    restart(side, &[]);
 }
 
-fn restart(side: &mut Side) {
-    side.restart_broker();
+fn restart(side: &mut Side, for_vltava: &'static [&'static str]) {
+    side.restart_broker(for_vltava);
     wait_for_topic(side, &Text::from(CONSUMER_OFFSETS), PARTITIONS);
     (0..PARTITIONS).for_each(|at| wait_for_coordinator(side, &side.name(&format!("roll{at}"))));
 }
