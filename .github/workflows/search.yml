@@ -23,5 +23,8 @@ jobs:
       - run: cargo xtask sim --minutes "$MINUTES" --threads "$(nproc)"
         env:
           MINUTES: ${{ inputs.minutes || 120 }}
+      # The simulator's own tests, for which the gate has no time.
+      - run: cargo test --profile sim -p vltava-sim --lib --test seeds
+        if: ${{ !cancelled() }}
       - run: cargo xtask fuzz --seconds 600
         if: ${{ !cancelled() }}

@@ -88,8 +88,6 @@ const FOREIGN: Tier = Tier {
     // Most faults are found by clusters, so their seeds get most of the time.
     background: &[
         with_exhaustive!("cargo test --quiet --profile sim -p vltava-broker -p vltava-sim --test suite --", ""),
-        "cargo test --quiet --profile sim -p vltava-broker -p vltava-sim --test seeds",
-        "cargo test --quiet -p vltava -p vltava-broker -p vltava-sim --lib -- cluster::",
         "cargo xtask sim --known --threads 2",
         "cargo xtask sim --kind calm,kill,power,full,bad,kafka,sasl,schemas,memory,local --seeds 0..15 --threads 2",
         "cargo xtask sim --kind tiered --seeds 0..150 --threads 2",
@@ -111,6 +109,9 @@ const LONG: Tier = Tier {
         "cargo xtask compare --seconds 1800",
         "cargo xtask compare tiered --seconds 600",
         "cargo xtask compare directories --minutes 60",
+        "cargo xtask compare legacy --seeds 20",
+        "test/conform/old_clients/run target/release/vltava",
+        "test/conform/mirror/run target/release/vltava",
         "cargo xtask takeover",
         "cargo xtask ensemble",
         "cargo xtask applications --bin target/release/vltava --count 2000",
@@ -133,6 +134,7 @@ const LONG: Tier = Tier {
         "test/console/install && node test/console/bench.js target/release/vltava",
     ],
     background: &[
+        "cargo test --quiet --profile sim -p vltava-sim --lib --test seeds",
         "cargo test --quiet --workspace --lib -- --ignored simulation::",
         "VLTAVA_FUZZ_CASES=100000 cargo test --workspace --bin vltava kafka::tests",
         r#""$BIN"/vltava-fuzz --seconds 600"#,
