@@ -45,6 +45,8 @@ pub enum Query {
     PlanSetAside { link: String, topics: Vec<String> },
     /// Removes the diverged records, which the client has saved.
     SetAside { link: String, saved: Vec<DivergedTopic> },
+    /// Succeeds on the brokers that truncate their replicas for `SetAside`.
+    CanRewind,
     /// Responds once the schemas that the source has now are here.
     CopySchemas { link: String },
     /// `SchemaIds`.
@@ -76,6 +78,7 @@ impl Query {
             | Query::Local { .. }
             | Query::PlanFailover { .. }
             | Query::Promoted { .. }
+            | Query::CanRewind
             | Query::CopySchemas { .. }
             | Query::SchemaIds { .. } => false,
         }

@@ -173,6 +173,9 @@ pub struct PromotedTopic {
     pub ends: Vec<i64>,
     pub partitions: Vec<PromotedPartition>,
     pub is_failover: bool,
+    /// The settings with which the link may have kept fewer records than the original has.
+    pub start_time_ms: Option<i64>,
+    pub has_own_retention: bool,
     /// The copy had all records of this time.
     pub complete_at_ms: Option<i64>,
 }

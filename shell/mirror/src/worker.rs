@@ -142,6 +142,7 @@ impl Worker {
             Query::SetAside { link, saved } => {
                 supervisor(&link)?.set_aside(&saved).await.map(|()| serde_json::to_vec(&()))?
             }
+            Query::CanRewind => serde_json::to_vec(&()),
             Query::CopySchemas { link } => {
                 let copying = image.schema_link().filter(|it| it.name == *link && !it.is_paused);
                 let spec = &copying.ok_or_else(|| format!("link {link} does not copy schemas"))?.spec;

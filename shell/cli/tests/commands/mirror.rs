@@ -416,5 +416,12 @@ fn the_start_time_and_the_rate_limit_the_copy() {
         here~ topic offsets bulk => 400",
     );
     assert!(started.elapsed() > Duration::from_millis(1500), "4 MB took {:?}", started.elapsed());
-    pair.check("here: mirror verify old => no difference in 401 records");
+    pair.check(
+        "here: mirror verify old => no difference in 401 records
+        here: mirror promote old
+        source: mirror create back --source-bootstrap $HERE --reverse => topic rivers: the source's copy has a start time & exit 1
+        source: mirror create back --source-bootstrap $HERE --reverse --topic-config retention.ms=-1
+        source: mirror promote back
+        source: READ rivers => 0=old 1=new",
+    );
 }

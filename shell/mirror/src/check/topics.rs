@@ -94,7 +94,7 @@ impl Check {
                 (_, None) => {}
             }
         }
-        for (name, result) in reversal::check(&self.source, &self.local, &adopted).await? {
+        for (name, result) in reversal::check(&self.source, &self.local, &self.spec, &adopted).await? {
             match result.map(|it| it.divergence) {
                 Ok(None) => {}
                 Ok(Some(why)) => {

@@ -52,6 +52,8 @@ pub(super) struct Lane {
     timely_bytes: usize,
     /// When the last fetch that followed no check ended.
     fetched_at: Option<Instant>,
+    /// When the partitions that wait for a schema, and so are not fetched, were last checked.
+    held_checked_at: Instant,
     fetches: usize,
 }
 
@@ -67,6 +69,7 @@ impl Lane {
             share: Share::new(&context.memory),
             timely_bytes: PARTITION_BYTES_MIN,
             fetched_at: None,
+            held_checked_at: Instant(0),
             fetches: 0,
         }
     }
@@ -130,6 +133,12 @@ impl Lane {
     async fn check(&mut self) -> bool {
         let (started, mut routes) = (self.now(), Vec::<Route>::new());
         let has_paused = self.fetched_at.take().is_some_and(|at| started.at.ms_since(at) > PAUSE_MS_MAX);
+        if started.at.ms_since(self.held_checked_at) > PAUSE_MS_MAX {
+            self.held_checked_at = started.at;
+            for member in self.select(|_| true).iter().filter(|it| it.borrow().schemas.is_holding()) {
+                member.borrow_mut().set_step(Step::Unchecked);
+            }
+        }
         let members = self.select(|it| {
             let is_due = has_paused || it.step == Step::Unchecked;
             routes.extend(is_due.then_some(it.route));

@@ -153,7 +153,7 @@ impl Partition {
         if let Stage::Routed(assignment) = &self.stage { Some(assignment.step) } else { None }
     }
 
-    fn set_step(&mut self, step: Step) {
+    pub fn set_step(&mut self, step: Step) {
         self.assignment().into_iter().for_each(|assignment| assignment.step = step);
     }
 

@@ -8,9 +8,10 @@ use super::{Supervisor, reversal, title};
 use crate::copier::batches::is_same_batch;
 use crate::groups::{self, Group, Position, Positions};
 use crate::peer::{EARLIEST, Route, Topology, records_of};
-use crate::requests::Action;
+use crate::requests::{Action, Query};
 use crate::status::{DivergedPartition, DivergedTopic, LogOffsets, PromotedTopic};
 use crate::{Name, Result, Spec};
+use client::Target;
 use futures_util::FutureExt;
 use metadata::config::{Overrides, Resource};
 use metadata::mirror::Cut;
@@ -73,6 +74,10 @@ impl Supervisor {
         }
         let outage_ms = copy.complete_at_ms.map_or(i64::MAX, |at| self.host.now().wall.0 - at);
         let copied_again = obstacle_to_cut(&partitions, configs, outage_ms).map(str::to_owned);
+        if copied_again.is_some() && (copy.has_own_retention || copy.start_time_ms.is_some()) {
+            // The source may lack the older records too.
+            partitions.iter_mut().for_each(|it| it.first = it.start);
+        }
         Ok(DivergedTopic { name: topic.to_string(), id: id.to_string(), partitions, copied_again })
     }
 
@@ -129,6 +134,10 @@ impl Supervisor {
         if let Some(plan) = plans.iter().find(|plan| !saved.iter().any(|it| it.includes(plan))) {
             return Err(format!("topic {} has changed since its records were saved: try again", plan.name).into());
         }
+        for node in Vec::from_iter(self.host.image().alive_brokers().map(|broker| broker.id)) {
+            let confirmed = self.local.request(Target::Node(node), Query::CanRewind.expecting::<()>()).await;
+            confirmed.map_err(|error| error.context(format!("broker {node} must respond, and be newer than 0.5.0")))?;
+        }
         self.rewind_groups(&plans).await?;
         for plan in &plans {
             let topic = TopicId::parse(&plan.id).ok_or_else(crate::Error::unexpected)?;
@@ -160,6 +169,14 @@ impl Supervisor {
         let rewind = async |group: Group| {
             let (is_copied, mut commits) = (groups::is_selected(&self.link.spec, &group.id), Positions::new());
             for (name, position) in self.local.positions(&group, None).await? {
+                if !is_copied && plans.iter().any(|it| name.0 == *it.name && it.copied_again.is_some()) {
+                    let advice = "note them, and delete them with `vltava group delete-offsets`";
+                    return Err(format!(
+                        "group {:?} would lose its offsets in {}, which is copied again: {advice}",
+                        group.id, name.0
+                    )
+                    .into());
+                }
                 let log = partitions.get(&(name.0.as_str(), name.1.0));
                 let offset = log.map(|log| Offset(if is_copied { log.start.min(log.cut) } else { log.cut }));
                 if let Some(offset) = offset.filter(|offset| *offset < position.offset) {

@@ -1,9 +1,9 @@
 //! Reverses a link between Vltava clusters: the former source keeps its records, and continues as the mirror.
 
-use crate::peer::{LATEST, Peer, local_routes};
+use crate::peer::{EARLIEST, LATEST, Peer, Route, local_routes};
 use crate::requests::Query;
 use crate::status::{PromotedPartition, PromotedTopic};
-use crate::{Error, Phase, Promotion, Result, checkpoints};
+use crate::{Error, Name, Phase, Promotion, Result, Spec, checkpoints};
 use client::Target;
 use std::collections::BTreeMap;
 use types::{ErrorCode, Text, Timestamp, TopicId};
@@ -35,6 +35,8 @@ pub(crate) async fn promoted(local: &Peer, cluster_id: &str, with_failovers: boo
                 source_id: topic.source_id.to_string(),
                 ends: ended.iter().filter_map(|it| it.final_end).collect(),
                 partitions: partitions.collect(),
+                start_time_ms: link.spec.start_time.map(|time| time.0),
+                has_own_retention: link.spec.has_own_retention(),
                 is_failover: topic.phase == Phase::Promoted(Promotion::Failover),
                 complete_at_ms: ended.iter().map(|it| it.evidence.complete_at_ms.unwrap_or(topic.since.0)).min(),
             });
@@ -59,7 +61,12 @@ pub(super) fn copy_of<'a>(copies: &'a [PromotedTopic], name: &str, id: TopicId) 
 }
 
 /// Compares each of these existing topics with what the source has copied from here.
-pub(crate) async fn check(source: &Peer, local: &Peer, topics: &[Text]) -> Result<BTreeMap<Text, Result<Adoption>>> {
+pub(crate) async fn check(
+    source: &Peer,
+    local: &Peer,
+    spec: &Spec,
+    topics: &[Text],
+) -> Result<BTreeMap<Text, Result<Adoption>>> {
     if topics.is_empty() {
         return Ok(BTreeMap::new());
     }
@@ -71,15 +78,32 @@ pub(crate) async fn check(source: &Peer, local: &Peer, topics: &[Text]) -> Resul
         let all = names.map(|name| here.route(&name).map(|route| (name, route))).collect::<Result<Vec<_>>>()?;
         let ends = local.list_offsets(&all, LATEST, false).await.into_iter();
         let ends = ends.map(|end| Ok(end?.0)).collect::<Result<Vec<_>>>()?;
-        let adoption = copy_of(&copies, &topic.name, topic.id).map(|copy| Adoption {
+        let copy = copy_of(&copies, &topic.name, topic.id);
+        if let Some(copy) = copy.filter(|_| !spec.has_own_retention())
+            && has_more_history(local, &all, copy).await?
+        {
+            let why = "the source's copy has a start time or its own retention, so following it may delete records that only this \
+                       cluster has: give the retention here with --topic-config retention.ms=MS and retention.bytes=BYTES";
+            results.insert(topic.name.clone(), Err(why.to_owned().into()));
+            continue;
+        }
+        let adoption = copy.map(|copy| Adoption {
             divergence: match copy.is_failover {
                 true => Some("it was promoted by a failover, so it may have records here that the source lacks"),
                 false => (copy.ends != ends).then_some("it was written here after its promotion"),
             },
             since: copy.complete_at_ms.map(Timestamp),
         });
-        let why = "the source has no link that has promoted it from here: promote it there first, or export it and delete it here";
+        let why = "the source has no link that has promoted it from here, or has recreated it. If it is still a mirror there, \
+                   promote it. Otherwise export it and delete it here";
         results.insert(topic.name.clone(), adoption.ok_or(why.to_owned().into()));
     }
     Ok(results)
+}
+
+async fn has_more_history(local: &Peer, partitions: &[(Name, Route)], copy: &PromotedTopic) -> Result<bool> {
+    let Some(time) = copy.start_time_ms.filter(|_| !copy.has_own_retention) else { return Ok(copy.has_own_retention) };
+    let offsets = async |at| local.list_offsets(partitions, at, false).await.into_iter().collect::<Result<Vec<_>>>();
+    let (starts, ends, firsts) = (offsets(EARLIEST).await?, offsets(LATEST).await?, offsets(time).await?);
+    Ok(starts.into_iter().zip(ends).zip(firsts).any(|((start, end), first)| start < end && first != start))
 }

@@ -116,10 +116,15 @@ impl Supervisor {
         let exists = |name: &Text| image.topic_by_name(name).is_some_and(|it| image.mirror_of(it.id).is_none());
         let existing =
             Vec::from_iter(chunk.iter().map(|it| it.name.clone()).filter(|it| spec.is_reverse && exists(it)));
-        let mut adoptions = reversal::check(&self.source, &self.local, &existing).await?;
+        let mut adoptions = reversal::check(&self.source, &self.local, spec, &existing).await?;
         for (source, described) in chunk.iter().zip(described) {
             let current = image.overrides(&Resource::topic(source.name.clone())).into_iter().flatten();
-            match adoptions.remove(&source.name).transpose().and_then(|adoption| Ok((described?, adoption))) {
+            let adoption = adoptions.remove(&source.name).transpose();
+            // Retention must not delete diverged records before they are saved.
+            let is_diverged = matches!(adoption, Ok(Some(Adoption { divergence: Some(_), .. })))
+                || image.mirrored_topic(&source.name).is_some_and(|it| image.is_diverged(it));
+            let described = described.map(|it| if is_diverged { without_retention(it) } else { it });
+            match adoption.and_then(|adoption| Ok((described?, adoption))) {
                 Ok((topic, Some(Adoption { divergence, since }))) => {
                     let (topics, since) =
                         (vec![SourceTopic { adopts: true, ..topic }], since.unwrap_or(self.host.now().wall));
@@ -173,6 +178,11 @@ pub(crate) async fn describe(source: &Peer, spec: &Spec, topics: &[&Topic]) -> R
         })
     };
     Ok(topics.iter().map(mirror).collect())
+}
+
+fn without_retention(mut topic: SourceTopic) -> SourceTopic {
+    topic.configs.extend(["retention.ms", "retention.bytes"].map(|name| (name.into(), "-1".into())));
+    topic
 }
 
 /// Redpanda has values that Kafka would refuse.

@@ -111,6 +111,17 @@ async fn replace_history(link: &Link, name: &TopicPartition, loss: Loss) {
         run.apply("elect uncleanly", source, elect, &|| source.route(name).is_ok_and(|it| it.leader == survivor)).await;
     } else {
         delete_topic(run, source, FRAGILE).await;
+        // Without topic ids, a recreation between two fetches cannot be noticed.
+        let is_noticed = async || {
+            let mut all = link.status().await?.partitions.into_iter();
+            require(
+                all.any(|it| it.topic == FRAGILE && it.partition == 0 && it.evidence.is_deleted),
+                "it is still copied",
+            )
+        };
+        if source.site.is_old && !is_paused {
+            run.until("notice the deletion", is_noticed).await;
+        }
         workload::create_topic(run, source, FRAGILE).await;
     }
     write(link, name, 1 + run.runtime.below(8)).await;

@@ -75,7 +75,8 @@ pub(super) async fn run(
         let plans = mirror::plan_set_aside(session, link, names).await?;
         for plan in &plans {
             let offsets: i64 = plan.partitions.iter().map(|it| it.end - it.cut).sum();
-            let saved = if offsets > 0 && !mode.dry_run { Some(save(session, plan, directory).await?) } else { None };
+            let has_records = plan.partitions.iter().any(|it| it.first < it.end);
+            let saved = if has_records && !mode.dry_run { Some(save(session, plan, directory).await?) } else { None };
             let (records, path) = saved.map(|(records, path)| (records, path.display().to_string())).unzip();
             if offsets > 0 || plan.copied_again.is_some() {
                 table.row(json!([plan.name, offsets, records, path, plan.copied_again, plan.partitions]));
