@@ -82,9 +82,10 @@ impl Group {
     fn send_join_heartbeat(&mut self, context: &mut Context, node: NodeId) {
         self.heartbeats.forget();
         // Version 0, which brokers before Kafka 4.0 use, has no patterns, and the coordinator assigns the member id.
-        let has_v1 = context.cluster.version(ApiKey::ConsumerGroupHeartbeat).is_some_and(|version| version >= 1);
-        self.heartbeats.has_server_side_pattern = has_v1;
-        if has_v1 && self.member_id.is_empty() {
+        let version = context.cluster.version(ApiKey::ConsumerGroupHeartbeat);
+        self.heartbeats.has_server_side_pattern = version.is_some_and(|version| version >= 1);
+        // The version is unknown while no broker is connected. Version 1 requires an id, and version 0 accepts one.
+        if version != Some(0) && self.member_id.is_empty() {
             let (high, low) = (context.cluster.rng.next_u64(), context.cluster.rng.next_u64());
             let id = Uuid((u128::from(high) << 64 | u128::from(low)).to_be_bytes());
             self.member_id = Text::from(id.to_string().as_str());
