@@ -130,10 +130,7 @@ impl<D: Disk> Log<D> {
                     self.gate.journal.push(format!("failed to quarantine a removed segment: {error}"), false);
                     self.remove_segment(*base, &Permit { quarantines: false })?
                 }
-                removed => {
-                    types::mark!("truncation-fails-halfway", removed.is_err() && bases.len() > 1);
-                    removed?
-                }
+                removed => removed?,
             });
         }
         let line = match &kept[..] {
