@@ -105,7 +105,9 @@ impl Shard {
             Err(Refused::Close(reason)) => return self.drop_connection(slot.connection, Some(reason)),
             Err(Refused::Unsupported(request)) => {
                 self.report_unsupported(slot.connection, &request);
-                return self.drop_connection(slot.connection, Some(format!("unsupported request: {request}")));
+                let client = request.client_id.as_deref().unwrap_or_default();
+                let reason = format!("unsupported request from client {client:?}: {request}");
+                return self.drop_connection(slot.connection, Some(reason));
             }
             Err(Refused::Respond { key, frame }) => {
                 self.connections.start(slot, key, arrival, None);
