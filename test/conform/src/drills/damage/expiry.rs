@@ -24,6 +24,8 @@ pub fn wrong_clock(cluster: &mut Cluster) -> Outcome {
         cluster.define(id, &format!("env {clock} {}", voter_command(id)));
     }
     cluster.start_all()?;
+    // Otherwise the controller takes node 3's leaderships as soon as it notices the clock.
+    cluster.admin("vltava config alter --broker default vltava.demotion.enable=false")?;
     cluster.populate()?;
     create(cluster, "ponds", 110, "")?;
     set_clock(cluster, 3, "+30d")?;
