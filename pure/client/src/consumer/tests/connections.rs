@@ -62,3 +62,14 @@ fn an_unlisted_read_replica_is_looked_up_with_a_backoff() {
     fake.consume(2000);
     assert!((3..12).contains(&fake.seen.iter().filter(|name| *name == "Metadata").count()));
 }
+
+#[test]
+fn a_member_that_joins_without_a_connection_sends_an_id() {
+    let mut fake = Fake::subscribed(newer_member());
+    fake.pass(1000);
+    assert!(fake.seen.iter().any(|name| name == "FindCoordinator"), "the join must not wait for the coordinator");
+    for link in std::mem::take(&mut fake.hosts).into_keys() {
+        fake.engine.handle(fake.now(), Event::Closed(link));
+    }
+    assert_eq!(fake.consume(3000), [0, 1, 2, 3, 4]);
+}

@@ -477,6 +477,7 @@ impl Fake {
             Request::Heartbeat(_) => HeartbeatResponse { error_code: self.heartbeat, ..Default::default() }.into(),
             Request::ConsumerGroupHeartbeat(request) => {
                 use wire::consumer_group_heartbeat_response::{Assignment, TopicPartitions};
+                assert!(!request.member_id.is_empty(), "version 1 requires a member id");
                 let owns = request.topic_partitions.map_or("as before".to_owned(), |owned| owned.len().to_string());
                 let pattern = request.subscribed_topic_regex.map(|pattern| format!(" for {pattern}"));
                 self.seen.push(format!("{} owns {owns}{}", request.member_epoch, pattern.unwrap_or_default()));
