@@ -398,7 +398,7 @@ impl Consumer {
         self.commits += 1;
         let offsets = offsets.into_iter().map(|(partition, offset)| (partition, offset.into())).collect();
         let mut context = Context { now, cluster: &mut self.cluster, events: &mut self.events };
-        let commit = offsets::Commit { number: Some(number), offsets, was_sent: false, overtaken: BTreeSet::new() };
+        let commit = offsets::Commit { number: Some(number), offsets, retried_since: None, overtaken: BTreeSet::new() };
         match &mut self.group {
             Some(group) => group.commit(&mut context, commit),
             None => commit.done(context.events, Err(CommitError::NoMember)),

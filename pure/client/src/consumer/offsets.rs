@@ -5,7 +5,7 @@ use super::{CommitError, ConsumerEvent, TopicPartition};
 use crate::admin::{by_topic, indexes_by_topic, to_topic_partition};
 use crate::cluster::Cluster;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use types::{ErrorCode, LeaderEpoch, Offset, Text, TopicId, Uuid};
+use types::{Instant, ErrorCode, LeaderEpoch, Offset, Text, TopicId, Uuid};
 use wire::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use wire::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics};
 use wire::{OffsetFetchRequest, OffsetFetchResponse};
@@ -47,8 +47,8 @@ pub struct Commit {
     /// `None` for an automatic commit.
     pub number: Option<u64>,
     pub offsets: BTreeMap<TopicPartition, OffsetAndMetadata>,
-    /// It was sent, and may have succeeded without a response.
-    pub was_sent: bool,
+    /// When its first attempt ended. That may have succeeded without a response.
+    pub retried_since: Option<Instant>,
     /// Partitions with a newer commit, for which this one must not be retried.
     pub overtaken: BTreeSet<TopicPartition>,
 }

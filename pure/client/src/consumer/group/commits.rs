@@ -71,7 +71,7 @@ impl Group {
         let offsets: BTreeMap<TopicPartition, OffsetAndMetadata> =
             owned.map(|(partition, offset)| (partition, offset.into())).collect();
         let may_commit = !offsets.is_empty() && (self.is_manual || self.generation >= 0);
-        may_commit.then(|| Commit { number: None, offsets, was_sent: false, overtaken: BTreeSet::new() })
+        may_commit.then(|| Commit { number: None, offsets, retried_since: None, overtaken: BTreeSet::new() })
     }
 
     /// A retried automatic commit must not overwrite a newer commit.
@@ -155,9 +155,12 @@ impl Group {
             Err(CommitError::Failed(failure)) => !matches!(failure, Failure::Unsupported | Failure::Denied),
             Err(CommitError::NoMember) | Ok(()) => false,
         };
-        if is_last && is_retriable && self.held.len() < HELD_COMMITS_MAX {
+        // After the rebalance timeout, the group has gone on without this member.
+        let since = commit.retried_since.unwrap_or(context.now.at);
+        let is_in_time = context.now.at.ms_since(since) < self.options.poll_interval_max_ms;
+        if is_last && is_retriable && is_in_time && self.held.len() < HELD_COMMITS_MAX {
             let until = context.now.at.plus_ms(context.cluster.options.request_timeout_ms);
-            self.held.push((Commit { was_sent: true, ..commit }, until));
+            self.held.push((Commit { retried_since: Some(since), ..commit }, until));
             self.back_off(context);
         } else {
             commit.done(context.events, result);

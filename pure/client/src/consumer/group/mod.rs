@@ -287,7 +287,7 @@ impl Group {
             self.leave_after_poll_timeout(context, fetcher);
         }
         for (commit, _) in self.held.extract_if(.., |(_, until)| *until <= now) {
-            let failure = if commit.was_sent { Failure::TimedOut } else { Failure::NotSent };
+            let failure = if commit.retried_since.is_some() { Failure::TimedOut } else { Failure::NotSent };
             commit.done(context.events, Err(CommitError::Failed(failure)));
         }
         let has_nothing = !self.is_subscribed() && self.member_id.is_empty() && self.awaiting_offsets.is_empty();

@@ -159,3 +159,17 @@ fn the_id_of_a_recreated_topic_is_looked_up_for_its_offsets() {
     fake.consume(1000);
     assert!(fake.named.contains("a"));
 }
+
+#[test]
+fn a_member_rejoins_although_its_last_commit_is_always_refused() {
+    let group = GroupOptions { id: "g".into(), poll_interval_max_ms: 20_000, ..Default::default() };
+    let mut fake = Fake::subscribed(ConsumerOptions { group: Some(group), ..member(Assignor::Range) });
+    assert_eq!(fake.consume(1000), [0, 1, 2, 3, 4]);
+    (fake.heartbeat, fake.commits) = (ErrorCode::REBALANCE_IN_PROGRESS, ErrorCode::COORDINATOR_NOT_AVAILABLE);
+    fake.seen.clear();
+    let has_joined = [15_000; 2].map(|ms| {
+        fake.consume(ms);
+        fake.requests().contains("JoinGroup")
+    });
+    assert_eq!(has_joined, [false, true]);
+}
