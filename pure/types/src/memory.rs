@@ -125,7 +125,13 @@ struct Account {
 impl Budget {
     #[must_use]
     pub fn new(bytes: usize) -> Arc<Budget> {
-        let pools = Pool::ALL.map(|pool| Account { max: bytes / 100 * pool.percent(), ..Account::default() });
+        Budget::with_limits(bytes, |pool| bytes / 100 * pool.percent())
+    }
+
+    /// A budget that is not divided by [`Pool::percent`].
+    #[must_use]
+    pub fn with_limits(bytes: usize, max: impl Fn(Pool) -> usize) -> Arc<Budget> {
+        let pools = Pool::ALL.map(|pool| Account { max: max(pool), ..Account::default() });
         Arc::new(Budget { bytes, pools })
     }
 

@@ -112,6 +112,7 @@ impl ProducerMemory {
         {
             return Ok(Room::Reserve(application));
         }
+        types::mark!("producer-refused-for-memory");
         replica.refuse_new_producer(context.now, &header);
         budget.count_refusal(POOL);
         let message = format!(

@@ -288,3 +288,12 @@ fn health_warns_of_a_full_registry() {
     drop(schemas);
     assert_eq!(subject.warnings(), "");
 }
+
+#[test]
+fn a_full_pool_does_not_hide_that_a_commit_is_fenced() {
+    let mut subject = Subject::new();
+    assert_eq!(subject.heartbeat("job-0-live", 0, 0), ErrorCode::NONE);
+    subject.flood(UNAVAILABLE, |subject, index| subject.commit(&format!("job-{index}")));
+    let _others = subject.world.fill_pool(Pool::Groups);
+    assert_eq!(subject.commit("job-0-live"), ErrorCode::UNKNOWN_MEMBER_ID);
+}

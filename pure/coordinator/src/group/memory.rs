@@ -2,7 +2,7 @@
 
 use super::command::{Command, CommitPartition, CommitTopic, OffsetCommit};
 use super::state::{Committed, Group, Member};
-use super::{Coordinator, consumer, share, streams};
+use super::{Coordinator, consumer, offsets, share, streams};
 use crate::holdings::Growth;
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -101,7 +101,8 @@ impl Coordinator {
         if let Command::OffsetCommit(commit) = command {
             let group = self.groups.get(&commit.group);
             let (name, bytes, is_new) = (commit.group.as_str(), added_bytes(group, commit), group.is_none());
-            let grows = if is_new { commit.generation.0 < 0 } else { bytes > 0 };
+            // A fenced member must learn that, and not retry.
+            let grows = (is_new || bytes > 0) && offsets::validate_commit(group, commit).is_ok();
             return grows.then_some(Growth::Offsets { name, bytes, is_new });
         }
         let (id, may_add_member) = creator(command)?;

@@ -64,7 +64,7 @@ pub(super) trait Protocol: Any + Debug + Send {
 
     /// An error applies to all partitions. Before TxnOffsetCommit 6, the caller turns STALE_MEMBER_EPOCH into
     /// ILLEGAL_GENERATION.
-    fn validate_commit(&self, step: &Step, commit: &OffsetCommit) -> Result<(), ErrorCode>;
+    fn validate_commit(&self, commit: &OffsetCommit) -> Result<(), ErrorCode>;
 
     fn validate_fetch(&self, fetch: &OffsetFetch) -> Result<(), ErrorCode>;
 }

@@ -13,19 +13,7 @@ use types::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, Text, Timestamp, Top
 /// Handles OffsetCommit. If `group` does not exist, a commit without a generation creates a simple group with only
 /// offsets, for consumers with manual assignment and for administrators.
 pub(super) fn commit(step: &mut Step, group: Option<&mut Group>, commit: OffsetCommit) -> OffsetCommitReply {
-    let allowed = match &group {
-        Some(Group { modern: Some(modern), .. }) => match modern.validate_commit(step, &commit) {
-            Err(ErrorCode::STALE_MEMBER_EPOCH) if commit.transaction.is_some() && !commit.knows_group_id_not_found => {
-                Err(ErrorCode::ILLEGAL_GENERATION)
-            }
-            result => result,
-        },
-        Some(group) => group.validate_commit(&commit),
-        None if commit.generation < Generation(0) => Ok(()),
-        None if commit.knows_group_id_not_found => Err(ErrorCode::GROUP_ID_NOT_FOUND),
-        None => Err(ErrorCode::ILLEGAL_GENERATION),
-    };
-    if let Err(error) = allowed {
+    if let Err(error) = validate_commit(group.as_deref(), &commit) {
         return fail_all(&commit.topics, error);
     }
     if let Some(group) = group {
@@ -44,6 +32,21 @@ pub(super) fn commit(step: &mut Step, group: Option<&mut Group>, commit: OffsetC
     step.out.producer = commit.transaction;
     step.out.records.append(&mut committed);
     reply
+}
+
+pub(super) fn validate_commit(group: Option<&Group>, commit: &OffsetCommit) -> Result<(), ErrorCode> {
+    match group {
+        Some(Group { modern: Some(modern), .. }) => match modern.validate_commit(commit) {
+            Err(ErrorCode::STALE_MEMBER_EPOCH) if commit.transaction.is_some() && !commit.knows_group_id_not_found => {
+                Err(ErrorCode::ILLEGAL_GENERATION)
+            }
+            result => result,
+        },
+        Some(group) => group.validate_commit(commit),
+        None if commit.generation < Generation(0) => Ok(()),
+        None if commit.knows_group_id_not_found => Err(ErrorCode::GROUP_ID_NOT_FOUND),
+        None => Err(ErrorCode::ILLEGAL_GENERATION),
+    }
 }
 
 fn commit_topic(

@@ -8,9 +8,12 @@ use types::memory::{Budget, Lease, Pool};
 
 /// The workload fits, but it exceeds its share of a full pool.
 const BUDGET_BYTES: usize = 400_000;
+/// The largest workload's groups take about 41,000 bytes. With a larger budget instead, no producer would be refused.
+const GROUP_POOL_BYTES: usize = 60_000;
 
 pub fn budget() -> Arc<Budget> {
-    Budget::new(BUDGET_BYTES)
+    let max = |pool: Pool| if pool == Pool::Groups { GROUP_POOL_BYTES } else { BUDGET_BYTES / 100 * pool.percent() };
+    Budget::with_limits(BUDGET_BYTES, max)
 }
 
 /// What others hold of each pool. Dropping it ends the fault.

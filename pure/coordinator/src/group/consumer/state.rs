@@ -209,7 +209,7 @@ impl Protocol for Group {
         }
     }
 
-    fn validate_commit(&self, _step: &Step, commit: &OffsetCommit) -> Result<(), ErrorCode> {
+    fn validate_commit(&self, commit: &OffsetCommit) -> Result<(), ErrorCode> {
         super::offsets::validate_commit(self, commit)
     }
 

@@ -194,7 +194,7 @@ impl Protocol for Group {
         self.members.keys().for_each(|member| start_session(step, &config, &self.id, member));
     }
 
-    fn validate_commit(&self, _step: &Step, _commit: &OffsetCommit) -> Result<(), ErrorCode> {
+    fn validate_commit(&self, _commit: &OffsetCommit) -> Result<(), ErrorCode> {
         Err(ErrorCode::GROUP_ID_NOT_FOUND)
     }
 

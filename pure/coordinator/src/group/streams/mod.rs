@@ -97,7 +97,7 @@ impl Protocol for Group {
         self.start_member_timers(step);
     }
 
-    fn validate_commit(&self, _step: &Step, commit: &OffsetCommit) -> Result<(), ErrorCode> {
+    fn validate_commit(&self, commit: &OffsetCommit) -> Result<(), ErrorCode> {
         self.stored.validate_commit(commit)
     }
 
