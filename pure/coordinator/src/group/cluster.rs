@@ -33,8 +33,8 @@ pub trait Cluster: Send + Sync {
         false
     }
 
-    /// Whether committed offsets are stored with their topic's id, in a format that older monitors cannot parse.
-    fn stores_topic_ids(&self) -> bool {
+    /// Whether committed offsets are stored in version 4, which older monitors cannot parse.
+    fn has_offsets_v4(&self) -> bool {
         true
     }
 

@@ -5,10 +5,11 @@ use super::command::{
     CommitTopic, FetchTopic, FetchedPartition, FetchedTopic, Generation, OffsetCommit, OffsetCommitReply, OffsetDelete,
     OffsetDeleteReply, OffsetFetch, OffsetFetchReply, TopicErrors,
 };
+use super::records::OffsetVersion;
 use super::state::{Committed, Group, State};
 use super::{GroupType, Record, Step, records};
 use types::limits::{GROUP_TEXT_BYTES_MAX, TOPIC_NAME_BYTES_MAX};
-use types::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, Text, Timestamp, TopicId};
+use types::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, Text, Timestamp};
 
 /// Handles OffsetCommit. If `group` does not exist, a commit without a generation creates a simple group with only
 /// offsets, for consumers with manual assignment and for administrators.
@@ -56,7 +57,7 @@ fn commit_topic(
     expires_at: Option<Timestamp>,
     committed: &mut Vec<Record>,
 ) -> TopicErrors {
-    let stored_id = if step.metadata.cluster.stores_topic_ids() { topic.id } else { TopicId::ZERO };
+    let version = if step.metadata.cluster.has_offsets_v4() { OffsetVersion::V4 } else { OffsetVersion::V3 };
     let mut partitions = Vec::with_capacity(topic.partitions.len());
     for partition in &topic.partitions {
         let error = if topic.name.is_empty() || topic.name.len() > TOPIC_NAME_BYTES_MAX {
@@ -70,9 +71,9 @@ fn commit_topic(
                 metadata: partition.metadata.clone(),
                 committed_at: partition.committed_at.unwrap_or(step.now.wall),
                 expires_at,
-                topic: stored_id,
+                topic: topic.id,
             };
-            committed.push(records::offset(group, &topic.name, partition.partition, &value));
+            committed.push(records::offset(group, (&topic.name, partition.partition), &value, version));
             ErrorCode::NONE
         };
         partitions.push((partition.partition, error));

@@ -10,16 +10,27 @@ use crate::generated::{
 use crate::machine::{Corrupt, Record, encode};
 use bytes::Bytes;
 use types::codec::Reader;
-use types::{LeaderEpoch, Offset, PartitionIndex, Text, Timestamp};
+use types::{LeaderEpoch, Offset, PartitionIndex, Text, Timestamp, TopicId};
 
 /// The version of the group metadata value. Later versions add nothing that is needed.
 const GROUP_VERSION: i16 = 3;
-/// Includes the topic id.
-const OFFSET_VERSION: i16 = 4;
-/// What Kafka writes before 4.1. Monitors of that time, such as Burrow, skip later versions.
-const OFFSET_VERSION_WITHOUT_ID: i16 = 3;
 /// The only version with an expiry timestamp.
 const EXPIRING_OFFSET_VERSION: i16 = 1;
+
+/// The version of an offset's value. Both keep the topic id, without which the offset would apply to a recreated topic.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum OffsetVersion {
+    /// What Kafka writes before 4.1. Monitors of that time, such as Burrow, skip later versions. It has no field for the id,
+    /// which therefore follows the last one, where they and Kafka stop reading.
+    V3 = 3,
+    V4 = 4,
+}
+
+impl OffsetVersion {
+    pub fn of(value: &[u8]) -> OffsetVersion {
+        if matches!(value, [0, 0..=3, ..]) { OffsetVersion::V3 } else { OffsetVersion::V4 }
+    }
+}
 
 /// Whether the records fit into one batch, so that they are stored atomically.
 pub(super) fn fit_one_batch(records: &[Record], message_bytes_max: usize) -> bool {
@@ -51,12 +62,13 @@ fn group_key(group: &Text) -> Bytes {
     encode!(GroupMetadataKey::KEY, key, 0)
 }
 
-pub(super) fn offset(group: &Text, topic: &Text, partition: PartitionIndex, committed: &Committed) -> Record {
-    let version = match committed.expires_at {
-        Some(_) => EXPIRING_OFFSET_VERSION,
-        None if committed.topic.is_zero() => OFFSET_VERSION_WITHOUT_ID,
-        None => OFFSET_VERSION,
-    };
+pub(super) fn offset(
+    group: &Text,
+    (topic, partition): (&Text, PartitionIndex),
+    committed: &Committed,
+    version: OffsetVersion,
+) -> Record {
+    let version = if committed.expires_at.is_some() { EXPIRING_OFFSET_VERSION } else { version as i16 };
     let value = OffsetCommitValue {
         offset: committed.offset.0,
         leader_epoch: committed.leader_epoch.0,
@@ -66,7 +78,11 @@ pub(super) fn offset(group: &Text, topic: &Text, partition: PartitionIndex, comm
         topic_id: committed.topic,
         ..OffsetCommitValue::default()
     };
-    Record { key: offset_key(group, topic, partition), value: Some(encode!(version, value, version)) }
+    let mut value = encode!(version, value, version);
+    if version == OffsetVersion::V3 as i16 && !committed.topic.is_zero() {
+        value = [&value[..], &committed.topic.0].concat().into();
+    }
+    Record { key: offset_key(group, topic, partition), value: Some(value) }
 }
 
 pub(super) fn offset_tombstone(group: &Text, topic: &Text, partition: PartitionIndex) -> Record {
@@ -136,13 +152,14 @@ pub(super) fn read_offset(value: &Bytes) -> Result<Committed, Corrupt> {
     let mut reader = Reader::new(value.clone());
     let version = reader.i16()?;
     let value = OffsetCommitValue::decode(&mut reader, version)?;
+    let has_trailing_id = version == OffsetVersion::V3 as i16 && reader.remaining() == size_of::<TopicId>();
     Ok(Committed {
         offset: Offset(value.offset),
         leader_epoch: LeaderEpoch(value.leader_epoch),
         metadata: value.metadata.detached(),
         committed_at: Timestamp(value.commit_timestamp),
         expires_at: Some(Timestamp(value.expire_timestamp)).filter(|at| *at != Timestamp::NONE),
-        topic: value.topic_id,
+        topic: if has_trailing_id { reader.uuid()? } else { value.topic_id },
     })
 }
 
@@ -222,10 +239,10 @@ mod tests {
         let key = "000100016700017400000003";
         let value = "0004000000000000002a00000007056e6f746500000000000003e80100100101010101010101\
                      0101010101010101";
-        check(offset(&group, &topic, at, &committed), key, Some(value));
+        check(offset(&group, (&topic, at), &committed, OffsetVersion::V4), key, Some(value));
         committed.expires_at = Some(Timestamp(2_000));
         let value = "0001000000000000002a00046e6f746500000000000003e800000000000007d0";
-        check(offset(&group, &topic, at, &committed), key, Some(value));
+        check(offset(&group, (&topic, at), &committed, OffsetVersion::V4), key, Some(value));
         check(offset_tombstone(&group, &topic, at), key, None);
         let key = "0002000167";
         check(group_tombstone(&group), key, None);
@@ -250,5 +267,18 @@ mod tests {
         assert!(read_key(&bytes("00010001670001740000000300")).is_err());
         assert!(matches!(read_key(&bytes("0003000167")), Ok(Key::Modern { .. })));
         assert!(matches!(read_key(&bytes("0063000167")), Ok(Key::Other)));
+    }
+
+    #[test]
+    fn both_versions_of_an_offset_keep_the_topic_id() {
+        let of_kafka = bytes("00030000000000000007ffffffff00000000000000000063");
+        let committed = read_offset(&of_kafka).unwrap();
+        assert!(committed.topic.is_zero());
+        let committed = Committed { topic: types::Uuid([7; 16]), ..committed };
+        for version in [OffsetVersion::V3, OffsetVersion::V4] {
+            let value = offset(&"g".into(), (&"t".into(), PartitionIndex(0)), &committed, version).value.unwrap();
+            assert_eq!((OffsetVersion::of(&value), read_offset(&value).unwrap().topic), (version, committed.topic));
+            assert_eq!(value.starts_with(&of_kafka), version == OffsetVersion::V3);
+        }
     }
 }

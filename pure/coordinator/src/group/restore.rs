@@ -1,6 +1,6 @@
 //! Fits the committed offsets of classic, consumer and streams groups to a restore.
 
-use super::records::{self, Key};
+use super::records::{self, Key, OffsetVersion};
 use super::state::Committed;
 use crate::machine::{Corrupt, Record};
 use crate::restore::{Correction, CorrectionKind, resume_at};
@@ -16,6 +16,7 @@ pub struct RestoredOffsets(BTreeMap<(Text, Text, PartitionIndex), Commits>);
 #[derive(Clone, Debug)]
 struct Commits {
     latest: Committed,
+    version: OffsetVersion,
     /// The commit at the restore point, or a late one that is lower, as after a reset.
     safe: Option<Committed>,
 }
@@ -25,9 +26,10 @@ impl RestoredOffsets {
         let Key::Offset { group, topic, partition } = records::read_key(&record.key)? else { return Ok(()) };
         let key = (group, topic, partition);
         let earlier = self.0.remove(&key).and_then(|it| it.safe);
-        if let Some(latest) = record.value.as_ref().map(records::read_offset).transpose()? {
+        if let Some(value) = &record.value {
+            let (latest, version) = (records::read_offset(value)?, OffsetVersion::of(value));
             let is_safe = !is_late || earlier.as_ref().is_some_and(|it| latest.offset < it.offset);
-            self.0.insert(key, Commits { safe: if is_safe { Some(latest.clone()) } else { earlier }, latest });
+            self.0.insert(key, Commits { safe: if is_safe { Some(latest.clone()) } else { earlier }, latest, version });
         }
         Ok(())
     }
@@ -42,9 +44,9 @@ impl RestoredOffsets {
         let mut corrections = Vec::new();
         for ((group, topic, partition), commits) in &self.0 {
             let change = match restored(topic, *partition) {
-                Some(offsets) => commits
-                    .correct(&offsets)
-                    .map(|(kind, committed)| (kind, records::offset(group, topic, *partition, &committed))),
+                Some(offsets) => commits.correct(&offsets).map(|(kind, committed)| {
+                    (kind, records::offset(group, (topic, *partition), &committed, commits.version))
+                }),
                 // The partition is newer than the backup. The offset must not apply to one that is created in its place.
                 None => commits
                     .safe

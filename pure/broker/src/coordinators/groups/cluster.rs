@@ -44,7 +44,7 @@ impl Cluster for Snapshot {
     }
 
     /// A cluster with ZooKeeper comes from Kafka 3 or earlier, whatever `metadata.version` its import was given.
-    fn stores_topic_ids(&self) -> bool {
+    fn has_offsets_v4(&self) -> bool {
         !self.has_zookeeper && self.image.metadata_version() >= MetadataVersion::KAFKA_4_1
     }
 
