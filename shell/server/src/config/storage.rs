@@ -2,7 +2,7 @@
 //! JAAS files are often created later.
 
 use super::{Options, directories, image, listeners, sources};
-use broker::config::{ResourceKind, Settings, find};
+use broker::config::{ResourceKind, Settings, nearest};
 use std::path::PathBuf;
 
 /// The beginnings of the settings that say who the node is, where its data is, and how it reaches the quorum.
@@ -47,7 +47,9 @@ impl StorageConfig {
     }
 }
 
+/// Includes misspellings, which would otherwise select the default directory or id.
 fn is_relevant(name: &str) -> bool {
     name == "zookeeper.connect"
-        || RELEVANT.iter().any(|start| name.starts_with(start)) && find(ResourceKind::Broker, name).is_some()
+        || nearest(ResourceKind::Broker, name)
+            .is_some_and(|meant| RELEVANT.iter().any(|start| meant.starts_with(start)))
 }

@@ -76,7 +76,10 @@ impl Connector {
             if applies(&name, clients) || ESSENTIAL.contains(&name.as_str()) {
                 properties.insert(name, value);
             } else if !name.ends_with("serializer") {
-                notice!("warning: ignoring the property {name}, which does not apply to this tool");
+                match misspelling_of(&name, clients) {
+                    Some(meant) => notice!("warning: ignoring the unknown property {name}; did you mean {meant}?"),
+                    None => notice!("warning: ignoring the property {name}, which does not apply to this tool"),
+                }
             }
         }
         // Kafka's tools replace these with the classes for byte arrays.
@@ -138,11 +141,22 @@ impl Connector {
     }
 }
 
-/// Whether a property is passed to the client. An unknown security property is, so that it is refused.
+/// Whether a property is passed to the client. An unknown or misspelled security property is, so that it is refused.
 fn applies(name: &str, clients: u8) -> bool {
-    let begins = |prefixes: &[&str]| prefixes.iter().any(|prefix| name.starts_with(prefix));
     definitions(clients | ADMIN).any(|known| known.name == name)
-        || begins(&["config.providers", "sasl.", "security.", "ssl."]) && !begins(&OF_BROKERS) && !begins(&JVM_TUNING)
+        || is_security(name)
+        || misspelling_of(name, clients).is_some_and(is_security)
+}
+
+fn is_security(name: &str) -> bool {
+    let begins = |prefixes: &[&str]| prefixes.iter().any(|prefix| name.starts_with(prefix));
+    begins(&["config.providers", "sasl.", "security.", "ssl."]) && !begins(&OF_BROKERS) && !begins(&JVM_TUNING)
+}
+
+/// The property within two edits of `name`.
+fn misspelling_of(name: &str, clients: u8) -> Option<&'static str> {
+    let known = definitions(clients | ADMIN).map(|known| (strsim::damerau_levenshtein(name, known.name), known.name));
+    known.min().filter(|(edits, _)| *edits <= 2).map(|(_, meant)| meant)
 }
 
 /// Kafka's clients accept `PLAINTEXT://host:9092`, `:9092` and empty entries.

@@ -163,6 +163,10 @@ fn formatting_needs_no_key_stores_or_jaas_files() {
     let (file, missing) = (world.file("server.properties"), world.file("missing"));
     let node = NODE.replace("SASL_PLAINTEXT", "SASL_SSL").replace("PORT", "909").replace("FOLDER", &world.file("data"));
     let more = format!("ssl.keystore.location={missing}\nvltava.sasl.jaas.file={missing}\nnum.partition=3\n");
+    std::fs::write(&file, node.replace("log.dirs", "log.dris")).expect("it is writable");
+    let misspelled = run(&format!("kafka-storage info -c {file}"));
+    assert!(!misspelled.succeeded && !misspelled.stderr.contains("warning"), "{}", misspelled.stderr);
+    assert!(misspelled.stderr.contains("log.dris"), "{}", misspelled.stderr);
     std::fs::write(&file, node + &more).expect("it is writable");
     let formatted = run(&format!("kafka-storage format --standalone -t {CLUSTER_ID} -c {file}"));
     assert!(
@@ -171,4 +175,12 @@ fn formatting_needs_no_key_stores_or_jaas_files() {
         formatted.stderr
     );
     assert!(output(&format!("kafka-storage info -c {file}")).contains(CLUSTER_ID));
+}
+
+#[test]
+fn a_misspelled_security_property_is_refused() {
+    let refused =
+        run("kafka-console-producer --bootstrap-server 127.0.0.1:1 --topic t --command-property securty.protocol=SSL");
+    assert!(!refused.succeeded && !refused.stderr.contains("ignoring"), "{}", refused.stderr);
+    assert!(refused.stderr.contains("security.protocol"), "{}", refused.stderr);
 }

@@ -156,7 +156,7 @@ fn records_and_groups() {
             warning: ignoring the unknown property print.kye
             Processed a total of 0 messages
             $ kafka-console-producer --topic rivers --producer-property lingre.ms=5
-            warning: ignoring the property lingre.ms, which does not apply to this tool
+            warning: ignoring the unknown property lingre.ms; did you mean linger.ms?
             $ kafka-console-producer --topic creeks
             $ kafka-console-consumer --topic creeks --partition 0 --from-beginning --max-messages 1
             first
