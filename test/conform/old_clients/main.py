@@ -118,7 +118,7 @@ class Testbed(ExitStack):
             with closing(Consumer({**common, "group.id": group})) as consumer:
                 consumer.commit(offsets=offsets, asynchronous=False)
 
-    def burrow(self, name, version="2.0.0"):
+    def burrow(self, name, version="0.11.0"):
         """Starts one, and returns its port."""
         port, servers = machine.free_port(self.settings.port), json.dumps(self.bootstrap.split(","))
         config = BURROW.format(name=name, version=version, port=port, servers=servers, zookeeper=self.zookeeper)
@@ -180,6 +180,7 @@ def checks(bed):
         return any(warning in line for line in json.loads(bed.vltava("top", "--json"))["warnings"])
 
     yield check("a Burrow that is configured for Kafka 0.10 is named", is_named, True)
+    yield check("`migrate status` names it too", lambda: warning in bed.vltava("migrate", "status"), True)
 
 
 def main():

@@ -11,12 +11,16 @@ const REPORT_MS: u64 = 10 * 60 * 1000;
 /// The most warnings of a shard, and of one host, which must not crowd out the others.
 const REPORTED_MAX: usize = 32;
 const REPORTED_PER_HOST_MAX: usize = 8;
+/// Beyond those limits, one more client is named this often.
+const SAMPLE_MS: u64 = 10_000;
 const CLIENT_ID_BYTES_MAX: usize = 100;
 
 #[derive(Default)]
 pub(crate) struct RefusedClients {
     /// The time of the last refusal, by host and warning.
     seen: BTreeMap<(String, String), Instant>,
+    /// A recent warning for which there was no room.
+    sample: Option<(String, Instant)>,
 }
 
 impl RefusedClients {
@@ -30,13 +34,21 @@ impl RefusedClients {
         let of_host = self.seen.keys().filter(|(known, _)| known == host).count();
         let has_room = self.seen.len() < REPORTED_MAX && of_host < REPORTED_PER_HOST_MAX;
         if !has_room && !self.seen.contains_key(&key) {
-            return None;
+            if self.sample.as_ref().is_some_and(|(_, at)| now.ms_since(*at) < SAMPLE_MS) {
+                return None;
+            }
+            let text = format!("more clients are refused than are listed; {text}");
+            self.sample = Some((text.clone(), now));
+            return Some(text);
         }
         self.seen.insert(key, now).is_none().then_some(text)
     }
 
     pub fn health_issues(&self, now: Instant) -> impl Iterator<Item = HealthIssue> {
-        let fresh = self.seen.iter().filter(move |(_, at)| now.ms_since(**at) < REPORT_MS);
-        fresh.map(|((_, text), _)| HealthIssue::note("refused_client", text.clone()))
+        let all = self.seen.iter().map(|((_, text), at)| (text, at));
+        let fresh = all
+            .chain(self.sample.iter().map(|(text, at)| (text, at)))
+            .filter(move |(_, at)| now.ms_since(**at) < REPORT_MS);
+        fresh.map(|(text, _)| HealthIssue::note("refused_client", text.clone()))
     }
 }

@@ -29,7 +29,7 @@ impl fmt::Display for Unsupported {
             Cause::UnknownApi => "which this broker does not serve",
             Cause::UnknownVersion { min, max } => return write!(f, "but the supported versions are {min} to {max}"),
             Cause::MessageFormat => {
-                "which needs message format v0 or v1. Set the client's Kafka version to 0.11 or later, or upgrade it"
+                "which needs message format v0 or v1. Set the client's Kafka version to 0.11.0 or later, or upgrade it"
             }
             Cause::OffsetsInZooKeeper => {
                 "which is for offsets in ZooKeeper. Make the client store its offsets in Kafka"

@@ -66,6 +66,9 @@ fn offsets_are_stored_in_the_format_of_the_metadata_version() {
         let no_metadata: &[u8] = if version == 3 { &[0, 0] } else { &[1] };
         let value = [&[0, version][..], &7_i64.to_be_bytes(), &[0xff; 4], no_metadata, &99_i64.to_be_bytes()].concat();
         assert!(log.windows(value.len()).any(|bytes| bytes == value), "level {level}: {log:?}");
+        let topics = brokers.exchange(1, 12, &MetadataRequest { topics: None, ..Default::default() }).topics;
+        let id = topics.iter().find(|topic| topic.name.as_deref() == Some("t")).expect("it exists").topic_id;
+        assert!(log.windows(16).any(|bytes| bytes == id.0), "level {level}: the offset would outlive its topic");
     }
 }
 
@@ -91,7 +94,9 @@ fn refused_clients_are_named_for_ten_minutes() {
         let connection = brokers.connect(client.into());
         brokers.send_raw(connection, &[0, 4, 0, 0, 0, 0, 0, 1, 0, 1, client]);
     }
-    assert_eq!(refused(&mut brokers).len(), 3 + 8, "one host has a limit");
+    let warnings = refused(&mut brokers);
+    assert_eq!(warnings.len(), 3 + 8 + 1, "one host has a limit");
+    assert!(warnings.iter().any(|text| text.starts_with(r#"more clients are refused than are listed; client "i""#)));
     brokers.sleep_ms(600_000);
     assert!(refused(&mut brokers).is_empty());
 }

@@ -5,7 +5,7 @@ use super::{CommitError, ConsumerEvent, TopicPartition};
 use crate::admin::{by_topic, indexes_by_topic, to_topic_partition};
 use crate::cluster::Cluster;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use types::{Instant, ErrorCode, LeaderEpoch, Offset, Text, TopicId, Uuid};
+use types::{ErrorCode, Instant, LeaderEpoch, Offset, Text, TopicId, Uuid};
 use wire::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use wire::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics};
 use wire::{OffsetFetchRequest, OffsetFetchResponse};

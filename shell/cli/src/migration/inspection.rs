@@ -149,7 +149,9 @@ async fn contact(id: NodeId, member: &Member, access: &Access) -> Contact {
     let configs = client.configs(Resource::Broker(Text::from(id.to_string())));
     let directories =
         async { if member.broker_address.is_some() { client.log_dirs(id, None).await } else { Ok(Vec::new()) } };
-    let (configs, directories) = tokio::join!(configs, directories);
+    // Kafka has no health checks.
+    let (configs, directories, issues) = tokio::join!(configs, directories, client.health_issues(id));
+    let refusals = issues.into_iter().flatten().filter(|issue| issue.kind == "refused_client");
     let replicas = directories.iter().flatten().flat_map(|directory| &directory.replicas);
     let incomplete = replicas.filter(|replica| replica.offset_lag > 0 && !replica.is_future);
     let metadata_version = versions.features.features.get(METADATA_VERSION).map(|feature| feature.level);
@@ -157,6 +159,7 @@ async fn contact(id: NodeId, member: &Member, access: &Access) -> Contact {
     let report = Report {
         kafka_rejections: described.map(|(all, level)| kafka_rejections(all, level)).unwrap_or_default(),
         incomplete_topics: incomplete.map(|replica| replica.spot.0.to_string()).collect(),
+        refused_clients: refusals.map(|issue| issue.message).collect(),
         zookeeper: match (versions.is_zookeeper_broker, versions.is_migrating_from_zookeeper) {
             (true, _) => Some(ZooKeeperUse::Broker),
             (false, is_migrating) => is_migrating.then_some(ZooKeeperUse::MigratingController),

@@ -52,6 +52,8 @@ pub struct Report {
     pub kafka_rejections: Vec<KafkaRejection>,
     /// The topics with a replica here that lacks committed records, such as remote ones that it has yet to download.
     pub incomplete_topics: BTreeSet<String>,
+    /// A Vltava node's warnings about clients whose requests it does not serve.
+    pub refused_clients: BTreeSet<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -34,9 +34,12 @@ impl Verdict {
 /// Assesses a node of the inventory. `checked` is the result of the stop check for all nodes.
 pub fn assess(inventory: &Inventory, checked: &Result<Vec<Reason>, String>, id: NodeId) -> Assessment {
     let mut assessment = Assessment::default();
-    if let Err(why) = &inventory.nodes[&id].report {
-        assessment.add(Verdict::Unknown, why.clone());
-        return assessment;
+    match &inventory.nodes[&id].report {
+        Ok(report) => assessment.warnings.extend(report.refused_clients.iter().cloned()),
+        Err(why) => {
+            assessment.add(Verdict::Unknown, why.clone());
+            return assessment;
+        }
     }
     assessment.check_quorum(inventory, id);
     assessment.check_brokers(inventory, id);

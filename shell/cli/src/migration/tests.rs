@@ -32,6 +32,7 @@ fn inventory(script: &str) -> Inventory {
         settings: settings(KAFKA_SETTINGS),
         kafka_rejections: Vec::new(),
         incomplete_topics: BTreeSet::new(),
+        refused_clients: BTreeSet::new(),
     };
     let node = Node { broker: Some(BrokerState::Unfenced), is_controller: true, report: Ok(report) };
     let mut inventory = Inventory {
@@ -369,4 +370,13 @@ fn a_rollback_needs_the_feature_levels_and_kafkas_settings() {
                 the metadata is in ZooKeeper, so only an offline rollback is possible
         "#]],
     );
+}
+
+#[test]
+fn both_commands_warn_of_refused_clients() {
+    let (mut inventory, warning) = (inventory("1 vltava"), "burrow is refused");
+    let node = inventory.nodes.get_mut(&NodeId(1)).expect("it exists");
+    node.report.as_mut().expect("it responds").refused_clients.insert(warning.to_owned());
+    assert_eq!(found(&inventory), [format!("warning refused_client: node 1: {warning}")]);
+    assert_eq!(assess(&inventory, &Ok(Vec::new()), NodeId(1)).warnings, [warning]);
 }

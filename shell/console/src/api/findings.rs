@@ -84,7 +84,7 @@ fn remedy(kind: &str) -> &'static str {
         "stray_replicas" => "Delete their directories if their records are not needed.",
         "advertised_address" => "Set `advertised.listeners` to an address that clients can reach.",
         "certificate" => "Replace the file at `ssl.keystore.location`. No restart is needed.",
-        "refused_client" => "Upgrade the client, or set its Kafka version to 0.11 or later.",
+        "refused_client" => "Upgrade the client, or set its Kafka version to 0.11.0 or later.",
         "stranger" => "Give the client credentials before you remove `vltava.security.optional`.",
         "open_transactions" => {
             "Find its producer on the Transactions page, and abort the transaction there if it hangs."

@@ -9,7 +9,8 @@ use terminal::output::write_out;
 use terminal::table::{Table, count, printable};
 
 const NOT_VISIBLE: &str = "Segments, key stores and JAAS files were not inspected: `vltava takeover` checks them on each \
-    stopped node.";
+    stopped node.\n\
+    Kafka's clients were not inspected: those set to a version before 0.11.0, as Burrow is by default, will be refused.";
 
 /// List what blocks a live migration, and what to do about it.
 #[derive(Debug, Args)]

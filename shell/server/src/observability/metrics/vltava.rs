@@ -161,7 +161,7 @@ pub const GROUPS: &[Metric] = &[
         .help("Members of each group that this broker coordinates."),
     Metric::gauge("vltava_group_committed_offset", committed_offsets)
         .labels(&["group", "topic", "partition"])
-        .help("The group's committed offset. Subtract it from vltava_high_watermark for the lag of any partition."),
+        .help("The group's committed offset. For the lag of any partition, subtract it, or a higher vltava_log_start_offset, from vltava_high_watermark."),
     Metric::gauge("vltava_group_lag", |scrape| scrape.per_lag(|lag| lag.records))
         .labels(&["group", "topic", "partition"])
         .help(
