@@ -1,20 +1,22 @@
-//! `cargo xtask test`: the three test tiers, or the tests that match a filter.
+//! `cargo xtask test`: the test tiers, or the tests that match a filter.
 
 mod filter;
 mod step;
 
 use step::Tally;
 
-const USAGE: &str = "usage: cargo xtask test [--foreign | --only-foreign | --long] [--list]
+const USAGE: &str = "usage: cargo xtask test [--foreign | --only-foreign | --nightly | --long] [--list]
        cargo xtask test FILTER [TEST OPTIONS]
 
   FILTER          only tests whose path contains FILTER; compiles nothing else.
                   Further options, such as --ignored, go to the test executables
   (no option)     the basic tier, which needs only Rust and a C compiler
   --foreign       the basic tier, then third-party clients, Kafka, ZooKeeper,
-                  Kerberos, browser tests and the quick drills; with an optimized
+                  Kerberos, browser tests and some drills; with an optimized
                   broker, its exhaustive tests and the simulation's fixed seeds
   --only-foreign  the same without the basic tier
+  --nightly       the quick drills, deployments, takeovers, the client against
+                  Kafka, and the simulator's own tests
   --long          all drills, comparisons with Kafka and soak tests; takes hours
   --list          print the commands instead of running them
 
@@ -71,13 +73,9 @@ const BASIC: Tier = Tier {
 const FOREIGN: Tier = Tier {
     setup: &[BUILD, INSTALL_CLIENTS],
     foreground: &[
-        r#""$BIN"/vltava-conform drills --quick --jobs 4"#,
-        // The tests that start Kafka run apart, so that its JVMs do not make the others miss deadlines.
-        "cargo test --workspace --test foreign -- --ignored --skip kafka:: --skip takeover:: --skip sasl:: --skip oracle:: --skip registry_speed --skip the_rust_example --test-threads 2",
-        "cargo test --workspace --test foreign -- --ignored kafka:: takeover:: --test-threads 2",
-        r#""$BIN"/vltava-applications --kafka --jobs 20"#,
-        r#""$BIN"/vltava-compare --seconds ${VLTAVA_COMPARE_SECONDS:-60}"#,
-        r#""$BIN"/vltava-compare tiered --seeds 1"#,
+        r#""$BIN"/vltava-conform drills --quick --jobs 4 self-healing restore-from-bucket rolling-restart replace-disks mirror-standby-region secure-new damage-bit-rot tutorial"#,
+        "cargo test --workspace --test foreign -- --ignored --skip kafka:: --skip takeover:: --skip bucket:: --skip zookeeper::mistakes:: --skip sasl:: --skip oracle:: --skip registry_speed --skip the_rust_example --test-threads 2",
+        r#""$BIN"/vltava-compare --seconds ${VLTAVA_COMPARE_SECONDS:-30}"#,
         "cargo test --quiet --workspace --lib -- --ignored key_stores",
         "cargo test --workspace --test foreign -- --ignored sasl:: --skip oracle",
         // In the quick build, these need the cores for themselves to stay within their time limits.
@@ -89,12 +87,27 @@ const FOREIGN: Tier = Tier {
     background: &[
         with_exhaustive!("cargo test --quiet --profile sim -p vltava-broker -p vltava-sim --test suite --", ""),
         "cargo xtask sim --known --threads 2",
-        "cargo xtask sim --kind calm,kill,power,full,bad,kafka,sasl,schemas,memory,local --seeds 0..15 --threads 2",
-        "cargo xtask sim --kind tiered --seeds 0..150 --threads 2",
-        "cargo xtask sim --kind liveness --seeds 0..100 --threads 2",
-        "cargo xtask sim --kind mirror --seeds 0..30 --threads 2",
-        "cargo xtask sim --kind combined --seeds 0..50 --threads 2",
+        "cargo xtask sim --kind calm,kill,power,full,bad,kafka,sasl,schemas,memory,local --seeds 0..8 --threads 2",
+        "cargo xtask sim --kind tiered --seeds 0..60 --threads 2",
+        "cargo xtask sim --kind liveness --seeds 0..30 --threads 2",
+        "cargo xtask sim --kind mirror --seeds 0..12 --threads 2",
+        "cargo xtask sim --kind combined --seeds 0..20 --threads 2",
     ],
+};
+
+// The gate has two cores, which the tiers above keep busy: whatever is added to them must replace something.
+const NIGHTLY: Tier = Tier {
+    setup: &[BUILD, INSTALL_CLIENTS],
+    foreground: &[
+        r#""$BIN"/vltava-conform drills --quick --jobs 4"#,
+        "cargo test --workspace --test foreign -- --ignored bucket:: zookeeper::mistakes:: --test-threads 2",
+        // The tests that start Kafka run apart, so that its JVMs do not make the others miss deadlines.
+        "cargo test --workspace --test foreign -- --ignored kafka:: takeover:: --test-threads 2",
+        r#""$BIN"/vltava-applications --kafka --jobs 20"#,
+        r#""$BIN"/vltava-compare tiered --seeds 1"#,
+        "test/deploy/run",
+    ],
+    background: &["cargo test --quiet --profile sim -p vltava-sim --lib --test seeds"],
 };
 
 const LONG: Tier = Tier {
@@ -134,7 +147,6 @@ const LONG: Tier = Tier {
         "test/console/install && node test/console/bench.js target/release/vltava",
     ],
     background: &[
-        "cargo test --quiet --profile sim -p vltava-sim --lib --test seeds",
         "cargo test --quiet --workspace --lib -- --ignored simulation::",
         "VLTAVA_FUZZ_CASES=100000 cargo test --workspace --bin vltava kafka::tests",
         r#""$BIN"/vltava-fuzz --seconds 600"#,
@@ -186,6 +198,7 @@ fn run_tiers(options: &[String]) -> Result<(), String> {
         [] | ["--no-foreign"] => &[BASIC],
         ["--foreign"] => &[BASIC, FOREIGN],
         ["--only-foreign"] => &[FOREIGN],
+        ["--nightly"] => &[NIGHTLY],
         ["--long"] => &[LONG],
         _ => return Err(USAGE.to_owned()),
     };

@@ -60,7 +60,7 @@ pub struct Drill {
     pub name: &'static str,
     /// Pages under `docs/` and headings. The drill fails unless it uses every command in their code blocks.
     pub covers: &'static [(&'static str, &'static str)],
-    /// Whether `--quick`, and so `cargo xtask test --foreign`, runs it. It then needs no namespace, and no release but the last.
+    /// Whether `--quick`, and so `cargo xtask test --nightly`, runs it. It then needs no namespace, and no release but the last.
     pub is_quick: bool,
     /// Starts a cluster of at least three nodes and leaves it running for [`Cluster::finish`].
     pub run: fn(&mut Cluster) -> Outcome,

@@ -9,7 +9,7 @@ pub const USAGE: &str = "usage: cargo xtask drills [NAME...] [OPTIONS]
 
   NAME                   run only the drills whose names start with this
   --list                 list the drills and the sections of the manual that they cover
-  --quick                run only the selection of `cargo xtask test --foreign`
+  --quick                run only the selection of `cargo xtask test --nightly`
   --keep                 keep the transcripts, logs and data of drills that pass
   --baseline             in the live drills, first measure the client pauses of a rolling restart of Kafka alone
   --jobs N               drills to run at a time (2)
