@@ -162,8 +162,9 @@ fn the_id_of_a_recreated_topic_is_looked_up_for_its_offsets() {
 
 #[test]
 fn a_member_rejoins_although_its_last_commit_is_always_refused() {
-    let group = GroupOptions { id: "g".into(), poll_interval_max_ms: 20_000, ..Default::default() };
-    let mut fake = Fake::subscribed(ConsumerOptions { group: Some(group), ..member(Assignor::Range) });
+    let mut options = member(Assignor::CooperativeSticky);
+    options.group.as_mut().expect("it is a member").poll_interval_max_ms = 20_000;
+    let mut fake = Fake::subscribed(options);
     assert_eq!(fake.consume(1000), [0, 1, 2, 3, 4]);
     (fake.heartbeat, fake.commits) = (ErrorCode::REBALANCE_IN_PROGRESS, ErrorCode::COORDINATOR_NOT_AVAILABLE);
     fake.seen.clear();
