@@ -108,6 +108,14 @@ pub fn nearest(kind: ResourceKind, name: &str) -> Option<&'static str> {
     (edits <= name.len() / 3 + 1).then_some(nearest)
 }
 
+/// The known name that equals `name`, or differs from it by one slip of the keyboard.
+#[must_use]
+pub fn intended(kind: ResourceKind, name: &str) -> Option<&'static str> {
+    definitions(kind)
+        .map(|known| known.name)
+        .find(|known| known.len().abs_diff(name.len()) <= 1 && strsim::osa_distance(name, known) <= 1)
+}
+
 #[cfg(test)]
 mod reference;
 #[cfg(test)]

@@ -2,7 +2,7 @@
 //! JAAS files are often created later.
 
 use super::{Options, directories, image, listeners, sources};
-use broker::config::{ResourceKind, Settings, nearest};
+use broker::config::{ResourceKind, Settings, intended};
 use std::path::PathBuf;
 
 /// The beginnings of the settings that say who the node is, where its data is, and how it reaches the quorum.
@@ -50,6 +50,6 @@ impl StorageConfig {
 /// Includes misspellings, which would otherwise select the default directory or id.
 fn is_relevant(name: &str) -> bool {
     name == "zookeeper.connect"
-        || nearest(ResourceKind::Broker, name)
+        || intended(ResourceKind::Broker, name)
             .is_some_and(|meant| RELEVANT.iter().any(|start| meant.starts_with(start)))
 }

@@ -162,7 +162,8 @@ fn formatting_needs_no_key_stores_or_jaas_files() {
     std::fs::create_dir_all(world.file("")).expect("it is writable");
     let (file, missing) = (world.file("server.properties"), world.file("missing"));
     let node = NODE.replace("SASL_PLAINTEXT", "SASL_SSL").replace("PORT", "909").replace("FOLDER", &world.file("data"));
-    let more = format!("ssl.keystore.location={missing}\nvltava.sasl.jaas.file={missing}\nnum.partition=3\n");
+    let more =
+        format!("ssl.keystore.location={missing}\nvltava.sasl.jaas.file={missing}\nnum.partition=3\nbroker.port=1\n");
     std::fs::write(&file, node.replace("log.dirs", "log.dris")).expect("it is writable");
     let misspelled = run(&format!("kafka-storage info -c {file}"));
     assert!(!misspelled.succeeded && !misspelled.stderr.contains("warning"), "{}", misspelled.stderr);
