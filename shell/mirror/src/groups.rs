@@ -4,7 +4,8 @@ use crate::peer::{Peer, TIMEOUT_MS, group_by, name_of};
 use crate::{Error, Link, LocalBoxFuture, Name, Result, Spec, checkpoints};
 use client::Target;
 use client::admin::{
-    AdminRequest, AlterShareOffsets, CommittedOffsets, DescribeGroup, FindCoordinator, ListGroups, ListShareOffsets,
+    AdminRequest, AlterShareOffsets, CommittedOffsets, DescribeGroup, DescribeGroupOfType, FindCoordinator, GroupType,
+    ListGroups, ListShareOffsets,
 };
 use futures_util::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
@@ -111,6 +112,30 @@ impl Peer {
             return Ok(!["Empty", "Dead"].iter().any(|state| state.eq_ignore_ascii_case(&group.state)));
         }
         Ok(!self.request(Target::Node(group.coordinator), DescribeGroup(group.id.clone())).await?.members.is_empty())
+    }
+
+    /// Whether a member is assigned one of the topics, which it may be without having committed an offset.
+    pub async fn is_reading(&self, group: &Group, is_wanted: &dyn Fn(&str) -> bool) -> Result<bool> {
+        if !self.has_members(group).await? {
+            return Ok(false);
+        }
+        for group_type in GroupType::ALL {
+            match self
+                .request(Target::Node(group.coordinator), DescribeGroupOfType(*group_type, group.id.clone()))
+                .await
+            {
+                Err(error) if [ErrorCode::GROUP_ID_NOT_FOUND, ErrorCode::UNSUPPORTED_VERSION].contains(&error.code) => {
+                }
+                described => {
+                    return Ok(described?
+                        .members
+                        .iter()
+                        .flat_map(|it| &it.assignment)
+                        .any(|(topic, _)| is_wanted(topic)));
+                }
+            }
+        }
+        Ok(false)
     }
 
     /// With `stable`, it fails while a transaction commits offsets in those topics, and omits such offsets in others.

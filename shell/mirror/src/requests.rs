@@ -41,6 +41,8 @@ pub enum Query {
     },
     /// A `Vec<Redelivery>` for the source's share groups.
     Redeliveries { link: String, topics: Vec<String> },
+    /// A `Vec<String>` of the link's promoted topics whose diverged records the source has yet to set aside.
+    FailingBack { link: String },
     /// A `Vec<DivergedTopic>`.
     PlanSetAside { link: String, topics: Vec<String> },
     /// Removes the diverged records, which the client has saved.
@@ -72,6 +74,7 @@ impl Query {
             | Query::PlanPromotion { .. }
             | Query::Verify(_)
             | Query::Redeliveries { .. }
+            | Query::FailingBack { .. }
             | Query::PlanSetAside { .. }
             | Query::SetAside { .. } => true,
             Query::Links { .. }

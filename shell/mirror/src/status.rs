@@ -37,6 +37,8 @@ pub struct TopicStatus {
     pub phase: String,
     /// Zero if the topic was deleted here.
     pub partitions: i32,
+    /// It waits for its diverged records to be set aside.
+    pub is_diverged: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -113,6 +115,8 @@ pub struct SupervisorStatus {
     pub notes: Vec<String>,
     /// Of the last planned promotion that this broker has carried out.
     pub sample_check: Option<SampleCheck>,
+    /// The groups that skip expired records because of that promotion.
+    pub unread: Option<String>,
 }
 
 /// What a planned promotion has compared with the source.
@@ -176,6 +180,9 @@ pub struct PromotedTopic {
     /// The settings with which the link may have kept fewer records than the original has.
     pub start_time_ms: Option<i64>,
     pub has_own_retention: bool,
+    /// The link's patterns.
+    pub groups: Vec<String>,
+    pub excluded_groups: Vec<String>,
     /// The copy had all records of this time.
     pub complete_at_ms: Option<i64>,
 }

@@ -133,6 +133,7 @@ impl Worker {
             Query::Promoted { cluster_id, with_failovers } => {
                 serde_json::to_vec(&supervisor::reversal::promoted(&self.local, &cluster_id, with_failovers).await?)
             }
+            Query::FailingBack { link } => serde_json::to_vec(&supervisor(&link)?.failing_back().await?),
             Query::Redeliveries { link, topics } => {
                 serde_json::to_vec(&supervisor(&link)?.redeliveries(&topics).await?)
             }
@@ -175,6 +176,7 @@ fn outline(image: &Image, link: &Link) -> LinkStatus {
         name: name.to_string(),
         phase: topic.phase.name().to_owned(),
         partitions: image.topic(topic.id).map_or(0, |it| it.partition_count()),
+        is_diverged: image.is_diverged(topic),
     });
     LinkStatus {
         name: link.name.to_string(),

@@ -112,6 +112,14 @@ fn reconfigure(image: &Image, link: &Link, spec: &Spec) -> Result<Vec<Record>, R
     if spec.cluster_id != link.spec.cluster_id {
         return refuse!(INVALID_REQUEST, "Link {} copies from cluster {}.", link.name, link.spec.cluster_id);
     }
+    if link.spec.keeps_history() && !spec.keeps_history() {
+        return refuse!(
+            INVALID_REQUEST,
+            "Without its own retention, link {} would delete records that only this cluster has. Lower the link's retention, \
+             and then each topic's with `vltava topic alter`.",
+            link.name
+        );
+    }
     if !image.is_link_open(&link.name)
         && (&spec.topics, &spec.excluded_topics) != (&link.spec.topics, &link.spec.excluded_topics)
     {

@@ -155,7 +155,8 @@ pub(super) fn check_configs(
         return Ok(());
     };
     let mut changed = current.keys().chain(next.keys()).filter(|name| current.get(*name) != next.get(*name));
-    changed.find(|name| link.spec.controls(name)).map_or(Ok(()), |name| {
+    let is_kept = |name: &str| link.spec.keeps_history() && name.starts_with("retention.");
+    changed.find(|name| link.spec.controls(name) && !is_kept(name)).map_or(Ok(()), |name| {
         refuse!(
             POLICY_VIOLATION,
             "Topic {} is a mirror: change {name} in the source, or with `vltava mirror alter {} --topic-config`.",

@@ -113,6 +113,12 @@ impl Spec {
         self.configs.keys().any(|name| name.starts_with("retention."))
     }
 
+    /// Whether its topics may have older records that exist nowhere else. The link then never shortens their retention.
+    #[must_use]
+    pub fn keeps_history(&self) -> bool {
+        self.is_reverse && self.has_own_retention()
+    }
+
     /// Whether the link sets this topic setting, so that nobody else may.
     #[must_use]
     pub fn controls(&self, setting: &str) -> bool {

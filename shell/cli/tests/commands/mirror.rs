@@ -3,7 +3,9 @@
 use crate::transactions;
 use crate::world::{TIMEOUT_MAX, World};
 use std::time::{Duration, Instant};
-use vltava_client::{Client, Error, PartitionIndex, ProducerOptions, ProducerRecord};
+use vltava_client::{
+    Client, ConsumerOptions, Error, GroupOptions, PartitionIndex, ProducerOptions, ProducerRecord, Reset,
+};
 use vltava_process::poll;
 
 const NODE: &str = "listeners=PLAINTEXT://127.0.0.1:PORT0
@@ -228,6 +230,7 @@ fn records_that_only_the_source_has_are_reported_after_a_failover() {
         source: topic create recreated late --partitions 1
         source: produce recreated < a
         source: produce late < a
+        here~ mirror describe old => the link is paused, so it does not check
         here: mirror resume old
         here~ mirror describe old => payments-0 is promoted, but its offsets 1 to 2 exist only in the source
         here~ mirror describe old => late-0 was created after the copy ended & recreated-0 was created after the copy ended
@@ -287,6 +290,85 @@ fn a_failback_sets_the_diverged_records_aside_and_copies_only_new_ones() {
 }
 
 #[test]
+fn a_failback_keeps_what_only_the_primary_has() {
+    let (pair, runtime) = (Pair::start(), runtime());
+    let saved = pair.source.file("saved");
+    let reverse =
+        format!("mirror create back --source-bootstrap $HERE --quiet-period 200ms --reverse --set-aside {saved}");
+    pair.check(&format!(
+        "source: topic create payments --partitions 2
+        source: produce payments -p 0 < a|b
+        here: CREATE --exclude-groups audit
+        here~ mirror verify old => no difference in 2 records
+        here: mirror failover old --yes
+        source: topic alter payments --partitions 3
+        source: topic create notes --partitions 1
+        source: produce payments -p 2 < lost
+        source: group reset-offsets audit --to payments:0=2 --execute
+        source: {reverse} => would lose offsets & audit & exit 1
+        here: group reset-offsets audit --to payments:0=1 --execute
+        source: {reverse} => would lose offsets & audit & exit 1
+        source: {reverse} --exclude-groups audit --dry-run => topic notes: only this cluster & topic payments: any diverged"
+    ));
+    runtime.block_on(async {
+        let client = Client::connect(pair.source.bootstrap()).await.expect("the broker is running");
+        let group = Some(GroupOptions { id: "uncommitted".into(), auto_commit_ms: None, ..Default::default() });
+        let consumer = client.consumer(ConsumerOptions { group, reset: Reset::Earliest, ..Default::default() });
+        consumer.subscribe(["payments".into()]).await.expect("it has a group");
+        assert!(!consumer.poll(TIMEOUT_MAX).await.expect("the topic is readable").is_empty());
+        pair.check(&format!("source: {reverse} --exclude-groups audit => have members here & uncommitted & exit 1"));
+        consumer.close().await;
+    });
+    let open = runtime.block_on(transactions::open(&pair.source, "payer"));
+    pair.check(&format!(
+        "source: {reverse} --exclude-groups audit => open transaction & exit 1
+        source: mirror remove back --delete-topics --yes => mirror set-aside & exit 1
+        source: mirror failover back --dry-run => has turned retention off
+        here~ mirror describe old => payments-0 is promoted, but its offsets
+        here: mirror remove old => diverged records in payments & exit 1"
+    ));
+    runtime.block_on(open.abort_transaction()).expect("a read-only topic takes its markers");
+    pair.check(&format!(
+        "source: mirror set-aside back --to {saved} => payments 5 1
+        here: mirror remove old
+        source~ mirror verify back => does not have: payments-2 & no difference in 2 records
+        source: mirror promote back
+        source: produce payments -p 0 < c
+        source: consume payments --group audit -n 1 --format %o=%v => 2=c
+        here: mirror create again --source-bootstrap $SOURCE --reverse
+        here~ mirror verify again --topic payments => no difference in 3 records of 3 partitions"
+    ));
+}
+
+#[test]
+fn a_shorter_retention_of_the_standby_loses_nothing() {
+    let reverse = "mirror create back --source-bootstrap $HERE --quiet-period 200ms --reverse --topic-config";
+    Pair::start().check(&format!(
+        r#"source: topic create rivers --partitions 1 --config retention.ms=-1
+        source: topic create lakes --partitions 1
+        source: topic create ponds --partitions 1 --config retention.ms=3600000
+        source: produce rivers --from-json < {{"value":"old","timestamp":1000}}
+        source: group reset-offsets readers rivers --to-offset 0 --execute
+        here: CREATE --topic-config retention.ms=86400000
+        here~ topic offsets rivers --time earliest => rivers 0 1
+        here: mirror promote old => has not read records of rivers-0 that only the source has & exit 1
+        source: group reset-offsets readers rivers --to-offset 1 --execute
+        here: mirror promote old
+        source: {reverse} retention.ms=86400000 => longer retention here
+        source: mirror alter back --unset topic-config => only this cluster has & exit 1
+        source: mirror alter back --topic-config retention.bytes=1
+        source: mirror remove back --delete-topics --yes => only this cluster has: lakes, ponds, rivers & exit 1
+        source: topic describe lakes => retention.ms=604800000
+        source: topic alter lakes --config retention.ms=172800000
+        source: mirror promote back
+        source: topic describe rivers => retention.ms=-1 & retention.bytes=-1
+        source: topic describe lakes => retention.ms=172800000
+        source: topic describe ponds => retention.ms=86400000
+        source: READ rivers => 0=old"#
+    ));
+}
+
+#[test]
 fn changes_of_the_source_follow_or_stop_the_copy() {
     let pair = Pair::start();
     pair.check(
@@ -317,7 +399,7 @@ fn changes_of_the_source_follow_or_stop_the_copy() {
         here: READ deleted => 0=a
         here: doctor => mirror link old & deleted offsets 1 to 2 & safe point age & !__vltava_mirror & exit 1
         here: mirror verify old --topic deleted => it does not exist & exit 5
-        here~ mirror verify old => source has deleted: deleted & outrun-0: the source deleted offsets 1 to 2 & exit 1
+        here~ mirror verify old => source does not have: deleted-0 & outrun-0: the source deleted offsets 1 to 2 & exit 1
         here: mirror verify old --topic recreated => has recreated the topic & exit 1
         here: mirror failover old --topic outrun --dry-run => outrun 0 1 to 3
         here: mirror alter old --allow-gaps outrun

@@ -52,9 +52,11 @@ impl Check {
         let default = Spec::new(self.spec.source.clone());
         let mut listed = self.source.list_groups(self.topology.brokers.iter().copied().collect(), &default).await?;
         let (Spec { groups, excluded_groups, .. }, ids) = (&self.spec, Vec::from_iter(listed.keys()));
+        // A reversed link excludes the groups that only this cluster has.
+        let exclusions = if self.spec.is_reverse { &default.excluded_groups } else { excluded_groups };
         let idle = [
             idle_patterns("--groups", [groups, &default.groups], &ids),
-            idle_patterns("--exclude-groups", [excluded_groups, &default.excluded_groups], &ids),
+            idle_patterns("--exclude-groups", [exclusions, &default.excluded_groups], &ids),
         ];
         idle.into_iter().flatten().for_each(|message| self.report.warning("groups", None, message));
         listed.retain(|id, _| groups.matches(id) && !excluded_groups.matches(id));

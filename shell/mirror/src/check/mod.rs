@@ -3,6 +3,7 @@
 mod access;
 mod formats;
 mod report;
+mod reversal;
 mod space;
 mod topics;
 

@@ -2,7 +2,7 @@
 
 use super::{Check, TOPICS_PER_REQUEST, idle_patterns};
 use crate::peer::TIMEOUT_MS;
-use crate::supervisor::{reversal, topics::describe};
+use crate::supervisor::topics::describe;
 use crate::{Error, Patterns, Result, Spec};
 use client::Target;
 use metadata::mirror::SourceTopic;
@@ -94,17 +94,7 @@ impl Check {
                 (_, None) => {}
             }
         }
-        for (name, result) in reversal::check(&self.source, &self.local, &self.spec, &adopted).await? {
-            match result.map(|it| it.divergence) {
-                Ok(None) => {}
-                Ok(Some(why)) => {
-                    let message = format!("{why}: save and remove those records with --set-aside DIR, or exclude it");
-                    self.report.problem("divergence", Some(&name), message);
-                }
-                Err(error) => self.report.problem("topics", Some(&name), error.message),
-            }
-        }
-        Ok(())
+        self.reversal(&adopted).await
     }
 
     /// Has the controller validate the topics, which finds a missing bucket or too few brokers.

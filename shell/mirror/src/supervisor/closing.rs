@@ -131,6 +131,13 @@ impl Supervisor {
         if !supervisor.has_compared_groups {
             warnings.extend(self.used_groups().await);
         }
+        let diverged = link.topics.into_iter().filter(|it| it.is_diverged && topics.contains(&*it.name));
+        let diverged = Vec::from_iter(diverged.map(|it| it.name));
+        if !diverged.is_empty() && !self.link.spec.keeps_history() {
+            let warning =
+                "an unfinished failback has turned retention off, so set retention.ms and retention.bytes again";
+            warnings.push(format!("{warning}: {}", summary(&diverged)));
+        }
         Ok(FailoverPlan { partitions, warnings })
     }
 

@@ -167,6 +167,13 @@ impl Supervisor {
             plans.iter().flat_map(|plan| plan.partitions.iter().map(|it| ((&*plan.name, it.partition), it)));
         let partitions = BTreeMap::from_iter(partitions);
         let rewind = async |group: Group| {
+            if self.local.is_reading(&group, &|topic| plans.iter().any(|it| it.name == topic)).await? {
+                return Err(format!(
+                    "group {:?} has members here: stop them, and wait for their session timeout",
+                    group.id
+                )
+                .into());
+            }
             let (is_copied, mut commits) = (groups::is_selected(&self.link.spec, &group.id), Positions::new());
             for (name, position) in self.local.positions(&group, None).await? {
                 if !is_copied && plans.iter().any(|it| name.0 == *it.name && it.copied_again.is_some()) {

@@ -3,7 +3,7 @@
 use super::{Subject, Supervisor, title};
 use crate::peer::{EARLIEST, LATEST, Topology};
 use crate::requests::Query;
-use crate::status::LinkStatus;
+use crate::status::{LinkStatus, TopicStatus};
 use crate::{Error, Result, Spec};
 use client::Target;
 use std::collections::BTreeSet;
@@ -13,7 +13,8 @@ impl Supervisor {
     pub(super) async fn watch_source(&mut self) {
         let promoted = self.topics(|phase| !phase.is_read_only());
         if promoted.is_empty() || self.link.is_paused {
-            self.note(Subject::LateWrites, None);
+            let note = "the link is paused, so it does not check the source for further records";
+            self.note(Subject::LateWrites, (!promoted.is_empty()).then(|| note.to_owned()));
             return self.report(Subject::LateWrites, Vec::new());
         }
         match self.late_writes(promoted).await {
@@ -59,7 +60,8 @@ impl Supervisor {
             let overlap = if has_aborts { ", except any that are committed here between the aborted ones" } else { "" };
             late.push((&name.0, format!("{} {state} {offsets} exist only in the source{overlap}", title(name))));
         }
-        let reversed = if late.is_empty() { BTreeSet::new() } else { self.reversed_topics().await? };
+        let reversed = if late.is_empty() { Vec::new() } else { self.reversed_topics().await? };
+        let reversed = BTreeSet::from_iter(reversed.into_iter().filter(|it| !it.is_diverged).map(|it| it.name));
         Ok(late
             .into_iter()
             .filter(|(topic, _)| !reversed.contains(topic.as_str()))
@@ -80,11 +82,18 @@ impl Supervisor {
         Ok(topology)
     }
 
+    /// The source needs this link's checkpoints to find its diverged records in these topics.
+    pub(crate) async fn failing_back(&self) -> Result<Vec<String>> {
+        let promoted = self.topics(|phase| !phase.is_read_only());
+        let reversed = if promoted.is_empty() { Vec::new() } else { self.reversed_topics().await? };
+        Ok(reversed.into_iter().filter(|it| it.is_diverged && promoted.contains(&*it.name)).map(|it| it.name).collect())
+    }
+
     /// The topics that the source copies from this cluster. Only Vltava responds.
-    async fn reversed_topics(&self) -> Result<BTreeSet<String>> {
+    async fn reversed_topics(&self) -> Result<Vec<TopicStatus>> {
         let links = self.source.request(Target::Any, Query::Local { link: None }.expecting::<Vec<LinkStatus>>()).await;
         let cluster_id = self.local.topology(Some(Vec::new()), false).await?.cluster_id;
         let is_from_here = |link: &LinkStatus| Spec::parse(&link.settings).is_ok_and(|it| cluster_id == *it.cluster_id);
-        Ok(links.into_iter().flatten().filter(is_from_here).flat_map(|it| it.topics).map(|it| it.name).collect())
+        Ok(links.into_iter().flatten().filter(is_from_here).flat_map(|it| it.topics).collect())
     }
 }

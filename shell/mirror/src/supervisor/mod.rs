@@ -68,6 +68,7 @@ pub(crate) struct Findings {
     /// `None` while no safe point is expected.
     stall: Option<Stall>,
     sample_check: Option<SampleCheck>,
+    unread: Option<String>,
     /// With the time since which the subject has had any.
     problems: BTreeMap<Subject, (Instant, Vec<String>)>,
     logged: BTreeSet<Subject>,
@@ -98,6 +99,7 @@ impl Findings {
             self.stall.as_ref().filter(|_| !is_explained).and_then(|it| it.problem(now.at, self.delayed_by.as_deref()));
         SupervisorStatus {
             sample_check: self.sample_check,
+            unread: self.unread.clone(),
             node: host.node().0,
             safe_point_age_ms: self.safe_at_ms.map(|at| u64::try_from(now.wall.0 - at).unwrap_or(0)),
             has_compared_groups: self.groups.is_some(),

@@ -4,7 +4,7 @@ use super::group_copy::Mode;
 use super::safe_point::{Candidate, Delay};
 use super::snapshot::Snapshot;
 use super::{RETRY_MS, Statuses, Subject, Supervisor, title};
-use crate::peer::{LATEST, Route};
+use crate::peer::{EARLIEST, LATEST, Route};
 use crate::requests::Action;
 use crate::status::{Redelivery, summary};
 use crate::verify::samples;
@@ -103,19 +103,40 @@ impl Supervisor {
         let first = restrict(&whole, &select(self));
         object(self.activity(&first).await?)?;
         // Also the other topics, which may have the output of these.
-        let (statuses, delay) = self.await_copy(&mut Candidate::new(whole, Default::default()), deadline).await;
+        let (mut statuses, delay) = self.await_copy(&mut Candidate::new(whole, Default::default()), deadline).await;
         match delay {
             Some(Delay::Waiting(why)) => object(vec![format!("the mirror has not caught up with {why}")])?,
             Some(Delay::Overtaken(why)) => return Err(Error::from(why).into()),
-            None => self.compare_samples(&first, &statuses).await?,
+            None => {}
         }
+        self.refresh_starts(&select(self), &mut statuses).await?;
+        self.compare_samples(&first, &statuses).await?;
         self.host.sleep_until(quiet_until).await;
         let second = self.snapshot(Some(&select(self))).await?;
         let topics = select(self);
         let second = restrict(&second, &topics);
-        object([changes(&first, &second), self.activity(&second).await?, self.uncopied(&second, &statuses)].concat())?;
+        let (mut objections, unread) = (changes(&first, &second), self.unread(&second, &statuses));
+        objections.extend(self.activity(&second).await?);
+        // With equal retention, the clusters differ only in when they delete expired records.
+        if self.link.spec.start_time.is_some() || self.link.spec.has_own_retention() {
+            let advice = "because of the link's start time or retention: let it read them, or exclude it";
+            objections.extend(unread.iter().map(|it| format!("{it}, {advice}")));
+        }
+        object(objections)?;
+        self.findings.borrow_mut().unread = (!unread.is_empty()).then(|| summary(&unread));
         self.copy_schemas().await?;
         Ok((topics, second, statuses))
+    }
+
+    /// The copier learns a log's start only when it appends, so it misses retention in an idle partition.
+    async fn refresh_starts(&self, topics: &BTreeSet<Text>, statuses: &mut Statuses) -> Result<()> {
+        let (led, _) = self.partitions(topics);
+        for ((name, _), start) in led.iter().zip(self.local.list_offsets(&led, EARLIEST, false).await) {
+            if let Some(log) = statuses.get_mut(name).and_then(|it| it.log.as_mut()) {
+                log.start = log.start.max(start.map_err(|error| error.context(title(name)))?.0);
+            }
+        }
+        Ok(())
     }
 
     /// Equal offsets do not show that the records are equal.
@@ -182,22 +203,17 @@ impl Supervisor {
         Ok(objections)
     }
 
-    /// The groups that have yet to read records from before the link's start time.
-    fn uncopied(&self, snapshot: &Snapshot, statuses: &Statuses) -> Vec<String> {
+    /// The groups that have yet to read records that only the source has.
+    fn unread(&self, snapshot: &Snapshot, statuses: &Statuses) -> Vec<String> {
         let is_missing = |name: &Name, offset: Offset| {
             let start = statuses.get(name).map(|it| self.start_of(name, it).max(Offset(it.first_offset.unwrap_or(0))));
-            self.link.spec.start_time.is_some() && Some(offset.max(snapshot.partitions[name].start)) < start
+            Some(offset.max(snapshot.partitions[name].start)) < start
         };
         let behind = snapshot.groups.iter().filter_map(|(id, (_, positions))| {
             Some((id, positions.iter().find(|(name, it)| is_missing(name, it.offset))?.0))
         });
         behind
-            .map(|(id, name)| {
-                format!(
-                    "group {id:?} has not read the records of {} before the link's start time: let it, or exclude it",
-                    title(name)
-                )
-            })
+            .map(|(id, name)| format!("group {id:?} has not read records of {} that only the source has", title(name)))
             .collect()
     }
 }

@@ -9,12 +9,13 @@ use std::collections::BTreeMap;
 use types::{ErrorCode, Text, Timestamp, TopicId};
 
 /// How an existing topic becomes a mirror.
-#[derive(Clone, Copy)]
 pub(crate) struct Adoption {
     /// Why it may have records or group offsets that the source lacks.
     pub divergence: Option<&'static str>,
     /// When both sides were last equal.
     pub since: Option<Timestamp>,
+    /// The groups whose offsets the source has copied from here are those of the first patterns, without the second.
+    pub groups: [Vec<String>; 2],
 }
 
 /// The topics that this cluster has taken over from another.
@@ -37,6 +38,8 @@ pub(crate) async fn promoted(local: &Peer, cluster_id: &str, with_failovers: boo
                 partitions: partitions.collect(),
                 start_time_ms: link.spec.start_time.map(|time| time.0),
                 has_own_retention: link.spec.has_own_retention(),
+                groups: link.spec.groups.iter().map(str::to_owned).collect(),
+                excluded_groups: link.spec.excluded_groups.iter().map(str::to_owned).collect(),
                 is_failover: topic.phase == Phase::Promoted(Promotion::Failover),
                 complete_at_ms: ended.iter().map(|it| it.evidence.complete_at_ms.unwrap_or(topic.since.0)).min(),
             });
@@ -77,21 +80,24 @@ pub(crate) async fn check(
         let names = topic.partitions.iter().map(|it| (topic.name.clone(), it.index));
         let all = names.map(|name| here.route(&name).map(|route| (name, route))).collect::<Result<Vec<_>>>()?;
         let ends = local.list_offsets(&all, LATEST, false).await.into_iter();
-        let ends = ends.map(|end| Ok(end?.0)).collect::<Result<Vec<_>>>()?;
+        let mut ends = ends.map(|end| Ok(end?.0)).collect::<Result<Vec<_>>>()?;
         let copy = copy_of(&copies, &topic.name, topic.id);
         if let Some(copy) = copy.filter(|_| !spec.has_own_retention())
             && has_more_history(local, &all, copy).await?
         {
             let why = "the source's copy has a start time or its own retention, so following it may delete records that only this \
-                       cluster has: give the retention here with --topic-config retention.ms=MS and retention.bytes=BYTES";
+                       cluster has: give the link its own retention with --topic-config retention.ms=MS. Longer ones are kept";
             results.insert(topic.name.clone(), Err(why.to_owned().into()));
             continue;
         }
+        // A partition that only the source has is empty here.
+        ends.resize(ends.len().max(copy.map_or(0, |it| it.ends.len())), 0);
         let adoption = copy.map(|copy| Adoption {
             divergence: match copy.is_failover {
                 true => Some("it was promoted by a failover, so it may have records here that the source lacks"),
                 false => (copy.ends != ends).then_some("it was written here after its promotion"),
             },
+            groups: [copy.groups.clone(), copy.excluded_groups.clone()],
             since: copy.complete_at_ms.map(Timestamp),
         });
         let why = "the source has no link that has promoted it from here, or has recreated it. If it is still a mirror there, \

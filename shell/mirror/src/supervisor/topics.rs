@@ -30,6 +30,7 @@ const ESSENTIAL: [&str; 11] = [
     "retention.ms",
 ];
 const TIMESTAMP_LIMITS: [&str; 2] = ["message.timestamp.after.max.ms", "message.timestamp.before.max.ms"];
+const RETENTION: [&str; 2] = ["retention.ms", "retention.bytes"];
 const MIN_ISR: &str = "min.insync.replicas";
 /// Kafka before 3.6 has one limit for both directions.
 const OLD_TIMESTAMP_LIMIT: &str = "message.timestamp.difference.max.ms";
@@ -123,9 +124,14 @@ impl Supervisor {
             // Retention must not delete diverged records before they are saved.
             let is_diverged = matches!(adoption, Ok(Some(Adoption { divergence: Some(_), .. })))
                 || image.mirrored_topic(&source.name).is_some_and(|it| image.is_diverged(it));
-            let described = described.map(|it| if is_diverged { without_retention(it) } else { it });
+            let described = match described {
+                Ok(topic) if spec.keeps_history() && image.topic_by_name(&topic.name).is_some() => {
+                    self.with_kept_retention(&image, source, topic).await
+                }
+                described => described.map(|it| if is_diverged { without_retention(it) } else { it }),
+            };
             match adoption.and_then(|adoption| Ok((described?, adoption))) {
-                Ok((topic, Some(Adoption { divergence, since }))) => {
+                Ok((topic, Some(Adoption { divergence, since, .. }))) => {
                     let (topics, since) =
                         (vec![SourceTopic { adopts: true, ..topic }], since.unwrap_or(self.host.now().wall));
                     let action = match divergence {
@@ -149,6 +155,22 @@ impl Supervisor {
             );
         }
         Ok(failures)
+    }
+
+    /// Each limit is the longer of the topic's here and the link's. The source's does not count.
+    async fn with_kept_retention(&self, image: &Image, source: &Topic, mut mirror: SourceTopic) -> Result<SourceTopic> {
+        let mut here = image.overrides(&Resource::topic(source.name.clone())).cloned().unwrap_or_default();
+        if !RETENTION.into_iter().all(|name| here.contains_key(name)) {
+            // Only a broker knows its defaults.
+            let plain = Spec { configs: Overrides::new(), ..self.link.spec.clone() };
+            here = describe(&self.local, &plain, &[source]).await?.remove(0)?.configs.into_iter().chain(here).collect();
+        }
+        for name in RETENTION {
+            let limits = [self.link.spec.configs.get(name), here.get(name)].into_iter().flatten();
+            let longest = limits.max_by_key(|limit| limit.trim().parse().unwrap_or(u64::MAX));
+            mirror.configs.extend(longest.map(|limit| (name.into(), limit.clone())));
+        }
+        Ok(mirror)
     }
 }
 
@@ -181,7 +203,7 @@ pub(crate) async fn describe(source: &Peer, spec: &Spec, topics: &[&Topic]) -> R
 }
 
 fn without_retention(mut topic: SourceTopic) -> SourceTopic {
-    topic.configs.extend(["retention.ms", "retention.bytes"].map(|name| (name.into(), "-1".into())));
+    topic.configs.extend(RETENTION.map(|name| (name.into(), "-1".into())));
     topic
 }
 

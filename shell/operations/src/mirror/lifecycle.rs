@@ -4,6 +4,7 @@ use super::{CHECKPOINT_GROUP_PREFIX, LinkStatus, POLL_INTERVAL, Phase, Spec};
 use super::{await_applied, change, describe, failure, is_read_only, send, statuses};
 use crate::error::OperationError;
 use crate::session::{AdminSession, all};
+use crate::text::some;
 use ::mirror::requests::{Action, Change, Query};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,6 +13,7 @@ use vltava_client::{Error, ErrorCode, Target};
 
 /// How long brokers may take to show a change.
 const METADATA_WAIT: Duration = Duration::from_secs(10);
+const SOURCE_WAIT: Duration = Duration::from_secs(5);
 
 /// The spec has the cluster id from its check.
 pub async fn create(
@@ -103,7 +105,8 @@ pub async fn remove(
     link: &str,
     deletes_topics: bool,
 ) -> Result<Vec<String>, OperationError> {
-    describe(session, link).await?;
+    refuse_deleting_originals(&describe(session, link).await?)?;
+    refuse_during_failback(session, link).await?;
     let deleted = if deletes_topics { delete_mirrors(session, link).await? } else { Vec::new() };
     let removed = send(session, change(link, Action::Remove)).await.map(drop);
     ignoring(ErrorCode::RESOURCE_NOT_FOUND, removed).map_err(failure(session, &format!("removing link `{link}`")))?;
@@ -114,6 +117,34 @@ pub async fn remove(
         session.warn(&format!("cannot delete the link's checkpoints ({error}): run `vltava group delete {group}`"));
     }
     Ok(deleted)
+}
+
+/// The topics of a reversed link are not always mere copies.
+fn refuse_deleting_originals(status: &LinkStatus) -> Result<(), OperationError> {
+    let keeps_history = Spec::parse(&status.settings).is_ok_and(|spec| spec.keeps_history());
+    let originals = status.topics.iter().filter(|it| is_read_only(it) && (it.is_diverged || keeps_history));
+    let names = Vec::from_iter(originals.map(|it| it.name.clone()));
+    if names.is_empty() {
+        return Ok(());
+    }
+    let keep = if keeps_history { "promote" } else { "set-aside" };
+    Err(OperationError::failed(format!(
+        "these topics may have records that only this cluster has: {}. Run `vltava mirror {keep}` first, or pause the link \
+         and delete them by name",
+        some(names.into_iter())
+    )))
+}
+
+/// A source that does not respond may be gone for good, and can still export its records if it returns.
+async fn refuse_during_failback(session: &dyn AdminSession, link: &str) -> Result<(), OperationError> {
+    let query = Query::FailingBack { link: link.to_owned() }.expecting::<Vec<String>>();
+    match session.client().call_admin(Target::Any, query, SOURCE_WAIT).await {
+        Ok(topics) if !topics.is_empty() => Err(OperationError::failed(format!(
+            "the source needs link `{link}` to find its diverged records in {}: run `vltava mirror set-aside` there first",
+            some(topics.into_iter())
+        ))),
+        Ok(_) | Err(_) => Ok(()),
+    }
 }
 
 async fn delete_mirrors(session: &dyn AdminSession, link: &str) -> Result<Vec<String>, OperationError> {

@@ -163,7 +163,12 @@ mod tests {
             lag_ms: Some(40),
             ..Default::default()
         };
-        let topics = vec![TopicStatus { name: "rivers".to_owned(), phase: "mirroring".to_owned(), partitions: 2 }];
+        let topics = vec![TopicStatus {
+            name: "rivers".to_owned(),
+            phase: "mirroring".to_owned(),
+            partitions: 2,
+            is_diverged: false,
+        }];
         let partitions = vec![partition(0), partition(1)];
         let mut status = LinkStatus { topics, partitions, remaining_ms: Some(0), ..Default::default() };
         change(&mut status);

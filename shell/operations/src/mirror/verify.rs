@@ -22,12 +22,14 @@ pub async fn verify(
     topics: &[String],
 ) -> Result<Vec<Progress>, OperationError> {
     let deleted = status.partitions.iter().filter(|it| it.evidence.is_deleted && topics.is_empty());
-    let deleted = BTreeSet::from_iter(deleted.map(|it| it.topic.clone()));
+    let deleted = BTreeSet::from_iter(deleted.map(|it| (it.topic.as_str(), it.partition)));
     if !deleted.is_empty() {
-        session.warn(&format!("skipping the topics that the source has deleted: {}", some(deleted.iter().cloned())));
+        let names = some(deleted.iter().map(|(topic, index)| format!("{topic}-{index}")));
+        session.warn(&format!("skipping the partitions that the source does not have: {names}"));
     }
-    let topics = select(status, topics)?.into_iter().filter(|it| !deleted.contains(&it.name));
+    let topics = select(status, topics)?.into_iter();
     let mut all = Vec::from_iter(topics.flat_map(|it| (0..it.partitions).map(|index| Progress::new(&it.name, index))));
+    all.retain(|it| !deleted.contains(&(it.topic.as_str(), it.partition)));
     let bar = session.progress(Some(all.len() as u64), Unit::Items);
     let compared = compare(session, &status.name, &mut all, &*bar).await;
     bar.finish();

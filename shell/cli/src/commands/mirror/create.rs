@@ -73,7 +73,11 @@ impl Create {
             )));
         }
         let mut report = mirror::check(session, link, &spec).await?;
-        report.problems.retain(|it| it.check != "divergence" || self.set_aside.is_none());
+        for diverged in report.problems.extract_if(.., |it| it.check == "divergence" && self.set_aside.is_some()) {
+            let message =
+                "any diverged records would be saved and removed, and a compacted topic with some copied again";
+            report.warnings.extend(self.mode.dry_run.then(|| Finding { message: message.to_owned(), ..diverged }));
+        }
         if !session.connection.json && report.brokers > 0 {
             write_out(inventory(&report))?;
         }

@@ -49,7 +49,10 @@ impl Promote {
                 return Err(CliError::failed(format!("the promotion was refused: {reason}")));
             }
             let topics = mirror::promote(session, &status, topics, Promotion::Planned).await?;
-            let check = mirror::describe(session, link).await.ok().and_then(|it| it.supervisor?.sample_check);
+            let found = mirror::describe(session, link).await.ok().and_then(|it| it.supervisor).unwrap_or_default();
+            let unread = found.unread.map(|it| format!("{it}. They are beyond the topic's retention"));
+            eprint!("{}", lines("warning", unread.as_slice()));
+            let check = found.sample_check;
             if !session.connection.json {
                 write_out(coverage(link, check))?;
             }
