@@ -3,13 +3,14 @@
 use super::Path;
 use super::endings::{Ends, inject_faults, settled_log};
 use super::link::Link;
-use super::logs::Log;
+use super::logs::{Content, Entry, Log};
 use super::observer::require;
+use crate::tiered::FaultyBucket;
 use client::TopicPartition;
 use mirror::requests::Query;
 use mirror::status::DivergedTopic;
 use std::collections::BTreeMap;
-use types::PartitionIndex;
+use types::{Offset, PartitionIndex, TopicId};
 
 /// Returns the reversed link. `ends` become the offsets below which the former source keeps its own records.
 pub async fn reverse(Link { run, source, destination, .. }: &Link, ends: &mut Ends) -> Link {
@@ -30,6 +31,9 @@ pub async fn reverse(Link { run, source, destination, .. }: &Link, ends: &mut En
     let attempt = async || {
         let plans: Vec<DivergedTopic> =
             source.request(Query::PlanSetAside { link: name.clone(), topics: Vec::new() }.expecting()).await?;
+        if let Some((bucket, _)) = &source.site.bucket {
+            plans.iter().filter(|it| saved.get(&it.name) != Some(*it)).for_each(|plan| announce(bucket, plan));
+        }
         saved.extend(plans.iter().map(|it| (it.name.clone(), it.clone())));
         source.request(Query::SetAside { link: name.clone(), saved: plans }.expecting::<()>()).await?;
         require(!is_diverged(), "a topic is still stopped")
@@ -42,6 +46,16 @@ pub async fn reverse(Link { run, source, destination, .. }: &Link, ends: &mut En
         check(&link, plan, &originals, ends).await;
     }
     link
+}
+
+/// Tells the bucket's checks what the plan gives up.
+fn announce(bucket: &FaultyBucket, plan: &DivergedTopic) {
+    let (mut state, topic) = (bucket.state(), TopicId::parse(&plan.id).expect("it is an id"));
+    state.deleted.extend(plan.copied_again.as_ref().map(|_| topic));
+    for it in plan.partitions.iter().filter(|it| it.cut < it.end) {
+        let end = Offset(if it.cut < it.copied { it.start } else { it.first });
+        state.rewinds.insert(types::TopicPartition { topic, partition: PartitionIndex(it.partition) }, end);
+    }
 }
 
 /// Every committed record is saved or in the other cluster, and no more is removed than has diverged.
@@ -62,6 +76,19 @@ async fn check(link: &Link, plan: &DivergedTopic, originals: &BTreeMap<TopicPart
             is_minimal || original.is_compacted() || plan.partitions.iter().any(|it| it.start > 0),
             "{plan:?} copies too much"
         );
+        let is_uncuttable = plan.partitions.iter().any(|it| it.cut < it.end && it.cut < it.start.max(it.copied));
+        assert!(
+            plan.copied_again.is_none() || original.is_compacted() || is_uncuttable,
+            "{plan:?} has no reason to recreate"
+        );
+        if let Some(first) =
+            original.all.get(&it.first).filter(|_| it.first < it.cut && (it.first > it.start || it.start == 0))
+        {
+            let ends_it =
+                |entry: &Entry| entry.producer == first.producer && !matches!(entry.content, Content::Record { .. });
+            let marker = original.all.range(it.first..).find(|(_, entry)| ends_it(entry)).map(|(offset, _)| *offset);
+            assert!(marker >= Some(it.cut), "{it:?} does not begin with a transaction that was open in {original}");
+        }
         if it.cut < it.end {
             link.run.reach(match plan.copied_again {
                 Some(_) => Path::CopiedAgain,

@@ -132,5 +132,8 @@ impl Link {
 pub async fn delete_topic(run: &Run, observer: &Observer, name: &str) {
     let current = || observer.site.image().topic_by_name(name).map(|it| it.id);
     let (id, delete) = (current(), DeleteTopic { name: Text::from(name), timeout_ms: BROKER_TIMEOUT_MS });
+    if let Some((bucket, _)) = &observer.site.bucket {
+        bucket.state().deleted.extend(id);
+    }
     run.apply("delete a topic", observer, delete, &|| current() != id).await;
 }

@@ -99,6 +99,12 @@ impl Log {
             return true;
         };
         let replaces = |it: &Entry| matches!(&it.content, Content::Record { key: later, .. } if later == key);
+        types::mark!(
+            "replaced-by-uncopied-record",
+            self.name.0 != EXPIRING
+                && !self.all.range(offset..).any(|(_, it)| replaces(it))
+                && other.committed.range(uncopied..).any(|(_, it)| replaces(it))
+        );
         let mut later = self.all.range(offset..).chain(other.committed.range(uncopied..));
         self.name.0 == EXPIRING || later.any(|(_, it)| replaces(it))
     }

@@ -96,7 +96,7 @@ impl Site {
     pub fn add_bucket(&mut self, rng: &mut Rng) {
         let layout =
             Layout { chunk_bytes: 3_000, part_chunks: 2, segment_bytes: 100_000, page_segments: pick(rng, &[3, 100]) };
-        self.bucket = Some((Arc::new(FaultyBucket::for_failback(rng.next_u64())), layout));
+        self.bucket = Some((Arc::new(FaultyBucket::new(rng.next_u64())), layout));
         self.settings.extend([
             ("vltava.remote.storage.url", "file:///bucket".to_owned()),
             ("remote.log.manager.task.interval.ms", "500".to_owned()),

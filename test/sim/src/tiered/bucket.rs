@@ -28,7 +28,10 @@ pub struct State {
     damaged: BTreeMap<String, Bytes>,
     pub partitions: BTreeMap<TopicPartition, Uploads>,
     pub paths: Paths,
-    checks_manifests: bool,
+    /// The topics whose deletion was requested.
+    pub deleted: BTreeSet<TopicId>,
+    /// The offsets from which a failback may take uploads back, once.
+    pub rewinds: BTreeMap<TopicPartition, Offset>,
 }
 
 /// How often a run has reached the paths of remote storage.
@@ -71,17 +74,10 @@ enum Change {
 
 impl FaultyBucket {
     pub fn new(seed: u64) -> FaultyBucket {
-        let (late, damaged, partitions, paths) = Default::default();
+        let (late, damaged, partitions, paths, deleted, rewinds) = Default::default();
         let state =
-            State { rng: Rng::new(seed), failure_percent: 0, late, damaged, partitions, paths, checks_manifests: true };
+            State { rng: Rng::new(seed), failure_percent: 0, late, damaged, partitions, paths, deleted, rewinds };
         FaultyBucket { objects: MemoryBucket::default(), state: Mutex::new(state) }
-    }
-
-    /// A failback takes uploaded records back and deletes topics, so its checks read the logs instead.
-    pub fn for_failback(seed: u64) -> FaultyBucket {
-        let bucket = FaultyBucket::new(seed);
-        bucket.state().checks_manifests = false;
-        bucket
     }
 
     pub fn state(&self) -> MutexGuard<'_, State> {
@@ -174,13 +170,15 @@ impl FaultyBucket {
             Change::Put(key, bytes) => {
                 self.objects.put(&key, bytes.clone()).expect("memory does not fail");
                 state.paths.pages += u64::from(key.ends_with(".page"));
-                if key.ends_with(".manifest") && state.checks_manifests {
+                if key.ends_with(".manifest") {
                     self.note_manifest(state, &key, Manifest::decode(&bytes).expect("a manifest is valid"));
                 }
             }
             Change::Delete(keys) => {
                 for key in &keys {
-                    let uploads = partition_of(key).and_then(|partition| state.partitions.get(&partition));
+                    let uploads = partition_of(key)
+                        .filter(|it| !state.deleted.contains(&it.topic))
+                        .and_then(|it| state.partitions.get(&it));
                     let is_live = uploads.is_some_and(|it| !is_temporary(&it.manifest) && it.keys.contains(key));
                     assert!(!is_live, "{key} is deleted, and the current manifest refers to it");
                 }
@@ -199,10 +197,15 @@ impl FaultyBucket {
             is_final &= id(other) <= id(key);
             ControlFlow::Continue(())
         });
-        if !is_final {
+        if !is_final || state.deleted.contains(&partition.topic) {
             return;
         }
         let uploads = state.partitions.entry(partition).or_default();
+        if manifest.next_offset() < uploads.manifest.next_offset()
+            && let Some(end) = state.rewinds.remove(&partition)
+        {
+            uploads.rewind(end);
+        }
         let mut live = BTreeSet::from([key.to_owned()]);
         // The objects of a deleted topic disappear while its leader still writes.
         let read = |key: &str| match state.damaged.get(key).cloned().map_or_else(|| self.objects.get(key, u64::MAX), Ok)
@@ -246,6 +249,13 @@ impl Uploads {
     pub fn keeps(&self, key: &str) -> bool {
         let id = key.rsplit(['/', '-']).next().and_then(|name| name.split_once('.')?.0.parse().ok());
         id.is_some_and(|id| self.manifest.keeps(id)) && !self.restored_keys.contains(key)
+    }
+
+    /// Forgets the extents that reach beyond `end`.
+    fn rewind(&mut self, end: Offset) {
+        let kept = self.manifest.extents.iter().map(|it| it.end).rfind(|it| *it <= end);
+        self.manifest.end = kept.unwrap_or(self.manifest.start);
+        self.records.retain(|offset, _| *offset < self.manifest.end);
     }
 
     fn add(&mut self, manifest: &Manifest, uploader_epoch: LeaderEpoch, index: &Index, batches: &[u8]) {
