@@ -57,7 +57,7 @@ impl Supervisor {
         if let Some((name, why)) = failures.first_key_value() {
             return Err(format!("{}: {why}", title(name)).into());
         }
-        let mut partitions = Vec::new();
+        let (mut partitions, mut is_split) = (Vec::new(), false);
         for (name, (route, log)) in &logs {
             let LogOffsets { start, stable, end } = log.offsets;
             if stable < end {
@@ -70,15 +70,31 @@ impl Supervisor {
             let cut = self.common_end((name, *route), topology, (start..copied.min(end), epoch)).await?;
             // The source has aborted the transactions that were open when its copy ended, and they may be committed here.
             let first = if cut < end { known.map_or(cut, |it| it.stable.min(cut)).max(start) } else { end };
+            is_split = is_split
+                || is_tiered(configs)
+                    && (1..=cut).contains(&start)
+                    && cut < end
+                    && self.splits_batch((name, *route), start).await?;
             partitions.push(DivergedPartition { partition: name.1.0, start, first, cut, end, copied });
         }
         let outage_ms = copy.complete_at_ms.map_or(i64::MAX, |at| self.host.now().wall.0 - at);
-        let copied_again = obstacle_to_cut(&partitions, configs, outage_ms).map(str::to_owned);
+        types::mark!("failback-log-starts-within-batch", is_split);
+        // The bucket gives up whole segments, so the copy may have to continue at the log's start. It appends only whole batches.
+        let split = is_split.then_some("it is tiered, and its log starts within a batch");
+        let copied_again = obstacle_to_cut(&partitions, configs, outage_ms).or(split).map(str::to_owned);
         if copied_again.is_some() && (copy.has_own_retention || copy.start_time_ms.is_some()) {
             // The source may lack the older records too.
             partitions.iter_mut().for_each(|it| it.first = it.start);
         }
         Ok(DivergedTopic { name: topic.to_string(), id: id.to_string(), partitions, copied_again })
+    }
+
+    async fn splits_batch(&self, (name, route): (&Name, Route), offset: i64) -> Result<bool> {
+        let data = self.local.fetch((name, route), Offset(offset), 1).await?;
+        let first = Batches::new(records_of(&data)).map_while(std::result::Result::ok).next();
+        let (header, _) =
+            first.ok_or(format!("{} has returned no records at offset {offset}: try again", title(name)))?;
+        Ok(header.base_offset.0 < offset)
     }
 
     /// Up to where in `offsets` both sides are shown to be equal. This cluster may have lost copied records in a power loss, and

@@ -62,7 +62,7 @@ fn announce(bucket: &FaultyBucket, plan: &DivergedTopic) {
 async fn check(link: &Link, plan: &DivergedTopic, originals: &BTreeMap<TopicPartition, Log>, ends: &mut Ends) {
     link.run.say(format!("{plan:?}"));
     for it in &plan.partitions {
-        let name = (plan.name.as_str().into(), PartitionIndex(it.partition));
+        let name: TopicPartition = (plan.name.as_str().into(), PartitionIndex(it.partition));
         let Some(original) = originals.get(&name) else { continue };
         let standby = link.run.until("read the source", async || link.source.log(&name).await).await;
         for (offset, entry) in original.committed.range(..it.first).filter(|(offset, _)| **offset >= standby.start) {
@@ -76,7 +76,13 @@ async fn check(link: &Link, plan: &DivergedTopic, originals: &BTreeMap<TopicPart
             is_minimal || original.is_compacted() || plan.partitions.iter().any(|it| it.start > 0),
             "{plan:?} copies too much"
         );
-        let is_uncuttable = plan.partitions.iter().any(|it| it.cut < it.end && it.cut < it.start.max(it.copied));
+        let is_uncuttable = plan.partitions.iter().filter(|it| it.cut < it.end).any(|it| {
+            let first =
+                originals.get(&(name.0.clone(), PartitionIndex(it.partition))).and_then(|log| log.all.get(&it.start));
+            let is_split =
+                link.destination.site.bucket.is_some() && first.is_some_and(|first| first.batch_offset < it.start);
+            is_split || it.cut < it.start.max(it.copied)
+        });
         assert!(
             plan.copied_again.is_none() || original.is_compacted() || is_uncuttable,
             "{plan:?} has no reason to recreate"

@@ -16,6 +16,7 @@ pub type Entries = BTreeMap<i64, Entry>;
 pub struct Entry {
     pub content: Content,
     timestamp: Timestamp,
+    pub batch_offset: i64,
     /// The only field that a copy may change.
     pub producer: ProducerId,
 }
@@ -160,7 +161,10 @@ pub fn decode(data: &PartitionData, from: i64, is_committed: bool, entries: &mut
                 },
             };
             if record.offset.0 >= from && !(is_committed && is_hidden) {
-                entries.insert(record.offset.0, Entry { content, timestamp: record.timestamp, producer });
+                entries.insert(
+                    record.offset.0,
+                    Entry { content, batch_offset: header.base_offset.0, timestamp: record.timestamp, producer },
+                );
             }
         }
     }
