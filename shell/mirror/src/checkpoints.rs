@@ -29,6 +29,9 @@ pub(crate) struct Checkpoint {
     pub final_end: Option<i64>,
     /// The last stable offset at that time. The source may have committed the transactions that were aborted here.
     pub final_stable: Option<i64>,
+    /// The link has had its own retention at some time, so this copy may lack records that the source keeps.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub had_own_retention: bool,
 }
 
 pub(crate) type Checkpoints = BTreeMap<Name, Checkpoint>;

@@ -369,6 +369,32 @@ fn a_shorter_retention_of_the_standby_loses_nothing() {
 }
 
 #[test]
+fn a_failback_keeps_the_history_that_the_standby_has_expired() {
+    let pair = Pair::start();
+    let saved = pair.source.file("saved");
+    let reverse = format!("mirror create back --source-bootstrap $HERE --reverse --set-aside {saved}");
+    pair.check(&format!(
+        r#"source: topic create state --partitions 1 --config retention.ms=-1 --config cleanup.policy=compact,delete
+        source: produce state --from-json < {{"key":"a","value":"old","timestamp":1000}}
+        source: group reset-offsets slow state --to-offset 0 --execute
+        here: CREATE --topic-config retention.ms=86400000
+        here~ topic offsets state --time earliest => state 0 1
+        here~ group describe __vltava_mirror.old => state 0 1
+        here~ group describe slow => state 0
+        here: mirror alter old --unset topic-config
+        here: mirror failover old --yes => groups skip any unread records
+        source: produce state -K : < b:lost
+        source: {reverse} => give the link its own retention & exit 1
+        source: {reverse} --topic-config retention.ms=-1 => would lose offsets & slow & exit 1
+        source: {reverse} --topic-config retention.ms=-1 --exclude-groups slow => lacks its oldest records & exit 1
+        source: READ state => 0=old 1=lost
+        source: topic delete state
+        here: produce state -K : < c:new
+        source~ READ state => 1=new"#
+    ));
+}
+
+#[test]
 fn changes_of_the_source_follow_or_stop_the_copy() {
     let pair = Pair::start();
     pair.check(

@@ -2,12 +2,13 @@
 
 use super::Check;
 use crate::groups::{self, Group};
+use crate::peer::EARLIEST;
 use crate::status::summary;
 use crate::supervisor::reversal;
-use crate::{Patterns, Result, Spec};
+use crate::{Name, Patterns, Result, Spec};
 use futures_util::FutureExt;
 use std::collections::{BTreeMap, BTreeSet};
-use types::Text;
+use types::{Offset, Text};
 
 impl Check {
     /// `adopted` are the selected topics that both clusters have.
@@ -45,17 +46,30 @@ impl Check {
         let brokers = self.host.image().alive_brokers().map(|it| it.id).collect();
         let here = self.local.list_groups(brokers, &Spec::new(self.spec.source.clone())).await?;
         let there = self.source.list_groups(self.topology.brokers.iter().copied().collect(), &self.spec).await?;
+        let routes =
+            Vec::from_iter(diverged.keys().filter(|_| self.spec.keeps_history()).flat_map(|it| self.routes(it)));
+        let starts = routes.iter().zip(self.source.list_offsets(&routes, EARLIEST, false).await);
+        let starts = starts.map(|((name, _), start)| Ok((name, start?))).collect::<Result<BTreeMap<_, _>>>()?;
         let inspect = async |group: Group| {
             let mut positions = self.local.positions(&group, None).await?;
             positions.retain(|(topic, _), _| diverged.contains_key(topic));
             let is_active = !positions.is_empty() && self.local.has_members(&group).await?
                 || self.local.is_reading(&group, &|topic| diverged.contains_key(topic)).await?;
             if let Some(copy) = there.get(&group.id).filter(|_| !positions.is_empty()) {
-                let copied = BTreeSet::from_iter(self.source.positions(copy, None).await?.into_keys().map(|it| it.0));
+                let theirs = self.source.positions(copy, None).await?;
+                let copied = BTreeSet::from_iter(theirs.keys().map(|(topic, _)| topic));
+                // The source's retention has moved it, rather than a consumer.
+                let was_overtaken = |name: &Name, here: Offset| {
+                    starts
+                        .get(name)
+                        .is_some_and(|start| here < *start && theirs.get(name).is_none_or(|it| it.offset <= *start))
+                };
                 // Otherwise the source's group only has the same name.
                 let was_selected =
                     |[groups, excluded]: &[Patterns; 2]| groups.matches(&group.id) && !excluded.matches(&group.id);
-                positions.retain(|(topic, _), _| !(copied.contains(topic) && was_selected(&diverged[topic])));
+                positions.retain(|name @ (topic, _), here| {
+                    !copied.contains(topic) || !was_selected(&diverged[topic]) || was_overtaken(name, here.offset)
+                });
             }
             let is_lost = !positions.is_empty() && groups::is_selected(&self.spec, &group.id);
             Ok([is_active, is_lost].map(|holds| holds.then(|| format!("{:?}", group.id))))

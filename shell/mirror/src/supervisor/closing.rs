@@ -131,6 +131,10 @@ impl Supervisor {
         if !supervisor.has_compared_groups {
             warnings.extend(self.used_groups().await);
         }
+        if self.may_lack_history().await? {
+            warnings
+                .push("groups skip any unread records that the link's start time or retention has left out".to_owned());
+        }
         let diverged = link.topics.into_iter().filter(|it| it.is_diverged && topics.contains(&*it.name));
         let diverged = Vec::from_iter(diverged.map(|it| it.name));
         if !diverged.is_empty() && !self.link.spec.keeps_history() {

@@ -82,8 +82,17 @@ impl Supervisor {
         // The bucket gives up whole segments, so the copy may have to continue at the log's start. It appends only whole batches.
         let split = is_split.then_some("it is tiered, and its log starts within a batch");
         let copied_again = obstacle_to_cut(&partitions, configs, outage_ms).or(split).map(str::to_owned);
-        if copied_again.is_some() && (copy.has_own_retention || copy.start_time_ms.is_some()) {
-            // The source may lack the older records too.
+        if let Some(why) = copied_again.as_ref().filter(|_| self.link.spec.keeps_history()) {
+            for it in partitions.iter().filter(|it| it.start < it.cut) {
+                let name = (topic.clone(), PartitionIndex(it.partition));
+                if self.source_offsets(&[(name.clone(), topology.route(&name)?)], EARLIEST, false).await?[0].0
+                    > it.start
+                {
+                    let advice = "but the source lacks its oldest records. Export it, and delete it here";
+                    return Err(format!("topic {topic} must be copied again, because {why}, {advice}").into());
+                }
+            }
+            // The source's retention may delete them before they are copied.
             partitions.iter_mut().for_each(|it| it.first = it.start);
         }
         Ok(DivergedTopic { name: topic.to_string(), id: id.to_string(), partitions, copied_again })

@@ -258,14 +258,23 @@ impl Supervisor {
         change: &dyn Fn(&Name, &mut Checkpoint),
     ) -> Result<()> {
         let (stored_at_ms, mut due) = (self.host.now().wall.0, Checkpoints::new());
+        let has_own_retention = self.link.spec.has_own_retention();
         let stored = self.checkpoints().await?;
         let offsets = |it: &Checkpoint| {
-            (it.end, it.source_end, it.safe.map(|(offset, _)| offset), it.final_end, it.evidence.epoch_end)
+            (
+                it.end,
+                it.source_end,
+                it.safe.map(|(offset, _)| offset),
+                it.final_end,
+                it.evidence.epoch_end,
+                it.had_own_retention,
+            )
         };
         for (name, topic_id) in partitions {
             let before = stored.get(&name).filter(|it| it.topic_id == topic_id);
             let mut after = Checkpoint { topic_id, stored_at_ms, ..before.cloned().unwrap_or_default() };
             change(&name, &mut after);
+            after.had_own_retention |= has_own_retention;
             if before.is_none_or(|it| {
                 offsets(it) != offsets(&after) || stored_at_ms - it.stored_at_ms >= CHECKPOINT_AGE_MS_MAX
             }) {

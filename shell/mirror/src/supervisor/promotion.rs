@@ -118,7 +118,7 @@ impl Supervisor {
         let (mut objections, unread) = (changes(&first, &second), self.unread(&second, &statuses));
         objections.extend(self.activity(&second).await?);
         // With equal retention, the clusters differ only in when they delete expired records.
-        if self.link.spec.start_time.is_some() || self.link.spec.has_own_retention() {
+        if !unread.is_empty() && self.may_lack_history().await? {
             let advice = "because of the link's start time or retention: let it read them, or exclude it";
             objections.extend(unread.iter().map(|it| format!("{it}, {advice}")));
         }
@@ -126,6 +126,12 @@ impl Supervisor {
         self.findings.borrow_mut().unread = (!unread.is_empty()).then(|| summary(&unread));
         self.copy_schemas().await?;
         Ok((topics, second, statuses))
+    }
+
+    /// Whether the link's settings, now or earlier, leave out records that the source keeps.
+    pub(super) async fn may_lack_history(&mut self) -> Result<bool> {
+        let is_set = self.link.spec.start_time.is_some() || self.link.spec.has_own_retention();
+        Ok(is_set || self.checkpoints().await?.values().any(|it| it.had_own_retention))
     }
 
     /// The copier learns a log's start only when it appends, so it misses retention in an idle partition.

@@ -37,7 +37,7 @@ pub(crate) async fn promoted(local: &Peer, cluster_id: &str, with_failovers: boo
                 ends: ended.iter().filter_map(|it| it.final_end).collect(),
                 partitions: partitions.collect(),
                 start_time_ms: link.spec.start_time.map(|time| time.0),
-                has_own_retention: link.spec.has_own_retention(),
+                has_own_retention: link.spec.has_own_retention() || ended.iter().any(|it| it.had_own_retention),
                 groups: link.spec.groups.iter().map(str::to_owned).collect(),
                 excluded_groups: link.spec.excluded_groups.iter().map(str::to_owned).collect(),
                 is_failover: topic.phase == Phase::Promoted(Promotion::Failover),
