@@ -276,8 +276,8 @@ fn check_failed_over(link: &Link, original: &Log, mut copy: Log, loss: Option<&P
         }
     }
     if copy.is_compacted() && !aborted.is_empty() {
-        // The cleaner may have removed those records here.
-        expected.committed.retain(|offset, _| copy.all.contains_key(offset));
+        // The cleaner may have removed those records here, also between the two reads of the copy.
+        expected.committed.retain(|offset, _| copy.all.contains_key(offset) || copy.committed.contains_key(offset));
         copy.stable = copy.stable.min(end - 1);
     }
     link.check_schemas(&copy);
