@@ -100,12 +100,6 @@ impl Log {
             return true;
         };
         let replaces = |it: &Entry| matches!(&it.content, Content::Record { key: later, .. } if later == key);
-        types::mark!(
-            "replaced-by-uncopied-record",
-            self.name.0 != EXPIRING
-                && !self.all.range(offset..).any(|(_, it)| replaces(it))
-                && other.committed.range(uncopied..).any(|(_, it)| replaces(it))
-        );
         let mut later = self.all.range(offset..).chain(other.committed.range(uncopied..));
         self.name.0 == EXPIRING || later.any(|(_, it)| replaces(it))
     }
@@ -169,4 +163,28 @@ pub fn decode(data: &PartitionData, from: i64, is_committed: bool, entries: &mut
         }
     }
     next
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Each character is a record's key, and `-` a gap.
+    fn log(keys: &str) -> Log {
+        let entry = |(offset, key): (i64, char)| {
+            let content = Content::Record { key: key.into(), value: None, label: String::new() };
+            (offset, Entry { content, timestamp: Timestamp(0), batch_offset: offset, producer: ProducerId(0) })
+        };
+        let all = Entries::from_iter((0..).zip(keys.chars()).filter(|(_, key)| *key != '-').map(entry));
+        let (name, end) = ((COMPACTED.into(), types::PartitionIndex(0)), keys.len().try_into().expect("it is short"));
+        Log { name, topic_id: TopicId::ZERO, start: 0, stable: end, end, committed: all.clone(), all }
+    }
+
+    #[test]
+    fn a_copy_may_lack_a_record_that_an_uncopied_one_replaces() {
+        let may_lack_first = |copy, source| log(copy).may_have_removed(0, &log(source), 2);
+        assert!(may_lack_first("-b", "aba"));
+        assert!(!may_lack_first("-b", "abc"));
+        assert!(!may_lack_first("--", "aac"), "the replacement should have been copied");
+    }
 }
