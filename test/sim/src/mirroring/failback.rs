@@ -65,7 +65,10 @@ async fn check(link: &Link, plan: &DivergedTopic, originals: &BTreeMap<TopicPart
         let name: TopicPartition = (plan.name.as_str().into(), PartitionIndex(it.partition));
         let Some(original) = originals.get(&name) else { continue };
         let standby = link.run.until("read the source", async || link.source.log(&name).await).await;
-        for (offset, entry) in original.committed.range(..it.first).filter(|(offset, _)| **offset >= standby.start) {
+        // An unconfirmed DeleteRecords can take effect at a later election.
+        let deleted_to = link.run.trimmed.borrow().get(&name).map_or(0, |requested| it.start.min(*requested));
+        let start = standby.start.max(deleted_to);
+        for (offset, entry) in original.committed.range(..it.first).filter(|(offset, _)| **offset >= start) {
             let is_compacted = original.is_compacted() && *offset < ends[&name] && !standby.all.contains_key(offset);
             let is_kept = standby.committed.get(offset) == Some(entry) || is_compacted;
             assert!(is_kept, "offset {offset} of {original} is neither saved by {it:?} nor in {standby}");
