@@ -9,6 +9,7 @@ from collections.abc import Callable
 
 import mirroring
 import scenarios
+import threads
 import zookeeper
 from harness import BenchError, build, fleet, log, machine, saved
 from harness.options import Options, parse
@@ -24,6 +25,8 @@ def main(arguments: list[str]) -> int:
         return generator.main(arguments[1:])
     if arguments[:1] == ["mirror"]:
         return mirroring.main(arguments[1:])
+    if arguments[:1] == ["threads"]:
+        return threads.main(arguments[1:])
     options = parse(arguments)
     if options.list:
         print(scenarios.listing())

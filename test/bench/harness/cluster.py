@@ -28,7 +28,7 @@ class Cluster:
         self.commands: dict[Node, list[str]] = {}
         self.processes: dict[Node, subprocess.Popen[bytes]] = {}
 
-    def configure(self, system: System, size: int, settings: Mapping[str, object], tls: bool) -> None:
+    def configure(self, system: System, size: int, settings: Mapping[str, object], tls: bool, racks: int = 0) -> None:
         for node_id in range(1, size + 1):
             ports = [machine.free_port(self.options.port) for _ in range(3)]
             self.nodes.append(Node(node_id, self.directory / f"node{node_id}", "SSL" if tls else "PLAINTEXT", *ports))
@@ -38,7 +38,8 @@ class Cluster:
         for node in self.nodes:
             slow = self.slow_directory
             disks = {"log.dirs": f"{node.directory / 'data'},{slow / node.directory.name}"} if slow else {}
-            self.commands[node] = system.configure(node, self.nodes, {**settings, **disks})
+            rack = {"broker.rack": f"rack{node.id % racks}"} if racks else {}
+            self.commands[node] = system.configure(node, self.nodes, {**settings, **disks, **rack})
 
     def add_slow_disk(self) -> None:
         if not self.options.slow_dir:

@@ -1,4 +1,4 @@
-"""Counts the brokers' steps: thread wake-ups, system calls and fetch requests."""
+"""Counts the brokers' steps: each thread's CPU time and wake-ups, system calls and fetch requests."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ import ssl
 import struct
 import subprocess
 from pathlib import Path
+from typing import NamedTuple
 
 from harness import BenchError, machine
 from harness.cluster import Cluster
@@ -20,14 +21,38 @@ FETCHES = r'^vltava_requests_total\{api="Fetch"\} (\S+)$'
 FLOOR_FETCHES_KEY = -1
 
 
+class Thread(NamedTuple):
+    node: Node
+    name: str
+    cpu_seconds: float
+    wake_ups: int
+
+
+def threads(cluster: Cluster) -> dict[str, Thread]:
+    """The usage of each thread since its start, by thread id."""
+    found = {}
+    for node, process in cluster.processes.items():
+        for task in Path(f"/proc/{process.pid}/task").iterdir():
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+                name = (task / "comm").read_text().strip()
+                nanoseconds = int((task / "schedstat").read_text().split()[0])
+                switches = int(machine.proc_field(f"{task}/status", "voluntary_ctxt_switches"))
+                found[task.name] = Thread(node, name, nanoseconds / 1e9, switches)
+    return found
+
+
+def threads_since(before: dict[str, Thread], cluster: Cluster) -> list[Thread]:
+    """The usage since `before` of the threads that still exist."""
+    after = threads(cluster)
+    for thread_id in after.keys() & before.keys():
+        new, old = after[thread_id], before[thread_id]
+        after[thread_id] = Thread(new.node, new.name, new.cpu_seconds - old.cpu_seconds, new.wake_ups - old.wake_ups)
+    return list(after.values())
+
+
 def wake_ups(cluster: Cluster) -> dict[str, int]:
     """Voluntary context switches by thread. A sum would fall when a thread exits."""
-    counts = {}
-    for process in cluster.processes.values():
-        for thread in Path(f"/proc/{process.pid}/task").iterdir():
-            with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-                counts[thread.name] = int(machine.proc_field(f"{thread}/status", "voluntary_ctxt_switches"))
-    return counts
+    return {thread_id: thread.wake_ups for thread_id, thread in threads(cluster).items()}
 
 
 def start_counting_system_calls(cluster: Cluster) -> subprocess.Popen[str] | None:

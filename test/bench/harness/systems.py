@@ -13,6 +13,8 @@ from harness import BENCH, build, output_of
 
 BASELINE = "baseline"
 CLUSTER_ID = "QmVuY2hCZW5jaEJlbmNoMQ"
+# Further nodes are only brokers.
+VOTERS_MAX = 5
 # The defaults of kafka-server-start.sh.
 JVM_OPTIONS = (
     "-Xmx1G -Xms1G -server -XX:+UseG1GC -XX:MaxGCPauseMillis=20 -XX:InitiatingHeapOccupancyPercent=35 "
@@ -109,10 +111,12 @@ def java_binary() -> str:
 
 
 def quorum_settings(node: Node, nodes: list[Node]) -> dict[str, str]:
+    voters = nodes[:VOTERS_MAX]
+    controller_listener = f",CONTROLLER://127.0.0.1:{node.controller_port}" if node in voters else ""
     return {
-        "process.roles": "broker,controller",
-        "controller.quorum.voters": ",".join(f"{voter.id}@127.0.0.1:{voter.controller_port}" for voter in nodes),
+        "process.roles": "broker,controller" if node in voters else "broker",
+        "controller.quorum.voters": ",".join(f"{voter.id}@127.0.0.1:{voter.controller_port}" for voter in voters),
         "controller.listener.names": "CONTROLLER",
-        "listeners": f"{node.listener},CONTROLLER://127.0.0.1:{node.controller_port}",
+        "listeners": node.listener + controller_listener,
         "listener.security.protocol.map": f"CONTROLLER:PLAINTEXT,{node.protocol}:{node.protocol}",
     }

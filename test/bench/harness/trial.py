@@ -36,6 +36,8 @@ class Group:
     has_bucket: bool = False
     # Also runs on the floor.
     has_floor: bool = False
+    # Assigns the nodes to this many racks in turn.
+    racks: int = 0
 
 
 class Trial:
@@ -65,7 +67,7 @@ class Trial:
                 settings |= self.bucket.settings()
             if self.group.has_slow_disk:
                 self.cluster.add_slow_disk()
-            self.cluster.configure(self.system, self.group.nodes, settings, self.group.tls)
+            self.cluster.configure(self.system, self.group.nodes, settings, self.group.tls, self.group.racks)
             if self.group.started:
                 self.cluster.start()
                 self.cluster.wait_until_listening()
