@@ -76,7 +76,7 @@ const FOREIGN: Tier = Tier {
         r#""$BIN"/vltava-conform drills --quick --jobs 4 self-healing restore-from-bucket rolling-restart replace-disks mirror-standby-region secure-new damage-bit-rot tutorial"#,
         "cargo test --workspace --test foreign -- --ignored --skip kafka:: --skip takeover:: --skip bucket:: --skip zookeeper::mistakes:: --skip sasl:: --skip oracle:: --skip registry_speed --skip the_rust_example --test-threads 2",
         r#""$BIN"/vltava-compare --seconds ${VLTAVA_COMPARE_SECONDS:-30}"#,
-        "cargo test --quiet --workspace --lib -- --ignored key_stores",
+        "cargo test --quiet --workspace --lib -- --ignored key_stores kerberos",
         "cargo test --workspace --test foreign -- --ignored sasl:: --skip oracle",
         // In the quick build, these need the cores for themselves to stay within their time limits.
         "cargo test --workspace --test commands -- ten_thousand_partitions requests_just_below_the_limits --test-threads 1",

@@ -59,7 +59,7 @@ impl ServiceKey {
         let (library, credential, mut flags) = (library()?, self.credential()?, 0);
         let mut state = State { library, handle: null_mut(), peer: Name { library, handle: null_mut() } };
         let token = library.output(COMPLETE, |minor, out| unsafe {
-            (library.gss_accept_sec_context)(
+            library.gss_accept_sec_context.enter()(
                 minor,
                 &raw mut state.handle,
                 credential.handle,
@@ -78,7 +78,7 @@ impl ServiceKey {
             return Err("anonymous Kerberos tickets are not accepted".to_owned());
         }
         let name = library.output(COMPLETE, |minor, out| unsafe {
-            (library.gss_display_name)(minor, state.peer.handle, out, null_mut())
+            library.gss_display_name.enter()(minor, state.peer.handle, out, null_mut())
         })?;
         let user = user(str::from_utf8(&name).map_err(|_| "the Kerberos principal is not UTF-8")?)?;
         Ok(Accepted { context: Arc::new(Context(Mutex::new(state))), token, user })
@@ -111,7 +111,7 @@ impl Credential {
         let mechanisms = OidSet { count: 1, elements: &raw const mechanism };
         let desired = name.as_ref().map_or(null_mut(), |name| name.handle);
         library.call(COMPLETE, |minor| unsafe {
-            (library.gss_acquire_cred_from)(
+            library.gss_acquire_cred_from.enter()(
                 minor,
                 desired,
                 u32::MAX,
@@ -152,7 +152,7 @@ impl Name {
     fn import(name: &str, kind: &Oid) -> Result<Name, Error> {
         let (library, name, mut handle) = (library()?, c_string(name)?, null_mut());
         library.call(COMPLETE, |minor| unsafe {
-            (library.gss_import_name)(minor, &borrow(name.as_bytes()), kind, &raw mut handle)
+            library.gss_import_name.enter()(minor, &borrow(name.as_bytes()), kind, &raw mut handle)
         })?;
         Ok(Name { library, handle })
     }
@@ -173,7 +173,7 @@ impl State {
     fn initiate(&mut self, credential: Option<&Credential>, token: &[u8], expected: u32) -> Result<Vec<u8>, Error> {
         let (library, credential) = (self.library, credential.map_or(null_mut(), |credential| credential.handle));
         library.output(expected, |minor, out| unsafe {
-            (library.gss_init_sec_context)(
+            library.gss_init_sec_context.enter()(
                 minor,
                 credential,
                 &raw mut self.handle,
@@ -207,7 +207,7 @@ impl SecurityContext for Context {
     fn wrap(&self, message: &[u8]) -> Result<Vec<u8>, String> {
         let state = self.state();
         Ok(state.library.output(COMPLETE, |minor, out| unsafe {
-            (state.library.gss_wrap)(minor, state.handle, 0, 0, &borrow(message), null_mut(), out)
+            state.library.gss_wrap.enter()(minor, state.handle, 0, 0, &borrow(message), null_mut(), out)
         })?)
     }
 
@@ -216,7 +216,7 @@ impl SecurityContext for Context {
         let (state, mut token) = (self.state(), token.to_vec());
         let input = Buffer { length: token.len(), value: token.as_mut_ptr() };
         Ok(state.library.output(COMPLETE, |minor, out| unsafe {
-            (state.library.gss_unwrap)(minor, state.handle, &raw const input, out, null_mut(), null_mut())
+            state.library.gss_unwrap.enter()(minor, state.handle, &raw const input, out, null_mut(), null_mut())
         })?)
     }
 }
@@ -253,8 +253,8 @@ impl Library {
     /// The text may quote names from a peer's token, so its length is limited.
     fn describe(&self, status: u32, kind: c_int) -> String {
         const CHARS_MAX: usize = 500;
-        let (_, text) =
-            self.with_buffer(|out| unsafe { (self.gss_display_status)(&mut 0, status, kind, null(), &mut 0, out) });
+        let (_, text) = self
+            .with_buffer(|out| unsafe { self.gss_display_status.enter()(&mut 0, status, kind, null(), &mut 0, out) });
         String::from_utf8_lossy(&text).chars().filter(|next| !next.is_control()).take(CHARS_MAX).collect()
     }
 
@@ -265,25 +265,25 @@ impl Library {
             return (result, Vec::new());
         }
         let bytes = unsafe { std::slice::from_raw_parts(buffer.value, buffer.length) }.to_vec();
-        unsafe { (self.gss_release_buffer)(&mut 0, &raw mut buffer) };
+        unsafe { self.gss_release_buffer.enter()(&mut 0, &raw mut buffer) };
         (result, bytes)
     }
 }
 
 impl Drop for Credential {
     fn drop(&mut self) {
-        unsafe { (self.library.gss_release_cred)(&mut 0, &raw mut self.handle) };
+        unsafe { self.library.gss_release_cred.enter()(&mut 0, &raw mut self.handle) };
     }
 }
 
 impl Drop for Name {
     fn drop(&mut self) {
-        unsafe { (self.library.gss_release_name)(&mut 0, &raw mut self.handle) };
+        unsafe { self.library.gss_release_name.enter()(&mut 0, &raw mut self.handle) };
     }
 }
 
 impl Drop for State {
     fn drop(&mut self) {
-        unsafe { (self.library.gss_delete_sec_context)(&mut 0, &raw mut self.handle, null_mut()) };
+        unsafe { self.library.gss_delete_sec_context.enter()(&mut 0, &raw mut self.handle, null_mut()) };
     }
 }

@@ -1,6 +1,7 @@
 //! Loads the MIT Kerberos library and declares the part of its C interface that is used.
 #![expect(unsafe_code, reason = "the signatures are those of RFC 2744 and krb5.h, and the soname fixes the ABI")]
 
+use super::exit::{self, Function};
 use crate::security::jaas::SystemProperties;
 use std::ffi::{CString, c_char, c_int, c_void};
 use std::sync::LazyLock;
@@ -83,14 +84,15 @@ pub struct Creds([u64; 32]);
 macro_rules! functions {
     ($($name:ident($($argument:ty),*) $(-> $result:ty)?;)*) => {
         pub struct Library {
-            $(pub $name: unsafe extern "C" fn($($argument),*) $(-> $result)?,)*
+            $(pub $name: Function<unsafe extern "C" fn($($argument),*) $(-> $result)?>,)*
             _loaded: libloading::Library,
         }
 
         fn load() -> Result<Library, libloading::Error> {
             // The `krb5_` functions are found in a dependency of this library.
             let loaded = unsafe { libloading::Library::new(SONAME) }?;
-            Ok(Library { $($name: *unsafe { loaded.get(stringify!($name)) }?,)* _loaded: loaded })
+            exit::register_handler();
+            Ok(Library { $($name: Function::new(*unsafe { loaded.get(stringify!($name)) }?),)* _loaded: loaded })
         }
     };
 }

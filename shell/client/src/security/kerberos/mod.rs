@@ -1,5 +1,6 @@
 //! Kerberos through the system's MIT GSS-API library, which is loaded on first use so that nothing else depends on it.
 
+mod exit;
 mod gss;
 mod initiator;
 mod krb5;
