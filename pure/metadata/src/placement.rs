@@ -9,6 +9,10 @@ use crate::image::{Broker, Image, Partition};
 use std::collections::{BTreeMap, BTreeSet};
 use types::{LeaderEpoch, NodeId, Rng, Text, Uuid};
 
+/// The number of brokers that follow one leader, and so share its leaderships when it fails. With seven, none gains more than a
+/// quarter once each leads four partitions. More would need more fetches, and make it likelier that three failures hit one partition.
+const PEERS: usize = 7;
+
 /// Places the new partitions of one request, so that each topic accounts for those before it.
 pub(crate) struct Placer<'a> {
     image: &'a Image,
@@ -82,28 +86,39 @@ impl<'a> Placer<'a> {
             std::mem::swap(&mut leaders, &mut others);
         }
         let start = start(&Vec::from_iter(leaders.iter().map(|at| self.leaderships[*at])), rng);
+        // The rounds continue from topic to topic.
+        let first_round = self.leaderships[leaders[start]];
         let place = |number: usize| {
-            let leader = leaders[number % leaders.len()];
-            let turn = match others.len() {
-                0 => Turn { leader, followers: leader, rotation: number / leaders.len() },
+            let leader = leaders[(start + number) % leaders.len()];
+            let followers = match others.len() {
+                0 => self.followers(leader, first_round + number / leaders.len()),
                 // The brokers that come after those of one rack would get all followers.
-                count => Turn { leader, followers: others[(leader + self.leaderships[leader]) % count], rotation: 0 },
+                count => self.ring(others[(leader + self.leaderships[leader]) % count]).collect(),
             };
             self.leaderships[leader] += 1;
-            replicas(self, turn, wanted)
+            replicas(self, self.preferred[leader], &followers, wanted)
         };
-        Ok((start..start + usize::try_from(count).unwrap_or(0)).map(place).collect())
+        Ok((0..usize::try_from(count).unwrap_or(0)).map(place).collect())
     }
-}
 
-/// A partition's place in the round-robin.
-#[derive(Clone, Copy)]
-struct Turn {
-    /// An index into `Placer::preferred`.
-    leader: usize,
-    /// The index at which the search for followers starts.
-    followers: usize,
-    rotation: usize,
+    /// All of `preferred`, from this index on.
+    fn ring(&self, first: usize) -> impl Iterator<Item = NodeId> {
+        self.preferred[first..].iter().chain(&self.preferred[..first]).copied()
+    }
+
+    /// The other brokers, in the order in which they become a leader's followers. In each round, that begins with another of the
+    /// next `PEERS` brokers in other racks. All leaders of a round take the same steps, so replicas are spread as evenly as leaders.
+    fn followers(&self, leader: usize, round: usize) -> Vec<NodeId> {
+        let mut followers = Vec::from_iter(self.ring(leader).skip(1));
+        let own_rack = rack(self.image, self.preferred[leader]);
+        let is_peer = |at: &usize| self.racks == 1 || rack(self.image, followers[*at]) != own_rack;
+        let peers = Vec::from_iter((0..followers.len()).filter(is_peer).take(PEERS));
+        if let Some(last) = peers.last() {
+            let end = if peers.len() < PEERS { followers.len() } else { last + 1 };
+            followers[..end].rotate_left(peers[round % peers.len()]);
+        }
+        followers
+    }
 }
 
 /// Whether a broker may be given replicas, regardless of fencing.
@@ -124,27 +139,22 @@ fn start(leaderships: &[usize], rng: &mut Rng) -> usize {
     candidates.get(chosen).copied().unwrap_or(0)
 }
 
-/// The replicas of one partition: its leader, then the brokers after it, least used racks first. Each round of leaders
-/// rotates the followers by one, so that a failed broker's leaderships spread over all others.
-fn replicas(placer: &Placer<'_>, turn: Turn, wanted: usize) -> Vec<NodeId> {
-    let Placer { image, preferred, unsound, fenced, racks, .. } = placer;
-    let first = turn.followers;
-    let mut chosen = vec![preferred[turn.leader]];
+/// The replicas of one partition: its leader, then `followers` in order, least used racks first.
+fn replicas(placer: &Placer<'_>, leader: NodeId, followers: &[NodeId], wanted: usize) -> Vec<NodeId> {
+    let Placer { image, unsound, fenced, racks, .. } = placer;
+    let mut chosen = vec![leader];
     let mut used: BTreeMap<Option<&Text>, usize> = BTreeMap::from([(rack(image, chosen[0]), 1)]);
     while chosen.len() < wanted {
         let is_free = |node: &NodeId| !chosen.contains(node);
         let load = |node: &NodeId| used.get(&rack(image, *node)).copied().unwrap_or(0);
-        let others = preferred[first..].iter().chain(&preferred[..first]).copied().filter(is_free);
-        // Stopping at the first broker in a least used rack keeps the cost independent of the cluster's size.
+        let others = followers.iter().copied().filter(is_free);
+        // Stopping at the first broker in a least used rack saves looking up the racks of a large cluster.
         let least = if used.len() < *racks { 0 } else { used.values().copied().min().unwrap_or(0) };
         let best = others.clone().find(|node| load(node) == least).or_else(|| others.min_by_key(load));
         let spare = |among: &[NodeId]| among.iter().copied().filter(is_free).min_by_key(load);
         let Some(best) = best.or_else(|| spare(unsound)).or_else(|| spare(fenced)) else { break };
         *used.entry(rack(image, best)).or_insert(0) += 1;
         chosen.push(best);
-    }
-    if let Some(followers) = chosen.get_mut(1..).filter(|followers| !followers.is_empty()) {
-        followers.rotate_left(turn.rotation % followers.len());
     }
     chosen
 }
@@ -212,6 +222,32 @@ pub(crate) fn only_directory(broker: Option<&Broker>) -> Uuid {
 mod tests {
     use super::*;
     use crate::balancer::tests::Cluster;
+
+    /// How often the most frequent key occurs, and the number of keys.
+    fn most_and_distinct<K: Ord>(keys: impl Iterator<Item = K>) -> (usize, usize) {
+        let mut counts = BTreeMap::new();
+        keys.for_each(|key| *counts.entry(key).or_insert(0) += 1);
+        (counts.values().copied().max().unwrap(), counts.len())
+    }
+
+    #[test]
+    fn no_broker_gains_more_than_a_quarter_when_one_of_twelve_fails() {
+        for racks in [[""].repeat(12), ["a", "b", "c"].repeat(4), ["a", "b", "c", "d"].repeat(3)] {
+            let (cluster, rng) = (Cluster::new(&racks), &mut Rng::new(0));
+            for (led, size) in (4..17).flat_map(|led| [1, 12, 12 * led].map(|size| (led, size))) {
+                let (mut placer, count) = (Placer::new(&cluster.image), i32::try_from(size).unwrap());
+                let all = Vec::from_iter(
+                    (0..12 * led / size).flat_map(|_| placer.place((count, 3), true, None, rng).unwrap()),
+                );
+                assert!(most_and_distinct(all.iter().map(|it| &it[..2])).0 * 4 <= led, "{racks:?} {led} {size}");
+                assert_eq!(most_and_distinct(all.iter().flatten()), (3 * led, 12));
+                let (_, pairs) = most_and_distinct(all.iter().flat_map(|it| [(it[0], it[1]), (it[0], it[2])]));
+                assert!(pairs <= 12 * PEERS);
+                let spanned = |it: &Vec<NodeId>| most_and_distinct(it.iter().map(|node| rack(&cluster.image, *node))).1;
+                assert!(all.iter().all(|it| spanned(it) == placer.racks.min(3)));
+            }
+        }
+    }
 
     #[test]
     fn unsound_brokers_get_new_replicas_only_if_others_are_too_few() {

@@ -370,7 +370,10 @@ impl Balancer {
         let reorder = if policy.balancing == Mode::On { std::mem::take(&mut self.plan.reorders) } else { Vec::new() };
         if !reorder.is_empty() {
             let titles = context.titles(&Vec::from_iter(reorder.iter().map(|it| it.partition)));
-            context.log(Level::Info, format!("changing the preferred leaders of {titles}, to even them out"));
+            context.log(
+                Level::Info,
+                format!("reordering the replicas of {titles}, to even out preferred leaders and their successors"),
+            );
         }
         let orders = Orders { start, reorder, cancel, rates, unregister, leaving_voter: self.leaving_voter };
         for Move { partition, from, to, reason, bytes, .. } in orders.start.iter().map(|planned| planned.step) {
@@ -451,7 +454,10 @@ impl Balancer {
         }
         notes.extend(self.crowding(context));
         if policy.balancing == Mode::Advise && !self.plan.reorders.is_empty() {
-            notes.push(format!("balancing would change {} preferred leaders", self.plan.reorders.len()));
+            notes.push(format!(
+                "balancing would change {} preferred leaders or their successors",
+                self.plan.reorders.len()
+            ));
         }
         let is_open = |node| context.image.broker(node).is_some_and(|it| !is_cordoned(&context.image, it));
         let full = self.reports.iter().filter(|(node, it)| is_open(**node) && it.load.room(policy.fill_percent()) <= 0);

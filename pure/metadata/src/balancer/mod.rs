@@ -11,6 +11,7 @@ mod planner;
 mod policy;
 mod requested;
 pub mod started;
+mod successors;
 #[cfg(test)]
 pub(crate) mod tests;
 mod topics;
@@ -21,6 +22,7 @@ pub use planner::{Plan, Situation, titles};
 pub use policy::{DECOMMISSIONED, Mode, Policy, RATE, TOPIC_SETTING, is_decommissioned};
 pub(crate) use policy::{advise_record, decommissioned, is_pinned, pin_record};
 pub use requested::{Assigned, Assignment, Replacement};
+pub use successors::Successors;
 
 use layout::HEALING_PERCENT_MAX;
 use std::collections::BTreeMap;
@@ -162,12 +164,14 @@ pub struct Planned {
     pub replicas: Vec<NodeId>,
 }
 
-/// A new preferred leader, which holds only while its partition has these replicas. It copies nothing.
+/// A new order of the replicas, which holds only while its partition has these replicas. It copies nothing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reorder {
     pub partition: TopicPartition,
     pub replicas: Vec<NodeId>,
     pub first: NodeId,
+    /// The replica that leads when `first` fails, if that is chosen too.
+    pub second: Option<NodeId>,
 }
 
 /// What the controller is to do now. It skips whatever no longer fits its image.

@@ -6,7 +6,8 @@
 
 use super::layout::{BYTES, Layout, Origin, Step, TRAFFIC, Weight};
 use super::{
-    Absent, Leaders, Load, Mode, Move, Planned, Policy, Reason, Reorder, next_directory_move, started, topics,
+    Absent, Leaders, Load, Mode, Move, Planned, Policy, Reason, Reorder, Successors, next_directory_move, started,
+    topics,
 };
 use crate::cordon::is_cordoned;
 use crate::{Image, Partition, names};
@@ -308,11 +309,23 @@ fn reorders(layout: &Layout<'_>, origins: &[Origin<'_>]) -> Vec<Reorder> {
             false => leaders.add(item.topic, &item.replicas, item.is_in_sync && !item.is_pinned),
         }
     }
-    let reorder = |(at, first): (usize, NodeId)| {
+    let reorder = |at: usize, first, second| {
         let (partition, state) = origins[at];
-        Reorder { partition, replicas: state.replicas.clone(), first }
+        Reorder { partition, replicas: state.replicas.clone(), first, second }
     };
-    leaders.even_out(None, REORDERED_MAX).into_iter().map(reorder).collect()
+    let leaders = leaders.even_out(None, REORDERED_MAX);
+    if !leaders.is_empty() {
+        return leaders.into_iter().map(|(at, first)| reorder(at, first, None)).collect();
+    }
+    let mut successors = Successors::new(layout.members.keys().copied());
+    for (at, item) in layout.items.iter().enumerate().filter(|(at, _)| !layout.has_leader_rack(*at)) {
+        successors.add(at, item.topic, &item.replicas, item.is_in_sync && !item.is_pinned);
+    }
+    successors
+        .even_out(REORDERED_MAX)
+        .into_iter()
+        .map(|(at, [first, second])| reorder(at, first, Some(second)))
+        .collect()
 }
 
 fn even_out(layout: &mut Layout<'_>, tolerance_bytes: u64) {

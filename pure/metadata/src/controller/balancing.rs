@@ -43,11 +43,12 @@ fn request(image: &Image, of: TopicPartition, replicas: Option<Vec<NodeId>>) -> 
     Some(Reassignment { topic: image.topic(of.topic)?.name.clone(), partition: of.partition, replicas })
 }
 
-fn reordered(image: &Image, Reorder { partition, replicas, first }: &Reorder) -> Option<Reassignment> {
+fn reordered(image: &Image, Reorder { partition, replicas, first, second }: &Reorder) -> Option<Reassignment> {
     let (topic, state) = image.topic(partition.topic).zip(image.partition(*partition))?;
     let is_current = state.replicas == *replicas && !state.is_reassigning() && state.isr.contains(first);
-    let order = [*first].into_iter().chain(replicas.iter().copied().filter(|node| node != first));
-    request(image, *partition, Some(order.collect())).filter(|_| is_current && !balancer::is_pinned(image, topic))
+    let mut order = replicas.clone();
+    order.sort_by_key(|node| (node != first, Some(*node) != *second));
+    request(image, *partition, Some(order)).filter(|_| is_current && !balancer::is_pinned(image, topic))
 }
 
 fn is_current(image: &Image, Planned { step, replicas }: &Planned) -> bool {

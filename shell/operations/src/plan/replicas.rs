@@ -19,6 +19,7 @@ pub struct Unplaceable {
 pub fn balance(cluster: &Cluster) -> Vec<Move> {
     let mut layout = replaced(cluster, assignment(cluster).balance());
     leaders::even(&mut layout, |_| true, None);
+    leaders::spread_successors(&mut layout);
     layout.moves()
 }
 
