@@ -12,7 +12,8 @@ use crate::interface::node::{EffectiveSettings, Node};
 use crate::interface::operation::{CallId, Outcome, ReplyTo};
 use crate::interface::rpc::Address;
 use crate::interface::security::PeerListener;
-use crate::interface::{Level, LinkId, LogFields, Message, Outbox, Output, Ticket};
+use crate::interface::shard_map::ShardMap;
+use crate::interface::{Level, LinkId, LogFields, Message, Outbox, Output, TICK_US, Ticket};
 use crate::interface::{share, share_state};
 use metadata::config::{GroupConfig, Settings};
 use metadata::{GroupProtocol, Image, Refused};
@@ -36,6 +37,7 @@ pub(crate) struct Context {
     /// The static settings with the image's dynamic configs applied.
     pub settings: EffectiveSettings,
     pub image: Arc<Image>,
+    pub shard_map: Arc<ShardMap>,
     /// Set while `image` may be outdated.
     pub staleness: Option<Staleness>,
     pub rng: Rng,
@@ -113,6 +115,8 @@ pub(crate) enum Deadline {
     Forward,
     /// Replica fetchers whose backoff ends.
     Fetchers,
+    /// The fetcher for this leader tries its paused partitions again.
+    Fetcher(NodeId),
     /// Throttled moves between log directories.
     Moves,
     /// The next step of a throttled compaction.
@@ -171,7 +175,14 @@ impl Context {
         self.image.partition(partition).is_some_and(|state| self.image.compares_logs(state))
     }
 
-    pub fn new(me: ShardId, now: Now, node: Arc<Node>, given: Settings, image: Arc<Image>, rng: Rng) -> Context {
+    pub fn new(
+        me: ShardId,
+        now: Now,
+        node: Arc<Node>,
+        given: Settings,
+        (image, shard_map): (Arc<Image>, Arc<ShardMap>),
+        rng: Rng,
+    ) -> Context {
         let own = Digest::Sha256.mac(&node.security.secret, &me.0.to_be_bytes());
         Context {
             nonces: Nonces::new(own),
@@ -182,9 +193,10 @@ impl Context {
             system_time: now.wall,
             opened_at: now.at,
             node,
-            settings: EffectiveSettings { values: given.with_dynamic(&image) },
+            settings: EffectiveSettings::new(given.with_dynamic(&image)),
             given,
             image,
+            shard_map,
             rng,
             out: Outbox::default(),
             done: Vec::new(),
@@ -206,6 +218,11 @@ impl Context {
 
     pub fn clock_reading(&self) -> Reading {
         Reading { system: Clock::of(Now { wall: self.system_time, ..self.now }), confirmed: self.time.confirmed() }
+    }
+
+    #[inline]
+    pub fn shard_of(&self, partition: TopicPartition) -> ShardId {
+        ShardId(self.node.first_data_shard().0 + self.shard_map.shard_of(partition))
     }
 
     /// Whether this shard hosts no partitions.
@@ -297,6 +314,15 @@ impl Context {
     /// Schedules `what` for `at`.
     pub fn set_timer(&mut self, at: Instant, what: Deadline) {
         self.timers.insert((at, what));
+    }
+
+    /// When periodic work is due next: at the last tick within its interval, if there are several data shards.
+    pub fn next_period(&self, interval_ms: u64) -> Instant {
+        let at = self.now.at.plus_ms(interval_ms);
+        match self.node.data_shard_count() > 1 && interval_ms >= TICK_US / 1000 {
+            true => Instant(at.0 - at.0 % TICK_US),
+            false => at,
+        }
     }
 
     pub fn cancel_timer(&mut self, at: Instant, what: Deadline) {

@@ -42,6 +42,7 @@ pub use boot::{
 pub use compat::*;
 pub use interface::audit::{AuditAction, AuditEvent, Details as AuditDetails, Field as AuditField, LOG as AUDIT_LOG};
 pub use interface::diagnostics::Diagnostics;
+pub use interface::inbox::Inbox;
 pub use interface::job::{Job, JobClass, JobDone, JobTarget};
 pub use interface::loggers::{LogLevel, Loggers};
 pub use interface::metrics::{
@@ -61,7 +62,7 @@ pub use interface::security::{
     PeerListener, Security,
 };
 pub use interface::{
-    ActiveController, ConnId, Frame, Input, Level, LinkId, LogFields, Message, Outbox, Output, Part, Ticket,
+    ActiveController, ConnId, Frame, Input, Level, LinkId, LogFields, Message, Outbox, Output, Part, TICK_US, Ticket,
 };
 pub use log_dir::{CheckpointRow, MetaProperties, Missing, stored_damaged_replicas, stored_topic_ids};
 pub use metadata::acl;

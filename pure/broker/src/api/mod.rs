@@ -449,7 +449,7 @@ fn splice(writer: Writer, files: &[Vec<FileRange>]) -> Frame {
         return Frame::of(buffer);
     }
     let mut taken = 0;
-    let mut frame = Frame::of(Bytes::new());
+    let mut frame = Frame { head: Bytes::new(), rest: Vec::with_capacity(2 * writer.splices.len()) };
     for splice in writer.splices {
         let bytes = buffer.split_to(splice.at - taken);
         taken = splice.at;

@@ -19,6 +19,7 @@ use crate::interface::cleaner_queue::CleanerQueue;
 use crate::interface::loggers::Loggers;
 use crate::interface::node::{Listener, Node};
 use crate::interface::security::Security;
+use crate::interface::shard_map::ShardMap;
 use crate::interface::{ActiveController, Level};
 use crate::log_dir::{Directory, LastRun, METADATA_DIR, Missing, has_metadata_log};
 use crate::membership::broker_lifecycle::Lifecycle;
@@ -135,6 +136,9 @@ pub(crate) fn boot(
     let node = Node {
         cleaner_queue: Arc::new(CleanerQueue::new(Arc::clone(&memory), shards)),
         memory,
+        opened_shards: Arc::default(),
+        follower_session_bytes: Arc::default(),
+        has_lagging_shard: Arc::default(),
         cleaner_schedule: Default::default(),
         id: owner.node_id,
         cluster_id: owner.cluster_id.clone(),
@@ -201,6 +205,7 @@ pub(crate) fn boot(
     let image = Arc::new(if alone { controller_host.initial_image() } else { Image::default() });
     let active_controller =
         alone.then(|| ActiveController { holder: node.id, epoch: controller_host.store.epoch().0, address: None });
+    let shard_map = Arc::new(ShardMap::new(node.id, node.data_shard_count(), &image));
     let node = Arc::new(node);
     let mut front = Some((Box::new(controller_host), lifecycle.map(Box::new)));
     let shards = (0..node.shards).map(|number| {
@@ -210,6 +215,7 @@ pub(crate) fn boot(
             now,
             node: node.clone(),
             image: image.clone(),
+            shard_map: shard_map.clone(),
             membership: Membership::new(active_controller.clone(), alone, front.take()),
             given: settings.clone(),
             directories: directories.clone(),

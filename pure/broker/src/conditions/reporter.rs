@@ -23,6 +23,8 @@ pub(crate) struct Reporter {
     /// When each was last found to be full.
     full_directories: BTreeMap<Uuid, Instant>,
     progress: Progress,
+    /// Since when no controller has accepted a report.
+    unaccepted_since: Option<Instant>,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -89,10 +91,12 @@ impl Reporter {
             return None;
         }
         if self.windows.is_empty() && self.full_directories.is_empty() && !has_wrong_clock {
+            self.unaccepted_since = None;
             return None;
         }
         let epoch = image.broker(context.node.id)?.epoch;
         self.progress = Progress::Sending { is_outdated: false };
+        self.unaccepted_since.get_or_insert(now);
         Some(ConditionReport {
             broker: context.node.id,
             epoch,
@@ -103,8 +107,14 @@ impl Reporter {
     }
 
     /// Returns whether another report became due meanwhile.
-    pub fn sent(&mut self) -> bool {
+    pub fn sent(&mut self, has_failed: bool) -> bool {
+        self.unaccepted_since.take_if(|_| !has_failed);
         std::mem::take(&mut self.progress) == Progress::Sending { is_outdated: true }
+    }
+
+    /// Whether the controller has not accepted the reports of two ticks.
+    pub fn is_unheard(&self, now: Instant) -> bool {
+        self.unaccepted_since.is_some_and(|since| now.ms_since(since) >= 2 * TICK_MS)
     }
 
     /// How long this broker has been waiting for another.

@@ -83,7 +83,7 @@ impl Sampler {
     }
 
     fn plan_tick(&mut self, context: &mut Context) {
-        let due_at = context.now.at.plus_ms(TICK_MS);
+        let due_at = context.next_period(TICK_MS);
         self.pace = Pace::Busy { due_at };
         context.set_timer(due_at, Deadline::Stalls);
     }

@@ -86,7 +86,7 @@ impl Health {
             }
         }
         self.seen = found.into_keys().collect();
-        context.set_timer(context.now.at.plus_ms(INTERVAL_MS), Deadline::Health);
+        context.set_timer(context.next_period(INTERVAL_MS), Deadline::Health);
     }
 }
 

@@ -11,6 +11,8 @@ pub(crate) mod clock;
 pub(crate) mod condition;
 pub(crate) mod delayed;
 pub(crate) mod diagnostics;
+pub(crate) mod fetchers;
+pub(crate) mod inbox;
 pub(crate) mod job;
 pub(crate) mod log_swap;
 pub(crate) mod loggers;
@@ -22,6 +24,7 @@ pub(crate) mod repair;
 pub(crate) mod rpc;
 pub mod schemas;
 pub(crate) mod security;
+pub(crate) mod shard_map;
 pub(crate) mod share;
 pub(crate) mod share_state;
 pub(crate) mod snapshot_load;
@@ -42,6 +45,9 @@ use metadata::config::Settings;
 use metadata::{Delta, Image};
 use std::sync::Arc;
 use types::{NodeId, PartitionIndex, ShardId, Text};
+
+/// Shards set the timers of their periodic work to multiples of this, so that one thread can wake for all of them.
+pub const TICK_US: u64 = 250_000;
 
 /// `T`, whatever the disk `D` is. It marks a payload that the shell only passes on, and that therefore keeps its `DynDisk`.
 pub type Opaque<D, T> = <D as Independent<T>>::Type;
@@ -365,7 +371,11 @@ pub enum Message<D: Disk = DynDisk> {
     },
     /// For the receiver's fetch sessions.
     PartitionsChanged(Vec<PartitionChange>),
+    /// To the sender itself: resume the fetches that changes have woken. It is best delivered after the other shards have handled
+    /// their messages, so that one response has all partitions of a produce request.
+    WakeFetches,
     CloseFetchSession(i32),
+    Fetcher(fetchers::FetcherMessage),
     /// The control shard checks that the receiver is not stuck.
     Ping,
     Pong,
@@ -392,6 +402,7 @@ pub enum Message<D: Disk = DynDisk> {
     Image {
         image: Arc<Image>,
         delta: Arc<Delta>,
+        shard_map: Arc<shard_map::ShardMap>,
         /// The image's sequence number, which the receiver acknowledges with `ImageSeen`.
         number: u64,
     },
@@ -416,6 +427,11 @@ pub enum Message<D: Disk = DynDisk> {
     /// A broker may be down, and is briefly not reported as a leader.
     Doubt {
         broker: NodeId,
+    },
+    /// If the receiver gets this replica, it belongs in that log directory.
+    PreferDirectory {
+        partition: types::TopicPartition,
+        directory: usize,
     },
     /// The disk of a log directory has failed.
     DirectoryFailed {

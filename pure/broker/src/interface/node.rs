@@ -8,8 +8,8 @@ use sasl::{Credential, Digest};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
-use types::{NodeId, SecurityProtocol, ShardId, Text, TopicPartition, Uuid};
+use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, AtomicUsize};
+use types::{NodeId, SecurityProtocol, ShardId, Text, Uuid};
 
 /// Where the server listens for clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,6 +63,12 @@ pub struct Node {
     pub loggers: Arc<Loggers>,
     /// The process's memory budget.
     pub memory: Arc<types::memory::Budget>,
+    /// How many shards have searched the log directories with their first image.
+    pub(crate) opened_shards: Arc<AtomicU16>,
+    /// The memory of the followers' fetch sessions on all shards.
+    pub(crate) follower_session_bytes: Arc<AtomicUsize>,
+    /// A data shard has recently missed a ping.
+    pub(crate) has_lagging_shard: Arc<AtomicBool>,
     pub(crate) cleaner_schedule: Arc<CleanerSchedule>,
     pub(crate) cleaner_queue: Arc<super::cleaner_queue::CleanerQueue>,
     pub security: Security,
@@ -92,10 +98,6 @@ impl Node {
         ShardId(self.has_control_shard.into())
     }
 
-    pub(crate) fn shard_of(&self, partition: TopicPartition) -> ShardId {
-        ShardId(self.first_data_shard().0 + partition.shard(self.data_shard_count()).0)
-    }
-
     /// The client listener that accepts connections at this local address.
     pub(crate) fn listener_at(&self, local: SocketAddr) -> Option<&Listener> {
         self.listeners.iter().find(|listener| listener.is_at(local))
@@ -118,9 +120,32 @@ impl Node {
 #[derive(Clone, Debug)]
 pub(crate) struct EffectiveSettings {
     pub values: Settings,
+    pub fetch: FetchSettings,
+}
+
+/// Those that every fetch reads.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct FetchSettings {
+    pub max_bytes: u64,
+    pub replica_min_bytes: u64,
+    pub replica_max_bytes: u64,
+    pub replica_response_max_bytes: u64,
+    pub replica_wait_max_ms: u64,
 }
 
 impl EffectiveSettings {
+    pub fn new(values: Settings) -> EffectiveSettings {
+        let unsigned = |name| u64::try_from(values.i64(name)).unwrap_or(0);
+        let fetch = FetchSettings {
+            max_bytes: unsigned("fetch.max.bytes"),
+            replica_min_bytes: unsigned("replica.fetch.min.bytes"),
+            replica_max_bytes: unsigned("replica.fetch.max.bytes"),
+            replica_response_max_bytes: unsigned("replica.fetch.response.max.bytes"),
+            replica_wait_max_ms: unsigned("replica.fetch.wait.max.ms"),
+        };
+        EffectiveSettings { values, fetch }
+    }
+
     pub fn unsigned(&self, name: &str) -> u64 {
         u64::try_from(self.values.i64(name)).unwrap_or(0)
     }

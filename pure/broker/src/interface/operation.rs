@@ -11,6 +11,8 @@ use metadata::controller::{self, LastStop};
 use metadata::{Broker, Refused};
 use record::Rejected;
 use replica::{Appended, Isolation, IsrProposal, ListedOffset, OffsetSpec, Read, Slice};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use types::fair_share::Application;
 use types::{ErrorCode, Instant, LeaderEpoch, Offset, PartitionIndex, ProducerId, ShardId, Text, TopicPartition};
 
@@ -24,6 +26,20 @@ pub struct ReplyTo {
     pub shard: ShardId,
     pub call: CallId,
     pub index: u32,
+}
+
+/// When a follower last fetched in a session. The shards of its partitions share it, so that a fetch need not visit them.
+#[derive(Clone, Debug, Default)]
+pub struct FollowerActivity(Arc<AtomicU64>);
+
+impl FollowerActivity {
+    pub(crate) fn note(&self, now: Instant) {
+        self.0.store(now.0, Relaxed);
+    }
+
+    pub(crate) fn last(&self) -> Instant {
+        Instant(self.0.load(Relaxed))
+    }
 }
 
 /// The size of one replica in one log directory.
@@ -112,10 +128,10 @@ pub enum ShardOp {
     },
     /// Describes the balancer's plan.
     DescribePlan,
-    /// Completes after the changes that a shard has already sent. A follower's session also shows that the follower is alive.
+    /// Completes after the changes that a shard has already sent. A follower's session also lets the shard watch its activity.
     PollSession {
         shard: ShardId,
-        follower_session: Option<i32>,
+        follower_session: Option<(i32, FollowerActivity)>,
     },
     /// Waits until a partition of this shard's fetch session changes.
     AwaitChange {

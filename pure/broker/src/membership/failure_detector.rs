@@ -37,6 +37,19 @@ impl Membership {
         }
     }
 
+    /// Starts a pre-vote, which succeeds only if most voters suspect the leader. For a controller that delays replication and takes
+    /// no reports: if only some of its shards are stuck, it may still answer the quorum's fetches. A fetch timeout that the operator has
+    /// chosen still applies to `silent_ms`.
+    pub(crate) fn suspect_quorum_leader(&mut self, context: &mut Context, silent_ms: u64) {
+        const TIMEOUT: &str = "controller.quorum.fetch.timeout.ms";
+        let is_overdue = !context.settings.values.is_set(TIMEOUT) || silent_ms >= context.settings.unsigned(TIMEOUT);
+        if is_overdue && let Some((node, quorum)) = self.controller().zip(self.quorum()) {
+            types::mark!("controller-takes-no-reports");
+            quorum.handle(context.now, quorum::Input::LinkClosed { node });
+            self.drive_quorum(context);
+        }
+    }
+
     /// With ZooKeeper, a killed or hung controller stays elected until its session expires, so a node that cannot reach it
     /// forces an election. A false positive costs only that election. `silent_ms` is how long replication has waited for it.
     pub(crate) fn suspect_controller(&mut self, context: &mut Context, silent_ms: u64) {

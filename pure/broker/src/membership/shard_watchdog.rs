@@ -6,6 +6,7 @@ use crate::context::{Context, Deadline};
 use crate::interface::{Level, Message};
 use crate::membership::Membership;
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering::Relaxed;
 use types::{Instant, ShardId};
 
 /// A shard is stuck after this many silent intervals, which add up to `broker.session.timeout.ms`. Counting intervals rather than
@@ -59,6 +60,11 @@ impl ShardWatchdog {
 }
 
 impl Membership {
+    /// Shard 0 of a broker does, also if it hosts partitions: its pings tell the others that their metadata is current.
+    pub(crate) fn watches_shards(&self, context: &Context) -> bool {
+        self.lifecycle.is_some() && context.node.shards > 1
+    }
+
     pub(crate) fn probe_shards(&mut self, context: &mut Context) {
         if context.stopping {
             return;
@@ -66,7 +72,8 @@ impl Membership {
         let watchdog = &mut self.shard_watchdog;
         watchdog.silent.values_mut().for_each(|(intervals, _)| *intervals += 1);
         watchdog.lag_probes = if watchdog.silent.is_empty() { watchdog.lag_probes.saturating_sub(1) } else { 2 };
-        for shard in context.node.data_shards() {
+        context.node.has_lagging_shard.store(watchdog.is_lagging(), Relaxed);
+        for shard in (1..context.node.shards).map(ShardId) {
             watchdog.silent.entry(shard).or_insert_with(|| {
                 context.send_to_shard(shard, Message::Ping);
                 (0, context.now.at)

@@ -32,7 +32,7 @@ pub(crate) fn fetch_request(cluster_id: Option<Text>, fetch: &Fetch) -> FetchReq
 
 /// Whether a Fetch request is for the metadata log.
 pub(crate) fn is_of_metadata(request: &FetchRequest) -> bool {
-    matches!(&request.topics[..], [only] if only.topic_id == METADATA_TOPIC || *only.topic == *METADATA_NAME)
+    matches!(&request.topics[..], [only] if only.topic_id == METADATA_TOPIC || only.topic == METADATA_NAME)
 }
 
 impl Rpc for FetchRequest {

@@ -6,11 +6,11 @@
 //! record that is already copied.
 
 use crate::context::{Context, Deadline};
-use crate::interface::Level;
 use crate::interface::job::{Job, JobFor};
 use crate::interface::log_swap::{Swap, Swapping};
 use crate::interface::operation::{Outcome, PartitionOp, ReplyTo};
 use crate::interface::repair::{RepairJob, ScrubRequest};
+use crate::interface::{Level, Message};
 use crate::log_dir::{CheckpointRow, METADATA_DIR, replica_dirs};
 use crate::replicas::deletion::{deleted_name, remove_replica_dir};
 use crate::replicas::directory_assignments::is_assigned_to;
@@ -123,6 +123,12 @@ impl Move {
 }
 
 impl Replicas {
+    pub(crate) fn prefer_directory(&mut self, partition: TopicPartition, directory: usize) {
+        if self.table.hosted(partition).is_none() {
+            self.placement.prefer(partition, directory);
+        }
+    }
+
     /// Handles AlterReplicaLogDirs for one partition.
     pub(super) fn move_replica(&mut self, context: &mut Context, partition: TopicPartition, to: usize) -> Outcome {
         let unavailable = |message| Outcome::refused(ErrorCode::REPLICA_NOT_AVAILABLE, message);
@@ -130,8 +136,13 @@ impl Replicas {
             return Outcome::refused(ErrorCode::KAFKA_STORAGE_ERROR, "the log directory is offline");
         }
         let Some(entry) = self.table.hosted(partition) else {
-            // If a reassignment brings the replica here, it is created in that directory.
-            self.placement.prefer(partition, to);
+            // If a reassignment brings the replica here, it is created in that directory, on a shard that is not chosen yet.
+            for shard in context.node.data_shards() {
+                match shard == context.me {
+                    true => self.prefer_directory(partition, to),
+                    false => context.send_to_shard(shard, Message::PreferDirectory { partition, directory: to }),
+                }
+            }
             return unavailable("this broker has no replica of the partition yet");
         };
         match entry.state() {

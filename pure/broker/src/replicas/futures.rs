@@ -100,7 +100,7 @@ fn identify(
     let stored = directories.topic_id(directory, name).ok()?;
     let id = stored.or_else(|| Some(context.image.topic_by_name(topic)?.id));
     let partition = id.map(|topic| TopicPartition { topic, partition });
-    if partition.map_or(context.node.first_data_shard(), |it| context.node.shard_of(it)) != context.me {
+    if partition.map_or(context.node.first_data_shard(), |it| context.shard_of(it)) != context.me {
         return None;
     }
     // Another shard may have renamed it since it was listed.

@@ -86,7 +86,8 @@ impl Replicas {
     ) {
         let is_internal = topic.is_some_and(|topic| names::is_internal(&topic.name));
         for partition in indexes.map(|partition| TopicPartition { topic: id, partition }) {
-            if context.node.shard_of(partition) != context.me {
+            // The map no longer has a deleted topic.
+            if topic.is_some() && context.shard_of(partition) != context.me {
                 continue;
             }
             let is_placed = topic.is_some_and(|topic| has_replica(context, topic, partition.partition));
@@ -147,7 +148,7 @@ impl Replicas {
         self.configs.forget(id);
         let all =
             (0..topic.partition_count()).map(|index| TopicPartition { topic: id, partition: PartitionIndex(index) });
-        for partition in all.filter(|partition| context.node.shard_of(*partition) == context.me) {
+        for partition in all.filter(|partition| context.shard_of(*partition) == context.me) {
             let config = self.configs.get(context, id, &topic.name);
             if let Some((_, moving)) = self.table.moving(partition) {
                 moving.set_config(&config);
@@ -273,7 +274,7 @@ pub(super) fn placed(context: &Context, topic: &Topic) -> Vec<Placed> {
 
 pub(super) fn placed_one(context: &Context, topic: &Topic, index: PartitionIndex) -> Option<Placed> {
     let partition = TopicPartition { topic: topic.id, partition: index };
-    let is_here = context.node.shard_of(partition) == context.me && has_replica(context, topic, index);
+    let is_here = context.shard_of(partition) == context.me && has_replica(context, topic, index);
     is_here.then(|| Placed { partition, topic: topic.name.clone() })
 }
 

@@ -76,7 +76,7 @@ impl Replicas {
 
 /// How much longer than usual the settings let a leader hold a follower's fetch, which is no fault of the follower.
 fn held_fetch_ms(context: &Context) -> u64 {
-    let wait_ms = context.settings.unsigned("replica.fetch.wait.max.ms");
-    let waits_for_more = context.settings.unsigned("replica.fetch.min.bytes") > 1;
+    let wait_ms = context.settings.fetch.replica_wait_max_ms;
+    let waits_for_more = context.settings.fetch.replica_min_bytes > 1;
     if waits_for_more { wait_ms } else { wait_ms.saturating_sub(USUAL_FETCH_WAIT_MS) }
 }

@@ -105,7 +105,7 @@ fn shard_of(
     partition: PartitionIndex,
 ) -> Option<ShardId> {
     match directories.topic_id(directory, name).ok()? {
-        Some(topic) => Some(context.node.shard_of(TopicPartition { topic, partition })),
+        Some(topic) => Some(context.shard_of(TopicPartition { topic, partition })),
         None => {
             replica_dirs::has_segments(directories.disk(directory), name).then_some(context.node.first_data_shard())
         }

@@ -318,7 +318,7 @@ fn throttled(
             };
             let partition = TopicPartition { topic: topic.id, partition: index };
             lagging += u64::from(lags);
-            if context.node.shard_of(partition) == context.me {
+            if context.shard_of(partition) == context.me {
                 found.push(Candidate { partition, lags });
             }
         }
@@ -333,7 +333,7 @@ fn balancer_rates(context: &Context) -> BTreeMap<TopicPartition, u64> {
         step.to == me && context.image.partition(step.partition).is_some_and(|it| !it.isr.contains(&me))
     });
     let share = context.settings.unsigned(balancer::RATE).div_ceil(moves.len().max(1) as u64);
-    let here = moves.iter().filter(|step| context.node.shard_of(step.partition) == context.me);
+    let here = moves.iter().filter(|step| context.shard_of(step.partition) == context.me);
     // A replica must copy faster than its partition grows, or it never catches up.
     here.map(|step| (step.partition, share.saturating_add(step.bytes_per_second.saturating_mul(2)))).collect()
 }

@@ -12,6 +12,7 @@ use metadata::MetadataVersion;
 use metadata::controller::{PartitionState, Reply};
 use replica::{IsrProposal, IsrState};
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering::Relaxed;
 use types::{BrokerEpoch, ErrorCode, Instant, NodeId, PartitionEpoch, TopicPartition};
 
 /// The backoff after a failed proposal.
@@ -29,7 +30,7 @@ impl Replication {
     /// Queues a proposal if the leader's ISR should shrink or expand.
     pub(crate) fn consider_isr(&mut self, context: &mut Context, replicas: &mut Replicas, partition: TopicPartition) {
         let now = context.now.at;
-        let lag_max_ms = context.settings.unsigned("replica.lag.time.max.ms");
+        let lag_max_ms = tolerated_lag_ms(context);
         let image = &context.image;
         let Some(state) = image.partition(partition) else {
             return;
@@ -62,7 +63,7 @@ impl Replication {
             self.consider_isr(context, replicas, partition);
         }
         let after_ms = (lag_max_ms / 4).clamp(100, 1_000);
-        context.reset_timer(&mut self.proposals.check_at, context.now.at.plus_ms(after_ms), Deadline::Isr);
+        context.reset_timer(&mut self.proposals.check_at, context.next_period(after_ms), Deadline::Isr);
     }
 
     /// The proposals for the next AlterPartition request.
@@ -131,4 +132,13 @@ impl Replication {
         }
         replicas.touch(partition);
     }
+}
+
+/// While a shard of this broker lags, a follower's fetch may only be waiting for it. The follower then stays in the ISR until this
+/// broker would have been fenced, because otherwise nobody might be left to lead.
+fn tolerated_lag_ms(context: &Context) -> u64 {
+    let is_at_fault = context.node.has_lagging_shard.load(Relaxed);
+    types::mark!("stuck-shard-keeps-followers", is_at_fault);
+    let grace_ms = if is_at_fault { 2 * context.settings.unsigned("broker.session.timeout.ms") } else { 0 };
+    context.settings.unsigned("replica.lag.time.max.ms").saturating_add(grace_ms)
 }

@@ -3,7 +3,7 @@
 
 use crate::conditions::{Reporter, Sampler, Supervisor, has_completed_maintenance};
 use crate::interface::condition::{Awaited, ConditionReport, Findings, Stall};
-use crate::interface::operation::{ControllerOp, ShardOp};
+use crate::interface::operation::{ControllerOp, Outcome, ShardOp};
 use crate::interface::{ConnId, Level, LogFields, Message};
 use crate::shard::Shard;
 use crate::shard::internal_requests::INTERNAL;
@@ -31,6 +31,7 @@ impl Shard {
         let (me, context) = (self.context.node.id, &mut self.context);
         let mut stalls = self.replicas.sample_stalls(context);
         stalls.extend(self.replication.leader_stalls(context));
+        self.replication.report_overdue_responses(context);
         let silent_since = self.membership.shard_watchdog.silent_since();
         stalls.extend(silent_since.map(|since| Stall { node: me, since, on: Awaited::Shard }));
         let findings = self.conditions.sampler.sample(context, stalls);
@@ -82,8 +83,12 @@ impl Shard {
             let (policy, reporter) = (self.demotion_policy(), &mut self.conditions.reporter);
             reporter.receive(&self.context, &policy, findings);
             let now = self.context.now.at;
-            if self.membership.controller().is_some_and(|node| reporter.wait_ms(now, node) >= policy.timeout_ms) {
+            let wait_ms = self.membership.controller().map(|node| reporter.wait_ms(now, node));
+            if let Some(wait_ms) = wait_ms.filter(|wait_ms| *wait_ms >= policy.timeout_ms) {
                 self.membership.suspect_controller(&mut self.context, policy.timeout_ms);
+                if reporter.is_unheard(now) {
+                    self.membership.suspect_quorum_leader(&mut self.context, wait_ms);
+                }
             }
         }
         self.report_condition();
@@ -101,12 +106,12 @@ impl Shard {
         let has_wrong_clock = self.clock_check.is_outvoted(&self.context);
         let Some(report) = self.conditions.reporter.next_report(&self.context, has_wrong_clock) else { return };
         if self.context.stopping || !self.demotion_policy().is_enabled {
-            self.conditions.reporter.sent();
+            self.conditions.reporter.sent(false);
             return;
         }
         let shard_op = ShardOp::Controller(Box::new(ControllerOp::ReportCondition(report)));
-        let step = Step::one(shard_op, |shard: &mut Shard, _| {
-            if shard.conditions.reporter.sent() {
+        let step = Step::one(shard_op, |shard: &mut Shard, outcome| {
+            if shard.conditions.reporter.sent(!matches!(outcome, Outcome::Changed)) {
                 shard.report_condition();
             }
             Step::Silent

@@ -20,7 +20,7 @@ impl Shard {
         for events in self.replicas.take_events() {
             match events {
                 replicas::Event::Follows { partition, leader: Some(leader) } => {
-                    self.replication.follow(&mut self.replicas, partition, leader)
+                    self.replication.follow(&self.context, &mut self.replicas, partition, leader)
                 }
                 replicas::Event::Follows { partition, leader: None } => self.replication.stop_following(partition),
                 replicas::Event::MayFetch(partition) => self.replication.resume_follower(&mut self.replicas, partition),

@@ -2,12 +2,19 @@
 
 use crate::context::Context;
 use crate::interface::Message;
-use crate::interface::operation::{Outcome, PartitionChange, PartitionOp, ShardOp};
+use crate::interface::operation::{Outcome, PartitionChange, PartitionOp, ReplyTo, ShardOp};
 use crate::requests::fetch_session::{self, Sessions, TopicKey};
 use crate::shard::Shard;
 use crate::shard::internal_requests::INTERNAL;
 use crate::shard::requests::Step;
-use types::{ShardId, TopicPartition};
+use types::{Instant, ShardId, TopicPartition};
+
+/// The fetches that wait for `Message::WakeFetches`.
+#[derive(Default)]
+pub(super) struct Woken {
+    fetches: Vec<ReplyTo>,
+    announced_at: Option<Instant>,
+}
 
 impl Shard {
     /// Passes the changes of this shard's partitions to their sessions, in one message for each other shard.
@@ -19,7 +26,9 @@ impl Shard {
         while let Some(&(to, _)) = changes.peek() {
             let own = std::iter::from_fn(|| changes.next_if(|(shard, _)| *shard == to).map(|(_, change)| change));
             if to == self.context.me {
-                own.for_each(|change| note_change(&mut self.context, &mut self.fetch_sessions, change));
+                own.for_each(|change| {
+                    note_change(&mut self.context, &mut self.fetch_sessions, &mut self.woken_fetches, change)
+                });
             } else {
                 self.context.send_to_shard(to, Message::PartitionsChanged(own.collect()));
             }
@@ -27,7 +36,14 @@ impl Shard {
     }
 
     pub(super) fn note_partition_changes(&mut self, changes: Vec<PartitionChange>) {
-        changes.into_iter().for_each(|change| note_change(&mut self.context, &mut self.fetch_sessions, change));
+        changes.into_iter().for_each(|change| {
+            note_change(&mut self.context, &mut self.fetch_sessions, &mut self.woken_fetches, change)
+        });
+    }
+
+    pub(super) fn wake_fetches(&mut self) {
+        self.woken_fetches.announced_at = None;
+        self.context.done.extend(self.woken_fetches.fetches.drain(..).map(|fetch| (fetch, Outcome::Changed)));
     }
 
     /// A client that has reconnected may close a session of another shard, which would otherwise keep its slot.
@@ -69,6 +85,7 @@ impl Shard {
 fn note_change(
     context: &mut Context,
     sessions: &mut Sessions,
+    woken: &mut Woken,
     PartitionChange { session, partition, wakes }: PartitionChange,
 ) {
     let Some(session) = sessions.get(session) else { return };
@@ -77,6 +94,13 @@ fn note_change(
         true => context.image.topic(partition.topic).map(|topic| TopicKey::Name(topic.name.clone())),
         false => Some(TopicKey::Id(partition.topic)),
     };
-    let woken = topic.and_then(|topic| session.note_change((topic, partition.partition), wakes));
-    context.done.extend(woken.map(|fetch| (fetch, Outcome::Changed)));
+    let Some(fetch) = topic.and_then(|topic| session.note_change((topic, partition.partition), wakes)) else { return };
+    if context.node.data_shard_count() == 1 {
+        return context.done.push((fetch, Outcome::Changed));
+    }
+    // The thread that holds back the message of an earlier input may be blocked.
+    if woken.announced_at.replace(context.now.at) != Some(context.now.at) {
+        context.send_to_shard(context.me, Message::WakeFetches);
+    }
+    woken.fetches.push(fetch);
 }

@@ -1,12 +1,14 @@
 //! Passes a new metadata image to the shard's modules, in order.
 
 use crate::health;
+use crate::interface::node::EffectiveSettings;
 use crate::interface::operation::Outcome;
 use crate::interface::rpc::RpcChannel;
 use crate::interface::{Message, Output};
 use crate::shard::Shard;
 use metadata::{Delta, Image, TopicChange};
 use std::sync::Arc;
+use std::sync::atomic::Ordering::SeqCst;
 use types::ShardId;
 
 impl Shard {
@@ -21,6 +23,7 @@ impl Shard {
         self.context.opened_at = self.context.now.at;
         self.replicas.schemas.load(&self.context.image);
         self.replicas.open_partitions(&mut self.context);
+        self.context.node.opened_shards.fetch_add(1, SeqCst);
         self.compare_clocks();
     }
 
@@ -60,6 +63,9 @@ impl Shard {
         }
         self.plan_slice();
         self.route_replica_events();
+        if !delta.topics.is_empty() {
+            self.replication.note_partition_changes(&self.context);
+        }
         for broker in &delta.brokers {
             if self.replication.note_leaving(&mut self.context, *broker, &last)
                 && self.membership.is_waited_for(&self.context)
@@ -115,7 +121,7 @@ impl Shard {
 
     /// Applies the image's dynamic configs to the settings.
     fn take_settings(&mut self) {
-        self.context.settings.values = self.context.given.with_dynamic(&self.context.image);
+        self.context.settings = EffectiveSettings::new(self.context.given.with_dynamic(&self.context.image));
         self.groups.configure(&self.context);
         self.transactions.configure(&self.context);
         self.publish_settings();

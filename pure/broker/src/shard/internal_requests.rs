@@ -127,7 +127,9 @@ impl Shard {
 
     /// Sends the next request of each fetcher that is ready.
     pub(crate) fn run_fetchers(&mut self) {
-        while let Some(fetch) = self.replication.next_fetch(&mut self.context, &mut self.replicas) {
+        while self.replication.has_work()
+            && let Some(fetch) = self.replication.next_fetch(&mut self.context, &mut self.replicas)
+        {
             let from = (fetch.leader, fetch.channel);
             self.send_rpc(&fetch.rpc(), move |shard, result| {
                 shard.replication.on_fetch_response(&mut shard.context, &mut shard.replicas, from, result);
@@ -136,7 +138,7 @@ impl Shard {
         }
     }
 
-    fn send_range_requests(&mut self) {
+    pub(super) fn send_range_requests(&mut self) {
         for range in self.replication.take_ranges() {
             // All at once: if segments are deleted quickly, a start offset that arrives late is already outdated. The
             // log start comes after the local start, so that a deletion between the two cannot look like remote

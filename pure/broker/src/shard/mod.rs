@@ -42,6 +42,7 @@ use crate::interface::clock::ClusterTime;
 use crate::interface::metrics::MetricsSnapshot;
 use crate::interface::node::Node;
 use crate::interface::operation::{ControllerOp, Outcome, ReplyTo, ShardOp};
+use crate::interface::shard_map::ShardMap;
 use crate::interface::{Input, Message, Outbox, Output};
 use crate::log_dir::Directory;
 use crate::membership::Membership;
@@ -81,6 +82,7 @@ pub(crate) struct Shard {
     pub(crate) quotas: Quotas,
     pub(crate) calls: Calls<Shard>,
     pub(crate) fetch_sessions: Sessions,
+    woken_fetches: fetch_sessions::Woken,
     pub(crate) client_metrics: PushedMetrics,
     /// Requests that wait for a controller.
     pub(crate) forwardings: Forwardings,
@@ -120,6 +122,7 @@ pub(crate) struct Parts {
     pub now: Now,
     pub node: Arc<Node>,
     pub image: Arc<Image>,
+    pub shard_map: Arc<ShardMap>,
     pub given: Settings,
     pub directories: Arc<Vec<Directory>>,
     pub seed: u64,
@@ -129,19 +132,20 @@ pub(crate) struct Parts {
 
 impl Shard {
     pub(crate) fn new(parts: Parts) -> Shard {
-        let (memory, data_shards) = (parts.node.memory.clone(), usize::from(parts.node.data_shard_count()));
+        let memory = (parts.node.memory.clone(), usize::from(parts.node.data_shard_count()));
         let Parts { me, now, node, given, image, seed, .. } = parts;
         let authorization = AuthorizationCache::new(Authorizer::of(&given), AuditFilter::of(&given));
         let rng = Rng::new(seed ^ u64::from(me.0) << 48);
-        let mut context = Context::new(me, now, node, given, image, rng);
+        let mut context = Context::new(me, now, node, given, (image, parts.shard_map), rng);
         // Only a sole voter has the metadata this early.
         if parts.membership.knows_image() && context.image.brokers().all(|broker| broker.id == context.node.id) {
             context.time = ClusterTime::Local;
         }
         let slots = context.settings.unsigned("max.incremental.fetch.session.cache.slots");
-        let slots = usize::try_from(slots).unwrap_or(usize::MAX) / usize::from(context.node.data_shard_count());
+        let slots = usize::try_from(slots).unwrap_or(usize::MAX);
         Shard {
             connections: Connections::new(&context),
+            fetch_sessions: Sessions::new(me, slots, memory, context.node.follower_session_bytes.clone()),
             diagnoses: BTreeMap::new(),
             mirror_queries: BTreeMap::new(),
             quotas: Quotas::new(&context.settings),
@@ -159,7 +163,7 @@ impl Shard {
             policies: ListenerPolicies::default(),
             authorization,
             calls: Calls::default(),
-            fetch_sessions: Sessions::new(me, slots, memory, data_shards),
+            woken_fetches: Default::default(),
             forwardings: Forwardings::default(),
             peers: Peers::default(),
             replication: Replication::default(),
@@ -262,7 +266,7 @@ impl Shard {
         self.replicas.flush_remote(&mut self.context);
         self.replicas.close_files(&mut self.context);
         self.replicas.schedule_maintenance(&mut self.context);
-        if self.replicas.is_active() {
+        if self.replicas.is_active() || self.replication.is_active(now.at) {
             self.conditions.sampler.note_activity(&mut self.context);
         }
         self.replicas.report_outdated_checkpoints(&mut self.context);
@@ -346,6 +350,7 @@ impl Shard {
                 }
                 Deadline::Forward => self.retry_forwarding(),
                 Deadline::Fetchers => self.replication.retry_fetchers(),
+                Deadline::Fetcher(leader) => self.replication.retry_fetcher(leader),
                 Deadline::Remote => self.replicas.drive_due_remote(&mut self.context),
                 Deadline::Backup => {
                     self.backups.set_timer(&mut self.context);
@@ -355,6 +360,7 @@ impl Shard {
                 Deadline::Health => {
                     self.client_metrics.expire(self.context.now.at);
                     self.fetch_sessions.expire_implicit(self.context.now.at);
+                    self.fetch_sessions.expire_followers(self.context.now.at);
                     self.compare_clocks();
                     self.check_health();
                 }
@@ -367,6 +373,7 @@ impl Shard {
                 Deadline::Scrub => self.replicas.scrub(&mut self.context),
                 Deadline::Isr => {
                     self.replication.consider_all_isrs(&mut self.context, &mut self.replicas);
+                    self.replication.review_sharing(&mut self.context);
                     if !self.conditions.sampler.is_busy() {
                         self.sample_stalls();
                     }
@@ -401,7 +408,7 @@ impl Shard {
         self.context.set_timer(self.context.now.at, Deadline::Health);
         self.context
             .set_timer(self.context.now.at.plus_ms(self.context.settings.maintenance_ms()), Deadline::Maintenance);
-        if self.context.is_control_shard() {
+        if self.membership.watches_shards(&self.context) {
             self.context.set_timer(self.context.now.at, Deadline::ShardProbe);
         }
         if self.context.me == ShardId(0) {
@@ -438,7 +445,13 @@ impl Shard {
             Message::Cancel { call } => self.replicas.forget_waits_of(&mut self.context, from, call),
             Message::PartitionsChanged(changes) => self.note_partition_changes(changes),
             Message::CloseFetchSession(session) => self.close_session(session),
-            Message::Image { image, delta, number } => {
+            Message::WakeFetches => self.wake_fetches(),
+            Message::Fetcher(message) => {
+                self.replication.take_message(&mut self.context, &mut self.replicas, from, message);
+                self.send_range_requests();
+            }
+            Message::Image { image, delta, shard_map, number } => {
+                self.context.shard_map = shard_map;
                 self.apply_image(image, &delta);
                 self.unacknowledged_images.push(number);
                 self.acknowledge_images();
@@ -460,6 +473,7 @@ impl Shard {
             Message::Suspect { broker, epoch } => self.heartbeats_lost(broker, epoch),
             Message::Doubt { broker } => self.replication.mark_suspected(&mut self.context, broker),
             Message::DirectoryFailed { directory, .. } => self.replicas.directory_failed(&mut self.context, directory),
+            Message::PreferDirectory { partition, directory } => self.replicas.prefer_directory(partition, directory),
             Message::Stop => self.stop(),
         }
     }
@@ -467,7 +481,7 @@ impl Shard {
     /// The shard that an operation belongs to.
     pub(crate) fn owner(&self, shard_op: &ShardOp) -> ShardId {
         match shard_op {
-            ShardOp::Partition { partition, .. } => self.context.node.shard_of(*partition),
+            ShardOp::Partition { partition, .. } => self.context.shard_of(*partition),
             ShardOp::Group { partition, .. } => self.owner_of(CONSUMER_OFFSETS, *partition),
             ShardOp::Transaction { partition, .. } => self.owner_of(TRANSACTION_STATE, *partition),
             ShardOp::ShareState(op) => self.share_state_owner(op),
@@ -495,7 +509,7 @@ impl Shard {
     /// The shard that an internal topic's partition belongs to.
     fn owner_of(&self, topic: &str, partition: PartitionIndex) -> ShardId {
         match self.context.image.topic_by_name(topic) {
-            Some(topic) => self.context.node.shard_of(TopicPartition { topic: topic.id, partition }),
+            Some(topic) => self.context.shard_of(TopicPartition { topic: topic.id, partition }),
             None => self.context.me,
         }
     }
@@ -542,8 +556,8 @@ impl Shard {
                 None
             }
             ShardOp::PollSession { follower_session, .. } => {
-                if let Some(session) = follower_session {
-                    self.replicas.follower_sessions.note_poll(session, self.context.now.at);
+                if let Some((session, activity)) = follower_session {
+                    self.replicas.follower_sessions.watch(session, activity);
                 }
                 Some(Outcome::Changed)
             }

@@ -235,7 +235,7 @@ impl Shard {
             let outcome = if owner == self.context.me {
                 self.perform(shard_op, ReplyTo { shard: self.context.me, call: id, index })
             } else {
-                remote.entry(owner).or_default().push((index, shard_op));
+                remote.entry(owner).or_insert_with(|| Vec::with_capacity(2)).push((index, shard_op));
                 None
             };
             missing += usize::from(outcome.is_none());
@@ -302,9 +302,10 @@ impl Shard {
 
     /// Performs operations for another shard.
     pub(crate) fn serve(&mut self, from: ShardId, call: CallId, shard_ops: Vec<(u32, ShardOp)>) {
-        let mut outcomes = Vec::with_capacity(shard_ops.len());
+        let (mut outcomes, count) = (Vec::new(), shard_ops.len());
         for (index, shard_op) in shard_ops {
             if let Some(outcome) = self.perform(shard_op, ReplyTo { shard: from, call, index }) {
+                outcomes.reserve_exact(count - outcomes.len());
                 outcomes.push((index, outcome));
             }
         }

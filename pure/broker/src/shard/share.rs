@@ -63,7 +63,7 @@ impl Shard {
     /// Notifies the partitions that a member has removed from its session.
     pub(crate) fn leave_share_session(&mut self, member: &Member, partitions: &[TopicPartition]) {
         let op = |partition: &TopicPartition| {
-            let shard = self.context.node.shard_of(*partition);
+            let shard = self.context.shard_of(*partition);
             ShardOp::Share(Box::new(Op { shard, member: member.clone(), action: Action::Forgotten(*partition) }))
         };
         if !partitions.is_empty() {

@@ -140,9 +140,10 @@ fn message<A: Disk, B: Disk>(message: Message<A>) -> Message<B> {
     convert!(message, Message [
         Call { call, works }, Return { call, outcomes }, Cancel { call }, PartitionsChanged(changes), CloseFetchSession(session),
         Ping, Pong, Staleness(staleness), Findings(findings), CheckpointSoon, CheckpointOutdated, CheckpointPaced, CleanerTurn,
-        ApplySlice, Recovered, Closed { rows, recovered }, Image { image, delta, number }, ImageSeen { number },
+        ApplySlice, Recovered, Closed { rows, recovered }, Image { image, delta, shard_map, number }, ImageSeen { number },
         ActiveController(controller), DynamicQuorum, Suspect { broker, epoch }, Doubt { broker },
-        DirectoryFailed { directory, reason }, Stop, Time(time), CompareClocks,
+        DirectoryFailed { directory, reason }, Stop, Time(time), CompareClocks, WakeFetches, Fetcher(message),
+        PreferDirectory { partition, directory },
     ])
 }
 

@@ -658,7 +658,12 @@ fn a_move_does_not_turn_known_damage_into_a_gap() {
 
 #[test]
 fn invalid_moves_are_rejected() {
-    let mut brokers = Brokers::start(2, 2, 2, &[]);
+    // With many shards, the replica gets another shard than the one that took the request.
+    [2, 7, 16].into_iter().for_each(check_invalid_moves);
+}
+
+fn check_invalid_moves(shards: u16) {
+    let mut brokers = Brokers::start(2, 2, shards, &[]);
     let (_, here, there) = with_partition(&mut brokers, 1, 10);
     let other = Text::from("/elsewhere");
     assert_eq!(move_to(&mut brokers, 1, "t", &[0], &other), [ErrorCode::LOG_DIR_NOT_FOUND]);

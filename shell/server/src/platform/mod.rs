@@ -36,3 +36,8 @@ pub fn lower_thread_priority() {
     // If it is refused, the thread keeps its priority.
     let _ = rustix::process::nice(5);
 }
+
+/// The cores that this process may use, which respects a container's CPU limit.
+pub fn cores() -> usize {
+    std::thread::available_parallelism().map_or(1, std::num::NonZero::get)
+}

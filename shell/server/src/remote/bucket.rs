@@ -1,4 +1,4 @@
-//! Implements `remote::Bucket` with the `object_store` crate. Job threads block on the requests, and one more thread drives their
+//! Implements `remote::Bucket` with the `object_store` crate. Job threads block on the requests, and further threads drive their
 //! connections.
 
 use super::Location;
@@ -17,12 +17,22 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::task::{Context, Poll};
 use std::time::Duration;
-use tokio::runtime::{Builder, Handle};
+use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::oneshot;
 
 /// A staging file of the directory back end that is this old belongs to a process that has died.
 const STAGING_AGE_MAX: Duration = Duration::from_secs(3600);
 const FILE_PIECE_BYTES: usize = 256 << 10;
+/// TLS limits one network thread to about a gigabyte per second, which a broker with more cores can exceed.
+const CORES_PER_NETWORK_THREAD: usize = 8;
+
+fn runtime(cores: usize) -> std::io::Result<Runtime> {
+    let mut builder = Builder::new_multi_thread();
+    builder
+        .worker_threads(cores.div_ceil(CORES_PER_NETWORK_THREAD))
+        .on_thread_start(crate::platform::lower_thread_priority);
+    builder.enable_all().thread_name("bucket-io").build()
+}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Operation {
@@ -55,7 +65,7 @@ pub(crate) struct ObjectBucket {
     pub(super) runtime: Handle,
     pub(super) versioning: Versioning,
     totals: [Totals; 4],
-    /// Dropping it ends the runtime's thread.
+    /// Dropping it ends the runtime's threads.
     _stop: oneshot::Sender<()>,
 }
 
@@ -63,12 +73,10 @@ impl ObjectBucket {
     /// Sends no request yet.
     pub fn open(location: Location) -> std::result::Result<ObjectBucket, String> {
         let failed = |error| format!("cannot start the thread of remote storage: {error}");
-        let runtime = Builder::new_current_thread().enable_all().thread_name("bucket-io").build().map_err(failed)?;
+        let runtime = runtime(crate::platform::cores()).map_err(failed)?;
         let (handle, (stop, stopped)) = (runtime.handle().clone(), oneshot::channel::<()>());
-        let run = move || {
-            crate::platform::lower_thread_priority();
-            let _ = runtime.block_on(stopped);
-        };
+        // This thread only drops the runtime, which blocks.
+        let run = move || drop(runtime.block_on(stopped));
         std::thread::Builder::new().name("bucket".to_owned()).spawn(run).map_err(failed)?;
         let store = if location.directory().is_some() { location.connect()?.into() } else { OnceLock::new() };
         Ok(ObjectBucket {

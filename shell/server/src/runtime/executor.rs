@@ -1,5 +1,6 @@
 //! Creates the Tokio runtimes, each of which runs on a single thread.
 
+use super::thread_load;
 use std::time::Duration;
 use tokio::runtime::{Builder, LocalOptions, LocalRuntime};
 
@@ -14,7 +15,18 @@ const TASKS_BETWEEN_EVENTS: u32 = 16;
 
 /// The runtime of a shard thread or of the background thread.
 pub fn new() -> std::io::Result<LocalRuntime> {
-    Builder::new_current_thread()
+    build(&mut Builder::new_current_thread())
+}
+
+/// As `new`, for a thread that must know its load.
+pub fn measured() -> std::io::Result<LocalRuntime> {
+    build(
+        Builder::new_current_thread().on_thread_park(thread_load::note_sleep).on_thread_unpark(thread_load::note_wake),
+    )
+}
+
+fn build(builder: &mut Builder) -> std::io::Result<LocalRuntime> {
+    builder
         .enable_io()
         .enable_time()
         .event_interval(TASKS_BETWEEN_EVENTS)

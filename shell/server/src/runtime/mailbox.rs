@@ -4,21 +4,20 @@ use crate::network::listener::AcceptedConnection;
 use crate::storage::disk::LocalDisk;
 use broker::acl::AclIndex;
 use broker::types::ShardId;
-use broker::{AccessState, JobDone, Message, MetricsSnapshot, Ticket};
+use broker::{AccessState, JobDone, MetricsSnapshot, Ticket};
 use std::net::TcpStream;
 use tokio::sync::{mpsc, oneshot};
 
-/// A message from another thread. The mailbox needs no limit of its own: each request between shards belongs to a
-/// client request, and those are limited.
+/// A message from another thread. The mailbox needs no limit of its own: connections and jobs are limited.
 pub enum Mail {
     Accepted {
         arrival: Box<AcceptedConnection>,
         socket: TcpStream,
     },
-    FromShard {
-        from: ShardId,
-        message: Message<LocalDisk>,
-    },
+    /// The shard has messages from other shards, or a thread that has borrowed it has left outputs.
+    Messages,
+    /// These shards have periodic work.
+    Tick(Vec<ShardId>),
     JobDone {
         ticket: Ticket,
         done: JobDone<LocalDisk>,

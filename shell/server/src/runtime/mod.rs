@@ -12,3 +12,5 @@ pub(crate) mod server;
 pub(crate) mod shard;
 mod shard_thread;
 mod startup;
+mod thread_load;
+mod ticker;

@@ -9,9 +9,9 @@ use crate::observability::extension::{Extension, NodeView};
 use crate::observability::http;
 use crate::runtime::background::{self, BackgroundThread, Task, ZooKeeperTask};
 use crate::runtime::mailbox::{Mail, Mailbox};
-use crate::runtime::shard::Resources;
+use crate::runtime::shard::{Resources, SharedShard};
 use crate::runtime::shard_thread::{Event, Frontend, ShardThread};
-use crate::runtime::startup;
+use crate::runtime::{startup, ticker};
 use crate::security::audit::Audit;
 use crate::storage::disk::DirectoryLock;
 use broker::types::ShardId;
@@ -112,7 +112,10 @@ impl Server {
         };
         let (tasks, spawned_tasks) = mpsc::unbounded_channel();
         let (diagnose, tickets) = mpsc::unbounded_channel();
+        let data_shards = usize::from(has_control_shard)..shards.len();
+        let borrows = |index| has_control_shard && data_shards.len() > 1 && data_shards.contains(&index);
         let resources = Resources {
+            shared: shards.into_iter().enumerate().map(|(index, it)| SharedShard::new(it, borrows(index))).collect(),
             diagnose,
             mirror: watchdog.mirror.clone(),
             zookeeper: None,
@@ -143,10 +146,14 @@ impl Server {
             diagnoses: diagnostics::Requests { tickets, withholds_pages },
         };
         let background = spawn("background".to_owned(), move || background.run())?;
-        for (index, (shard, mail)) in shards.into_iter().zip(mails).enumerate() {
+        if resources.shared.iter().any(|shard| shard.borrows) {
+            let (shards, mailboxes) = (Arc::downgrade(&resources.shared), mailboxes.clone());
+            spawn("ticker".to_owned(), move || ticker::run(&shards, &mailboxes, clock))?;
+        }
+        for (index, mail) in mails.into_iter().enumerate() {
             let me = ShardId(u16::try_from(index).expect("the shard count is a u16"));
             let resources = Resources { zookeeper: zookeeper.take(), ..resources.clone() };
-            let thread = ShardThread { me, shard, mail, resources, frontend: frontend.take(), events: sender.clone() };
+            let thread = ShardThread { me, mail, resources, frontend: frontend.take(), events: sender.clone() };
             let name = if has_control_shard && index == 0 { "control".to_owned() } else { format!("shard-{index}") };
             spawn(name, move || thread.run())?;
         }

@@ -4,8 +4,6 @@ use crate::network::listener::{Acceptor, Placement};
 use crate::runtime::executor;
 use crate::runtime::mailbox::Mail;
 use crate::runtime::shard::{Resources, ShardDriver};
-use crate::storage::disk::LocalDisk;
-use broker::Shard;
 use broker::types::ShardId;
 use std::net::TcpListener;
 use std::sync::mpsc as threads;
@@ -31,7 +29,6 @@ pub(super) struct Frontend {
 
 pub(super) struct ShardThread {
     pub me: ShardId,
-    pub shard: Shard<LocalDisk>,
     pub mail: mpsc::UnboundedReceiver<Mail>,
     pub resources: Resources,
     pub frontend: Option<Frontend>,
@@ -41,7 +38,8 @@ pub(super) struct ShardThread {
 impl ShardThread {
     pub fn run(self) {
         let mut guard = ExitGuard { me: self.me, events: self.events.clone(), clean: false };
-        match executor::new() {
+        let borrows = self.resources.shared[usize::from(self.me.0)].borrows;
+        match if borrows { executor::measured() } else { executor::new() } {
             Ok(runtime) => {
                 guard.clean = runtime.block_on(self.serve());
                 // Running jobs can be abandoned: the next start repeats their unfinished work.
@@ -55,7 +53,7 @@ impl ShardThread {
     async fn serve(self) -> bool {
         let shards = self.resources.shards.clone();
         let (connections, doors) = (self.resources.connections.clone(), self.resources.doors.clone());
-        let driver = ShardDriver::new(self.me, self.shard, self.resources);
+        let driver = ShardDriver::new(self.me, self.resources);
         if let Some(frontend) = self.frontend {
             let acceptor = Acceptor::new(driver.clone(), shards, frontend.placement, connections, doors);
             for (at, listener) in frontend.listeners.into_iter().enumerate() {

@@ -8,7 +8,7 @@ use crate::network::listener;
 use crate::observability::logging;
 use crate::observability::watchdog::Watchdog;
 use crate::offline::inspect::reimport;
-use crate::platform::descriptors;
+use crate::platform::{self, descriptors};
 use crate::remote::{self, Location, ObjectBucket};
 use crate::runtime::budget;
 use crate::runtime::clock::Clock;
@@ -25,8 +25,10 @@ use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::thread;
 use std::time::Instant;
+
+/// The memory budget that each shard beyond two needs by default.
+const SHARD_BYTES_MIN: usize = 128 << 20;
 
 /// A node that is ready to run.
 pub(super) struct Prepared {
@@ -82,7 +84,7 @@ pub(super) fn prepare(config: &mut Config) -> Result<Prepared, String> {
     }
     let zookeeper_id = zookeeper.map(|to| metadata_store::prepare(to, &config.settings)).transpose()?;
     let clock = Clock::start();
-    let shards = config.shards.unwrap_or_else(cores);
+    let shards = config.shards.unwrap_or_else(|| default_shards(platform::cores(), budget.bytes()));
     let (mut join, join_cluster_id) = find_cluster(config, &listeners, broker::is_new(&disks), zookeeper_id)?;
     let join_cluster_id = join_cluster_id.or(running_id);
     if restored.is_none()
@@ -273,10 +275,10 @@ pub(super) fn has_control_shard(config: &Config) -> bool {
     !config.is_controller_alone
 }
 
-/// One data shard for each core that this process may use.
-fn cores() -> u16 {
-    let cores = thread::available_parallelism().map_or(1, std::num::NonZero::get);
-    u16::try_from(cores).unwrap_or(u16::MAX)
+/// One data shard for each core that this process may use. A small container without a CPU limit may see a whole large machine,
+/// and would divide its memory into useless shares.
+fn default_shards(cores: usize, budget_bytes: usize) -> u16 {
+    u16::try_from(cores.min((budget_bytes / SHARD_BYTES_MIN).max(2))).unwrap_or(u16::MAX)
 }
 
 /// A random secret for the lifetime of this process.
@@ -308,6 +310,12 @@ fn unauthenticated_warning(listener: &Listener, at: SocketAddr) -> Option<String
 mod tests {
     use super::*;
     use crate::config::ListenerAccess;
+
+    #[test]
+    fn a_small_container_on_a_large_machine_gets_few_shards() {
+        let shapes = [(64, 64), (64, 512), (64, 32_768), (1, 32_768)];
+        assert_eq!(shapes.map(|(cores, mib)| default_shards(cores, mib << 20)), [2, 4, 64, 1]);
+    }
 
     #[test]
     fn warns_about_remotely_reachable_plaintext_listeners() {

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;
 use std::io;
 use std::ops::Range;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed, Ordering::SeqCst, fence};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
@@ -84,6 +84,7 @@ pub(crate) struct WriteBack {
     /// An upper bound, since the kernel writes back old pages unnoticed.
     dirty_bytes: AtomicU64,
     queue: Mutex<Queue>,
+    is_running: AtomicBool,
     /// The kernel reports a failed write-back only to descriptors that were open and have not seen it. Acknowledged data is
     /// lost then, so every later write and sync in the directory fails.
     failure: OnceLock<String>,
@@ -94,7 +95,6 @@ struct Queue {
     /// The files with counted bytes, oldest first.
     files: BTreeMap<u64, Weak<PacedFile>>,
     last_slot: u64,
-    is_running: bool,
 }
 
 /// An open file whose writes count towards its directory's limit.
@@ -133,6 +133,7 @@ impl WriteBack {
             adaptive_max: 0.into(),
             dirty_bytes: 0.into(),
             queue: Mutex::default(),
+            is_running: false.into(),
             failure: OnceLock::new(),
         })
     }
@@ -181,7 +182,9 @@ impl WriteBack {
     }
 
     fn start(self: &Arc<WriteBack>) {
-        if std::mem::replace(&mut lock(&self.queue).is_running, true) {
+        // Under heavy load every append of every shard comes here, so it takes no lock.
+        fence(SeqCst);
+        if self.is_running.load(SeqCst) || self.is_running.swap(true, SeqCst) {
             return;
         }
         let write_back = Arc::clone(self);
@@ -213,10 +216,11 @@ impl WriteBack {
                 }
                 continue;
             }
-            let mut queue = lock(&self.queue);
+            self.is_running.store(false, SeqCst);
+            fence(SeqCst);
             // A writer that saw this thread running relies on it.
-            if queue.files.is_empty() || !self.exceeds_limit_over(2) {
-                queue.is_running = false;
+            let is_done = lock(&self.queue).files.is_empty() || !self.exceeds_limit_over(2);
+            if is_done || self.is_running.swap(true, SeqCst) {
                 return;
             }
         }

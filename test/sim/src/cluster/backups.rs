@@ -102,14 +102,15 @@ impl Cluster {
     }
 
     /// Only of records that are still on disk (F1).
-    fn damage_object(&self, world: &mut Sim, rng: &mut Rng, is_wanted: impl Fn(&str) -> bool) {
-        let Some(bucket) = bucket(world).filter(|_| self.has(Part::ObjectDamage)) else { return };
+    fn damage_object(&self, world: &mut Sim, rng: &mut Rng, is_wanted: impl Fn(&str) -> bool) -> Option<String> {
+        let bucket = bucket(world).filter(|_| self.has(Part::ObjectDamage))?;
         let oracle = self.scenario.oracle.borrow();
         let is_local = |manifest: &Manifest| oracle.natures.get(&manifest.topic).is_none_or(|nature| !nature.tiered);
         let key = bucket.damage(rng, |key, manifest| {
             is_wanted(key) && (manifest.is_some_and(is_local) || key.contains("/metadata/"))
         });
         world.trace.say(world.now().at, format_args!("the object {key:?} is damaged"));
+        key
     }
 
     fn rehearse_restore(&self, world: &Sim, ledger: Option<&SharedLedger>) {
@@ -142,22 +143,39 @@ impl Cluster {
             return;
         }
         let pace = self.calm(world);
-        self.await_backup(world, ledger);
+        self.await_backup(world, ledger, |_| false);
+        let leaders = self.scenario.oracle.borrow().led_by.clone();
         let rng = &mut Rng::new(world.now().at.0);
-        for directory in ["/manifests/", "/metadata/", "/segments/", ".page"] {
+        let manifest =
+            self.damage_object(world, rng, |key| key.contains("/manifests/")).filter(|key| key.ends_with(".manifest"));
+        for directory in ["/metadata/", "/segments/", ".page"] {
             self.damage_object(world, rng, |key| key.contains(directory));
         }
         self.rehearse_restore(world, ledger);
-        self.await_backup(world, ledger);
+        // A new leader that finds no intact manifest needs the operator, and a demotion may still move leaders.
+        self.await_backup(world, ledger, |report| {
+            let key = (report.topic.clone(), report.partition.partition);
+            let is_damaged = |manifest: &String| report.damage.iter().any(|it| it.reason.contains(manifest));
+            manifest.as_ref().is_some_and(is_damaged)
+                && self.scenario.oracle.borrow().led_by.get(&key).map(|it| it.1) != leaders.get(&key).map(|it| it.1)
+        });
         world.pace = pace;
     }
 
-    fn await_backup(&self, world: &mut Sim, ledger: Option<&SharedLedger>) {
+    fn await_backup(
+        &self,
+        world: &mut Sim,
+        ledger: Option<&SharedLedger>,
+        needs_operator: impl Fn(&PartitionReport) -> bool,
+    ) {
         let deadline = world.now().at.plus_ms(RECOVERY_MS);
         let problem = |world: &Sim| {
             let Some(mut rehearsal) = Rehearsal::plan(world) else { return Some("it has no backup".to_owned()) };
             if self.has(Part::ClockSteps) && self.has(Part::ObjectDamage) {
                 rehearsal.forget_damage_of_deleted();
+            }
+            if rehearsal.reports.extract_if(.., |report| needs_operator(report)).count() > 0 {
+                return rehearsal.damage(false).next().map(|(_, reason)| reason.clone());
             }
             // The restore point follows the slowest clock, so markers and deletions by the others can stay beyond it.
             let committed = ledger.filter(|_| !self.has(Part::ClockSteps)).map(|ledger| ledger.borrow().last.0.clone());

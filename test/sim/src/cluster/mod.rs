@@ -27,6 +27,7 @@ mod racks;
 mod restore;
 mod restored_groups;
 mod rolling;
+mod shape;
 pub mod tiered;
 mod undelete;
 #[cfg(test)]
@@ -49,6 +50,7 @@ use flips::Flips;
 pub(crate) use flips::allows_flips;
 use groups::Groups;
 use log::{Disk, MemoryDisk};
+use shape::Shape;
 use std::collections::BTreeMap;
 use types::{Instant, NodeId, Offset, Rng, Text};
 use undelete::Undelete;
@@ -118,6 +120,7 @@ struct Cluster {
     flips: Option<Flips>,
     undelete: Undelete,
     overlaps: Overlaps,
+    shape: Shape,
     /// A voter comes back with an empty disk.
     wipes: bool,
     /// The number of voters; the other nodes are observers.
@@ -135,6 +138,7 @@ pub fn run(scenario: Scenario, seed: u64, print: bool) -> Outcome {
     let (rng, mix) = (&mut scenario.rng, scenario.mix);
     // The monitor of the groups reads their records from every broker's disks.
     let has_groups = mix.has(Part::Groups);
+    let shape = Shape::draw(rng);
     let (count, voters) = match rng.below(16) {
         _ if mix.has(Part::Balancing) => (5, 3),
         0..5 if scenario.kind == Kind::Groups => (1, 1),
@@ -143,7 +147,7 @@ pub fn run(scenario: Scenario, seed: u64, print: bool) -> Outcome {
         5..9 if mix.has(Part::Reassignments) => (4, 3),
         1 => (5, 5),
         2 | 3 => (4, 3),
-        _ => (3, 3),
+        _ => (shape.brokers.unwrap_or(3), 3),
     };
     let mut faults = Faults {
         kills: rng.below(4) > 0,
@@ -174,7 +178,7 @@ pub fn run(scenario: Scenario, seed: u64, print: bool) -> Outcome {
         .with(Part::ObjectDamage, mix.has(Part::Tiering) && Rng::new(!seed).one_in(2));
     let undelete = Undelete::draw(&scenario, seed);
     scenario.mix = scenario.mix.with(Part::Undelete, matches!(undelete, Undelete::Planned(_)));
-    let mut cluster = Cluster { damage, flips, undelete, voters, ..Cluster::new(scenario, faults, directories) };
+    let mut cluster = Cluster { damage, flips, undelete, voters, shape, ..Cluster::new(scenario, faults, directories) };
     cluster.run(seed, print)
 }
 
@@ -190,6 +194,7 @@ impl Cluster {
             flips: None,
             undelete: Undelete::default(),
             overlaps: Overlaps::default(),
+            shape: Shape::default(),
             wipes: faults.wipe.is_some(),
             voters: count,
             only_voter: None,
@@ -269,10 +274,12 @@ impl Cluster {
         settings.extend(self.bucket_settings().into_iter().chain(self.upgrade_settings()));
         let mut world = self.world_with(print, &settings);
         self.add_bucket(&mut world);
-        let Cluster { scenario: Scenario { mix, .. }, voters, faults, directories, .. } = &*self;
+        let Cluster { scenario: Scenario { mix, .. }, voters, faults, directories, shape, .. } = &*self;
         world.trace.say(
             world.now().at,
-            format_args!("{count} brokers, {voters} vote: {mix:?}, {faults:?}, {directories:?}, {settings:?}"),
+            format_args!(
+                "{count} brokers, {voters} vote: {shape:?}, {mix:?}, {faults:?}, {directories:?}, {settings:?}"
+            ),
         );
         for process in 0..count {
             let later_us = self.scenario.rng.below(500_000);
@@ -365,6 +372,7 @@ impl Cluster {
             common.push(("log.flush.interval.messages", "1".to_owned()));
         }
         common.extend(crate::scenario::fetch_session_slots(rng));
+        common.extend(self.shape.setting());
         // Derived without a draw, so that the other settings of a seed stay the same.
         let mut side = Rng::new(!rng.clone().next_u64());
         if side.one_in(2) {
@@ -402,7 +410,7 @@ impl Cluster {
                 unmounted: None,
                 frozen: None,
                 settings: settings.unwrap_or_else(|problems| panic!("the settings are refused: {problems:?}")),
-                shards: 1 + u16::try_from(rng.below(3)).expect("small"),
+                shards: self.shape.shards.unwrap_or(1 + u16::try_from(rng.below(3)).expect("small")),
                 host: Sim::host(process),
                 voters: voters.clone(),
                 in_zookeeper,

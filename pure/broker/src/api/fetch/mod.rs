@@ -11,6 +11,7 @@ mod response;
 
 use super::authorization::Caller;
 use super::{Outcome, PartitionOp, Request, Shard, ShardOp, Step, quorum, racks};
+use crate::interface::operation::FollowerActivity;
 use crate::interface::rpc::{CONSUMERS_TAG, FULL_TAG};
 use crate::raft::is_of_metadata;
 use crate::requests::calls::Until;
@@ -126,12 +127,12 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: FetchRequest) -> 
             return request.reply(&FetchResponse { error_code, ..Default::default() });
         }
     };
-    let max_bytes = u64::try_from(body.max_bytes).unwrap_or(0).min(shard.context.settings.unsigned("fetch.max.bytes"));
+    let max_bytes = u64::try_from(body.max_bytes).unwrap_or(0).min(shard.context.settings.fetch.max_bytes);
     let max_bytes = match follower {
         Some(_) => max_bytes,
         None => max_bytes.min(shard.throttler().burst_max(&request, Limit::Fetch)),
     };
-    let client_rack = if body.rack_id.is_empty() { Text::default() } else { body.rack_id.detached() };
+    let client_rack = if body.rack_id.as_bytes().is_empty() { Text::default() } else { body.rack_id.detached() };
     let reader = Reader {
         follower,
         isolation: match (follower, body.isolation_level) {
@@ -141,7 +142,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: FetchRequest) -> 
         },
         // From 11 on a consumer may be sent to a follower (KIP-392).
         leader_only: follower.is_some() || request.version < 11,
-        rack: (!client_rack.is_empty() && racks::fetches_from_followers(shard, request.version))
+        rack: (!client_rack.as_bytes().is_empty() && racks::fetches_from_followers(shard, request.version))
             .then(|| client_rack.clone()),
         incremental: opened.listing.is_none(),
     };
@@ -161,7 +162,8 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: FetchRequest) -> 
     if fetching.reader.incremental && !unfollowed.is_empty() && is_authorized_follower(shard, &fetching) {
         shard.leave_session(opened.id, unfollowed);
     }
-    poll(shard, fetching)
+    // Each step moves it into its continuation.
+    poll(shard, Box::new(fetching))
 }
 
 fn follower(request: &Request, body: &FetchRequest) -> Option<(NodeId, BrokerEpoch)> {
@@ -215,22 +217,29 @@ fn parts_of(topic: &FetchTopic, uses_ids: bool) -> impl Iterator<Item = (PartKey
     })
 }
 
-/// Contacts the session's shards before the first read, if they must learn that a follower is alive. So does a fetch that will
-/// not wait, because it must not overtake a change that another shard has just sent.
-fn poll(shard: &mut Shard, fetching: PendingFetch) -> Step {
-    let (session, now) = (fetching.session, shard.context.now.at);
-    let may_wait = fetching.deadline > now && fetching.min_bytes > 0;
-    let owners = match (shard.fetch_sessions.get(session), fetching.reader.follower) {
-        (Some(it), None) if !may_wait => it.poll(now),
-        (Some(it), Some(_)) if fetching.reader.incremental && (!may_wait || it.is_poll_due(now)) => it.poll(now),
-        _ => Vec::new(),
-    };
-    if owners.is_empty() {
+/// Contacts the session's shards before the first read, if they must watch a follower's activity. So does a fetch that will not
+/// wait, because it must not overtake a change that another shard has just sent.
+fn poll(shard: &mut Shard, fetching: Box<PendingFetch>) -> Step {
+    let may_wait = fetching.deadline > shard.context.now.at && fetching.min_bytes > 0;
+    let reads_all = fetching.reader.follower.is_some() && !fetching.reader.incremental;
+    let follower_session = note_activity(shard, &fetching).map(|activity| (fetching.session, activity));
+    if follower_session.is_none() && (may_wait || reads_all) {
         return read(shard, fetching);
     }
-    let follower_session = is_authorized_follower(shard, &fetching).then_some(session);
-    let shard_ops = owners.into_iter().map(|owner| ShardOp::PollSession { shard: owner, follower_session }).collect();
-    Step::all(shard_ops, move |shard, _| read(shard, fetching))
+    let owners = shard.fetch_sessions.get(fetching.session).into_iter().flat_map(|session| session.shards());
+    let shard_ops = owners.map(|shard| ShardOp::PollSession { shard, follower_session: follower_session.clone() });
+    Step::all(shard_ops.collect(), move |shard, _| read(shard, fetching))
+}
+
+/// Notes that a follower is alive. Returns its activity if the session's shards need it.
+fn note_activity(shard: &mut Shard, fetching: &PendingFetch) -> Option<FollowerActivity> {
+    let now = shard.context.now.at;
+    fetching.reader.follower.filter(|_| fetching.reader.incremental)?;
+    if !shard.fetch_sessions.get(fetching.session)?.is_activity_due(now) || !is_authorized_follower(shard, fetching) {
+        return None;
+    }
+    let lag_max_ms = shard.context.settings.unsigned("replica.lag.time.max.ms");
+    shard.fetch_sessions.get(fetching.session)?.note_activity(now, lag_max_ms)
 }
 
 /// ACLs may change while a session lasts, and while a fetch waits.
@@ -239,7 +248,7 @@ fn is_authorized_follower(shard: &Shard, fetching: &PendingFetch) -> bool {
 }
 
 /// Reads the stale partitions of the session.
-fn read(shard: &mut Shard, mut fetching: PendingFetch) -> Step {
+fn read(shard: &mut Shard, mut fetching: Box<PendingFetch>) -> Step {
     fetching.parts = shard.fetch_sessions.get(fetching.session).map_or_else(Vec::new, |it| it.stale(&fetching.reader));
     let is_authorized = is_authorized_follower(shard, &fetching);
     let is_kafka = fetching.reader.follower.is_some_and(|(id, _)| shard.context.image.is_kafka_broker(id));
@@ -281,7 +290,7 @@ fn read(shard: &mut Shard, mut fetching: PendingFetch) -> Step {
         .collect();
     if let Some(session) = shard.fetch_sessions.get(fetching.session) {
         session.add_shards(shard_ops.iter().filter_map(|shard_op| match shard_op {
-            ShardOp::Partition { partition, .. } => Some(shard.context.node.shard_of(*partition)),
+            ShardOp::Partition { partition, .. } => Some(shard.context.shard_of(*partition)),
             _ => None,
         }));
     }
@@ -289,7 +298,7 @@ fn read(shard: &mut Shard, mut fetching: PendingFetch) -> Step {
 }
 
 /// Responds, or waits for more data.
-fn consider(shard: &mut Shard, mut fetching: PendingFetch, outcomes: Vec<Outcome>) -> Step {
+fn consider(shard: &mut Shard, mut fetching: Box<PendingFetch>, outcomes: Vec<Outcome>) -> Step {
     let mut bytes = 0;
     let mut settled = false;
     for (Part { key, wanted, .. }, outcome) in fetching.parts.iter().zip(&outcomes) {

@@ -16,6 +16,9 @@ use types::{ErrorCode, Offset, Text, TopicPartition, Uuid};
 use wire::fetch_response::{AbortedTransaction, FetchableTopicResponse, NodeEndpoint, PartitionData};
 use wire::{FetchResponse, Records};
 
+/// A response to a follower usually has a partition with records, and another with a new high watermark.
+const PARTITIONS_RESERVED: usize = 2;
+
 /// Whether the available records would exceed the consumer's quota.
 fn exceeds_quota(shard: &mut Shard, fetching: &PendingFetch, outcomes: &[Outcome]) -> bool {
     if fetching.reader.follower.is_some() || shard.context.image.quotas().is_empty() {
@@ -31,7 +34,7 @@ fn exceeds_quota(shard: &mut Shard, fetching: &PendingFetch, outcomes: &[Outcome
 
 /// An empty, throttled response, after which the consumer repeats its fetch. A session that it just created is
 /// discarded.
-fn respond_throttled(shard: &mut Shard, fetching: PendingFetch) -> Step {
+fn respond_throttled(shard: &mut Shard, fetching: Box<PendingFetch>) -> Step {
     let session_id = if fetching.reader.incremental { fetching.session } else { 0 };
     if session_id != fetching.session {
         shard.close_session(fetching.session);
@@ -41,7 +44,7 @@ fn respond_throttled(shard: &mut Shard, fetching: PendingFetch) -> Step {
 }
 
 /// Responds once the records that fit are in the page cache.
-pub(super) fn warm_and_respond(shard: &mut Shard, fetching: PendingFetch, mut outcomes: Vec<Outcome>) -> Step {
+pub(super) fn warm_and_respond(shard: &mut Shard, fetching: Box<PendingFetch>, mut outcomes: Vec<Outcome>) -> Step {
     let (indexes, shard_ops) = cold_parts(shard, &fetching, &outcomes);
     if shard_ops.is_empty() {
         return respond(shard, fetching, outcomes);
@@ -74,7 +77,7 @@ fn cold_parts(shard: &Shard, fetching: &PendingFetch, outcomes: &[Outcome]) -> (
     fetching.parts.iter().zip(outcomes).enumerate().filter_map(cold).unzip()
 }
 
-fn respond(shard: &mut Shard, fetching: PendingFetch, outcomes: Vec<Outcome>) -> Step {
+fn respond(shard: &mut Shard, fetching: Box<PendingFetch>, outcomes: Vec<Outcome>) -> Step {
     if exceeds_quota(shard, &fetching, &outcomes) {
         return respond_throttled(shard, fetching);
     }
@@ -82,7 +85,7 @@ fn respond(shard: &mut Shard, fetching: PendingFetch, outcomes: Vec<Outcome>) ->
     let mut read = fetching.parts.iter().zip(outcomes).peekable();
     let mut positions = 0..;
     for of_topic in fetching.listing.chunk_by(|((a, _), _), ((b, _), _)| a == b) {
-        partitions_of(&mut builder.responses, &of_topic[0].0.0).reserve_exact(of_topic.len());
+        partitions_of(&mut builder.responses, &of_topic[0].0.0, of_topic.len());
         for (((_, index), offsets), at) in of_topic.iter().zip(&mut positions) {
             if read.peek().is_some_and(|(part, _)| part.position == at) {
                 read.next().into_iter().for_each(|(part, outcome)| builder.add(shard, &fetching, part, outcome));
@@ -163,13 +166,13 @@ impl Builder {
         let summary = summary(&data, length, all);
         let changed = shard.fetch_sessions.get(fetching.session).is_none_or(|it| it.record_sent(key, summary));
         if changed || !fetching.reader.incremental {
-            partitions_of(responses, &key.0).push(data);
+            partitions_of(responses, &key.0, fetching.parts.len().min(PARTITIONS_RESERVED)).push(data);
         }
         let topic = if length > 0 { shard.resolve_key(key).ok().map(|partition| partition.topic) } else { None };
         shard.context.metrics.fetched(topic, u64::from(length), fetching.reader.follower.is_some());
     }
 
-    fn reply(self, shard: &mut Shard, fetching: PendingFetch) -> Step {
+    fn reply(self, shard: &mut Shard, fetching: Box<PendingFetch>) -> Step {
         let Builder { responses, files, last_in_turn, leaders, unsent, .. } = self;
         // Partitions that did not fit come first in the next response, where they always do.
         if let Some(key) = last_in_turn
@@ -291,7 +294,11 @@ impl ByteBudget {
 }
 
 /// The partitions of the response's last topic, which is added unless it is this one.
-fn partitions_of<'a>(responses: &'a mut Vec<FetchableTopicResponse>, key: &TopicKey) -> &'a mut Vec<PartitionData> {
+fn partitions_of<'a>(
+    responses: &'a mut Vec<FetchableTopicResponse>,
+    key: &TopicKey,
+    capacity: usize,
+) -> &'a mut Vec<PartitionData> {
     let (topic, topic_id) = match key {
         TopicKey::Id(id) => (Text::default(), *id),
         TopicKey::Name(name) => (name.clone(), Uuid::ZERO),
@@ -300,7 +307,7 @@ fn partitions_of<'a>(responses: &'a mut Vec<FetchableTopicResponse>, key: &Topic
         responses.push(FetchableTopicResponse {
             topic,
             topic_id,
-            partitions: Vec::with_capacity(1),
+            partitions: Vec::with_capacity(capacity),
             ..Default::default()
         });
     }

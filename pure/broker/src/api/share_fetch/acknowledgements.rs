@@ -71,7 +71,7 @@ pub(in crate::api) fn apply(
     {
         Ok(acknowledgements) if Vec::is_empty(&acknowledgements) => ShardOp::refused(ErrorCode::NONE, String::new()),
         Ok(acknowledgements) => ShardOp::Share(Box::new(Op {
-            shard: shard.context.node.shard_of(partition),
+            shard: shard.context.shard_of(partition),
             member: member.clone(),
             action: Action::Acknowledge { partition, acknowledgements },
         })),

@@ -157,7 +157,7 @@ impl PendingFetch {
     /// The shards of the partitions, in the order of their first partition.
     fn shards(&self, shard: &Shard) -> Vec<ShardId> {
         let mut owners = Vec::new();
-        for owner in self.partitions.iter().map(|partition| shard.context.node.shard_of(*partition)) {
+        for owner in self.partitions.iter().map(|partition| shard.context.shard_of(*partition)) {
             if !owners.contains(&owner) {
                 owners.push(owner);
             }
@@ -166,7 +166,7 @@ impl PendingFetch {
     }
 
     fn op(&self, shard: &Shard, owner: ShardId, action: impl FnOnce(Vec<TopicPartition>) -> Action) -> ShardOp {
-        let owned = self.partitions.iter().filter(|partition| shard.context.node.shard_of(**partition) == owner);
+        let owned = self.partitions.iter().filter(|partition| shard.context.shard_of(**partition) == owner);
         let action = action(owned.copied().collect());
         ShardOp::Share(Box::new(Op { shard: owner, member: self.member.clone(), action }))
     }

@@ -110,7 +110,7 @@ fn session_update(body: &ShareFetchRequest) -> SessionUpdate {
 
 fn wanted(shard: &mut Shard, request: &Request, body: &ShareFetchRequest) -> Wanted {
     let unsigned = |value: i32| u32::try_from(value).unwrap_or(0);
-    let bytes_max = shard.context.settings.unsigned("fetch.max.bytes");
+    let bytes_max = shard.context.settings.fetch.max_bytes;
     let bytes_max = bytes_max.min(shard.throttler().burst_max(request, Limit::Fetch).max(1));
     let bytes = unsigned(body.max_bytes).min(u32::try_from(bytes_max).unwrap_or(u32::MAX));
     let limits = FetchLimits {

@@ -3,12 +3,14 @@
 
 use crate::context::Context;
 use crate::interface::operation::{Outcome, ReplyTo};
+use crate::interface::shard_map::{Choice, ShardMap};
 use crate::interface::{Message, Output};
 use crate::membership::controller::ControllerHost;
 use crate::membership::{Event, Membership, zookeeper_mirror};
 use metadata::controller::Reply;
-use metadata::{Image, upgrade};
+use metadata::{Delta, Image, upgrade};
 use std::sync::Arc;
+use std::sync::atomic::Ordering::SeqCst;
 use types::ShardId;
 
 /// Replies that wait for an image, because their clients may query any shard for the change right away.
@@ -57,7 +59,14 @@ impl Membership {
             (Arc::new(std::mem::take(&mut controller_host.delta)), Arc::new(controller_host.published_image()));
         let missing = (1..context.node.shards).map(ShardId).collect();
         controller_host.unseen.push_back(Unseen { number, missing, replies });
-        context.broadcast(|| Message::Image { image: image.clone(), delta: delta.clone(), number });
+        let shard_map = Arc::new(next_shard_map(context, &image, (number > 1).then_some(&delta)));
+        context.broadcast(|| Message::Image {
+            image: image.clone(),
+            delta: delta.clone(),
+            shard_map: shard_map.clone(),
+            number,
+        });
+        context.shard_map = shard_map;
         self.events.push_back(Event::Image { image, delta });
         self.schedule_sessions(context);
         self.send_ready_replies(context);
@@ -104,6 +113,16 @@ impl ControllerHost {
             // A dedicated controller leads no partitions, so a stale image does no harm.
             None => self.image.features().next().is_some(),
         }
+    }
+}
+
+/// The first image has no `delta`.
+fn next_shard_map(context: &Context, image: &Image, delta: Option<&Delta>) -> ShardMap {
+    let node = &context.node;
+    let choice = if node.opened_shards.load(SeqCst) < node.shards { Choice::Unchanged } else { Choice::Balanced };
+    match delta {
+        Some(delta) => context.shard_map.after(image, delta, choice),
+        None => ShardMap::new(node.id, node.data_shard_count(), image),
     }
 }
 

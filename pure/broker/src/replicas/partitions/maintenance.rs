@@ -38,7 +38,7 @@ impl Replicas {
     }
 
     fn flush_within(&mut self, context: &mut Context, ms: u64) {
-        let at = context.now.at.plus_ms(ms);
+        let at = if ms < FLUSH_AFTER_MS { context.now.at.plus_ms(ms) } else { context.next_period(ms) };
         self.work.next_round_at = Some(self.work.next_round_at.map_or(at, |earlier| earlier.min(at)));
         self.take_turn_by(context, at);
     }

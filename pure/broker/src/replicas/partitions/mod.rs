@@ -118,8 +118,7 @@ impl Replicas {
     pub(crate) fn may_be_replaced(&mut self, context: &Context, partition: TopicPartition) -> bool {
         let Some(replica) = self.table.replica(partition).filter(|_| context.staleness.is_some()) else { return false };
         replica.note_sessions(|session| self.follower_sessions.polled_at(session));
-        let silence_us =
-            context.settings.unsigned("replica.fetch.wait.max.ms").saturating_add(SILENCE_MS).saturating_mul(1000);
+        let silence_us = context.settings.fetch.replica_wait_max_ms.saturating_add(SILENCE_MS).saturating_mul(1000);
         !replica.was_leader_at(Instant(context.now.at.0.saturating_sub(silence_us)))
     }
 

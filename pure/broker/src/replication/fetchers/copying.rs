@@ -108,8 +108,9 @@ impl Replication {
 
     /// The request for the next piece. If no partition may be fetched, the copier backs off.
     fn copy_from(&mut self, context: &Context, replicas: &mut Replicas, leader: NodeId) -> Option<Fetch> {
-        let (now, bytes_max) = (context.now.at, self.response_bytes_max(context));
-        let partition_bytes_max = context.settings.unsigned("replica.fetch.max.bytes");
+        let (now, bytes_max) = (context.now.at, context.settings.fetch.replica_response_max_bytes);
+        let bytes_max = bytes_max.min(self.response_memory(context));
+        let partition_bytes_max = context.settings.fetch.replica_max_bytes;
         let fetcher = self.fetchers.get_mut(&leader)?;
         fetcher.copier.ready_at = now.plus_ms(RETRY_MS);
         let to = context.broker_address(leader)?;
@@ -171,7 +172,6 @@ impl Replication {
         let now = context.now.at;
         let Some(fetcher) = self.fetchers.get_mut(&leader) else { return };
         let Some(sent_at) = fetcher.copier.sent_at.take() else { return };
-        fetcher.requests += 1;
         self.copy_at = Some(now);
         let copier = &mut fetcher.copier;
         let Some(response) = result.ok().filter(|response| response.error_code.is_ok()) else {
@@ -182,7 +182,7 @@ impl Replication {
         copier.ready_at = now;
         copier.round_trip_us = (now.0 - sent_at.0).min(copier.round_trip_us.max(PIECE_US / 2) * 5 / 4);
         schedule_next_pieces(replicas, &response, sent_at..now);
-        self.take_response(context, replicas, (leader, RpcChannel::Copy), response);
+        self.take_response(context, replicas, (leader, RpcChannel::Copy), response.responses);
     }
 }
 

@@ -1,28 +1,35 @@
 //! Replica fetchers: followers fetch from their leaders and append the batches unchanged.
 //!
-//! Each leader broker has one fetcher with one connection and one fetch session. The next fetch is sent once the
-//! previous response is appended. The replica determines its fetch position, and a response for an outdated position is
-//! discarded. A new replica gets its old records on a second connection; see [`copying`].
+//! A shard has one fetcher for each leader broker. The fetchers of several shards share one connection and fetch [`session`], as
+//! many as [`sharing`] allows. The next fetch is sent once the previous response is appended. The replica determines its fetch
+//! position, and a response for an outdated position is discarded. A new replica gets its old records on a connection of its own
+//! shard; see [`copying`].
 
 mod copying;
 mod out_of_range;
 mod responses;
+mod session;
+mod sharing;
+mod turns;
 
 pub(crate) use out_of_range::Range;
+pub(super) use session::Session;
 
 use crate::context::{Context, Deadline};
-use crate::interface::condition::{Awaited, Stall};
+use crate::interface::fetchers::FetcherMessage;
 use crate::interface::metrics::FetcherMetrics;
-use crate::interface::rpc::{Address, CONSUMERS_TAG, FULL_TAG, Rpc, RpcChannel};
+use crate::interface::rpc::{Address, FULL_TAG, Rpc, RpcChannel};
 use crate::replicas::Replicas;
 use crate::replication::Replication;
 use copying::{Copier, Stage};
 use replica::FetchPosition;
+use sharing::Sharing;
 use std::collections::{BTreeMap, BTreeSet};
+use turns::{Handover, Progress};
 use types::codec::TaggedFields;
-use types::{ErrorCode, Instant, NodeId, Offset, PartitionIndex, TopicId, TopicPartition};
+use types::{ErrorCode, Instant, NodeId, Offset, PartitionIndex, ShardId, TopicPartition};
 use wire::FetchRequest;
-use wire::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic, ReplicaState};
+use wire::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
 
 /// Version 17 adds the directory id, and 18 the follower's high watermark.
 const FETCH_VERSION: i16 = 18;
@@ -31,55 +38,34 @@ const TIMEOUT_MARGIN_MS: u64 = 10_000;
 /// The backoff after a partition error. It is short, because the image soon names the new leader. It also bounds a long poll that
 /// a paused or copied partition waits for.
 const RETRY_MS: u64 = 100;
-/// The fetch's maximum wait while a local sync is running whose completion the leader waits for.
-const SYNC_WAIT_MS: u64 = 2;
-/// The same while a new log start offset awaits its checkpoint.
-const CHECKPOINT_WAIT_MS: u64 = 20;
-/// The same while a partition waits for a congested disk.
-const CONGESTED_WAIT_MS: u64 = 20;
-/// The same while a leader's response is overdue by as much. Its partitions may soon move to another fetcher, and would wait for
-/// that one's long poll.
-const FAILOVER_WAIT_MS: u64 = 100;
 /// Caps `replica.fetch.backoff.ms` for an unresponsive leader, so that a broker that returns is soon in sync.
 const BACKOFF_MAX_MS: u64 = 200;
-/// The most partitions in a request to a leader that has not responded. Building full ones would slow down the failover.
-const PROBE_PARTITIONS: usize = 64;
 
 /// This shard's fetcher for one leader broker.
-#[derive(Default)]
 pub(crate) struct Fetcher {
+    leader: NodeId,
     parts: BTreeMap<TopicPartition, Part>,
-    /// The session's id and next epoch. `None` if the next fetch creates a session.
-    session: Option<(i32, i32)>,
     /// The partitions to send in the next incremental fetch.
     changed: BTreeSet<TopicPartition>,
     forgotten: BTreeSet<TopicPartition>,
     /// The partitions whose part of the last response was discarded. A session reports each high watermark and log start
     /// offset only once, so they leave it for one request.
     discarded: BTreeSet<TopicPartition>,
-    /// That of the request in flight.
-    sent_at: Option<Instant>,
-    /// Rotates the first partition of full fetches, because a response may reach its size limit before the last one.
-    turns: usize,
+    /// The shard whose session it uses.
+    host: ShardId,
+    progress: Progress,
+    handover: Handover,
+    /// When the partitions that were left out are tried again.
     retry_at: Option<Instant>,
-    /// The last request got no response.
-    has_failed: bool,
-    /// When the response to the oldest unanswered request was due at the latest.
-    due_at: Option<Instant>,
-    /// How long after `due_at` the last late response arrived, which every idle fetch is by one round trip.
-    /// Any faster response lowers it.
-    round_trip_ms: u64,
-    /// How long the next fetch waits for the syncs of appended records. On a slow network, a fetch without their partitions
-    /// would delay their commits by a round trip.
-    awaits_syncs_until: Instant,
-    /// Completed requests.
-    requests: u64,
+    sharing: Sharing,
     copier: Copier,
 }
 
 #[derive(Default)]
 struct Part {
     stage: Stage,
+    /// When the replica last took its role. It saves the others a lookup in the image for each response.
+    is_being_added: bool,
     /// The position in the last request. `None` if the partition is neither in the session nor being copied.
     requested: Option<FetchPosition>,
     /// Not fetched before this time.
@@ -98,6 +84,10 @@ struct Part {
 }
 
 impl Part {
+    fn is_in_session(&self) -> bool {
+        self.requested.is_some() && self.stage != Stage::Copying
+    }
+
     fn is_paused(&self, now: Instant) -> bool {
         self.pause_until.is_some_and(|until| until > now)
     }
@@ -120,8 +110,24 @@ impl Fetch {
 }
 
 impl Fetcher {
+    fn new(context: &Context, leader: NodeId) -> Fetcher {
+        let sharing = Sharing::new(context.now.at, context.node.data_shard_count());
+        Fetcher {
+            leader,
+            retry_at: None,
+            parts: BTreeMap::new(),
+            changed: BTreeSet::new(),
+            forgotten: BTreeSet::new(),
+            discarded: BTreeSet::new(),
+            host: sharing.host(context, leader),
+            progress: Progress::Contributed,
+            handover: Handover::None,
+            sharing,
+            copier: Copier::default(),
+        }
+    }
+
     fn forget_session(&mut self) {
-        self.session = None;
         self.changed = self.parts.keys().copied().collect();
         self.forgotten.clear();
         self.discarded.clear();
@@ -131,30 +137,27 @@ impl Fetcher {
 
 impl Replication {
     pub(crate) fn fetcher_metrics(&self) -> BTreeMap<NodeId, FetcherMetrics> {
-        let metrics = |(leader, fetcher): (&NodeId, &Fetcher)| {
-            let lag_max = fetcher.parts.values().map(|part| part.lag).max()?;
-            Some((*leader, FetcherMetrics { requests: fetcher.requests, lag_max }))
+        let metrics = |leader: &NodeId| {
+            let lag_max = self.fetchers.get(leader).and_then(|it| it.parts.values().map(|part| part.lag).max());
+            let requests = self.sessions.get(leader).filter(|it| it.is_followed()).map(|it| it.requests);
+            lag_max.or(requests)?;
+            Some((*leader, FetcherMetrics { requests: requests.unwrap_or(0), lag_max: lag_max.unwrap_or(0) }))
         };
-        self.fetchers.iter().filter_map(metrics).collect()
-    }
-
-    /// The running leaders whose response is overdue.
-    pub(crate) fn leader_stalls(&self, context: &Context) -> impl Iterator<Item = Stall> {
-        let awaited = self.fetchers.iter().filter(|(leader, fetcher)| {
-            !fetcher.parts.is_empty() && context.image.broker(**leader).is_some_and(metadata::Broker::is_alive)
-        });
-        let stalls =
-            awaited.filter_map(|(node, it)| Some(Stall { node: *node, since: it.due_at?, on: Awaited::Leader }));
-        stalls.filter(|stall| stall.since < context.now.at)
+        self.fetchers.keys().chain(self.sessions.keys()).filter_map(metrics).collect()
     }
 
     /// Makes a partition follow `leader`, or updates its fetch position.
-    pub(crate) fn follow(&mut self, replicas: &mut Replicas, partition: TopicPartition, leader: NodeId) {
+    pub(crate) fn follow(
+        &mut self,
+        context: &Context,
+        replicas: &mut Replicas,
+        partition: TopicPartition,
+        leader: NodeId,
+    ) {
         self.stop_following_but(partition, Some(leader));
-        let fetcher = self.fetchers.entry(leader).or_default();
-        // A fetcher without partitions was waiting for nothing.
-        fetcher.due_at.take_if(|_| fetcher.parts.is_empty() && fetcher.sent_at.is_none());
+        let fetcher = self.fetchers.entry(leader).or_insert_with(|| Fetcher::new(context, leader));
         let part = fetcher.parts.entry(partition).or_default();
+        part.is_being_added = is_being_added(context, partition);
         let position = replicas.get(partition).and_then(|replica| replica.fetch_position());
         // Only the ISR has changed, and the session already has this position.
         if part.pause_until.take().is_none() && part.requested.is_some() && part.requested == position {
@@ -178,23 +181,67 @@ impl Replication {
                     fetcher.copier.remove(partition);
                 }
                 fetcher.forgotten.insert(partition);
+                self.wake_fetchers.insert(*leader);
             }
         }
     }
 
+    pub(crate) fn take_message(
+        &mut self,
+        context: &mut Context,
+        replicas: &mut Replicas,
+        from: ShardId,
+        message: FetcherMessage,
+    ) {
+        match message {
+            _ if context.stopping => {}
+            FetcherMessage::Changed { leader, is_following } => self.note_changed(leader, from, is_following),
+            FetcherMessage::Turn { leader, turn } => self.take_turn(context, replicas, (leader, from), turn),
+            FetcherMessage::Contribution { leader, contribution } => {
+                self.take_contribution(context, (leader, from), contribution)
+            }
+            FetcherMessage::Overdue => self.note_overdue(context.now.at),
+        }
+    }
+
+    fn take_local_messages(&mut self, context: &mut Context, replicas: &mut Replicas) {
+        while let Some(message) = self.post.local.pop_front() {
+            self.take_message(context, replicas, context.me, message);
+        }
+    }
+
+    /// Whether `next_fetch` has anything to do.
+    pub(crate) fn has_work(&self) -> bool {
+        !self.wake_fetchers.is_empty()
+            || !self.wake_sessions.is_empty()
+            || !self.post.local.is_empty()
+            || self.copy_at.is_some()
+    }
+
     /// The next Fetch request to send, if any.
     pub(crate) fn next_fetch(&mut self, context: &mut Context, replicas: &mut Replicas) -> Option<Fetch> {
-        while let Some(leader) = self.wake_fetchers.pop_first() {
-            if let Some(fetch) = self.fetch_from(context, replicas, leader) {
+        while !context.stopping {
+            self.take_local_messages(context, replicas);
+            if let Some(leader) = self.wake_fetchers.pop_first() {
+                self.advance_fetcher(context, replicas, leader);
+                continue;
+            }
+            let Some(leader) = self.wake_sessions.pop_first() else { break };
+            if let Some(fetch) = self.advance_session(context, leader) {
                 return Some(fetch);
             }
         }
         self.next_copy(context, replicas)
     }
 
+    pub(crate) fn retry_fetcher(&mut self, leader: NodeId) {
+        self.wake_fetchers.insert(leader);
+    }
+
     /// Wakes the fetchers after a backoff.
     pub(crate) fn retry_fetchers(&mut self) {
         self.wake_fetchers.extend(self.fetchers.keys().copied());
+        self.wake_sessions.extend(self.sessions.keys().copied());
     }
 
     /// Resumes fetching after a broker changed its address or restarted. Returns the address whose in-flight request
@@ -205,168 +252,21 @@ impl Replication {
         leader: NodeId,
         has_restarted: bool,
     ) -> Option<Address> {
-        let fetcher = self.fetchers.get_mut(&leader)?;
-        let has_stale_request = has_restarted && fetcher.sent_at.is_some();
-        if has_stale_request {
-            types::mark!("fetch-to-restarted-leader");
-            // A machine that lost power did not close its connections, so the fetch would wait seconds for its timeout.
-            fetcher.forget_session();
-        }
-        let has_stale_request = has_stale_request || has_restarted && fetcher.copier.is_busy();
-        fetcher.retry_at = None;
-        fetcher.due_at = fetcher.due_at.filter(|_| fetcher.sent_at.is_some() && !has_restarted);
-        self.wake_fetchers.insert(leader);
+        let has_stale_copy = has_restarted && self.fetchers.get(&leader).is_some_and(|it| it.copier.is_busy());
+        let has_stale_request = self.resume_session(leader, has_restarted) || has_stale_copy;
         context.broker_address(leader).filter(|_| has_stale_request)
     }
 
-    fn fetch_from(&mut self, context: &mut Context, replicas: &mut Replicas, leader: NodeId) -> Option<Fetch> {
-        let now = context.now.at;
-        let fetcher = self.fetchers.get(&leader)?;
-        if fetcher.sent_at.is_some() || context.stopping || fetcher.retry_at.is_some_and(|at| at > now) {
-            return None;
-        }
-        if fetcher.parts.is_empty() {
-            if !fetcher.copier.is_busy() {
-                self.fetchers.remove(&leader);
-            }
-            return None;
-        }
-        let owes_sync = |it: &TopicPartition| replicas.get(*it).is_some_and(|replica| replica.owes_sync());
-        if fetcher.awaits_syncs_until > now && fetcher.changed.iter().any(owes_sync) {
-            context.set_timer(fetcher.awaits_syncs_until, Deadline::Fetchers);
-            return None;
-        }
-        let Some(to) = context.broker_address(leader) else {
-            self.pause_fetcher(context, leader);
-            return None;
-        };
-        let request = self.fetch_request(context, replicas, leader);
-        let fetcher = self.fetchers.get_mut(&leader).expect("it was just looked up");
-        let due_at = |request: &FetchRequest| now.plus_ms(request.max_wait_ms.unsigned_abs().into());
-        fetcher.due_at = request.as_ref().map(|request| fetcher.due_at.unwrap_or_else(|| due_at(request)));
-        let request = request?;
-        fetcher.sent_at = Some(now);
-        let timeout_ms = context.settings.unsigned("replica.fetch.wait.max.ms") + TIMEOUT_MARGIN_MS;
-        Some(Fetch { leader, channel: RpcChannel::Replica, to, request, timeout_ms })
-    }
-
-    /// `None` if nothing may be fetched now.
-    fn fetch_request(
-        &mut self,
-        context: &mut Context,
-        replicas: &mut Replicas,
-        leader: NodeId,
-    ) -> Option<FetchRequest> {
-        let (now, me) = (context.now.at, context.node.id);
-        let response_bytes_max = self.response_bytes_max(context);
-        let is_overdue = |it: &Fetcher| it.due_at.is_some_and(|at| at.plus_ms(FAILOVER_WAIT_MS) < now);
-        let expects_failover = self.fetchers.values().any(|it| is_overdue(it) && !it.parts.is_empty());
-        let fetcher = self.fetchers.get_mut(&leader)?;
-        let mut topics = Topics::default();
-        let max_bytes = i32::try_from(context.settings.unsigned("replica.fetch.max.bytes")).unwrap_or(i32::MAX);
-        let mut wait_ms = context.settings.unsigned("replica.fetch.wait.max.ms");
-        if expects_failover {
-            types::mark!("long-poll-shortened-for-failover");
-            wait_ms = wait_ms.min(FAILOVER_WAIT_MS);
-        }
-        if fetcher.copier.has_work() {
-            wait_ms = wait_ms.min(RETRY_MS);
-        }
-        let mut changed: Vec<TopicPartition> = std::mem::take(&mut fetcher.changed).into_iter().collect();
-        if fetcher.session.is_none() && !changed.is_empty() {
-            fetcher.turns = (fetcher.turns + 1) % changed.len();
-            changed.rotate_left(fetcher.turns);
-        }
-        if std::mem::take(&mut fetcher.has_failed) && changed.len() > PROBE_PARTITIONS {
-            fetcher.changed = changed.split_off(PROBE_PARTITIONS).into_iter().collect();
-            wait_ms = 0;
-        }
-        let discarded = std::mem::take(&mut fetcher.discarded);
-        if !discarded.is_empty() {
-            wait_ms = 0;
-        }
-        for partition in changed {
-            let Some(part) = fetcher.parts.get_mut(&partition).filter(|part| part.stage != Stage::Copying) else {
-                continue;
-            };
-            let position = current_position(replicas, partition, now);
-            let in_sync = || context.image.partition(partition).is_some_and(|state| state.isr.contains(&me));
-            let left = throttle_bytes_left(context, replicas, partition).filter(|_| !part.caught_up && !in_sync());
-            let is_delayed = replicas.is_follower_delayed(partition);
-            let paused = part.is_paused(now) || left == Some(0) || is_delayed;
-            let max_bytes =
-                left.and_then(|left| i32::try_from(left).ok()).map_or(max_bytes, |left| left.min(max_bytes));
-            // One batch is enough to test for free space, or to learn how far behind a new replica is.
-            let is_probe = part.stage == Stage::New && is_being_added(context, partition);
-            let max_bytes = if is_probe || position.is_some_and(|position| position.is_full) { 1 } else { max_bytes };
-            match position.filter(|_| !paused && !discarded.contains(&partition)) {
-                Some(position) => {
-                    part.requested = Some(position);
-                    fetcher.forgotten.remove(&partition);
-                    // The flag is repeated until there is space, and then cleared.
-                    if position.is_full {
-                        fetcher.changed.insert(partition);
-                    }
-                    // DeleteRecords waits for the next fetch.
-                    if replicas.get(partition).is_some_and(|replica| replica.awaits_start_checkpoint()) {
-                        wait_ms = wait_ms.min(CHECKPOINT_WAIT_MS);
-                        fetcher.changed.insert(partition);
-                    }
-                    let mut wanted = fetch_partition(partition.partition, &position, max_bytes);
-                    if replicas.subscriptions.has_consumers(partition) {
-                        wanted.unknown_tagged_fields.push(CONSUMERS_TAG, bytes::Bytes::new());
-                    }
-                    topics.push(partition, wanted);
-                }
-                None => {
-                    // A long poll for the other partitions must not delay this one once it is ready.
-                    if replicas.get(partition).is_some_and(|replica| replica.owes_sync()) {
-                        wait_ms = wait_ms.min(SYNC_WAIT_MS);
-                    } else if is_delayed {
-                        wait_ms = wait_ms.min(CONGESTED_WAIT_MS);
-                    } else if part.is_paused(now) {
-                        wait_ms = wait_ms.min(RETRY_MS);
-                    }
-                    if part.requested.take().is_some() {
-                        fetcher.forgotten.insert(partition);
-                    }
-                    fetcher.changed.insert(partition);
-                }
-            }
-        }
-        let is_in_session = |part: &Part| part.requested.is_some() && part.stage != Stage::Copying;
-        let has_partitions = !discarded.is_empty() || fetcher.parts.values().any(is_in_session);
-        let forgotten = match fetcher.session.filter(|_| has_partitions) {
-            Some(_) => forgotten_topics(&std::mem::take(&mut fetcher.forgotten)),
-            None => Vec::new(),
-        };
-        let (session_id, session_epoch) = fetcher.session.unwrap_or((0, 0));
-        if !fetcher.changed.is_empty() {
-            context.set_timer(now.plus_ms(RETRY_MS), Deadline::Fetchers);
-        }
-        if !has_partitions {
-            return None;
-        }
-        Some(FetchRequest {
-            min_bytes: i32::try_from(context.settings.unsigned("replica.fetch.min.bytes")).unwrap_or(i32::MAX),
-            session_id,
-            session_epoch,
-            forgotten_topics_data: forgotten,
-            ..topics.into_request(context, wait_ms, response_bytes_max)
-        })
-    }
-
-    /// Each shard has one response in flight on each connection, and together they must fit into their pool.
-    fn response_bytes_max(&self, context: &Context) -> u64 {
-        let connections: usize = self.fetchers.values().map(|it| 1 + usize::from(it.copier.has_work())).sum();
-        let responses = connections.max(1) * usize::from(context.node.data_shard_count());
-        let share = context.node.memory.max(types::memory::Pool::Replication) / responses;
-        context.settings.unsigned("replica.fetch.response.max.bytes").min(share as u64)
+    /// Each fetcher and copier of each shard has one response in flight, and together they must fit into their pool.
+    fn response_memory(&self, context: &Context) -> u64 {
+        let own: usize = self.fetchers.values().map(|it| 1 + usize::from(it.copier.has_work())).sum();
+        let responses = own.max(1) * usize::from(context.node.data_shard_count());
+        (context.node.memory.max(types::memory::Pool::Replication) / responses) as u64
     }
 
     fn discard_response(&mut self, leader: NodeId, partition: TopicPartition, code: ErrorCode) {
         // After an error, the leader repeats the offsets anyway.
-        if let Some(fetcher) = self.fetchers.get_mut(&leader).filter(|it| it.session.is_some() && code.is_ok()) {
+        if let Some(fetcher) = self.fetchers.get_mut(&leader).filter(|_| code.is_ok()) {
             types::mark!("session-response-discarded");
             fetcher.discarded.insert(partition);
             fetcher.forgotten.insert(partition);
@@ -403,15 +303,6 @@ impl Replication {
         context.set_timer(until, Deadline::Fetchers);
     }
 
-    fn pause_fetcher(&mut self, context: &mut Context, leader: NodeId) {
-        let backoff_ms = context.settings.unsigned("replica.fetch.backoff.ms").clamp(1, BACKOFF_MAX_MS);
-        let until = context.now.at.plus_ms(backoff_ms);
-        if let Some(fetcher) = self.fetchers.get_mut(&leader) {
-            fetcher.retry_at = Some(until);
-        }
-        context.set_timer(until, Deadline::Fetchers);
-    }
-
     fn part_of(&mut self, leader: NodeId, partition: TopicPartition) -> Option<&mut Part> {
         self.fetchers.get_mut(&leader)?.parts.get_mut(&partition)
     }
@@ -438,7 +329,35 @@ impl Topics {
         }
     }
 
-    /// Partitions arrive sorted, so a topic's are adjacent, except where the rotation splits them.
+    fn append(&mut self, topics: Vec<FetchTopic>) {
+        if self.list.is_empty() {
+            self.list = topics;
+            return;
+        }
+        for mut topic in topics {
+            match self.list.last_mut().filter(|last| last.topic_id == topic.topic_id) {
+                Some(last) => last.partitions.append(&mut topic.partitions),
+                None => self.list.push(topic),
+            }
+        }
+    }
+
+    /// Sorted, and beginning at the partition with this number.
+    fn rotated(self, first: u64) -> Topics {
+        let of_topic = |FetchTopic { topic_id: topic, partitions, .. }| {
+            partitions
+                .into_iter()
+                .map(move |it| (TopicPartition { topic, partition: PartitionIndex(it.partition) }, it))
+        };
+        let (mut parts, mut rotated) = (Vec::from_iter(self.list.into_iter().flat_map(of_topic)), Topics::default());
+        parts.sort_by_key(|(partition, _)| *partition);
+        let first = usize::try_from(first).unwrap_or(0) % parts.len().max(1);
+        parts.rotate_left(first);
+        parts.into_iter().for_each(|(partition, part)| rotated.push(partition, part));
+        rotated
+    }
+
+    /// A topic whose partitions are not adjacent is listed several times, as Kafka's followers do it.
     fn push(&mut self, partition: TopicPartition, part: FetchPartition) {
         match self.list.last_mut() {
             Some(last) if last.topic_id == partition.topic => last.partitions.push(part),
@@ -482,13 +401,4 @@ fn fetch_partition(index: PartitionIndex, position: &FetchPosition, max_bytes: i
         unknown_tagged_fields,
         ..Default::default()
     }
-}
-
-fn forgotten_topics(forgotten: &BTreeSet<TopicPartition>) -> Vec<ForgottenTopic> {
-    let mut topics: BTreeMap<TopicId, Vec<i32>> = BTreeMap::new();
-    for partition in forgotten {
-        topics.entry(partition.topic).or_default().push(partition.partition.0);
-    }
-    let topic = |(topic_id, partitions)| ForgottenTopic { topic_id, partitions, ..Default::default() };
-    topics.into_iter().map(topic).collect()
 }

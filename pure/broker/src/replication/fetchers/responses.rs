@@ -1,6 +1,5 @@
 //! Applies a leader's Fetch response: appends records, truncates a diverged log, or backs off after an error.
 
-use super::RETRY_MS;
 use super::copying::Stage;
 use crate::context::Context;
 use crate::interface::repair::{PeerRequest, PeerRequestKind, ScrubRequest};
@@ -10,7 +9,7 @@ use crate::replicas::Replicas;
 use crate::replication::Replication;
 use replica::{Divergence, Failure, FetchPosition, Fetched};
 use types::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex, TopicPartition};
-use wire::fetch_response::PartitionData;
+use wire::fetch_response::{FetchableTopicResponse, PartitionData};
 use wire::{FetchResponse, Records};
 
 /// The retry interval on a full disk.
@@ -31,47 +30,8 @@ impl Replication {
         if channel == RpcChannel::Copy {
             return self.on_copy_response(context, replicas, leader, result);
         }
-        let Some(fetcher) = self.fetchers.get_mut(&leader) else { return };
-        let sent_at = fetcher.sent_at.take().unwrap_or_default();
-        fetcher.requests += 1;
-        let response = match result {
-            Ok(response) => response,
-            Err(error) => {
-                // A follower that merely cannot reach a leader must not hide it from clients that can.
-                let has_worked = fetcher.session.is_some();
-                fetcher.forget_session();
-                fetcher.has_failed = true;
-                if has_worked && matches!(error, RpcError::Closed(_)) {
-                    self.suspect(context, leader);
-                }
-                return self.pause_fetcher(context, leader);
-            }
-        };
-        if let Some(due_at) = fetcher.due_at.take().filter(|at| *at < context.now.at) {
-            fetcher.round_trip_ms = context.now.at.ms_since(due_at);
-        }
-        fetcher.round_trip_ms = fetcher.round_trip_ms.min(context.now.at.ms_since(sent_at));
-        fetcher.awaits_syncs_until = context.now.at.plus_ms((fetcher.round_trip_ms / 4).min(RETRY_MS));
-        self.suspected.remove(&leader);
-        if !response.error_code.is_ok() {
-            // A new session fixes an unknown session or a wrong epoch. Any other error backs off.
-            fetcher.forget_session();
-            return match response.error_code {
-                ErrorCode::FETCH_SESSION_ID_NOT_FOUND | ErrorCode::INVALID_FETCH_SESSION_EPOCH => {
-                    self.wake_fetchers.insert(leader);
-                }
-                _ => self.pause_fetcher(context, leader),
-            };
-        }
-        let session = (response.session_id != 0).then(|| {
-            let epoch = fetcher.session.map_or(1, |(_, epoch)| if epoch == i32::MAX { 1 } else { epoch + 1 });
-            (response.session_id, epoch)
-        });
-        fetcher.session = session;
-        if session.is_none() {
-            fetcher.changed = fetcher.parts.keys().copied().collect();
-        }
-        self.take_response(context, replicas, (leader, channel), response);
+        self.on_session_response(context, leader, result);
+        self.take_local_messages(context, replicas);
     }
 
     pub(super) fn take_response(
@@ -79,9 +39,9 @@ impl Replication {
         context: &mut Context,
         replicas: &mut Replicas,
         from: (NodeId, RpcChannel),
-        response: FetchResponse,
+        topics: Vec<FetchableTopicResponse>,
     ) {
-        for topic in response.responses {
+        for topic in topics {
             for data in topic.partitions {
                 let partition =
                     TopicPartition { topic: topic.topic_id, partition: PartitionIndex(data.partition_index) };
@@ -140,7 +100,7 @@ impl Replication {
             Some(Records::External { .. }) | None => bytes::Bytes::new(),
         };
         let Some(requested) = requested else { return };
-        let is_being_added = super::is_being_added(context, partition);
+        let is_being_added = part.is_being_added && super::is_being_added(context, partition);
         let purged = data.unknown_tagged_fields.iter().find(|(tag, _)| *tag == PURGED_TAG);
         if let Some(purged) = purged.and_then(|(_, value)| Some(Offset(i64::from_be_bytes(*value.first_chunk()?)))) {
             if replica.is_outdated(purged) && context.compares_logs(partition) {

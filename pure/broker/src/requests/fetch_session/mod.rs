@@ -12,8 +12,10 @@ pub(crate) use session::{Listing, Offsets, Part, PartitionResponse, Reader, Sess
 use crate::interface::ConnId;
 use crate::interface::operation::ReplyTo;
 use session::entry_bytes;
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use types::memory::{Budget, Lease, Pool};
 use types::{ErrorCode, Instant, LeaderEpoch, Offset, PartitionIndex, Rng, ShardId, Text, TopicId};
 
@@ -23,10 +25,30 @@ const EVICT_AFTER_MS: u64 = 120_000;
 const UNCOUNTED_KEPT: usize = 64;
 
 /// Identifies a topic in a session: by id from version 13 on, by name before.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum TopicKey {
     Id(TopicId),
     Name(Text),
+}
+
+/// A fetch compares hundreds of keys, mostly equal ids, and the derived order is slow for those.
+impl Ord for TopicKey {
+    #[inline]
+    fn cmp(&self, other: &TopicKey) -> Ordering {
+        match (self, other) {
+            (TopicKey::Id(a), TopicKey::Id(b)) if a == b => Ordering::Equal,
+            (TopicKey::Id(a), TopicKey::Id(b)) => a.cmp(b),
+            (TopicKey::Name(a), TopicKey::Name(b)) => a.cmp(b),
+            (TopicKey::Id(_), TopicKey::Name(_)) => Ordering::Less,
+            (TopicKey::Name(_), TopicKey::Id(_)) => Ordering::Greater,
+        }
+    }
+}
+
+impl PartialOrd for TopicKey {
+    fn partial_cmp(&self, other: &TopicKey) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
 }
 
 pub(crate) type PartKey = (TopicKey, PartitionIndex);
@@ -60,14 +82,26 @@ struct Incremental {
     used: Instant,
 }
 
+impl Incremental {
+    fn resize(&mut self, bytes: usize, follower_bytes: &AtomicUsize) {
+        if self.is_of_follower && bytes != self.memory.bytes() {
+            follower_bytes.fetch_add(bytes.wrapping_sub(self.memory.bytes()), Relaxed);
+        }
+        self.memory.resize(bytes);
+    }
+}
+
 /// The sessions of one shard.
 #[derive(Debug)]
 pub(crate) struct Sessions {
     shard: ShardId,
+    /// Of the whole broker.
     slots_max: usize,
     budget: Arc<Budget>,
     /// The number of shards that have sessions.
     shards: usize,
+    /// The memory of the followers' sessions on all shards.
+    follower_bytes: Arc<AtomicUsize>,
     sessions: BTreeMap<i32, Incremental>,
     implicit: implicit::ImplicitSessions,
     evictions: u64,
@@ -92,7 +126,7 @@ pub(crate) struct SessionRequest {
     pub connection: ConnId,
     pub id: i32,
     pub epoch: i32,
-    /// A follower may evict a consumer's session if the cache is full.
+    /// Followers have their own slots and memory.
     pub is_of_follower: bool,
     pub uses_ids: bool,
     pub parts: Vec<(PartKey, PartitionRequest)>,
@@ -104,8 +138,14 @@ fn pool(is_of_follower: bool) -> Pool {
 }
 
 impl Sessions {
-    pub fn new(shard: ShardId, slots_max: usize, budget: Arc<Budget>, shards: usize) -> Sessions {
+    pub fn new(
+        shard: ShardId,
+        slots_max: usize,
+        (budget, shards): (Arc<Budget>, usize),
+        follower_bytes: Arc<AtomicUsize>,
+    ) -> Sessions {
         Sessions {
+            follower_bytes,
             budget,
             shards,
             shard,
@@ -139,8 +179,17 @@ impl Sessions {
 
     pub fn close(&mut self, id: i32) {
         if let Some(mut session) = self.sessions.remove(&id) {
+            session.resize(0, &self.follower_bytes);
             session.state.collect_request_counts(&mut self.uncounted);
             self.released.extend(session.state.into_keys().map(|key| (id, key)));
+        }
+    }
+
+    /// Closes the sessions that followers have abandoned, as they do when their shards regroup.
+    pub fn expire_followers(&mut self, now: Instant) {
+        let is_idle = |it: &Incremental| it.is_of_follower && now.ms_since(it.used) >= EVICT_AFTER_MS;
+        for id in Vec::from_iter(self.sessions.iter().filter(|(_, it)| is_idle(it)).map(|(id, _)| *id)) {
+            self.close(id);
         }
     }
 
@@ -186,7 +235,7 @@ impl Sessions {
         }
         session.state.count_request();
         let has_grown = bytes > session.memory.bytes();
-        session.memory.resize(bytes);
+        session.resize(bytes, &self.follower_bytes);
         if session.state.is_empty() {
             self.close(request.id);
             return Ok(self.open_implicit(request.connection, request.parts));
@@ -201,14 +250,7 @@ impl Sessions {
 
     /// Whether `bytes` more fit, after evicting idle sessions if necessary. Consumers cannot take the followers' share.
     fn make_room(&mut self, now: Instant, is_of_follower: bool, bytes: usize) -> bool {
-        // The other half of the pool is for fetches in progress.
-        let bytes_max =
-            (self.budget.max(pool(is_of_follower)) / 2 / self.shards).min(types::limits::FETCH_SESSION_BYTES_MAX);
-        let fits = |sessions: &BTreeMap<i32, Incremental>| {
-            let alike = sessions.values().filter(|session| session.is_of_follower == is_of_follower);
-            alike.map(|session| session.memory.bytes()).sum::<usize>() + bytes <= bytes_max
-        };
-        if fits(&self.sessions) {
+        if self.fits(is_of_follower, bytes) {
             return true;
         }
         let idle = self.sessions.iter().filter(|(_, session)| now.ms_since(session.used) >= EVICT_AFTER_MS);
@@ -216,7 +258,18 @@ impl Sessions {
             self.close(id);
             self.evictions += 1;
         }
-        fits(&self.sessions)
+        self.fits(is_of_follower, bytes)
+    }
+
+    fn fits(&self, is_of_follower: bool, bytes: usize) -> bool {
+        // The other half of the pool is for fetches in progress.
+        let half = self.budget.max(pool(is_of_follower)) / 2;
+        let alike = self.sessions.values().filter(|session| session.is_of_follower == is_of_follower);
+        let own = alike.map(|session| session.memory.bytes()).sum::<usize>() + bytes;
+        // One session may have the partitions of all of a follower's shards.
+        let is_within_share =
+            if is_of_follower { self.follower_bytes.load(Relaxed) + bytes <= half } else { own <= half / self.shards };
+        is_within_share && own <= types::limits::FETCH_SESSION_BYTES_MAX
     }
 
     /// `None` once the session is closed or evicted.
@@ -249,24 +302,25 @@ impl Sessions {
         if !self.make_room(now, request.is_of_follower, bytes) {
             return None;
         }
-        if self.sessions.len() >= self.slots_max {
-            let is_evictable = |session: &Incremental| {
-                now.ms_since(session.used) >= EVICT_AFTER_MS || (request.is_of_follower && !session.is_of_follower)
-            };
-            let evictable = self.sessions.iter().filter(|(_, session)| is_evictable(session));
+        // In a busy cluster, each shard serves about one session for every other broker, however many shards there are.
+        let slots_max = if request.is_of_follower { self.slots_max } else { self.slots_max / self.shards };
+        let alike = self.sessions.iter().filter(|(_, session)| session.is_of_follower == request.is_of_follower);
+        if alike.clone().count() >= slots_max {
+            let evictable = alike.filter(|(_, session)| now.ms_since(session.used) >= EVICT_AFTER_MS);
             let (&oldest, _) = evictable.min_by_key(|(_, session)| session.used)?;
             self.close(oldest);
             self.evictions += 1;
         }
         let id = self.unused_id(rng);
-        let session = Incremental {
+        let mut session = Incremental {
             epoch: 1,
             is_of_follower: request.is_of_follower,
             uses_ids: request.uses_ids,
             state: Session::default(),
-            memory: self.budget.charge(pool(request.is_of_follower), bytes),
+            memory: self.budget.charge(pool(request.is_of_follower), 0),
             used: now,
         };
+        session.resize(bytes, &self.follower_bytes);
         Some((id, &mut self.sessions.entry(id).or_insert(session).state))
     }
 

@@ -1,14 +1,14 @@
 //! The partitions of one fetch session, and which of them must be read again.
 
 use super::{PartKey, PartitionRequest, TopicKey, add_requests};
-use crate::interface::operation::ReplyTo;
+use crate::interface::operation::{FollowerActivity, ReplyTo};
 use replica::Isolation;
 use std::collections::btree_map::Entry as MapEntry;
 use std::collections::{BTreeMap, BTreeSet};
 use types::{BrokerEpoch, Instant, NodeId, Offset, ShardId, Text};
 
-/// How often a busy follower's session tells its shards that it is alive.
-const POLL_INTERVAL_MS: u64 = 50;
+/// How often a busy follower's session notes that it is alive.
+const ACTIVITY_INTERVAL_MS: u64 = 50;
 
 #[derive(Debug, Default)]
 pub(crate) struct Session {
@@ -18,7 +18,10 @@ pub(crate) struct Session {
     wakeup: Wakeup,
     /// The shards that have had a partition of the session.
     shards: BTreeSet<ShardId>,
-    polled_at: Option<Instant>,
+    /// Of a follower.
+    activity: Option<FollowerActivity>,
+    /// When all of `shards` were last given `activity`.
+    shared_at: Option<Instant>,
     /// That of the last read. A read by any other covers every partition.
     reader: Option<Reader>,
     /// The next incremental response begins after this partition, so that each partition is first in turn.
@@ -184,17 +187,31 @@ impl Session {
 
     /// Adds the shards of partitions that are read. The others are not polled.
     pub fn add_shards(&mut self, shards: impl Iterator<Item = ShardId>) {
-        self.shards.extend(shards);
+        for shard in shards {
+            if self.shards.insert(shard) {
+                self.shared_at = None;
+            }
+        }
     }
 
-    pub fn is_poll_due(&self, now: Instant) -> bool {
-        self.polled_at.is_none_or(|at| now.ms_since(at) >= POLL_INTERVAL_MS)
+    pub fn shards(&self) -> impl Iterator<Item = ShardId> {
+        self.shards.iter().copied()
     }
 
-    /// Returns the shards to poll.
-    pub fn poll(&mut self, now: Instant) -> Vec<ShardId> {
-        self.polled_at = Some(now);
-        self.shards.iter().copied().collect()
+    pub fn is_activity_due(&self, now: Instant) -> bool {
+        self.activity.as_ref().is_none_or(|activity| now.ms_since(activity.last()) >= ACTIVITY_INTERVAL_MS)
+    }
+
+    /// Notes a follower's fetch. Returns the activity if a shard may not be watching it: each stops after a silence of
+    /// `lag_max_ms`.
+    pub fn note_activity(&mut self, now: Instant, lag_max_ms: u64) -> Option<FollowerActivity> {
+        let activity = self.activity.get_or_insert_default();
+        activity.note(now);
+        if self.shared_at.is_some_and(|at| now.ms_since(at) < lag_max_ms / 2) {
+            return None;
+        }
+        self.shared_at = Some(now);
+        Some(activity.clone())
     }
 
     /// Makes the next read cover every partition.

@@ -44,7 +44,8 @@ fn id_key(partition: i32) -> PartKey {
 
 /// A session with partitions 1 and 2, whose first incremental fetch has begun to read both.
 fn reading() -> (Sessions, i32) {
-    let (mut sessions, mut rng) = (Sessions::new(ShardId(0), 1, Budget::new(1 << 31), 1), Rng::new(1));
+    let (mut sessions, mut rng) =
+        (Sessions::new(ShardId(0), 1, (Budget::new(1 << 31), 1), Arc::default()), Rng::new(1));
     let parts = vec![(id_key(1), wanted(0)), (id_key(2), wanted(0))];
     let first = SessionRequest { uses_ids: true, parts, ..request(0, 0, &[], &[]) };
     let id = sessions.open(Instant(0), &mut rng, first).expect("a new session").id;
@@ -78,7 +79,8 @@ fn offsets(sessions: &mut Sessions, id: i32) -> Vec<(i32, i64)> {
 
 #[test]
 fn a_request_counts_once_for_each_partition_that_it_covers() {
-    let (mut sessions, mut rng) = (Sessions::new(ShardId(3), 1, Budget::new(1 << 31), 1), Rng::new(1));
+    let (mut sessions, mut rng) =
+        (Sessions::new(ShardId(3), 1, (Budget::new(1 << 31), 1), Arc::default()), Rng::new(1));
     let mut fetch = |at_ms, request, collects| {
         let id = sessions.open(Instant(0).plus_ms(at_ms), &mut rng, request).expect("a valid request").id;
         if collects {
@@ -100,7 +102,8 @@ fn a_request_counts_once_for_each_partition_that_it_covers() {
 
 #[test]
 fn a_session_remembers_changes_and_forgets() {
-    let (mut sessions, mut rng, now) = (Sessions::new(ShardId(3), 2, Budget::new(1 << 31), 1), Rng::new(1), Instant(0));
+    let (mut sessions, mut rng, now) =
+        (Sessions::new(ShardId(3), 2, (Budget::new(1 << 31), 1), Arc::default()), Rng::new(1), Instant(0));
     let opened = sessions.open(now, &mut rng, request(0, 0, &[(0, 0), (1, 0), (2, 0)], &[])).expect("a new session");
     assert!(opened.id & 0xff == 3 && opened.listing.is_some());
     let next = sessions.open(now, &mut rng, request(opened.id, 1, &[(1, 7), (2, 1)], &[2])).expect("the next epoch");
@@ -119,7 +122,8 @@ fn a_session_remembers_changes_and_forgets() {
 
 #[test]
 fn a_session_that_forgets_its_last_partition_is_closed() {
-    let (mut sessions, mut rng) = (Sessions::new(ShardId(0), 2, Budget::new(1 << 31), 1), Rng::new(1));
+    let (mut sessions, mut rng) =
+        (Sessions::new(ShardId(0), 2, (Budget::new(1 << 31), 1), Arc::default()), Rng::new(1));
     let id = sessions.open(Instant(0), &mut rng, request(0, 0, &[(0, 0)], &[])).expect("a new session").id;
     let emptied = sessions.open(Instant(0), &mut rng, request(id, 1, &[], &[0]));
     assert_eq!((emptied, sessions.count()), (Ok(Opened { id: -1, listing: Some(Vec::new()) }), 0));
@@ -127,7 +131,8 @@ fn a_session_that_forgets_its_last_partition_is_closed() {
 
 #[test]
 fn only_changed_partitions_are_sent() {
-    let (mut sessions, mut rng) = (Sessions::new(ShardId(0), 2, Budget::new(1 << 31), 1), Rng::new(1));
+    let (mut sessions, mut rng) =
+        (Sessions::new(ShardId(0), 2, (Budget::new(1 << 31), 1), Arc::default()), Rng::new(1));
     let id = sessions.open(Instant(0), &mut rng, request(0, 0, &[(0, 0)], &[])).expect("a new session").id;
     let response = NOTHING_LEFT;
     assert!(sessions.of(id).record_sent(&key(0), response));
@@ -139,7 +144,8 @@ fn only_changed_partitions_are_sent() {
 
 #[test]
 fn only_stale_partitions_are_read() {
-    let (mut sessions, mut rng) = (Sessions::new(ShardId(0), 2, Budget::new(1 << 31), 1), Rng::new(1));
+    let (mut sessions, mut rng) =
+        (Sessions::new(ShardId(0), 2, (Budget::new(1 << 31), 1), Arc::default()), Rng::new(1));
     let parts = (0..3).map(|partition| (id_key(partition), wanted(0))).collect();
     let request = SessionRequest {
         connection: CONNECTION,
@@ -203,8 +209,17 @@ fn a_session_follows_only_its_own_shards_and_partitions() {
     assert_eq!(sessions.of(id).note_change(id_key(1), false), None);
     assert_eq!(sessions.of(id).note_change(id_key(1), true), Some(FETCH));
     sessions.of(id).add_shards([ShardId(2), ShardId(4), ShardId(2)].into_iter());
-    assert_eq!(sessions.of(id).poll(Instant(0)), [ShardId(2), ShardId(4)]);
-    assert_eq!([49, 50].map(|ms| sessions.of(id).is_poll_due(Instant(0).plus_ms(ms))), [false, true]);
+    assert_eq!(Vec::from_iter(sessions.of(id).shards()), [ShardId(2), ShardId(4)]);
+}
+
+#[test]
+fn a_followers_activity_reaches_new_shards_and_those_that_stopped_watching() {
+    let (mut session, at) = (Session::default(), |ms| Instant(0).plus_ms(ms));
+    let activity = session.note_activity(at(0), 1000).expect("no shard has it yet");
+    assert_eq!([49, 50].map(|ms| session.is_activity_due(at(ms))), [false, true]);
+    assert!(session.note_activity(at(100), 1000).is_none() && activity.last() == at(100));
+    session.add_shards([ShardId(2)].into_iter());
+    assert_eq!([200, 300, 1300].map(|ms| session.note_activity(at(ms), 1000).is_some()), [true, false, true]);
 }
 
 #[test]
@@ -240,7 +255,8 @@ fn forgotten_partitions_and_those_of_an_evicted_session_are_released() {
 
 #[test]
 fn a_full_cache_keeps_what_is_in_use() {
-    let (mut sessions, mut rng) = (Sessions::new(ShardId(0), 1, Budget::new(1 << 31), 1), Rng::new(1));
+    let (mut sessions, mut rng) =
+        (Sessions::new(ShardId(0), 1, (Budget::new(1 << 31), 1), Arc::default()), Rng::new(1));
     let first = sessions.open(Instant(0), &mut rng, request(0, 0, &[(0, 0)], &[])).expect("a new session").id;
     assert_eq!(sessions.open(Instant(0), &mut rng, request(0, 0, &[(0, 0)], &[])).expect("no session").id, -1);
     let later = Instant(0).plus_ms(EVICT_AFTER_MS);
@@ -248,13 +264,16 @@ fn a_full_cache_keeps_what_is_in_use() {
     assert!(second > 0 && second != first);
     let follower = || SessionRequest { is_of_follower: true, ..request(0, 0, &[(0, 0)], &[]) };
     let third = sessions.open(later, &mut rng, follower()).expect("a new session").id;
-    assert!(third > 0, "a follower takes a consumer's place");
-    assert_eq!(sessions.open(later, &mut rng, follower()).expect("no session").id, -1, "but no follower's");
+    assert!(third > 0 && sessions.get(second).is_some(), "followers have their own slots");
+    assert_eq!(sessions.open(later, &mut rng, follower()).expect("no session").id, -1, "and as many");
+    sessions.expire_followers(later.plus_ms(EVICT_AFTER_MS));
+    assert_eq!([second, third].map(|id| sessions.get(id).is_some()), [true, false]);
 }
 
 #[test]
 fn a_fetch_without_a_session_reads_what_differs_from_the_last_one() {
-    let (mut sessions, mut rng) = (Sessions::new(ShardId(0), 0, Budget::new(1 << 31), 1), Rng::new(1));
+    let (mut sessions, mut rng) =
+        (Sessions::new(ShardId(0), 0, (Budget::new(1 << 31), 1), Arc::default()), Rng::new(1));
     let mut last: BTreeMap<i32, i64> = BTreeMap::new();
     for _ in 0..2000 {
         let mut draw = |bound| i32::try_from(rng.below(bound)).expect("it is small");
@@ -281,7 +300,7 @@ fn a_fetch_without_a_session_reads_what_differs_from_the_last_one() {
 #[test]
 fn an_implicit_session_ends_when_it_is_idle_or_memory_is_short_and_no_client_can_name_it() {
     let budget = Budget::new(1 << 31);
-    let (mut sessions, mut rng) = (Sessions::new(ShardId(0), 1, budget.clone(), 1), Rng::new(1));
+    let (mut sessions, mut rng) = (Sessions::new(ShardId(0), 1, (budget.clone(), 1), Arc::default()), Rng::new(1));
     let id = sessions.open(Instant(0), &mut rng, request(0, -1, &[(0, 0)], &[])).expect("no session").id;
     assert_eq!(
         sessions.open(Instant(0), &mut rng, request(id, 1, &[], &[])),
@@ -297,4 +316,22 @@ fn an_implicit_session_ends_when_it_is_idle_or_memory_is_short_and_no_client_can
     let id = sessions.open(later, &mut rng, request(0, -1, &[(0, 0)], &[])).expect("no session").id;
     sessions.keep_implicit(later, CONNECTION, Some(budget.charge(Pool::Sessions, budget.max(Pool::Sessions))));
     assert_eq!((sessions.take_released(), budget.used(Pool::Sessions)), (vec![(id, key(0))], 0));
+}
+
+#[test]
+fn the_sessions_of_followers_share_their_memory_across_shards() {
+    let (budget, total, rng) = (Budget::new(64 << 20), Arc::<AtomicUsize>::default(), &mut Rng::new(1));
+    let [mut first, mut second] =
+        [1, 2].map(|id| Sessions::new(ShardId(id), 1000, (budget.clone(), 64), total.clone()));
+    let parts =
+        Vec::from_iter((0..).map(|index| (index, 0)).take(budget.max(Pool::Replication) / 3 / entry_bytes(&key(0))));
+    let mut open = |sessions: &mut Sessions| {
+        let request = SessionRequest { is_of_follower: true, ..request(0, 0, &parts, &[]) };
+        sessions.open(Instant(0), rng, request).expect("a full request").id
+    };
+    let _responses = budget.charge(Pool::Replication, budget.max(Pool::Replication) / 2);
+    let id = open(&mut first);
+    assert!(id > 0 && open(&mut second) < 0);
+    first.close(id);
+    assert!(open(&mut second) > 0);
 }

@@ -25,7 +25,7 @@ impl World {
         let settings = Settings::read([("node.id", "1")]).expect("valid settings");
         let mut controller = Controller::new(Image::default(), settings.clone());
         controller.decide(&Command::AlterQuotas { changes, validate_only: false }, &mut Rng::new(1));
-        let live = EffectiveSettings { values: settings };
+        let live = EffectiveSettings::new(settings);
         let limits = controller.image().quotas().clone();
         assert_eq!(limits.count(), 1);
         World { limits, shards: [Quotas::new(&live), Quotas::new(&live)], now: Instant(7_000_000) }

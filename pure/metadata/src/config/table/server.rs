@@ -78,7 +78,7 @@ pub const TABLE: &[Definition] = &[
     ),
     int("max.incremental.fetch.session.cache.slots", "1000")
         .at_least(0)
-        .doc("Maximum number of cached incremental fetch sessions."),
+        .doc("Maximum number of incremental fetch sessions of consumers. Followers have as many on each shard."),
     int("max.request.partition.size.limit", "2000")
         .at_least(1)
         .doc("Maximum number of partitions in a DescribeTopicPartitions response."),
@@ -186,7 +186,7 @@ pub const TABLE: &[Definition] = &[
     ),
     int("vltava.shards", "0")
         .between(0, 255)
-        .doc("Number of threads that serve partitions and clients. With 0, there is one for each available core."),
+        .doc("Number of threads that serve partitions and clients. With 0, there is one for each available core, but beyond two at most one for each 128 MiB of vltava.memory.bytes."),
     password("vltava.zookeeper.sasl.jaas.config", NULL)
         .doc("JAAS entry for SASL authentication to ZooKeeper, as in the Client section of Kafka's JAAS file."),
 ];

@@ -30,7 +30,7 @@ impl ShardDriver {
         match self.handshakes.accept_tls(arrival.id, &server, &stream, arrival.door.is_ajar).await {
             Ok(established) => self.admit(arrival, stream, established),
             Err(Some(reason)) => {
-                if let Some(event) = self.shard.borrow().failed_handshake(arrival.peer.ip(), &reason) {
+                if let Some(event) = self.core().shard.failed_handshake(arrival.peer.ip(), &reason) {
                     self.resources.audit.note(&event);
                 }
                 self.log_limiter.borrow_mut().closed(Instant::now(), arrival.peer, &reason);
@@ -54,6 +54,7 @@ impl ShardDriver {
         let gate = door.gate.filter(|_| !is_stranger);
         let entrance = ConnectionSecurity { certified, gate, is_stranger, policy: door.policy };
         self.input(Input::Opened { connection: id, peer, local, entrance });
+        self.flush();
         if self.memory.exceeds(Lane::Connections, 4) {
             self.note_short(Lane::Connections);
         }
@@ -61,11 +62,11 @@ impl ShardDriver {
     }
 
     pub fn unauthenticated_bytes_max(&self, connection: ConnId) -> Option<usize> {
-        self.shard.borrow().unauthenticated_bytes_max(connection)
+        self.core().shard.unauthenticated_bytes_max(connection)
     }
 
     pub fn is_from_node(&self, connection: ConnId) -> bool {
-        self.unauthenticated_bytes_max(connection).is_none() && self.shard.borrow().is_from_node(connection)
+        self.unauthenticated_bytes_max(connection).is_none() && self.core().shard.is_from_node(connection)
     }
 
     pub fn received(&self, connection: ConnId, frame: Bytes) {

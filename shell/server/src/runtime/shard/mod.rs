@@ -1,10 +1,12 @@
 //! Drives one shard: passes it inputs from its connections, timer and mailbox, and executes its outputs.
 //!
-//! All state belongs to one thread, so it uses cells instead of locks. Only `Mail` comes from other threads.
+//! The driver belongs to one thread, so it uses cells instead of locks. Other threads send it `Mail`, and may borrow its shard
+//! while that is idle; see [`messages`].
 
 mod connections;
 mod job_queue;
 mod jobs;
+mod messages;
 mod mirror;
 mod outputs;
 mod pressure;
@@ -27,10 +29,12 @@ use crate::storage::disk::LocalDisk;
 use crate::zookeeper::metadata_store;
 use broker::types::limits::LINK_RESPONSE_EXTRA_BYTES;
 use broker::types::{HashMap, ShardId};
-use broker::{ConnId, Image, Input, MetricsSnapshot, Outbox, Shard, Ticket};
+use broker::{ConnId, Image, Input, MetricsSnapshot, Ticket};
 pub use job_queue::JobMemory;
 use jobs::JobPools;
 pub use jobs::SharedPools;
+pub use messages::SharedShard;
+use messages::{Core, Errands};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -69,6 +73,7 @@ pub struct Resources {
     pub connections: Arc<ConnectionLimiter>,
     /// The mailboxes of all shards, including this one.
     pub shards: Vec<Mailbox>,
+    pub shared: Arc<[SharedShard]>,
     /// Set for the first shard if `zookeeper.connect` is configured.
     pub zookeeper: Option<ZooKeeperHandle>,
     pub audit: Audit,
@@ -79,13 +84,12 @@ pub struct Resources {
     pub doors: Arc<config::DynamicSecurity>,
 }
 
-/// Owns a shard and performs its I/O.
+/// Performs the I/O of a shard.
 pub struct ShardDriver {
     me: ShardId,
     /// Passed to the tasks of connections to other nodes.
     itself: Weak<ShardDriver>,
-    shard: RefCell<Shard<LocalDisk>>,
-    outbox: RefCell<Outbox<LocalDisk>>,
+    errands: Errands,
     connections: RefCell<HashMap<ConnId, Rc<Connection>>>,
     links: Rc<Links>,
     handshakes: Handshakes,
@@ -118,14 +122,13 @@ pub struct ShardDriver {
 
 impl ShardDriver {
     /// Must be called in the runtime of its thread.
-    pub fn new(me: ShardId, shard: Shard<LocalDisk>, mut resources: Resources) -> Rc<ShardDriver> {
+    pub fn new(me: ShardId, mut resources: Resources) -> Rc<ShardDriver> {
         let now = Instant::now();
         buffers::keep_free_buffers(resources.memory.budget().bytes() / FREE_BUFFERS_DIVISOR / resources.shards.len());
         Rc::new_cyclic(|itself| ShardDriver {
             me,
             itself: itself.clone(),
-            shard: RefCell::new(shard),
-            outbox: RefCell::default(),
+            errands: Errands::default(),
             connections: RefCell::default(),
             links: Rc::default(),
             handshakes: Handshakes::default(),
@@ -160,6 +163,7 @@ impl ShardDriver {
         tokio::task::spawn_local(Rc::clone(&self).run_queued_turns());
         tokio::task::spawn_local(Rc::clone(&self).run_mailbox(mail));
         self.stopped.notified().await;
+        self.core().armed = None;
         !self.has_failed.get()
     }
 
@@ -171,29 +175,44 @@ impl ShardDriver {
 
     /// Passes one input to the shard and executes its outputs. Responses are sent by the next `flush`.
     fn input(&self, input: Input<LocalDisk>) {
+        self.input_to(&mut self.core(), input);
+    }
+
+    fn input_to(&self, core: &mut Core, input: Input<LocalDisk>) {
+        if !core.outbox.outputs.is_empty() {
+            self.finish_input(core);
+        }
+        if !self.has_failed.get() {
+            self.handle(core, input);
+            self.finish_input(core);
+        }
+    }
+
+    fn handle(&self, Core { shard, outbox, .. }: &mut Core, input: Input<LocalDisk>) {
+        // Tokio would catch a panic with the task that delivered the input, but the shard must not continue after one.
+        let _guard = FailOnPanic(self);
+        shard.handle(self.resources.clock.now(), input, outbox);
+        if shard.counts_time() {
+            shard.spent(self.resources.clock.now(), outbox);
+        }
+    }
+
+    /// Executes the outputs of this thread's own shard, and sets its timer.
+    fn finish_input(&self, core: &mut Core) {
         if self.has_failed.get() {
             return;
         }
-        // Tokio would catch a panic with the task that delivered the input, but the shard must not continue after one.
         let _guard = FailOnPanic(self);
-        let mut outbox = self.outbox.borrow_mut();
-        let wake = {
-            let mut shard = self.shard.borrow_mut();
-            shard.handle(self.resources.clock.now(), input, &mut outbox);
-            if shard.counts_time() {
-                shard.spent(self.resources.clock.now(), &mut outbox);
-            }
-            if self.me == ShardId(0) {
-                self.publish_image(&shard);
-            }
-            shard.next_wake()
-        };
-        for output in outbox.outputs.drain(..) {
+        if self.me == ShardId(0) {
+            self.publish_image(&core.shard);
+        }
+        for output in core.outbox.outputs.drain(..) {
             self.execute(output);
         }
-        if let Some(wake) = wake {
-            self.arm(self.resources.clock.moment(wake));
+        if let Some(wake) = self.own_wake(core) {
+            self.arm(wake);
         }
+        core.armed = (!self.has_failed.get()).then(|| self.armed.get());
     }
 
     /// Calls `act` on a connection, if it is still open.
@@ -203,8 +222,15 @@ impl ShardDriver {
         }
     }
 
-    /// Sends the frames queued since the last flush.
+    /// Ends a turn: sends the queued frames, and delivers the messages to shards.
     pub fn flush(&self) {
+        self.send_frames();
+        if self.run_errands() {
+            self.send_frames();
+        }
+    }
+
+    fn send_frames(&self) {
         self.links.flush();
         if self.dirty.borrow().is_empty() {
             return;
@@ -238,7 +264,8 @@ impl ShardDriver {
                 Ok(stream) => self.open(*arrival, stream),
                 Err(error) => tracing::error!("cannot serve the connection from {}: {error}", arrival.peer),
             },
-            Mail::FromShard { from, message } => self.input(Input::FromShard { from, message }),
+            Mail::Messages => self.take_messages(),
+            Mail::Tick(shards) => self.tick(shards),
             Mail::JobDone { ticket, done, memory } => {
                 self.input(Input::JobDone { ticket, done });
                 drop(memory);
@@ -252,12 +279,12 @@ impl ShardDriver {
             Mail::Diagnosed { ticket, diagnostics } => self.input(Input::Diagnosed { ticket, diagnostics }),
             Mail::MirrorReport { ticket, report } => self.input(Input::MirrorReport { ticket, report }),
             // The requester may have timed out.
-            Mail::Acls { reply } => drop(reply.send(self.shard.borrow().current_acls().cloned())),
-            Mail::Access { listener, reply } => drop(reply.send(self.shard.borrow().current_access(&listener))),
+            Mail::Acls { reply } => drop(reply.send(self.core().shard.current_acls().cloned())),
+            Mail::Access { listener, reply } => drop(reply.send(self.core().shard.current_access(&listener))),
             Mail::Time { reply } => {
                 // Only an input advances the shard's time.
                 self.input(Input::Wake);
-                let _ = reply.send(self.shard.borrow().cluster_time().0);
+                let _ = reply.send(self.core().shard.cluster_time().0);
             }
             Mail::ZooKeeper(event) => self.input(Input::ZooKeeper(event)),
             Mail::Relieve(short) => self.relieve(short),
@@ -274,6 +301,7 @@ impl ShardDriver {
 
 impl peers::LinkOwner for ShardDriver {
     fn deliver(&self, input: Input<LocalDisk>) {
+        self.update_time();
         self.input(input);
     }
 

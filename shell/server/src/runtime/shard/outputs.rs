@@ -4,7 +4,7 @@ use super::ShardDriver;
 use crate::config;
 use crate::network::peers::Destination;
 use crate::observability::logging;
-use crate::runtime::mailbox::{Mail, Mailbox};
+use crate::runtime::mailbox::Mailbox;
 use crate::storage::disk::LocalDisk;
 use broker::Output;
 use broker::types::ShardId;
@@ -31,11 +31,7 @@ impl ShardDriver {
             Output::SendLink { link, frame } => self.links.send(link, frame),
             Output::Hangup { link } => self.links.hang_up(link),
             Output::Job { ticket, job } => self.jobs.borrow_mut().start(ticket, job, self.mailbox(self.me)),
-            Output::ToShard { to, message } => {
-                self.must_yield.set(self.must_yield.get() || to == self.me);
-                // The shard may have stopped.
-                let _ = self.mailbox(to).send(Mail::FromShard { from: self.me, message });
-            }
+            Output::ToShard { to, message } => self.post(self.me, to, message),
             Output::ZooKeeper { token, operation } => {
                 if let Some(zookeeper) = &*self.zookeeper.borrow() {
                     // The receiver is gone only during shutdown.

@@ -75,9 +75,9 @@ impl ShardDriver {
 
     /// Finds the client that holds the most of each pool that is short.
     fn note_holders(&self, holdings: &[(Rc<Connection>, Holding)], short: Lanes) {
-        let (shard, mut sums) = (self.shard.borrow(), BTreeMap::new());
+        let (core, mut sums) = (self.core(), BTreeMap::new());
         for (connection, holding) in holdings.iter().filter(|(_, holding)| short.has(holding.lane)) {
-            let client = (connection.peer.ip(), shard.client_id(connection.id));
+            let client = (connection.peer.ip(), core.shard.client_id(connection.id));
             *sums.entry((holding.lane.pool(), client)).or_insert(0) += holding.bytes;
         }
         for pool in Pool::ALL {

@@ -42,8 +42,7 @@ impl ShardDriver {
     fn on_timer(&self) {
         self.update_time();
         let now = self.moment.get();
-        let next_wake = || self.shard.borrow().next_wake().map(|at| self.resources.clock.moment(at));
-        if next_wake().is_some_and(|wake| wake <= now) {
+        if self.core().is_due(self.resources.clock.at(now)) {
             self.input(Input::Wake);
         }
         self.retry_waiting(now);
@@ -52,9 +51,14 @@ impl ShardDriver {
         }
         self.flush();
         let retry = (!self.waiting.borrow().is_empty()).then(|| now + RETRY);
-        let next = [next_wake(), retry, Some(self.next_sweep.get())].into_iter().flatten().min();
+        // A borrower that sets an earlier timer must see the new time.
+        let mut core = self.core();
+        // The ticker may have passed a tick meanwhile.
+        let overdue = core.is_due(self.resources.clock.at(Instant::now())).then_some(now);
+        let next = [self.own_wake(&core), overdue, retry, Some(self.next_sweep.get())].into_iter().flatten().min();
         let next = next.unwrap_or(now + RETRY);
         self.armed.set(next);
+        core.armed = core.armed.and(Some(next));
         self.timer.borrow_mut().as_mut().reset(next.into());
     }
 

@@ -5,6 +5,7 @@ use super::sickness::Sickness;
 use crate::actors::NewTopic;
 use crate::broker::{BrokerProgram, PORT, ROOTS};
 use crate::cluster::node;
+use crate::cluster::shape::Shape;
 use crate::scenario::Sim;
 use broker::Settings;
 use log::MemoryDisk;
@@ -32,6 +33,7 @@ pub(super) struct Plan {
     pub trial: Trial,
     pub nodes: usize,
     pub voters: usize,
+    shape: Shape,
     pub in_zookeeper: bool,
     pub directories: usize,
     /// `min.insync.replicas`, which is 1 by default.
@@ -58,9 +60,11 @@ impl Plan {
         };
         let is_outage = matches!(trial, Trial::Outage(_));
         let (nodes, voters) = if is_outage { (3, 3) } else { *pick(rng, &[(3, 3), (3, 3), (3, 3), (5, 3), (5, 5)]) };
+        let shape = Shape::draw(rng);
         Plan {
             trial,
-            nodes,
+            nodes: shape.brokers.filter(|_| !is_outage).unwrap_or(nodes),
+            shape,
             voters,
             in_zookeeper,
             directories: if rng.one_in(4) { 2 } else { 1 },
@@ -101,7 +105,7 @@ impl Plan {
             unmounted: None,
             frozen: None,
             settings: settings.unwrap_or_else(|problems| panic!("the settings are refused: {problems:?}")),
-            shards: *pick(rng, &[1, 1, 2]),
+            shards: self.shape.shards.unwrap_or(*pick(rng, &[1, 1, 2])),
             host: Sim::host(process),
             voters: (0..self.voters).filter(|_| !self.in_zookeeper).map(voter).collect(),
             in_zookeeper: self.in_zookeeper.then_some(400_000),
@@ -126,6 +130,7 @@ impl Plan {
         numbers.extend(limits_space.then_some(("vltava.log.free.bytes.min", FREE_BYTES_MIN)));
         let mut all: Vec<_> = numbers.iter().chain(&self.timeouts).map(|(name, it)| (*name, it.to_string())).collect();
         all.extend([("node.id", node(process).to_string()), ("auto.create.topics.enable", "false".to_owned())]);
+        all.extend(self.shape.setting());
         all.extend((!self.demotes).then(|| ("vltava.demotion.enable", "false".to_owned())));
         all
     }

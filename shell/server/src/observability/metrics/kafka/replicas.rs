@@ -68,7 +68,7 @@ pub const METRICS: &[Metric] = &[
         .mbean("kafka.server:type=ReplicaFetcherManager,name=MaxLag"),
     Metric::gauge("kafka_server_replicafetchermanager_minfetchrate", fetch_rate_min)
         .labels(&["clientid"])
-        .help("Requests per second of the slowest replica fetcher. Each shard has one for each leader.")
+        .help("Requests per second of the slowest replica fetcher. There is at least one for each leader.")
         .mbean("kafka.server:type=ReplicaFetcherManager,name=MinFetchRate"),
     Metric::gauge("kafka_server_kafkaserver_linux_disk_read_bytes", |scrape| {
         optional(scrape.process.usage.and_then(|usage| usage.disk_read_bytes))
@@ -94,7 +94,9 @@ fn lag_max(scrape: &Scrape) -> Vec<Sample> {
 
 fn fetch_rate_min(scrape: &Scrape) -> Vec<Sample> {
     let rates = scrape.shards.iter().enumerate().flat_map(|(index, shard)| {
-        shard.fetchers.keys().map(move |leader| scrape.recent.rate(&Counter::ReplicaFetches(index, *leader)))
+        // Only the host of a session sends requests.
+        let hosted = shard.fetchers.iter().filter(|(_, fetcher)| fetcher.requests > 0);
+        hosted.map(move |(leader, _)| scrape.recent.rate(&Counter::ReplicaFetches(index, *leader)))
     });
     vec![sample(&[&FETCHER_CLIENT], rates.reduce(f64::min).unwrap_or(0.0))]
 }

@@ -1,0 +1,139 @@
+//! The queue of a shard's messages from other shards.
+//!
+//! It keeps their order, with one exception: fetches, outcomes and pings may overtake other calls, such as writes. Fetch
+//! sessions span shards, so the backlog of one hot partition would otherwise delay the whole broker, and get it demoted.
+
+use super::Message;
+use super::operation::{PartitionOp, ShardOp};
+use log::Disk;
+use std::collections::VecDeque;
+use types::ShardId;
+
+/// After so many messages, the oldest call can no longer be overtaken.
+const OVERTAKEN_MAX: u8 = 8;
+
+/// It needs no limit of its own: each message belongs to a request or a fetch session, and those are limited.
+pub struct Inbox<D: Disk> {
+    front: VecDeque<(ShardId, Message<D>)>,
+    /// The calls that may still be overtaken.
+    back: VecDeque<(ShardId, Message<D>)>,
+    overtaken: u8,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Order {
+    Overtakes,
+    Yields,
+    Strict,
+}
+
+impl<D: Disk> Default for Inbox<D> {
+    fn default() -> Self {
+        Inbox { front: VecDeque::new(), back: VecDeque::new(), overtaken: 0 }
+    }
+}
+
+impl<D: Disk> Inbox<D> {
+    /// Adjacent notifications are merged, as are the outcomes of one call.
+    pub fn push(&mut self, from: ShardId, message: Message<D>) {
+        match order(&message) {
+            Order::Yields => return self.back.push_back((from, message)),
+            Order::Strict => self.front.append(&mut self.back),
+            Order::Overtakes => {}
+        }
+        match (self.front.back_mut().map(|(_, last)| last), message) {
+            (Some(Message::PartitionsChanged(all)), Message::PartitionsChanged(more)) => all.extend(more),
+            (Some(Message::Return { call: last, outcomes: all }), Message::Return { call, outcomes })
+                if *last == call =>
+            {
+                all.extend(outcomes);
+            }
+            (_, message) => self.front.push_back((from, message)),
+        }
+    }
+
+    pub fn pop(&mut self) -> Option<(ShardId, Message<D>)> {
+        self.overtaken = (self.overtaken + 1) % OVERTAKEN_MAX;
+        if self.overtaken == 0 {
+            self.front.extend(self.back.pop_front());
+        }
+        self.front.pop_front().or_else(|| self.back.pop_front())
+    }
+
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.front.is_empty() && self.back.is_empty()
+    }
+}
+
+fn order<D: Disk>(message: &Message<D>) -> Order {
+    match message {
+        Message::Call { works, .. } => {
+            let orders = works.iter().map(|(_, shard_op)| order_of_operation(shard_op));
+            orders.reduce(|all, next| if all == next { all } else { Order::Strict }).unwrap_or(Order::Strict)
+        }
+        Message::Return { .. }
+        | Message::PartitionsChanged(_)
+        | Message::WakeFetches
+        | Message::Fetcher(_)
+        | Message::Ping => Order::Overtakes,
+        Message::Cancel { .. } => Order::Yields,
+        _ => Order::Strict,
+    }
+}
+
+/// Every operation of a fetch overtakes, so that they stay in order. They are cheap, because a read returns only references.
+fn order_of_operation(shard_op: &ShardOp) -> Order {
+    use PartitionOp::{FetchInSession, Forgotten, Unsent, Unsubscribe, Warm};
+    match shard_op {
+        ShardOp::Partition {
+            op: FetchInSession { .. } | Forgotten { .. } | Unsubscribe { .. } | Unsent { .. } | Warm(_),
+            ..
+        }
+        | ShardOp::PollSession { .. } => Order::Overtakes,
+        _ => Order::Yields,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::interface::operation::CallId;
+    use log::DynDisk;
+
+    /// `c` is a client's call, `x` its cancellation, `n` a notification, `p` a ping and `s` a stop.
+    fn message(letter: char) -> Message {
+        match letter {
+            'c' => Message::Call { call: CallId(1), works: vec![(0, ShardOp::DescribePlan)] },
+            'x' => Message::Cancel { call: CallId(1) },
+            'n' => Message::PartitionsChanged(Vec::new()),
+            'p' => Message::Ping,
+            _ => Message::Stop,
+        }
+    }
+
+    /// The positions of the messages, in the order of their delivery.
+    fn delivered(letters: &str) -> Vec<u16> {
+        let mut inbox = Inbox::<DynDisk>::default();
+        (0..).zip(letters.chars()).for_each(|(at, letter)| inbox.push(ShardId(at), message(letter)));
+        std::iter::from_fn(|| inbox.pop()).map(|(from, _)| from.0).collect()
+    }
+
+    #[test]
+    fn only_calls_are_overtaken() {
+        assert_eq!(delivered("ccxpn"), [3, 4, 0, 1, 2]);
+        assert_eq!(delivered("cscp"), [0, 1, 3, 2]);
+        assert_eq!(delivered("nnsn"), [0, 2, 3], "only adjacent notifications are merged");
+    }
+
+    #[test]
+    fn a_call_is_not_overtaken_for_ever() {
+        let mut inbox = Inbox::<DynDisk>::default();
+        inbox.push(ShardId(1), message('c'));
+        let mut next = || {
+            inbox.push(ShardId(0), message('p'));
+            inbox.pop().map(|(from, _)| from)
+        };
+        assert!((0..=OVERTAKEN_MAX).any(|_| next() == Some(ShardId(1))));
+    }
+}
