@@ -29,13 +29,16 @@ pub fn fuzz(options: &[String]) -> Result<(), String> {
 }
 
 pub fn bench(options: &[String]) -> Result<(), String> {
-    if let Some(("instructions", cases)) = options.split_first().map(|(first, rest)| (first.as_str(), rest)) {
+    if options.first().is_some_and(|first| first == "instructions" || first == "shapes") {
         // Selecting `vltava` too gives the dependencies the features of a release build, which they then share.
         let packages = ["--package", "vltava", "--package", "vltava-bench-core"];
         let mut run = cargo();
         run.args(["build", "--release", "--bin", "vltava-bench-core"]).args(packages);
         execute("cargo build", &mut run)?;
-        return execute("bench", command(binaries()?.with_file_name("release").join("vltava-bench-core")).args(cases));
+        return execute(
+            "bench",
+            command(binaries()?.with_file_name("release").join("vltava-bench-core")).args(options),
+        );
     }
     execute("bench", command("python3").arg("test/bench/main.py").args(options))
 }

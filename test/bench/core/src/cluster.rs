@@ -1,14 +1,24 @@
-//! Three brokers on in-memory disks in one thread. The network, jobs and messages between shards take no time.
+//! Brokers on in-memory disks in one thread. The network, jobs and messages between shards take no time.
 
-use broker::{ConnId, Input, LinkId, Outbox, Output, Settings, Shard, Start, in_memory};
+use crate::callgrind;
+use broker::{
+    ConnId, Image, Inbox, Input, LinkId, Message, MetricsSnapshot, Outbox, Output, Settings, Shard, Start, Ticket,
+    in_memory,
+};
 use bytes::Bytes;
 use log::MemoryDisk;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 use types::{Instant, Now, ShardId, Text, Timestamp};
 
-pub const BROKERS: u16 = 3;
 const FIRST_PORT: u16 = 9001;
+
+/// Each broker has a control shard besides its data shards.
+#[derive(Clone, Copy)]
+pub struct Shape {
+    pub brokers: u16,
+    pub data_shards: u16,
+}
 
 /// One shard of one broker.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -20,6 +30,8 @@ struct Place {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
     pub shard_messages: u64,
+    /// How often an idle shard gets input. Each wakes a thread, unless the sender's has time to run the shard.
+    pub wake_ups: u64,
     pub follower_fetches: u64,
 }
 
@@ -28,39 +40,58 @@ pub struct Cluster {
     pub counts: Counts,
     /// Responses to clients, without their length prefix.
     pub responses: VecDeque<(ConnId, Bytes)>,
-    data_shards: u16,
-    shards: BTreeMap<Place, Shard<MemoryDisk>>,
+    pub shape: Shape,
+    shards: BTreeMap<Place, Running>,
+    timers: BTreeSet<(Instant, Place)>,
+    /// The shards with messages. As in the server, they run first, and then those that wait for `Message::WakeFetches`.
+    receivers: VecDeque<Place>,
+    waking: VecDeque<Place>,
+    observations: Vec<MetricsSnapshot>,
+    /// By broker.
+    accepted: Vec<u16>,
     inputs: VecDeque<(Place, Input<MemoryDisk>)>,
     /// The shard that serves each connection, and the link of the broker that opened it.
     connections: Vec<(Place, Option<(Place, LinkId)>)>,
     links: BTreeMap<(Place, LinkId), ConnId>,
 }
 
+struct Running {
+    shard: Shard<MemoryDisk>,
+    inbox: Inbox<MemoryDisk>,
+    wake_at: Option<Instant>,
+}
+
 impl Cluster {
-    /// Each broker has a control shard and `data_shards` others.
-    pub fn start(data_shards: u16) -> Cluster {
+    pub fn start(shape: Shape, settings: &[(&str, &str)]) -> Cluster {
         let mut cluster = Cluster {
             now: Now { at: Instant(1_000_000), wall: Timestamp(1_700_000_000_000) },
             counts: Counts::default(),
             responses: VecDeque::new(),
-            data_shards,
+            shape,
             shards: BTreeMap::new(),
+            timers: BTreeSet::new(),
+            receivers: VecDeque::new(),
+            waking: VecDeque::new(),
+            observations: Vec::new(),
+            accepted: vec![0; shape.brokers.into()],
             inputs: VecDeque::new(),
             connections: Vec::new(),
             links: BTreeMap::new(),
         };
-        (0..BROKERS).fold(None, |cluster_id, broker| Some(cluster.boot(broker, cluster_id)));
+        (0..shape.brokers).fold(None, |cluster_id, broker| Some(cluster.boot(broker, settings, cluster_id)));
         cluster.advance_us(3_000_000);
         cluster
     }
 
     /// Returns the cluster id.
-    fn boot(&mut self, broker: u16, join_cluster_id: Option<Text>) -> Text {
-        let settings = Settings::read([("node.id", (broker + 1).to_string().as_str())]).expect("valid settings");
+    fn boot(&mut self, broker: u16, settings: &[(&str, &str)], join_cluster_id: Option<Text>) -> Text {
+        let id = (broker + 1).to_string();
+        let settings =
+            Settings::read(settings.iter().copied().chain([("node.id", id.as_str())])).expect("valid settings");
         let disks = vec![Ok(MemoryDisk::new(broker.into()))];
         let listeners = vec![in_memory::listener("localhost", FIRST_PORT + broker)];
         let start = Start {
-            shards: self.data_shards,
+            shards: self.shape.data_shards,
             has_control_shard: true,
             seed: broker.into(),
             join: join_cluster_id.iter().map(|_| (Text::from("localhost"), FIRST_PORT)).collect(),
@@ -69,10 +100,28 @@ impl Cluster {
         };
         let booted = in_memory::boot(start).expect("an empty disk is valid");
         for (shard, state) in (0..).zip(booted.shards) {
-            self.shards.insert(Place { broker, shard }, state);
+            self.shards
+                .insert(Place { broker, shard }, Running { shard: state, inbox: Inbox::default(), wake_at: None });
             self.inputs.push_back((Place { broker, shard }, Input::Started));
         }
         booted.cluster_id
+    }
+
+    pub fn image(&self) -> &Image {
+        self.shards[&Place { broker: 0, shard: 0 }].shard.image()
+    }
+
+    /// The connections that data shards have opened to other brokers.
+    pub fn data_links(&self) -> usize {
+        self.links.keys().filter(|(place, _)| place.shard > 0).count()
+    }
+
+    /// The metrics of a broker's data shards.
+    pub fn observe(&mut self, broker: u16) -> Vec<MetricsSnapshot> {
+        let observe = |shard| (Place { broker, shard }, Input::Observe { ticket: Ticket(0) });
+        self.inputs.extend((1..=self.shape.data_shards).map(observe));
+        self.settle();
+        std::mem::take(&mut self.observations)
     }
 
     /// Opens a client's connection to the broker with this index.
@@ -82,8 +131,8 @@ impl Cluster {
 
     /// Connections go to the data shards in turn, as in the server.
     fn open(&mut self, broker: u16, link: Option<(Place, LinkId)>) -> ConnId {
-        let earlier = self.connections.iter().filter(|(server, _)| server.broker == broker).count();
-        let shard = 1 + u16::try_from(earlier % usize::from(self.data_shards)).expect("a remainder of a u16");
+        let shard = 1 + self.accepted[usize::from(broker)] % self.shape.data_shards;
+        self.accepted[usize::from(broker)] += 1;
         let (server, connection) = (Place { broker, shard }, ConnId(self.connections.len() as u64));
         self.connections.push((server, link));
         let (peer, local) = (loopback(1000), loopback(FIRST_PORT + broker));
@@ -102,11 +151,36 @@ impl Cluster {
 
     /// Handles inputs until there are none.
     pub fn settle(&mut self) {
-        let mut out = Outbox::default();
-        while let Some((place, input)) = self.inputs.pop_front() {
-            in_memory::handle(self.shards.get_mut(&place).expect("it was booted"), self.now, input, &mut out);
-            out.outputs.drain(..).for_each(|output| self.execute(place, output));
+        let out = &mut Outbox::default();
+        loop {
+            if let Some(place) = self.receivers.pop_front() {
+                self.counts.wake_ups += 1;
+                while let Some((from, message)) = self.shards.get_mut(&place).and_then(|it| it.inbox.pop()) {
+                    self.handle(place, Input::FromShard { from, message }, out);
+                }
+            } else if let Some(place) = self.waking.pop_front() {
+                self.handle(place, Input::FromShard { from: ShardId(place.shard), message: Message::WakeFetches }, out);
+            } else if let Some((place, input)) = self.inputs.pop_front() {
+                self.counts.wake_ups += 1;
+                self.handle(place, input, out);
+            } else {
+                return;
+            }
         }
+    }
+
+    fn handle(&mut self, place: Place, input: Input<MemoryDisk>, out: &mut Outbox<MemoryDisk>) {
+        let Running { shard, wake_at, .. } = self.shards.get_mut(&place).expect("it was booted");
+        let mut input = Some(input);
+        // Only the last broker's shards are counted apart.
+        let label = if place.broker + 1 == self.shape.brokers { place.shard } else { 0 };
+        callgrind::count_for(label, &mut || in_memory::handle(shard, self.now, input.take().expect("one call"), out));
+        let before = std::mem::replace(wake_at, in_memory::next_wake(shard));
+        if before != *wake_at {
+            before.inspect(|at| _ = self.timers.remove(&(*at, place)));
+            self.timers.extend(wake_at.map(|at| (at, place)));
+        }
+        out.outputs.drain(..).for_each(|output| self.execute(place, output));
     }
 
     /// Moves the clocks forward, with the timers that become due.
@@ -114,8 +188,9 @@ impl Cluster {
         let until = Instant(self.now.at.0 + us);
         loop {
             self.settle();
-            let wakes = self.shards.iter().filter_map(|(place, shard)| Some((in_memory::next_wake(shard)?, *place)));
-            let Some((at, place)) = wakes.min().filter(|(at, _)| *at <= until) else { return self.set_time(until) };
+            let Some(&(at, place)) = self.timers.first().filter(|(at, _)| *at <= until) else {
+                return self.set_time(until);
+            };
             self.set_time(at.max(self.now.at));
             self.inputs.push_back((place, Input::Wake));
         }
@@ -152,11 +227,15 @@ impl Cluster {
             Output::Job { ticket, job } => {
                 self.inputs.push_back((place, Input::JobDone { ticket, done: in_memory::run(job) }));
             }
+            Output::ToShard { message: Message::WakeFetches, .. } => self.waking.push_back(place),
             Output::ToShard { to, message } => {
                 self.counts.shard_messages += 1;
-                let input = Input::FromShard { from: ShardId(place.shard), message };
-                self.inputs.push_back((Place { shard: to.0, ..place }, input));
+                let to = Place { shard: to.0, ..place };
+                let inbox = &mut self.shards.get_mut(&to).expect("it was booted").inbox;
+                self.receivers.extend(inbox.is_empty().then_some(to));
+                inbox.push(ShardId(place.shard), message);
             }
+            Output::Observed { observation, .. } => self.observations.push(*observation),
             Output::Close { reason, .. } => panic!("a broker closed a connection: {reason:?}"),
             Output::Fatal { reason } => panic!("fatal broker error: {reason}"),
             Output::ZooKeeperSession { .. } | Output::ZooKeeper { .. } => panic!("this cluster has no ZooKeeper"),
@@ -164,7 +243,6 @@ impl Cluster {
             | Output::Resume { .. }
             | Output::Log { .. }
             | Output::Audit(_)
-            | Output::Observed { .. }
             | Output::Diagnose { .. }
             | Output::QueryMirror { .. }
             | Output::Configured { .. }

@@ -4,6 +4,7 @@
 
 mod callgrind;
 mod cluster;
+mod shapes;
 mod workload;
 
 use std::path::Path;
@@ -21,8 +22,11 @@ fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let result = match Vec::from_iter(arguments.iter().map(String::as_str)).as_slice() {
         ["--run", case] => run(case),
-        [] => report(&DEFAULT_CASES),
-        cases => report(cases),
+        ["--run-shape", case] => shapes::run(case),
+        ["shapes", cases @ ..] => shapes::report(cases, Path::new(PROFILES)),
+        ["instructions"] => report(&DEFAULT_CASES),
+        ["instructions", cases @ ..] => report(cases),
+        _ => Err(USAGE.to_owned()),
     };
     result.inspect_err(|error| eprintln!("{error}")).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
 }
@@ -42,7 +46,6 @@ fn parse(case: &str) -> Result<(u16, u16, Consumers), String> {
 
 fn report(cases: &[&str]) -> Result<(), String> {
     cases.iter().try_for_each(|case| parse(case).map(drop))?;
-    std::fs::create_dir_all(PROFILES).map_err(|error| format!("cannot create {PROFILES}: {error}"))?;
     println!(
         "| Per record | Instructions | Allocations | Messages between shards | Follower fetches | Consumer fetches |"
     );
@@ -68,13 +71,13 @@ fn run(case: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// Returns the records, the messages between shards, and the fetches of followers and of consumers. Callgrind's counts start here.
-#[inline(never)]
+/// Returns the records, the messages between shards, and the fetches of followers and of consumers.
 fn measure(workload: &mut Workload, requests: u64) -> [u64; 4] {
     let counts = |it: &Workload| {
         [it.acknowledged, it.cluster.counts.shard_messages, it.cluster.counts.follower_fetches, it.consumer_fetches]
     };
     let before = counts(workload);
+    callgrind::start();
     workload.run(requests);
     let after = counts(workload);
     std::array::from_fn(|index| after[index] - before[index])

@@ -2,7 +2,7 @@
 //!
 //! Each request completes before the next begins, so no two share a fetch. That is the highest cost per record.
 
-use crate::cluster::{BROKERS, Cluster};
+use crate::cluster::{Cluster, Shape};
 use broker::ConnId;
 use bytes::Bytes;
 use record::{Builder, Header, Template};
@@ -14,15 +14,16 @@ use wire::fetch_request::{FetchPartition, FetchTopic};
 use wire::produce_request::{PartitionProduceData, TopicProduceData};
 use wire::{Call, CreateTopicsRequest, FetchRequest, ProduceRequest, Records};
 
+const BROKERS: u16 = 3;
 const PRODUCERS: u16 = 200;
 const PARTITIONS: u16 = 300;
 const GROUPS: usize = 3;
 const VALUE: [u8; 100] = [b'x'; 100];
 const REQUEST_INTERVAL_US: u64 = 500;
-const TOPIC: Text = Text::from_static("events");
+pub const TOPIC: Text = Text::from_static("events");
 
 const CREATE_VERSION: i16 = 7;
-const PRODUCE_VERSION: i16 = 11;
+pub const PRODUCE_VERSION: i16 = 11;
 const FETCH_VERSION: i16 = 16;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,8 +58,8 @@ struct Consumer {
 
 impl Workload {
     pub fn start(data_shards: u16, replicas: u16, consumers: Consumers) -> Workload {
-        let mut cluster = Cluster::start(data_shards);
-        let topic = create_topic(&mut cluster, replicas);
+        let mut cluster = Cluster::start(Shape { brokers: BROKERS, data_shards }, &[]);
+        let topic = create_topic(&mut cluster, assigned_topic(replicas));
         let pairs = (0..PRODUCERS).flat_map(|producer| (0..BROKERS).map(move |broker| (producer, broker)));
         let mut workload = Workload {
             producers: pairs.map(|pair| (pair, cluster.connect(pair.1))).collect(),
@@ -172,15 +173,18 @@ impl Workload {
 }
 
 /// The leader of a partition is the broker whose index is the remainder of the partition's.
-fn create_topic(cluster: &mut Cluster, replicas: u16) -> TopicId {
+fn assigned_topic(replicas: u16) -> CreatableTopic {
     let assignment = |partition: u16| CreatableReplicaAssignment {
         partition_index: partition.into(),
         broker_ids: (0..replicas).map(|replica| i32::from((partition + replica) % BROKERS + 1)).collect(),
         ..Default::default()
     };
     let assignments = (0..PARTITIONS).map(assignment).collect();
-    let topic =
-        CreatableTopic { name: TOPIC, num_partitions: -1, replication_factor: -1, assignments, ..Default::default() };
+    CreatableTopic { num_partitions: -1, replication_factor: -1, assignments, ..Default::default() }
+}
+
+pub fn create_topic(cluster: &mut Cluster, topic: CreatableTopic) -> TopicId {
+    let topic = CreatableTopic { name: TOPIC, ..topic };
     let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 30_000, ..Default::default() };
     let connection = cluster.connect(0);
     cluster.send(connection, &encode(CREATE_VERSION, &request));
@@ -191,11 +195,11 @@ fn create_topic(cluster: &mut Cluster, replicas: u16) -> TopicId {
     created.topic_id
 }
 
-fn encode(version: i16, request: &impl Call) -> Bytes {
+pub fn encode(version: i16, request: &impl Call) -> Bytes {
     wire::encode_request(0, Some(&Text::from_static("bench")), version, request)
 }
 
-fn decode<C: Call>(version: i16, frame: Bytes) -> C::Response {
+pub fn decode<C: Call>(version: i16, frame: Bytes) -> C::Response {
     let mut reader = Reader::new(frame);
     wire::ResponseHeader::decode(&mut reader, C::KEY.response_header_version(version)).expect("a valid header");
     C::decode_response(&mut reader, version).expect("a valid response")
