@@ -157,7 +157,7 @@ pub struct TopicPartition {
 }
 
 impl TopicPartition {
-    /// The shard that owns this partition: the same on every start with the same number of shards.
+    /// The shard of a partition that the broker has not assigned to one: the same on every start with the same number of shards.
     #[must_use]
     #[inline]
     pub fn shard(self, shards: u16) -> ShardId {

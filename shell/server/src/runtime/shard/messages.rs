@@ -56,7 +56,7 @@ struct Queue {
 enum Reader {
     #[default]
     None,
-    /// The shard is in that thread's `Errands`.
+    /// The shard is in that thread's `PendingShards`.
     Borrower(ShardId),
     /// It was sent `Mail::Messages`.
     Owner,
@@ -64,7 +64,7 @@ enum Reader {
 
 /// What this thread does for shards at the end of its turn.
 #[derive(Default)]
-pub(super) struct Errands {
+pub(super) struct PendingShards {
     /// The shards that it has sent messages to, or that the ticker has given it.
     receivers: RefCell<VecDeque<ShardId>>,
     /// The shards whose `Message::WakeFetches` waits until those have run.
@@ -134,13 +134,13 @@ impl ShardDriver {
     }
 
     pub(super) fn tick(&self, shards: Vec<ShardId>) {
-        self.errands.receivers.borrow_mut().extend(shards);
+        self.pending_shards.receivers.borrow_mut().extend(shards);
     }
 
     /// The caller holds the sender's lock, which keeps its messages in order.
     pub(super) fn post(&self, from: ShardId, to: ShardId, message: Message<LocalDisk>) {
         if matches!(message, Message::WakeFetches) {
-            return self.errands.waking.borrow_mut().push_back(to);
+            return self.pending_shards.waking.borrow_mut().push_back(to);
         }
         // A shard sends itself a message to let its connections have a turn first.
         self.must_yield.set(self.must_yield.get() || from == to);
@@ -157,7 +157,7 @@ impl ShardDriver {
             // Another borrower may be blocked, so it is not relied on.
             Reader::None | Reader::Borrower(_) if may_borrow && thread_load::has_spare_time(self.moment()) => {
                 queue.reader = Reader::Borrower(self.me);
-                self.errands.receivers.borrow_mut().push_back(to);
+                self.pending_shards.receivers.borrow_mut().push_back(to);
             }
             Reader::None | Reader::Borrower(_) => {
                 drop(queue);
@@ -190,10 +190,10 @@ impl ShardDriver {
     }
 
     /// Runs the shards that this thread has sent messages to, or wakes their threads. Returns whether there were any.
-    pub(super) fn run_errands(&self) -> bool {
+    pub(super) fn run_pending_shards(&self) -> bool {
         let mut has_run = false;
         loop {
-            let receiver = self.errands.receivers.borrow_mut().pop_front();
+            let receiver = self.pending_shards.receivers.borrow_mut().pop_front();
             if let Some(shard) = receiver {
                 has_run = true;
                 if !self.run_shard(shard) {
@@ -201,7 +201,7 @@ impl ShardDriver {
                 }
                 continue;
             }
-            let Some(shard) = self.errands.waking.borrow_mut().pop_front() else { return has_run };
+            let Some(shard) = self.pending_shards.waking.borrow_mut().pop_front() else { return has_run };
             self.enqueue((shard, shard), Message::WakeFetches, true);
         }
     }

@@ -34,7 +34,7 @@ pub use job_queue::JobMemory;
 use jobs::JobPools;
 pub use jobs::SharedPools;
 pub use messages::SharedShard;
-use messages::{Core, Errands};
+use messages::{Core, PendingShards};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -89,7 +89,7 @@ pub struct ShardDriver {
     me: ShardId,
     /// Passed to the tasks of connections to other nodes.
     itself: Weak<ShardDriver>,
-    errands: Errands,
+    pending_shards: PendingShards,
     connections: RefCell<HashMap<ConnId, Rc<Connection>>>,
     links: Rc<Links>,
     handshakes: Handshakes,
@@ -128,7 +128,7 @@ impl ShardDriver {
         Rc::new_cyclic(|itself| ShardDriver {
             me,
             itself: itself.clone(),
-            errands: Errands::default(),
+            pending_shards: PendingShards::default(),
             connections: RefCell::default(),
             links: Rc::default(),
             handshakes: Handshakes::default(),
@@ -225,7 +225,7 @@ impl ShardDriver {
     /// Ends a turn: sends the queued frames, and delivers the messages to shards.
     pub fn flush(&self) {
         self.send_frames();
-        if self.run_errands() {
+        if self.run_pending_shards() {
             self.send_frames();
         }
     }
