@@ -74,6 +74,8 @@ pub use client::admin::{
 pub use client::admin::{AdminRequest, NodeVersions, Request, Response};
 pub use client::admin::{AlterMaintenance, MaintenanceDecision, NodeCondition};
 pub use client::admin::{ClusterPlan, ElectionPlan, HealthIssue, PlannedMove, ScrubState, StopReason};
+#[doc(hidden)]
+pub use client::admin::{DeleteTransactionalIds, FoundTransactionalIds, IdDeletion};
 pub use client::admin::{GroupDescription, GroupType, MemberDescription, ShareOffset, Subtopology, Tasks, Topology};
 pub use client::admin::{NodeDiagnostics, RackBytes, Usage, UsageCounts, UsageDimension, UsageKey, UsageRow};
 pub use client::{

@@ -136,6 +136,9 @@ const NEEDS: &[(ApiKey, Needs)] = &[
     (ApiKey::DescribeDiagnostics, Each(&[(Alter, TheCluster), (ClusterAction, TheCluster)])),
     (ApiKey::AlterMirror, Each(&[(Alter, TheCluster), (ClusterAction, TheCluster)])),
     (ApiKey::QueryMirror, Each(&[(Describe, TheCluster), (Alter, TheCluster), (ClusterAction, TheCluster)])),
+    (ApiKey::FindTransactionalIds, Each(&[(Describe, TransactionalId)])),
+    // Kafka defines no Delete on a transactional id, and Write already allows fencing its producer.
+    (ApiKey::DeleteTransactionalIds, Each(&[(Write, TransactionalId)])),
     // Requests between nodes.
     (ApiKey::AppendMirrored, Cluster(ClusterAction)),
     (ApiKey::Vote, Cluster(ClusterAction)),
@@ -254,8 +257,11 @@ impl Caller {
         let (is_allowed, is_first) = shard.authorization.allows(&shard.context.image, requester, action, quietly);
         // Each attempt at a change may have other content.
         let is_first = is_first || !is_allowed && super::audit::is_change(*key);
-        // Resetting a share group's offsets is a change, although it needs only Read.
-        let audited = if (*key, resource) == (ApiKey::AlterShareGroupOffsets, Group) { Alter } else { operation };
+        let audited = match (*key, resource) {
+            // These are changes, although they need only Read or Write.
+            (ApiKey::AlterShareGroupOffsets, Group) | (ApiKey::DeleteTransactionalIds, TransactionalId) => Alter,
+            _ => operation,
+        };
         if !quietly && shard.authorization.wanted.is_some_and(|wanted| wanted.takes(audited, is_allowed, is_first)) {
             self.note(shard, (operation, resource), name, is_allowed);
         }

@@ -19,6 +19,7 @@ pub(super) fn refuse_size(shard: &Shard, request: &Request) -> Option<Step> {
         | ApiKey::DescribeShareGroupOffsets
         | ApiKey::StreamsGroupDescribe
         | ApiKey::DeleteGroups
+        | ApiKey::DeleteTransactionalIds
         | ApiKey::DescribeTransactions => DECODED_REQUEST_BYTES_MAX / 8,
         key if key == ApiKey::SyncGroup || is_for_controller(key) => DECODED_REQUEST_BYTES_MAX,
         _ => return None,

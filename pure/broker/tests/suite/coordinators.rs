@@ -228,3 +228,69 @@ fn a_producer_aborts_its_timed_out_transaction_and_continues() {
     assert_eq!(add_partition(&mut brokers, 1, (id, epoch + 1)), ErrorCode::NONE);
     assert_eq!(brokers.exchange(1, 5, &end((id, epoch + 1), true)).error_code, ErrorCode::NONE);
 }
+
+fn delete_id(brokers: &mut Brokers, node: i32, idle_ms: i64) -> ErrorCode {
+    let request = DeleteTransactionalIdsRequest { transactional_ids: vec![ID], idle_ms, ..Default::default() };
+    brokers.exchange(node, 0, &request).results[0].error_code
+}
+
+/// `None` if the node did not search the only partition.
+fn find_ids(brokers: &mut Brokers, node: i32) -> Option<Vec<Text>> {
+    let mut response = brokers.exchange(node, 0, &FindTransactionalIdsRequest::default());
+    assert_eq!(response.partition_count, 1);
+    response.partitions.pop().map(|partition| partition.transactional_ids)
+}
+
+#[test]
+fn a_transactional_id_is_deleted_only_when_idle_and_stays_deleted() {
+    let mut brokers = cluster();
+    let producer = begin_transaction(&mut brokers);
+    assert_eq!(delete_id(&mut brokers, 1, 0), ErrorCode::INVALID_TXN_STATE);
+    brokers.sleep_ms(3000);
+    assert_eq!(brokers.exchange(1, 3, &end(producer, true)).error_code, ErrorCode::NONE);
+    brokers.sleep_ms(1000);
+    assert_eq!(delete_id(&mut brokers, 1, 2000), ErrorCode::POLICY_VIOLATION);
+    assert_eq!(find_ids(&mut brokers, 1), Some(vec![ID]));
+    brokers.sleep_ms(2000);
+    assert_eq!(delete_id(&mut brokers, 1, 2000), ErrorCode::NONE);
+    assign(&mut brokers, TRANSACTIONS, &[2, 1]);
+    assert_eq!(delete_id(&mut brokers, 2, 0), ErrorCode::TRANSACTIONAL_ID_NOT_FOUND);
+    assert_eq!(add_partition(&mut brokers, 2, producer), ErrorCode::INVALID_PRODUCER_ID_MAPPING);
+    let again = brokers.exchange(2, 4, &init());
+    assert_eq!((again.error_code, again.producer_epoch), (ErrorCode::NONE, 0));
+    assert_ne!(again.producer_id, producer.0);
+}
+
+#[test]
+fn a_transactional_id_is_kept_until_its_markers_are_written() {
+    let mut brokers = cluster();
+    assign(&mut brokers, TRANSACTIONS, &[1]);
+    let producer = begin_transaction(&mut brokers);
+    brokers.hold(2, 3000);
+    assert_eq!(brokers.exchange(1, 3, &end(producer, true)).error_code, ErrorCode::NONE);
+    assert_eq!(delete_id(&mut brokers, 1, 0), ErrorCode::INVALID_TXN_STATE);
+    brokers.sleep_ms(5000);
+    assert_eq!(delete_id(&mut brokers, 1, 0), ErrorCode::NONE);
+}
+
+#[test]
+fn a_transactional_id_is_not_reported_gone_without_a_committed_tombstone() {
+    let mut brokers = loading_cluster();
+    assert_eq!([1, 2].map(|node| delete_id(&mut brokers, node, 0)), [ErrorCode::NOT_COORDINATOR, LOADING]);
+    assert_eq!([1, 2].map(|node| find_ids(&mut brokers, node)), [None, None]);
+
+    let mut brokers = cluster();
+    brokers.exchange(1, 4, &init());
+    brokers.hold(2, 3000);
+    assert_eq!(delete_id(&mut brokers, 1, 0), ErrorCode::COORDINATOR_NOT_AVAILABLE);
+    assert_eq!(find_ids(&mut brokers, 1), None);
+}
+
+#[test]
+fn invalid_deletions_of_transactional_ids_are_refused() {
+    let mut brokers = cluster();
+    for (transactional_ids, idle_ms) in [(vec![ID], -1), (vec![ID; 1001], 0)] {
+        let request = DeleteTransactionalIdsRequest { transactional_ids, idle_ms, ..Default::default() };
+        assert_eq!(brokers.exchange(1, 0, &request).error_code, ErrorCode::INVALID_REQUEST);
+    }
+}

@@ -19,6 +19,7 @@ mod request;
 mod share_offsets;
 mod supervision;
 mod topics;
+mod transactional_ids;
 mod transactions;
 mod usage;
 mod variants;
@@ -63,6 +64,8 @@ pub use supervision::{CheckStop, ClusterPlan, DescribeHealth, DescribePlan, Heal
 pub use topics::{
     CreatePartitions, CreateTopic, DeleteTopic, DescribeEligible, DescribeTopics, Eligible, NewTopic, Overview,
 };
+#[doc(hidden)]
+pub use transactional_ids::{DeleteTransactionalIds, FindTransactionalIds, FoundTransactionalIds, IdDeletion};
 pub use transactions::{
     AbortTransaction, CLIENT_TAG, DescribeTransaction, FenceProducer, FindTransactionCoordinator, ListTransactions,
     ListedTransaction, TransactionState,

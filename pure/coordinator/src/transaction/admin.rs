@@ -1,4 +1,4 @@
-//! DescribeTransactions, ListTransactions and transaction metrics.
+//! DescribeTransactions, ListTransactions, FindTransactionalIds and transaction metrics.
 
 use super::command::{Described, List, Listed};
 use super::state::Metadata;
@@ -42,6 +42,11 @@ impl Coordinator {
             partitions: partitions.iter().cloned().collect(),
             client: known.client.clone(),
         })
+    }
+
+    pub(super) fn find(&self, prefix: &Text) -> Vec<Text> {
+        let ids = self.transactions.range(prefix.clone()..).map(|(id, _)| id);
+        ids.take_while(|id| id.starts_with(prefix.as_str())).cloned().collect()
     }
 
     pub(super) fn list(&self, now: Now, list: &List) -> Vec<Listed> {

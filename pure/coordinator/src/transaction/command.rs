@@ -19,6 +19,10 @@ pub enum Command {
         id: Text,
     },
     List(List),
+    Find {
+        prefix: Text,
+    },
+    Delete(Delete),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,6 +36,9 @@ pub enum Reply {
     WantsProducerId,
     Describe(Result<Described, ErrorCode>),
     List(Vec<Listed>),
+    Find(Result<Vec<Text>, ErrorCode>),
+    /// A result for each id, in the command's order.
+    Delete(Result<Vec<ErrorCode>, ErrorCode>),
 }
 
 #[derive(Clone, Debug)]
@@ -64,6 +71,15 @@ pub struct End {
     /// The producer's epoch is bumped with each transaction (KIP-890).
     pub bumps_epoch: bool,
     pub fresh: Option<ProducerId>,
+}
+
+/// Expires transactional ids early.
+#[derive(Clone, Debug)]
+pub struct Delete {
+    pub ids: Vec<Text>,
+    /// An id that was used more recently is kept.
+    pub idle_ms: i64,
+    pub validate_only: bool,
 }
 
 /// An empty filter matches everything.
@@ -115,6 +131,8 @@ impl Command {
             Command::End(_) => Reply::End(Err(error)),
             Command::Describe { .. } => Reply::Describe(Err(error)),
             Command::List(_) => Reply::List(Vec::new()),
+            Command::Find { .. } => Reply::Find(Err(error)),
+            Command::Delete(_) => Reply::Delete(Err(error)),
         }
     }
 }
@@ -130,6 +148,8 @@ impl Reply {
             Reply::Verify(_) => Reply::Verify(Err(error)),
             Reply::End(_) => Reply::End(Err(error)),
             Reply::Describe(_) => Reply::Describe(Err(error)),
+            Reply::Find(_) => Reply::Find(Err(error)),
+            Reply::Delete(_) => Reply::Delete(Err(error)),
             read @ (Reply::WantsProducerId | Reply::List(_)) => read,
         }
     }

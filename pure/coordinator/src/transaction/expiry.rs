@@ -1,10 +1,11 @@
-//! Aborts timed-out transactions and expires unused transactional ids.
+//! Aborts timed-out transactions, and deletes unused transactional ids when they expire or on request.
 
+use super::command::{Delete, Reply};
 use super::state::{Metadata, State, described};
 use super::{Coordinator, Decision, RETRY_MS, Timer, Transaction, records};
-use crate::machine::Note;
+use crate::machine::{Note, Token};
 use std::ops::Bound;
-use types::{Now, Text, Timestamp};
+use types::{ErrorCode, Now, Text, Timestamp};
 
 /// The most transactional ids that the scan for expired ones visits before it yields to other work.
 const VISITED_PER_TURN_MAX: usize = 1_000;
@@ -22,6 +23,18 @@ impl Transaction {
             *self.seen_open.insert(self.seen_open.filter(|(of, _)| *of == started_at).unwrap_or((started_at, now.at)));
         let seen_ms = i64::try_from(now.at.ms_since(seen_at)).unwrap_or(i64::MAX);
         now.wall.0.saturating_sub(started_at.0).max(seen_ms) > i64::from(timeout_ms)
+    }
+
+    /// Whether the id may be deleted: it has no unfinished transaction, and has not changed for `idle_ms`.
+    fn check_unused(&self, now: Now, idle_ms: i64) -> Result<(), ErrorCode> {
+        let Metadata { state, updated_at, .. } = self.metadata;
+        if state == State::Ongoing || state.is_decided() || self.uncommitted > 0 {
+            return Err(ErrorCode::INVALID_TXN_STATE);
+        }
+        if now.wall.0.saturating_sub(updated_at.0).max(0) < idle_ms {
+            return Err(ErrorCode::POLICY_VIOLATION);
+        }
+        Ok(())
     }
 }
 
@@ -54,11 +67,7 @@ impl Coordinator {
 
     /// Deletes the transactional ids that have been idle for `transactional.id.expiration.ms`.
     pub(super) fn expire(&mut self, now: Now, out: &mut Decision) {
-        let is_unused = |known: &Transaction| {
-            let idle_ms = self.earliest(now).wall.0.saturating_sub(known.metadata.updated_at.0);
-            let is_idle = known.metadata.state != State::Ongoing && !known.metadata.state.is_decided();
-            is_idle && known.uncommitted == 0 && idle_ms >= self.config.expiration_ms
-        };
+        let is_unused = |known: &Transaction| known.check_unused(self.earliest(now), self.config.expiration_ms).is_ok();
         let from = self.expiry_cursor.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
         let rest = self.transactions.range::<Text, _>((from, Bound::Unbounded));
         let visited = Vec::from_iter(rest.take(VISITED_PER_TURN_MAX));
@@ -66,6 +75,19 @@ impl Coordinator {
         self.expiry_cursor = visited.get(VISITED_PER_TURN_MAX - 1).map(|(id, _)| (*id).clone());
         let again_ms = if self.expiry_cursor.is_some() { RETRY_MS } else { self.config.expiration_interval_ms };
         self.timers.insert((now.at.plus_ms(again_ms), Timer::Expired));
+    }
+
+    pub(super) fn delete(&self, now: Now, token: Token, delete: &Delete, out: &mut Decision) {
+        let mut results = Vec::with_capacity(delete.ids.len());
+        for id in &delete.ids {
+            let known = self.transactions.get(id).ok_or(ErrorCode::TRANSACTIONAL_ID_NOT_FOUND);
+            let result = known.and_then(|known| known.check_unused(self.earliest(now), delete.idle_ms));
+            if result.is_ok() && !delete.validate_only {
+                out.records.push(records::tombstone(id));
+            }
+            results.push(result.err().unwrap_or(ErrorCode::NONE));
+        }
+        out.replies.push((token, Reply::Delete(Ok(results))));
     }
 
     /// The earliest that the true time can be.

@@ -21,6 +21,8 @@ impl Coordinator {
             | Command::End(End { id, .. })
             | Command::Describe { id } => id.clone(),
             Command::List(list) => return out.replies.push((token, Reply::List(self.list(now, list)))),
+            Command::Find { prefix } => return out.replies.push((token, Reply::Find(Ok(self.find(prefix))))),
+            Command::Delete(delete) => return self.delete(now, token, delete, out),
         };
         if id.is_empty() {
             return out.now_replies.push((token, command.refuse(ErrorCode::INVALID_REQUEST)));
@@ -34,7 +36,7 @@ impl Coordinator {
             Command::Verify(verify) => out.replies.push((token, Reply::Verify(self.verify(verify)))),
             Command::End(end) => self.end(now, token, end, out),
             Command::Describe { .. } => out.replies.push((token, Reply::Describe(self.describe(&id)))),
-            Command::List(_) => unreachable!("it names no transactional id"),
+            Command::List(_) | Command::Find { .. } | Command::Delete(_) => unreachable!("it was handled above"),
         }
     }
 

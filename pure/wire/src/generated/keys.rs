@@ -109,5 +109,7 @@ DescribeDiagnostics DescribeDiagnosticsRequest DescribeDiagnosticsResponse = 100
 AlterMirror AlterMirrorRequest AlterMirrorResponse = 10013, 0..=0, 0, false;
 AppendMirrored AppendMirroredRequest AppendMirroredResponse = 10014, 0..=0, 0, false;
 QueryMirror QueryMirrorRequest QueryMirrorResponse = 10015, 0..=0, 0, false;
+FindTransactionalIds FindTransactionalIdsRequest FindTransactionalIdsResponse = 10016, 0..=0, 0, false;
+DeleteTransactionalIds DeleteTransactionalIdsRequest DeleteTransactionalIdsResponse = 10017, 0..=0, 0, false;
 } } }
 pub(crate) use for_each_key;

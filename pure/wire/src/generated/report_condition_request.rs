@@ -9,6 +9,7 @@ pub struct ReportConditionRequest {
     pub delays: Vec<ReportedDelay>,
     pub full_directories: Vec<Uuid>,
     pub has_wrong_clock: bool,
+    pub responding_brokers: Vec<i32>,
     pub unknown_tagged_fields: TaggedFields,
 }
 
@@ -21,14 +22,23 @@ impl ReportConditionRequest {
         if !(Self::MIN..=Self::MAX).contains(&version) {
             return Err(DecodeError::UnknownVersion { version });
         }
-        Ok(Self {
+        let mut it = Self {
             broker_id: r.i32()?,
             broker_epoch: r.i64()?,
             delays: r.list(true, |r| ReportedDelay::decode(r, version))?,
             full_directories: r.list(true, Reader::uuid)?,
             has_wrong_clock: r.bool()?,
-            unknown_tagged_fields: TaggedFields::decode(r)?,
-        })
+            responding_brokers: Vec::new(),
+            unknown_tagged_fields: TaggedFields::default(),
+        };
+        let mut tags = Tags::open(r)?;
+        while let Some(tag) = tags.next(r)? {
+            match tag {
+                0 => it.responding_brokers = r.list(true, Reader::i32)?,
+                _ => it.unknown_tagged_fields.push(tag, tags.take(r)?),
+            }
+        }
+        Ok(it)
     }
 
     pub fn size(&self, version: i16) -> usize {
@@ -36,7 +46,15 @@ impl ReportConditionRequest {
         n += size::length(true, Some(self.delays.len()))
             + self.delays.iter().map(|item| item.size(version)).sum::<usize>();
         n += size::length(true, Some(self.full_directories.len())) + 16 * self.full_directories.len();
-        n += self.unknown_tagged_fields.size(0);
+        let mut known = 0;
+        if !self.responding_brokers.is_empty() {
+            known += 1;
+            n += size::tagged(
+                0,
+                size::length(true, Some(self.responding_brokers.len())) + 4 * self.responding_brokers.len(),
+            );
+        }
+        n += self.unknown_tagged_fields.size(known);
         n
     }
 
@@ -52,7 +70,16 @@ impl ReportConditionRequest {
             w.uuid(*item);
         }
         w.bool(self.has_wrong_clock);
-        self.unknown_tagged_fields.encode(w);
+        let has_0 = !self.responding_brokers.is_empty();
+        self.unknown_tagged_fields.encode_count(w, u32::from(has_0));
+        if has_0 {
+            w.tag(0, size::length(true, Some(self.responding_brokers.len())) + 4 * self.responding_brokers.len());
+            w.length(true, Some(self.responding_brokers.len()));
+            for item in &self.responding_brokers {
+                w.i32(*item);
+            }
+        }
+        self.unknown_tagged_fields.encode_range(w, 0..=u32::MAX);
     }
 }
 

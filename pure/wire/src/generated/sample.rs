@@ -3053,6 +3053,7 @@ pub static MESSAGES: &[Message] = &[
                 field(Struct(1), 0, 0).list(),
                 field(Fixed(16), 0, 0).list(),
                 field(Bool, 0, 0),
+                field(Fixed(4), 0, 0).list().tag(0),
             ],
             &[
                 field(Fixed(4), 0, 0),
@@ -3217,5 +3218,30 @@ pub static MESSAGES: &[Message] = &[
         versions: 0..=0,
         flexible: 0,
         structs: &[&[field(Fixed(2), 0, 0), field(Text, 0, 0).null(0, 0).null_default(), field(Bytes, 0, 0)]],
+    },
+    Message { name: "FindTransactionalIdsRequest", versions: 0..=0, flexible: 0, structs: &[&[field(Text, 0, 0)]] },
+    Message {
+        name: "FindTransactionalIdsResponse",
+        versions: 0..=0,
+        flexible: 0,
+        structs: &[
+            &[field(Fixed(4), 0, 0), field(Struct(1), 0, 0).list()],
+            &[field(Fixed(4), 0, 0), field(Text, 0, 0).list()],
+        ],
+    },
+    Message {
+        name: "DeleteTransactionalIdsRequest",
+        versions: 0..=0,
+        flexible: 0,
+        structs: &[&[field(Text, 0, 0).list(), field(Fixed(8), 0, 0), field(Bool, 0, 0)]],
+    },
+    Message {
+        name: "DeleteTransactionalIdsResponse",
+        versions: 0..=0,
+        flexible: 0,
+        structs: &[
+            &[field(Fixed(2), 0, 0), field(Struct(1), 0, 0).list()],
+            &[field(Text, 0, 0), field(Fixed(2), 0, 0)],
+        ],
     },
 ];

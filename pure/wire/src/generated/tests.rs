@@ -272,4 +272,8 @@ const CASES: &[(&str, Rewrite)] = &[
     case!(append_mirrored_response::AppendMirroredResponse),
     case!(query_mirror_request::QueryMirrorRequest),
     case!(query_mirror_response::QueryMirrorResponse),
+    case!(find_transactional_ids_request::FindTransactionalIdsRequest),
+    case!(find_transactional_ids_response::FindTransactionalIdsResponse),
+    case!(delete_transactional_ids_request::DeleteTransactionalIdsRequest),
+    case!(delete_transactional_ids_response::DeleteTransactionalIdsResponse),
 ];

@@ -54,4 +54,5 @@ pub mod takeover;
 pub mod top;
 pub mod topic;
 pub mod transaction;
+mod transaction_deletion;
 pub mod user;

@@ -15,11 +15,12 @@ use vltava_client::{
 };
 
 actions! {
-    /// List, describe and abort transactions, and find hanging ones.
+    /// Inspect and abort transactions, and delete unused ids.
     Transaction {
         List(List),
         Describe(Describe),
         Abort(Abort),
+        Delete(super::transaction_deletion::Delete),
         FindHanging(FindHanging),
     }
 }

@@ -188,3 +188,71 @@ fn a_transaction_is_aborted_in_a_single_partition() {
         "#]],
     );
 }
+
+/// Creates transactional ids without a transaction.
+fn initialize(world: &World, ids: impl IntoIterator<Item = String>) {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("the machine has threads");
+    let client = runtime.block_on(Client::connect(world.bootstrap())).expect("the broker is running");
+    for id in ids {
+        runtime.block_on(client.fence_producer(id)).expect("a broker coordinates it");
+    }
+}
+
+#[test]
+fn idle_transactional_ids_are_deleted() {
+    let world = World::start();
+    assert!(world.run("transaction delete --prefix job-").ends_with("no transactional ids found\n"));
+    for arguments in ["", "--prefix=", "job --prefix job", "job --idle=-1s"] {
+        assert!(world.run(format!("transaction delete {arguments}").trim()).ends_with("exit 2\n"), "{arguments}");
+    }
+    world.run("topic create payments --partitions 2");
+    initialize(&world, ["job", "job-1", "job-2", "jobs"].map(String::from));
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("the machine has threads");
+    let producer = runtime.block_on(open(&world, "job-3"));
+    check(
+        &world,
+        "transaction delete job
+        transaction delete --prefix job- --idle 0s --dry-run --json
+        transaction delete --prefix job- --idle 0s
+        transaction delete job jobs job-1 --idle 0s",
+        expect![[r#"
+            $ transaction delete job
+            skipped 1 transactional id (used within --idle): job
+            vltava: some ids are in use: end their transactions, or lower --idle
+            exit 1
+            $ transaction delete --prefix job- --idle 0s --dry-run --json
+            {"complete":true,"deleted":false,"denied":[],"not_found":[],"open":["job-3"],"recent":[],"transactional_ids":["job-1","job-2"]}
+            $ transaction delete --prefix job- --idle 0s
+            deleted 2 transactional ids: job-1, job-2
+            skipped 1 transactional id (open transaction): job-3
+            $ transaction delete job jobs job-1 --idle 0s
+            deleted 2 transactional ids: job, jobs
+            skipped 1 transactional id (not found): job-1
+            vltava: some ids do not exist: see `vltava transaction list --all`
+            exit 4
+        "#]],
+    );
+    runtime.block_on(producer.commit_transaction()).expect("its id was kept");
+}
+
+#[test]
+fn transactional_ids_are_deleted_in_pages_and_a_missing_coordinator_is_an_error() {
+    let common = "controller.listener.names=CONTROLLER\ncontroller.quorum.voters=0@127.0.0.1:PORT2\nlog.dirs=FOLDER\n\
+                  vltava.http.listen=none\nlisteners=PLAINTEXT://127.0.0.1";
+    let mut world = World::of_files(&[
+        &format!("process.roles=broker,controller\nnode.id=0\n{common}:PORT0,CONTROLLER://127.0.0.1:PORT2\n"),
+        &format!("process.roles=broker\nnode.id=1\n{common}:PORT1\n"),
+    ]);
+    while world.run("broker list").matches("alive").count() < 2 {
+        assert!(world.is_within_timeout());
+    }
+    let created = world.run("topic create __transaction_state --replica-assignment 0,1");
+    assert!(created.contains("2 partitions, 1 replica"), "{created}");
+    // Those of one partition do not fit in one request.
+    initialize(&world, (0..300).map(|number| format!("job-{number:030000}")));
+    world.stop_node(1);
+    let output = world.run("transaction delete --prefix job- --idle 0s");
+    for part in ["deleted 150 transactional ids", "no coordinator responded for 1 of 2 partitions", "exit 1"] {
+        assert!(output.contains(part), "{output}");
+    }
+}

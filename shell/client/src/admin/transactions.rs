@@ -44,6 +44,22 @@ impl Client {
         self.call_located(FindTransactionCoordinator(id.clone()), FenceProducer(id)).await
     }
 
+    /// The transactional ids with a prefix that a broker coordinates.
+    #[doc(hidden)]
+    pub async fn transactional_ids_on(&self, node: NodeId, prefix: &str) -> Result<FoundTransactionalIds, Error> {
+        self.call(Target::Node(node), FindTransactionalIds(prefix.into())).await
+    }
+
+    /// Deletes idle transactional ids that have the same coordinator.
+    #[doc(hidden)]
+    pub async fn delete_transactional_ids(
+        &self,
+        request: DeleteTransactionalIds,
+    ) -> Result<Vec<(Text, IdDeletion)>, Error> {
+        let Some(first) = request.ids.first().cloned() else { return Ok(Vec::new()) };
+        self.call_located(FindTransactionCoordinator(first), request).await
+    }
+
     /// Aborts a hanging transaction in one partition, bypassing the coordinator. Its other partitions are not affected.
     pub async fn abort_transaction(&self, partition: TopicPartition, producer: &ActiveProducer) -> Result<(), Error> {
         let request = |partitions| AbortTransaction {

@@ -43,6 +43,7 @@ pub(super) fn describe(request: &Request) -> Changes {
     configs(request, &mut changes);
     topics(request, &mut changes);
     share_groups(request, &mut changes);
+    transactional_ids(request, &mut changes);
     cluster(request, &mut changes);
     changes
 }
@@ -85,6 +86,14 @@ fn security(request: &Request, changes: &mut Changes) {
             }
         }
         _ => {}
+    }
+}
+
+fn transactional_ids(request: &Request, changes: &mut Changes) {
+    let Request::DeleteTransactionalIds(request) = request else { return };
+    changes.is_dry_run = request.validate_only;
+    for id in &request.transactional_ids {
+        changes.add(ResourceType::TransactionalId, id, fields![action: "DELETE", idle_ms: request.idle_ms]);
     }
 }
 

@@ -27,6 +27,7 @@ pub(super) fn is_change(key: ApiKey) -> bool {
                 | ApiKey::CreatePartitions
                 | ApiKey::DeleteRecords
                 | ApiKey::DeleteGroups
+                | ApiKey::DeleteTransactionalIds
                 | ApiKey::OffsetDelete
                 | ApiKey::AlterShareGroupOffsets
                 | ApiKey::DeleteShareGroupOffsets

@@ -30,6 +30,7 @@ pub(super) fn describe(request: &Request, frame: &Bytes) -> Vec<Fields> {
         Response::DeleteTopics(response) => each!(response.responses, name),
         Response::CreatePartitions(response) => each!(response.results, name),
         Response::DeleteGroups(response) => each!(response.results, group_id),
+        Response::DeleteTransactionalIds(response) => each!(response.results, transactional_id),
         Response::AlterUserScramCredentials(response) => each!(response.results, user),
         Response::AlterConfigs(response) => each!(response.responses, resource_name),
         Response::IncrementalAlterConfigs(response) => each!(response.responses, resource_name),

@@ -109,6 +109,40 @@ fn dry_runs_and_each_denied_change_are_recorded() {
 }
 
 #[test]
+fn deleting_transactional_ids_is_authorized_and_recorded_for_each() {
+    let node = Node::started(&[PLAIN, AUTHORIZER, AUDIT, "transaction.state.log.num.partitions=1\n"]);
+    let mut root = Connection::authenticated(&node, "root");
+    root.call(3, &message!(FindCoordinatorRequest { key: "job".into(), key_type: 1 }));
+    for id in ["job-own", "job-seen", "job-hidden"] {
+        let init = message!(InitProducerIdRequest { transactional_id: Some(id.into()), transaction_timeout_ms: 1000 });
+        wait(id, || root.call(4, &init).error_code.is_ok());
+    }
+    let describe = message!(create_acls_request::AclCreation {
+        resource_type: 5,
+        resource_name: "job-seen".into(),
+        resource_pattern_type: 3,
+        principal: "User:alice".into(),
+        host: "*".into(),
+        operation: 8,
+        permission_type: 3
+    });
+    root.call(2, &message!(CreateAclsRequest { creations: vec![describe] }));
+    node.run(&format!("vltava acl allow alice --transaction job-own {AS_ROOT}"));
+    let delete = format!("vltava transaction delete --prefix job- --idle 0s {}", AS_ROOT.replace("root", "alice"));
+    node.refuse(&format!("{delete} > output"), "not authorized for some ids");
+    assert_eq!(
+        node.read("output"),
+        "deleted 1 transactional id: job-own\nskipped 1 transactional id (no Write permission): job-seen\n"
+    );
+    for (name, allowed) in [("job-own", true), ("job-seen", false)] {
+        let changes = [json!({ "action": "DELETE", "idle_ms": 0 })];
+        expect(&node, &json!({ "principal": "User:alice", "name": name, "allowed": allowed, "changes": changes }));
+    }
+    expect(&node, &json!({ "request": "DeleteTransactionalIds", "results": [{ "name": "job-own", "error": "NONE" }] }));
+    node.run(&format!("vltava transaction describe job-seen job-hidden {AS_ROOT}"));
+}
+
+#[test]
 fn a_listing_does_not_hide_a_denial() {
     let node = Node::started(&[PLAIN, AUTHORIZER, AUDIT]);
     node.run(&format!("vltava topic create orders {AS_ROOT}"));
