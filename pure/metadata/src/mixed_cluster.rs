@@ -25,11 +25,11 @@ impl KafkaRelease {
     }
 
     /// Whether this release would drop the config from its snapshots, or its controller could no longer change the resource.
-    /// Kafka keeps and ignores unknown broker configs.
+    /// Kafka keeps and ignores unknown broker configs, so only those count that every node must obey.
     #[must_use]
     pub fn lacks_config(self, kind: ResourceKind, name: &str) -> bool {
         match kind {
-            ResourceKind::Broker => name == METADATA_HOME,
+            ResourceKind::Broker => name == METADATA_HOME || name == crate::deletion_protection::BROKER_SETTING,
             ResourceKind::Group if self.is_before(MetadataVersion::KAFKA_4_0) => true,
             ResourceKind::Topic | ResourceKind::Group => {
                 let is_newer = self.is_before(MetadataVersion::KAFKA_4_4) && upgrade::is_config_since_kafka_4_4(name);

@@ -27,7 +27,7 @@ pub const FIRST_RELEASE: i16 = 1;
 /// Build 9a06232, the last that does not register its level.
 pub const SECOND_RELEASE: i16 = 2;
 /// The highest level of this build. From level 3 on, every node enforces the gate.
-pub const LATEST: i16 = 5;
+pub const LATEST: i16 = 6;
 /// The first level that runs beside Kafka, and covers everything that Kafka 4.4 may have enabled.
 const LIVE_MIGRATION: i16 = 3;
 
@@ -141,6 +141,10 @@ const CONFIGS: &[Capability] = &[
     Capability { name: condition::TIMEOUT, level: 5 },
     Capability { name: crate::racks::LEADER_RACK, level: 5 },
     Capability { name: crate::racks::NETWORKS, level: 5 },
+    // An older controller would delete the topic, and an older leader would deliver at once.
+    Capability { name: crate::deletion_protection::BROKER_SETTING, level: 6 },
+    Capability { name: crate::deletion_protection::TOPIC_SETTING, level: 6 },
+    Capability { name: "vltava.share.delivery.delay.ms", level: 6 },
 ];
 
 /// Capabilities whose records also need a `metadata.version`.
@@ -345,6 +349,10 @@ fn required_by_topic(name: &str) -> Option<Capability> {
     }
 }
 
+pub(crate) fn required_by_config(name: &str) -> Option<Capability> {
+    CONFIGS.iter().copied().find(|config| config.name == name)
+}
+
 fn required_by_feature(name: &str, level: i16) -> Option<Capability> {
     match name {
         TRANSACTION_VERSION => (level > 0).then_some(TRANSACTIONS),
@@ -384,7 +392,7 @@ fn required_by(record: &Record) -> Option<Capability> {
         {
             config.value.is_some().then_some(CONDITIONS)
         }
-        Record::Config(config) => CONFIGS.iter().copied().find(|new| config.value.is_some() && config.name == new.name),
+        Record::Config(config) => required_by_config(&config.name).filter(|_| config.value.is_some()),
         Record::FeatureLevel(feature) => required_by_feature(&feature.name, feature.feature_level),
         Record::Partition(_)
         | Record::PartitionChange(_)

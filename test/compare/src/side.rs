@@ -25,7 +25,8 @@ const NO_RESPONSE: &str = "no answer";
 const CLOSED: &str = "the connection was closed";
 
 /// The group configs that Kafka lacks.
-const OWN_CONFIGS: &[&str] = &["vltava.share.retry.backoff.max.ms", "vltava.share.retry.backoff.ms"];
+const OWN_CONFIGS: &[&str] =
+    &["vltava.share.delivery.delay.ms", "vltava.share.retry.backoff.max.ms", "vltava.share.retry.backoff.ms"];
 
 /// A request and its response.
 pub struct Exchange {

@@ -3,12 +3,14 @@
 //! 4 is flexible, 5 has messages (KIP-599), 6 deletes by id too (KIP-516).
 
 use super::authorization::Caller;
+use super::split_request::Split;
 use super::{Outcome, Request, Shard, ShardOp, Step, error_fields};
 use crate::interface::operation::UPLOAD_WAIT_MAX_MS;
+use crate::requests::forwarding::Route;
 use crate::shard::topic_deletion::FinalUploads;
-use ::metadata::Refused;
 use ::metadata::acl::{Operation, ResourceType};
 use ::metadata::controller::{Command, Reply, TopicName};
+use ::metadata::{Refused, deletion_protection};
 use std::collections::BTreeMap;
 use types::codec::Reader;
 use types::{ErrorCode, PartitionIndex, Text, TopicPartition, Uuid};
@@ -30,6 +32,8 @@ pub(crate) fn final_uploads(shard: &Shard, request: &Request, body: &Reader) -> 
     let allowed = names.filter_map(|name| image.topic_by_name(name)).chain(by_id).filter(|topic| {
         caller.runs(shard, Operation::Delete) || caller.sees(shard, Operation::Delete, ResourceType::Topic, &topic.name)
     });
+    let allowed =
+        allowed.filter(|topic| deletion_protection::check(image, &shard.context.settings.values, &topic.name).is_ok());
     let counts = BTreeMap::from_iter(allowed.map(|topic| (topic.id, topic.partition_count())));
     let all = |(topic, count)| (0..count).map(move |index| TopicPartition { topic, partition: PartitionIndex(index) });
     let wait_ms = match body.timeout_ms {
@@ -40,6 +44,28 @@ pub(crate) fn final_uploads(shard: &Shard, request: &Request, body: &Reader) -> 
         partitions: counts.into_iter().flat_map(all).collect(),
         until: shard.context.now.at.plus_ms(wait_ms),
     })
+}
+
+/// This node refuses the topics that its own settings protect, and forwards the others.
+pub(super) fn route(shard: &mut Shard, request: &Request, body: &Reader) -> Route {
+    let Ok(mut remainder) = request.decode::<DeleteTopicsRequest>(body.clone()) else { return Route::Controller(None) };
+    let is_protected = |name: Option<&Text>, id| check_locally(shard, name, id).is_err();
+    let local = DeleteTopicsRequest {
+        topics: remainder.topics.extract_if(.., |topic| is_protected(topic.name.as_ref(), topic.topic_id)).collect(),
+        topic_names: remainder.topic_names.extract_if(.., |name| is_protected(Some(name), Uuid::ZERO)).collect(),
+        ..Default::default()
+    };
+    match [&local, &remainder].map(|part| part.topics.is_empty() && part.topic_names.is_empty()) {
+        [true, _] => Route::Controller(None),
+        [false, true] => Route::Local,
+        [false, false] => Split { local, remainder }
+            .route(shard, request, |response, local| response.responses.extend(local.responses)),
+    }
+}
+
+fn check_locally(shard: &Shard, name: Option<&Text>, id: Uuid) -> Result<(), Refused> {
+    let name = name.cloned().or_else(|| shard.topic_name(id));
+    name.map_or(Ok(()), |name| deletion_protection::check_internal(&shard.context.settings.values, &name))
 }
 
 pub(crate) fn start(shard: &mut Shard, request: Request, body: DeleteTopicsRequest) -> Step {
@@ -70,20 +96,32 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: DeleteTopicsReque
             }
         }
     }
+    topics.retain(|topic| {
+        let checked = check_locally(shard, topic.name.as_ref(), topic.id);
+        checked.map_err(|refusal| refused.push((topic.clone(), Err(refusal)))).is_ok()
+    });
+    if topics.is_empty() && !refused.is_empty() {
+        return respond(shard, &request, refused);
+    }
     let delete = ShardOp::controller(Command::DeleteTopics { topics: topics.clone() });
     Step::one(delete, move |shard, outcome| {
-        let results = match outcome {
+        let mut results = match outcome {
             Outcome::Controller(Reply::DeleteTopics(results)) => results,
             other => other.refuse_all(topics),
         };
-        let topic_result = |(TopicName { name, id: topic_id }, result)| {
-            let (error_code, error_message) = error_fields(result);
-            shard.context.metrics.error(request.key, error_code);
-            DeletableTopicResult { name, topic_id, error_code, error_message, ..Default::default() }
-        };
-        let responses = results.into_iter().chain(refused).map(topic_result).collect();
-        request.reply(&DeleteTopicsResponse { responses, ..Default::default() })
+        results.extend(refused);
+        respond(shard, &request, results)
     })
+}
+
+fn respond(shard: &mut Shard, request: &Request, results: Vec<(TopicName, Result<(), Refused>)>) -> Step {
+    let topic_result = |(TopicName { name, id: topic_id }, result)| {
+        let (error_code, error_message) = error_fields(result);
+        shard.context.metrics.error(request.key, error_code);
+        DeletableTopicResult { name, topic_id, error_code, error_message, ..Default::default() }
+    };
+    let responses = results.into_iter().map(topic_result).collect();
+    request.reply(&DeleteTopicsResponse { responses, ..Default::default() })
 }
 
 /// The result entry for a topic that the caller may not delete, with its name only if the caller sent it or may

@@ -7,6 +7,7 @@ use crate::interface::rpc::{Rpc, RpcChannel, UPLOAD_TAG};
 use crate::interface::{ConnId, Level};
 use crate::requests::SlotId;
 use crate::requests::calls::Until;
+use crate::requests::forwarding::Route;
 use crate::shard::Shard;
 use crate::shard::internal_requests::INTERNAL;
 use crate::shard::requests::{Call, Step};
@@ -59,7 +60,22 @@ impl Shard {
             let text = "the client of a DeleteTopics request has disconnected during the last uploads, so the topics' newest \
                         records cannot be undeleted";
             self.context.log(Level::Warn, text.to_owned());
-            self.forward(slot, frame, None);
+            self.forward_deletion(slot, frame);
+        }
+    }
+
+    fn forward_deletion(&mut self, slot: SlotId, frame: Bytes) {
+        let Ok((request, body)) = (self.api.open)(slot, frame.clone()) else {
+            unreachable!("it was opened before it was held")
+        };
+        match (self.api.route)(self, &request, &body) {
+            Route::Controller(remainder) => self.forward(slot, frame, remainder),
+            Route::Local => match (self.api.start)(self, request, body) {
+                Ok(step) => self.run(slot, step),
+                Err(error) => {
+                    self.drop_connection(slot.connection, Some(format!("malformed DeleteTopics request: {error}")))
+                }
+            },
         }
     }
 
@@ -127,7 +143,7 @@ impl Shard {
             self.context.log(Level::Warn, text);
         }
         if let Some((slot, frame)) = Arc::into_inner(held).and_then(|it| self.held_deletions.remove_entry(&it.slot)) {
-            self.forward(slot, frame, None);
+            self.forward_deletion(slot, frame);
         }
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! Each batch is verified first: the group would give up a damaged one for good, although another replica has it intact.
 
+use super::delay::Delay;
 use super::hosted::Hosted;
 use super::partition::{Acquisition, SharePartition};
 use super::{Event, Shares, leader};
@@ -142,7 +143,9 @@ impl Hosted {
     pub fn first_readable(&self, now: Instant, replica: &Replica, admits_new: bool) -> Option<Offset> {
         let state = self.state.as_ref()?;
         let end = readable_end(state, replica);
-        state.first_available(now, admits_new).filter(|offset| *offset < end && self.exhausted != Some((*offset, end)))
+        let first =
+            state.first_available(now, admits_new).filter(|offset| !is_delayed(state, &self.delay, now, *offset));
+        first.filter(|offset| *offset < end && self.exhausted != Some((*offset, end)))
     }
 
     fn acquire(&mut self, scan: &mut Scan<'_>, member: &Member, admits_new: bool) -> Result<Vec<Acquired>, Failure> {
@@ -152,6 +155,7 @@ impl Hosted {
         let (mut from, end) = (state.start_offset(), readable_end(state, scan.replica));
         while !scan.limits.is_spent()
             && let Some(offset) = state.next_available(&acquisition, from).filter(|offset| *offset < end)
+            && !is_delayed(state, &self.delay, scan.now.at, offset)
         {
             let read = Read { offset, max_bytes: READ_BYTES, isolation: isolation(state), ..Read::default() };
             let slice = match scan.replica.read(scan.now, &read) {
@@ -167,8 +171,8 @@ impl Hosted {
             if scan.warm.is_some() {
                 break;
             }
-            from = scan.offer(state, &mut acquisition, offset, slice)?.min(end);
-            if from <= offset {
+            from = scan.offer((state, &mut self.delay), &mut acquisition, offset, slice)?.min(end);
+            if from <= offset && !is_delayed(state, &self.delay, scan.now.at, offset) {
                 self.exhausted = Some((offset, end)).filter(|_| !scan.limits.is_spent());
                 break;
             }
@@ -184,7 +188,7 @@ impl Scan<'_> {
     /// Offers the batches of a read at `from` while they hold available records. Returns the offset to continue from.
     fn offer(
         &mut self,
-        state: &mut SharePartition,
+        (state, delay): (&mut SharePartition, &mut Delay),
         acquisition: &mut Acquisition,
         from: Offset,
         Slice { pieces, mut aborted, .. }: Slice,
@@ -200,7 +204,7 @@ impl Scan<'_> {
             if next > from && header.base_offset != next {
                 return ControlFlow::Break(());
             }
-            let batch = header.base_offset.max(next)..header.next_offset();
+            let mut batch = header.base_offset.max(next)..header.next_offset();
             let length = u32::try_from(header.size_bytes()).unwrap_or(u32::MAX);
             if length > self.limits.bytes && !self.limits.min_one_batch {
                 self.limits.bytes = 0;
@@ -209,6 +213,11 @@ impl Scan<'_> {
             let is_unread =
                 is_aborted(&mut aborted, header) || header.attributes.is_control() || header.record_count == 0;
             state.skip_unread(acquisition, next..if is_unread { batch.end } else { batch.start });
+            let first_new = batch.start.max(state.in_flight_end());
+            let is_due = is_unread || first_new >= batch.end || delay.admits(self.now.at, first_new, header);
+            if !is_due {
+                batch.end = first_new;
+            }
             next = batch.end;
             if !is_unread && state.offer(acquisition, batch) {
                 (self.limits.bytes, self.limits.min_one_batch) = (self.limits.bytes.saturating_sub(length), false);
@@ -217,7 +226,7 @@ impl Scan<'_> {
                     Some(_) | None => self.pieces.push(FileRange { position, length, ..piece.clone() }),
                 }
             }
-            let goes_on = state.next_available(acquisition, next) == Some(next);
+            let goes_on = is_due && state.next_available(acquisition, next) == Some(next);
             if goes_on { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         })?;
         Ok(next)
@@ -233,6 +242,11 @@ pub(super) fn is_aborted(aborted: &mut Vec<(ProducerId, Offset)>, header: &Heade
         return false;
     }
     header.attributes.is_transactional() && aborted.iter().any(has_begun)
+}
+
+/// Records in flight have had their delay, possibly on an earlier leader.
+fn is_delayed(state: &SharePartition, delay: &Delay, now: Instant, offset: Offset) -> bool {
+    offset >= state.in_flight_end() && delay.holds(now, offset)
 }
 
 fn isolation(state: &SharePartition) -> Isolation {

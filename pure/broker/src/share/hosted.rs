@@ -1,6 +1,7 @@
 //! A share partition on its leader: the delivery state, the sessions that use it, and the work in progress for it.
 
 use super::dead_letters::DeadLetters;
+use super::delay::Delay;
 use super::fetch::PageCache;
 use super::partition::SharePartition;
 use super::storage::Storage;
@@ -24,6 +25,7 @@ pub(super) struct Hosted {
     pub state: Option<SharePartition>,
     /// The state that was kept only for its back-offs, while it is loaded again.
     pub earlier: Option<SharePartition>,
+    pub delay: Delay,
     pub storage: Storage,
     pub dead_letters: DeadLetters,
     pub cache: PageCache,
@@ -49,12 +51,13 @@ struct Reader {
 }
 
 impl Hosted {
-    pub fn new(key: Key, leader_epoch: LeaderEpoch) -> Hosted {
+    pub fn new(key: Key, leader_epoch: LeaderEpoch, delay_ms: u32) -> Hosted {
         Hosted {
             key,
             leader_epoch,
             state: None,
             earlier: None,
+            delay: Delay::new(delay_ms),
             storage: Storage::default(),
             dead_letters: DeadLetters::default(),
             cache: PageCache::default(),
@@ -163,6 +166,16 @@ impl Hosted {
         self.is_idle() && self.state.iter().chain(&self.earlier).all(|state| state.next_retry(now).is_none())
     }
 
+    /// Drops the state of an unused partition, and returns whether the rest must stay. Without the times of its records, a
+    /// consumer that runs for less than the delivery delay would never get any.
+    pub fn unload(&mut self) -> bool {
+        let stays = self.delay.is_enabled() && self.storage.load_failure().is_none();
+        if stays && !self.storage.is_busy() {
+            (self.state, self.earlier, self.storage) = (None, None, Storage::default());
+        }
+        stays
+    }
+
     fn is_idle(&self) -> bool {
         self.members.is_empty() && self.waiters.is_empty() && self.state.as_ref().is_none_or(SharePartition::is_idle)
     }
@@ -171,6 +184,7 @@ impl Hosted {
         let deadlines = [
             self.state.as_ref().and_then(|state| state.next_deadline(now)),
             self.earlier.as_ref().and_then(|state| state.next_retry(now)),
+            self.state.as_ref().and_then(|state| self.delay.due_at(state.in_flight_end())),
             self.storage.retry_at(),
             self.dead_letters.retry_at(),
             self.turn.map(|(_, until)| until),
@@ -180,6 +194,10 @@ impl Hosted {
 
     pub fn bytes(&self) -> usize {
         let ranges: usize = self.state.iter().chain(&self.earlier).map(SharePartition::range_count).sum();
-        PARTITION_BYTES + self.key.group.len() + ranges * RANGE_BYTES + self.members.len() * MEMBER_BYTES
+        PARTITION_BYTES
+            + self.key.group.len()
+            + ranges * RANGE_BYTES
+            + self.members.len() * MEMBER_BYTES
+            + self.delay.bytes()
     }
 }

@@ -1,11 +1,12 @@
 //! The data path of share groups on partition leaders: share sessions, and the share partitions of one shard.
 //!
 //! A share partition is loaded from the share coordinator at its first fetch and evicted when no session uses it and
-//! its back-offs have passed. Every event ends in `advance`, which starts whatever the partition needs next. Work that
-//! involves other modules leaves as an [`Event`].
+//! its back-offs have passed; with a delivery delay, the times of its records stay. Every event ends in `advance`, which
+//! starts whatever the partition needs next. Work that involves other modules leaves as an [`Event`].
 
 mod dead_letter_batch;
 mod dead_letters;
+mod delay;
 mod fetch;
 mod health;
 mod hosted;
@@ -239,10 +240,14 @@ impl Shares {
         let mut config = None;
         for (key, id) in self.ids.clone() {
             let Some(hosted) = self.hosted.get_mut(&id) else { continue };
-            if let Some(state) = hosted.state.as_mut().filter(|_| affects_configs) {
+            if affects_configs {
                 config = config.filter(|(group, _)| *group == key.group);
                 let read = || (key.group.clone(), context.group_config(&key.group).delivery);
-                state.configure(config.get_or_insert_with(read).1.clone());
+                let (_, delivery) = config.get_or_insert_with(read);
+                hosted.delay.configure(delivery.delay_ms);
+                if let Some(state) = &mut hosted.state {
+                    state.configure(delivery.clone());
+                }
             }
             hosted.dead_letters.retry_now();
             self.advance(context, replicas, id);
@@ -272,7 +277,8 @@ impl Shares {
                 self.check_share(context, &member.group)?;
                 let (id, key) = (HostedId(context.next_id()), Key { group: member.group.clone(), partition });
                 self.ids.insert(key.clone(), id);
-                self.hosted.insert(id, Hosted::new(key, leader_epoch));
+                let delay_ms = context.group_config(&member.group).delivery.delay_ms;
+                self.hosted.insert(id, Hosted::new(key, leader_epoch, delay_ms));
                 id
             }
         };
@@ -293,13 +299,21 @@ impl Shares {
             self.counters.expired += state.expire_locks(now);
             state.set_log_start_offset(replica.log().map(log::Log::start_offset).unwrap_or_default());
         }
+        if let Some(log) = replica.log().filter(|_| hosted.delay.is_enabled()) {
+            hosted.delay.observe(
+                context.now,
+                context.time.uncertainty_ms(),
+                replica.high_watermark()..log.end_offset(),
+            );
+        }
         self.events.extend(hosted.next_dead_letters(context, replica).map(|event| (id, event)));
         self.events.extend(hosted.next_state_command(now).map(|command| (id, Event::State(command))));
-        if hosted.is_unused(now) {
+        if hosted.is_unused(now) && !hosted.unload() {
             return self.evict(context, replicas, id, &Refused::new(ErrorCode::NOT_LEADER_OR_FOLLOWER, ""));
         }
         let woken = hosted.choose_waiters(now, replica, admits_new, &self.waiters);
-        if hosted.waiters.len() > woken.len() && !std::mem::replace(&mut hosted.is_watching, true) {
+        let awaits_records = hosted.waiters.len() > woken.len() || hosted.delay.is_enabled();
+        if awaits_records && !std::mem::replace(&mut hosted.is_watching, true) {
             replica.watch(replica::Isolation::HighWatermark, id.0);
         }
         if let Some(at) = hosted.next_deadline(now).filter(|at| hosted.timer.is_none_or(|planned| *at < planned)) {

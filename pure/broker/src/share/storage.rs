@@ -78,6 +78,9 @@ impl Storage {
 
 impl Hosted {
     pub fn next_state_command(&mut self, now: Instant) -> Option<Command> {
+        if self.state.is_none() && self.is_unused(now) {
+            return None;
+        }
         let (storage, leader_epoch) = (&mut self.storage, self.leader_epoch);
         if storage.in_flight.is_some() || storage.load_failure.is_some() || storage.retry_at.is_some_and(|at| at > now)
         {

@@ -41,6 +41,8 @@ pub struct ShareDelivery {
     pub offset_reset: OffsetReset,
     pub read_committed: bool,
     pub renew_enabled: bool,
+    /// The time from the write of a record until its first delivery. 0 for none.
+    pub delay_ms: u32,
     /// The delay before the second delivery, which doubles with each further one. 0 for none.
     pub retry_backoff_ms: u32,
     pub retry_backoff_max_ms: u32,
@@ -107,6 +109,7 @@ impl Values<'_> {
             offset_reset: offset_reset.unwrap_or(OffsetReset::Latest),
             read_committed: text("share.isolation.level").is_some_and(|level| level == "read_committed"),
             renew_enabled: flag("share.renew.acknowledge.enable").unwrap_or(true),
+            delay_ms: millis("vltava.share.delivery.delay.ms").unwrap_or(0),
             retry_backoff_ms: millis("vltava.share.retry.backoff.ms").unwrap_or(0),
             retry_backoff_max_ms: millis("vltava.share.retry.backoff.max.ms").unwrap_or(RETRY_BACKOFF_MAX_MS),
             dead_letter_topic: text("errors.deadletterqueue.topic.name").filter(|name| !name.is_empty()),

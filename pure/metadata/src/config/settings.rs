@@ -211,6 +211,12 @@ impl Settings {
         self.layers[0].contains_key(name) || self.layers[2].contains_key(name)
     }
 
+    /// Where the effective value comes from.
+    pub(crate) fn source(&self, name: &str) -> Source {
+        let layer = self.layers.iter().position(|layer| layer.contains_key(name));
+        layer.map_or(Source::Default, |layer| LAYERS[layer])
+    }
+
     /// Whether the setting has a static or dynamic value.
     #[must_use]
     pub fn is_set(&self, name: &str) -> bool {

@@ -8,7 +8,7 @@ use crate::generated::Record;
 use crate::image::Image;
 use crate::names;
 use crate::upgrade;
-use crate::{KafkaRelease, Refused, remote_storage};
+use crate::{KafkaRelease, Refused, deletion_protection, remote_storage};
 use types::{ErrorCode, NodeId};
 
 type Altered = Vec<(Resource, Result<(), Refused>)>;
@@ -59,7 +59,8 @@ fn alter_one(
     let next = match change {
         ConfigChange::Refused(refused) => return Err(refused.clone()),
         ConfigChange::Replace(given) => {
-            let next = config::replace(settings, resource, given)?;
+            let mut next = config::replace(settings, resource, given)?;
+            deletion_protection::keep_unless_listed(current, &mut next);
             min_isr::check(image, resource, (current, &next), given.iter().map(|(name, _)| name))?;
             next
         }

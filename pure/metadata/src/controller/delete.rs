@@ -5,7 +5,7 @@ use crate::api_error::refuse;
 use crate::config::{Overrides, Resource, Settings, TopicConfig};
 use crate::generated::{Record, RemoveTopicRecord};
 use crate::image::{Image, Topic};
-use crate::{Refused, registry_topic};
+use crate::{Refused, deletion_protection, registry_topic};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use types::{ErrorCode, TopicId};
@@ -69,6 +69,7 @@ fn decide<'a>(
     let Some(topic) = topic.filter(|topic| !repeated.found.contains(&topic.id)) else {
         return refuse!(INVALID_REQUEST, "The request contains the topic more than once.");
     };
+    deletion_protection::check(image, settings, &topic.name)?;
     Ok(topic)
 }
 

@@ -96,6 +96,8 @@ fn create(image: &Image, name: &Text, spec: &Spec, rng: &mut Rng) -> Result<Reco
 fn check_spec(image: &Image, name: &Text, spec: &Spec) -> Result<(), Refused> {
     // The image would lose a link that it cannot read back.
     Spec::parse(&spec.to_string()).map_err(|why| Refused::new(ErrorCode::INVALID_REQUEST, why))?;
+    // So would that of an older release, which does not know one of its topic settings.
+    spec.configs.keys().filter_map(|name| upgrade::required_by_config(name)).try_for_each(|it| image.require(it))?;
     if spec.cluster_id.is_empty() {
         return refuse!(INVALID_REQUEST, "The link must have the cluster id of its source.");
     }

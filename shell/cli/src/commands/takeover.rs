@@ -340,6 +340,9 @@ impl Report {
                  that need them, then remove the setting"
             ));
         }
+        if settings.protects_internal_topics() {
+            self.notes.push("vltava.internal.topics.deletion.protection has NO EFFECT in Kafka".to_owned());
+        }
         for rejection in settings.kafka_rejections(found.metadata_version) {
             match rejection {
                 KafkaRejection::Certain(_) => {

@@ -14,6 +14,7 @@ pub const DRILLS: &[Drill] = &[Drill {
         (PAGE, "Log compaction"),
         (PAGE, "Large messages"),
         (PAGE, "Delete a topic"),
+        (PAGE, "Deletion protection"),
     ],
     is_quick: false,
     run,
@@ -35,11 +36,26 @@ fn run(cluster: &mut Cluster) -> Outcome {
     cluster.step("max.message.bytes=")?;
     cluster.wait("a large record to be accepted", |cluster| cluster.run(large))?;
 
+    protection(cluster)?;
     cluster.step("delete events")?;
     cluster.wait("the deletion", |cluster| {
         ensure(!cluster.run("vltava topic list")?.contains("events"), "it is listed")
     })?;
     cluster.accept_changes(&["profiles"])
+}
+
+fn protection(cluster: &mut Cluster) -> Outcome {
+    cluster.step("vltava.deletion.protection=true")?;
+    cluster.step("topics.deletion.protection=true")?;
+    let lifts = [
+        ("events", "vltava topic alter events --config vltava.deletion.protection=false"),
+        ("__consumer_offsets", "vltava config alter --broker default vltava.internal.topics.deletion.protection=false"),
+    ];
+    for (topic, lift) in lifts {
+        cluster.refuse(&format!("vltava topic delete {topic}"), lift)?;
+        cluster.run(lift)?;
+    }
+    cluster.run("vltava config delete --broker default vltava.internal.topics.deletion.protection").map(drop)
 }
 
 fn retention(cluster: &mut Cluster) -> Outcome {

@@ -16,7 +16,8 @@ pub const DRILLS: &[Drill] = &[
     Drill { name: "upgrade-6bb0077", covers: UPGRADE, is_quick: false, run: from_level_1 },
     Drill { name: "upgrade-9a06232", covers: UPGRADE, is_quick: false, run: |cluster| upgrade(cluster, "9a06232") },
     Drill { name: "upgrade-f2c0cdb", covers: UPGRADE, is_quick: false, run: |cluster| upgrade(cluster, "f2c0cdb") },
-    Drill { name: "upgrade-574ba19a", covers: UPGRADE, is_quick: true, run: from_last_release },
+    Drill { name: "upgrade-574ba19a", covers: UPGRADE, is_quick: false, run: from_level_4 },
+    Drill { name: "upgrade-96c3b75c", covers: UPGRADE, is_quick: true, run: from_level_5 },
     Drill { name: "internal-topics", covers: &[(PAGE, "Repair an internal topic")], is_quick: false, run: repair },
 ];
 
@@ -32,14 +33,23 @@ fn from_level_1(cluster: &mut Cluster) -> Outcome {
     cluster.verify()
 }
 
+fn from_level_4(cluster: &mut Cluster) -> Outcome {
+    upgrade_with_bucket(cluster, "574ba19a", ("vltava broker maintenance start 1 --wait", "needs vltava.version 5"))
+}
+
+fn from_level_5(cluster: &mut Cluster) -> Outcome {
+    let gated = "vltava topic create protected --config vltava.deletion.protection=true";
+    upgrade_with_bucket(cluster, "96c3b75c", (gated, "6 is required"))
+}
+
 /// Until the upgrade is finalized, each release must read what the other has written, also in the bucket.
-fn from_last_release(cluster: &mut Cluster) -> Outcome {
+fn upgrade_with_bucket(cluster: &mut Cluster, commit: &str, (gated, refusal): (&str, &str)) -> Outcome {
     cluster.settings += &format!("vltava.remote.storage.url=file://bucket\n{}", tiering::SETTINGS);
-    let (old, new) = start_release(cluster, "574ba19a")?;
+    let (old, new) = start_release(cluster, commit)?;
     (1..=3).try_for_each(|id| switch(cluster, id, &new))?;
     let status = cluster.documented("cluster upgrade$")?;
     cluster.wait_output(&status, "\nready")?;
-    cluster.refuse("vltava broker maintenance start 1 --wait", "needs vltava.version 5")?;
+    cluster.refuse(gated, refusal)?;
     cluster.change_metadata()?;
 
     // Interruption: all nodes crash, and two come back rolled back.

@@ -10,6 +10,7 @@ use crate::groups::{
     count_records,
 };
 use crate::ledger::SharedLedger;
+use crate::mix::Part;
 use crate::oracle::{Counts, Nature, Oracle};
 use crate::scenario::{Scenario, Sim};
 use client::{Acks, Options, ProducerOptions};
@@ -135,10 +136,11 @@ impl Cluster {
             let configs = configs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
             NewTopic { name: Text::from_static(name), partitions, replicas, configs }
         };
+        let is_finalized = !self.has(Part::Upgrade);
         let rng = &mut self.scenario.rng;
         let mut setup: Vec<Request> = Vec::new();
         for (group, _) in plan.groups.iter().filter(|(_, group_type)| *group_type == GroupType::Share) {
-            let share = draw_share_plan(rng);
+            let share = draw_share_plan(rng, is_finalized);
             world.trace.say(world.now().at, format_args!("{group}: {share:?}"));
             if share.has_dead_letters {
                 let configs = [("errors.deadletterqueue.group.enable", "true"), ("segment.ms", "600000")];
@@ -269,8 +271,11 @@ fn disks(world: &Sim) -> Vec<Disks> {
     world.processes.iter().map(|process| Disks(process.program.disks.clone())).collect()
 }
 
-fn draw_share_plan(rng: &mut Rng) -> SharePlan {
+fn draw_share_plan(rng: &mut Rng, is_finalized: bool) -> SharePlan {
+    // Derived without a draw, so that the other settings of a seed stay the same.
+    let mut derived = Rng::new(rng.clone().next_u64());
     SharePlan {
+        delay_ms: if is_finalized && derived.one_in(4) { 50 + derived.below(600) } else { 0 },
         lock_ms: LOCK_MS + rng.below(500),
         delivery_limit: 2 + i16::try_from(rng.below(4)).expect("small"),
         read_committed: rng.one_in(2),
@@ -291,6 +296,9 @@ fn share_configs(group: &Text, plan: &SharePlan) -> IncrementalAlterConfigsReque
         ("vltava.share.retry.backoff.ms", plan.backoff_ms.0.to_string()),
         ("vltava.share.retry.backoff.max.ms", plan.backoff_ms.1.to_string()),
     ];
+    if plan.delay_ms > 0 {
+        configs.push(("vltava.share.delivery.delay.ms", plan.delay_ms.to_string()));
+    }
     if plan.has_dead_letters {
         configs.push(("errors.deadletterqueue.topic.name", DEAD_LETTERS.to_owned()));
         configs.push(("errors.deadletterqueue.copy.record.enable", plan.copies_records.to_string()));

@@ -12,12 +12,13 @@ use std::rc::Rc;
 use types::Text;
 
 const LEVEL_MAX: &str = "vltava.version.max";
-const LATEST: i16 = 5;
+const LATEST: i16 = 6;
 
 impl Cluster {
     pub(super) fn upgrade_settings(&self) -> Option<(String, String)> {
         // Derived without a draw, so that the other settings of a seed stay the same.
-        let skipped = i16::from(self.scenario.rng.clone().one_in(2));
+        let mut rng = self.scenario.rng.clone();
+        let skipped = if rng.one_in(2) { 2 } else { i16::from(rng.one_in(2)) };
         self.has(Part::Upgrade).then(|| (LEVEL_MAX.to_owned(), (LATEST - 1 - skipped).to_string()))
     }
 

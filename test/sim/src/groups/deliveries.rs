@@ -13,6 +13,7 @@ use types::{Instant, LeaderEpoch, NodeId, Text};
 /// The configs of a share group.
 #[derive(Clone, Copy, Debug)]
 pub struct SharePlan {
+    pub delay_ms: u64,
     pub lock_ms: u64,
     pub delivery_limit: i16,
     pub read_committed: bool,
@@ -150,6 +151,11 @@ impl History {
                 for offset in partition.deliveries.keys() {
                     let subject = Subject::new(id, group, topic_partition, *offset);
                     subject.check_locks();
+                    if let Some((_, seen_at)) =
+                        self.log_ends.get(topic_partition).and_then(|ends| ends.range(offset + 1..).next())
+                    {
+                        subject.check_delay(*seen_at);
+                    }
                     if *offset >= self.deleted(topic_partition) {
                         subject.check_confirmations(may_be_deposed);
                     }
@@ -216,6 +222,14 @@ impl<'a> Subject<'a> {
     fn pairs(&self) -> impl Iterator<Item = (&Delivery, &Delivery)> {
         let all = self.deliveries;
         all.iter().enumerate().flat_map(move |(at, first)| all[at + 1..].iter().map(move |second| (first, second)))
+    }
+
+    /// No leader delivers a record before its delay has passed. It was written after the poll before `seen_at`.
+    fn check_delay(&self, seen_at: Instant) {
+        let delay_ms = self.group.plan.delay_ms;
+        let Some(first) = self.deliveries.first().filter(|_| delay_ms > 0) else { return };
+        let is_due = first.received_at.plus_ms(POLL_MS) >= seen_at.plus_ms(at_least_ms(delay_ms));
+        assert!(is_due, "{}, written at {} us, skips its delay: {}", self.name, seen_at.0, first.describe());
     }
 
     /// A record is never locked twice under one leader.

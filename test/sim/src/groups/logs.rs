@@ -84,6 +84,18 @@ impl LogMonitor {
         LogMonitor { disks, history, copies_min, directories, lengths, batches, next_poll: Instant(0) }
     }
 
+    fn poll_log_ends(&self, now: Instant) {
+        let history = &mut *self.history.borrow_mut();
+        for topic_partition in TOPICS.map(|topic| history.partitions(&Text::from_static(topic))).into_iter().flatten() {
+            let end = self.disks.iter().filter_map(|disk| log_end(disk, &label(&topic_partition))).max().unwrap_or(0);
+            // A new partition may have had its records for longer than one poll.
+            let ends = history.log_ends.entry(topic_partition).or_insert_with(|| [(end, Instant(0))].into());
+            if ends.range(end..).next().is_none() {
+                ends.insert(end, now);
+            }
+        }
+    }
+
     fn poll(&mut self, now: Instant, disk: usize, directory: usize) {
         let history = &mut *self.history.borrow_mut();
         for path in segments(&self.disks[disk], &self.directories[directory]) {
@@ -121,6 +133,9 @@ impl LogMonitor {
 impl Actor for LogMonitor {
     fn handle(&mut self, now: Now, _: ActorInput, _: &mut Vec<ActorOutput>) {
         self.next_poll = now.at.plus_ms(POLL_MS);
+        if self.history.borrow().has_delay() {
+            self.poll_log_ends(now.at);
+        }
         for directory in 0..self.directories.len() {
             (0..self.disks.len()).for_each(|disk| self.poll(now.at, disk, directory));
         }
@@ -299,6 +314,16 @@ fn for_each_record(batch: &[u8], mut visit: impl FnMut(&Record)) {
     while let Some(record) = all.next_record().expect("a valid record") {
         visit(&record);
     }
+}
+
+fn log_end(disk: &Disks, directory: &str) -> Option<i64> {
+    let path = segments(disk, directory).pop()?;
+    let base_offset = path.rsplit_once('/')?.1.strip_suffix(".log")?.parse().ok();
+    Batches::new(&read(disk, &path))
+        .map_while(Result::ok)
+        .last()
+        .map(|(header, _)| header.next_offset().0)
+        .or(base_offset)
 }
 
 /// The paths of a log's segments, oldest first.

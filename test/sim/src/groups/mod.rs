@@ -15,7 +15,7 @@ use client::TopicPartition;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
-use types::{PartitionIndex, Text, TopicId};
+use types::{Instant, PartitionIndex, Text, TopicId};
 
 /// Shared by all actors of a single-threaded world.
 pub type SharedHistory = Rc<RefCell<History>>;
@@ -52,6 +52,8 @@ pub struct History {
     pub shares: BTreeMap<Text, ShareHistory>,
     /// The highest offset of any DeleteRecords request. Records before it may disappear, and reappear after a failover.
     pub deleted_before: BTreeMap<TopicPartition, i64>,
+    /// When each log end offset was first seen on any disk, if a group has a delivery delay.
+    log_ends: BTreeMap<TopicPartition, BTreeMap<i64, Instant>>,
 }
 
 impl History {
@@ -65,6 +67,10 @@ impl History {
         };
         let name = name.clone();
         (0..count).map(move |index| (name.clone(), PartitionIndex(index)))
+    }
+
+    pub fn has_delay(&self) -> bool {
+        self.shares.values().any(|share| share.plan.delay_ms > 0)
     }
 
     pub fn topic_id(&self, name: &Text) -> TopicId {

@@ -85,6 +85,11 @@ impl SharePartition {
         self.ranges.start()
     }
 
+    /// No record from here on has been delivered, as far as this leader knows.
+    pub fn in_flight_end(&self) -> Offset {
+        self.ranges.end()
+    }
+
     pub fn range_count(&self) -> usize {
         self.ranges.len()
     }

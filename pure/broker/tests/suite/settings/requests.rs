@@ -17,10 +17,10 @@ pub fn cases() -> Vec<Case> {
         case("auto.create.topics.enable=false", 0..=0, |f| count(auto_created(f).len())),
         case("num.partitions=3", 3..=3, |f| count(auto_created(f).len())),
         case("default.replication.factor=2", 2..=2, |f| count(auto_created(f)[0].replica_nodes.len())).brokers(2),
-        case("delete.topic.enable=false", error(ErrorCode::TOPIC_DELETION_DISABLED), |f| {
-            let request = message!(DeleteTopicsRequest { topic_names: vec!["t".into()], timeout_ms: 1000 });
-            f.exchange(1, 5, &request).responses[0].error_code.0.into()
-        }),
+        case("delete.topic.enable=false", error(ErrorCode::TOPIC_DELETION_DISABLED), delete),
+        case("vltava.deletion.protection=true", error(ErrorCode::TOPIC_DELETION_DISABLED), delete),
+        case("vltava.internal.topics.deletion.protection=true", error(ErrorCode::TOPIC_DELETION_DISABLED), delete)
+            .given("vltava.schema.registry.topic=t"),
         case("broker.rack=west", 1..=1, |f| {
             (f.exchange(1, 12, &message!(MetadataRequest { topics: None })).brokers[0].rack.as_deref() == Some("west"))
                 .into()
@@ -92,4 +92,9 @@ fn set_quota(f: &mut Fixture, key: &str, value: f64) {
         f.exchange(1, 1, &message!(AlterClientQuotasRequest { entries })).entries[0].error_code,
         ErrorCode::NONE
     );
+}
+
+fn delete(fixture: &mut Fixture) -> i64 {
+    let request = message!(DeleteTopicsRequest { topic_names: vec!["t".into()], timeout_ms: 1000 });
+    fixture.exchange(1, 5, &request).responses[0].error_code.0.into()
 }

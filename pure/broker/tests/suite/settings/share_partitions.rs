@@ -50,6 +50,12 @@ pub fn cases() -> Vec<Case> {
             (queue.fetch(&mut second, 1) == "SHARE_SESSION_LIMIT_REACHED").into()
         })
         .given("group.share.max.size=1"),
+        case("vltava.share.delivery.delay.ms=700", 700..=720, |it| {
+            let mut queue = Queue::open(it, 0);
+            queue.produce(&[1]);
+            let mut consumer = queue.consumer("a", 0);
+            redelivery_ms(&mut queue, &mut consumer)
+        }),
         case("vltava.share.retry.backoff.ms=400", 790..=810, second_retry_ms),
         case("vltava.share.retry.backoff.max.ms=500", 490..=510, second_retry_ms)
             .given("vltava.share.retry.backoff.ms=400"),

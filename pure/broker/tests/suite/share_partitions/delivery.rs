@@ -6,7 +6,7 @@ use record::{Builder, Template};
 use types::ErrorCode;
 use wire::{ShareAcknowledgeRequest, ShareFetchRequest};
 
-fn reassign(queue: &mut Queue<'_>, node: i32) {
+pub(super) fn reassign(queue: &mut Queue<'_>, node: i32) {
     let partitions =
         vec![message!(alter_partition_reassignments_request::ReassignablePartition { replicas: Some(vec![node]) })];
     let topics =
@@ -336,7 +336,7 @@ fn acknowledging_between_fetches_starves_no_partition() {
 }
 
 /// Fetches in a session of its own, and disconnects.
-fn fetch_once(queue: &mut Queue<'_>) -> String {
+pub(super) fn fetch_once(queue: &mut Queue<'_>) -> String {
     let mut consumer = queue.consumer("a", 0);
     let acquired = queue.fetch(&mut consumer, 5);
     queue.disconnect(consumer.connection);

@@ -70,6 +70,9 @@ pub const TABLE: &[Definition] = &[
         .at_least(1)
         .doc("Interval at which the members of a streams group report their task offsets.")
         .internal(),
+    int("vltava.share.delivery.delay.ms", "0")
+        .between(0, 86_400_000)
+        .doc("Time from the write of a record until its first delivery, at most one day. 0 disables it."),
     int("vltava.share.retry.backoff.max.ms", "60000")
         .at_least(0)
         .doc("Maximum delay before a record is delivered again."),

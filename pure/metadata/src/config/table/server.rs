@@ -177,6 +177,9 @@ pub const TABLE: &[Definition] = &[
          `SCRAM-SHA-512=[name=alice,password=secret]`. Set it on every controller. It does not change an \
          existing cluster.",
     ),
+    boolean(crate::deletion_protection::BROKER_SETTING, "false").cluster_wide().doc(
+        "Refuses the deletion of `__consumer_offsets`, `__transaction_state`, `__share_group_state` and the schema registry's topic.",
+    ),
     string("vltava.log.format", "text")
         .valid(Valid::OneOf(&["text", "json"]))
         .doc("Format of the broker log: text or json."),

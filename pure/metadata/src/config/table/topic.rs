@@ -90,6 +90,9 @@ pub const TABLE: &[Definition] = &[
     boolean(crate::balancer::TOPIC_SETTING, "true")
         .doc("Allows balancing to move the topic's replicas. While balancing is on, a manual assignment sets it to false.")
         .internal(),
+    boolean(crate::deletion_protection::TOPIC_SETTING, "false")
+        .doc("Refuses the deletion of the topic. An AlterConfigs request that omits it does not turn it off.")
+        .internal(),
     string(crate::racks::LEADER_RACK, "")
         .doc("The broker.rack whose replicas are the preferred leaders. Others lead while it has none in sync.")
         .internal(),

@@ -422,7 +422,7 @@ fn all_configs_except_internal_ones_are_described() {
     let (image, settings) = (image(&[]), Settings::default());
     let count = |kind, name: &str| describe(&Resource::new(kind, name), &image, &settings, None).expect("there").len();
     assert_eq!(count(ResourceKind::Topic, "t"), 37);
-    assert_eq!(count(ResourceKind::Group, "g"), 23);
+    assert_eq!(count(ResourceKind::Group, "g"), 24);
     assert_eq!(count(ResourceKind::BrokerLogger, "1"), 0);
     assert!(count(ResourceKind::Broker, "1") > 300);
 }

@@ -152,3 +152,27 @@ fn only_the_link_recreates_a_deleted_mirror() {
     assert_eq!(cluster.mirror(None, sync(&["a"], 1)), "a mirroring");
     assert!(cluster.committed.read_only_mirror(cluster.committed.topic_by_name("a").unwrap().id).is_some());
 }
+
+#[test]
+fn a_link_has_no_topic_setting_that_the_previous_release_lacks() {
+    let configs = [(crate::deletion_protection::TOPIC_SETTING.into(), "true".into())].into();
+    let protecting = Spec { configs, ..spec() };
+    let mut held = Cluster::new(&[broker(1, None)], &[(crate::upgrade::LEVEL_MAX, "5")]);
+    assert_eq!(held.mirror(None, Action::Create(protecting.clone())), ErrorCode::UNSUPPORTED_VERSION.to_string());
+    Cluster::linked(1, protecting);
+}
+
+#[test]
+fn a_failback_does_not_replace_a_protected_topic() {
+    let mut cluster = Cluster::linked(1, Spec { is_reverse: true, ..spec() });
+    cluster.create(vec![topic("a", 1, 1)]);
+    let protect = |value| set(crate::deletion_protection::TOPIC_SETTING, value);
+    assert_eq!(cluster.alter(Resource::topic("a"), protect("true")), "ok");
+    let Action::SyncTopics { mut topics, now } = sync(&["a"], 1) else { unreachable!() };
+    topics[0].adopts = true;
+    assert_eq!(cluster.mirror(None, Action::AdoptDiverged { topics, since: now }), "a mirroring");
+    let topic = cluster.committed.topic_by_name("a").unwrap().id;
+    assert_eq!(cluster.mirror(None, Action::Recreate { topic, now }), ErrorCode::TOPIC_DELETION_DISABLED.to_string());
+    assert_eq!(cluster.alter(Resource::topic("a"), protect("false")), "ok");
+    assert_eq!(cluster.mirror(None, Action::Recreate { topic, now }), "a mirroring");
+}

@@ -225,15 +225,14 @@ fn configs_that_a_kafka_node_lacks_are_rejected() {
         (&group, "errors.deadletterqueue.topic.name", "dlq.g"),
         (&group, "vltava.share.retry.backoff.ms", "10"),
         (&defaults, "vltava.metadata.home", "zookeeper"),
+        (&defaults, crate::deletion_protection::BROKER_SETTING, "true"),
     ];
     for (voter, accepted) in [(KAFKA_3_9, 1), (KAFKA_4_3, 2), (KAFKA_4_4, 3), (VLTAVA, 5)] {
+        let refusal = if voter == VLTAVA { "until the upgrade is finalized" } else { "Apache Kafka" };
         let mut cluster = Cluster::continuing(image(21, &[VLTAVA_UNDER_KAFKA], &[voter]));
         for (index, (resource, name, value)) in changes.iter().enumerate() {
             let result = cluster.alter((*resource).clone(), set(name, value));
-            assert!(
-                if index < accepted { result == "ok" } else { result.contains("Apache Kafka") },
-                "{name}: {result}"
-            );
+            assert!(if index < accepted { result == "ok" } else { result.contains(refusal) }, "{name}: {result}");
         }
     }
     let configs = vec![(Text::from("errors.deadletterqueue.group.enable"), Some(Text::from("true")))];

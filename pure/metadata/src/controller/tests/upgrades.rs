@@ -179,3 +179,17 @@ fn the_features_for_racks_need_level_5() {
     ];
     assert!(results.iter().all(|result| result.starts_with("UNSUPPORTED_VERSION")), "{results:?}");
 }
+
+#[test]
+fn deletion_protection_and_the_delivery_delay_need_level_6() {
+    use crate::deletion_protection::{BROKER_SETTING, TOPIC_SETTING};
+    let mut held = Cluster::new(&[broker(1, None)], &[(upgrade::LEVEL_MAX, "5")]);
+    held.create(vec![topic("t", 1, 1)]);
+    let results = [
+        held.create(vec![NewTopic { configs: vec![(TOPIC_SETTING.into(), Some("true".into()))], ..topic("u", 1, 1) }]),
+        held.alter(Resource::topic("t"), set(TOPIC_SETTING, "true")),
+        held.alter(Resource::new(ResourceKind::Broker, ""), set(BROKER_SETTING, "true")),
+        held.alter(Resource::new(ResourceKind::Group, "g"), set("vltava.share.delivery.delay.ms", "1")),
+    ];
+    assert!(results.iter().all(|result| result.contains("6 is required")), "{results:?}");
+}

@@ -1,4 +1,5 @@
 //! Creates the topics and group configs, then grows topics, deletes records, moves leaders and blocks dead letters.
+//! It also tries to delete a protected topic.
 
 use super::pick;
 use crate::actors::SharedOracle;
@@ -7,14 +8,15 @@ use crate::groups::{DEAD_LETTERS, LATE_TOPIC, SharedHistory, TOPICS};
 use crate::host::Host;
 use client::{Admin, Options, Target};
 use std::collections::VecDeque;
-use types::{ErrorCode, Instant, Now, Rng, Text};
+use types::{ErrorCode, Instant, Now, Rng, Text, TopicId};
 use wire::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
 use wire::create_partitions_request::CreatePartitionsTopic;
 use wire::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
+use wire::delete_topics_request::DeleteTopicState;
 use wire::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use wire::{
-    AlterPartitionReassignmentsRequest, CreatePartitionsRequest, DeleteRecordsRequest, ElectLeadersRequest,
-    IncrementalAlterConfigsRequest, Request, Response,
+    AlterPartitionReassignmentsRequest, CreatePartitionsRequest, DeleteRecordsRequest, DeleteTopicsRequest,
+    ElectLeadersRequest, IncrementalAlterConfigsRequest, Request, Response,
 };
 
 const TIMEOUT_MS: u64 = 1000;
@@ -29,6 +31,8 @@ pub struct GroupOperator {
     /// Each is repeated until it succeeds, before the next is sent.
     setup: VecDeque<Request>,
     late_topic: NewTopic,
+    /// The id of the late topic, once it was created with deletion protection.
+    protected: Option<TopicId>,
     is_waiting: bool,
     has_blocked_dead_letters: bool,
     next_act: Instant,
@@ -40,13 +44,18 @@ impl GroupOperator {
         (oracle, history): (SharedOracle, SharedHistory),
         (setup, replicas): (Vec<Request>, i16),
     ) -> GroupOperator {
+        // Both settings need the same `vltava.version`.
+        let protection =
+            history.borrow().has_delay().then(|| ("vltava.deletion.protection".to_owned(), "true".to_owned()));
+        let configs = Vec::from_iter(protection);
         GroupOperator {
             rng: Rng::new(!options.seed),
             host: Host::new(Admin::new(Options { metadata_max_age_ms: 200, ..options })),
             oracle,
             history,
             setup: setup.into(),
-            late_topic: NewTopic { name: Text::from_static(LATE_TOPIC), partitions: 1, replicas, configs: Vec::new() },
+            late_topic: NewTopic { name: Text::from_static(LATE_TOPIC), partitions: 1, replicas, configs },
+            protected: None,
             is_waiting: false,
             has_blocked_dead_letters: false,
             next_act: Instant(0),
@@ -72,7 +81,7 @@ impl GroupOperator {
             // Repeated, because a late request may block the topic again.
             _ if is_healing => self.has_blocked_dead_letters.then(|| allow_dead_letters(true)),
             0 => self.grow(),
-            1 => Some((Target::Controller, create(&self.late_topic).into())),
+            1 => Some((Target::Controller, self.protected.map_or_else(|| create(&self.late_topic).into(), delete))),
             2 => self.delete_records(),
             3..6 => self.rotate_replicas(),
             6..9 => {
@@ -138,7 +147,17 @@ impl GroupOperator {
     fn handle_responses(&mut self) {
         while let Some((_, result)) = self.host.engine.poll() {
             let code = match &result {
-                Ok(Response::CreateTopics(response)) => response.topics[0].error_code,
+                Ok(Response::CreateTopics(response)) => {
+                    let topic = &response.topics[0];
+                    if topic.error_code.is_ok() && topic.name == LATE_TOPIC && !self.late_topic.configs.is_empty() {
+                        self.protected = Some(topic.topic_id);
+                    }
+                    topic.error_code
+                }
+                Ok(Response::DeleteTopics(response)) => {
+                    assert!(!response.responses[0].error_code.is_ok(), "a protected topic is deleted: {response:?}");
+                    continue;
+                }
                 Ok(Response::IncrementalAlterConfigs(response)) => response.responses[0].error_code,
                 Ok(_) | Err(_) => ErrorCode::REQUEST_TIMED_OUT,
             };
@@ -156,6 +175,11 @@ impl GroupOperator {
         }
         history.is_set_up = self.setup.is_empty() && TOPICS.iter().all(|name| history.topics.contains_key(*name));
     }
+}
+
+fn delete(topic_id: TopicId) -> Request {
+    let topics = vec![DeleteTopicState { name: None, topic_id, ..Default::default() }];
+    DeleteTopicsRequest { topics, timeout_ms: 1000, ..Default::default() }.into()
 }
 
 fn allow_dead_letters(is_allowed: bool) -> (Target, Request) {

@@ -15,6 +15,7 @@ fn config() -> ShareDelivery {
         offset_reset: OffsetReset::Earliest,
         read_committed: false,
         renew_enabled: true,
+        delay_ms: 0,
         retry_backoff_ms: 0,
         retry_backoff_max_ms: 60_000,
         dead_letter_topic: None,

@@ -1,0 +1,61 @@
+//! Decides which topics must not be deleted.
+//!
+//! The controller checks every deletion. A broker also checks internal topics before it forwards a request, because the
+//! controller may lack the broker's static settings, or run a release without them.
+
+use crate::api_error::refuse;
+use crate::config::{Overrides, Resource, Settings, Source};
+use crate::remote_storage::is_true;
+use crate::{Image, Refused, names, registry_topic};
+use types::Text;
+
+pub const TOPIC_SETTING: &str = "vltava.deletion.protection";
+/// Covers the topics of the coordinators and of the schema registry.
+pub const BROKER_SETTING: &str = "vltava.internal.topics.deletion.protection";
+
+/// Fails if either setting protects the topic.
+pub fn check(image: &Image, settings: &Settings, topic: &Text) -> Result<(), Refused> {
+    check_internal(settings, topic)?;
+    let own = image.overrides(&Resource::topic(topic.clone())).and_then(|configs| configs.get(TOPIC_SETTING));
+    if own.is_some_and(|value| is_true(value)) {
+        return refuse!(
+            TOPIC_DELETION_DISABLED,
+            "Topic '{topic}' is protected by {TOPIC_SETTING}. To delete it, first run `vltava topic alter {topic} --config \
+             {TOPIC_SETTING}=false`."
+        );
+    }
+    Ok(())
+}
+
+/// Fails if this node's settings protect the topic.
+pub fn check_internal(settings: &Settings, topic: &str) -> Result<(), Refused> {
+    let is_internal = names::is_internal(topic) || registry_topic::is_named(settings, topic);
+    if !is_internal || !settings.protects_internal_topics() {
+        return Ok(());
+    }
+    let (node, source) = (settings.node_id(), settings.source(BROKER_SETTING));
+    let broker = if source == Source::DynamicBroker { node.to_string() } else { "default".to_owned() };
+    let origin =
+        if source == Source::StaticBroker { format!(" in the configuration of node {node}") } else { String::new() };
+    refuse!(
+        TOPIC_DELETION_DISABLED,
+        "Topic '{topic}' is protected by {BROKER_SETTING}{origin}. To delete it, first run `vltava config alter --broker \
+         {broker} {BROKER_SETTING}=false`."
+    )
+}
+
+impl Settings {
+    #[must_use]
+    pub fn protects_internal_topics(&self) -> bool {
+        self.boolean(BROKER_SETTING)
+    }
+}
+
+/// AlterConfigs removes the configs that it does not list, so a tool that changes another one would lift the protection.
+pub(crate) fn keep_unless_listed(current: &Overrides, next: &mut Overrides) {
+    for name in [TOPIC_SETTING, BROKER_SETTING] {
+        if let Some(value) = current.get(name).filter(|value| is_true(value)) {
+            next.entry(Text::from_static(name)).or_insert_with(|| value.clone());
+        }
+    }
+}
