@@ -19,6 +19,7 @@ pub mod in_memory;
 mod interface;
 mod log_dir;
 mod membership;
+mod metadata_repair;
 mod probe;
 mod raft;
 mod recovery;
@@ -70,6 +71,7 @@ pub use metadata::condition::MAINTENANCE_WAIT;
 pub use metadata::config;
 pub use metadata::config::Settings;
 pub use metadata::{Image, names, remote_storage, zookeeper};
+pub use metadata_repair::MetadataRepair;
 pub use probe::{
     MemberRequest, api_versions_request, cluster_id_request, read_cluster_id, read_member_request,
     refuse_outdated_controller,

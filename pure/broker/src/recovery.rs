@@ -125,7 +125,7 @@ pub(crate) fn unknown_endpoint() -> Endpoint {
     Endpoint { host: Text::from_static("localhost"), port: 0 }
 }
 
-fn identity(disk: &DynDisk) -> Result<(String, NodeId, Uuid), String> {
+pub(crate) fn identity(disk: &DynDisk) -> Result<(String, NodeId, Uuid), String> {
     let overview = Overview::read(disk).map_err(|error| error.message)?;
     let properties = overview.require_properties()?;
     match (properties.cluster_id(), properties.node_id(), properties.directory_id()) {

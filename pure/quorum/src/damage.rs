@@ -14,6 +14,7 @@ use types::{LeaderEpoch, Offset};
 
 /// Kafka ignores a directory inside a partition.
 pub const REPAIRING: &str = "__cluster_metadata-0/vltava_repairing";
+pub(crate) const EPOCHS: &str = "leader-epoch-checkpoint";
 
 /// What is wrong with the newest snapshot or the records after it.
 pub(crate) fn find<D: Disk>(disk: &D, trust: Trust) -> Result<Option<String>, String> {
@@ -68,7 +69,7 @@ fn continue_log(bytes: &[u8], (covered, epoch_max): (Offset, LeaderEpoch), end: 
 }
 
 /// The batches whose checksums match, with their positions.
-fn intact_batches(bytes: &[u8]) -> impl Iterator<Item = (Header, usize)> {
+pub(crate) fn intact_batches(bytes: &[u8]) -> impl Iterator<Item = (Header, usize)> {
     let intact_at = |position: usize| {
         let (header, batch) = Batches::new(&bytes[position..]).next()?.ok()?;
         record::crc_matches(batch).then_some((header, position))
@@ -97,9 +98,7 @@ pub fn begin_repair<D: Disk>(disk: &D) -> DiskResult<()> {
 /// Moves the log and its snapshots into `REPAIRING`. The epoch and the vote stay.
 pub(crate) fn set_aside<D: Disk>(disk: &D) -> DiskResult<()> {
     begin_repair(disk)?;
-    let is_of_log =
-        |name: &&String| name.starts_with(|first: char| first.is_ascii_digit()) || *name == "leader-epoch-checkpoint";
-    for name in disk.list(PARTITION_DIRECTORY)?.iter().filter(is_of_log) {
+    for name in disk.list(PARTITION_DIRECTORY)?.iter().filter(|name| is_of_log(name)) {
         let (from, to) = (format!("{PARTITION_DIRECTORY}/{name}"), format!("{REPAIRING}/{name}"));
         // An unfinished repair has fetched this one, and the original is kept already.
         if disk.exists(&to) { disk.remove(&from) } else { disk.rename(&from, &to) }?;
@@ -107,6 +106,11 @@ pub(crate) fn set_aside<D: Disk>(disk: &D) -> DiskResult<()> {
     disk.sync_folder(REPAIRING)?;
     disk.remove(&committed::path())?;
     disk.sync_folder(PARTITION_DIRECTORY)
+}
+
+/// Whether the file is a segment, a snapshot, or derived from the segments.
+pub(crate) fn is_of_log(name: &str) -> bool {
+    name.starts_with(|first: char| first.is_ascii_digit()) || name == EPOCHS
 }
 
 /// Sets a corrupt `quorum-state` aside, if other voters can elect a leader meanwhile. Returns a note for the operator.
@@ -131,12 +135,12 @@ pub(crate) fn end_repair<D: Disk>(disk: &D, end: Offset) -> DiskResult<Option<St
 }
 
 /// In ascending order.
-fn segments<D: Disk>(disk: &D) -> Result<Vec<String>, String> {
+pub(crate) fn segments<D: Disk>(disk: &D) -> Result<Vec<String>, String> {
     let names = disk.list(PARTITION_DIRECTORY).map_err(|error| error.to_string())?;
     Ok(names.iter().filter(|name| name.ends_with(".log")).map(|name| format!("{PARTITION_DIRECTORY}/{name}")).collect())
 }
 
-fn read<D: Disk>(disk: &D, path: &str) -> Result<Vec<u8>, String> {
+pub(crate) fn read<D: Disk>(disk: &D, path: &str) -> Result<Vec<u8>, String> {
     // A segment may exceed the largest snapshot by its last batch.
     disk.read_small(path, 2 * snapshot::BYTES_MAX).map_err(|error| error.to_string())
 }

@@ -24,6 +24,7 @@ mod relocation;
 mod repair;
 mod reserved_space;
 mod role;
+mod salvage;
 mod scrub;
 mod snapshot;
 mod snapshotting;
@@ -45,6 +46,7 @@ pub use offline::{Stored, begin_at, begin_with, read_at_rest, read_stored, remov
 pub use older_copy::{OLDER_COPY, ProgressReport};
 pub use quorum::{CATCHING_UP, Quorum};
 pub use repair::{force_voter, recorded_listener, rename_listener, voter_ids};
+pub use salvage::{Salvage, SalvageConfig};
 pub use scrub::{Scrub, Scrubbed};
 pub use snapshot::{SnapshotWriter, WrittenSnapshot, snapshot_records};
 pub use storage::Entry;

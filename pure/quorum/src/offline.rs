@@ -8,7 +8,7 @@ use crate::storage::PARTITION_DIRECTORY;
 use crate::voters::{Voter, VoterSet};
 use bytes::Bytes;
 use log::Disk;
-use record::Batches;
+use record::{Batches, Header};
 use types::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 use types::{LeaderEpoch, Offset, Text, Timestamp};
 
@@ -26,6 +26,27 @@ pub struct Stored {
     pub voters: Option<VoterSet>,
 }
 
+impl Stored {
+    pub(crate) fn of_snapshot(content: Option<snapshot::Content>) -> Stored {
+        let end = SnapshotId { end_offset: Offset::ZERO, epoch: LeaderEpoch(0) };
+        let empty = Stored { records: Vec::new(), end, voters: None };
+        content.map_or(empty, |content| Stored { records: content.records, end: content.id, voters: content.voters })
+    }
+
+    pub(crate) fn append(&mut self, header: &Header, batch: &[u8], listener: Option<&Text>) -> Result<(), String> {
+        let mut read = record::records(batch, DECOMPRESSED_BATCH_BYTES_MAX).map_err(|error| error.to_string())?;
+        while let Some(record) = read.next_record().map_err(|error| error.to_string())? {
+            if !header.attributes.is_control() {
+                self.records.push(Bytes::copy_from_slice(record.value.unwrap_or_default()));
+            } else if let Some(voters) = control::voters(&record, listener).map_err(|error| error.to_string())? {
+                self.voters = Some(voters);
+            }
+        }
+        self.end = SnapshotId { end_offset: header.next_offset(), epoch: header.leader_epoch };
+        Ok(())
+    }
+}
+
 /// The controller's records in the log of a stopped node.
 pub fn read_at_rest<D: Disk>(disk: &D) -> Result<Vec<Bytes>, String> {
     Ok(read_stored(disk, None)?.records)
@@ -37,11 +58,9 @@ pub fn read_stored<D: Disk>(disk: &D, listener: Option<&Text>) -> Result<Stored,
         let kept = disk.describe(damage::REPAIRING);
         return Err(format!("this node's metadata log was damaged or lost, and is not fetched again yet; see {kept}"));
     }
-    let (mut end, mut voters, mut records) = match snapshot::list(disk, PARTITION_DIRECTORY)?.pop() {
-        Some(id) => snapshot::load(disk, PARTITION_DIRECTORY, id, listener)
-            .map(|content| (id, content.voters, content.records))?,
-        None => (SnapshotId { end_offset: Offset::ZERO, epoch: LeaderEpoch(0) }, None, Vec::new()),
-    };
+    let newest = snapshot::list(disk, PARTITION_DIRECTORY)?.pop();
+    let mut stored =
+        Stored::of_snapshot(newest.map(|id| snapshot::load(disk, PARTITION_DIRECTORY, id, listener)).transpose()?);
     let segments = disk.list(PARTITION_DIRECTORY).map_err(|error| error.to_string())?;
     for segment in segments.iter().filter(|name| name.ends_with(".log")) {
         let path = format!("{PARTITION_DIRECTORY}/{segment}");
@@ -51,25 +70,16 @@ pub fn read_stored<D: Disk>(disk: &D, listener: Option<&Text>) -> Result<Stored,
             let corrupt = |why: String| {
                 format!("{}: corrupt batch at offset {}: {why}", disk.describe(&path), header.base_offset)
             };
-            if header.base_offset < end.end_offset {
+            if header.base_offset < stored.end.end_offset {
                 continue;
             }
             if !record::crc_matches(batch) {
                 return Err(corrupt("checksum mismatch".to_owned()));
             }
-            let mut read =
-                record::records(batch, DECOMPRESSED_BATCH_BYTES_MAX).map_err(|error| corrupt(error.to_string()))?;
-            while let Some(record) = read.next_record().map_err(|error| corrupt(error.to_string()))? {
-                if header.attributes.is_control() {
-                    voters = control::voters(&record, listener).map_err(|error| corrupt(error.to_string()))?.or(voters);
-                } else {
-                    records.push(Bytes::copy_from_slice(record.value.unwrap_or_default()));
-                }
-            }
-            end = SnapshotId { end_offset: header.next_offset(), epoch: header.leader_epoch };
+            stored.append(&header, batch, listener).map_err(corrupt)?;
         }
     }
-    Ok(Stored { records, end, voters })
+    Ok(stored)
 }
 
 /// Holds a log while it is created or removed, so that a partial log is never taken for a complete one.

@@ -17,15 +17,15 @@ pub use broker::log::checkpoint;
 pub use broker::schemas;
 pub use broker::types::{limits, memory};
 pub use broker::{
-    Found, LastUser, MetaProperties, PartitionFate, Recovery, acl, between_brokers, stored_damaged_replicas,
-    stored_topic_ids,
+    Found, LastUser, MetaProperties, MetadataRepair, PartitionFate, Recovery, acl, between_brokers,
+    stored_damaged_replicas, stored_topic_ids,
 };
 pub use network::service;
 pub use observability::{diagnostics, extension, logging};
 pub use offline::inspect;
 pub use offline::inspect::{bring_metadata, give_back, inspect};
 pub use offline::properties::read_meta_properties;
-pub use offline::quorum_recovery::plan_recovery;
+pub use offline::quorum_recovery::{plan_metadata_repair, plan_recovery};
 pub use offline::restore;
 pub use offline::startup_plan::describe_startup;
 pub use runtime::mirroring;

@@ -13,6 +13,7 @@ mod damage;
 mod legacy_messages;
 mod local_copy;
 mod log_directory;
+mod metadata_salvage;
 mod mirror_specs;
 mod placeholders;
 mod progress_reports;
@@ -62,6 +63,7 @@ impl Tally {
             coordinator_records::run(&mut Rng::new(case));
             stores::run(case);
             local_copy::run(case);
+            metadata_salvage::run(case);
             log_directory::run(&mut Rng::new(case));
             bucket_objects::run(case);
             mirror_specs::run(&mut Rng::new(case));

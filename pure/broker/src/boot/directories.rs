@@ -7,13 +7,13 @@ use crate::log_dir::{
     self, Directory, Header, IsReplicated, LastRun, METADATA_DIR, MetaProperties, Missing, Owner, Refusal, Scan,
     Startup, Step, has_metadata_log, replica_dirs,
 };
-use crate::takeover;
-use log::{Disk, DynDisk};
+use crate::{metadata_repair, takeover};
+use log::{Disk, DynDisk, Trust};
 use metadata::Image;
 use metadata::controller::LastStop;
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
-use types::{Rng, Text, Uuid};
+use types::{NodeId, Rng, Text, Uuid};
 
 /// The opened log directories. The metadata directory is the first.
 pub(super) struct Opened {
@@ -47,7 +47,11 @@ pub fn is_new<D: Disk>(disks: &[Result<D, Missing>]) -> bool {
 impl Plan {
     /// Writes nothing.
     pub fn new(start: &Start, bucket: Option<&dyn remote::Bucket>, rng: &mut Rng) -> Result<Plan, BootError> {
-        takeover::compatibility::check(&start.disks, &start.settings).map_err(BootError)?;
+        if let Err(reason) = takeover::compatibility::check(&start.disks, &start.settings) {
+            // Damage may be the cause.
+            refuse_damaged_metadata(start, start.settings.node_id(), Trust::PowerLost)?;
+            return Err(BootError(reason));
+        }
         let mut scans = scan_all(&start.disks)?;
         let first_at = metadata_dir(&start.disks)?;
         let (disk, scan) = scans.remove(first_at).map_err(|missing| BootError(missing.reason))?;
@@ -61,6 +65,7 @@ impl Plan {
         };
         let mut first = Startup::plan(&scan, &owner, &is_replicated, rng)
             .map_err(|(Refusal::Foreign(reason) | Refusal::Damaged(reason))| BootError(reason))?;
+        refuse_damaged_metadata(start, owner.node_id, first.last_run.trust)?;
         first.join_quorum(must_catch_up || has_lost_metadata, joining);
         let is_voter = start.voters.iter().any(|(id, ..)| *id == owner.node_id);
         let is_empty_voter = first.is_new() && is_voter && (must_catch_up || has_lost_metadata);
@@ -135,6 +140,14 @@ impl Plan {
         }
         Ok(Opened { owner, directories, last_stop, notes })
     }
+}
+
+fn refuse_damaged_metadata(start: &Start, node: NodeId, trust: Trust) -> Result<(), BootError> {
+    let Some(disk) = start.disks.iter().flatten().find(|disk| has_metadata_log(disk)) else { return Ok(()) };
+    let voters = &Vec::from_iter(start.voters.iter().map(|(id, ..)| *id));
+    let listener = super::controller_listener(&start.settings);
+    let config = quorum::SalvageConfig { node, voters, listener: listener.as_ref(), trust };
+    metadata_repair::refuse_damage(disk, &config).map_err(BootError)
 }
 
 /// The entry in `log.dirs` of the disk at this position.

@@ -1,11 +1,18 @@
-//! Plans the recovery of a lost metadata quorum from the directories of a stopped node.
+//! Plans the recovery of a lost metadata quorum, or of a damaged metadata log, from the directories of a stopped node.
 
 use crate::config::{Address, Config};
 use crate::network::discovery;
 use crate::offline::inspect;
 use crate::storage::disk::LocalDisk;
-use broker::Recovery;
 use broker::types::NodeId;
+use broker::{MetadataRepair, Recovery};
+
+/// `None` unless the node is the only voter, and its metadata log is damaged. The plan keeps the metadata directory locked.
+pub fn plan_metadata_repair(config: &Config) -> Result<Option<MetadataRepair>, String> {
+    let voters = Vec::from_iter(config.voters.iter().map(|(id, _)| NodeId(*id)));
+    let listener = broker::controller_listener(&config.settings);
+    MetadataRepair::plan(&inspect::claim(&config.data_dirs)?, &voters, listener.as_ref())
+}
 
 /// The plan, which keeps the metadata directory locked, and the addresses of other voters that still accept connections.
 pub fn plan_recovery(config: &Config, lost: Option<&[i32]>) -> Result<(Recovery<LocalDisk>, Vec<Address>), String> {

@@ -11,6 +11,7 @@ mod matrix;
 mod metadata_log;
 mod older_copies;
 mod only_replica;
+mod only_voter;
 mod scrubbing;
 mod stale_replicas;
 mod start_offsets;

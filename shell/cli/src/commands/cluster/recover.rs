@@ -1,20 +1,24 @@
-//! `vltava cluster recover`: rebuilds a lost metadata quorum from the directories of one stopped survivor.
+//! `vltava cluster recover`: rebuilds a lost metadata quorum from the directories of one stopped survivor, or repairs the
+//! metadata log of the only voter.
 
 use crate::commands::serve::read_config;
 use clap::Args;
 use serde_json::json;
 use server::config::Options;
 use server::disk::LocalDisk;
-use server::{PartitionFate, Recovery};
+use server::{MetadataRepair, PartitionFate, Recovery};
 use std::path::PathBuf;
 use terminal::error::CliError;
 use terminal::output::write_out;
 use terminal::session::Connection;
+use terminal::table::count;
 
 /// Rebuild the metadata quorum from this stopped node after a majority of the voters is permanently lost.
 #[derive(Debug, Args)]
 #[command(
     after_help = "Stop all nodes first, and recover exactly one. Without --apply this is a dry run that reports what may be lost.
+
+On a single node or the only voter, it repairs a damaged metadata log instead.
 
 Examples:
   vltava cluster recover --data-dir /var/lib/vltava
@@ -36,7 +40,7 @@ pub struct Recover {
     /// The nodes whose replicas are lost [default: the other voters, if there are at most two]
     #[arg(long, value_name = "ID,...", value_delimiter = ',', num_args = 0..)]
     lost: Option<Vec<i32>>,
-    /// Make this node the only voter
+    /// Make this node the only voter, or repair its metadata log
     #[arg(long)]
     apply: bool,
     /// Proceed although other voters are running; only for a copy that will run at another address
@@ -48,13 +52,17 @@ impl Recover {
     pub fn run(&self, connection: &Connection) -> Result<(), CliError> {
         let (data_dir, config, voters) = (self.data_dir.clone(), self.config.clone(), self.voters.clone());
         let config = read_config(&Options { data_dir, config, voters, node_id: self.node_id, ..Options::default() })?;
-        let (plan, running) = server::plan_recovery(&config, self.lost.as_deref()).map_err(CliError::failed)?;
-        if let Some(given) = self.node_id.filter(|given| *given != plan.node.0) {
-            return Err(CliError::failed(format!(
-                "--node-id is {given}, but the directory belongs to node {}",
-                plan.node
-            )));
+        if let Some(repair) = server::plan_metadata_repair(&config).map_err(CliError::failed)? {
+            self.check_node_id(repair.node.0)?;
+            let backup = self.apply.then(|| repair.apply()).transpose().map_err(CliError::failed)?;
+            return write_out(if connection.json {
+                repair_json(&repair, backup)
+            } else {
+                repair_text(&repair, backup)
+            });
         }
+        let (plan, running) = server::plan_recovery(&config, self.lost.as_deref()).map_err(CliError::failed)?;
+        self.check_node_id(plan.node.0)?;
         if !running.is_empty() && !self.force {
             return Err(CliError::failed(format!(
                 "other voters are still running at {}, so recovery could split the cluster; nothing was changed. If a majority of the \
@@ -71,6 +79,45 @@ impl Recover {
         let backup = (self.apply && plan.is_needed).then(|| plan.apply()).transpose().map_err(CliError::failed)?;
         write_out(if connection.json { json(&plan, backup) } else { text(&plan, backup) })
     }
+
+    fn check_node_id(&self, node: i32) -> Result<(), CliError> {
+        match self.node_id.filter(|given| *given != node) {
+            Some(given) => {
+                Err(CliError::failed(format!("--node-id is {given}, but the directory belongs to node {node}")))
+            }
+            None => Ok(()),
+        }
+    }
+}
+
+fn repair_text(
+    MetadataRepair { node, cluster_id, end, findings, image, .. }: &MetadataRepair,
+    backup: Option<String>,
+) -> String {
+    let next = match backup {
+        None => "Dry run: nothing was changed. Add --apply to replace the log with a snapshot of them.".to_owned(),
+        Some(backup) => format!("The log is repaired, and the damaged files are kept in {backup}.\nStart the node."),
+    };
+    format!(
+        "node {node} of cluster {cluster_id} is the only voter, and its metadata log is damaged:\n  {}\n\n\
+         No metadata is lost: all records up to offset {} are recovered, with {} and {}.\n{next}\n",
+        findings.join("\n  "),
+        end.end_offset,
+        count(image.topic_count(), "topic"),
+        count(image.rules().len(), "ACL"),
+    )
+}
+
+/// Has the fields of a quorum recovery too.
+fn repair_json(repair: &MetadataRepair, backup: Option<String>) -> String {
+    let report = json!({
+        "cluster": repair.cluster_id, "node": repair.node.0, "epoch": repair.end.epoch.0, "offset": repair.end.end_offset.0,
+        "needed": true, "applied": backup.is_some(), "backup": backup, "damage": repair.findings,
+        "expected_brokers": repair.image.brokers().map(|it| it.id.0).filter(|id| *id != repair.node.0).collect::<Vec<_>>(),
+        "intact_partitions": repair.image.partition_count(),
+        "removed_voters": [], "lost_nodes": [], "out_of_sync_partitions": [], "lost_partitions": [],
+    });
+    format!("{report}\n")
 }
 
 fn partitions(plan: &Recovery<LocalDisk>, fate: PartitionFate) -> Vec<&str> {

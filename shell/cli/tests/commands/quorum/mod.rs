@@ -188,6 +188,32 @@ fn a_replaced_voter_without_its_vote_is_reported() {
 }
 
 #[test]
+fn a_single_node_recovers_from_a_flipped_bit() {
+    let mut cluster = Cluster::new();
+    cluster.start(1, "");
+    cluster.until(|| cluster.run(1, "topic create rivers --config retention.ms=987654321").is_ok());
+    cluster.produce();
+    cluster.kill(1);
+    let path = cluster.root.join("1/__cluster_metadata-0/00000000000000000000.log");
+    let mut bytes = fs::read(&path).unwrap();
+    let retention_at = bytes.windows(9).position(|it| it == b"987654321").unwrap();
+    bytes[retention_at] ^= 8;
+    fs::write(&path, &bytes).unwrap();
+    cluster.start(1, "");
+    cluster.until(|| cluster.log(1).contains("00000000000000000000.log"));
+    cluster.kill(1);
+    assert!(cluster.log(1).contains("`vltava cluster recover`"), "{}", cluster.log(1));
+    let dry_run = cluster.ok(1, "cluster recover --data-dir 1");
+    assert!(dry_run.contains("a flipped bit") && dry_run.contains("No metadata is lost"), "{dry_run}");
+    assert_eq!(fs::read(&path).unwrap(), bytes);
+    assert!(cluster.ok(1, "cluster recover --data-dir 1 --apply --json").contains("/before-repair-"));
+    assert!(cluster.ok(1, "cluster recover --data-dir 1 --apply").contains("nothing was changed"));
+    cluster.start(1, "");
+    cluster.await_records(1, RECORDS);
+    assert!(cluster.ok(1, "config describe --topic rivers").contains("987654321"));
+}
+
+#[test]
 fn a_lost_majority_is_recovered_from_the_survivor() {
     let mut cluster = Cluster::filled();
     cluster.ok(1, "topic create single --partitions 3");
