@@ -1,6 +1,7 @@
 //! AlterMaintenance 0, Vltava's own: reserves a node's stop and moves its leaderships away, or ends that.
 
 use super::authorization::Caller;
+use super::disclosure::Disclosure;
 use super::{ControllerOp, Outcome, Request, Shard, ShardOp, Step};
 use crate::interface::condition::MaintenanceRequest;
 use ::metadata::acl::Operation;
@@ -23,7 +24,8 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: AlterMaintenanceR
         let mut response = AlterMaintenanceResponse::default();
         match outcome {
             Outcome::Controller(Reply::Maintenance(Ok(Reserved { objections, leaderships }))) => {
-                response.reasons = objections.into_iter().map(reason).collect();
+                let disclosure = Disclosure::to(shard, &request);
+                response.reasons = objections.into_iter().map(|it| reason(&disclosure, it)).collect();
                 response.leaderships = i32::try_from(leaderships).unwrap_or(i32::MAX);
             }
             other => (response.error_code, response.error_message) = other.into_response_error(),
@@ -48,6 +50,7 @@ fn operation(shard: &Shard, body: &AlterMaintenanceRequest) -> ShardOp {
     ShardOp::Controller(Box::new(ControllerOp::AlterMaintenance(request)))
 }
 
-fn reason(Objection { kind, text, is_temporary }: Objection) -> MaintenanceReason {
-    MaintenanceReason { kind: Text::from_static(kind), message: text.into(), is_temporary, ..Default::default() }
+fn reason(disclosure: &Disclosure<'_>, Objection { kind, text, is_temporary }: Objection) -> MaintenanceReason {
+    let message = disclosure.message(kind, &text);
+    MaintenanceReason { kind: Text::from_static(kind), message, is_temporary, ..Default::default() }
 }

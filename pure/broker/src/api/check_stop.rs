@@ -1,5 +1,6 @@
 //! CheckStop 0, Vltava's own: why each of these nodes should not stop now.
 
+use super::disclosure::Disclosure;
 use super::{Request, Shard, Step};
 use crate::interface::metrics::HealthIssue;
 use types::{NodeId, Text};
@@ -7,11 +8,12 @@ use wire::check_stop_response::StopReason;
 use wire::{CheckStopRequest, CheckStopResponse};
 
 pub(crate) fn start(_: &mut Shard, request: Request, body: CheckStopRequest) -> Step {
-    Shard::check_stop(body.node_ids.into_iter().map(NodeId).collect(), move |_, reasons| {
+    Shard::check_stop(body.node_ids.into_iter().map(NodeId).collect(), move |shard, reasons| {
+        let disclosure = Disclosure::to(shard, &request);
         let reason = |(node, HealthIssue { kind, text, hinders }): (NodeId, _)| StopReason {
             node_id: node.0,
             kind: Text::from_static(kind),
-            message: text.into(),
+            message: disclosure.message(kind, &text),
             is_temporary: hinders,
             ..Default::default()
         };

@@ -1,6 +1,7 @@
 //! DescribeHealth 0, Vltava's own: this node's health issues, without those that only the shell knows, and the nodes
 //! that are degraded or in maintenance.
 
+use super::disclosure::Disclosure;
 use super::{Outcome, Request, Shard, ShardOp, Step};
 use crate::conditions;
 use std::collections::BTreeSet;
@@ -14,9 +15,10 @@ pub(crate) fn start(shard: &mut Shard, request: Request, _: DescribeHealthReques
         let all =
             outcomes.into_iter().flat_map(|it| if let Outcome::Health(issues) = it { issues } else { Vec::new() });
         let distinct: BTreeSet<_> = all.map(|issue| (issue.kind, issue.text, issue.hinders)).collect();
+        let disclosure = Disclosure::to(shard, &request);
         let issues = distinct.into_iter().map(|(kind, text, is_failure)| DescribedIssue {
             kind: Text::from_static(kind),
-            message: text.into(),
+            message: disclosure.message(kind, &text),
             is_failure,
             ..Default::default()
         });

@@ -1,5 +1,6 @@
 //! DescribePlan 0, Vltava's own: the moves of healing, balancing and decommissioning, and what they wait for.
 
+use super::disclosure::Disclosure;
 use super::{Outcome, Request, Shard, ShardOp, Step};
 use crate::interface::balancer::{PlanView, Remaining};
 use ::metadata::Image;
@@ -11,7 +12,7 @@ use wire::{DescribePlanRequest, DescribePlanResponse};
 pub(crate) fn start(_: &mut Shard, request: Request, _: DescribePlanRequest) -> Step {
     Step::one(ShardOp::DescribePlan, move |shard, outcome| {
         let response = match outcome {
-            Outcome::Plan(view) => response(&shard.context.image, *view),
+            Outcome::Plan(view) => response(&shard.context.image, &Disclosure::to(shard, &request), *view),
             other => DescribePlanResponse { error_code: other.into_failure().0, ..Default::default() },
         };
         shard.context.metrics.error(request.key, response.error_code);
@@ -21,12 +22,13 @@ pub(crate) fn start(_: &mut Shard, request: Request, _: DescribePlanRequest) -> 
 
 fn response(
     image: &Image,
+    disclosure: &Disclosure<'_>,
     PlanView { policy, drained, notes, obstacles, count, moves, remaining }: PlanView,
 ) -> DescribePlanResponse {
     let signed = |value: u64| i64::try_from(value).unwrap_or(i64::MAX);
     let described = |(step, state, remaining): (Move, &'static str, Remaining)| {
         Some(DescribedMove {
-            topic_name: image.topic(step.partition.topic)?.name.clone(),
+            topic_name: disclosure.topic(&image.topic(step.partition.topic)?.name).into(),
             partition_index: step.partition.partition.0,
             source_id: step.from.0,
             target_id: step.to.0,
@@ -43,8 +45,8 @@ fn response(
         balancing_mode: Text::from_static(policy.balancing.name()),
         decommissioned: policy.decommissioned.iter().map(|node| node.0).collect(),
         drained: drained.iter().map(|node| node.0).collect(),
-        notes: notes.into_iter().map(Text::from).collect(),
-        obstacles: obstacles.into_iter().map(Text::from).collect(),
+        notes: notes.iter().map(|text| disclosure.partitions_in(text)).collect(),
+        obstacles: obstacles.iter().map(|text| disclosure.partitions_in(text)).collect(),
         move_count: i32::try_from(count).unwrap_or(i32::MAX),
         bytes_left: signed(remaining.bytes),
         seconds_left: remaining.seconds.map_or(-1, signed),

@@ -1,6 +1,7 @@
 //! QueryMirror 0, Vltava's own: a JSON query for this broker's mirror worker, such as its status or the check of a source.
 
 use super::authorization::Caller;
+use super::disclosure::Disclosure;
 use super::{Outcome, Request, Shard, ShardOp, Step};
 use ::metadata::acl::Operation;
 use types::ErrorCode;
@@ -19,7 +20,9 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: QueryMirrorReques
     Step::one(operation.where_allowed(allowed), move |shard, outcome| {
         let mut response = QueryMirrorResponse::default();
         match outcome {
-            Outcome::MirrorReport(report) => response.report = report,
+            // Brokers and the link's operators act on the names, and write its settings back.
+            Outcome::MirrorReport(report) if may_alter => response.report = report,
+            Outcome::MirrorReport(report) => response.report = Disclosure::to(shard, &request).mirror_report(report),
             other => (response.error_code, response.error_message) = other.into_response_error(),
         }
         shard.context.metrics.error(request.key, response.error_code);

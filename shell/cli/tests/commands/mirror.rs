@@ -113,6 +113,23 @@ fn a_link_is_created_promoted_reversed_and_removed() {
 }
 
 #[test]
+fn reports_name_only_what_the_caller_may_describe() {
+    let class = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+    let pair = Pair::with(&format!("authorizer.class.name={class}\nallow.everyone.if.no.acl.found=true"));
+    // The side with the authorizer receives the copy.
+    pair.check(
+        r#"here: topic create rivers secret --partitions 1
+        source: mirror create old --source-bootstrap $HERE --topics rivers --topics secret --groups covert
+        source~ mirror describe old --partitions => secret 0 1 copying & covert
+        source: kafka-acls --add --allow-principal User:alice --operation Read --topic secret --group covert
+        source~ broker can-stop 1 => rivers-0 & (hidden)-0 & !secret & exit 1
+        source: kafka-acls --add --allow-principal User:ANONYMOUS --operation Describe --cluster
+        source~ mirror describe old --partitions => link old & rivers mirroring 1 & (hidden 1) mirroring 1 & topics rivers & !secret & !covert
+        source: mirror list --json => "topics":2"#,
+    );
+}
+
+#[test]
 fn the_check_names_what_would_not_work() {
     let class = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
     let pair = Pair::with(&format!("authorizer.class.name={class}\nallow.everyone.if.no.acl.found=true"));
