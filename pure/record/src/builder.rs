@@ -171,10 +171,25 @@ impl Builder {
 
     /// Appends a record unchanged at its own offset, which must be above all others in the batch.
     pub fn append_record(&mut self, record: &Record<'_>) {
+        self.push(self.offset_delta(record), record.timestamp, record.key, record.value, record.headers.encoded());
+    }
+
+    /// Appends a record up to its key. The caller must put the other `rest_bytes` of it behind what `drain` returns next.
+    pub(crate) fn append_start(&mut self, record: &Record<'_>, rest_bytes: usize) {
+        self.push_start(self.offset_delta(record), record.timestamp, record.key, rest_bytes);
+    }
+
+    /// Moves the records so far into an encoder, for a batch that is too large to hold uncompressed.
+    pub(crate) fn drain(&mut self, encoder: &mut codec::Encoder) {
+        encoder.write(&self.buffer[HEADER_BYTES..]);
+        self.buffer.truncate(HEADER_BYTES);
+    }
+
+    fn offset_delta(&self, record: &Record<'_>) -> i32 {
         let delta = record.offset.minus(self.template.base_offset);
         let delta = i32::try_from(delta).expect("a batch spans less than 2^31 offsets");
         assert!(delta > self.last_offset_delta, "offset {} goes back in its batch", record.offset);
-        self.push(delta, record.timestamp, record.key, record.value, record.headers.encoded());
+        delta
     }
 
     fn push(
@@ -185,25 +200,29 @@ impl Builder {
         value: Option<&[u8]>,
         (header_count, headers): (i32, &[u8]),
     ) {
+        let rest_bytes = nullable_size(value) + size::varlong(header_count.into()) + headers.len();
+        self.push_start(offset_delta, timestamp, key, rest_bytes);
+        let start = self.buffer.len();
+        write_nullable(&mut self.buffer, value);
+        write(&mut self.buffer, header_count.into());
+        self.buffer.extend_from_slice(headers);
+        debug_assert_eq!(self.buffer.len() - start, rest_bytes);
+        assert!(self.buffer.len() <= PLAIN_BYTES_MAX, "a batch is ended before it holds 1 GiB");
+    }
+
+    #[inline(always)]
+    fn push_start(&mut self, offset_delta: i32, timestamp: Timestamp, key: Option<&[u8]>, rest_bytes: usize) {
         if self.count == 0 && self.template.delete_horizon.is_none() {
             self.base_timestamp = timestamp;
         }
         let timestamp_delta = timestamp.0.wrapping_sub(self.base_timestamp.0);
-        let (offset_delta_long, header_count) = (i64::from(offset_delta), i64::from(header_count));
-        let numbers = size::varlong(timestamp_delta) + size::varlong(offset_delta_long) + size::varlong(header_count);
-        let fields = 1 + numbers + nullable_size(key) + nullable_size(value) + headers.len();
+        let numbers = size::varlong(timestamp_delta) + size::varlong(offset_delta.into());
         let buffer = &mut self.buffer;
-        write(buffer, length(fields));
-        let start = buffer.len();
+        write(buffer, length(1 + numbers + nullable_size(key) + rest_bytes));
         buffer.push(0);
         write(buffer, timestamp_delta);
-        write(buffer, offset_delta_long);
+        write(buffer, offset_delta.into());
         write_nullable(buffer, key);
-        write_nullable(buffer, value);
-        write(buffer, header_count);
-        buffer.extend_from_slice(headers);
-        debug_assert_eq!(buffer.len() - start, fields);
-        assert!(self.buffer.len() <= PLAIN_BYTES_MAX, "a batch is ended before it holds 1 GiB");
         self.last_offset_delta = offset_delta;
         self.max_timestamp = self.max_timestamp.max(timestamp);
         self.count += 1;
@@ -217,15 +236,19 @@ impl Builder {
     }
 
     /// The finished batch with the given last offset delta, whether or not a record has that offset.
-    pub(crate) fn finish_at(self, last_offset_delta: i32) -> Bytes {
-        assert!(self.count > 0, "a batch holds at least one record");
-        let mut header = self.header(last_offset_delta);
-        let mut buffer = self.buffer;
+    pub(crate) fn finish_at(mut self, last_offset_delta: i32) -> Bytes {
+        let mut buffer = std::mem::take(&mut self.buffer);
         if self.template.codec != Codec::None {
             let plain = std::mem::replace(&mut buffer, vec![0; HEADER_BYTES]);
             codec::compress(self.template.codec, self.template.level, &plain[HEADER_BYTES..], &mut buffer);
         }
-        let head = header.seal(&buffer[HEADER_BYTES..]);
+        self.seal(buffer, last_offset_delta)
+    }
+
+    /// Writes the header into the space that `buffer` has for it before the encoded records.
+    pub(crate) fn seal(&self, mut buffer: Vec<u8>, last_offset_delta: i32) -> Bytes {
+        assert!(self.count > 0, "a batch holds at least one record");
+        let head = self.header(last_offset_delta).seal(&buffer[HEADER_BYTES..]);
         buffer[..HEADER_BYTES].copy_from_slice(&head);
         Bytes::from(buffer)
     }

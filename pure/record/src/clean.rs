@@ -3,9 +3,13 @@
 //! A rebuilt batch keeps its first and last offset, producer, epochs, codec and timestamps, so offsets and producer
 //! state are unaffected. The log decides which records are the latest and which producers are active.
 
+use crate::codec::Encoder;
 use crate::{Builder, Codec, HEADER_BYTES, Header, Invalid, Record, Template, records};
 use bytes::Bytes;
 use types::Timestamp;
+
+/// A rebuilt batch is compressed in pieces of this size.
+const PIECE_BYTES: usize = 1 << 20;
 
 /// The result of cleaning a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,7 +41,7 @@ pub struct Cleaning {
 }
 
 /// Cleans one complete batch whose checksum was verified. `is_latest` is called once for each data record, in order,
-/// and returns whether no later record has its key.
+/// and returns whether no later record has its key. A large record is [abridged](crate::Records::next_abridged).
 ///
 /// A tombstone (a null value) is retained until the batch's delete horizon, which the first pass sets to
 /// `delete_retention_ms` from now (KIP-534), so that every consumer has time to see it. So is the marker of a
@@ -88,7 +92,7 @@ impl Selection {
     ) -> Result<Selection, Invalid> {
         let mut selection = Selection { retained: Vec::new(), removed: false, tombstones: false };
         let mut reader = records(batch, cleaning.limit_bytes)?;
-        while let Some(record) = reader.next_record()? {
+        while let Some((record, _)) = reader.next_abridged()? {
             let tombstone = record.value.is_none();
             let retained = is_latest(&record) && !(tombstone && past_horizon);
             selection.removed |= !retained;
@@ -99,7 +103,7 @@ impl Selection {
     }
 }
 
-/// Rebuilds the batch from the retained records. Records beyond the end of `stays` are retained.
+/// Rebuilds the batch from the retained records. Records beyond the end of `retained` are retained.
 fn rebuild(
     batch: &[u8],
     header: &Header,
@@ -109,14 +113,27 @@ fn rebuild(
 ) -> Result<Cleaned, Invalid> {
     let mut builder = Builder::new(template);
     let mut reader = records(batch, limit_bytes)?;
-    let mut index = 0;
-    while let Some(record) = reader.next_record()? {
-        if retained.get(index).copied().unwrap_or(true) {
-            builder.append_record(&record);
+    let (mut retained, mut encoder) = (retained.iter(), None);
+    while let Some((record, omitted)) = reader.next_abridged()? {
+        match (retained.next(), omitted) {
+            (Some(false), _) => continue,
+            (_, 0) => builder.append_record(&record),
+            (_, _) => builder.append_start(&record, omitted),
         }
-        index += 1;
+        if omitted > 0 || builder.size_bytes() > PIECE_BYTES {
+            let encoder = encoder
+                .get_or_insert_with(|| Encoder::new(template.codec, template.level, None, vec![0; HEADER_BYTES]));
+            builder.drain(encoder);
+            reader.read_omitted(|piece| encoder.write(piece))?;
+        }
     }
-    Ok(Cleaned::Rewritten(builder.finish_at(header.last_offset_delta)))
+    Ok(Cleaned::Rewritten(match encoder {
+        None => builder.finish_at(header.last_offset_delta),
+        Some(mut encoder) => {
+            builder.drain(&mut encoder);
+            builder.seal(encoder.finish(), header.last_offset_delta)
+        }
+    }))
 }
 
 fn without_records(header: &Header, cleaning: &Cleaning) -> Cleaned {

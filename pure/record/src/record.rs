@@ -119,6 +119,16 @@ pub(crate) fn fields(bytes: &[u8]) -> Option<Fields<'_>> {
     cursor.rest.is_empty().then_some(Fields { timestamp_delta, offset_delta, key, value, headers })
 }
 
+/// Parses the start of a record, and returns the bytes up to its value's length. The value is left empty, unless it is null.
+pub(crate) fn abridged_fields(bytes: &[u8]) -> Option<(Fields<'_>, usize)> {
+    let mut cursor = Cursor { rest: bytes };
+    let _attributes = cursor.byte()?;
+    let (timestamp_delta, offset_delta, key) = (cursor.varlong()?, cursor.varint()?, cursor.nullable_bytes()?);
+    let used = bytes.len() - cursor.rest.len();
+    let value = (cursor.varint()? != -1).then_some(&[][..]);
+    Some((Fields { timestamp_delta, offset_delta, key, value, headers: Headers::default() }, used))
+}
+
 /// The input bounds the loop: a hostile count fails at the first missing header.
 fn skip_headers(cursor: &mut Cursor<'_>, count: i32) -> Option<()> {
     if count < 0 {

@@ -1,7 +1,8 @@
 //! Iterates over the records of a batch, decompressing on demand.
 
 use crate::decompress::Decompressor;
-use crate::record::{Frame, fields, frame};
+use crate::record::{Fields, Frame, abridged_fields, fields, frame};
+use crate::varint::Cursor;
 use crate::{Codec, HEADER_BYTES, Header, Invalid, Record, TimestampType, codec};
 use bytes::Bytes;
 use types::{Offset, Timestamp};
@@ -78,6 +79,40 @@ impl<'a> Records<'a> {
     /// The next record; `None` after the last one, unless bytes are left over. An error is final.
     #[inline]
     pub fn next_record(&mut self) -> Result<Option<Record<'_>>, Invalid> {
+        self.next_with(|source, bad| fields(source.next_frame(bad)?).ok_or(bad))
+    }
+
+    /// As `next_record`, but does not hold a compressed record above 1 MiB: its headers are left out, and its value is empty
+    /// unless it is null. Also returns how many bytes that leaves out. Do not mix the two methods.
+    pub fn next_abridged(&mut self) -> Result<Option<(Record<'_>, usize)>, Invalid> {
+        self.read_omitted(|_| {})?;
+        let mut omitted = 0;
+        let record = self.next_with(|source, bad| match source {
+            Source::Stream(stream) => stream.next_abridged(bad, &mut omitted),
+            Source::Plain(_) | Source::Shared { .. } => fields(source.next_frame(bad)?).ok_or(bad),
+        })?;
+        Ok(record.map(|record| (record, omitted)))
+    }
+
+    /// Passes the bytes that `next_abridged` has left out to `visit`.
+    pub(crate) fn read_omitted(&mut self, mut visit: impl FnMut(&[u8])) -> Result<(), Invalid> {
+        let Source::Stream(stream) = &mut self.source else { return Ok(()) };
+        while stream.omitted > 0 {
+            if stream.start == stream.end && !stream.fill()? {
+                return Err(Invalid::BadRecord { index: self.index - 1 });
+            }
+            let count = stream.omitted.min(stream.end - stream.start);
+            visit(&stream.window[stream.start..][..count]);
+            (stream.start, stream.omitted) = (stream.start + count, stream.omitted - count);
+        }
+        Ok(())
+    }
+
+    #[inline(always)]
+    fn next_with<'r>(
+        &'r mut self,
+        read: impl FnOnce(&'r mut Source<'a>, Invalid) -> Result<Fields<'r>, Invalid>,
+    ) -> Result<Option<Record<'r>>, Invalid> {
         let index = self.index;
         if index == self.count {
             self.source.finish()?;
@@ -85,7 +120,7 @@ impl<'a> Records<'a> {
         }
         self.index += 1;
         let bad = Invalid::BadRecord { index };
-        let fields = self.source.next_frame(bad).and_then(|bytes| fields(bytes).ok_or(bad))?;
+        let fields = read(&mut self.source, bad)?;
         if fields.offset_delta < self.next_delta || fields.offset_delta > self.last_offset_delta {
             return Err(bad);
         }
@@ -141,6 +176,8 @@ impl Source<'_> {
 
 /// The initial size of the decompression window. It doubles only when one record fills it.
 const WINDOW_BYTES: usize = 16 << 10;
+/// `Records::next_abridged` holds a record of up to this size.
+const WHOLE_BYTES_MAX: usize = 1 << 20;
 
 /// Decompressed bytes that pass through a window.
 struct Stream<'a> {
@@ -151,13 +188,15 @@ struct Stream<'a> {
     window: Vec<u8>,
     start: usize,
     end: usize,
+    /// The unread rest of an abridged record.
+    omitted: usize,
 }
 
 impl<'a> Stream<'a> {
     fn new(codec: Codec, body: &'a [u8], limit_bytes: usize) -> Result<Stream<'a>, Invalid> {
         let pieces = Decompressor::new(codec, body, limit_bytes)?;
         let window = vec![0; WINDOW_BYTES];
-        Ok(Stream { pieces, limit_bytes, left: limit_bytes, window, start: 0, end: 0 })
+        Ok(Stream { pieces, limit_bytes, left: limit_bytes, window, start: 0, end: 0, omitted: 0 })
     }
 
     fn next_frame(&mut self, bad: Invalid) -> Result<&[u8], Invalid> {
@@ -180,6 +219,25 @@ impl<'a> Stream<'a> {
                 }
             }
         }
+    }
+
+    fn next_abridged(&mut self, bad: Invalid, omitted: &mut usize) -> Result<Fields<'_>, Invalid> {
+        while let Frame::Short { needed } = frame(&self.window[self.start..self.end]) {
+            let mut cursor = Cursor { rest: &self.window[self.start..self.end] };
+            if needed > WHOLE_BYTES_MAX
+                && cursor.varint().is_some()
+                && let Some((_, used)) = abridged_fields(cursor.rest)
+            {
+                let first = self.end - cursor.rest.len();
+                *omitted = needed - (first + used - self.start);
+                (self.start, self.omitted) = (first + used, *omitted);
+                return abridged_fields(&self.window[first..self.end]).map(|(fields, _)| fields).ok_or(bad);
+            }
+            if !self.fill()? {
+                return Err(bad);
+            }
+        }
+        fields(self.next_frame(bad)?).ok_or(bad)
     }
 
     /// Decompresses more; returns false at the end. The window grows only when data has filled it, never because of a

@@ -239,7 +239,7 @@ impl<D: Disk> CleanJob<D> {
     ) -> Result<(), Error> {
         let mut records =
             record::records(batch, DECOMPRESSED_BATCH_BYTES_MAX).map_err(|why| self.corrupt(header, why))?;
-        while let Some(record) = records.next_record().map_err(|why| self.corrupt(header, why))? {
+        while let Some((record, _)) = records.next_abridged().map_err(|why| self.corrupt(header, why))? {
             if let Some(key) = record.key.filter(|_| record.offset >= self.first_dirty) {
                 visit(key, record.offset);
             }
@@ -343,7 +343,7 @@ impl<D: Disk> CleanJob<D> {
     }
 }
 
-/// The decompressed size of a batch that is small enough. Compaction holds its retained records in memory.
+/// The decompressed size of a batch that is small enough. That bounds its keys, which compaction holds in memory.
 fn cleanable_bytes(batch: &[u8]) -> Option<usize> {
     usize::try_from(record::plain_bytes(batch).ok()?).ok().filter(|bytes| *bytes <= DECOMPRESSED_BATCH_BYTES_MAX)
 }

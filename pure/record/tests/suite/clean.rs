@@ -135,3 +135,38 @@ fn a_marker_is_removed_after_its_records_and_its_horizon() {
     assert_eq!(run(&first, discard, ""), Cleaned::Kept);
     assert_eq!(run(&first, Cleaning { now: Timestamp(10_500), ..discard }, ""), Cleaned::Dropped);
 }
+
+#[test]
+fn large_records_and_batches_are_rebuilt_in_pieces() {
+    let mut rng = types::Rng::new(7);
+    for codec in Codec::ALL.into_iter().cycle().take(15) {
+        let mut builders = [(); 2].map(|()| Builder::new(template(codec)));
+        let mut bytes = |sizes: &[usize]| {
+            let size = sizes[usize::try_from(rng.below(sizes.len() as u64)).unwrap()];
+            vec![rng.next_u64().to_le_bytes()[0]; size]
+        };
+        for index in 0..8 {
+            let (key, value) = (bytes(&[1, 1, 40_000]), bytes(&[0, 600_000, 1_500_000]));
+            let header = bytes(&[0, 0, 1_100_000]);
+            builders[0].append(Timestamp(7000 - index), Some(&key), Some(&value), &[(b"h", Some(&header))]);
+        }
+        let [whole, mut expected] = builders;
+        let (whole, is_latest) = (whole.finish(), |offset: Offset| offset.0 % 3 != 1);
+        let mut reader = records(&whole, usize::MAX).unwrap();
+        while let Some(record) = reader.next_record().unwrap() {
+            if is_latest(record.offset) {
+                expected.append_record(&record);
+            }
+        }
+        let cleaned = clean(&whole, &Cleaning { limit_bytes: usize::MAX, ..CLEANING }, |record| {
+            assert!(codec == Codec::None || record.value.unwrap().len() <= 1 << 20);
+            is_latest(record.offset)
+        });
+        let Ok(Cleaned::Rewritten(cleaned)) = cleaned else { panic!("{codec}: nothing was removed") };
+        let content = |batch: &Bytes| {
+            let header = Header { crc: 0, batch_length: 0, ..Header::parse(batch).unwrap() };
+            (header, record::shared_records(batch, usize::MAX).unwrap().0)
+        };
+        assert!(crc_matches(&cleaned) && content(&cleaned) == content(&expected.finish()), "{codec}");
+    }
+}
