@@ -179,6 +179,8 @@ pub struct Network {
     pub dials: BTreeMap<(Caller, LinkId), Dial>,
     /// The start time of each one-way network partition.
     pub cuts: BTreeMap<(Place, Place), Instant>,
+    /// The process behind a firewall that drops what arrives at its ports. The connections that it opens still work.
+    pub firewalled: Option<usize>,
     links: BTreeMap<(Caller, LinkId), ConnId>,
     opened: u64,
 }
@@ -245,6 +247,15 @@ impl Network {
 
     pub fn ids(&self, wanted: impl Fn(&Connection) -> bool) -> Vec<ConnId> {
         self.connections.iter().filter(|(_, connection)| wanted(connection)).map(|(id, _)| *id).collect()
+    }
+
+    /// Whether traffic to an end of a connection is held back.
+    #[must_use]
+    pub fn is_blocked(&self, id: ConnId, to: End) -> bool {
+        self.connections.get(&id).is_some_and(|known| {
+            self.cuts.contains_key(&known.way(to))
+                || to == End::Called && self.firewalled == Some(known.endpoint.process)
+        })
     }
 
     /// Whether two places are partitioned in either direction, which prevents new connections.

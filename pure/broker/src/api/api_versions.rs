@@ -8,6 +8,7 @@
 
 use super::{BETWEEN_NODES, Request, SERVED, Shard, Step, sasl};
 use crate::interface::ConnId;
+use crate::interface::rpc::ECHO_TAG;
 use crate::requests::forwarding::version_max;
 use ::metadata::upgrade;
 use bytes::Bytes;
@@ -15,6 +16,7 @@ use types::{ErrorCode, Text};
 use wire::api_versions_response::{ApiVersion, FinalizedFeatureKey, SupportedFeatureKey};
 use wire::{ApiKey, ApiVersionsRequest, ApiVersionsResponse};
 
+const ECHOED_BYTES_MAX: usize = 16 << 10;
 const NO_NODE: i32 = -1;
 /// Kafka added these together with version 5. The tools of earlier releases would print them as `UNKNOWN`.
 const SINCE_VERSION_5: [ApiKey; 2] = [ApiKey::StreamsGroupTopologyDescriptionUpdate, ApiKey::UnregisterController];
@@ -29,6 +31,9 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: ApiVersionsReques
     }
     let mut unknown_tagged_fields = shard.exchange_clocks(&body.unknown_tagged_fields);
     wire::own_apis::respond(&body.unknown_tagged_fields, super::ON_REQUEST, &mut unknown_tagged_fields);
+    if let Some((tag, padding)) = body.unknown_tagged_fields.iter().find(|(tag, _)| *tag == ECHO_TAG) {
+        unknown_tagged_fields.push(*tag, padding.slice(..padding.len().min(ECHOED_BYTES_MAX)));
+    }
     let (image, gate) = (&shard.context.image, Text::from_static(upgrade::FEATURE));
     // A node that has not loaded the metadata knows no finalized level.
     let level = image.features().next().map(|_| (&gate, image.finalized_level()));

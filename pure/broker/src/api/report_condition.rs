@@ -20,6 +20,7 @@ pub(crate) fn start(_: &mut Shard, request: Request, body: ReportConditionReques
         delays: delays.collect(),
         full_directories: body.full_directories,
         has_wrong_clock: body.has_wrong_clock,
+        responding: body.responding_brokers.into_iter().map(NodeId).collect(),
     };
     Step::one(ShardOp::Controller(Box::new(ControllerOp::ReportCondition(report))), move |shard, outcome| {
         let error_code = if matches!(outcome, Outcome::Changed) { ErrorCode::NONE } else { outcome.into_failure().0 };

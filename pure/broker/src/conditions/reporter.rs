@@ -78,7 +78,12 @@ impl Reporter {
     }
 
     /// The report to send now, if there is anything to report. `sent` must follow.
-    pub fn next_report(&mut self, context: &Context, has_wrong_clock: bool) -> Option<ConditionReport> {
+    pub fn next_report(
+        &mut self,
+        context: &Context,
+        has_wrong_clock: bool,
+        responding: Vec<NodeId>,
+    ) -> Option<ConditionReport> {
         let (now, image) = (context.now.at, &context.image);
         let tick = tick_of(now);
         self.full_directories.retain(|_, at| now.ms_since(*at) < FULL_MS);
@@ -90,7 +95,7 @@ impl Reporter {
             *is_outdated = true;
             return None;
         }
-        if self.windows.is_empty() && self.full_directories.is_empty() && !has_wrong_clock {
+        if self.windows.is_empty() && self.full_directories.is_empty() && !has_wrong_clock && responding.is_empty() {
             self.unaccepted_since = None;
             return None;
         }
@@ -103,6 +108,7 @@ impl Reporter {
             delays: self.windows.iter().map(|((node, _), window)| sum_up(*node, window, tick)).collect(),
             full_directories: self.full_directories.keys().copied().collect(),
             has_wrong_clock,
+            responding,
         })
     }
 

@@ -92,7 +92,7 @@ impl Sampler {
     pub fn health_issues(&self, context: &Context) -> Vec<HealthIssue> {
         let issue = |&(node, on): &(NodeId, Awaited)| {
             let what = match on {
-                Awaited::DemotedFollower => return None,
+                Awaited::DemotedFollower | Awaited::Listener => return None,
                 Awaited::Follower => format!("writes with acks=all have waited for broker {node}"),
                 Awaited::Leader => format!("replication has waited for its leader, broker {node},"),
                 Awaited::Disk => format!("writes have waited for the disk of broker {node}"),

@@ -100,9 +100,13 @@ impl Supervisor {
         let observations = self.observations(image, now);
         let late = BTreeSet::from_iter(observations.iter().filter(|it| it.delay.is_recent).map(|it| it.delay.node));
         let suspects = suspects(observations, running, policy, &|node| image.lags(node));
+        let unreached = self.unreached(image, now, &suspects);
         for broker in image.brokers() {
             let suspect = suspects.iter().find(|suspect| suspect.node == broker.id);
             let Some(watched) = self.watched(image, broker.id) else { continue };
+            if unreached.contains(&broker.id) {
+                watched.sick_at = now;
+            }
             let current = image.demotion(broker.id);
             let next = watched.next_demotion(now, policy, (broker, current), suspect);
             // A single broker has nobody to hand over to.
@@ -110,12 +114,25 @@ impl Supervisor {
                 changes.push((broker.id, next));
             }
         }
-        let is_fast =
-            |node: NodeId, _: &Watched| !late.contains(&node) && suspects.iter().all(|suspect| suspect.node != node);
+        let is_fast = |node: NodeId, _: &Watched| {
+            !late.contains(&node) && !unreached.contains(&node) && suspects.iter().all(|suspect| suspect.node != node)
+        };
         self.make_room(image, now, Fitness::Lags, is_fast, &mut changes);
         let has_space = |_: NodeId, watched: &Watched| now.ms_since(watched.sick_at) >= RECOVERED_MS;
         self.make_room(image, now, Fitness::RejectsWrites, has_space, &mut changes);
         changes
+    }
+
+    /// The brokers that are demoted for delays, and that some sound broker does not report as responding. A release that declares no
+    /// budget sends no probes either.
+    fn unreached(&self, image: &Image, now: Instant, suspects: &[Suspect]) -> BTreeSet<NodeId> {
+        let is_sound = |node: NodeId| !image.lags(node) && suspects.iter().all(|suspect| suspect.node != node);
+        let witnesses = || image.alive_brokers().filter(|broker| broker.declares_budget() && is_sound(broker.id));
+        let reaches = |witness: &Broker, node: &NodeId| {
+            let report = self.brokers.get(&witness.id).and_then(|watched| watched.current_report(now));
+            report.is_some_and(|(_, report)| report.responding.contains(node))
+        };
+        image.demoted_nodes().filter(|node| image.lags(*node) && !witnesses().all(|it| reaches(it, node))).collect()
     }
 
     /// While more than a minority is demoted to one fitness, ends the quiet periods of those that have recovered, so that they

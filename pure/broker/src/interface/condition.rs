@@ -22,6 +22,8 @@ pub enum Awaited {
     Disk,
     /// A data shard of this broker.
     Shard,
+    /// A response to the probes of another broker's listener.
+    Listener,
 }
 
 /// What one shard has found at one moment.
@@ -55,6 +57,8 @@ pub struct ConditionReport {
     pub delays: Vec<Delay>,
     pub full_directories: Vec<Uuid>,
     pub has_wrong_clock: bool,
+    /// The demoted brokers that respond to its probes.
+    pub responding: Vec<NodeId>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -35,6 +35,8 @@ pub(crate) const METADATA_OFFSET_TAG: u32 = 10_004;
 pub(crate) const CONSUMERS_TAG: u32 = 10_005;
 /// The empty tagged field of ListOffsets with which a broker asks a leader to upload its records first. Older releases ignore it.
 pub(crate) const UPLOAD_TAG: u32 = 10_010;
+/// The tagged field of ApiVersions that the response repeats. Apache Kafka and older releases ignore it.
+pub(crate) const ECHO_TAG: u32 = 10_100;
 
 /// Selects the connection to a node, so that slow requests do not delay urgent ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -81,6 +83,8 @@ pub(crate) enum RpcChannel {
     Uploads,
     /// The diagnostics of another node, which are large.
     Diagnostics,
+    /// Probes of other brokers' listeners.
+    Listeners,
 }
 
 /// Why an RPC has no response.

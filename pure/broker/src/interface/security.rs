@@ -94,6 +94,8 @@ pub enum PeerListener {
     Brokers,
     /// `controller.listener.names`, or `--peer-listen`
     Controllers,
+    /// Any other. This node has no credentials for it, and only checks that it accepts a connection.
+    Clients,
 }
 
 /// The SASL credentials with which this node authenticates to others.

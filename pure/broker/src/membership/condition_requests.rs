@@ -23,6 +23,7 @@ pub(super) fn reported_condition(report: ConditionReport) -> ReportConditionRequ
         delays: report.delays.into_iter().map(delay).collect(),
         full_directories: report.full_directories,
         has_wrong_clock: report.has_wrong_clock,
+        responding_brokers: report.responding.iter().map(|node| node.0).collect(),
         ..Default::default()
     }
 }

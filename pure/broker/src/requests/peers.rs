@@ -6,6 +6,7 @@
 
 use crate::context::{Context, Deadline};
 use crate::interface::rpc::{Address, EncodedRpc, RawResponse, RpcChannel, RpcError, RpcResult};
+use crate::interface::security::PeerListener;
 use crate::interface::{Level, LinkId, Output};
 use crate::requests::peer_auth::{AuthStep, PeerAuthentication};
 use crate::requests::peer_versions::PeerVersions;
@@ -125,6 +126,14 @@ impl<S> Peers<S> {
         context.set_timer(until, Deadline::Link(id));
     }
 
+    /// Opens a connection to a client listener and closes it again. `then` gets an empty response if that succeeds.
+    pub fn connect(&mut self, context: &mut Context, to: &Address, timeout_ms: u64, then: Then<S>) {
+        let (until, id) = (context.now.at.plus_ms(timeout_ms), self.link_to(context, RpcChannel::Listeners, to));
+        let link = self.links.get_mut(&id).expect("it was just looked up");
+        link.in_flight.push_back(InFlight { correlation_id: 0, version: 0, until, then, unsent: None });
+        context.set_timer(until, Deadline::Link(id));
+    }
+
     fn link_to(&mut self, context: &mut Context, channel: RpcChannel, to: &Address) -> LinkId {
         let key = (channel, to.clone());
         if let Some(id) = self.by_channel.get(&key).copied() {
@@ -164,8 +173,17 @@ impl<S> Peers<S> {
         }
     }
 
+    pub fn opened(&mut self, context: &mut Context, id: LinkId, is_open: bool) -> Completions<S> {
+        if self.address_of(id).is_some_and(|to| to.side == PeerListener::Clients) {
+            let connected = |(then, _)| (then, Ok(RawResponse { frame: Bytes::new(), version: 0 }));
+            return self.drop_link(context, id, "", true).into_iter().map(connected).collect();
+        }
+        self.authenticate(context, id, is_open);
+        Vec::new()
+    }
+
     /// Starts authentication on an established link, unless the other node requires none (`is_open`).
-    pub fn opened(&mut self, context: &mut Context, id: LinkId, is_open: bool) {
+    fn authenticate(&mut self, context: &mut Context, id: LinkId, is_open: bool) {
         let Some(link) = self.links.get_mut(&id) else { return };
         if is_open {
             if let LinkState::Authenticating(_) = link.state {

@@ -1,7 +1,7 @@
 //! Connects the steps of `conditions`: samples go to shard 0, its reports to the controller, and the supervisor's decisions into
 //! the metadata log.
 
-use crate::conditions::{Reporter, Sampler, Supervisor, has_completed_maintenance};
+use crate::conditions::{Probes, Reporter, Sampler, Supervisor, has_completed_maintenance};
 use crate::interface::condition::{Awaited, ConditionReport, Findings, Stall};
 use crate::interface::operation::{ControllerOp, Outcome, ShardOp};
 use crate::interface::{ConnId, Level, LogFields, Message};
@@ -20,6 +20,7 @@ const MISLED_MS_MAX: u64 = 2_000;
 #[derive(Default)]
 pub(super) struct Conditions {
     pub sampler: Sampler,
+    pub probes: Probes,
     reporter: Reporter,
     /// Only on the active controller.
     pub supervisor: Option<Box<Supervisor>>,
@@ -31,12 +32,14 @@ impl Shard {
         let (me, context) = (self.context.node.id, &mut self.context);
         let mut stalls = self.replicas.sample_stalls(context);
         stalls.extend(self.replication.leader_stalls(context));
+        stalls.extend(self.conditions.probes.stalls(context));
         self.replication.report_overdue_responses(context);
         let silent_since = self.membership.shard_watchdog.silent_since();
         stalls.extend(silent_since.map(|since| Stall { node: me, since, on: Awaited::Shard }));
         let findings = self.conditions.sampler.sample(context, stalls);
         let findings = Findings { full_directories: self.replicas.full_directories(context), ..findings };
         if context.me == ShardId(0) {
+            self.probe_listeners();
             self.take_findings(findings);
             self.supervise();
         } else if findings != Findings::default() {
@@ -104,7 +107,10 @@ impl Shard {
 
     pub(super) fn report_condition(&mut self) {
         let has_wrong_clock = self.clock_check.is_outvoted(&self.context);
-        let Some(report) = self.conditions.reporter.next_report(&self.context, has_wrong_clock) else { return };
+        let responding = self.conditions.probes.responding(&self.context);
+        let Some(report) = self.conditions.reporter.next_report(&self.context, has_wrong_clock, responding) else {
+            return;
+        };
         if self.context.stopping || !self.demotion_policy().is_enabled {
             self.conditions.reporter.sent(false);
             return;

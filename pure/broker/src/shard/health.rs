@@ -30,6 +30,7 @@ impl Shard {
         all.extend(self.conditions.sampler.health_issues(&self.context));
         if self.context.me == ShardId(0) {
             all.extend(crate::conditions::health_issues(&self.context));
+            all.extend(self.conditions.probes.health_issues(&self.context));
             all.extend(self.backups.health_issues(&self.context));
             all.extend(health::paused_retention(&self.context));
             all.extend(health::registry_memory(&self.context));

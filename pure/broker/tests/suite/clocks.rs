@@ -168,7 +168,8 @@ fn every_node_names_the_wrong_one_until_it_is_corrected_and_then_stops_comparing
     assert_eq!([1, 2, 3].map(|node| fixture.warning(node)), ["", "", ""]);
     fixture.brokers.requests = Some(Vec::new());
     fixture.brokers.sleep_ms(60_000);
-    assert_eq!(fixture.brokers.take_requests::<wire::ApiVersionsRequest>().len(), 0);
+    let has_clock = |it: &wire::ApiVersionsRequest| it.unknown_tagged_fields.iter().any(|(tag, _)| *tag == 10_003);
+    assert!(!fixture.brokers.take_requests().iter().any(has_clock));
 }
 
 /// Node 1 restarts a month ahead: beside a node that knows the cluster's time, or together with it.

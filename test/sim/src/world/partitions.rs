@@ -36,6 +36,11 @@ impl<P: Program, A: Actor> World<P, A> {
         self.cut(other, one);
     }
 
+    /// Blocks the connections to a process, but not those from it.
+    pub fn block_ports(&mut self, process: usize) {
+        self.network.firewalled = Some(process);
+    }
+
     pub fn heal(&mut self, from: Place, to: Place) {
         if let Some(since) = self.network.cuts.remove(&(from, to)) {
             self.trace.say(self.at, format_args!("{from:?} reaches {to:?} again"));
@@ -56,6 +61,10 @@ impl<P: Program, A: Actor> World<P, A> {
 
     /// Heals all network partitions.
     pub fn heal_all(&mut self) {
+        for connection in self.network.firewalled.take().map(|it| self.network.to_process(it)).unwrap_or_default() {
+            let at = self.later((1, ATTEMPT_US_MAX));
+            self.schedule.plan(at, Event::ReleaseHeld { connection, at: End::Called });
+        }
         for (from, to) in self.network.cuts.keys().copied().collect::<Vec<_>>() {
             self.heal(from, to);
         }
@@ -63,8 +72,8 @@ impl<P: Program, A: Actor> World<P, A> {
 
     /// Delivers an arrival, unless a network partition holds it or earlier data back.
     pub(super) fn arrives(&mut self, id: ConnId, end: End, what: Arrival) {
+        let is_cut = self.network.is_blocked(id, end);
         let Some(known) = self.network.connections.get_mut(&id) else { return };
-        let is_cut = self.network.cuts.contains_key(&known.way(end));
         let held = known.held(end);
         if is_cut || !held.is_empty() {
             return held.push_back(what);
@@ -73,10 +82,8 @@ impl<P: Program, A: Actor> World<P, A> {
     }
 
     pub(super) fn release_held(&mut self, id: ConnId, end: End) {
-        let Some(known) = self.network.connections.get_mut(&id) else { return };
-        if self.network.cuts.contains_key(&known.way(end)) {
-            return;
-        }
+        let is_cut = self.network.is_blocked(id, end);
+        let Some(known) = self.network.connections.get_mut(&id).filter(|_| !is_cut) else { return };
         for what in std::mem::take(known.held(end)) {
             self.land(id, end, what);
         }
@@ -99,7 +106,9 @@ impl<P: Program, A: Actor> World<P, A> {
 
     /// Whether a connection attempt gets no response.
     pub(super) fn is_unreachable(&self, caller: Caller, process: usize) -> bool {
-        self.processes[process].is_dark || self.network.is_parted(caller.place(), Place::Process(process))
+        self.processes[process].is_dark
+            || self.network.firewalled == Some(process)
+            || self.network.is_parted(caller.place(), Place::Process(process))
     }
 
     pub(super) fn await_response(&mut self, caller: Caller, link: LinkId, process: usize) {

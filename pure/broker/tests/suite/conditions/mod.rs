@@ -1,6 +1,7 @@
 //! One sick or stopped node does not stop the cluster.
 
 mod demotion;
+mod listeners;
 mod maintenance;
 mod restarts;
 

@@ -121,7 +121,7 @@ impl<'a> ListenerSettings<'a> {
     /// The mechanism with which this node authenticates to other nodes.
     pub fn node_mechanism(&self, side: PeerListener, gate: Option<&ListenerSecurity>) -> Result<SaslMechanism, String> {
         let setting = match side {
-            PeerListener::Brokers => "sasl.mechanism.inter.broker.protocol",
+            PeerListener::Brokers | PeerListener::Clients => "sasl.mechanism.inter.broker.protocol",
             PeerListener::Controllers => "sasl.mechanism.controller.protocol",
         };
         let name = self.text(setting).unwrap_or_default();

@@ -1,6 +1,6 @@
 //! Health must not be clean during an outage, and must not raise an alarm in a sound cluster.
 
-use super::Liveness;
+use super::{Liveness, SICK_MS};
 use crate::cluster::node;
 use types::{Instant, NodeId};
 use wire::describe_health_response::DescribedIssue;
@@ -58,6 +58,20 @@ impl Liveness {
                 self.situation(),
                 service.attempt
             );
+        }
+    }
+
+    /// Requires for two quiet periods that health calls a node that nobody reaches degraded or away.
+    pub(super) fn require_still_sick(&mut self, process: usize, since: Instant) {
+        self.run_for(since.plus_ms(2 * SICK_MS).ms_since(self.world.now().at));
+        let (until, subject) = (self.world.now().at.plus_ms(2 * SICK_MS), format!("broker {} ", node(process)));
+        while self.world.now().at < until {
+            let issues = self.issues();
+            let is_named = |(_, it): &(NodeId, DescribedIssue)| {
+                &*it.kind == "brokers_away" || &*it.kind == "degraded" && it.message.starts_with(&subject)
+            };
+            assert!(issues.iter().any(is_named), "{}: it is called sound: {issues:?}", self.situation());
+            self.step();
         }
     }
 

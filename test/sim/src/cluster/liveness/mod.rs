@@ -147,6 +147,9 @@ impl Liveness {
         }
         self.run_for(since.plus_ms(SICK_MS).ms_since(self.world.now().at));
         self.require_service();
+        if sickness == Sickness::BlockedPorts {
+            self.require_still_sick(process, since);
+        }
     }
 
     fn form_cluster(&mut self) {

@@ -33,6 +33,8 @@ pub(super) enum Sickness {
     LowSpace,
     FailedDirectory,
     WrongClock,
+    /// No node or client reaches it, but its own connections work.
+    BlockedPorts,
     /// From other nodes. Clients still reach it.
     Cut {
         from_all: bool,
@@ -54,20 +56,27 @@ impl Sickness {
 
     pub fn draw(rng: &mut Rng) -> Sickness {
         use Direction::{Both, Inbound, Outbound};
-        match rng.below(15) {
+        match rng.below(16) {
             0..6 => *pick(rng, &Sickness::STOPPING),
             6 | 7 => Sickness::Stutter,
             8 => Sickness::FullDisk { refills: rng.one_in(2) },
             9 => Sickness::LowSpace,
             10 => Sickness::FailedDirectory,
             11 => Sickness::WrongClock,
+            15 => Sickness::BlockedPorts,
             _ => Sickness::Cut { from_all: rng.one_in(2), direction: *pick(rng, &[Both, Inbound, Outbound]) },
         }
     }
 
     /// Whether only a demotion takes its leaderships away. Without that, the outage is legitimate.
     pub fn needs_demotion(self) -> bool {
-        matches!(self, Sickness::LowSpace | Sickness::FrozenWriteBack | Sickness::Cut { from_all: false, .. })
+        matches!(
+            self,
+            Sickness::LowSpace
+                | Sickness::FrozenWriteBack
+                | Sickness::BlockedPorts
+                | Sickness::Cut { from_all: false, .. }
+        )
     }
 
     /// Whether the controller may keep receiving its heartbeats, so that only its lag removes it from an ISR.
@@ -110,6 +119,7 @@ impl SickNode {
             }
             Sickness::Hang => self.pause(world, FOR_EVER_US),
             Sickness::Stutter => {}
+            Sickness::BlockedPorts => world.block_ports(process),
             Sickness::FrozenDisk => world.processes[process].program.frozen = Some(FrozenDisks::blocking(&self.disks)),
             Sickness::FrozenWriteBack => {
                 world.processes[process].program.frozen = Some(FrozenDisks::for_jobs(&self.disks));

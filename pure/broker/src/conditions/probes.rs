@@ -1,0 +1,151 @@
+//! Finds out whether other brokers can be reached at their advertised listeners.
+//!
+//! Nobody waits for a demoted broker, because it leads nothing, and its own requests say nothing about those to it. So every
+//! broker probes the demoted ones each second, and reports those that respond: only that lets them return. It also probes the
+//! two brokers that follow it by id, less often. If one does not respond, it warns, and if that is the inter-broker listener, it
+//! also counts as waiting for that broker, which gets it demoted before it leads anything.
+//!
+//! The inter-broker listener must return a request of several packets. Any other must accept a connection, because a broker has
+//! no credentials for it. Brokers often have no route to those by design, so one counts only after it has been reached.
+
+use crate::context::Context;
+use crate::interface::condition::{Awaited, Stall};
+use crate::interface::metrics::HealthIssue;
+use crate::interface::rpc::Address;
+use crate::interface::security::PeerListener;
+use metadata::Broker;
+use std::collections::BTreeMap;
+use types::{Instant, NodeId, Text};
+
+const NEIGHBORS: usize = 2;
+const INTERVAL_MS: u64 = 5_000;
+/// For a broker that is demoted, or has just failed to respond.
+const SHORT_INTERVAL_MS: u64 = 750;
+/// For a listener that has never been reached.
+const LONG_INTERVAL_MS: u64 = 60_000;
+/// How long a response counts as evidence.
+const FRESH_MS: u64 = 5_000;
+/// So many failures in a row are a warning.
+const FAILURES_MIN: u32 = 3;
+
+pub(crate) type Target = (NodeId, Address);
+
+#[derive(Default)]
+pub(crate) struct Probes {
+    listeners: BTreeMap<Target, Listener>,
+}
+
+struct Listener {
+    name: Text,
+    /// Whether it must respond.
+    counts: bool,
+    is_in_flight: bool,
+    /// `None` while its broker is not probed.
+    last: Option<Attempt>,
+}
+
+#[derive(Clone, Copy)]
+struct Attempt {
+    epoch: i64,
+    at: Instant,
+    /// How many in a row have failed, and when the first did.
+    failures: u32,
+    since: Instant,
+}
+
+impl Probes {
+    /// The listeners to probe now, with the epochs of their brokers. `finish` must follow for each.
+    pub fn begin(&mut self, context: &Context) -> Vec<(Target, i64)> {
+        let (image, probed) = (&context.image, probed_brokers(context));
+        self.listeners.retain(|(node, address), listener| {
+            listener.last.take_if(|last| !probed.iter().any(|broker| (broker.id, broker.epoch) == (*node, last.epoch)));
+            image.broker(*node).is_some_and(|broker| addresses(context, broker).any(|(_, it)| it == *address))
+        });
+        let mut due = Vec::new();
+        for broker in probed {
+            for (name, address) in addresses(context, broker) {
+                let (counts, target) = (address.side == PeerListener::Brokers, (broker.id, address));
+                let new = || Listener { name: name.clone(), counts, is_in_flight: false, last: None };
+                let listener = self.listeners.entry(target.clone()).or_insert_with(new);
+                if listener.is_due(context.now.at, image.lags(broker.id)) {
+                    listener.is_in_flight = true;
+                    due.push((target, broker.epoch));
+                }
+            }
+        }
+        due
+    }
+
+    pub fn finish(&mut self, now: Instant, (target, epoch): &(Target, i64), has_responded: bool) {
+        let Some(listener) = self.listeners.get_mut(target) else { return };
+        let failures = if has_responded { 0 } else { listener.last.map_or(0, |last| last.failures).saturating_add(1) };
+        let since = listener.last.filter(|last| last.failures > 0).map_or(now, |last| last.since);
+        (listener.last, listener.is_in_flight) = (Some(Attempt { epoch: *epoch, at: now, failures, since }), false);
+        listener.counts |= has_responded;
+    }
+
+    /// The demoted brokers that have just responded at every listener.
+    pub fn responding(&self, context: &Context) -> Vec<NodeId> {
+        let is_fresh = |last: Attempt| last.failures == 0 && context.now.at.ms_since(last.at) < FRESH_MS;
+        let responds = |node: &NodeId| {
+            let mut counted = self.listeners.iter().filter(|((of, _), it)| of == node && it.counts).peekable();
+            counted.peek().is_some() && counted.all(|(_, it)| it.last.is_some_and(is_fresh))
+        };
+        context.image.demoted_nodes().filter(|node| context.image.lags(*node)).filter(responds).collect()
+    }
+
+    /// The listeners of running brokers that keep failing, and since when.
+    fn failing(&self, context: &Context) -> impl Iterator<Item = (&Target, &Listener, Instant)> {
+        self.listeners.iter().filter_map(|(target, listener)| {
+            let last = listener.last.filter(|last| listener.counts && last.failures >= FAILURES_MIN)?;
+            context.image.broker(target.0).filter(|broker| broker.epoch == last.epoch && broker.is_alive())?;
+            Some((target, listener, last.since))
+        })
+    }
+
+    pub fn stalls(&self, context: &Context) -> impl Iterator<Item = Stall> {
+        let counts = |(node, address): &Target| address.side == PeerListener::Brokers && !context.image.lags(*node);
+        let failing = self.failing(context).filter(move |(target, ..)| counts(target));
+        failing.map(|((node, _), _, since)| Stall { node: *node, since, on: Awaited::Listener })
+    }
+
+    pub fn health_issues(&self, context: &Context) -> Vec<HealthIssue> {
+        let issue = |((node, address), listener, _): (&Target, &Listener, Instant)| {
+            let text = format!(
+                "broker {node} runs, but its listener {} at {address} does not respond to broker {}, so clients may not reach it \
+                 either. Check its firewall and network; `vltava broker maintenance start {node}` moves its leaderships away",
+                listener.name, context.node.id
+            );
+            HealthIssue::note("advertised_address", text)
+        };
+        self.failing(context).map(issue).collect()
+    }
+}
+
+impl Listener {
+    fn is_due(&self, now: Instant, is_demoted: bool) -> bool {
+        let interval_ms = |last: Attempt| match self.counts {
+            true if is_demoted || last.failures > 0 => SHORT_INTERVAL_MS,
+            true => INTERVAL_MS,
+            false => LONG_INTERVAL_MS,
+        };
+        !self.is_in_flight && self.last.is_none_or(|last| now.ms_since(last.at) >= interval_ms(last))
+    }
+}
+
+fn probed_brokers(context: &Context) -> Vec<&Broker> {
+    let (image, me) = (&context.image, context.node.id);
+    if !image.broker(me).is_some_and(Broker::is_alive) {
+        return Vec::new();
+    }
+    let ring = image.alive_brokers().filter(|it| it.id > me).chain(image.alive_brokers().filter(|it| it.id < me));
+    ring.enumerate().filter(|(at, broker)| *at < NEIGHBORS || image.lags(broker.id)).map(|(_, it)| it).collect()
+}
+
+fn addresses<'a>(context: &'a Context, broker: &'a Broker) -> impl Iterator<Item = (&'a Text, Address)> {
+    let between_brokers = context.node.endpoint_of(broker).map(|endpoint| &endpoint.name);
+    broker.endpoints.iter().map(move |it| {
+        let side = if between_brokers == Some(&it.name) { PeerListener::Brokers } else { PeerListener::Clients };
+        (&it.name, Address { host: it.host.clone(), port: it.port, side })
+    })
+}

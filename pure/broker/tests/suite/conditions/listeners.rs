@@ -1,0 +1,36 @@
+//! A broker whose own requests work, but which others cannot reach.
+
+use super::{health, layout, logged, start};
+use crate::brokers::Brokers;
+
+#[test]
+fn a_demoted_broker_returns_only_once_it_responds() {
+    let mut brokers = start(&[("leader.imbalance.check.interval.seconds", "5")]);
+    brokers.blocked_port = Some(9003);
+    brokers.sleep_ms(60_000);
+    assert_eq!((logged(&brokers, "demoting broker 3"), logged(&brokers, "no longer demoted")), (1, 0));
+    assert_eq!(layout(&mut brokers, 1), "1:12 2:12 1:12");
+    brokers.blocked_port = None;
+    brokers.sleep_ms(30_000);
+    assert_eq!((layout(&mut brokers, 1), health(&mut brokers, 1)), ("1:123 2:123 3:123".to_owned(), Vec::new()));
+}
+
+#[test]
+fn a_client_listener_that_stops_accepting_is_reported_unless_brokers_never_reached_it() {
+    let listeners =
+        [1, 2].map(|node| format!("PLAINTEXT://localhost:900{node},OUTER://localhost:910{node},NAT://localhost:9250"));
+    let own = [(1, "listeners", &*listeners[0]), (2, "listeners", &*listeners[1])];
+    let protocols = ("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,OUTER:PLAINTEXT,NAT:PLAINTEXT");
+    let mut brokers = Brokers::start_with(2, 1, 1, &[protocols], &own);
+    let mut warnings = |blocked_port, ms| {
+        brokers.blocked_port = blocked_port;
+        brokers.sleep_ms(ms);
+        let issues = brokers.health_issues(1).into_iter().filter(|issue| issue.kind == "advertised_address");
+        issues.map(|issue| issue.text).collect::<String>()
+    };
+    assert_eq!(warnings(None, 200_000), "");
+    assert!(
+        warnings(Some(9102), 20_000).starts_with("broker 2 runs, but its listener OUTER at localhost:9102 does not")
+    );
+    assert_eq!(warnings(None, 5_000), "");
+}
