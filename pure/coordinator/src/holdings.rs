@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use types::Text;
-use types::fair_share::family;
+use types::fair_share::pattern;
 
 /// The entry of a name in here.
 const NAME_BYTES: usize = 128;
@@ -14,7 +14,7 @@ pub struct Holdings {
     bytes: usize,
 }
 
-/// The names that have the same [`family`].
+/// The names that have the same [`pattern`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Family {
     pub names: usize,
@@ -59,7 +59,7 @@ impl Holdings {
         if now == before {
             return;
         }
-        let key = Text::from(family(name));
+        let key = Text::from(pattern(name));
         let family = self.families.entry(key.clone()).or_default();
         family.names = family.names + usize::from(now.is_some()) - usize::from(before.is_some());
         let (now, before) = (now.unwrap_or(0), before.unwrap_or(0));
@@ -81,7 +81,7 @@ mod tests {
         for (name, bytes) in [("a-1", 100), ("a-2", 200), ("a-1", 50), ("z", 1)] {
             holdings.set(&Text::from(name), Some(bytes));
         }
-        assert_eq!(holdings.families()[&Text::from("a-")], Family { names: 2, bytes: 250 + 2 * NAME_BYTES });
+        assert_eq!(holdings.families()[&Text::from("a-*")], Family { names: 2, bytes: 250 + 2 * NAME_BYTES });
         ["a-1", "a-2", "z", "unknown"].into_iter().for_each(|name| holdings.set(&Text::from(name), None));
         assert_eq!((holdings.bytes(), holdings.families().len()), (0, 0));
     }

@@ -80,7 +80,7 @@ pub(crate) struct DocumentCache {
 
 impl DocumentCache {
     pub fn within(budget: &Arc<Budget>, caches: u16) -> DocumentCache {
-        let bytes_max = budget.max(Pool::Bucket) / DOCUMENT_POOL_DIVISOR / usize::from(caches.max(1));
+        let bytes_max = budget.portion(Pool::Bucket) / DOCUMENT_POOL_DIVISOR / usize::from(caches.max(1));
         DocumentCache { documents: Lru::default(), memory: Some((budget.lease(Pool::Bucket), bytes_max as u64)) }
     }
 
@@ -190,7 +190,7 @@ mod tests {
             let partition = TopicPartition { topic: Uuid::ZERO, partition: PartitionIndex(index) };
             caches[cache].insert(partition, ObjectId::default(), Document::Page(Arc::default()));
         }
-        let part = budget.max(Pool::Bucket) / DOCUMENT_POOL_DIVISOR;
+        let part = budget.portion(Pool::Bucket) / DOCUMENT_POOL_DIVISOR;
         assert!((part * 9 / 10..=part).contains(&budget.used(Pool::Bucket)));
         drop(caches);
         assert_eq!(budget.used(Pool::Bucket), 0);

@@ -1,14 +1,22 @@
-//! The memory budget of a process, divided into pools.
+//! The memory budget of a process.
 //!
-//! Each pool has a fixed part of the budget, so that no kind of work can take the memory of another, and the parts add up
-//! to less than the whole. The rest is for the program itself, the metadata, the fixed state of partitions,
-//! and the allocator's overhead.
+//! Memory is counted by *pool*, the kind of work that uses it. Every pool has the same small minimum, which no other can take.
+//! Beyond that it borrows from a shared remainder: up to seven eighths of what the other pools have left. So a pool that is busy
+//! alone gets half of the budget, and a second one still finds room. With 512 MiB, the minimum is 8 MiB and the remainder 298:
+//!
+//! | Groups use | The limit of groups | The limit of requests |
+//! |---|---|---|
+//! | Up to 8 | 268 | 268 |
+//! | 108 | 268 | 181 |
+//! | 268 | 268 | 41 |
+//!
+//! A fifth of the budget is in no pool. It is for the program itself, threads, and the allocator's overhead.
 //!
 //! All shards and jobs of a process share one [`Budget`]. The counters are atomic, and a simulation runs in one thread,
 //! so a seed still gives the same run.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicIsize, AtomicU64, AtomicUsize, Ordering::Relaxed};
 
 /// The setting with the size of the budget.
 pub const SETTING: &str = "vltava.memory.bytes";
@@ -18,16 +26,16 @@ pub const BUDGET_BYTES_MIN: usize = 128 << 20;
 pub const EMBEDDED_BUDGET_BYTES: usize = if usize::BITS > 32 { 4_usize << 30 } else { usize::MAX };
 /// From this percentage of its limit, a pool of lasting state is reported as nearly full.
 pub const NEARLY_FULL_PERCENT: usize = 75;
+/// A pool's minimum is this fraction of the budget.
+const MINIMUM_DIVISOR: usize = 64;
 
 /// A user of memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Pool {
-    /// The fixed state of inbound connections.
+    /// Inbound connections, with their socket buffers.
     Connections,
-    /// The frames of clients' requests, except small ones.
+    /// The frames of clients' requests.
     Requests,
-    /// The frames of small requests, such as heartbeats, fetches and single records.
-    SmallRequests,
     /// Responses that clients have not read yet.
     Responses,
     /// Frames from and to other nodes: replication, the quorum and heartbeats.
@@ -50,13 +58,14 @@ pub enum Pool {
     Registry,
     /// Requests and responses of the HTTP port: metrics, health and the console.
     Http,
+    /// The metadata of all partitions, and the fixed state of this broker's replicas.
+    Partitions,
 }
 
 impl Pool {
     pub const ALL: [Pool; 14] = [
         Pool::Connections,
         Pool::Requests,
-        Pool::SmallRequests,
         Pool::Responses,
         Pool::Replication,
         Pool::Sessions,
@@ -68,7 +77,12 @@ impl Pool {
         Pool::Transactions,
         Pool::Registry,
         Pool::Http,
+        Pool::Partitions,
     ];
+
+    #[deprecated(note = "merged into `Requests`")]
+    #[expect(non_upper_case_globals, reason = "it was a variant")]
+    pub const SmallRequests: Pool = Pool::Requests;
 
     /// Its name in metrics and messages.
     #[must_use]
@@ -76,7 +90,6 @@ impl Pool {
         match self {
             Pool::Connections => "connections",
             Pool::Requests => "requests",
-            Pool::SmallRequests => "small_requests",
             Pool::Responses => "responses",
             Pool::Replication => "replication",
             Pool::Sessions => "sessions",
@@ -88,21 +101,15 @@ impl Pool {
             Pool::Transactions => "transactions",
             Pool::Registry => "registry",
             Pool::Http => "http",
+            Pool::Partitions => "partitions",
         }
     }
 
-    /// Its part of the budget.
+    /// Its [`Budget::portion`], in percent of the budget.
+    #[deprecated(note = "pools share the budget; see `Budget::max`")]
     #[must_use]
     pub const fn percent(self) -> usize {
-        match self {
-            Pool::Requests => 14,
-            Pool::Compaction | Pool::Producers => 8,
-            Pool::Responses => 7,
-            Pool::Bucket => 6,
-            Pool::Connections | Pool::Replication | Pool::Sessions | Pool::Groups => 5,
-            Pool::Registry | Pool::Http => 3,
-            Pool::SmallRequests | Pool::Storage | Pool::Transactions => 2,
-        }
+        400 / MINIMUM_DIVISOR
     }
 }
 
@@ -110,6 +117,9 @@ impl Pool {
 #[derive(Debug)]
 pub struct Budget {
     bytes: usize,
+    remainder: usize,
+    /// What all pools use beyond their minimums. Concurrent changes can make it negative for a moment.
+    borrowed: AtomicIsize,
     pools: [Account; Pool::ALL.len()],
 }
 
@@ -117,7 +127,7 @@ pub struct Budget {
 #[derive(Debug, Default)]
 #[repr(align(64))]
 struct Account {
-    max: usize,
+    minimum: usize,
     used: AtomicUsize,
     refusals: AtomicU64,
 }
@@ -125,14 +135,19 @@ struct Account {
 impl Budget {
     #[must_use]
     pub fn new(bytes: usize) -> Arc<Budget> {
-        Budget::with_limits(bytes, |pool| bytes / 100 * pool.percent())
+        let minimum = bytes / MINIMUM_DIVISOR;
+        Budget::with_remainder(bytes, |_| minimum, bytes / 5 * 4 - minimum * Pool::ALL.len())
     }
 
-    /// A budget that is not divided by [`Pool::percent`].
+    /// A budget whose pools have fixed limits, and share nothing.
     #[must_use]
     pub fn with_limits(bytes: usize, max: impl Fn(Pool) -> usize) -> Arc<Budget> {
-        let pools = Pool::ALL.map(|pool| Account { max: max(pool), ..Account::default() });
-        Arc::new(Budget { bytes, pools })
+        Budget::with_remainder(bytes, max, 0)
+    }
+
+    fn with_remainder(bytes: usize, minimum: impl Fn(Pool) -> usize, remainder: usize) -> Arc<Budget> {
+        let pools = Pool::ALL.map(|pool| Account { minimum: minimum(pool), ..Account::default() });
+        Arc::new(Budget { bytes, remainder, borrowed: AtomicIsize::new(0), pools })
     }
 
     /// The size of the whole budget.
@@ -141,9 +156,19 @@ impl Budget {
         self.bytes
     }
 
+    /// What the pool may hold now. It falls while other pools grow, but never below the minimum.
     #[must_use]
     pub fn max(&self, pool: Pool) -> usize {
-        self.account(pool).max
+        let minimum = self.account(pool).minimum;
+        let by_all = usize::try_from(self.borrowed.load(Relaxed)).unwrap_or(0);
+        let by_others = by_all.saturating_sub(self.used(pool).saturating_sub(minimum));
+        minimum + self.remainder.saturating_sub(by_others) / 8 * 7
+    }
+
+    /// The size for work that fills whatever it is given, such as a cache or a key map: at most a sixteenth of the budget.
+    #[must_use]
+    pub fn portion(&self, pool: Pool) -> usize {
+        self.max(pool).min(self.account(pool).minimum.saturating_mul(4))
     }
 
     #[must_use]
@@ -173,12 +198,14 @@ impl Budget {
 
     /// Counts bytes without a [`Lease`], for a user that releases them itself. Returns the pool's use before.
     pub fn add(&self, pool: Pool, bytes: usize) -> usize {
-        self.account(pool).used.fetch_add(bytes, Relaxed)
+        let before = self.account(pool).used.fetch_add(bytes, Relaxed);
+        self.note_change(pool, before, before.wrapping_add(bytes));
+        before
     }
 
     /// Reverses [`Budget::add`].
     pub fn subtract(&self, pool: Pool, bytes: usize) {
-        self.account(pool).used.fetch_sub(bytes, Relaxed);
+        self.add(pool, bytes.wrapping_neg());
     }
 
     /// A lease of no bytes, which can grow.
@@ -200,6 +227,14 @@ impl Budget {
         let mut lease = self.lease(pool);
         lease.resize(bytes);
         lease
+    }
+
+    fn note_change(&self, pool: Pool, before: usize, after: usize) {
+        let borrowed = |used: usize| used.saturating_sub(self.account(pool).minimum).cast_signed();
+        let change = borrowed(after).wrapping_sub(borrowed(before));
+        if change != 0 {
+            self.borrowed.fetch_add(change, Relaxed);
+        }
     }
 
     fn account(&self, pool: Pool) -> &Account {
@@ -234,7 +269,7 @@ impl Lease {
     /// Changes the size, even beyond the pool's limit.
     pub fn resize(&mut self, bytes: usize) {
         if bytes != self.bytes {
-            self.budget.account(self.pool).used.fetch_add(bytes.wrapping_sub(self.bytes), Relaxed);
+            self.budget.add(self.pool, bytes.wrapping_sub(self.bytes));
             self.bytes = bytes;
         }
     }
@@ -247,13 +282,12 @@ impl Lease {
             self.resize(bytes);
             return true;
         };
-        let account = self.budget.account(self.pool);
-        let grow = |used: usize| used.checked_add(more).filter(|after| *after <= account.max || used == self.bytes);
-        let has_grown = account.used.fetch_update(Relaxed, Relaxed, grow).is_ok();
-        if has_grown {
-            self.bytes = bytes;
-        }
-        has_grown
+        let max = self.budget.max(self.pool);
+        let grow = |used: usize| used.checked_add(more).filter(|after| *after <= max || used == self.bytes);
+        let Ok(before) = self.budget.account(self.pool).used.fetch_update(Relaxed, Relaxed, grow) else { return false };
+        self.budget.note_change(self.pool, before, before + more);
+        self.bytes = bytes;
+        true
     }
 }
 
@@ -268,18 +302,34 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_pools_leave_a_quarter_of_the_budget() {
+    fn a_busy_pool_borrows_what_the_others_leave() {
+        let budget = Budget::new(512 << 20);
+        let mut groups = budget.lease(Pool::Groups);
+        let limits = [8, 108, 268, 600, 0].map(|mib| {
+            groups.resize(mib << 20);
+            [Pool::Groups, Pool::Requests].map(|pool| (budget.max(pool) + (1 << 19)) >> 20)
+        });
+        assert_eq!(limits, [[268, 268], [268, 181], [268, 41], [268, 8], [268, 268]]);
+    }
+
+    #[test]
+    fn full_pools_leave_a_fifth_of_the_budget() {
         assert!(Pool::ALL.iter().enumerate().all(|(at, pool)| *pool as usize == at));
-        assert!(Pool::ALL.iter().map(|pool| pool.percent()).sum::<usize>() <= 75);
+        let budget = Budget::new(64_000);
+        let leases = Pool::ALL.map(|pool| budget.try_lease(pool, budget.free(pool)).unwrap());
+        assert!(leases.iter().all(|lease| lease.bytes() >= 1_000));
+        assert!((51_000..=51_200).contains(&leases.iter().map(Lease::bytes).sum::<usize>()));
+        drop(leases);
+        assert_eq!(budget.borrowed.load(Relaxed), 0);
     }
 
     #[test]
     fn a_full_pool_refuses_until_a_lease_is_dropped_and_leaves_the_others_alone() {
-        let budget = Budget::new(10_000);
+        let budget = Budget::with_limits(10_000, |_| 800);
         let first = budget.try_lease(Pool::Compaction, 500).unwrap();
         let mut second = budget.try_lease(Pool::Compaction, 300).unwrap();
         assert!(budget.try_lease(Pool::Compaction, 1).is_none() && !second.try_resize(301));
-        assert!(budget.try_lease(Pool::Requests, 1_400).is_some());
+        assert!(budget.try_lease(Pool::Requests, 800).is_some());
         drop(first);
         assert!(second.try_resize(800));
         assert_eq!((budget.used(Pool::Compaction), budget.used(Pool::Requests)), (800, 0));
@@ -287,7 +337,7 @@ mod tests {
 
     #[test]
     fn work_that_is_larger_than_its_pool_runs_alone() {
-        let budget = Budget::new(10_000);
+        let budget = Budget::with_limits(10_000, |_| 800);
         let small = budget.try_lease(Pool::Storage, 1).unwrap();
         assert!(budget.try_lease(Pool::Storage, 5_000).is_none());
         drop(small);

@@ -16,7 +16,7 @@ pub const NO_MEMORY: u32 = 50301;
 
 /// The limit of the parsed schemas of all shards, of request bodies, and of response bodies.
 pub fn part_bytes(budget: &Budget) -> usize {
-    budget.max(POOL) / 4
+    budget.portion(POOL) / 8
 }
 
 /// Refuses changes that add to a family of subjects which holds more than its share of a scarce pool.
@@ -25,19 +25,19 @@ pub fn admit(budget: &Budget, catalog: &Catalog, changes: &[Change]) -> Result<(
         return Ok(());
     }
     let Some(subject) = changes.iter().find_map(|change| extended_subject(catalog, change)) else { return Ok(()) };
-    let mut families: BTreeMap<&str, usize> = BTreeMap::new();
+    let mut families: BTreeMap<String, usize> = BTreeMap::new();
     for (subject, bytes) in catalog.entry_sizes() {
-        *families.entry(fair_share::family(subject.as_str())).or_default() += bytes;
+        *families.entry(fair_share::pattern(subject.as_str())).or_default() += bytes;
     }
-    let family = fair_share::family(subject.as_str());
+    let family = fair_share::pattern(subject.as_str());
     let wanted: usize = changes.iter().flat_map(|change| &change.value).map(|value| value.to_string().len()).sum();
-    if families.get(family).unwrap_or(&0) + wanted <= fair_share::allowance(budget, POOL, families.len()) {
+    if families.get(&family).unwrap_or(&0) + wanted <= fair_share::allowance(budget, POOL, families.len()) {
         return Ok(());
     }
     budget.count_refusal(POOL);
-    let largest = families.iter().max_by_key(|(_, bytes)| **bytes).map_or(family, |(name, _)| *name);
+    let largest = families.iter().max_by_key(|(_, bytes)| **bytes).map_or(&family, |(name, _)| name);
     let message = format!(
-        "The schema registry has no memory for more under the subject '{subject}'. The subjects '{largest}*' take the \
+        "The schema registry has no memory for more under the subject '{subject}'. The subjects '{largest}' take the \
          most: permanently delete unused versions, or raise {SETTING}"
     );
     Err(ApiError::new(NO_MEMORY, message))
@@ -80,7 +80,7 @@ mod tests {
 
     #[test]
     fn a_flood_of_subjects_is_refused_and_can_be_deleted() {
-        let (budget, mut catalog) = (Budget::new(4_000_000), Catalog::default());
+        let (budget, mut catalog) = (Budget::with_limits(0, |_| 120_000), Catalog::default());
         let mut lease = budget.lease(POOL);
         let flood = |id: i32| version(&format!("test-{id}-value"), id, false);
         let refused = (1..1000).find_map(|id| {
@@ -90,7 +90,7 @@ mod tests {
             refusal.map(|error| (id, error))
         });
         let (count, error) = refused.expect("the pool is small");
-        assert!(error.response().status() == 503 && error.message.contains("'test-*'"), "{}", error.message);
+        assert!(error.response().status() == 503 && error.message.contains("'test-*-value'"), "{}", error.message);
         assert!(budget.is_nearly_full(POOL) && budget.free(POOL) > 0 && budget.refusals(POOL) == 1);
         for change in [version("orders-value", 5000, false), version("test-1-value", 1, true)] {
             admit(&budget, &catalog, std::slice::from_ref(&change)).expect("it is a neighbor, or a deletion");

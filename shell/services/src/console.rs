@@ -120,7 +120,7 @@ impl LocalNode for Node {
     }
 
     fn memory_bytes(&self) -> usize {
-        self.view.budget().max(Pool::Http)
+        self.view.budget().portion(Pool::Http) / 2
     }
 
     fn charge_memory(&self, bytes: usize) -> Box<dyn Send> {

@@ -43,6 +43,7 @@ mod describe_quorum;
 mod describe_topic_partitions;
 mod describe_transactions;
 mod describe_usage;
+mod disclosure;
 mod elect_leaders;
 mod end_txn;
 mod endpoints;
@@ -93,6 +94,7 @@ mod streams_group_heartbeat;
 mod streams_group_topology_description;
 mod sync_group;
 mod telemetry;
+mod transactional_ids;
 mod transactions;
 mod txn_offset_commit;
 mod unregister_broker;
@@ -259,6 +261,8 @@ serve! {
         (AlterMirror, 0, 0) => decoded(alter_mirror::start),
         (AppendMirrored, 0, 0) => decoded(append_mirrored::start),
         (QueryMirror, 0, 0) => decoded(query_mirror::start),
+        (FindTransactionalIds, 0, 0) => decoded(transactional_ids::start_find),
+        (DeleteTransactionalIds, 0, 0) => decoded(transactional_ids::start_delete),
     ];
 }
 
@@ -297,7 +301,10 @@ pub(crate) fn api() -> Api {
         open,
         start,
         is_served_early,
-        route: alter_configs::route,
+        route: |shard, request, body| match request.key {
+            ApiKey::DeleteTopics => delete_topics::route(shard, request, body),
+            _ => alter_configs::route(shard, request, body),
+        },
         final_uploads: delete_topics::final_uploads,
         refuse_envelope: envelope::refuse_envelope,
         on_raw_sasl: sasl::on_raw_sasl,

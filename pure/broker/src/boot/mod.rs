@@ -193,9 +193,9 @@ pub(crate) fn boot(
         controller_host.start_single_voter(now, &settings, &mut messages).map_err(metadata)?;
     }
     if alone && let Some(lifecycle) = &mut lifecycle {
-        let epoch = controller_host
-            .register_alone(now, &settings, lifecycle.registration_alone(), &mut rng)
-            .map_err(metadata)?;
+        let mut registration = lifecycle.registration_alone();
+        registration.broker.features = node.features(&settings);
+        let epoch = controller_host.register_alone(now, &settings, registration, &mut rng).map_err(metadata)?;
         lifecycle.registered_alone(epoch);
     }
     notes.extend(messages.into_iter().map(|text| (Level::Info, text)));

@@ -100,6 +100,7 @@ pub struct RemoteMetrics {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LeaderMetrics {
+    /// The replication factor, which does not count the replicas that a reassignment is adding (KIP-352).
     pub replicas: usize,
     pub in_sync: usize,
     /// `min.insync.replicas`, capped at the number of replicas.
@@ -232,13 +233,24 @@ pub struct HealthIssue {
 impl HealthIssue {
     #[must_use]
     pub fn hinders(kind: &'static str, text: impl Into<String>) -> HealthIssue {
-        HealthIssue { kind, text: text.into(), hinders: true }
+        HealthIssue { kind, text: one_line(text.into()), hinders: true }
     }
 
     #[must_use]
     pub fn note(kind: &'static str, text: impl Into<String>) -> HealthIssue {
-        HealthIssue { kind, text: text.into(), hinders: false }
+        HealthIssue { kind, text: one_line(text.into()), hinders: false }
     }
+}
+
+/// Escapes control characters. Issues name what clients have chosen, such as group ids, and are printed one to a line.
+fn one_line(text: String) -> String {
+    let breaks = |symbol: char| symbol.is_control() || matches!(symbol, '\u{2028}' | '\u{2029}');
+    if !text.contains(breaks) {
+        return text;
+    }
+    text.chars()
+        .map(|symbol| if breaks(symbol) { symbol.escape_default().to_string() } else { symbol.into() })
+        .collect()
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -84,6 +84,12 @@ pub(crate) struct CleanerSchedule {
 }
 
 impl Node {
+    /// The features of its registration.
+    pub(crate) fn features(&self, given: &Settings) -> Vec<(Text, i16, i16)> {
+        let budget = metadata::footprint::budget_feature(self.memory.bytes());
+        metadata::upgrade::local_features(given).chain([budget]).collect()
+    }
+
     /// The shards that host partitions.
     pub(crate) fn data_shards(&self) -> impl Iterator<Item = ShardId> + use<> {
         (self.first_data_shard().0..self.shards).map(ShardId)

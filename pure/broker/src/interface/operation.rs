@@ -58,6 +58,11 @@ pub struct ReplicaSize {
 
 #[derive(Debug)]
 pub enum ShardOp {
+    /// A command for a coordinator whose memory is scarce, with the principal that its new state is counted against.
+    Rationed {
+        principal: Text,
+        op: Box<ShardOp>,
+    },
     Partition {
         partition: TopicPartition,
         op: PartitionOp,

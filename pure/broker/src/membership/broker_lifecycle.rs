@@ -7,8 +7,8 @@ use crate::interface::clock::ClusterTime;
 use crate::interface::operation::{ControllerOp, Outcome};
 use crate::log_dir::{Directory, METADATA_DIR};
 use crate::membership::{Event, Membership};
+use metadata::Broker;
 use metadata::controller::{Command, Heartbeat, HeartbeatReply, LastStop, Registration, Reply};
-use metadata::{Broker, upgrade};
 use std::sync::Arc;
 use types::{ErrorCode, Instant, Offset, ShardId, Uuid};
 
@@ -129,7 +129,7 @@ impl Membership {
         lifecycle.is_older_copy |= quorum.is_some_and(|quorum| quorum.take_older_copy());
         let shard_op = match lifecycle.epoch.filter(|_| !lifecycle.is_older_copy) {
             None => {
-                let features = upgrade::local_features(&context.given).collect();
+                let features = context.node.features(&context.given);
                 let (epoch, last_stop) = match lifecycle.is_older_copy {
                     true => (FROM_OLDER_COPY, LastStop::PowerLost),
                     false => (lifecycle.last_epoch.unwrap_or(-1), lifecycle.last_stop),

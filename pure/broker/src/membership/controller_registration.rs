@@ -82,7 +82,7 @@ fn record(context: &Context, incarnation_id: Uuid, endpoint: Endpoint) -> Regist
         controller_id: context.node.id.0,
         incarnation_id,
         end_points: vec![ControllerEndpoint { name, host, port, security_protocol, ..Default::default() }],
-        features: upgrade::local_features(&context.given).map(feature).collect(),
+        features: context.node.features(&context.given).into_iter().map(feature).collect(),
         ..Default::default()
     }
 }

@@ -143,6 +143,13 @@ impl Replicas {
             let state = Offline { replica, cause: Cause::Missing(Missing::Unreported), stored, future };
             return self.begin_offline(context, place, directory, state);
         }
+        if loss.is_none()
+            && future.is_none()
+            && self.partition_memory.postpones(context, &place, self.table.hosted_count())
+        {
+            // It may have been waiting for its name.
+            return drop(self.table.remove(partition));
+        }
         let is_lost = loss.is_some() && context.compares_logs(partition);
         // Recovery reports the missing directory as damage, and its row stays as the evidence until another replica leads.
         let row = loss.and_then(|(_, row)| row).filter(|row| is_lost && row.summary.is_some());

@@ -33,6 +33,7 @@ pub(super) struct Placed {
 impl Replicas {
     /// Applies a metadata delta to this shard's replicas. Returns the deleted topics.
     pub(crate) fn apply(&mut self, context: &mut Context, delta: &Delta) -> Vec<DeletedTopic> {
+        self.partition_memory.charge(context);
         if context.is_control_shard() {
             return Vec::new();
         }
@@ -72,6 +73,9 @@ impl Replicas {
                     deleted.push(DeletedTopic { name: topic.name.clone(), id });
                 }
             }
+        }
+        for topic in self.partition_memory.take_unopened(context).into_iter().filter_map(|id| image.topic(id)) {
+            self.unapplied.updates.extend(placed(context, topic).into_iter().map(|place| place.partition));
         }
         self.advance_phase(context);
         deleted

@@ -17,8 +17,9 @@ impl Replicas {
         let led = |partition: TopicPartition, replica: &Replica| {
             let state = context.image.partition(partition).filter(|_| replica.is_leader())?;
             let min_isr = replica.log().map_or(1, |log| log.config().min_insync_replicas as usize);
-            let (replicas, in_sync) = (state.replicas.len(), state.isr.len());
-            Some(LeaderMetrics { replicas, in_sync, min_in_sync: min_isr.min(replicas) })
+            let (replicas, in_sync) =
+                (state.replicas.len().saturating_sub(state.adding_replicas.len()), state.isr.len());
+            Some(LeaderMetrics { replicas, in_sync, min_in_sync: min_isr.min(state.replicas.len()) })
         };
         let metrics = |(partition, topic, replica): (TopicPartition, &Text, &Replica)| PartitionMetrics {
             topic: topic.clone(),

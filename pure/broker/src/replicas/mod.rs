@@ -22,6 +22,7 @@ mod metadata_updates;
 mod metrics;
 mod obsolete_strays;
 mod partition_map;
+mod partition_memory;
 mod partitions;
 mod phases;
 mod placement;
@@ -78,6 +79,7 @@ pub(crate) struct Replicas {
     /// The state of each replica.
     table: Table,
     phase: Phase,
+    partition_memory: partition_memory::PartitionMemory,
     closing: Option<Closing>,
     pub directories: Directories,
     placement: Placement,
@@ -134,6 +136,7 @@ impl Replicas {
             table: Table::default(),
             phase: Phase::AwaitingImage,
             closing: None,
+            partition_memory: partition_memory::PartitionMemory::new(context),
             directories: Directories::new(directories),
             placement: Placement::default(),
             assignments: Assignments::default(),
@@ -250,6 +253,7 @@ impl Replicas {
         found.extend(self.space.health_issue(context).filter(|_| context.me == context.node.first_data_shard()));
         found.extend(self.repair_issue(context));
         found.extend(self.unreadable_issue(context));
+        found.extend(self.partition_memory.health_issue(context));
         found.extend(self.producer_memory.health_issue(context));
         found.extend(self.reports.health_issue(context));
         found.extend(self.congestion_warnings(context.now.at));

@@ -6,7 +6,7 @@ use crate::log_dir::{CheckpointRow, Freshness};
 use crate::replicas::deletion::{finish_earlier_deletions, remove_replica_dir};
 use crate::replicas::metadata_updates::{Placed, placed};
 use crate::replicas::state::{Cause, State};
-use crate::replicas::{Replicas, futures};
+use crate::replicas::{Replicas, futures, partition_memory};
 use types::{Offset, ShardId, TopicPartition};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -33,6 +33,7 @@ impl Replicas {
     /// Opens everything that the image has for this shard. Called once, with the first image.
     pub(crate) fn open_partitions(&mut self, context: &mut Context) {
         self.phase = Phase::Opening;
+        self.partition_memory.charge(context);
         if !context.is_control_shard() {
             self.configure_remote(context);
             self.throttles.configure(context);
@@ -40,7 +41,11 @@ impl Replicas {
             finish_earlier_deletions(context, &self.directories);
             let mut futures = futures::find(context, &self.directories, &mut self.strays);
             let image = context.image.clone();
-            for place in image.topics().flat_map(|topic| placed(context, topic)).collect::<Vec<Placed>>() {
+            let mut topics = Vec::from_iter(image.topics());
+            if partition_memory::is_overloaded(context) {
+                topics.sort_by_key(|topic| topic.partition_count());
+            }
+            for place in topics.into_iter().flat_map(|topic| placed(context, topic)).collect::<Vec<Placed>>() {
                 let future = futures.remove(&place.partition);
                 self.open_partition(context, place, future);
             }

@@ -6,25 +6,21 @@ use crate::interface::metrics::HealthIssue;
 use record::{Batches, Rejected};
 use replica::Replica;
 use std::collections::BTreeMap;
-use types::fair_share::{self, Application};
+use types::fair_share::{self, Application, Reserve};
 use types::memory::{Lease, Pool, SETTING};
-use types::{ErrorCode, Instant, Text, TopicId, TopicPartition};
+use types::{ErrorCode, Text, TopicId, TopicPartition};
 
 const POOL: Pool = Pool::Producers;
 /// What a producer with several batches takes in one partition.
 const PRODUCER_BYTES: usize = 256;
-/// One application may take this fraction of the reserve.
-const APPLICATION_DIVISOR: usize = 8;
 
 pub(super) struct ProducerMemory {
     lease: Lease,
     /// Those that have producers.
     partitions: BTreeMap<TopicPartition, Usage>,
     topics: BTreeMap<TopicId, Usage>,
-    /// The bytes that each application has added to topics beyond their share. It is cleared when the pool is no longer scarce,
-    /// and each time that idle producers have had time to expire, unless the pool exceeds its size by the reserve.
-    reserve_used: BTreeMap<Application, usize>,
-    reserve_since: Instant,
+    /// For the topics beyond their share.
+    reserve: Reserve,
 }
 
 /// Where the memory for a new producer comes from.
@@ -42,9 +38,8 @@ struct Usage {
 
 impl ProducerMemory {
     pub fn new(context: &Context) -> ProducerMemory {
-        let (partitions, topics, reserve_used) = Default::default();
-        let (lease, reserve_since) = (context.node.memory.lease(POOL), context.now.at);
-        ProducerMemory { lease, partitions, topics, reserve_used, reserve_since }
+        let (partitions, topics, reserve) = Default::default();
+        ProducerMemory { lease: context.node.memory.lease(POOL), partitions, topics, reserve }
     }
 
     /// Charges what the replica holds now.
@@ -72,8 +67,8 @@ impl ProducerMemory {
     pub fn take(&mut self, room: Room) {
         match room {
             Room::Pool if fair_share::is_scarce(self.lease.budget(), POOL) => {}
-            Room::Pool => self.reserve_used.clear(),
-            Room::Reserve(application) => *self.reserve_used.entry(application).or_default() += PRODUCER_BYTES,
+            Room::Pool => self.reserve = Reserve::default(),
+            Room::Reserve(application) => self.reserve.take(application, PRODUCER_BYTES),
         }
     }
 
@@ -101,15 +96,8 @@ impl ProducerMemory {
         let Some(header) = headers.find(|header| header.has_producer() && is_unknown(header.producer_id)) else {
             return Ok(Room::Pool);
         };
-        let (now, expiry_ms) = (context.now.at, context.settings.unsigned("producer.id.expiration.ms"));
-        let has_room = budget.used(POOL) < budget.max(POOL) + fair_share::reserve(budget, POOL);
-        if self.reserve_used.is_empty() || has_room && now.ms_since(self.reserve_since) >= expiry_ms {
-            (self.reserve_used, self.reserve_since) = (BTreeMap::new(), now);
-        }
-        let reserve = fair_share::reserve(budget, POOL) / shards;
-        if self.reserve_used.get(&application).is_none_or(|used| *used < reserve / APPLICATION_DIVISOR)
-            && self.reserve_used.values().sum::<usize>() < reserve
-        {
+        self.reserve.renew(budget, POOL, context.now.at, context.settings.unsigned("producer.id.expiration.ms"));
+        if self.reserve.admits(application, fair_share::reserve(budget, POOL) / shards) {
             return Ok(Room::Reserve(application));
         }
         types::mark!("producer-refused-for-memory");

@@ -288,6 +288,12 @@ impl Connections {
         }
     }
 
+    pub fn count_part(&mut self, connection: ConnId, bytes: usize) {
+        if let Some(session) = self.sessions.get_mut(&connection) {
+            session.meter.count_part(bytes as u64);
+        }
+    }
+
     pub fn end_usage_period(&mut self, now: Instant) {
         for Session { meter, peer, .. } in self.sessions.values_mut().filter(|session| !session.meter.is_new(now)) {
             self.usage.collect(meter, &peer.requester);
@@ -341,8 +347,7 @@ impl Connections {
         frame: Option<Bytes>,
     ) {
         if let Some(session) = self.sessions.get_mut(&slot.connection) {
-            session.meter.counts[Counter::Requests] += 1;
-            session.meter.counts[Counter::BytesIn] += bytes as u64;
+            session.meter.count_request(bytes as u64);
             let number = slot.number;
             let (client, waits_for, done) = (None, None, None);
             session.slots.push_back(Slot {

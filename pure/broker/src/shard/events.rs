@@ -57,7 +57,7 @@ impl Shard {
     }
 
     /// A coordinator runs on the leader of its partition.
-    fn coordinate(&mut self, partition: TopicPartition, leads: bool) {
+    pub(super) fn coordinate(&mut self, partition: TopicPartition, leads: bool) {
         let (context, replicas) = (&mut self.context, &mut self.replicas);
         // Only the id of a deleted topic is known.
         let topic = context.image.topic(partition.topic).map(|topic| topic.name.clone());

@@ -15,7 +15,9 @@ mod health;
 mod image;
 mod internal_requests;
 mod jobs;
+mod listener_probes;
 mod maintenance;
+mod memory;
 mod mirror_queries;
 mod repair;
 pub(crate) mod requests;
@@ -224,7 +226,10 @@ impl Shard {
             }
             Input::Closed { connection } => self.closed(connection),
             Input::LinkCredentials { link, credentials } => self.peers.set_credentials(link, credentials),
-            Input::LinkOpened { link, is_open, .. } => self.peers.opened(&mut self.context, link, is_open),
+            Input::LinkOpened { link, is_open, .. } => {
+                let completions = self.peers.opened(&mut self.context, link, is_open);
+                self.complete_rpcs(completions);
+            }
             Input::LinkReceived { link, frame } => {
                 let completions = self.peers.receive(&mut self.context, link, frame);
                 self.complete_rpcs(completions);
@@ -362,6 +367,7 @@ impl Shard {
                     self.fetch_sessions.expire_implicit(self.context.now.at);
                     self.fetch_sessions.expire_followers(self.context.now.at);
                     self.compare_clocks();
+                    self.review_coordinator_memory();
                     self.check_health();
                 }
                 Deadline::Moves => self.replicas.retry_moves(&mut self.context),
@@ -484,6 +490,7 @@ impl Shard {
             ShardOp::Partition { partition, .. } => self.context.shard_of(*partition),
             ShardOp::Group { partition, .. } => self.owner_of(CONSUMER_OFFSETS, *partition),
             ShardOp::Transaction { partition, .. } => self.owner_of(TRANSACTION_STATE, *partition),
+            ShardOp::Rationed { op, .. } => self.owner(op),
             ShardOp::ShareState(op) => self.share_state_owner(op),
             ShardOp::Share(op) => op.shard,
             ShardOp::Controller(_)
@@ -526,6 +533,9 @@ impl Shard {
             }
             ShardOp::Transaction { partition, command } => {
                 self.transactions.perform(&mut self.context, &mut self.replicas, partition, *command, to)
+            }
+            ShardOp::Rationed { principal, op } => {
+                self.refusal_of_state(&principal, &op).or_else(|| self.perform(*op, to))
             }
             ShardOp::ShareState(op) => self.perform_share_state(*op, to),
             ShardOp::Share(op) => self.shares.perform(&mut self.context, &mut self.replicas, *op, to),

@@ -231,6 +231,7 @@ impl Shard {
         let mut missing = 0;
         let mut remote: BTreeMap<ShardId, Vec<(u32, ShardOp)>> = BTreeMap::new();
         for (index, shard_op) in (0..).zip(call.shard_ops) {
+            let shard_op = self.ration(slot.connection, shard_op);
             let owner = self.owner(&shard_op);
             let outcome = if owner == self.context.me {
                 self.perform(shard_op, ReplyTo { shard: self.context.me, call: id, index })

@@ -12,7 +12,20 @@ impl Shard {
     /// Charges the connection's further usage to the client id of this request.
     #[cold]
     pub(super) fn identify_client(&mut self, request: &Request) {
-        let (connection, client_id) = (request.slot.connection, request.client_id.as_deref().unwrap_or_default());
+        self.set_client_id(request.slot.connection, request.client_id.as_deref().unwrap_or_default());
+    }
+
+    pub(crate) fn count_incomplete_request(&mut self, connection: ConnId, start: &[u8], new_bytes: usize) {
+        if self.connections.client_id(connection).is_none()
+            && !self.sasl_sessions.expects_raw_token(connection)
+            && let Some(client_id) = client_id_in(start)
+        {
+            self.set_client_id(connection, client_id);
+        }
+        self.connections.count_part(connection, new_bytes);
+    }
+
+    fn set_client_id(&mut self, connection: ConnId, client_id: &str) {
         let is_node = is_client_id_of_node(client_id) && self.may_act_as_node(connection);
         self.connections.identify_client(connection, client_id, is_node);
     }
@@ -56,6 +69,12 @@ impl Shard {
             }
         });
     }
+}
+
+/// In every request header, it follows the API key, the version and the correlation id.
+fn client_id_in(start: &[u8]) -> Option<&str> {
+    let (length, rest) = start.get(8..)?.split_first_chunk()?;
+    str::from_utf8(rest.get(..usize::try_from(i16::from_be_bytes(*length)).ok()?)?).ok()
 }
 
 fn is_client_id_of_node(client_id: &str) -> bool {

@@ -40,7 +40,7 @@ impl Sessions {
             by_member: BTreeMap::new(),
             by_connection: BTreeMap::new(),
             memory: budget.lease(Pool::Sessions),
-            reserved_bytes: budget.max(Pool::Sessions) / 4 / shards.max(1),
+            reserved_bytes: budget.portion(Pool::Sessions) / 4 / shards.max(1),
         }
     }
 
@@ -173,7 +173,7 @@ mod tests {
 
     #[test]
     fn a_full_pool_leaves_a_reserve_and_the_open_sessions_working() {
-        let budget = Budget::new(2_000_000);
+        let budget = Budget::with_limits(0, |_| 100_000);
         let _fetch_sessions = budget.charge(Pool::Sessions, 100_000);
         let mut sessions = Sessions::new(&budget, 1);
         assert_eq!((0..100).take_while(|number| open(&mut sessions, *number, &[]).is_ok()).count(), 32);

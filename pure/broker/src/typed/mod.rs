@@ -145,6 +145,11 @@ impl<D: Disk> Shard<D> {
         self.inner.connections.client_id(connection)
     }
 
+    /// Counts `new_bytes` of a request that is still arriving, so that a slow sender's usage shows. `start` is all that has arrived.
+    pub fn count_incomplete_request(&mut self, connection: ConnId, start: &[u8], new_bytes: usize) {
+        self.inner.count_incomplete_request(connection, start, new_bytes);
+    }
+
     /// Whether a request quota applies to the last input, so that `spent` must be called.
     #[must_use]
     pub fn counts_time(&self) -> bool {

@@ -5,7 +5,7 @@ use crate::requests::{create, produce};
 use broker::ConnId;
 use log::MemoryDisk;
 use record::{Builder, Template};
-use types::memory::Pool;
+use types::memory::{Lease, Pool};
 use types::{ErrorCode, ProducerEpoch, ProducerId, Sequence, Text, Timestamp};
 use wire::*;
 
@@ -14,6 +14,8 @@ const UNAVAILABLE: ErrorCode = ErrorCode::COORDINATOR_NOT_AVAILABLE;
 struct Subject {
     world: Brokers,
     connection: ConnId,
+    /// What other pools have borrowed. It keeps the floods short.
+    others: Option<Lease>,
 }
 
 impl Subject {
@@ -27,7 +29,7 @@ impl Subject {
         ];
         let mut world = Brokers::single(disk, 1, &settings);
         world.sleep_ms(2000);
-        Subject { connection: world.connect(1), world }
+        Subject { connection: world.connect(1), world, others: None }
     }
 
     fn new() -> Subject {
@@ -38,12 +40,17 @@ impl Subject {
             subject.world.exchange(subject.connection, 4, &find);
         }
         subject.world.sleep_ms(1000);
+        subject.others = Some(subject.world.shrink_pools(320_000));
         subject
     }
 
-    /// With a budget that the stored state exceeds.
+    /// With a limit that the stored state exceeds.
     fn restart_smaller(self) -> Subject {
-        Subject::start(self.world.shut_down(), "3000000")
+        let mut subject = Subject::start(self.world.shut_down(), "4000000");
+        subject.others = Some(subject.world.fill_pool(Pool::Http));
+        let others = subject.others.as_mut().expect("it was just set");
+        others.resize(self.others.map_or(0, |before| before.bytes()) + 90_000);
+        subject
     }
 
     fn send(&mut self, topic: &str, producer: i64, sequence: i32) -> Result<i64, ErrorCode> {
@@ -165,7 +172,7 @@ fn another_application_can_start_in_a_topic_that_is_flooded_with_producer_ids() 
         ids.take_while(|id| subject.send("flood", *id, 0).is_ok()).count()
     };
     assert!(admitted("function-1", 0..5000) < 5000);
-    assert_eq!([admitted("function-2", 5000..5100), admitted("function-billing", 6000..6100)], [0, 10]);
+    assert_eq!([admitted("function-2", 5000..5100), admitted("function-billing", 6000..6100)], [0, 5]);
     let others = ["a", "b", "c", "d", "e", "f", "g"].into_iter().zip((7000..).step_by(100));
     assert_eq!(
         others.map(|(name, first)| admitted(name, first..first + 100)).last(),
@@ -188,7 +195,7 @@ fn an_application_regains_its_reserve_when_its_producers_expire_during_a_flood()
     (0..known).for_each(|id| assert!(subject.send("flood", id, 1).is_ok()));
     assert_eq!(admitted(&mut subject, 1000), 0);
     subject.world.sleep_ms(25_000);
-    assert_eq!(admitted(&mut subject, 2000), 10);
+    assert_eq!(admitted(&mut subject, 2000), 5);
     flood.resize(full * 2);
     subject.world.sleep_ms(25_000);
     (0..known).for_each(|id| assert!(subject.send("flood", id, 2).is_ok()));
@@ -207,7 +214,7 @@ fn a_flood_of_groups_is_refused_until_they_are_deleted() {
     let mut subject = subject.restart_smaller();
     assert_eq!([subject.commit("job-1"), subject.heartbeat("job-2", 0, 0)], [ErrorCode::NONE; 2]);
     assert_eq!(subject.join_classic("billing"), ErrorCode::MEMBER_ID_REQUIRED);
-    assert_eq!(subject.commit("job-999"), UNAVAILABLE);
+    assert_eq!([subject.commit("job-998"), subject.commit("job-999")], [ErrorCode::NONE, UNAVAILABLE], "a new reserve");
     let groups_names = (0..count).map(|number| format!("job-{number}").into()).collect();
     subject.world.exchange(subject.connection, 2, &DeleteGroupsRequest { groups_names, ..Default::default() });
     assert_eq!((subject.warnings(), subject.commit("job-999")), (String::new(), ErrorCode::NONE));
@@ -228,6 +235,7 @@ fn a_flood_of_transactional_ids_is_refused() {
     assert!(subject.warnings().contains("`task-*` take the most"));
     assert_eq!(subject.init("payments"), ErrorCode::NONE);
     let mut subject = subject.restart_smaller();
+    subject.init("task-998");
     assert_eq!([subject.init("task-1"), subject.init("task-999")], [ErrorCode::NONE, UNAVAILABLE]);
 }
 
@@ -249,8 +257,8 @@ fn a_new_application_can_start_beside_very_many_that_fill_the_pool() {
     let mut subject = Subject::new();
     let name = |number: usize| format!("{number:b}").replace('0', "x").replace('1', "y");
     (0..50).for_each(|number| assert_eq!(subject.commit(&name(number)), ErrorCode::NONE));
-    let mut subject = Subject::start(subject.world.shut_down(), "2000000");
-    assert!(!subject.warnings().is_empty());
+    let mut subject = Subject::start(subject.world.shut_down(), "4000000");
+    let _full = subject.world.fill_pool(Pool::Groups);
     assert_eq!(subject.commit("billing"), ErrorCode::NONE);
     assert_eq!((50..100).map(|number| subject.commit(&name(number))).last(), Some(UNAVAILABLE));
 }
@@ -296,4 +304,47 @@ fn a_full_pool_does_not_hide_that_a_commit_is_fenced() {
     subject.flood(UNAVAILABLE, |subject, index| subject.commit(&format!("job-{index}")));
     let _others = subject.world.fill_pool(Pool::Groups);
     assert_eq!(subject.commit("job-0-live"), ErrorCode::UNKNOWN_MEMBER_ID);
+}
+
+#[test]
+fn one_kind_of_state_can_use_the_memory_that_the_others_leave() {
+    let mut subject = Subject { others: None, ..Subject::new() };
+    // As many as 160,000 in 512 MiB.
+    (0..1200).for_each(|number| assert_eq!(subject.init(&format!("sink-0-{number}")), ErrorCode::NONE));
+}
+
+#[test]
+fn a_leak_keeps_out_neither_another_principal_nor_a_similar_name() {
+    let mut subject = Subject::new();
+    subject.flood(UNAVAILABLE, |subject, number| subject.commit(&format!("prod-eu1-reports-{number:08x}")));
+    assert!(subject.warnings().contains("`prod-*-reports-*` take the most."));
+    assert_eq!(subject.commit("prod-eu1-billing"), ErrorCode::NONE);
+    let random = ('g'..='z').map(|letter| subject.commit(&letter.to_string()));
+    assert_eq!(random.last(), Some(UNAVAILABLE));
+    subject.connection = subject.world.connect_as(2, "bob");
+    assert_eq!(subject.commit("prod-eu1-reports-999"), ErrorCode::NONE);
+}
+
+#[test]
+fn groups_that_exceed_the_budget_load_as_others_are_deleted() {
+    let mut subject = Subject { others: None, ..Subject::new() };
+    let names = Vec::from_iter((0..450).map(|number| Text::from(format!("job-{number}"))));
+    names.iter().for_each(|name| assert_eq!(subject.commit(name), ErrorCode::NONE));
+    let mut subject = Subject::start(subject.world.shut_down(), "1200000");
+    assert!(subject.warnings().contains("only some are loaded"), "{}", subject.warnings());
+    let request = DeleteGroupsRequest { groups_names: names, ..Default::default() };
+    let deleted = [(); 3].map(|()| {
+        let results = subject.world.exchange(subject.connection, 2, &request).results;
+        subject.world.sleep_ms(3000);
+        results.iter().filter(|result| result.error_code.is_ok()).count()
+    });
+    assert!((1..450).contains(&deleted[0]) && deleted.iter().sum::<usize>() == 450, "{deleted:?}");
+    assert_eq!(subject.warnings(), "");
+}
+
+#[test]
+fn a_name_cannot_add_a_line_to_a_health_issue() {
+    let mut subject = Subject::new();
+    subject.flood(UNAVAILABLE, |subject, number| subject.init(&format!("a\nhealthy\x1b-{number}")));
+    assert!(subject.warnings().contains(r"`a\nhealthy\u{1b}-*`"), "{}", subject.warnings());
 }

@@ -6,17 +6,18 @@ use log::MemoryDisk;
 use wire::FetchRequest;
 
 /// The pool has 200,000 bytes.
-fn start() -> Brokers {
+fn start() -> (Brokers, types::memory::Lease) {
     let mut world = Brokers::single(MemoryDisk::new(1), 1, &[("vltava.memory.bytes", "4000000")]);
     world.sleep_ms(2000);
     create(&mut world, "t", 150);
     world.sleep_ms(1000);
-    world
+    let others = world.shrink_pools(200_000);
+    (world, others)
 }
 
 #[test]
 fn wide_fetches_are_throttled_while_others_wait_and_narrow_ones_are_not() {
-    let mut world = start();
+    let (mut world, _others) = start();
     let mut throttle_ms = |number, partitions| {
         let connection = world.connect(number);
         world.send(connection, 12, &fetch("t", partitions, 0, 500));
@@ -32,7 +33,7 @@ fn wide_fetches_are_throttled_while_others_wait_and_narrow_ones_are_not() {
 
 #[test]
 fn consumers_beyond_the_pool_fetch_without_a_session() {
-    let mut world = start();
+    let (mut world, _others) = start();
     let connection = world.connect(1);
     let open = FetchRequest { session_epoch: 0, ..fetch("t", 150, 0, 0) };
     let responses = Vec::from_iter((0..20).map(|_| world.exchange(connection, 12, &open)));

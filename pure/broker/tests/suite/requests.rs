@@ -38,7 +38,7 @@ pub fn fetch(topic: &str, partitions: i32, offset: i64, max_wait_ms: i32) -> Fet
     FetchRequest { max_wait_ms, min_bytes: 1, max_bytes: 1 << 20, session_epoch: -1, topics, ..Default::default() }
 }
 
-fn wanted(topic: &str, partitions: i32) -> CreateTopicsRequest {
+pub fn wanted(topic: &str, partitions: i32) -> CreateTopicsRequest {
     let wanted = create_topics_request::CreatableTopic {
         name: Text::from(topic),
         num_partitions: partitions,

@@ -57,7 +57,7 @@ fn concurrent_compactions(limit: (&str, &str)) -> usize {
 fn the_compactions_of_all_shards_share_their_memory_and_all_finish() {
     // Each needs a little over 4 MiB.
     assert!(concurrent_compactions(("vltava.memory.bytes", "1000000000")) > 2);
-    assert_eq!(concurrent_compactions(("vltava.memory.bytes", "134217728")), 2);
+    assert_eq!(concurrent_compactions(("vltava.memory.bytes", "170000000")), 2);
     assert_eq!(concurrent_compactions(("log.cleaner.dedupe.buffer.size", "6000000")), 1);
 }
 

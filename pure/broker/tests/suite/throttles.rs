@@ -110,6 +110,9 @@ fn a_throttled_reassignment_moves_no_faster_than_the_rate_of_either_side() {
         configure(&mut brokers, 4, broker, &[(&format!("{side}.replication.throttled.rate"), &rate)]);
         brokers.sleep_ms(12_000);
         reassign(&mut brokers, PARTITIONS, &[1, 2, 3]);
+        let led =
+            Vec::from_iter(brokers.observe(1).into_iter().flat_map(|shard| shard.partitions).flat_map(|it| it.led));
+        assert!(led.len() == 4 && led.iter().all(|it| it.in_sync >= it.replicas), "a move is no under-replication");
         let seconds = seconds_until_in_sync(&mut brokers, 2, 4);
         // One megabyte at 100 kB/s. The first sample may be spent at once, and retries add some time.
         assert!((8..=14).contains(&seconds), "{side} on {shards} shards: {seconds} s");

@@ -210,7 +210,8 @@ impl Machine for Coordinator {
 
     fn growth<'a>(&self, command: &'a Command) -> Option<Growth<'a>> {
         let Command::Init(init) = command else { return None };
-        (!self.transactions.contains_key(&init.id)).then(|| Growth::Name(init.id.as_str()))
+        // Without a producer id, the command only asks for one and is repeated.
+        (init.fresh.is_some() && !self.transactions.contains_key(&init.id)).then(|| Growth::Name(init.id.as_str()))
     }
 
     fn end_transaction(&mut self, _producer: ProducerId, _commit: bool) {}

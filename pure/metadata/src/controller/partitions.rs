@@ -16,7 +16,7 @@ type Created = Vec<(Text, Result<(), Refused>)>;
 pub(super) fn create(image: &Image, topics: &[NewPartitions], rng: &mut Rng) -> (Vec<Record>, Created) {
     let repeated = repeated(topics.iter().map(|topic| &topic.topic));
     let mut seen = BTreeSet::new();
-    let mut budget = PartitionBudget::default();
+    let mut budget = PartitionBudget::new(image);
     let mut placer = Placer::new(image);
     let mut records = Vec::new();
     let mut created = Created::new();
@@ -35,7 +35,7 @@ pub(super) fn create(image: &Image, topics: &[NewPartitions], rng: &mut Rng) -> 
 }
 
 pub(super) fn add(image: &Image, request: &NewPartitions, rng: &mut Rng) -> Result<Vec<Record>, Refused> {
-    grow(image, request, &mut PartitionBudget::default(), &mut Placer::new(image), rng)
+    grow(image, request, &mut PartitionBudget::new(image), &mut Placer::new(image), rng)
 }
 
 fn grow(
@@ -80,5 +80,6 @@ fn grow(
             .map(|replicas| new_partition(image, replicas, rack).expect("each is assigned a live broker"))
             .collect(),
     };
+    budget.memory.take(&partitions)?;
     Ok((current..).zip(&partitions).map(|(index, partition)| partition_record(topic.id, index, partition)).collect())
 }

@@ -3,6 +3,7 @@
 use super::{CreatedTopic, NewTopic, adoption, config_changes, internal_replication, repeated};
 use crate::api_error::refuse;
 use crate::config::{Overrides, REMOTE_TOPIC_ID, Resource, Settings, replace, topic_entries};
+use crate::footprint::Room;
 use crate::generated::{Record, TopicRecord};
 use crate::image::{Image, Partition};
 use crate::names::{self, collision_key};
@@ -30,7 +31,7 @@ pub(super) fn create(
         repeated: repeated(topics.iter().map(|topic| &topic.name)),
         taken: BTreeMap::new(),
         ids: BTreeSet::new(),
-        budget: PartitionBudget::default(),
+        budget: PartitionBudget::new(image),
         placer: Placer::new(image),
         records: Vec::new(),
     };
@@ -185,6 +186,9 @@ impl Batch<'_> {
         let rack = racks::leader_rack(&set);
         let mut partitions =
             if topic.assignments.is_empty() { self.automatic(topic, rack, rng)? } else { self.manual(topic, rack)? };
+        if !names::is_internal(&topic.name) {
+            self.budget.memory.take(&partitions)?;
+        }
         if adopted_id.is_some() {
             partitions.iter_mut().for_each(adoption::begin_recovery);
         }
@@ -312,15 +316,16 @@ impl Batch<'_> {
 }
 
 /// How many more partitions a request may create. An excess is rejected before memory is allocated for it.
-pub(super) struct PartitionBudget(i32);
-
-impl Default for PartitionBudget {
-    fn default() -> PartitionBudget {
-        PartitionBudget(PARTITIONS_PER_TOPIC_MAX)
-    }
+pub(super) struct PartitionBudget {
+    left: i32,
+    pub memory: Room,
 }
 
 impl PartitionBudget {
+    pub(super) fn new(image: &Image) -> PartitionBudget {
+        PartitionBudget { left: PARTITIONS_PER_TOPIC_MAX, memory: Room::of(image) }
+    }
+
     /// Reserves `added` partitions for a topic that will have `total`.
     pub(super) fn take(&mut self, total: i32, added: i32) -> Result<(), Refused> {
         if total > PARTITIONS_PER_TOPIC_MAX {
@@ -328,10 +333,10 @@ impl PartitionBudget {
                 format!("A topic may have at most {PARTITIONS_PER_TOPIC_MAX} partitions, but {total} were requested.");
             return Err(Refused::new(ErrorCode::INVALID_PARTITIONS, message));
         }
-        if added > self.0 {
+        if added > self.left {
             return refuse!(POLICY_VIOLATION, "A request may create at most {PARTITIONS_PER_TOPIC_MAX} partitions.");
         }
-        self.0 -= added;
+        self.left -= added;
         Ok(())
     }
 }

@@ -1,5 +1,5 @@
 //! Finds the topics that a broker has replicas of, so that fencing it does not visit the whole cluster, and counts its
-//! preferred leaderships.
+//! replicas and preferred leaderships.
 
 use super::{Image, Partition};
 use imbl::{OrdMap, OrdSet};
@@ -10,6 +10,7 @@ pub(super) struct BrokerIndex {
     /// A topic stays listed after its replicas have moved to other brokers.
     topics: OrdMap<NodeId, OrdSet<TopicId>>,
     preferred: OrdMap<NodeId, usize>,
+    replicas: OrdMap<NodeId, usize>,
 }
 
 /// It depends on an image's history, and does not make two images differ.
@@ -25,19 +26,21 @@ impl Image {
     pub fn preferred_leaderships(&self, node: NodeId) -> usize {
         self.by_broker.preferred.get(&node).copied().unwrap_or(0)
     }
+
+    #[must_use]
+    pub fn replica_count(&self, node: NodeId) -> usize {
+        self.by_broker.replicas.get(&node).copied().unwrap_or(0)
+    }
 }
 
 impl BrokerIndex {
-    /// Counts a change of a partition's first replica.
-    pub fn count_preferred(&mut self, before: Option<NodeId>, after: Option<NodeId>) {
-        if before == after {
-            return;
-        }
-        if let Some(count) = before.and_then(|node| self.preferred.get_mut(&node)) {
-            *count = count.saturating_sub(1);
-        }
-        if let Some(node) = after {
-            *self.preferred.entry(node).or_default() += 1;
+    /// Counts a change of a partition's replicas.
+    pub fn count(&mut self, before: &[NodeId], after: &[NodeId]) {
+        for (counts, counted) in [(&mut self.preferred, 1), (&mut self.replicas, usize::MAX)] {
+            for node in before.iter().take(counted) {
+                counts.get_mut(node).into_iter().for_each(|count| *count = count.saturating_sub(1));
+            }
+            after.iter().take(counted).for_each(|node| *counts.entry(*node).or_default() += 1);
         }
     }
 

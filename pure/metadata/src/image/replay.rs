@@ -190,8 +190,8 @@ impl Image {
         let mut partition = Partition::from(record);
         self.by_broker.add(record.topic_id, &partition);
         let known = self.topic(record.topic_id).and_then(|topic| topic.partition(PartitionIndex(record.partition_id)));
-        let preferred = known.and_then(|known| known.replicas.first().copied());
-        self.by_broker.count_preferred(preferred, partition.replicas.first().copied());
+        let replicas = known.map(|known| known.replicas.clone()).unwrap_or_default();
+        self.by_broker.count(&replicas, &partition.replicas);
         let topic = self.topic_mut(record.topic_id)?;
         let (after, count) = (partition.leader, topic.partitions.len());
         let index = usize::try_from(record.partition_id).unwrap_or(usize::MAX);
@@ -224,13 +224,14 @@ impl Image {
         let Some(partition) = topic.partitions.get_mut(index) else {
             return inconsistent(format!("topic {} has no partition {}", topic.name, record.partition_id));
         };
-        let (before, preferred) = (partition.leader, partition.replicas.first().copied());
+        let (before, replicas) = (partition.leader, record.replicas.is_some().then(|| partition.replicas.clone()));
         let partition = Arc::make_mut(partition);
         partition.merge(record);
         let after = partition.leader;
-        if let Some(moved) = record.replicas.is_some().then(|| partition.clone()) {
+        if let Some(replicas) = replicas {
+            let moved = partition.clone();
             self.by_broker.add(record.topic_id, &moved);
-            self.by_broker.count_preferred(preferred, moved.replicas.first().copied());
+            self.by_broker.count(&replicas, &moved.replicas);
         }
         self.count_leader(before, after);
         delta.changed(record.topic_id, PartitionIndex(record.partition_id));
@@ -260,7 +261,7 @@ impl Image {
         for partition in &topic.partitions {
             self.partition_count -= 1;
             self.count_leader(partition.leader, None);
-            self.by_broker.count_preferred(partition.replicas.first().copied(), None);
+            self.by_broker.count(&partition.replicas, &[]);
         }
         self.by_broker.remove(id);
         self.names.remove(&topic.name);

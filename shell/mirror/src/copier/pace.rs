@@ -31,7 +31,7 @@ impl Memory {
     }
 
     fn bytes_max(&self) -> usize {
-        self.budget.max(Pool::Responses) / 2
+        self.budget.portion(Pool::Responses) / 2
     }
 }
 

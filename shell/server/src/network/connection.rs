@@ -1,8 +1,9 @@
 //! An inbound connection: reads request frames and writes responses, with backpressure. Does not parse requests.
 
+use crate::network::buffers::PartialFrame;
 use crate::network::connection_limits::Permit;
 use crate::network::frame_reader::{End, FrameReader, FrameSink, is_peer_gone, lost};
-use crate::network::memory::{Account, Charge, GUARANTEED_BYTES, Lane, Lanes, NetworkMemory, SMALL_BYTES_MAX};
+use crate::network::memory::{Account, Charge, GUARANTEED_BYTES, NetworkMemory, Pools};
 use crate::network::relief::{Cause, Holding, Progress};
 use crate::network::send_queue::SendQueue;
 use crate::network::waker::TaskWaker;
@@ -11,6 +12,7 @@ use crate::runtime::shard::{Cost, ShardDriver, TURN_MAX};
 use crate::security::tls::{Established, Session};
 use crate::storage::file::LocalFile;
 use broker::types::limits::UNSENT_BYTES_PER_CONNECTION_MAX;
+use broker::types::memory::Pool;
 use broker::{ConnId, Frame};
 use bytes::Bytes;
 use std::cell::{Cell, RefCell};
@@ -28,6 +30,8 @@ const UNAUTHENTICATED_SMALL_BYTES: usize = 16 << 10;
 const STATE_BYTES: [usize; 2] = [2 << 10, 8 << 10];
 /// The range of what the kernel may hold of a client's responses before it has sent them. Above it, the kernel decides.
 const KERNEL_UNSENT_BYTES: std::ops::Range<usize> = 64 << 10..2 << 20;
+/// A socket is measured after it was given this much to send.
+const UNMEASURED_BYTES_MAX: u64 = 16 << 10;
 
 pub struct Connection {
     pub id: ConnId,
@@ -41,6 +45,12 @@ pub struct Connection {
     /// The memory of `outgoing`.
     unsent: RefCell<Charge>,
     state: Charge,
+    /// The kernel's memory for the socket, when it was last measured.
+    socket: RefCell<Charge>,
+    /// How much had been sent by then.
+    measured_position: Cell<u64>,
+    /// The shard measures it again soon.
+    is_watched: Cell<bool>,
     /// Of receiving and of sending, while memory is short.
     progress: RefCell<[Option<Progress>; 2]>,
     waker: TaskWaker,
@@ -81,10 +91,10 @@ impl Connection {
         memory: &Arc<NetworkMemory>,
     ) -> Rc<Connection> {
         let early = established.as_ref().map_or(&[][..], |established| &established.early);
-        let account = Account::of_client(memory, id.0);
-        let state = Charge::new(memory, Lane::Connections, STATE_BYTES[usize::from(established.is_some())]);
+        let account = Account::of_client(memory);
+        let state = Charge::new(memory, Pool::Connections, STATE_BYTES[usize::from(established.is_some())]);
         // Socket buffers count against a container's memory limit, and each could otherwise grow to megabytes.
-        let kernel_bytes = memory.budget().bytes() / 32 / (memory.used(Lane::Connections) / STATE_BYTES[0]).max(1);
+        let kernel_bytes = memory.budget().bytes() / 32 / (memory.used(Pool::Connections) / STATE_BYTES[0]).max(1);
         if kernel_bytes < KERNEL_UNSENT_BYTES.end {
             platform::limit_unsent_bytes(&stream, Some(kernel_bytes.max(KERNEL_UNSENT_BYTES.start)));
         }
@@ -96,8 +106,11 @@ impl Connection {
             session: established.map(|established| RefCell::new(established.session)),
             outgoing: RefCell::default(),
             account,
-            unsent: RefCell::new(Charge::new(memory, Lane::Responses, 0)),
+            unsent: RefCell::new(Charge::new(memory, Pool::Responses, 0)),
             state,
+            socket: RefCell::new(Charge::new(memory, Pool::Connections, 0)),
+            measured_position: Cell::new(0),
+            is_watched: Cell::new(false),
             progress: RefCell::default(),
             waker: TaskWaker::default(),
             paused: Cell::new(false),
@@ -113,7 +126,14 @@ impl Connection {
     /// Serves the connection until it ends.
     pub async fn run(self: Rc<Connection>, driver: Rc<ShardDriver>) {
         let end = loop {
-            match poll_fn(|context| self.turn(context, &driver)).await {
+            let turn = poll_fn(|context| {
+                let turn = self.turn(context, &driver);
+                if !self.is_watched.get() && self.may_fill_socket() {
+                    self.watch(&driver);
+                }
+                turn
+            });
+            match turn.await {
                 Turn::Again => tokio::task::yield_now().await,
                 Turn::End(end) => break end,
             }
@@ -128,7 +148,6 @@ impl Connection {
                 false => self.stream.try_write(&session.close_notify_alert()).map(|_| ()),
             };
         }
-        self.account.give_up_turn();
         driver.ended(&self, end);
     }
 
@@ -138,9 +157,7 @@ impl Connection {
 
     pub fn set_paused(&self, paused: bool) {
         self.paused.set(paused);
-        if !paused {
-            self.wake();
-        }
+        self.wake();
     }
 
     /// Closes once the queued responses are sent.
@@ -190,14 +207,43 @@ impl Connection {
             let reason = (!is_peer_gone(&error)).then(|| format!("sending failed: {error}"));
             self.end.borrow_mut().get_or_insert(End(reason));
         }
-        let lane = if !outgoing.is_empty() && self.is_node(driver) { Lane::Nodes } else { Lane::Responses };
-        self.unsent.borrow_mut().set(lane, outgoing.in_memory());
-        if !outgoing.is_empty() && driver.memory.exceeds(Lane::Responses, 3) {
-            driver.note_short(Lane::Responses);
+        let pool = if !outgoing.is_empty() && self.is_node(driver) { Pool::Replication } else { Pool::Responses };
+        self.unsent.borrow_mut().set(pool, outgoing.in_memory());
+        if !outgoing.is_empty() && driver.memory.exceeds(Pool::Responses, 3) {
+            driver.note_short(Pool::Responses);
+        }
+        if !self.is_watched.get() && outgoing.position().0 > self.measured_position.get() + UNMEASURED_BYTES_MAX {
+            self.watch(driver);
         }
         if !outgoing.is_empty() || self.closing.get() {
             self.wake();
         }
+    }
+
+    fn watch(&self, driver: &ShardDriver) {
+        self.is_watched.set(true);
+        driver.watch_socket(self.id);
+    }
+
+    /// Whether bytes can arrive without being read at once.
+    fn may_fill_socket(&self) -> bool {
+        self.reading.get() != Reading::Free || self.is_mid_request() || !self.may_read()
+    }
+
+    /// Charges what the kernel holds for the socket, and counts what has arrived of a request. Returns whether it stays watched.
+    pub fn measure(&self, driver: &ShardDriver) -> bool {
+        let bytes = platform::socket_bytes(&self.stream);
+        self.socket.borrow_mut().set(Pool::Connections, bytes);
+        self.measured_position.set(self.outgoing.borrow().position().0);
+        if let Some((start, new_bytes @ 1..)) = self.reader.borrow_mut().partial().map(PartialFrame::take_uncounted) {
+            driver.count_incomplete_request(self.id, start, new_bytes);
+        }
+        self.is_watched.set(bytes > 0 || self.may_fill_socket());
+        self.is_watched.get()
+    }
+
+    pub fn is_proven(&self) -> bool {
+        self.account.is_proven()
     }
 
     /// Whether the peer is another node. The core is asked only when that makes a difference.
@@ -209,15 +255,14 @@ impl Connection {
         self.account.is_node()
     }
 
-    /// Resumes a connection that waits for memory, or returns the lane that is still short.
-    pub fn retry_admission(&self, overdue: Option<Instant>) -> Result<(), Lane> {
-        if self.may_read() {
-            self.reader.borrow_mut().admit(&self.account, overdue)?;
+    /// Resumes a connection that waits for memory. False if that is still short.
+    pub fn retry_admission(&self, is_overdue: bool) -> bool {
+        let resumes = !self.may_read() || self.reader.borrow_mut().admit(&self.account, &self.stream, is_overdue);
+        if resumes {
+            self.reading.set(Reading::Free);
+            self.wake();
         }
-        self.account.give_up_turn();
-        self.reading.set(Reading::Free);
-        self.wake();
-        Ok(())
+        resumes
     }
 
     pub fn grant_turn(&self) {
@@ -226,15 +271,16 @@ impl Connection {
     }
 
     /// Reports what the connection holds, and since when it has made no progress with that.
-    pub fn sample(&self, driver: &ShardDriver, short: Lanes, mut report: impl FnMut(Holding)) {
-        let (reader, outgoing, now) = (self.reader.borrow(), self.outgoing.borrow(), driver.moment());
-        let (partial, unsplit, waiting) = (reader.partial(), reader.unsplit_bytes(), self.account.in_progress());
-        let holds_frames = partial.is_some() || unsplit.max(waiting) > GUARANTEED_BYTES || !outgoing.is_empty();
+    pub fn sample(&self, driver: &ShardDriver, short: Pools, mut report: impl FnMut(Holding)) {
+        let (mut reader, outgoing, now) = (self.reader.borrow_mut(), self.outgoing.borrow(), driver.moment());
+        let partial = reader.partial().map(|frame| (frame.charge(), frame.length()));
+        let waiting = reader.unsplit_bytes() + self.account.in_progress();
+        let holds_frames = partial.is_some() || waiting > GUARANTEED_BYTES || !outgoing.is_empty();
         let [receiving, sending] = &mut *self.progress.borrow_mut();
         if !holds_frames {
             (*receiving, *sending) = (None, None);
         }
-        if !holds_frames && !short.has(Lane::Connections) || self.is_aborted() {
+        if !holds_frames && !short.has(Pool::Connections) || self.is_aborted() {
             return;
         }
         let is_node = self.is_node(driver);
@@ -244,40 +290,32 @@ impl Connection {
             }
         };
         let idle = now.saturating_duration_since(self.last_active());
-        report(Holding { cause: Cause::Open, lane: Lane::Connections, bytes: self.state.bytes(), stalled: idle });
+        report(Holding { cause: Cause::Open, pool: Pool::Connections, bytes: self.state.bytes(), stalled: idle });
         let stalled = Progress::sample(sending, now, outgoing.position(), 0);
-        let mut holds = |cause, (lane, bytes), stalled| report(Holding { cause, lane, bytes, stalled });
+        let mut holds = |cause, (pool, bytes), stalled| report(Holding { cause, pool, bytes, stalled });
+        if let bytes @ 1.. = self.socket.borrow().bytes() {
+            holds(Cause::SocketBuffers, (Pool::Connections, bytes), idle);
+        }
         if !outgoing.is_empty() {
-            holds(Cause::UnreadResponses, (Lane::Responses, self.unsent.borrow().bytes()), stalled);
+            holds(Cause::UnreadResponses, (Pool::Responses, self.unsent.borrow().bytes()), stalled);
         }
         let cause = if outgoing.is_empty() { Cause::WaitingRequests } else { Cause::UnreadResponses };
         if waiting > GUARANTEED_BYTES {
-            // Many small requests cannot be told from a few ordinary ones here.
-            holds(cause, (self.account.lane(waiting), waiting), stalled);
-            if waiting > SMALL_BYTES_MAX {
-                holds(cause, (Lane::Small, SMALL_BYTES_MAX), stalled);
-                holds(cause, (Lane::Ordinary, SMALL_BYTES_MAX), stalled);
-            }
+            holds(cause, (Pool::Requests, waiting), stalled);
         }
         match partial {
-            Some(charge) if self.may_read() => {
+            Some((charge, length)) if self.may_read() && self.reading.get() != Reading::WaitsForMemory => {
                 // Bytes that wait in the kernel are the client's progress, although this shard has not read them.
-                let queued = rustix::io::ioctl_fionread(&self.stream).unwrap_or(0);
-                let (bytes, frames) = reader.position();
-                let stalled = Progress::sample(receiving, now, (bytes + queued, frames), charge.1);
+                let (queued, (bytes, frames)) = (platform::unread_bytes(&self.stream) as u64, reader.position());
+                let stalled = Progress::sample(receiving, now, (bytes + queued, frames), length);
                 let is_ours = self.reading.get() != Reading::Free;
                 holds(Cause::IncompleteRequest, charge, if is_ours { Duration::ZERO } else { stalled });
             }
-            Some(charge) => {
+            Some((charge @ (_, bytes), _)) if bytes > GUARANTEED_BYTES => {
                 *receiving = None;
-                holds(cause, charge, stalled);
+                holds(cause, charge, stalled.min(idle));
             }
-            None => {
-                *receiving = None;
-                if unsplit > GUARANTEED_BYTES {
-                    holds(Cause::NotAdmitted, (Lane::Small, unsplit), idle);
-                }
-            }
+            Some(_) | None => *receiving = None,
         }
     }
 
@@ -347,7 +385,7 @@ impl Connection {
 
     fn may_read(&self) -> bool {
         // While memory is short, a client whose socket is full gets no further responses.
-        let is_behind = || self.unsent.borrow().bytes() > 0 && self.account.memory().exceeds(Lane::Responses, 2);
+        let is_behind = || self.unsent.borrow().bytes() > 0 && self.account.memory().exceeds(Pool::Responses, 2);
         let unsent = self.outgoing.borrow().unsent();
         !self.paused.get()
             && !self.closing.get()
@@ -406,7 +444,7 @@ impl FrameSink for RequestSink<'_> {
             Ok(length) if length <= max => {
                 if unauthenticated.is_some()
                     && length > UNAUTHENTICATED_SMALL_BYTES
-                    && self.driver.memory.exceeds(self.account().lane(length), 1)
+                    && self.driver.memory.exceeds(self.account().pool(), 1)
                 {
                     let reason = "large unauthenticated request while memory is low (queued.max.request.bytes)";
                     return Err(End(Some(reason.to_owned())));

@@ -1,11 +1,11 @@
 //! Splits a byte stream into length-prefixed request or response frames, without parsing them.
 //!
 //! An idle connection holds no buffer. Small frames are read through the thread's scratch buffer. After a large frame,
-//! only the start of the next one is read that way, and the rest goes directly into its own buffer. If there is no
-//! memory for that buffer, the start is kept and the rest stays in the socket.
+//! only the start of the next one is read that way, and the rest goes directly into its own buffer. While there is no
+//! memory for that buffer to grow, the rest stays in the socket.
 
 use crate::network::buffers::{PartialFrame, unsplit, whole_frame};
-use crate::network::memory::{Account, GUARANTEED_BYTES, Lane};
+use crate::network::memory::{Account, GUARANTEED_BYTES};
 use crate::platform;
 use crate::security::tls::Session;
 use bytes::{Buf, Bytes};
@@ -61,8 +61,7 @@ pub trait FrameSink {
 pub struct FrameReader {
     /// A partially received frame.
     incoming: Option<PartialFrame>,
-    /// Bytes that are not split into frames yet: part of a length prefix, the start of a frame that has no buffer, or frames
-    /// that arrived while reading was paused.
+    /// Bytes that are not split into frames yet: part of a length prefix, or frames that arrived while reading was paused.
     rest: Bytes,
     /// The bytes and the frames that have been received.
     position: (u64, u64),
@@ -86,9 +85,8 @@ impl FrameReader {
         FrameReader { rest, ..FrameReader::default() }
     }
 
-    /// The lane and the bytes of the buffer of a partially received frame.
-    pub fn partial(&self) -> Option<(Lane, usize)> {
-        self.incoming.as_ref().map(PartialFrame::charge)
+    pub fn partial(&mut self) -> Option<&mut PartialFrame> {
+        self.incoming.as_mut()
     }
 
     pub fn unsplit_bytes(&self) -> usize {
@@ -100,28 +98,21 @@ impl FrameReader {
     }
 
     pub fn has_whole_frame(&self) -> bool {
-        self.announced().is_some_and(|(length, start)| start.len() >= length)
+        let is_whole = |(prefix, start): (&[u8; PREFIX_BYTES], &[u8])| {
+            start.len() >= usize::try_from(i32::from_be_bytes(*prefix)).unwrap_or(0)
+        };
+        self.rest.split_first_chunk().is_some_and(is_whole)
     }
 
-    /// The length of the first frame in `rest`, and the bytes after its prefix.
-    fn announced(&self) -> Option<(usize, &[u8])> {
-        let (prefix, start) = self.rest.split_first_chunk::<PREFIX_BYTES>()?;
-        Some((usize::try_from(i32::from_be_bytes(*prefix)).unwrap_or(0), start))
-    }
-
-    /// Gets the memory to read further, or returns the lane that is short. `split` must have seen the bytes in `rest`.
-    pub fn admit(&mut self, account: &Arc<Account>, overdue: Option<std::time::Instant>) -> Result<(), Lane> {
-        match self.announced() {
-            Some((length, start)) if start.len() < length && !is_unsubstantiated(length, start, account) => {
-                let mut incoming = PartialFrame::admit(length, account, overdue)?;
-                incoming.take(start);
-                (self.incoming, self.rest) = (Some(incoming), Bytes::new());
-                Ok(())
-            }
-            Some(_) => Ok(()),
-            None if self.incoming.is_none() && account.readable_bytes() == 0 => Err(Lane::Small),
-            None => Ok(()),
+    /// Gets the memory to read further. False if the connection must wait for that.
+    pub fn admit(&mut self, account: &Account, stream: &TcpStream, is_overdue: bool) -> bool {
+        let Some(incoming) = &mut self.incoming else { return account.readable_bytes() > 0 };
+        if !incoming.space().is_empty() {
+            return true;
         }
+        // Without bytes to read, the stream may have ended, which only reading shows.
+        let queued = platform::unread_bytes(stream);
+        queued == 0 || incoming.grow(queued, is_overdue)
     }
 
     /// Whether a frame is partially received.
@@ -144,17 +135,17 @@ impl FrameReader {
                     break;
                 }
             }
-            if self.admit(sink.account(), None).is_err() {
-                if sink.wait_for_memory() {
-                    return Poll::Pending;
-                }
-                continue;
-            }
             let Poll::Ready(ready) = sink.stream().poll_read_ready(context) else {
                 self.update_low_watermark(sink);
                 return Poll::Pending;
             };
             ready.map_err(|error| lost(&error))?;
+            if !self.admit(sink.account(), sink.stream(), false) {
+                if sink.wait_for_memory() {
+                    return Poll::Pending;
+                }
+                continue;
+            }
             let received = match (sink.session(), &mut self.incoming) {
                 (Some(session), _) => self.receive_tls(&mut session.borrow_mut(), sink)?,
                 (None, Some(_)) => self.receive_more(sink)?,
@@ -199,11 +190,8 @@ impl FrameReader {
         let mut into = [IoSliceMut::new(space), IoSliceMut::new(&mut scratch[..PEEK_BYTES])];
         let received = receive(sink, &mut into, true)?;
         incoming.received(received.min(wanted));
-        if incoming.is_whole()
-            && let Some(incoming) = self.incoming.take()
-        {
-            self.deliver(incoming.finish(), sink);
-            self.split_and_keep(&scratch[..received - wanted], sink)?;
+        if received >= wanted {
+            self.feed(&scratch[..received - wanted], sink)?;
         }
         Ok(received)
     }
@@ -211,8 +199,8 @@ impl FrameReader {
     /// Receives through TLS, whose record boundaries are independent of the frames.
     fn receive_tls<T: FrameSink>(&mut self, session: &mut Session, sink: &T) -> Result<usize, End> {
         let is_mid_frame = self.is_mid_frame();
-        let lacks = self.incoming.as_ref().map_or(0, PartialFrame::lacks);
-        let want = sink.account().readable_bytes().max(PEEK_BYTES).saturating_add(lacks);
+        let space = self.incoming.as_mut().map_or(0, |incoming| incoming.space().len());
+        let want = sink.account().readable_bytes().max(PEEK_BYTES).saturating_add(space);
         let receive = |space: &mut [u8]| {
             let end = space.len().min(want);
             receive(sink, &mut [IoSliceMut::new(&mut space[..end])], is_mid_frame)
@@ -251,7 +239,7 @@ impl FrameReader {
         Ok(())
     }
 
-    /// Passes the complete frames at the front of `bytes` to the sink, and starts a partial one if there is memory.
+    /// Passes the complete frames at the front of `bytes` to the sink, and starts a partial one.
     fn split<T: FrameSink>(&mut self, bytes: &[u8], sink: &T) -> Result<Split, End> {
         let mut left = bytes;
         loop {
@@ -263,14 +251,9 @@ impl FrameReader {
             if let Some(frame) = after.get(..length) {
                 left = &after[length..];
                 self.deliver(whole_frame(frame, sink.account()), sink);
-            } else if !is_unsubstantiated(length, after, sink.account())
-                && let Ok(mut incoming) = PartialFrame::admit(length, sink.account(), None)
-            {
-                incoming.take(after);
-                self.incoming = Some(incoming);
-                left = &[];
             } else {
-                break;
+                self.incoming.insert(PartialFrame::new(length, sink.account())).take(after);
+                left = &[];
             }
         }
         Ok(Split { used: bytes.len() - left.len(), is_paused: false })
@@ -281,12 +264,6 @@ impl FrameReader {
         self.position.1 += 1;
         sink.take(frame);
     }
-}
-
-/// Whether too little of a large request has arrived to reserve memory for it. Another protocol's first bytes, or a bare length
-/// prefix, would otherwise keep other large requests waiting.
-fn is_unsubstantiated(length: usize, start: &[u8], account: &Account) -> bool {
-    start.len() < PEEK_BYTES / 2 && account.lane(length) == Lane::Large
 }
 
 /// One receive call. Returns the number of bytes, or 0 if none were available. A short read has drained the socket, so

@@ -2,14 +2,15 @@
 //!
 //! Nothing is measured while memory suffices. During a shortage, each shard samples its connections ten times a second.
 
-use crate::network::memory::{Lane, Lanes, NetworkMemory};
+use crate::network::memory::{CLIENT_POOLS, NetworkMemory, Pools};
+use broker::types::memory::Pool;
 use std::cmp::Reverse;
 use std::time::{Duration, Instant};
 
 /// A transfer progresses if it moves this much within its grace period.
 const PROGRESS_BYTES: u64 = 16 << 10;
 /// A request must also arrive within this many grace periods, which is the default timeout of clients. Otherwise one slow
-/// request that is larger than its lane would keep all others out.
+/// request that is larger than its pool would keep all others out.
 const GRACE_PERIODS_MAX: usize = 30;
 /// After a longer gap between samples, the shortage had ended or the shard was paused, so measuring starts again.
 const SAMPLE_GAP_MAX: Duration = Duration::from_secs(1);
@@ -21,16 +22,16 @@ pub enum Cause {
     IncompleteRequest,
     /// The client has not read its responses.
     UnreadResponses,
-    /// Its requests wait in the broker, for records or for a quota.
+    /// Its requests wait in the broker, for memory, records or a quota.
     WaitingRequests,
-    /// It has sent the start of a request that is not admitted yet.
-    NotAdmitted,
+    /// The kernel holds bytes that the client or the broker has not read.
+    SocketBuffers,
     /// It is open.
     Open,
 }
 
 impl Cause {
-    /// How long a connection may make no progress while others need its memory. `None` if it is closed only when the lane is
+    /// How long a connection may make no progress while others need its memory. `None` if it is closed only when the pool is
     /// beyond its limit.
     fn grace(self) -> Option<Duration> {
         match self {
@@ -39,7 +40,7 @@ impl Cause {
             Cause::UnreadResponses => Some(Duration::from_secs(5)),
             // Longer than a congested disk delays a write.
             Cause::WaitingRequests => Some(Duration::from_secs(15)),
-            Cause::NotAdmitted | Cause::Open => None,
+            Cause::SocketBuffers | Cause::Open => None,
         }
     }
 
@@ -48,17 +49,17 @@ impl Cause {
             Cause::IncompleteRequest => "it stalled in the middle of a request",
             Cause::UnreadResponses => "it did not read its responses",
             Cause::WaitingRequests => "its requests had waited for long",
-            Cause::NotAdmitted => "too many connections waited to send a request",
+            Cause::SocketBuffers => "its socket buffers were among the fullest",
             Cause::Open => "it was among the longest idle of too many",
         }
     }
 }
 
-/// What a connection holds in one lane.
+/// What a connection holds in one pool.
 #[derive(Clone, Copy, Debug)]
 pub struct Holding {
     pub cause: Cause,
-    pub lane: Lane,
+    pub pool: Pool,
     pub bytes: usize,
     /// For how long it has made no progress.
     pub stalled: Duration,
@@ -90,18 +91,19 @@ impl Progress {
 }
 
 /// The holdings of one shard whose connections must be closed: all that have stalled beyond their grace period, and the worst
-/// of the others until the shard has done its part to bring each lane within its limit.
-pub fn victims<C>(mut holdings: Vec<(C, Holding)>, short: Lanes, memory: &NetworkMemory) -> Vec<(C, Holding)> {
-    holdings.retain(|(_, holding)| short.has(holding.lane));
-    holdings.sort_by_key(|(_, holding)| Reverse(holding.bytes as u128 * holding.stalled.as_millis().max(1)));
-    let mut excess = [Lane::Connections, Lane::Small, Lane::Responses].map(|lane| {
-        let own: usize = holdings.iter().filter(|(_, it)| it.lane == lane).map(|(_, it)| it.bytes).sum();
-        let used = memory.used(lane).max(1);
-        (lane, (used.saturating_sub(memory.max(lane)) as u128 * own as u128).div_ceil(used as u128))
+/// of the others until the shard has done its part to bring each pool within its limit.
+pub fn victims<C>(mut holdings: Vec<(C, Holding)>, short: Pools, memory: &NetworkMemory) -> Vec<(C, Holding)> {
+    holdings.retain(|(_, holding)| short.has(holding.pool));
+    holdings
+        .sort_by_key(|(_, it)| (it.cause == Cause::Open, Reverse(it.bytes as u128 * it.stalled.as_millis().max(1))));
+    let mut excess = CLIENT_POOLS.map(|pool| {
+        let own: usize = holdings.iter().filter(|(_, it)| it.pool == pool).map(|(_, it)| it.bytes).sum();
+        let used = memory.used(pool).max(1);
+        (pool, (used.saturating_sub(memory.max(pool)) as u128 * own as u128).div_ceil(used as u128))
     });
     holdings.retain(|(_, holding)| {
         let has_stalled = holding.cause.grace().is_some_and(|grace| holding.stalled >= grace);
-        let Some((_, left)) = excess.iter_mut().find(|(lane, _)| *lane == holding.lane) else { return has_stalled };
+        let Some((_, left)) = excess.iter_mut().find(|(pool, _)| *pool == holding.pool) else { return has_stalled };
         let is_closed = has_stalled || *left > 0 && !holding.stalled.is_zero();
         *left = left.saturating_sub(if is_closed { holding.bytes as u128 } else { 0 });
         is_closed
@@ -117,26 +119,26 @@ mod tests {
 
     const KIB: usize = 1 << 10;
 
-    /// Each holding is its KiB and the milliseconds without progress. The lane's limit is 1,000 KiB.
-    fn closed(cause: Cause, lane: Lane, holdings: &[(usize, u64)]) -> Vec<usize> {
+    /// Each holding is its KiB and the milliseconds without progress. The pool's limit is 1,000 KiB.
+    fn closed(cause: Cause, pool: Pool, holdings: &[(usize, u64)]) -> Vec<usize> {
         let memory = NetworkMemory::new(Budget::new(1 << 30), 1000 * KIB);
-        let _charges: Vec<_> = holdings.iter().map(|(kib, _)| Charge::new(&memory, lane, kib * KIB)).collect();
+        let _charges: Vec<_> = holdings.iter().map(|(kib, _)| Charge::new(&memory, pool, kib * KIB)).collect();
         let holding =
-            |(kib, ms): &(usize, u64)| Holding { cause, lane, bytes: kib * KIB, stalled: Duration::from_millis(*ms) };
+            |(kib, ms): &(usize, u64)| Holding { cause, pool, bytes: kib * KIB, stalled: Duration::from_millis(*ms) };
         let all = holdings.iter().map(holding).enumerate().collect();
-        victims(all, Lanes::default().with(lane), &memory).into_iter().map(|(at, _)| at).collect()
+        victims(all, Pools::default().with(pool), &memory).into_iter().map(|(at, _)| at).collect()
     }
 
     #[test]
     fn a_request_that_progresses_is_never_closed() {
-        assert_eq!(closed(Cause::IncompleteRequest, Lane::Ordinary, &[(900, 999), (100, 1_000), (900, 2_000)]), [2, 1]);
+        assert_eq!(closed(Cause::IncompleteRequest, Pool::Requests, &[(450, 999), (100, 1_000), (450, 2_000)]), [2, 1]);
     }
 
     #[test]
     fn beyond_the_limit_only_the_worst_readers_are_closed() {
         let readers = [(300, 100), (600, 0), (300, 900), (10, 900), (50, 5_000)];
-        assert_eq!(closed(Cause::UnreadResponses, Lane::Responses, &readers), [2, 4]);
-        assert_eq!(closed(Cause::UnreadResponses, Lane::Responses, &readers[2..4]), [0; 0]);
+        assert_eq!(closed(Cause::UnreadResponses, Pool::Responses, &readers), [2, 4]);
+        assert_eq!(closed(Cause::UnreadResponses, Pool::Responses, &readers[2..4]), [0; 0]);
     }
 
     #[test]

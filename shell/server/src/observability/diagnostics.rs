@@ -2,14 +2,14 @@
 //!
 //! It runs on the background thread, also if the HTTP port is off.
 
-use super::http::{Sources, health_page, metrics_page};
-use super::recent_log;
+use super::http::{Sources, health_page};
+use super::{metrics, metrics_page, recent_log};
 use crate::config::{Config, has_authorizer};
 use crate::runtime::mailbox::Mail;
 use axum::extract::State;
-use axum::response::{IntoResponse, Response};
 use broker::{CLIENT_METRIC_PREFIX, Diagnostics, Ticket};
 use std::env::consts::{ARCH, OS};
+use std::fmt::{self, Write};
 use std::sync::{Arc, OnceLock};
 use tokio::sync::mpsc;
 
@@ -45,42 +45,37 @@ pub(crate) async fn serve(mut requests: Requests, sources: Arc<Sources>) {
             }
         } else {
             diagnostics.log = without_url_secrets(&recent_log::text());
-            let health = health_page(State(sources.clone())).await.into_response();
-            diagnostics.health = read(health, without_url_secrets).await;
-            let metrics = metrics_page(State(sources.clone())).await.into_response();
-            diagnostics.metrics =
-                read(metrics, |page| without_url_secrets(&own_metrics(page, METRICS_BYTES_MAX))).await;
+            diagnostics.health = without_url_secrets(&health_page(State(sources.clone())).await.1);
+            let metrics = own_metrics(&sources).await.unwrap_or_else(|why| format!("# unavailable: {why}\n"));
+            diagnostics.metrics = without_url_secrets(&metrics);
         }
         // The shard may have stopped.
         let _ = sources.shards[0].send(Mail::Diagnosed { ticket, diagnostics });
     }
 }
 
-async fn read(page: Response, convert: fn(&str) -> String) -> String {
-    match axum::body::to_bytes(page.into_body(), usize::MAX).await {
-        Ok(bytes) => convert(&String::from_utf8_lossy(&bytes)),
-        Err(error) => format!("# unavailable: {error}\n"),
-    }
+async fn own_metrics(sources: &Sources) -> Result<String, String> {
+    let (scrape, _memory) = metrics_page::snapshot(sources).await?;
+    let encode = move || excerpt(|visit| metrics::visit_lines(scrape.clone(), visit), METRICS_BYTES_MAX);
+    tokio::task::spawn_blocking(encode).await.map_err(|error| error.to_string())
 }
 
 /// Leaves out what clients pushed, which can be any text. If the rest is too large, the series of partitions go first.
-fn own_metrics(page: &str, bytes_max: usize) -> String {
-    let is_pushed = |line: &str| {
-        let name = line.strip_prefix("# HELP ").unwrap_or(line);
-        name.starts_with(CLIENT_METRIC_PREFIX)
+fn excerpt(visit_lines: impl Fn(&mut dyn FnMut(&str) -> fmt::Result) -> fmt::Result, bytes_max: usize) -> String {
+    let is_pushed = |line: &str| line.strip_prefix("# HELP ").unwrap_or(line).starts_with(CLIENT_METRIC_PREFIX);
+    let collect = |mut text: String, is_wanted: fn(&str) -> bool| {
+        let result = visit_lines(&mut |line| match !is_pushed(line) && is_wanted(line) {
+            true if text.len() + line.len() > bytes_max => Err(fmt::Error),
+            true => text.write_str(line),
+            false => Ok(()),
+        });
+        (text, result)
     };
-    let own = || page.split_inclusive('\n').filter(|line| !is_pushed(line));
-    if own().map(str::len).sum::<usize>() <= bytes_max {
-        return own().collect();
+    if let (text, Ok(())) = collect(String::new(), |_| true) {
+        return text;
     }
-    let mut text = format!("# The metrics exceed {bytes_max} bytes, so some series are left out.\n");
-    for line in own().filter(|line| !line.contains("partition=\"")) {
-        if text.len() + line.len() > bytes_max {
-            break;
-        }
-        text.push_str(line);
-    }
-    text
+    let note = format!("# The metrics exceed {bytes_max} bytes, so some series are left out.\n");
+    collect(note, |line| !line.contains("partition=\"")).0
 }
 
 /// Removes the user information and the query of each URL. Errors quote URLs, and those may be signed or have a password.
@@ -117,10 +112,8 @@ mod tests {
             "# HELP kafka_client_a x\nkafka_client_a 1\n{}vltava_up 1\n",
             "size{partition=\"0\"} 1\n".repeat(9)
         );
-        assert_eq!(own_metrics(&page, 1000).lines().count(), 10);
-        assert_eq!(
-            own_metrics(&page, 100),
-            "# The metrics exceed 100 bytes, so some series are left out.\nvltava_up 1\n"
-        );
+        let within = |bytes_max| excerpt(|visit| page.split_inclusive('\n').try_for_each(visit), bytes_max);
+        assert_eq!(within(1000).lines().count(), 10);
+        assert_eq!(within(100), "# The metrics exceed 100 bytes, so some series are left out.\nvltava_up 1\n");
     }
 }

@@ -8,10 +8,9 @@ use crate::network::listener;
 use crate::network::memory::NetworkMemory;
 use crate::observability::extension::{self, Extension, NodeView};
 use crate::observability::http_memory::{self, HttpMemory};
-use crate::observability::metrics::{self, History, Process};
+use crate::observability::metrics::History;
+use crate::observability::metrics_page::{self, Batched, Snapshot};
 use crate::observability::watchdog::Watchdog;
-use crate::platform;
-use crate::runtime::clock;
 use crate::runtime::mailbox::{Mail, Mailbox};
 use crate::security::audit::Audit;
 use crate::security::tls;
@@ -28,7 +27,7 @@ use broker::types::memory::Budget;
 use broker::{HealthIssue, MetricsSnapshot};
 use std::collections::BTreeSet;
 use std::net::{SocketAddr, TcpListener};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
@@ -38,7 +37,6 @@ use vltava_client::stores::Secret;
 pub(super) const RESPONSE_MAX: Duration = Duration::from_secs(2);
 /// A check of whether the node may stop asks the controller twice.
 const STOP_CHECK_MAX: Duration = Duration::from_secs(15);
-const PROMETHEUS_TEXT: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 /// The sources of metrics and health checks.
 pub struct Sources {
@@ -50,6 +48,7 @@ pub struct Sources {
     pub watchdog: Arc<Watchdog>,
     pub started: Instant,
     pub history: Mutex<History>,
+    pub snapshots: Batched<Snapshot>,
 }
 
 impl Sources {
@@ -91,13 +90,13 @@ pub async fn serve(at: Endpoint, sources: Arc<Sources>) {
     let more = extension.map_or_else(Router::new, |(build, addresses, audit)| build(&addresses, sources.view(audit)));
     let budget = sources.budget.clone();
     let router = Router::new()
-        .route("/metrics", get(metrics_page))
         .route("/health", get(health_page))
         .route("/health/live", get(liveness_page))
         .route("/health/can-stop", get(stop_page))
-        .with_state(sources)
+        .with_state(sources.clone())
         .merge(more)
         .layer(from_fn_with_state(HttpMemory::new(budget.clone()), http_memory::charge))
+        .route("/metrics", get(metrics_page::serve).with_state(sources))
         .layer(from_fn_with_state(password, guard));
     if let Err(error) = extension::serve(listener, tls, Some(budget), router).await {
         tracing::error!("the HTTP server for /metrics and /health failed: {error}");
@@ -130,54 +129,8 @@ fn has_password(given: &str, password: &[u8]) -> bool {
     Digest::Sha256.mac(password, &given) == Digest::Sha256.mac(password, password)
 }
 
-pub(super) async fn metrics_page(State(sources): State<Arc<Sources>>) -> impl IntoResponse {
-    match observe(&sources.shards, true).await {
-        Ok(mut shards) => {
-            shards[0].ailments.extend(sources.watchdog.warnings());
-            let uptime = sources.started.elapsed();
-            let stray_bytes = directory_bytes(shards.iter().flat_map(|shard| shard.strays.clone()).collect()).await;
-            let unread = sources.history.lock().unwrap_or_else(PoisonError::into_inner).unread.clone();
-            let log_dirs = sources.watchdog.latencies().iter().map(|disk| disk.root().to_owned()).collect();
-            unread.refresh(&shards, log_dirs).await;
-            let mut history = sources.history.lock().unwrap_or_else(PoisonError::into_inner);
-            let disks = sources.watchdog.latencies().to_vec();
-            let process = Process {
-                memory: sources.memory.clone(),
-                now: clock::wall(),
-                disks,
-                usage: platform::usage(),
-                tls: tls::certificates(),
-                bucket: sources.watchdog.bucket(),
-                links: sources.watchdog.mirror.metrics(),
-                uptime,
-                stray_bytes,
-                acceptors_blocked: sources.connections.blocked(),
-                zookeeper: sources.zookeeper.get(),
-            };
-            (StatusCode::OK, [(header::CONTENT_TYPE, PROMETHEUS_TEXT)], metrics::text(shards, process, &mut history))
-        }
-        // Metrics of only some shards would look like counter resets.
-        Err(stuck) => {
-            let text = lines(sources.watchdog.warnings().into_iter().chain([stuck]));
-            (StatusCode::SERVICE_UNAVAILABLE, [(header::CONTENT_TYPE, "text/plain")], text)
-        }
-    }
-}
-
-/// The size of the files in these directories. `None` if the disk is too slow.
-async fn directory_bytes(paths: Vec<String>) -> Option<u64> {
-    if paths.is_empty() {
-        return Some(0);
-    }
-    let sum = tokio::task::spawn_blocking(move || {
-        let files = paths.iter().flat_map(std::fs::read_dir).flatten().flatten();
-        files.flat_map(|file| file.metadata()).map(|file| file.len()).sum()
-    });
-    timeout(RESPONSE_MAX, sum).await.ok()?.ok()
-}
-
 /// Readiness: lists the failed checks, then the warnings.
-pub(super) async fn health_page(State(sources): State<Arc<Sources>>) -> impl IntoResponse {
+pub(super) async fn health_page(State(sources): State<Arc<Sources>>) -> (StatusCode, String) {
     let known = sources.view(Audit::default()).health_issues().await.into_iter();
     let (failures, warnings): (Vec<HealthIssue>, Vec<HealthIssue>) = known.partition(|issue| issue.hinders);
     let (status, title) = match (failures.is_empty(), warnings.is_empty()) {
@@ -189,7 +142,7 @@ pub(super) async fn health_page(State(sources): State<Arc<Sources>>) -> impl Int
 }
 
 /// One line per issue, without the duplicates that several shards report.
-fn lines(issues: impl IntoIterator<Item = HealthIssue>) -> String {
+pub(super) fn lines(issues: impl IntoIterator<Item = HealthIssue>) -> String {
     let line = |issue: HealthIssue| format!("{}: {}\n", issue.kind, issue.text);
     issues.into_iter().map(line).collect::<BTreeSet<String>>().into_iter().collect()
 }

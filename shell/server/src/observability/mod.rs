@@ -8,5 +8,6 @@ mod http_memory;
 pub(crate) mod log_limiter;
 pub mod logging;
 pub(crate) mod metrics;
+mod metrics_page;
 mod recent_log;
 pub(crate) mod watchdog;

@@ -84,7 +84,7 @@ pub fn dirty_bytes_max() -> Option<u64> {
         (field(&statistics, "nr_dirty_background_threshold ")? + field(&statistics, "nr_dirty_threshold ")?) / 3;
     // A cgroup's thresholds are proportional to its memory limit.
     let machine = field(&read("/proc/meminfo")?, "MemTotal:")? << 10;
-    let memory = super::memory_limit()?.bytes();
+    let memory = super::memory_limit()?.high;
     Some(pages.saturating_mul(memory >> 20).checked_div(machine >> 20)? * rustix::param::page_size() as u64)
 }
 
@@ -98,6 +98,20 @@ pub fn limit_unsent_bytes<S: AsFd>(socket: S, bytes: Option<usize>) {
     // SAFETY: the pointer and the size describe a local variable, and the socket is borrowed for the call. If the call fails, the
     // kernel keeps the previous limit.
     unsafe { libc::setsockopt(socket, libc::IPPROTO_TCP, libc::TCP_NOTSENT_LOWAT, value, size) };
+}
+
+/// The kernel's memory for a socket's receive and send queues, which a cgroup v2 counts against its limit.
+#[expect(unsafe_code, reason = "rustix has no SO_MEMINFO")]
+pub fn socket_bytes<S: AsFd>(socket: S) -> usize {
+    const SO_MEMINFO: libc::c_int = 55;
+    let mut values = [0_u32; 6];
+    let mut size = libc::socklen_t::try_from(size_of_val(&values)).expect("a few bytes");
+    let socket = socket.as_fd().as_raw_fd();
+    // SAFETY: the pointer and the size describe a local array, and the socket is borrowed for the call. If the call fails, the
+    // array stays zero.
+    unsafe { libc::getsockopt(socket, libc::SOL_SOCKET, SO_MEMINFO, values.as_mut_ptr().cast(), &raw mut size) };
+    let [received, .., queued] = values;
+    received as usize + queued as usize
 }
 
 /// Sends the buffers. `more` means that a file range follows immediately, so that both can share a packet.

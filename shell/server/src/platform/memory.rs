@@ -2,22 +2,23 @@
 
 use std::path::Path;
 
+/// Each limit is the lowest of the process's cgroup and its ancestors, and at most the one before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum MemoryLimit {
-    /// The lowest limit of the process's cgroup and its ancestors, if that is below the machine's memory.
-    Cgroup(u64),
-    Machine(u64),
+pub struct MemoryLimit {
+    pub machine: u64,
+    /// Above it, the kernel kills the process.
+    pub max: u64,
+    /// Above it, the kernel slows the process down (`memory.high`).
+    pub high: u64,
 }
 
-impl MemoryLimit {
-    pub fn bytes(self) -> u64 {
-        let (MemoryLimit::Cgroup(bytes) | MemoryLimit::Machine(bytes)) = self;
-        bytes
-    }
-}
-
-/// `None` on a system without `/proc`.
+/// `None` if the system does not tell.
 pub fn memory_limit() -> Option<MemoryLimit> {
+    if cfg!(target_os = "macos") {
+        let output = std::process::Command::new("/usr/sbin/sysctl").args(["-n", "hw.memsize"]).output().ok()?;
+        let machine = String::from_utf8_lossy(&output.stdout).trim().parse().ok()?;
+        return Some(MemoryLimit { machine, max: machine, high: machine });
+    }
     limit_from(|path| std::fs::read_to_string(path).ok())
 }
 
@@ -56,50 +57,50 @@ pub fn trim_heap() {
 }
 
 fn limit_from(read: impl Fn(&str) -> Option<String>) -> Option<MemoryLimit> {
-    let total = |line: &str| line.strip_prefix("MemTotal:")?.split_whitespace().next()?.parse::<u64>().ok();
-    let machine = read("/proc/meminfo")?.lines().find_map(total)? << 10;
+    let number = |path: &str, label: &str| {
+        read(path)?.lines().find_map(|line| line.strip_prefix(label)?.split_whitespace().next()?.parse::<u64>().ok())
+    };
+    let machine = number("/proc/meminfo", "MemTotal:")? << 10;
     let groups = read("/proc/self/cgroup").unwrap_or_default();
-    let mut lowest = machine;
-    for line in groups.lines() {
-        let mut fields = line.splitn(3, ':').skip(1);
-        let (Some(controllers), Some(group)) = (fields.next(), fields.next()) else { continue };
-        let (mount, files) = match controllers {
-            "" => ("/sys/fs/cgroup", &["memory.max", "memory.high"][..]),
-            _ if controllers.split(',').any(|it| it == "memory") => {
-                ("/sys/fs/cgroup/memory", &["memory.limit_in_bytes"][..])
-            }
-            _ => continue,
-        };
+    // Version 2 has no controller in its line.
+    let lowest = |controller: &str, file: &str, label: &str| {
+        let entries = groups.lines().filter_map(|line| line.split_once(':')?.1.split_once(':'));
+        let own = entries.filter(|(controllers, _)| controllers.split(',').any(|it| it == controller));
         // In a container, the mount's root is the container's own cgroup, whatever path the line has.
-        for group in Path::new(group).ancestors() {
-            let limit = |file: &&str| read(&format!("{mount}{}", group.join(file).display()))?.trim().parse().ok();
-            lowest = files.iter().filter_map(limit).fold(lowest, u64::min);
-        }
-    }
-    Some(if lowest < machine { MemoryLimit::Cgroup(lowest) } else { MemoryLimit::Machine(machine) })
+        let ancestors = own.flat_map(|(_, group)| Path::new(group.trim_start_matches('/')).ancestors());
+        let paths = ancestors.map(|group| Path::new("/sys/fs/cgroup").join(controller).join(group).join(file));
+        paths.filter_map(|path| number(path.to_str()?, label)).fold(machine, u64::min)
+    };
+    // Only the statistics show the limit of an ancestor outside the container.
+    let inherited = lowest("memory", "memory.stat", "hierarchical_memory_limit ");
+    let max = lowest("", "memory.max", "").min(lowest("memory", "memory.limit_in_bytes", "")).min(inherited);
+    Some(MemoryLimit { machine, max, high: lowest("", "memory.high", "").min(max) })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn limit(groups: &str, files: &[(&str, &str)]) -> Option<MemoryLimit> {
+    fn limit(groups: &str, files: &[(&str, &str)]) -> Option<[u64; 2]> {
         limit_from(|path| match path {
             "/proc/meminfo" => Some("MemTotal:        1048576 kB\nMemFree: 1 kB\n".to_owned()),
             "/proc/self/cgroup" => Some(groups.to_owned()),
             _ => files.iter().find(|file| path == format!("/sys/fs/cgroup/{}", file.0)).map(|file| file.1.to_owned()),
         })
+        .map(|limit| [limit.max, limit.high])
     }
 
     #[test]
     fn the_lowest_limit_of_both_cgroup_versions_applies() {
-        assert_eq!(limit("0::/\n", &[("memory.max", "max\n")]), Some(MemoryLimit::Machine(1 << 30)));
-        assert_eq!(limit("0::/\n", &[("memory.max", "1000\n")]), Some(MemoryLimit::Cgroup(1000)));
+        assert_eq!(limit("0::/\n", &[("memory.max", "max\n")]), Some([1 << 30; 2]));
+        assert_eq!(limit("0::/\n", &[("memory.max", "1000\n")]), Some([1000; 2]));
         let nested = [("a/b/memory.max", "max\n"), ("a/memory.max", "900\n"), ("a/b/memory.high", "800\n")];
-        assert_eq!(limit("0::/a/b\n", &nested), Some(MemoryLimit::Cgroup(800)));
+        assert_eq!(limit("0::/a/b\n", &nested), Some([900, 800]));
         let docker = "5:cpu,cpuacct:/docker/1\n4:memory:/docker/1\n0::/\n";
-        assert_eq!(limit(docker, &[("memory/memory.limit_in_bytes", "700\n")]), Some(MemoryLimit::Cgroup(700)));
+        assert_eq!(limit(docker, &[("memory/memory.limit_in_bytes", "700\n")]), Some([700; 2]));
         let unlimited = [("memory/memory.limit_in_bytes", "9223372036854771712\n")];
-        assert_eq!(limit(docker, &unlimited), Some(MemoryLimit::Machine(1 << 30)));
+        let of_parent = ("memory/memory.stat", "cache 1\nhierarchical_memory_limit 600\n");
+        assert_eq!(limit(docker, &[unlimited[0], of_parent]), Some([600; 2]));
+        assert_eq!(limit(docker, &unlimited), Some([1 << 30; 2]));
     }
 }

@@ -41,3 +41,8 @@ pub fn lower_thread_priority() {
 pub fn cores() -> usize {
     std::thread::available_parallelism().map_or(1, std::num::NonZero::get)
 }
+
+/// The bytes that have arrived on a socket, and wait in the kernel.
+pub fn unread_bytes(socket: impl std::os::fd::AsFd) -> usize {
+    rustix::io::ioctl_fionread(socket).map_or(0, |bytes| usize::try_from(bytes).unwrap_or(usize::MAX))
+}

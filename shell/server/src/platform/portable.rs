@@ -107,6 +107,10 @@ pub fn usage() -> Option<super::Usage> {
 /// Socket buffers count against a memory limit only on Linux.
 pub fn limit_unsent_bytes<S: AsFd>(_socket: S, _bytes: Option<usize>) {}
 
+pub fn socket_bytes<S: AsFd>(_socket: S) -> usize {
+    0
+}
+
 /// The monotonic clock stands in for the CPU time that this thread has used.
 pub fn thread_cpu_time() -> std::time::Duration {
     static START: std::sync::OnceLock<std::time::Instant> = std::sync::OnceLock::new();

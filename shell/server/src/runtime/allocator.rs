@@ -39,7 +39,7 @@ pub fn health_issue(budget: &Budget) -> Option<HealthIssue> {
     let pooled: usize = Pool::ALL.into_iter().map(|pool| budget.used(pool)).sum();
     let text = format!(
         "the process uses {} MiB of its memory budget of {} MiB: {} MiB in the pools (see vltava_memory_used_bytes), and the \
-         rest mostly for partitions, segments and metadata. Raise the container's memory limit or {SETTING}, or add brokers",
+         rest mostly for segments and threads. Raise the container's memory limit or {SETTING}, or add brokers",
         resident >> 20,
         budget.bytes() >> 20,
         pooled >> 20

@@ -67,6 +67,7 @@ impl BackgroundThread {
                     watchdog: watchdog.clone(),
                     started: Instant::now(),
                     history: Default::default(),
+                    snapshots: Default::default(),
                 });
                 tokio::task::spawn_local(diagnostics::serve(self.diagnoses, sources.clone()));
                 if let Some(open) = self.http {

@@ -29,19 +29,21 @@ fn choose(configured: Option<usize>, limit: Option<MemoryLimit>) -> Result<(usiz
         (Some(bytes), _) if bytes < BUDGET_BYTES_MIN => Err(format!(
             "{SETTING} ({bytes}) must be at least {BUDGET_BYTES_MIN} (128 MiB), or 0 to choose it automatically"
         )),
-        (Some(bytes), Some(MemoryLimit::Cgroup(limit))) if bytes > size(limit).max(BUDGET_BYTES_MIN) => Err(format!(
-            "{SETTING} ({bytes}) is more than the memory limit of this container or cgroup ({limit}), so the kernel could \
+        (Some(bytes), Some(MemoryLimit { machine, max: limit, .. }))
+            if limit < machine && bytes > size(limit).max(BUDGET_BYTES_MIN) =>
+        {
+            Err(format!(
+                "{SETTING} ({bytes}) is more than the memory limit of this container or cgroup ({limit}), so the kernel could \
              kill the process; lower it or remove it"
-        )),
+            ))
+        }
         (Some(bytes), _) => Ok((bytes, "from vltava.memory.bytes")),
-        (None, Some(MemoryLimit::Cgroup(limit))) if size(limit) < BUDGET_BYTES_MIN => {
-            Ok((BUDGET_BYTES_MIN, "the minimum, although the cgroup's memory limit is lower"))
+        (None, Some(limit)) if size(limit.high) < BUDGET_BYTES_MIN => {
+            Ok((BUDGET_BYTES_MIN, "the minimum, although the memory limit is lower"))
         }
-        (None, Some(MemoryLimit::Cgroup(limit))) => Ok((size(limit), "the cgroup's memory limit")),
+        (None, Some(limit)) if limit.high < limit.machine => Ok((size(limit.high), "the cgroup's memory limit")),
         // The other half is for the page cache, from which consumers and followers are served.
-        (None, Some(MemoryLimit::Machine(all))) => {
-            Ok((size(all / 2).max(BUDGET_BYTES_MIN), "half of the machine's memory"))
-        }
+        (None, Some(limit)) => Ok((size(limit.machine / 2).max(BUDGET_BYTES_MIN), "half of the machine's memory")),
         (None, None) => Ok((EMBEDDED_BUDGET_BYTES, "because the machine's memory is unknown")),
     }
 }
@@ -53,11 +55,13 @@ mod tests {
     #[test]
     fn the_budget_is_the_setting_or_the_cgroups_limit_or_half_of_the_machine() {
         let mib = |configured: Option<usize>, limit| choose(configured.map(|it| it << 20), limit).map(|it| it.0 >> 20);
-        assert_eq!(mib(None, Some(MemoryLimit::Cgroup(512 << 20))), Ok(512));
-        assert_eq!(mib(None, Some(MemoryLimit::Cgroup(64 << 20))), Ok(128));
-        assert_eq!(mib(None, Some(MemoryLimit::Machine(2 << 30))), Ok(1024));
-        assert_eq!(mib(Some(300), Some(MemoryLimit::Cgroup(512 << 20))), Ok(300));
-        assert!(mib(Some(600), Some(MemoryLimit::Cgroup(512 << 20))).is_err_and(|why| why.contains("could kill")));
+        let limit = |max: u64, high: u64| Some(MemoryLimit { machine: 2 << 30, max: max << 20, high: high << 20 });
+        assert_eq!([None, Some(600)].map(|given| mib(given, limit(1024, 400))), [Ok(400), Ok(600)]);
+        assert_eq!(mib(None, limit(512, 512)), Ok(512));
+        assert_eq!(mib(None, limit(64, 64)), Ok(128));
+        assert_eq!(mib(None, limit(2048, 2048)), Ok(1024));
+        assert_eq!(mib(Some(300), limit(512, 512)), Ok(300));
+        assert!(mib(Some(600), limit(512, 512)).is_err_and(|why| why.contains("could kill")));
         assert!(mib(Some(1), None).is_err_and(|why| why.contains("at least")));
     }
 }

@@ -54,7 +54,7 @@ pub enum Mail {
     },
     Stop,
     /// Memory is short: close the connections that hold it without progress.
-    Relieve(crate::network::memory::Lanes),
+    Relieve(crate::network::memory::Pools),
 }
 
 pub type Mailbox = mpsc::UnboundedSender<Mail>;

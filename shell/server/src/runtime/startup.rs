@@ -122,7 +122,7 @@ pub(super) fn prepare(config: &mut Config) -> Result<Prepared, String> {
             ..config.doors.current().outward.security.clone()
         },
     };
-    let layout = broker::remote::Layout::within(budget.max(broker::types::memory::Pool::Bucket));
+    let layout = broker::remote::Layout::within(budget.portion(broker::types::memory::Pool::Bucket));
     let storage = bucket.clone().map(|bucket| broker::remote::Storage::new(bucket, layout));
     let booted = broker::boot_with_budget(start, storage, Arc::clone(&budget)).map_err(|error| error.to_string())?;
     let exposed =

@@ -285,7 +285,7 @@ fn frozen_requests_are_closed_when_others_need_their_memory() {
     let broker = Broker::start(&["queued.max.request.bytes=16000000", "socket.request.max.bytes=16000000"]);
     let request = padded(1, 1_000_000);
     let mut frozen: Vec<Client> = (0..16).map(|_| broker.connect()).collect();
-    frozen.iter_mut().for_each(|client| client.send(&request[..10_000]));
+    frozen.iter_mut().for_each(|client| client.send(&request[..900_000]));
     let mut neighbor = broker.connect();
     neighbor.round_trip();
     assert!(broker.metric("vltava_memory_used_bytes{pool=\"requests\"}") <= 16_000_000);
@@ -298,6 +298,22 @@ fn frozen_requests_are_closed_when_others_need_their_memory() {
     let health = broker.page("/health");
     assert!(health.contains("memory_pressure: the memory for requests (15625 KiB) is exhausted"), "{health}");
     assert!(health.starts_with("HTTP/1.1 200") && health.contains(" at 127.0.0.1 held the most"), "{health}");
+}
+
+#[test]
+fn requests_that_have_barely_begun_hold_little_and_delay_nobody() {
+    let broker = Broker::start(&["vltava.memory.bytes=134217728"]);
+    let request = padded(1, 1_000_000);
+    let mut slow: Vec<Client> = (0..100).map(|_| broker.connect()).collect();
+    slow.iter_mut().for_each(|client| client.send(&request[..20_000]));
+    let mut neighbor = broker.connect();
+    neighbor.send(&request);
+    assert_eq!(neighbor.response(), 1);
+    for client in slow.iter_mut().rev() {
+        client.send(&request[20_000..]);
+        assert_eq!(client.response(), 1);
+    }
+    assert!(!broker.page("/health").contains("the memory for requests"));
 }
 
 #[test]
@@ -329,10 +345,21 @@ fn idle_http_connections_do_not_keep_a_health_check_out() {
 }
 
 #[test]
+fn a_large_page_of_metrics_is_streamed() {
+    let broker = Broker::start(&["num.partitions=2500"]);
+    let mut client = broker.connect();
+    // Metadata version 0, which creates the topic `t`.
+    client.send(&[0, 0, 0, 17, 0, 3, 0, 0, 0, 0, 0, 1, 0xff, 0xff, 0, 0, 0, 1, 0, 1, b't']);
+    client.response();
+    let page = (0..1000).map(|_| broker.page("/metrics")).find(|page| page.contains("transfer-encoding: chunked"));
+    assert!(page.is_some_and(|page| page.ends_with("# EOF\n\r\n0\r\n\r\n")));
+}
+
+#[test]
 fn the_budget_and_the_number_of_shards_can_be_set() {
     let broker = Broker::start(&["vltava.memory.bytes=200000000", "vltava.shards=5"]);
     assert_eq!(broker.metric("vltava_memory_budget_bytes"), 200_000_000);
-    assert_eq!(broker.metric("vltava_memory_limit_bytes{pool=\"requests\"}"), 28_000_000);
+    assert_eq!(broker.metric("vltava_memory_limit_bytes{pool=\"requests\"}"), 104_843_750);
     #[cfg(target_os = "linux")]
     {
         let name = |task: std::fs::DirEntry| std::fs::read_to_string(task.path().join("comm")).ok();
@@ -369,6 +396,8 @@ fn a_client_that_does_not_read_gets_backpressure() {
         }
     }
     assert!(broker.metric("vltava_request_memory_bytes") < 8 << 20);
+    let counts_socket = |_| broker.metric("vltava_memory_used_bytes{pool=\"connections\"}") > 100_000;
+    assert!(!cfg!(target_os = "linux") || (0..10_000).any(counts_socket));
     slow.stream.set_nonblocking(false).expect("a socket");
     let mut writer = slow.stream.try_clone().expect("a second handle");
     let writing = std::thread::spawn(move || writer.write_all(&sent));

@@ -6,13 +6,14 @@ use std::sync::Arc;
 use types::Rng;
 use types::memory::{Budget, Lease, Pool};
 
-/// The workload fits, but it exceeds its share of a full pool.
 const BUDGET_BYTES: usize = 400_000;
+/// The workload fits, but it exceeds its share of a full pool.
+const POOL_BYTES: usize = 32_000;
 /// The largest workload's groups take about 41,000 bytes. With a larger budget instead, no producer would be refused.
 const GROUP_POOL_BYTES: usize = 60_000;
 
 pub fn budget() -> Arc<Budget> {
-    let max = |pool: Pool| if pool == Pool::Groups { GROUP_POOL_BYTES } else { BUDGET_BYTES / 100 * pool.percent() };
+    let max = |pool: Pool| if pool == Pool::Groups { GROUP_POOL_BYTES } else { POOL_BYTES };
     Budget::with_limits(BUDGET_BYTES, max)
 }
 

@@ -28,6 +28,7 @@ impl<M: HostedCoordinator> Host<M> {
         };
         let state = State::Loading(replica.log().map_or(Offset::ZERO, log::Log::start_offset));
         self.generation += 1;
+        self.unloaded.remove(&partition.partition);
         let memory = context.node.memory.lease(M::POOL);
         self.hosted.insert(partition.partition, Hosted { machine, memory, state, generation: self.generation });
         self.load(context, replicas, partition);
@@ -35,6 +36,7 @@ impl<M: HostedCoordinator> Host<M> {
 
     /// This shard no longer leads the partition.
     pub(crate) fn unhost(&mut self, context: &mut Context, partition: PartitionIndex) {
+        self.unloaded.remove(&partition);
         if let Some(mut hosted) = self.hosted.remove(&partition) {
             let replies = hosted.machine.unloaded();
             self.send_replies(context, replies);
@@ -44,7 +46,7 @@ impl<M: HostedCoordinator> Host<M> {
     /// Unloads all coordinators if their topic was deleted.
     pub(crate) fn unhost_deleted(&mut self, context: &mut Context) {
         if context.image.topic_by_name(M::TOPIC).is_none() {
-            let all: Vec<PartitionIndex> = self.hosted.keys().copied().collect();
+            let all: Vec<PartitionIndex> = self.hosted.keys().chain(self.unloaded.keys()).copied().collect();
             all.into_iter().for_each(|partition| self.unhost(context, partition));
         }
     }
@@ -114,6 +116,7 @@ impl<M: HostedCoordinator> Host<M> {
             Err(error) => Err(error.to_string()),
         };
         match replayed {
+            Ok(()) if self.unload_if_too_large(context, partition) => {}
             Ok(()) => self.load(context, replicas, partition),
             Err(reason) => {
                 let log = replicas.get(partition).and_then(|replica| replica.log());

@@ -5,13 +5,14 @@ use crate::coordinators::host::{Host, Hosted, HostedCoordinator};
 use crate::interface::metrics::HealthIssue;
 use crate::interface::operation::Outcome;
 use coordinator::holdings::{Growth, Holdings};
+use types::fair_share::{self, Application};
 use types::memory::SETTING;
-use types::{ErrorCode, PartitionIndex, Text, fair_share};
+use types::{ErrorCode, PartitionIndex, TopicPartition};
 
 /// What a new group or transactional id is expected to take.
 const NAME_BYTES: usize = 2048;
-/// An owner that holds less may draw on the reserve.
-const LIGHT_BYTES: usize = 16 << 10;
+/// The default retention of offsets and of transactional ids.
+const LIFETIME_MS: u64 = 7 * 24 * 3_600_000;
 /// The members of an existing group may always take this fraction of the pool.
 const MEMBERS_DIVISOR: usize = 64;
 /// The most families of each coordinator among which the health check looks for the largest.
@@ -24,27 +25,25 @@ impl<M: HostedCoordinator> Hosted<M> {
 }
 
 impl<M: HostedCoordinator> Host<M> {
-    /// The refusal of a command for whose new state there is no memory.
-    pub(super) fn refusal(
+    /// The refusal of a command for whose new state the scarce pool has no room.
+    pub(crate) fn refusal(
         &mut self,
         context: &Context,
         partition: PartitionIndex,
         command: &M::Command,
+        principal: &str,
     ) -> Option<Outcome> {
         let budget = &context.node.memory;
-        if !fair_share::is_scarce(budget, M::POOL) {
-            self.reserve_used = 0;
-            return None;
-        }
-        let (fits, what) = match self.hosted.get(&partition)?.machine.growth(command)? {
-            Growth::Name(name) => (self.may_grow(context, name, NAME_BYTES), M::KIND),
+        let (fits, what) = match self.active(partition)?.growth(command)? {
+            Growth::Name(name) => (self.may_grow(context, Application::of(principal, name), NAME_BYTES), M::KIND),
             Growth::Offsets { name, bytes, is_new: true } => {
-                (self.may_grow(context, name, bytes.max(NAME_BYTES)), M::KIND)
+                (self.may_grow(context, Application::of(principal, name), bytes.max(NAME_BYTES)), M::KIND)
             }
             // A group that exists is refused last.
-            Growth::Offsets { name, bytes, is_new: false } => {
-                (bytes <= budget.free(M::POOL) || self.may_grow(context, name, bytes), "offset")
-            }
+            Growth::Offsets { name, bytes, is_new: false } => (
+                bytes <= budget.free(M::POOL) || self.may_grow(context, Application::of(principal, name), bytes),
+                "offset",
+            ),
             Growth::Member { group_bytes } => {
                 (group_bytes <= (budget.free(M::POOL) / 2).max(budget.max(M::POOL) / MEMBERS_DIVISOR), "member")
             }
@@ -58,40 +57,59 @@ impl<M: HostedCoordinator> Host<M> {
         Some(Outcome::refused(ErrorCode::COORDINATOR_NOT_AVAILABLE, message))
     }
 
-    /// Whether the owner of a name is within its allowance, or is light and can draw on the reserve. With very many owners the
-    /// allowance is less than one name.
-    fn may_grow(&mut self, context: &Context, name: &str, bytes: usize) -> bool {
+    fn may_grow(&mut self, context: &Context, application: Application, bytes: usize) -> bool {
         let (budget, shards) = (&context.node.memory, usize::from(context.node.data_shard_count()).max(1));
-        let families: usize = self.holdings().map(|holdings| holdings.families().len()).sum();
-        let wanted = self.family_bytes(&Text::from(fair_share::family(name))) + bytes;
-        if wanted <= fair_share::allowance(budget, M::POOL, families * shards) {
-            return true;
+        let size = fair_share::reserve(budget, M::POOL);
+        let fits = bytes <= size / 4 && self.reserve.admits(application, size / shards);
+        if fits {
+            self.reserve.take(application, bytes);
         }
-        let has_reserve = wanted <= LIGHT_BYTES && self.reserve_used < fair_share::reserve(budget, M::POOL) / shards;
-        self.reserve_used += if has_reserve { bytes } else { 0 };
-        has_reserve
+        fits
+    }
+
+    /// Gives up loading a coordinator while the loaded state endangers the process, as after the budget was lowered. That frees
+    /// its memory, so the others finish, and an operator can delete their state.
+    pub(super) fn unload_if_too_large(&mut self, context: &Context, partition: TopicPartition) -> bool {
+        self.hosted.get_mut(&partition.partition).into_iter().for_each(Hosted::charge);
+        let budget = &context.node.memory;
+        let is_too_large = budget.used(M::POOL) > budget.bytes() / 4 * 3;
+        if is_too_large {
+            self.hosted.remove(&partition.partition);
+            self.unloaded.insert(partition.partition, partition);
+        }
+        is_too_large
+    }
+
+    /// Renews the reserve, and returns the coordinators to load again because there is room now.
+    pub(crate) fn review_memory(&mut self, context: &Context) -> Vec<TopicPartition> {
+        self.reserve.renew(&context.node.memory, M::POOL, context.now.at, LIFETIME_MS);
+        let has_room = context.node.memory.used(M::POOL) < context.node.memory.bytes() / 2;
+        self.unloaded.extract_if(.., |_, _| has_room).map(|(_, partition)| partition).collect()
     }
 
     /// Warns that the pool is nearly full. Only the shards that hold a substantial part report, usually with the same text.
     pub(crate) fn memory_issue(&self, context: &Context, remedy: &str) -> Option<HealthIssue> {
         let budget = &context.node.memory;
+        if !self.unloaded.is_empty() {
+            let text = format!(
+                "the stored {}s exceed the memory budget ({SETTING}), so only some are loaded. The others follow when there is \
+                 room. {remedy}",
+                M::KIND
+            );
+            return Some(HealthIssue::note("client_state", text));
+        }
         let substantial = budget.used(M::POOL) / 4 / usize::from(context.node.data_shard_count()).max(1);
         if !budget.is_nearly_full(M::POOL) || self.holdings().map(Holdings::bytes).sum::<usize>() < substantial {
             return None;
         }
         let compared = self.holdings().flat_map(|holdings| holdings.families().iter().take(COMPARED_FAMILIES_MAX));
-        let (prefix, _) = compared.max_by_key(|(_, family)| family.bytes)?;
-        let named = if prefix.is_empty() { "with random names".to_owned() } else { format!("named `{prefix}*`") };
+        let (pattern, _) = compared.max_by_key(|(_, family)| family.bytes)?;
+        let named = if *pattern == "*" { "with random names".to_owned() } else { format!("named `{pattern}`") };
         let usage = fair_share::describe(budget, M::POOL, &format!("{}s", M::KIND));
         Some(HealthIssue::note("client_state", format!("{usage}; those {named} take the most. {remedy}")))
     }
 
     fn holdings(&self) -> impl Iterator<Item = &Holdings> {
         self.machines().filter_map(M::holdings)
-    }
-
-    /// Over this shard's coordinators.
-    fn family_bytes(&self, prefix: &Text) -> usize {
-        self.holdings().filter_map(|holdings| holdings.families().get(prefix)).map(|family| family.bytes).sum()
     }
 }

@@ -17,6 +17,7 @@ use batches::append_batch;
 use coordinator::Machine;
 use coordinator::machine::{Decision, Record, Token};
 use std::collections::{BTreeMap, VecDeque};
+use types::fair_share::Reserve;
 use types::memory::{Lease, Pool};
 use types::{ErrorCode, Instant, NodeId, Offset, PartitionIndex, TopicPartition};
 
@@ -49,8 +50,9 @@ pub(crate) struct Host<M: HostedCoordinator> {
     continuations: BTreeMap<u64, (PartitionIndex, Vec<M::Next>)>,
     /// Effects that the machines have requested.
     effects: Vec<(PartitionIndex, M::Wish)>,
-    /// What light owners have taken beyond their allowance since memory became scarce.
-    reserve_used: usize,
+    reserve: Reserve,
+    /// The partitions that this shard leads, but has no memory to load.
+    unloaded: BTreeMap<PartitionIndex, TopicPartition>,
 }
 
 struct Committing<M: HostedCoordinator> {
@@ -86,7 +88,8 @@ impl<M: HostedCoordinator> Default for Host<M> {
             committing: BTreeMap::new(),
             continuations: BTreeMap::new(),
             effects: Vec::new(),
-            reserve_used: 0,
+            reserve: Reserve::default(),
+            unloaded: BTreeMap::new(),
         }
     }
 }
@@ -119,9 +122,6 @@ impl<M: HostedCoordinator> Host<M> {
             State::Active => {}
             State::Loading(_) => return Some(Outcome::refused(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, "")),
             State::Broken => return Some(Outcome::refused(ErrorCode::COORDINATOR_NOT_AVAILABLE, "")),
-        }
-        if let Some(refusal) = self.refusal(context, partition, &command) {
-            return Some(refusal);
         }
         let hosted = self.hosted.get_mut(&partition).expect("it was found above");
         let token = context.next_id();

@@ -3,7 +3,7 @@
 use crate::membership::controller::{ControllerHost, Unusable};
 use metadata::config::Settings;
 use metadata::controller::{Command, Registration, Reply};
-use metadata::{Delta, Image, upgrade};
+use metadata::{Delta, Image};
 use types::{Now, Rng};
 
 impl ControllerHost {
@@ -62,7 +62,6 @@ impl ControllerHost {
     ) -> Result<i64, Unusable> {
         let mut broker = registration.broker;
         broker.epoch = self.store.log_end_offset().0;
-        broker.features = upgrade::local_features(given).collect();
         let registration = Registration { broker, ..registration };
         let (decision, result) = self.decide(now, &Command::RegisterBroker(Box::new(registration)), None, rng);
         result.map_err(|(code, message)| format!("{code}: {message}"))?;

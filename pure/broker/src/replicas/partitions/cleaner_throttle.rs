@@ -53,7 +53,7 @@ struct Admitted {
 /// The memory of all compactions of the process.
 fn bytes_max(context: &Context) -> usize {
     let setting = usize::try_from(context.settings.unsigned("log.cleaner.dedupe.buffer.size")).unwrap_or(usize::MAX);
-    setting.min(context.node.memory.max(Pool::Compaction))
+    setting.min(context.node.memory.portion(Pool::Compaction))
 }
 
 /// Bytes per second. `None` for no limit, which as in Kafka a negative value means too.

@@ -261,7 +261,7 @@ impl Replication {
     fn response_memory(&self, context: &Context) -> u64 {
         let own: usize = self.fetchers.values().map(|it| 1 + usize::from(it.copier.has_work())).sum();
         let responses = own.max(1) * usize::from(context.node.data_shard_count());
-        (context.node.memory.max(types::memory::Pool::Replication) / responses) as u64
+        (context.node.memory.portion(types::memory::Pool::Replication) / responses) as u64
     }
 
     fn discard_response(&mut self, leader: NodeId, partition: TopicPartition, code: ErrorCode) {

@@ -320,7 +320,7 @@ fn an_implicit_session_ends_when_it_is_idle_or_memory_is_short_and_no_client_can
 
 #[test]
 fn the_sessions_of_followers_share_their_memory_across_shards() {
-    let (budget, total, rng) = (Budget::new(64 << 20), Arc::<AtomicUsize>::default(), &mut Rng::new(1));
+    let (budget, total, rng) = (Budget::with_limits(0, |_| 3 << 20), Arc::<AtomicUsize>::default(), &mut Rng::new(1));
     let [mut first, mut second] =
         [1, 2].map(|id| Sessions::new(ShardId(id), 1000, (budget.clone(), 64), total.clone()));
     let parts =

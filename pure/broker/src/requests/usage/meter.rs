@@ -15,6 +15,8 @@ pub(crate) struct Meter {
     /// The start of the client id in the latest request.
     client_id: Option<Text>,
     is_cut: bool,
+    /// The bytes of incomplete requests that are in `counts` already.
+    counted_early: u64,
     pub is_node: bool,
     opened_at: Instant,
 }
@@ -23,7 +25,19 @@ impl Meter {
     pub fn new(now: Instant) -> Meter {
         let mut counts = Counts::default();
         counts[Counter::NewConnections] = 1;
-        Meter { counts, client_id: None, is_cut: false, is_node: false, opened_at: now }
+        Meter { counts, client_id: None, is_cut: false, counted_early: 0, is_node: false, opened_at: now }
+    }
+
+    pub fn count_part(&mut self, bytes: u64) {
+        self.counts[Counter::BytesIn] += bytes;
+        self.counted_early += bytes;
+    }
+
+    #[inline]
+    pub fn count_request(&mut self, bytes: u64) {
+        self.counts[Counter::Requests] += 1;
+        self.counts[Counter::BytesIn] += bytes.saturating_sub(self.counted_early);
+        self.counted_early = self.counted_early.saturating_sub(bytes);
     }
 
     pub fn client_id(&self) -> Option<&str> {

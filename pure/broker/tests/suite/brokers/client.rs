@@ -132,6 +132,16 @@ impl Brokers {
         self.dial_from(number, CLIENT_ADDRESS)
     }
 
+    /// As `connect` to the first shard, with a client certificate.
+    pub fn connect_as(&mut self, number: u64, user: &str) -> ConnId {
+        let entrance = broker::ConnectionSecurity { certified: Some(user.into()), ..Default::default() };
+        self.push(
+            0,
+            Input::Opened { connection: ConnId(number), peer: loopback(1000), local: loopback(PORT), entrance },
+        );
+        ConnId(number)
+    }
+
     fn dial_from(&mut self, number: u64, address: &str) -> ConnId {
         let (connection, peer) = (ConnId(number), address.parse().expect("an address"));
         let shard = usize::try_from(number).expect("few connections") % self.shard_count(0);

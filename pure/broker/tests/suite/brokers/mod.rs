@@ -22,7 +22,7 @@ pub const ROOTS: [&str; 3] = ["/disk0", "/disk1", "/disk2"];
 const START: Now = Now { at: Instant(1_000_000), wall: Timestamp(1_700_000_000_000) };
 /// The port of a single broker, and the default for client connections.
 const PORT: u16 = 9092;
-/// The port of a cluster's first broker. The others follow it.
+/// The port of a cluster's first broker. The others follow it, and their further listeners at multiples of 100.
 const FIRST_PORT: u16 = 9001;
 
 /// The indexes of a broker and of one of its shards.
@@ -71,6 +71,8 @@ pub struct Brokers {
     pub dropped_from: Option<(usize, wire::ApiKey)>,
     /// Connection attempts to brokers that are down.
     pub refused_dials: i64,
+    /// Brokers get no response at this port, as behind a firewall.
+    pub blocked_port: Option<u16>,
     correlation_id: i32,
     /// Replaces the default client id of requests.
     pub client_id: Option<&'static str>,
@@ -373,6 +375,16 @@ impl Brokers {
     pub fn fill_pool(&mut self, pool: types::memory::Pool) -> types::memory::Lease {
         let budget = self.driver(0).memory();
         budget.charge(pool, budget.free(pool))
+    }
+
+    /// Takes so much of the shared remainder that a pool's limit is about `bytes`.
+    pub fn shrink_pools(&mut self, bytes: usize) -> types::memory::Lease {
+        let mut lease = self.fill_pool(types::memory::Pool::Http);
+        lease.resize(0);
+        while lease.budget().max(types::memory::Pool::Sessions) > bytes {
+            lease.resize(lease.bytes() + 100);
+        }
+        lease
     }
 
     fn driver(&mut self, at: usize) -> &mut Driver {

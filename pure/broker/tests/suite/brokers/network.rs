@@ -16,6 +16,8 @@ pub struct Network {
     sequence: u64,
     connections: BTreeMap<ConnId, Connection>,
     links: BTreeMap<(Place, LinkId), ConnId>,
+    /// The port that each link has dialed.
+    ports: BTreeMap<ConnId, u16>,
 }
 
 pub enum Delivery {
@@ -76,7 +78,9 @@ impl Brokers {
                 self.requests.iter_mut().for_each(|requests| requests.push(frame.slice(4..)));
                 let own = self.dropped_from.filter(|(node, _)| *node == place.0 + 1).map(|(_, key)| key);
                 let is_dropped = own.or(self.dropped).is_some_and(|key| frame[4..6] == key.number().to_be_bytes());
-                if let Some(connection) = self.network.links.get(&(place, link)).filter(|_| !is_dropped) {
+                if let Some(connection) = self.network.links.get(&(place, link)).filter(|_| !is_dropped)
+                    && self.network.ports.get(connection).copied() != self.blocked_port
+                {
                     self.transmit(2, Delivery::Request(*connection, frame.slice(4..)));
                 }
             }
@@ -147,8 +151,11 @@ impl Brokers {
     }
 
     fn open_link(&mut self, place: Place, link: LinkId, port: u16) {
-        let target = (!self.is_single).then(|| usize::from(port - FIRST_PORT));
-        let Some(at) = target.filter(|at| self.drivers[*at].is_some()) else {
+        if self.blocked_port == Some(port) {
+            return;
+        }
+        let target = (!self.is_single).then(|| usize::from(port.wrapping_sub(FIRST_PORT) % 100));
+        let Some(at) = target.filter(|at| self.drivers.get(*at).is_some_and(Option::is_some)) else {
             self.refused_dials += 1;
             return self.close_link(place, link, "refused");
         };
@@ -158,6 +165,7 @@ impl Brokers {
         let connection = self.open(server, port);
         self.network.connections.insert(connection, Connection { server, client: Some((place, link)) });
         self.network.links.insert((place, link), connection);
+        self.network.ports.insert(connection, port);
         self.transmit(1, Delivery::Input(place, Input::LinkOpened { link, local: loopback(1000), is_open: false }));
     }
 

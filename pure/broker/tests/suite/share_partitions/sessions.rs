@@ -206,6 +206,7 @@ fn further_share_partitions_wait_while_the_memory_for_groups_is_scarce() {
     let mut brokers = cluster(1, &[("vltava.memory.bytes", "1000000")]);
     let mut queue = Queue::create(&mut brokers, &[&[1][..]; 12]);
     queue.produce(&[2]);
+    let _borrowed = queue.shrink_pools(50_000);
     let (others, mut a) = (queue.fill_pool(types::memory::Pool::Groups), queue.consumer("a", 0));
     let first = queue.fetch(&mut a, 1);
     assert!(first.contains("UNKNOWN_SERVER_ERROR"), "{first}");

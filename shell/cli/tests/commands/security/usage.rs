@@ -16,6 +16,19 @@ fn json(node: &Node, command: &str) -> Value {
 }
 
 #[test]
+fn top_shows_a_client_whose_first_request_is_still_arriving() {
+    let node = Node::started(&["listeners=PLAINTEXT://ADDRESS\n"]);
+    let request = message!(InitProducerIdRequest { transactional_id: Some("x".repeat(30_000).into()) });
+    let frame = wire::encode_request(1, Some(&"uplink".into()), 3, &request);
+    let mut stream = std::net::TcpStream::connect(&node.address).expect("the broker is running");
+    std::io::Write::write_all(&mut stream, &frame[..5_004]).expect("it is open");
+    wait("the client's bytes", || {
+        let top = json(&node, "top --long --by client");
+        top["by_client"].as_array().into_iter().flatten().any(|row| row["name"] == "uplink" && row["bytes_in"] == 5_000)
+    });
+}
+
+#[test]
 fn top_names_clients_and_only_the_topics_that_the_caller_may_describe() {
     let node = Node::started(&[PLAIN, AUTHORIZER]);
     let as_alice = AS_ROOT.replace("root", "alice");

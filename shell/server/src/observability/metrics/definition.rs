@@ -16,12 +16,39 @@ pub struct Definition<S> {
     pub help: &'static str,
     /// The closest JMX MBean of Apache Kafka.
     pub mbean: Option<&'static str>,
-    pub read: fn(&S) -> Vec<Sample>,
+    read: Read<S>,
+}
+
+pub type Samples<'a> = Box<dyn Iterator<Item = Sample> + 'a>;
+
+enum Read<S> {
+    All(fn(&S) -> Vec<Sample>),
+    Lazily(fn(&S) -> Samples<'_>),
 }
 
 impl<S> Definition<S> {
     pub const fn gauge(name: &'static str, read: fn(&S) -> Vec<Sample>) -> Self {
-        Definition { name, alias: None, kind: MetricType::Gauge, labels: &[], help: "", mbean: None, read }
+        Definition {
+            name,
+            alias: None,
+            kind: MetricType::Gauge,
+            labels: &[],
+            help: "",
+            mbean: None,
+            read: Read::All(read),
+        }
+    }
+
+    /// A gauge that may have too many samples to hold them all.
+    pub const fn large_gauge(name: &'static str, read: fn(&S) -> Samples<'_>) -> Self {
+        Definition { read: Read::Lazily(read), ..Self::gauge(name, |_| Vec::new()) }
+    }
+
+    pub fn samples<'a>(&self, source: &'a S) -> Samples<'a> {
+        match self.read {
+            Read::All(read) => Box::new(read(source).into_iter()),
+            Read::Lazily(read) => read(source),
+        }
     }
 
     pub const fn counter(name: &'static str, read: fn(&S) -> Vec<Sample>) -> Self {

@@ -10,11 +10,8 @@ use std::collections::{BTreeMap, VecDeque};
 const SAMPLES_MAX: usize = 360;
 const SAMPLE_MS: i64 = 10_000;
 
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Lag {
-    pub group: Text,
-    pub topic: Text,
-    pub partition: PartitionIndex,
     pub records: u64,
     pub seconds: u64,
 }
@@ -26,16 +23,20 @@ pub struct Watermarks {
 }
 
 impl Watermarks {
-    pub fn lags(&mut self, shards: &[MetricsSnapshot], unread: &Found, now: Timestamp) -> Vec<Lag> {
+    /// The lag at each committed offset, in order. `None` if this broker has no replica of its partition.
+    pub fn lags(&mut self, shards: &[MetricsSnapshot], unread: &Found, now: Timestamp) -> Vec<Option<Lag>> {
         let partitions = shards.iter().flat_map(|shard| &shard.partitions);
         let retained: BTreeMap<_, _> =
             partitions.map(|one| ((&one.topic, one.partition), (one.log_start_offset, one.high_watermark))).collect();
         let groups = || shards.iter().flat_map(|shard| &shard.groups);
-        let mut lags = Vec::new();
+        let mut lags = Vec::with_capacity(groups().map(|group| group.committed.len()).sum());
         let mut before = std::mem::take(&mut self.ends);
         for group in groups() {
             for (topic, partition, committed) in &group.committed {
-                let Some((start, end)) = retained.get(&(topic, *partition)) else { continue };
+                let Some((start, end)) = retained.get(&(topic, *partition)) else {
+                    lags.push(None);
+                    continue;
+                };
                 let first_unread = committed.max(start);
                 let key = (topic.clone(), *partition);
                 let samples = self.ends.entry(key).or_insert_with_key(|key| {
@@ -51,8 +52,7 @@ impl Watermarks {
                 };
                 let since = written_at.map(|at| now.0.saturating_sub(at.0));
                 let seconds = since.filter(|_| records > 0).map_or(0, |ms| u64::try_from(ms / 1000).unwrap_or(0));
-                let (group, topic) = (group.group.clone(), topic.clone());
-                lags.push(Lag { group, topic, partition: *partition, records, seconds });
+                lags.push(Some(Lag { records, seconds }));
             }
         }
         lags
@@ -88,7 +88,7 @@ mod tests {
     fn deleted_records_are_not_lag() {
         let mut shard = at(1000, 10);
         shard.partitions[0].log_start_offset = Offset(990);
-        assert_eq!(Watermarks::default().lags(&[shard], &Found::new(), Timestamp(0))[0].records, 10);
+        assert_eq!(Watermarks::default().lags(&[shard], &Found::new(), Timestamp(0))[0].unwrap().records, 10);
     }
 
     #[tokio::test]
@@ -107,7 +107,7 @@ mod tests {
         for (committed, seconds) in [(2, 0), (0, 14 * 60), (1, 100)] {
             let shards = [at(2, committed)];
             unread.refresh(&shards, vec![log_dir.clone()]).await;
-            assert_eq!(watermarks.lags(&shards, &unread.found(), Timestamp(1_000_000))[0].seconds, seconds);
+            assert_eq!(watermarks.lags(&shards, &unread.found(), Timestamp(1_000_000))[0].unwrap().seconds, seconds);
         }
         assert_eq!(unread.found().len(), 1, "it forgets the earlier positions");
         std::fs::remove_dir_all(log_dir).expect("it exists");
@@ -118,7 +118,7 @@ mod tests {
         let mut history = Watermarks::default();
         let mut lag = |seconds: i64, end, committed| {
             let lags = history.lags(&[at(end, committed)], &Found::new(), Timestamp(seconds * 1000));
-            (lags[0].records, lags[0].seconds)
+            (lags[0].unwrap().records, lags[0].unwrap().seconds)
         };
         assert_eq!(lag(100, 10, 10), (0, 0));
         assert_eq!(lag(160, 20, 10), (10, 0));

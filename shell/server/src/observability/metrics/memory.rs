@@ -11,9 +11,9 @@ pub const METRICS: &[Metric] = &[
     Metric::gauge("vltava_memory_used_bytes", |scrape| per_pool(scrape, |memory, pool| memory.budget().used(pool)))
         .labels(&["pool"])
         .help("Memory in use, by pool of the budget."),
-    Metric::gauge("vltava_memory_limit_bytes", |scrape| per_pool(scrape, NetworkMemory::pool_max))
+    Metric::gauge("vltava_memory_limit_bytes", |scrape| per_pool(scrape, NetworkMemory::max))
         .labels(&["pool"])
-        .help("The limit of each pool."),
+        .help("What each pool may hold now. It falls while other pools grow."),
     Metric::counter("vltava_memory_refusals", |scrape| per_pool(scrape, |memory, pool| memory.budget().refusals(pool)))
         .labels(&["pool"])
         .help("Requests refused and connections closed because the pool was full."),

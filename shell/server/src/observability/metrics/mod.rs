@@ -18,16 +18,17 @@ mod tests;
 mod unread;
 mod vltava;
 
-pub use scrape::{History, Process};
+pub use scrape::{History, Process, Scrape};
 
-use broker::{MetricsSnapshot, bucket_bound_us};
-use definition::{Sample, Value, seconds};
+use broker::bucket_bound_us;
+use definition::{Sample, Samples, Value, seconds};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, MetricEncoder, NoLabelSet, text};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::Registry;
-use scrape::{Metric, Scrape};
+use scrape::Metric;
 use std::fmt;
+use std::sync::Arc;
 
 /// Every metric, by its heading in the reference.
 const SECTIONS: &[(&str, &[Metric])] = &[
@@ -56,45 +57,65 @@ const SECTIONS: &[(&str, &[Metric])] = &[
     ("JMX exporter names: ZooKeeper", kafka::zookeeper::METRICS),
 ];
 
-#[must_use]
-pub fn text(shards: Vec<MetricsSnapshot>, process: Process, history: &mut History) -> String {
+/// Passes each line of the page to `visit`, until that fails. The page can be far larger than the scrape.
+pub fn visit_lines(scrape: Arc<Scrape>, visit: &mut dyn FnMut(&str) -> fmt::Result) -> fmt::Result {
     let mut registry = Registry::default();
-    registry.register_collector(Box::new(Scrape::new(shards, process, history)));
-    let mut page = String::new();
-    text::encode(&mut page, &registry).expect("writing to a string does not fail");
-    // Prometheus's classic text format has no such type. Both formats take a metric without one for untyped.
-    page.split_inclusive('\n').filter(|line| !(line.starts_with("# TYPE ") && line.ends_with(" unknown\n"))).collect()
+    registry.register_collector(Box::new(Shared(scrape)));
+    text::encode(&mut Lines { line: String::new(), visit }, &registry)
 }
 
-impl Collector for Scrape {
+struct Lines<'a> {
+    line: String,
+    visit: &'a mut dyn FnMut(&str) -> fmt::Result,
+}
+
+impl fmt::Write for Lines<'_> {
+    fn write_str(&mut self, text: &str) -> fmt::Result {
+        self.line.push_str(text);
+        if text.ends_with('\n') {
+            // Prometheus's classic text format has no such type. Both formats take a metric without one for untyped.
+            let is_kept = |line: &&str| !(line.starts_with("# TYPE ") && line.ends_with(" unknown\n"));
+            self.line.split_inclusive('\n').filter(is_kept).try_for_each(&mut self.visit)?;
+            self.line.clear();
+        }
+        Ok(())
+    }
+}
+
+struct Shared(Arc<Scrape>);
+
+impl Collector for Shared {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         for metric in SECTIONS.iter().flat_map(|(_, metrics)| *metrics) {
-            let samples = (metric.read)(self);
             let help =
                 metric.mbean.map_or_else(|| metric.help.to_owned(), |mbean| format!("{} JMX: {mbean}", metric.help));
             let alias = metric.alias.map(|alias| (alias, format!("Alias of {}.", metric.name)));
             for (name, help) in std::iter::once((metric.name, help)).chain(alias) {
-                encode_samples(encoder.encode_descriptor(name, &help, None, metric.kind)?, metric, &samples)?;
+                encode_samples(
+                    encoder.encode_descriptor(name, &help, None, metric.kind)?,
+                    metric,
+                    metric.samples(&self.0),
+                )?;
             }
         }
-        clients::encode(self, &mut encoder)
+        clients::encode(&self.0, &mut encoder)
     }
 }
 
 /// Required by `Collector`.
-impl fmt::Debug for Scrape {
+impl fmt::Debug for Shared {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Scrape").finish_non_exhaustive()
     }
 }
 
-fn encode_samples(mut encoder: MetricEncoder<'_>, metric: &Metric, samples: &[Sample]) -> fmt::Result {
+fn encode_samples(mut encoder: MetricEncoder<'_>, metric: &Metric, samples: Samples<'_>) -> fmt::Result {
     for Sample { labels, value } in samples {
-        let labels: Vec<(&str, &String)> = metric.labels.iter().copied().zip(labels).collect();
+        let labels: Vec<(&str, &String)> = metric.labels.iter().copied().zip(&labels).collect();
         if labels.is_empty() {
-            encode_value(&mut encoder, metric.kind, value)?;
+            encode_value(&mut encoder, metric.kind, &value)?;
         } else {
-            encode_value(&mut encoder.encode_family(&labels)?, metric.kind, value)?;
+            encode_value(&mut encoder.encode_family(&labels)?, metric.kind, &value)?;
         }
     }
     Ok(())

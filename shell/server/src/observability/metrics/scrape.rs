@@ -1,9 +1,9 @@
 //! Combines the snapshots of all shards for one request to `/metrics`.
 
-use super::definition::{Definition, Sample, Value, sample, single};
+use super::definition::{self, Definition, Sample, Value, sample, single};
 use super::lag::{Lag, Watermarks};
 use super::recent::{Recent, Samples};
-use super::unread::UnreadRecords;
+use super::unread::{Position, UnreadRecords};
 use crate::mirroring::LinkMetrics;
 use crate::network::memory::NetworkMemory;
 use crate::platform::Usage;
@@ -60,7 +60,8 @@ pub struct Scrape {
     /// `apis` under Kafka's request names, which include `FetchConsumer` and `FetchFollower`.
     pub requests: BTreeMap<String, ApiMetrics>,
     pub recent: Recent,
-    lags: Vec<Lag>,
+    /// One for each of `positions`.
+    lags: Vec<Option<Lag>>,
 }
 
 impl Scrape {
@@ -102,8 +103,16 @@ impl Scrape {
         self.partitions().map(|log| sample(&[&log.topic, &log.partition], value(log))).collect()
     }
 
-    pub fn per_lag(&self, value: fn(&Lag) -> u64) -> Vec<Sample> {
-        self.lags.iter().map(|lag| sample(&[&lag.group, &lag.topic, &lag.partition], value(lag))).collect()
+    /// Every committed offset, with its group.
+    pub fn positions(&self) -> impl Iterator<Item = (&Text, &Position)> {
+        let groups = self.shards.iter().flat_map(|shard| &shard.groups);
+        groups.flat_map(|group| group.committed.iter().map(|position| (&group.group, position)))
+    }
+
+    pub fn per_lag(&self, value: fn(&Lag) -> u64) -> definition::Samples<'_> {
+        Box::new(self.positions().zip(&self.lags).filter_map(move |((group, (topic, partition, _)), lag)| {
+            Some(sample(&[group, topic, partition], value(lag.as_ref()?)))
+        }))
     }
 
     pub fn per_directory(&self, value: fn(&DirectoryMetrics) -> u64) -> Vec<Sample> {

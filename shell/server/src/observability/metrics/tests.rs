@@ -9,7 +9,7 @@ use crate::storage::disk_latency::{Call, DiskLatency};
 use crate::storage::write_back::Limit;
 use broker::Settings;
 use broker::types::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex, Text, Timestamp};
-use broker::{ApiMetrics, DirectoryMetrics, GroupMetrics, LeaderMetrics, TopicMetrics};
+use broker::{ApiMetrics, DirectoryMetrics, GroupMetrics, LeaderMetrics, MetricsSnapshot, TopicMetrics};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -131,6 +131,12 @@ fn unused_bucket() -> std::sync::Arc<ObjectBucket> {
 }
 
 #[track_caller]
+fn text(shards: Vec<MetricsSnapshot>, process: Process, history: &mut History) -> String {
+    let (scrape, mut page) = (Arc::new(Scrape::new(shards, process, history)), String::new());
+    visit_lines(scrape, &mut |line| fmt::Write::write_str(&mut page, line)).expect("a string takes everything");
+    page
+}
+
 fn check(lines: &[&str]) {
     let (shards, process) = fixture();
     check_page(&text(shards, process, &mut History::default()), lines);
@@ -273,12 +279,12 @@ fn every_metric_has_a_unique_name_a_description_and_its_declared_labels() {
     let (shards, process) = fixture();
     let scrape = Scrape::new(shards, process, &mut History::default());
     let mut names = BTreeSet::new();
-    for Metric { name, alias, help, labels, read, .. } in SECTIONS.iter().flat_map(|(_, metrics)| *metrics) {
+    for metric @ Metric { name, alias, help, labels, .. } in SECTIONS.iter().flat_map(|(_, metrics)| *metrics) {
         assert!(names.insert(*name) && alias.is_none_or(|alias| names.insert(alias)), "{name}");
         assert!(!name.starts_with(broker::CLIENT_METRIC_PREFIX), "a client could report {name}");
         // Neither the encoder nor the reference escapes descriptions.
         assert!(help.ends_with('.') && !help.contains(['"', '\\', '\n', '|']), "{name}");
-        assert_eq!(read(&scrape).last().map(|sample| sample.labels.len()), Some(labels.len()), "{name}");
+        assert_eq!(metric.samples(&scrape).last().map(|sample| sample.labels.len()), Some(labels.len()), "{name}");
     }
 }
 

@@ -12,6 +12,8 @@ use std::time::{Duration, Instant};
 /// The most positions that one scrape reads, those with the most lag first, and for how long.
 const READS_MAX: usize = 1024;
 const READ_TIME_MAX: Duration = Duration::from_millis(250);
+/// The most positions whose timestamps are kept. The lag at further ones stays an estimate.
+const KEPT_MAX: usize = 32 * READS_MAX;
 
 /// A topic, a partition and a committed offset.
 pub type Position = (Text, PartitionIndex, Offset);
@@ -70,17 +72,18 @@ impl UnreadRecords {
             if let Some(known) = before.remove(position).filter(is_valid) {
                 found.insert(position.clone(), known);
             } else if !found.contains_key(position) {
-                wanted.insert(position, (log_start_offset, high_watermark));
+                wanted.insert((committed.minus(high_watermark), position), (log_start_offset, high_watermark));
+                if wanted.len() > READS_MAX {
+                    wanted.pop_last();
+                }
             }
         }
-        let mut wanted = Vec::from_iter(wanted);
-        wanted.sort_by_key(|((.., committed), (_, high_watermark))| committed.minus(*high_watermark));
-        let owned = |(position, (log_start_offset, high_watermark)): (&Position, _)| Wanted {
+        let owned = |((_, position), (log_start_offset, high_watermark)): ((_, &Position), _)| Wanted {
             position: position.clone(),
             log_start_offset,
             high_watermark,
         };
-        wanted.into_iter().take(READS_MAX).map(owned).collect()
+        wanted.into_iter().take(KEPT_MAX.saturating_sub(found.len())).map(owned).collect()
     }
 
     fn read(&self, wanted: Vec<Wanted>, log_dirs: &[PathBuf], until: Instant) {

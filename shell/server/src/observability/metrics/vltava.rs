@@ -1,6 +1,6 @@
 //! The native `vltava_*` metrics and the standard `process_*` metrics.
 
-use super::definition::{Sample, Value, number, sample, seconds, single};
+use super::definition::{Sample, Samples, Value, number, sample, seconds, single};
 use super::scrape::{Metric, Scrape};
 use broker::{Flow, Locality, PHASES, PartitionMetrics};
 use std::collections::{BTreeMap, BTreeSet};
@@ -156,20 +156,20 @@ pub const GROUPS: &[Metric] = &[
         .labels(&["type", "state"])
         .help("Groups that this broker coordinates, by type: classic, consumer, share or streams.")
         .mbean("kafka.server:type=group-coordinator-metrics,name=group-count"),
-    Metric::gauge("vltava_group_members", group_members)
+    Metric::large_gauge("vltava_group_members", group_members)
         .labels(&["group", "state"])
         .help("Members of each group that this broker coordinates."),
-    Metric::gauge("vltava_group_committed_offset", committed_offsets)
+    Metric::large_gauge("vltava_group_committed_offset", committed_offsets)
         .labels(&["group", "topic", "partition"])
         .help("The group's committed offset. For the lag of any partition, subtract it, or a higher vltava_log_start_offset, from vltava_high_watermark."),
-    Metric::gauge("vltava_group_lag", |scrape| scrape.per_lag(|lag| lag.records))
+    Metric::large_gauge("vltava_group_lag", |scrape| scrape.per_lag(|lag| lag.records))
         .labels(&["group", "topic", "partition"])
         .help(
             "Consumer lag: high watermark minus committed offset, without deleted records. \
              The group coordinator reports it only for \
              partitions of which it has a replica.",
         ),
-    Metric::gauge("vltava_group_lag_seconds", |scrape| scrape.per_lag(|lag| lag.seconds))
+    Metric::large_gauge("vltava_group_lag_seconds", |scrape| scrape.per_lag(|lag| lag.seconds))
         .labels(&["group", "topic", "partition"])
         .help("Age of the oldest record in vltava_group_lag, by its timestamp."),
 ];
@@ -333,19 +333,14 @@ fn groups(scrape: &Scrape) -> Vec<Sample> {
     counts.iter().map(|((kind, state), count)| sample(&[kind, state], *count)).collect()
 }
 
-fn group_members(scrape: &Scrape) -> Vec<Sample> {
+fn group_members(scrape: &Scrape) -> Samples<'_> {
     let groups = scrape.shards.iter().flat_map(|shard| &shard.groups);
-    groups.map(|group| sample(&[&group.group, &group.state], group.members)).collect()
+    Box::new(groups.map(|group| sample(&[&group.group, &group.state], group.members)))
 }
 
-fn committed_offsets(scrape: &Scrape) -> Vec<Sample> {
-    let mut samples = Vec::new();
-    for group in scrape.shards.iter().flat_map(|shard| &shard.groups) {
-        for (topic, partition, offset) in &group.committed {
-            samples.push(sample(&[&group.group, topic, partition], number(*offset)));
-        }
-    }
-    samples
+fn committed_offsets(scrape: &Scrape) -> Samples<'_> {
+    let positions = scrape.positions();
+    Box::new(positions.map(|(group, (topic, partition, offset))| sample(&[group, topic, partition], number(*offset))))
 }
 
 fn oldest_transaction_age(scrape: &Scrape) -> Vec<Sample> {

@@ -4,8 +4,8 @@ use super::ShardDriver;
 use crate::network::connection::Connection;
 use crate::network::frame_reader::End;
 use crate::network::listener::AcceptedConnection;
-use crate::network::memory::Lane;
 use crate::security::tls::{self, Established};
+use broker::types::memory::Pool;
 use broker::{ConnId, ConnectionSecurity, Input};
 use bytes::Bytes;
 use std::rc::Rc;
@@ -55,8 +55,8 @@ impl ShardDriver {
         let entrance = ConnectionSecurity { certified, gate, is_stranger, policy: door.policy };
         self.input(Input::Opened { connection: id, peer, local, entrance });
         self.flush();
-        if self.memory.exceeds(Lane::Connections, 4) {
-            self.note_short(Lane::Connections);
+        if self.memory.exceeds(Pool::Connections, 4) {
+            self.note_short(Pool::Connections);
         }
         tokio::task::spawn_local(connection.run(Rc::clone(self)));
     }
@@ -67,6 +67,10 @@ impl ShardDriver {
 
     pub fn is_from_node(&self, connection: ConnId) -> bool {
         self.unauthenticated_bytes_max(connection).is_none() && self.core().shard.is_from_node(connection)
+    }
+
+    pub fn count_incomplete_request(&self, connection: ConnId, start: &[u8], new_bytes: usize) {
+        self.core().shard.count_incomplete_request(connection, start, new_bytes);
     }
 
     pub fn received(&self, connection: ConnId, frame: Bytes) {

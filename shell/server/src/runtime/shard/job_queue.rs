@@ -123,7 +123,7 @@ mod tests {
 
     #[test]
     fn jobs_wait_in_order_for_their_memory_and_no_queue_stops_another() {
-        let budget = Budget::new(5000);
+        let budget = Budget::with_limits(0, |_| 100);
         let (queue, other) = (JobQueue::new(&budget), JobQueue::new(&budget));
         for bytes in [60, 30, 50, 1] {
             queue.push(bytes, Some((Pool::Storage, bytes)), 1);
@@ -146,7 +146,7 @@ mod tests {
 
     #[test]
     fn many_threads_hold_no_more_than_the_pool() {
-        let budget = Budget::new(5000);
+        let budget = Budget::with_limits(0, |_| 100);
         let queue = JobQueue::new(&budget);
         let threads = (0..500).filter(|job| queue.push(*job, Some((Pool::Storage, 30)), 16)).count();
         let work =

@@ -100,6 +100,9 @@ pub struct ShardDriver {
     dirty: RefCell<Vec<Rc<Connection>>>,
     /// Connections that wait for memory.
     waiting: RefCell<Vec<pressure::Waiting>>,
+    /// Connections whose sockets may hold memory in the kernel.
+    watched: RefCell<Vec<ConnId>>,
+    next_measurement: Cell<Option<Instant>>,
     turns: turns::Turns,
     observers: RefCell<BTreeMap<u64, oneshot::Sender<Box<MetricsSnapshot>>>>,
     next_observer: Cell<u64>,
@@ -136,6 +139,8 @@ impl ShardDriver {
             must_yield: Cell::new(false),
             dirty: RefCell::default(),
             waiting: RefCell::default(),
+            watched: RefCell::default(),
+            next_measurement: Cell::new(None),
             turns: turns::Turns::default(),
             observers: RefCell::default(),
             next_observer: Cell::new(0),

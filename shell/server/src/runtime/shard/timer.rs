@@ -1,4 +1,4 @@
-//! The shard's single timer. It wakes the shard, retries connections that wait for memory and closes idle ones.
+//! The shard's single timer. It wakes the shard, measures sockets, retries connections that wait for memory and closes idle ones.
 
 use super::ShardDriver;
 use super::pressure::RETRY;
@@ -45,6 +45,7 @@ impl ShardDriver {
         if self.core().is_due(self.resources.clock.at(now)) {
             self.input(Input::Wake);
         }
+        self.measure_sockets(now);
         self.retry_waiting(now);
         if self.next_sweep.get() <= now {
             self.close_idle(now);
@@ -55,7 +56,10 @@ impl ShardDriver {
         let mut core = self.core();
         // The ticker may have passed a tick meanwhile.
         let overdue = core.is_due(self.resources.clock.at(Instant::now())).then_some(now);
-        let next = [self.own_wake(&core), overdue, retry, Some(self.next_sweep.get())].into_iter().flatten().min();
+        let next = [self.own_wake(&core), overdue, retry, self.next_measurement.get(), Some(self.next_sweep.get())]
+            .into_iter()
+            .flatten()
+            .min();
         let next = next.unwrap_or(now + RETRY);
         self.armed.set(next);
         core.armed = core.armed.and(Some(next));
