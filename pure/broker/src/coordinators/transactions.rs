@@ -196,7 +196,10 @@ impl Transactions {
     }
 
     pub(crate) fn memory_issue(&self, context: &Context) -> Option<HealthIssue> {
-        self.host.memory_issue(context, "Reuse transactional ids, or lower transactional.id.expiration.ms")
+        self.host.memory_issue(
+            context,
+            "Reuse transactional ids, run `vltava transaction delete`, or lower transactional.id.expiration.ms",
+        )
     }
 
     /// Names the long-running transactions that block consumers.

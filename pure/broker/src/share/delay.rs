@@ -5,9 +5,10 @@
 //! and are not read. The backlog from before the first sample can be due sooner, if it has LogAppendTime timestamps.
 
 use crate::interface::clock::{Clock, TOLERANCE_MS};
+use metadata::Refused;
 use record::{Header, TimestampType};
 use std::collections::VecDeque;
-use types::{Instant, Now, Offset, Timestamp};
+use types::{ErrorCode, Instant, Now, Offset, Timestamp};
 
 /// Records that are committed within this fraction of the delay share a sample, and are due with the last of them.
 const SAMPLES_PER_DELAY: u64 = 128;
@@ -48,6 +49,17 @@ impl Delay {
 
     pub fn is_enabled(&self) -> bool {
         self.ms > 0
+    }
+
+    /// Refuses a topic whose records would be deleted before they are due, which a consumer could not notice.
+    pub fn check_retention(&self, config: &log::Config) -> Result<(), Refused> {
+        let too_short = config.retention_ms.filter(|ms| self.is_enabled() && config.cleanup.delete && *ms <= self.ms);
+        let Some(retention_ms) = too_short else { return Ok(()) };
+        let message = format!(
+            "the group's vltava.share.delivery.delay.ms ({}) must be shorter than the topic's retention.ms ({retention_ms})",
+            self.ms
+        );
+        Err(Refused::new(ErrorCode::INVALID_CONFIG, message))
     }
 
     pub fn bytes(&self) -> usize {

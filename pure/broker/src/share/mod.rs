@@ -284,6 +284,7 @@ impl Shares {
         };
         let admits_new = !self.is_full();
         let hosted = self.hosted.get_mut(&id).expect("every id has its partition");
+        leader(replicas, partition)?.log().map_or(Ok(()), |log| hosted.delay.check_retention(log.config()))?;
         hosted.join(context.now.at, (&member.id, session), admits_new).map(|()| id)
     }
 

@@ -31,6 +31,14 @@ fn check(queue: &mut Queue<'_>, consumer: &mut Consumer, expected: &str, (since,
 }
 
 #[test]
+fn a_topic_whose_records_expire_before_they_are_due_is_refused() {
+    let mut brokers = cluster(1, &[]);
+    let (mut queue, mut consumer) = delayed(&mut brokers);
+    queue.configure(Topic, "t", &[("retention.ms", "20000")]);
+    assert_eq!(queue.fetch(&mut consumer, 1), "INVALID_CONFIG");
+}
+
+#[test]
 fn the_timestamps_of_producers_and_steps_of_the_clock_do_not_matter() {
     let mut brokers = cluster(1, &[]);
     let (mut queue, mut consumer) = delayed(&mut brokers);
