@@ -5,6 +5,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use vltava_process::{DEADLINE, Process, free_port, is_listening, poll, stop_all};
 
+pub const HEAP_BYTES: u64 = 512 << 20;
+
 pub struct Kafka {
     nodes: Vec<Process>,
     classpath: String,
@@ -63,9 +65,7 @@ impl Kafka {
 
     /// Starts a node with these settings. `format` has extra arguments for `kafka-storage format`.
     pub fn launch(&mut self, settings: &Path, format: &[&str]) {
-        let mut tool = java(&self.classpath, "kafka.tools.StorageTool");
-        tool.args(["format", "--cluster-id", "4L6g3nShT-eMCtK--X86sw"]).args(format).arg("--config").arg(settings);
-        assert!(tool.status().expect("Java is installed").success(), "the node's directory is not formatted");
+        format_storage(&self.classpath, settings, format);
         self.spawn(settings);
     }
 
@@ -122,11 +122,18 @@ impl Drop for Kafka {
     }
 }
 
+/// Runs `kafka-storage format` with these extra arguments.
+pub fn format_storage(classpath: &str, settings: &Path, arguments: &[&str]) {
+    let mut tool = java(classpath, "kafka.tools.StorageTool");
+    tool.args(["format", "--cluster-id", "4L6g3nShT-eMCtK--X86sw"]).args(arguments).arg("--config").arg(settings);
+    assert!(tool.status().expect("Java is installed").success(), "the node's directory is not formatted");
+}
+
 /// The command for one of Kafka's Java classes, without logging.
 pub fn java(classpath: &str, main: &str) -> Command {
     let mut java = Command::new("java");
     // These JVMs are short-lived and lightly loaded, so the optimizing compiler costs more than it saves.
-    java.args(["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xmx512m", "-cp", classpath, main])
+    java.args(["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", &format!("-Xmx{HEAP_BYTES}"), "-cp", classpath, main])
         .stdout(Stdio::null());
     java
 }

@@ -137,6 +137,7 @@ const LONG: Tier = Tier {
         "cargo xtask pauses --bin target/release/vltava",
         "cargo xtask neighbors --bin target/release/vltava",
         "cargo xtask neighbors --bin target/release/vltava --soak 60",
+        "cargo xtask neighbors --kafka",
         "cargo xtask chaos",
         "cargo xtask chaos --migrated 1 --minutes 30 --rate 60",
         "cargo xtask chaos --migrated 2 --minutes 30 --rate 60",

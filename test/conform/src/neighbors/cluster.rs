@@ -1,20 +1,23 @@
-//! Three broker processes on loopback, each with a memory budget and, if the machine allows it, a cgroup of that size.
+//! Broker processes on loopback, each with a memory budget and, if the machine allows it, a cgroup of that size.
 
 use super::cgroup::Cgroup;
 use super::options::Options;
+use super::tls;
 use super::usage::Usage;
 use crate::drills::Outcome;
+use crate::{foreign, kafka};
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 use types::NodeId;
-use vltava_process::{HTTP_OFFSET, PortRange, Process, REGISTRY_OFFSET, without_settings};
+use vltava_process::{DEADLINE, HTTP_OFFSET, PortRange, Process, REGISTRY_OFFSET, without_settings};
 
-pub const BUDGET_BYTES: u64 = 512 << 20;
+/// Equal to Kafka's heap, so that the two can be compared.
+pub const BUDGET_BYTES: u64 = kafka::HEAP_BYTES;
 const START_MAX: Duration = Duration::from_secs(60);
-const SETTINGS: [&str; 7] = [
+const REPLICATED_SETTINGS: [&str; 7] = [
     "log.initial.task.delay.ms=0",
     "default.replication.factor=3",
     "log.cleaner.backoff.ms=1000",
@@ -24,6 +27,19 @@ const SETTINGS: [&str; 7] = [
     // Kafka's default. With the kernel's 4 MiB, thousands of clients that do not read take all TCP memory of the machine.
     "socket.send.buffer.bytes=102400",
 ];
+/// For Vltava and Kafka alike. Every limit and buffer size keeps its default.
+const SINGLE_SETTINGS: [&str; 10] = [
+    "process.roles=broker,controller",
+    "node.id=1",
+    "controller.listener.names=CONTROLLER",
+    "ssl.keystore.type=PEM",
+    "offsets.topic.replication.factor=1",
+    "transaction.state.log.replication.factor=1",
+    "transaction.state.log.min.isr=1",
+    "group.initial.rebalance.delay.ms=0",
+    "log.initial.task.delay.ms=0",
+    "log.cleaner.backoff.ms=1000",
+];
 
 /// How to reach and observe a broker.
 #[derive(Clone)]
@@ -32,58 +48,142 @@ pub struct Node {
     pub kafka: SocketAddr,
     pub http: SocketAddr,
     pub registry: SocketAddr,
+    pub tls: Option<tls::Listener>,
+    /// `None` for Apache Kafka, which has no HTTP listeners either.
+    pub binary: Option<PathBuf>,
     pub data: PathBuf,
     pub usage: Usage,
 }
 
 pub struct Cluster {
     pub nodes: Vec<Node>,
+    commands: Vec<Command>,
     processes: Vec<Process>,
+    binary: Option<PathBuf>,
     cgroups: Result<Vec<Cgroup>, String>,
     directory: PathBuf,
     keeps_logs: bool,
-    _ports: PortRange,
+    ports: PortRange,
 }
 
 impl Cluster {
+    /// Starts three brokers.
     pub fn start(options: &Options, shards: Option<usize>, settings: &[&str]) -> Outcome<Cluster> {
-        let ports = PortRange::reserve();
-        let first = ports.ports.start;
+        let mut cluster = Cluster::create(options, 3)?;
+        let settings = REPLICATED_SETTINGS.iter().chain(settings).map(ToString::to_string);
+        let settings = Vec::from_iter(settings.chain(budget_settings(shards)));
+        let voters = Vec::from_iter((1..=3).map(|id| format!("{id}@{}", cluster.address(3 + id)))).join(",");
+        for id in 1..=3 {
+            let mut command = cluster.serve().ok_or("Kafka runs only as a single broker")?;
+            let [listen, peer_listen] = [id, 3 + id].map(|offset| cluster.address(offset).to_string());
+            command.args(["--node-id", &id.to_string(), "--voters", &voters]);
+            command.args(["--listen", &listen, "--peer-listen", &peer_listen]);
+            command
+                .arg("--data-dir")
+                .arg(cluster.data(id))
+                .args(settings.iter().flat_map(|setting| ["--set", setting]));
+            cluster.spawn(id, command, None)?;
+        }
+        cluster.wait_ready(options)
+    }
+
+    /// Starts one broker, which also has a TLS listener.
+    pub fn start_single(options: &Options, shards: Option<usize>) -> Outcome<Cluster> {
+        let mut cluster = Cluster::create(options, 1)?;
+        let [plaintext, encrypted, controller] = [1, 2, 3].map(|offset| cluster.address(offset));
+        let [file, key_store] = ["server.properties", "broker.pem"].map(|name| cluster.directory.join(name));
+        let tls = tls::Listener::create(encrypted, &key_store)?;
+        let mut settings = vec![
+            format!("listeners=PLAINTEXT://{plaintext},SSL://{encrypted},CONTROLLER://{controller}"),
+            "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SSL:SSL,CONTROLLER:PLAINTEXT".to_owned(),
+            format!("controller.quorum.voters=1@{controller}"),
+            format!("log.dirs={}", cluster.data(1).display()),
+            format!("ssl.keystore.location={}", key_store.display()),
+        ];
+        settings.extend(SINGLE_SETTINGS.map(String::from).into_iter().chain(budget_settings(shards)));
+        fs::write(&file, settings.join("\n"))?;
+        let mut command = if let Some(command) = cluster.serve() {
+            command
+        } else {
+            foreign::install_kafka()?;
+            kafka::format_storage(&foreign::classpath(), &file, &[]);
+            kafka::java(&foreign::classpath(), "kafka.Kafka")
+        };
+        command.arg(file);
+        cluster.spawn(1, command, Some(tls))?;
+        cluster.wait_ready(options)
+    }
+
+    fn create(options: &Options, brokers: u16) -> Outcome<Cluster> {
         let started = std::time::UNIX_EPOCH.elapsed()?.as_millis();
         let name = format!("vltava-neighbors-{}-{started}", std::process::id());
         let directory = std::env::temp_dir().join(&name);
         fs::create_dir_all(&directory)?;
         let cgroup = |id| Cgroup::create(options.cgroup.as_deref(), &format!("{name}-{id}"), BUDGET_BYTES);
-        let mut cluster = Cluster {
+        Ok(Cluster {
             nodes: Vec::new(),
+            commands: Vec::new(),
             processes: Vec::new(),
-            cgroups: (1..=3).map(cgroup).collect(),
+            binary: (!options.kafka).then(|| options.binary.clone().unwrap_or_else(vltava_process::binary)),
+            cgroups: if options.kafka { Ok(Vec::new()) } else { (1..=brokers).map(cgroup).collect() },
             directory,
             keeps_logs: true,
-            _ports: ports,
-        };
-        let mut settings: Vec<_> = SETTINGS.iter().chain(settings).map(ToString::to_string).collect();
-        if let Some(shards) = shards {
-            settings.extend([format!("vltava.memory.bytes={BUDGET_BYTES}"), format!("vltava.shards={shards}")]);
+            ports: PortRange::reserve(),
+        })
+    }
+
+    /// `vltava serve` in the cgroup of the next broker, or `None` for Kafka.
+    fn serve(&self) -> Option<Command> {
+        let (binary, cgroup) = (self.binary.as_ref()?, self.cgroups.iter().flatten().nth(self.nodes.len()));
+        let mut command = cgroup.map_or_else(|| Command::new(binary), |cgroup| cgroup.command(binary));
+        without_settings(&mut command).arg("serve");
+        Some(command)
+    }
+
+    fn spawn(&mut self, id: u16, mut command: Command, tls: Option<tls::Listener>) -> Outcome {
+        let (data, binary) = (self.data(id), self.binary.clone());
+        let process = Process::spawn(&mut command, data.with_extension("log"))?;
+        let [kafka, http, registry] = [0, HTTP_OFFSET, REGISTRY_OFFSET].map(|offset| self.address(id + offset));
+        let (id, usage) = (NodeId(id.into()), Usage(process.id()));
+        self.nodes.push(Node { id, kafka, http, registry, tls, binary, data, usage });
+        self.commands.push(command);
+        self.processes.push(process);
+        Ok(())
+    }
+
+    fn wait_ready(mut self, options: &Options) -> Outcome<Cluster> {
+        for (node, process) in self.nodes.iter().zip(&mut self.processes) {
+            if options.kafka {
+                process.wait_listening(&node.kafka.to_string(), DEADLINE)?;
+            } else {
+                process.wait_ready(START_MAX)?;
+            }
         }
-        let binary = options.binary.clone().unwrap_or_else(vltava_process::binary);
-        let address = |port| SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-        let voters = Vec::from_iter((1..=3).map(|id| format!("{id}@{}", address(first + 3 + id)))).join(",");
-        for id in 1..=3 {
-            let cgroup = cluster.cgroups.iter().flatten().nth(cluster.nodes.len());
-            let mut command = cgroup.map_or_else(|| Command::new(&binary), |cgroup| cgroup.command(&binary));
-            let (port, data) = (first + id, cluster.directory.join(id.to_string()));
-            without_settings(&mut command).args(["serve", "--node-id", &id.to_string(), "--voters", &voters]);
-            command.args(["--listen", &address(port).to_string(), "--peer-listen", &address(port + 3).to_string()]);
-            command.arg("--data-dir").arg(&data).args(settings.iter().flat_map(|setting| ["--set", setting]));
-            let process = Process::spawn(&mut command, cluster.directory.join(format!("{id}.log")))?;
-            let [kafka, http, registry] = [0, HTTP_OFFSET, REGISTRY_OFFSET].map(|offset| address(port + offset));
-            cluster.nodes.push(Node { id: NodeId(id.into()), kafka, http, registry, data, usage: Usage(process.id()) });
-            cluster.processes.push(process);
+        self.keeps_logs = options.keep;
+        Ok(self)
+    }
+
+    /// Kills the brokers and starts them on their data. It does not wait, so that the caller can measure the startup.
+    pub fn restart(&mut self) -> Outcome {
+        self.processes.clear();
+        for (node, command) in self.nodes.iter_mut().zip(&mut self.commands) {
+            let process = Process::spawn(command, node.data.with_extension("log"))?;
+            node.usage = Usage(process.id());
+            self.processes.push(process);
         }
-        cluster.processes.iter_mut().try_for_each(|process| process.wait_ready(START_MAX).map(drop))?;
-        cluster.keeps_logs = options.keep;
-        Ok(cluster)
+        Ok(())
+    }
+
+    fn address(&self, offset: u16) -> SocketAddr {
+        (Ipv4Addr::LOCALHOST, self.ports.ports.start + offset).into()
+    }
+
+    fn data(&self, id: u16) -> PathBuf {
+        self.directory.join(id.to_string())
+    }
+
+    pub fn is_kafka(&self) -> bool {
+        self.binary.is_none()
     }
 
     pub fn bootstrap(&self) -> String {
@@ -93,8 +193,9 @@ impl Cluster {
     /// A sentence on whether the kernel enforces the budget.
     pub fn limit(&self) -> String {
         match &self.cgroups {
+            Ok(_) if self.is_kafka() => format!("Kafka has a heap of {} MiB, and no other limit.", BUDGET_BYTES >> 20),
             Ok(_) => format!("Each broker has a cgroup with a memory limit of {} MiB.", BUDGET_BYTES >> 20),
-            Err(why) => format!("No memory limit is enforced, so only the peak RSS is checked: {why}"),
+            Err(why) => format!("No memory limit is enforced, so only the peak is checked: {why}"),
         }
     }
 
@@ -113,6 +214,12 @@ impl Cluster {
         self.keeps_logs = true;
         self.directory.display().to_string()
     }
+}
+
+fn budget_settings(shards: Option<usize>) -> impl Iterator<Item = String> {
+    shards
+        .into_iter()
+        .flat_map(|shards| [format!("vltava.memory.bytes={BUDGET_BYTES}"), format!("vltava.shards={shards}")])
 }
 
 impl Drop for Cluster {

@@ -2,20 +2,22 @@
 
 use crate::drills::Outcome;
 use std::net::SocketAddr;
-use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use types::codec::Reader;
-use types::{ErrorCode, Timestamp};
+use types::{ErrorCode, Text, Timestamp};
 use vltava_client::Bytes;
 use vltava_client::batches::{Builder, Template};
 use wire::fetch_request::{FetchPartition, FetchTopic};
+use wire::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use wire::produce_request::{PartitionProduceData, TopicProduceData};
 use wire::{ApiKey, Call, FetchRequest, ProduceRequest, ProduceResponse, Records, ResponseHeader};
+use wire::{OffsetCommitRequest, OffsetCommitResponse};
 
 const RESPONSE_BYTES_MAX: usize = 128 << 20;
 
-pub struct Connection {
-    stream: BufReader<TcpStream>,
+pub struct Connection<S = TcpStream> {
+    stream: BufReader<S>,
     client_id: String,
 }
 
@@ -23,7 +25,18 @@ impl Connection {
     pub async fn open(address: SocketAddr, client_id: &str) -> Outcome<Connection> {
         let stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;
-        Ok(Connection { stream: BufReader::with_capacity(1024, stream), client_id: client_id.to_owned() })
+        Ok(Connection::over(stream, client_id))
+    }
+}
+
+impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
+    pub fn over(stream: S, client_id: &str) -> Connection<S> {
+        Connection { stream: BufReader::with_capacity(1024, stream), client_id: client_id.to_owned() }
+    }
+
+    pub async fn send(&mut self, bytes: &[u8]) -> Outcome {
+        self.stream.write_all(bytes).await?;
+        Ok(self.stream.flush().await?)
     }
 
     pub async fn call<Q: Call>(&mut self, request: &Q) -> Outcome<Q::Response> {
@@ -31,14 +44,14 @@ impl Connection {
     }
 
     pub async fn call_encoded<Q: Call>(&mut self, frame: &[u8]) -> Outcome<Q::Response> {
-        self.stream.write_all(frame).await?;
+        self.send(frame).await?;
         self.receive::<Q>().await
     }
 
     /// Sends all requests before it reads a response, so the responses must fit in the sockets' buffers.
     pub async fn pipeline<Q: Call>(&mut self, requests: &[Q]) -> Outcome<Vec<Q::Response>> {
         let frames = Vec::from_iter(requests.iter().map(|request| frame(&self.client_id, request)));
-        self.stream.write_all(&frames.concat()).await?;
+        self.send(&frames.concat()).await?;
         let mut responses = Vec::new();
         for _ in requests {
             responses.push(self.receive::<Q>().await?);
@@ -51,7 +64,7 @@ impl Connection {
         let _ = self.stream.read_u8().await;
     }
 
-    async fn receive<Q: Call>(&mut self) -> Outcome<Q::Response> {
+    pub async fn receive<Q: Call>(&mut self) -> Outcome<Q::Response> {
         let length = usize::try_from(self.stream.read_i32().await?)?;
         crate::drills::ensure(length <= RESPONSE_BYTES_MAX, "a response is too large")?;
         let mut message = vec![0; length];
@@ -99,6 +112,19 @@ pub fn produce(topic: &str, batches: impl IntoIterator<Item = (i32, Bytes)>) -> 
 
 pub fn produce_codes(response: &ProduceResponse) -> impl Iterator<Item = ErrorCode> {
     response.responses.iter().flat_map(|topic| &topic.partition_responses).map(|partition| partition.error_code)
+}
+
+/// Commits offset 0 for a topic's first partitions, without being a member of the group.
+pub fn commit(group_id: Text, topic: &str, partitions: i32) -> OffsetCommitRequest {
+    let offset = |partition_index| OffsetCommitRequestPartition { partition_index, ..<_>::default() };
+    let partitions = (0..partitions).map(offset).collect();
+    let topics = vec![OffsetCommitRequestTopic { name: topic.into(), partitions, ..<_>::default() }];
+    OffsetCommitRequest { group_id, topics, ..<_>::default() }
+}
+
+pub fn commit_code(response: &OffsetCommitResponse) -> ErrorCode {
+    let mut codes = response.topics.iter().flat_map(|topic| &topic.partitions).map(|partition| partition.error_code);
+    codes.find(|code| !code.is_ok()).unwrap_or_default()
 }
 
 /// A fetch of a topic's first partitions, without a session and with the Java consumer's size limits.

@@ -2,32 +2,38 @@
 
 use super::cluster::Node;
 use crate::drills::Outcome;
+use http_body_util::{BodyExt, Full};
+use hyper::Request;
+use hyper::header::{CONTENT_TYPE, HOST};
+use hyper_util::rt::TokioIo;
 use std::net::SocketAddr;
 use std::time::Duration;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
+use vltava_client::Bytes;
 
 const REQUEST_MAX: Duration = Duration::from_secs(10);
 const CONSOLE_PATHS: [&str; 4] = ["/api/v1/overview", "/api/v1/charts", "/api/v1/topics", "/api/v1/groups"];
 
 /// Returns the status and the body. It is a POST if there is a body.
 pub async fn request(address: SocketAddr, path: &str, json: Option<&str>) -> Outcome<(u16, String)> {
-    let (method, body) = json.map_or(("GET", ""), |body| ("POST", body));
-    // With HTTP/1.0, the response is not chunked and ends with the connection.
-    let text = format!(
-        "{method} {path} HTTP/1.0\r\nhost: {address}\r\ncontent-type: application/json\r\ncontent-length: {}\r\n\r\n{body}",
-        body.len()
-    );
-    let exchange = async {
-        let (mut stream, mut response) = (TcpStream::connect(address).await?, String::new());
-        stream.write_all(text.as_bytes()).await?;
-        stream.read_to_string(&mut response).await.map(|_| response)
+    timeout(REQUEST_MAX, request_without_timeout(address, path, json)).await?
+}
+
+/// A truncated body is an error, also if it is chunked.
+pub async fn request_without_timeout(address: SocketAddr, path: &str, json: Option<&str>) -> Outcome<(u16, String)> {
+    let head = if json.is_some() { Request::post(path) } else { Request::get(path) };
+    let body = Full::new(Bytes::from(json.unwrap_or_default().to_owned()));
+    let request = head.header(HOST, address.to_string()).header(CONTENT_TYPE, "application/json").body(body)?;
+    let stream = TokioIo::new(TcpStream::connect(address).await?);
+    let (mut sender, connection) = hyper::client::conn::http1::handshake(stream).await?;
+    let exchange = async move {
+        let (head, body) = sender.send_request(request).await?.into_parts();
+        Ok((head.status.as_u16(), String::from_utf8(body.collect().await?.to_bytes().into())?))
     };
-    let response = timeout(REQUEST_MAX, exchange).await??;
-    let (head, body) = response.split_once("\r\n\r\n").ok_or("the response has no head")?;
-    Ok((head.split(' ').nth(1).ok_or("the response has no status")?.parse()?, body.to_owned()))
+    // The connection ends when the sender is dropped.
+    tokio::join!(connection, exchange).1
 }
 
 /// Scrapes every node and polls the console of `console` until it is dropped. `report` gets each failure.

@@ -1,15 +1,19 @@
-//! Checks that badly behaved clients do not hurt a well-behaved one, and that three brokers stay within their memory budget.
+//! Checks that brokers stay within their memory budget, serve legitimate heavy users, and protect a well-behaved client
+//! from badly behaved ones.
 
 mod cgroup;
 mod cluster;
 mod connection;
 mod http;
+mod memory;
 mod neighbor;
 mod offenders;
 mod options;
 mod report;
+mod scenarios;
 mod soak;
 mod stability;
+mod tls;
 mod trial;
 mod usage;
 
@@ -29,38 +33,50 @@ pub fn run(arguments: &[String]) -> Result<(), String> {
     let options = Options::parse(arguments)?;
     if options.list {
         offenders::ALL.iter().for_each(|offender| println!("{:20}{} {}", offender.name, offender.usual, offender.unit));
+        scenarios::ALL.iter().for_each(|it| println!("{:20}{} {} ({})", it.name, it.size, it.unit, it.kind.label()));
         return Ok(());
     }
     let outcome = match options.soak {
         Some(duration) => soak::run(&options, duration),
-        None => run_offenders(&options),
+        None => run_loads(&options),
     };
     outcome.map_err(|error| error.to_string())
 }
 
-fn run_offenders(options: &Options) -> Outcome {
+fn run_loads(options: &Options) -> Outcome {
     let descriptors = raise_descriptor_limit();
     let singles = options.offenders.chunks(1).filter(|_| options.singly);
     let selections: Vec<&[&Offender]> = singles.chain(options.together.then_some(&options.offenders[..])).collect();
     let (mut runs, mut failed) = (0, 0);
+    // Returns whether the run has passed.
+    let mut print = |cluster: &mut Cluster, mut report: Report| {
+        if runs == 0 {
+            println!("{}\n\n{HEADER}", cluster.limit());
+        }
+        runs += 1;
+        let has_passed = report.failures().is_empty();
+        if !has_passed {
+            failed += 1;
+            report.seen.push(format!("logs in {}", cluster.keep_logs()));
+        }
+        println!("{report}");
+        has_passed
+    };
     for shards in options.shards.iter().copied() {
+        for scenario in &options.scenarios {
+            let mut cluster = Cluster::start_single(options, shards)?;
+            let report = scenario.run(&mut cluster, shards)?;
+            print(&mut cluster, report);
+        }
         let mut reusable = None;
         for (selection, scale) in selections.iter().flat_map(|it| options.scales.iter().map(move |scale| (it, scale))) {
             let mut cluster = reusable.take().map_or_else(|| Cluster::start(options, shards, &[]), Ok)?;
-            if runs == 0 {
-                println!("{}\n\n{HEADER}", cluster.limit());
-            }
             let mut offense = Offense::new(selection, *scale, descriptors, options.duration);
             let report = Report { name: offense.name(), size: offense.size(), shards, ..Report::default() };
-            let mut report = trial::run(&mut cluster, &mut offense, report)?;
-            runs += 1;
-            if !report.failures().is_empty() {
-                failed += 1;
-                report.seen.push(format!("logs in {}", cluster.keep_logs()));
-            } else if !offense.leaves_state() {
+            let report = trial::run(&mut cluster, &mut offense, report)?;
+            if print(&mut cluster, report) && !offense.leaves_state() {
                 reusable = Some(cluster);
             }
-            println!("{report}");
         }
     }
     ensure(failed == 0, format!("{failed} of {runs} runs failed"))

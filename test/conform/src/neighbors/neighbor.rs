@@ -58,11 +58,13 @@ pub struct Neighbor {
 }
 
 impl Neighbor {
-    /// Returns when a record of each partition has arrived. Each broker leads one.
+    /// Returns when a record of each partition has arrived. The brokers take turns as leaders.
     pub async fn start(admin: &Client, bootstrap: String, interval: Duration) -> Outcome<Neighbor> {
         let topic = format!("neighbor-{}", super::connection::now().0);
-        let assignment = (0..PARTITIONS).map(|first| (0..3).map(|at| NodeId((first + at) % 3 + 1)).collect()).collect();
-        let configs = vec![("min.insync.replicas".into(), "2".into())];
+        let brokers = i32::try_from(bootstrap.split(',').count())?;
+        let replicas = |first| (0..brokers).map(|at| NodeId((first + at) % brokers + 1)).collect();
+        let assignment = (0..PARTITIONS).map(replicas).collect();
+        let configs = vec![("min.insync.replicas".into(), brokers.min(2).to_string().into())];
         admin.create_topic(NewTopic { name: topic.as_str().into(), assignment, configs, ..<_>::default() }).await?;
         let clients = Clients { bootstrap, topic, interval, history: Arc::default() };
         let (runtime, (guard, dropped)) = (super::runtime()?, oneshot::channel());

@@ -1,6 +1,6 @@
 //! The result of one run: its table row, and why it failed.
 
-use super::cluster::BUDGET_BYTES;
+use super::memory::Peak;
 use super::neighbor::Results;
 use super::stability::Changes;
 use std::collections::BTreeMap;
@@ -10,8 +10,8 @@ use std::time::Duration;
 const P99_TARGET: Duration = Duration::from_millis(100);
 
 pub const HEADER: &str = "\
-| Offender | Shards | Size | Peak RSS of each broker, MiB | OOM kills | Elections: quorum, partitions | ISR changes \
-| Neighbor, ms: p99, max, until read | Lost, duplicated | The offender saw | Result |
+| Load | Shards | Size | Peak memory of each broker (of its sockets), MiB | OOM kills | Elections: quorum, partitions | ISR changes \
+| Neighbor, ms: p99, max, until read | Lost, duplicated | The load saw | Result |
 |---|---|---|---|---|---|---|---|---|---|---|";
 
 #[derive(Default)]
@@ -19,14 +19,14 @@ pub struct Report {
     pub name: String,
     pub shards: Option<usize>,
     pub size: String,
-    pub peak_rss_bytes: [u64; 3],
+    pub peaks: Vec<Peak>,
     pub oom_kills: u64,
-    /// `None` if the cluster did not answer afterwards.
+    /// `None` if the cluster did not answer afterwards, or has only one broker.
     pub changes: Option<Changes>,
     /// `None` if the run ended early.
     pub neighbor: Option<Results>,
     pub seen: Vec<String>,
-    /// Deaths of brokers, and steps of the run that failed.
+    /// Brokers that died or exceeded the budget, and steps of the run that failed.
     pub errors: Vec<String>,
 }
 
@@ -36,7 +36,6 @@ impl Report {
         let Changes { quorum_elections, leader_elections, isr_changes } = self.changes.unwrap_or_default();
         let Results { unacknowledged, lost, duplicated, .. } = self.neighbor.clone().unwrap_or_default();
         let checks = [
-            (self.peak_rss_bytes.iter().any(|peak| *peak > BUDGET_BYTES), "RSS above the budget".to_owned()),
             (quorum_elections + leader_elections > 0, "elections".to_owned()),
             (isr_changes > 0, "ISR changes".to_owned()),
             (unacknowledged > 0, format!("{unacknowledged} records of the neighbor were not acknowledged")),
@@ -50,10 +49,11 @@ impl Report {
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let shards = self.shards.map_or("default".to_owned(), |shards| shards.to_string());
-        let peaks = self.peak_rss_bytes.map(|bytes| (bytes >> 20).to_string()).join(", ");
+        let peaks = Vec::from_iter(self.peaks.iter().map(Peak::to_string)).join(", ");
         write!(f, "| {} | {shards} | {} | {peaks} | {} |", self.name, self.size, self.oom_kills)?;
         match self.changes {
             Some(it) => write!(f, " {}, {} | {} |", it.quorum_elections, it.leader_elections, it.isr_changes)?,
+            None if self.peaks.len() == 1 => write!(f, " - | - |")?,
             None => write!(f, " ? | ? |")?,
         }
         let Results { p99, max, read_max, lost, duplicated, errors, .. } = &self.neighbor.clone().unwrap_or_default();

@@ -47,7 +47,7 @@ impl Epochs {
             }
         }
         for node in nodes {
-            let (status, metrics) = http::request(node.http, "/metrics", None)
+            let (status, metrics) = http::request_without_timeout(node.http, "/metrics", None)
                 .await
                 .map_err(|error| format!("/metrics of broker {}: {error}", node.id))?;
             for name in ["\nvltava_isr_shrinks_total ", "\nvltava_isr_expands_total "] {

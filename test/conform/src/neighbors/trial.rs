@@ -5,11 +5,11 @@ use super::neighbor::Neighbor;
 use super::offenders::Tally;
 use super::report::Report;
 use super::stability::Epochs;
-use super::{http, runtime};
+use super::{http, memory, runtime};
 use crate::drills::Outcome;
 use std::time::Duration;
 use tokio::task::{JoinSet, LocalSet};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use vltava_client::Client;
 
 const SETUP_MAX: Duration = Duration::from_secs(600);
@@ -42,27 +42,11 @@ pub struct Site {
 pub fn run(cluster: &mut Cluster, load: &mut impl Load, mut report: Report) -> Outcome<Report> {
     let (nodes, bootstrap) = (cluster.nodes.clone(), cluster.bootstrap());
     nodes.iter().try_for_each(|node| node.usage.reset_peak())?;
-    let mut peaks = [0; 3];
-    // The peak of a broker that is killed is gone with it, so it is sampled throughout.
-    let mut sample = || {
-        peaks.iter_mut().zip(&nodes).for_each(|(peak, node)| *peak = node.usage.peak_rss_bytes().max(*peak));
-    };
-    let outcome = LocalSet::new().block_on(&runtime()?, async {
-        let watch = async {
-            while cluster.deaths().is_empty() {
-                sample();
-                sleep(Duration::from_millis(100)).await;
-            }
-        };
-        tokio::select! {
-            outcome = measure(bootstrap, &nodes, load, &mut report) => outcome,
-            () = watch => Ok(()),
-        }
-    });
-    sample();
-    report.errors.extend(cluster.deaths().into_iter().chain(outcome.err().map(|error| error.to_string())));
+    let work = memory::watch(cluster, measure(bootstrap, &nodes, load, &mut report));
+    let (peaks, errors) = LocalSet::new().block_on(&runtime()?, work);
+    report.errors.extend(errors);
     report.seen.splice(..0, load.seen());
-    Ok(Report { peak_rss_bytes: peaks, oom_kills: cluster.oom_kills(), ..report })
+    Ok(Report { peaks, oom_kills: cluster.oom_kills(), ..report })
 }
 
 async fn measure<L: Load>(bootstrap: String, nodes: &[Node], load: &mut L, report: &mut Report) -> Outcome {
@@ -73,11 +57,12 @@ async fn measure<L: Load>(bootstrap: String, nodes: &[Node], load: &mut L, repor
     let prepared = timeout(SETUP_MAX, load.prepare(&site)).await.unwrap_or_else(|elapsed| Err(elapsed.into()));
     prepared.map_err(|error| format!("the setup failed: {error}"))?;
     let neighbor = Neighbor::start(&site.admin, site.bootstrap.clone(), L::RECORD_INTERVAL).await?;
-    let before = Epochs::read(&site.admin, nodes).await?;
+    let before = if nodes.len() > 1 { Some(Epochs::read(&site.admin, nodes).await?) } else { None };
 
     let unanswered = Tally::default();
     let count = unanswered.clone();
-    let monitoring = http::monitor(nodes, &site.target, L::MONITORING_INTERVAL, move |what| count.add(what, 1));
+    let monitor = || http::monitor(nodes, &site.target, L::MONITORING_INTERVAL, move |what| count.add(what, 1));
+    let monitoring = site.target.binary.is_some().then(monitor);
     let remaining = load.run().await;
     let stalled = neighbor.catch_up().await;
     report.errors.extend((stalled > 0).then(|| format!("the neighbor is stalled, with {stalled} records in flight")));
@@ -86,6 +71,7 @@ async fn measure<L: Load>(bootstrap: String, nodes: &[Node], load: &mut L, repor
     report.neighbor = Some(neighbor.finish().await);
     report.seen.extend(unanswered.summary().map(|summary| format!("monitoring: {summary}")));
 
+    let Some(before) = before else { return outcome };
     let after = Epochs::read(&site.admin, nodes).await;
     report.changes = Some(after.map_err(|error| format!("the cluster does not answer: {error}"))?.since(&before));
     outcome

@@ -11,6 +11,10 @@ impl Usage {
         self.field("status", "RssAnon:") << 10
     }
 
+    pub fn rss_bytes(self) -> u64 {
+        self.field("status", "VmRSS:") << 10
+    }
+
     pub fn peak_rss_bytes(self) -> u64 {
         self.field("status", "VmHWM:") << 10
     }

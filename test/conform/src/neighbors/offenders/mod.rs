@@ -9,14 +9,13 @@ mod unread;
 use super::trial::{Load, Site};
 use crate::drills::Outcome;
 use Kind::{Connections, Requests, State};
-use context::Context;
-pub use context::Tally;
+pub use context::{Context, RETRY_PAUSE, Tally};
 use std::pin::Pin;
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-type Action = fn(Context) -> Pin<Box<dyn Future<Output = Outcome>>>;
+pub type Action = fn(Context) -> Pin<Box<dyn Future<Output = Outcome>>>;
 
 pub struct Offender {
     pub name: &'static str,
@@ -61,10 +60,10 @@ pub static ALL: &[Offender] = offenders! {
     "metadata-floods", 100 "connections", Connections, unread::prepare, unread::metadata;
     "slow-http", 100 "connections", Connections, unread::prepare, unread::pages;
     "large-requests", 4 "requests of 32 MB", State { max: 40 }, connections::prepare_large, connections::large;
-    "producer-ids", 100_000 "ids", State { max: 1_000_000 }, state::prepare_producers, state::producers;
+    "producer-ids", 400_000 "ids", State { max: 4_000_000 }, state::prepare_producers, state::producers;
     "groups", 10_000 "groups", State { max: 1_000_000 }, state::prepare_groups, state::groups;
-    "transactional-ids", 10_000 "ids", State { max: 1_000_000 }, nothing, state::transactional_ids;
-    "schemas", 200 "schemas of 100 KB", State { max: 10_000 }, nothing, state::schemas;
+    "transactional-ids", 40_000 "ids", State { max: 1_000_000 }, nothing, state::transactional_ids;
+    "schemas", 400 "schemas of 100 KB", State { max: 10_000 }, nothing, state::schemas;
     "compaction", 900_000 "keys in each of 12 partitions", State { max: 1_800_000 }, storage::prepare_keys, storage::compact;
     "cold-fetch", 600 "partitions of 1 MB", State { max: 1200 }, storage::prepare_cold, storage::fetch_cold;
     "delete-records", 500 "partitions", State { max: 5000 }, storage::prepare_trimmed, storage::delete_records;
@@ -73,10 +72,6 @@ pub static ALL: &[Offender] = offenders! {
 
 async fn nothing(_: Context) -> Outcome {
     Ok(())
-}
-
-pub fn find(name: &str) -> Result<&'static Offender, String> {
-    ALL.iter().find(|offender| offender.name == name).ok_or(format!("there is no offender `{name}`; see --list"))
 }
 
 /// Offenders that run at the same time.

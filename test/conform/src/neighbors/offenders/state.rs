@@ -1,14 +1,13 @@
 //! Offenders that create state which outlives their connections. They do not retry what is refused.
 
-use super::super::connection::{Connection, now, produce, produce_codes};
+use super::super::connection::{Connection, commit, commit_code, now, produce, produce_codes};
 use super::super::http;
 use super::context::{Context, RETRY_PAUSE};
 use crate::drills::Outcome;
 use tokio::time::sleep;
 use types::{ErrorCode, ProducerEpoch, ProducerId, Sequence, Text};
 use vltava_client::batches::{Builder, Template};
-use wire::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
-use wire::{Call, FindCoordinatorRequest, InitProducerIdRequest, OffsetCommitRequest};
+use wire::{Call, FindCoordinatorRequest, InitProducerIdRequest};
 
 const PRODUCER_PARTITIONS: i32 = 24;
 /// Far above the ids that the controller hands out.
@@ -56,17 +55,8 @@ pub async fn prepare_groups(context: Context) -> Outcome {
 /// Commits offsets in ever new groups.
 pub async fn groups(context: Context) -> Outcome {
     let name = context.name;
-    let request = move |group_id| {
-        let offset = |partition_index| OffsetCommitRequestPartition { partition_index, ..<_>::default() };
-        let partitions = (0..OFFSETS_PER_GROUP).map(offset).collect();
-        let topics = vec![OffsetCommitRequestTopic { name: name.into(), partitions, ..<_>::default() }];
-        OffsetCommitRequest { group_id, topics, ..<_>::default() }
-    };
-    let code = |response: wire::OffsetCommitResponse| {
-        let mut codes =
-            response.topics.iter().flat_map(|topic| &topic.partitions).map(|partition| partition.error_code);
-        codes.find(|code| !code.is_ok()).unwrap_or_default()
-    };
+    let request = move |group_id| commit(group_id, name, OFFSETS_PER_GROUP);
+    let code = |response| commit_code(&response);
     context.clients(COORDINATOR_CLIENTS, move |context, client| coordinated(context, client, 0, request, code)).await
 }
 
