@@ -3,9 +3,11 @@
 use super::super::connection::{Connection, batch, fetch, frame, now, produce};
 use super::super::offenders::Context;
 use super::requests::{REQUEST_MAX, accepted, all, within, write, written};
-use crate::drills::{Outcome, ensure};
+use crate::drills::Outcome;
+use rustix::net::sockopt::set_socket_send_buffer_size;
 use std::time::{Duration, Instant};
 use tokio::io::AsyncWriteExt;
+use tokio::net::TcpStream;
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 use vltava_client::Bytes;
 use wire::{ApiVersionsRequest, ProduceRequest};
@@ -20,6 +22,8 @@ const CONNECT_MAX: Duration = Duration::from_secs(10);
 const CONCURRENT_HANDSHAKES: usize = 20;
 /// With 1 MB in each, a response exceeds the kernel's largest default send buffer.
 const UNREAD_PARTITIONS: i32 = 8;
+const FAST_UPLOADS: usize = 4;
+const STALLED_UPLOADS: usize = 8;
 const UNREAD_DURATION: Duration = Duration::from_secs(10);
 
 pub async fn slow_uplinks(context: Context) -> Outcome {
@@ -93,7 +97,8 @@ pub async fn tls(context: Context) -> Outcome {
     all(writes).await.map(drop)
 }
 
-/// Each connection leaves a large response unread, and sends further requests behind it.
+/// Each connection first uploads at full speed, which makes the kernel grow its receive buffer. Then all of them leave
+/// large responses unread, and send further requests behind those.
 pub async fn fill_buffers(context: Context) -> Outcome {
     context.create_topic(UNREAD_PARTITIONS, 1, &[]).await?;
     let batch = batch(now(), MEGABYTE);
@@ -101,17 +106,24 @@ pub async fn fill_buffers(context: Context) -> Outcome {
     let unread = frame(context.name, &fetch(context.name, UNREAD_PARTITIONS, 0));
     // The partition does not exist, so nothing reaches the disk.
     let upload = frame(context.name, &produce(context.name, [(UNREAD_PARTITIONS, batch)]));
-    let requests = Bytes::from([&upload[..], &unread[..], &upload[..], &upload[..]].concat());
-    let client = async |context: Context, requests: Bytes| {
-        let mut stream = context.socket(context.site.target.kafka).await?;
-        stream.write_all(&requests).await?;
-        loop {
-            sleep(TICK).await;
-            ensure(stream.take_error()?.is_none(), "the broker reset it")?;
+    let mut streams = Vec::new();
+    for _ in 0..context.size {
+        let mut stream = TcpStream::connect(context.site.target.kafka).await?;
+        let mut connection = Connection::over(&mut stream, context.name);
+        for _ in 0..FAST_UPLOADS {
+            within(REQUEST_MAX, "Produce", connection.call_encoded::<ProduceRequest>(&upload)).await?;
         }
+        // Otherwise this side would take as much of the machine's TCP memory as the broker's.
+        set_socket_send_buffer_size(&stream, 64 << 10)?;
+        context.tally.add("opened", 1);
+        streams.push(stream);
+    }
+    let requests = Bytes::from([unread.repeat(2), upload.repeat(STALLED_UPLOADS)].concat());
+    let stall = async |context: Context, mut stream: TcpStream, requests: Bytes| {
+        context.tally.add("closed", stream.write_all(&requests).await.is_err().into());
+        std::future::pending::<Outcome>().await
     };
-    // Every tenth starts with an upload, which makes the kernel grow its receive buffer. More would wait for each other.
-    let own = move |number: usize| requests.slice(if number.is_multiple_of(10) { 0 } else { upload.len() }..);
-    let clients = context.clients(context.size, move |context, number| client(context, own(number)));
-    beside_fresh_writes(&context, async { timeout(UNREAD_DURATION, clients).await.unwrap_or(Ok(())) }).await
+    let clients = all(streams.into_iter().map(|stream| stall(context.clone(), stream, requests.clone())));
+    beside_fresh_writes(&context, async { timeout(UNREAD_DURATION, clients).await.map_or(Ok(()), |it| it.map(drop)) })
+        .await
 }

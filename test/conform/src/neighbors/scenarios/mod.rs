@@ -59,7 +59,7 @@ pub static ALL: &[Scenario] = scenarios! {
     "tls-connections", 5000 "connections", Legitimate, connections::tls;
     "large-batches", 8 "batches of 20 MB at once, then one of 90 MB", Legitimate, batches::large;
     "zstd-compaction", 4 "batches that expand to 250 MB", Legitimate, batches::compressible;
-    "socket-buffers", 250 "connections", SocketFlood, connections::fill_buffers;
+    "socket-buffers", 200 "connections", SocketFlood, connections::fill_buffers;
     "huge-topics", 100_000 "partitions in each topic", TopicFlood, topics::huge;
     "auto-created-topics", 130_000 "topics", TopicFlood, topics::auto_create;
 };
