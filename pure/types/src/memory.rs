@@ -165,6 +165,21 @@ impl Budget {
         minimum + self.remainder.saturating_sub(by_others) / 8 * 7
     }
 
+    /// How much the pool must give back by force. Another pool may borrow much for a moment, as for a scrape of the metrics, so
+    /// exceeding a limit that has fallen counts only as far as all pools together exceed their part of the budget.
+    #[must_use]
+    pub fn excess(&self, pool: Pool) -> usize {
+        let minimums: usize = self.pools.iter().map(|account| account.minimum).sum();
+        let of_all = self.used_by(&Pool::ALL).saturating_sub(minimums + self.remainder);
+        let (used, highest_max) = (self.used(pool), self.account(pool).minimum + self.remainder / 8 * 7);
+        used.saturating_sub(self.max(pool)).min(of_all).max(used.saturating_sub(highest_max))
+    }
+
+    #[must_use]
+    pub fn used_by(&self, pools: &[Pool]) -> usize {
+        pools.iter().map(|pool| self.used(*pool)).sum()
+    }
+
     /// The size for work that fills whatever it is given, such as a cache or a key map: at most a sixteenth of the budget.
     #[must_use]
     pub fn portion(&self, pool: Pool) -> usize {
@@ -310,6 +325,17 @@ mod tests {
             [Pool::Groups, Pool::Requests].map(|pool| (budget.max(pool) + (1 << 19)) >> 20)
         });
         assert_eq!(limits, [[268, 268], [268, 181], [268, 41], [268, 8], [268, 268]]);
+    }
+
+    #[test]
+    fn a_pool_gives_memory_back_only_if_the_budget_is_in_danger() {
+        let budget = Budget::new(512 << 20);
+        let _held = [(Pool::Groups, 200), (Pool::Connections, 39)].map(|(pool, mib)| budget.charge(pool, mib << 20));
+        let excess_with = |pool, mib: usize| {
+            let _more = budget.charge(pool, mib << 20);
+            budget.excess(Pool::Connections) >> 20
+        };
+        assert_eq!([100, 180, 300].map(|mib| excess_with(Pool::Http, mib)), [0, 9, 31]);
     }
 
     #[test]

@@ -2,8 +2,8 @@
 //!
 //! Nobody waits for a demoted broker, because it leads nothing, and its own requests say nothing about those to it. So every
 //! broker probes the demoted ones each second, and reports those that respond: only that lets them return. It also probes the
-//! two brokers that follow it by id, less often. If one does not respond, it warns, and if that is the inter-broker listener, it
-//! also counts as waiting for that broker, which gets it demoted before it leads anything.
+//! two brokers that follow it by id, less often, and warns if one does not respond. A failing probe of the inter-broker listener
+//! also counts as a wait, which gets that broker demoted before it leads anything.
 //!
 //! The inter-broker listener must return a request of several packets. Any other must accept a connection, because a broker has
 //! no credentials for it. Brokers often have no route to those by design, so one counts only after it has been reached.
@@ -84,14 +84,15 @@ impl Probes {
         listener.counts |= has_responded;
     }
 
-    /// The demoted brokers that have just responded at every listener.
+    /// The demoted brokers that have just responded. Their client listeners are left to the warning, because a firewall may have
+    /// closed those to brokers alone.
     pub fn responding(&self, context: &Context) -> Vec<NodeId> {
         let is_fresh = |last: Attempt| last.failures == 0 && context.now.at.ms_since(last.at) < FRESH_MS;
-        let responds = |node: &NodeId| {
-            let mut counted = self.listeners.iter().filter(|((of, _), it)| of == node && it.counts).peekable();
-            counted.peek().is_some() && counted.all(|(_, it)| it.last.is_some_and(is_fresh))
-        };
-        context.image.demoted_nodes().filter(|node| context.image.lags(*node)).filter(responds).collect()
+        let fresh = self
+            .listeners
+            .iter()
+            .filter(|((_, at), it)| at.side == PeerListener::Brokers && it.last.is_some_and(is_fresh));
+        fresh.map(|((node, _), _)| *node).filter(|node| context.image.lags(*node)).collect()
     }
 
     /// The listeners of running brokers that keep failing, and since when.

@@ -49,7 +49,7 @@ impl PartitionMemory {
     pub fn health_issue(&self, context: &Context) -> Option<HealthIssue> {
         (!self.unopened.is_empty()).then(|| {
             let text = format!(
-                "this broker's {} replicas need {} MiB, which exceeds its memory budget, so most of the empty ones are not served. \
+                "this broker's {} replicas need {} MiB, which is too much for its memory budget, so most of the empty ones are not served. \
                  Delete topics, or raise its memory limit or {SETTING}",
                 context.image.replica_count(context.node.id),
                 needed_bytes(context) >> 20
@@ -60,7 +60,7 @@ impl PartitionMemory {
 }
 
 pub(super) fn is_overloaded(context: &Context) -> bool {
-    needed_bytes(context) > context.node.memory.bytes().max(UNIT_BYTES)
+    needed_bytes(context) > context.node.memory.bytes().max(UNIT_BYTES) / 5 * 4
 }
 
 fn needed_bytes(context: &Context) -> usize {

@@ -11,7 +11,7 @@ const PADDING: &[u8] = &[0; 10_000];
 /// The first version of ApiVersions with tagged fields.
 const VERSION: i16 = 3;
 /// It includes connecting and authenticating.
-const TIMEOUT_MS: u64 = 3_000;
+const TIMEOUT_MS_MIN: u64 = 3_000;
 
 impl Shard {
     pub(super) fn probe_listeners(&mut self) {
@@ -20,15 +20,16 @@ impl Shard {
         }
         for probe in self.conditions.probes.begin(&self.context) {
             let ((_, to), _) = &probe.clone();
+            let timeout_ms = self.demotion_policy().timeout_ms.max(TIMEOUT_MS_MIN);
             let finish = move |shard: &mut Shard, has_responded| {
                 shard.conditions.probes.finish(shard.context.now.at, &probe, has_responded);
             };
             if to.side == PeerListener::Clients {
                 let then = Box::new(move |shard: &mut Shard, result: Result<_, _>| finish(shard, result.is_ok()));
-                self.peers.connect(&mut self.context, to, TIMEOUT_MS, then);
+                self.peers.connect(&mut self.context, to, timeout_ms, then);
             } else {
                 let (channel, request) = (RpcChannel::Listeners, &padded_request());
-                let rpc = Rpc { to, channel, version: VERSION, request, timeout_ms: TIMEOUT_MS };
+                let rpc = Rpc { to, channel, version: VERSION, request, timeout_ms };
                 self.send_rpc(&rpc, move |shard, result| finish(shard, result.is_ok()));
             }
         }

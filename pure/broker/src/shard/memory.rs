@@ -37,9 +37,11 @@ impl Shard {
     }
 
     pub(super) fn review_coordinator_memory(&mut self) {
-        let mut unloaded = self.groups.host().review_memory(&self.context);
-        unloaded.extend(self.transactions.host().review_memory(&self.context));
-        unloaded.extend(self.share_state.host.review_memory(&self.context));
-        unloaded.into_iter().for_each(|partition| self.coordinate(partition, true));
+        let unloaded = [
+            self.groups.host().review_memory(&self.context),
+            self.transactions.host().review_memory(&self.context),
+            self.share_state.host.review_memory(&self.context),
+        ];
+        unloaded.into_iter().flatten().for_each(|partition| self.coordinate(partition, true));
     }
 }

@@ -186,7 +186,7 @@ impl Batch<'_> {
         let rack = racks::leader_rack(&set);
         let mut partitions =
             if topic.assignments.is_empty() { self.automatic(topic, rack, rng)? } else { self.manual(topic, rack)? };
-        if !names::is_internal(&topic.name) {
+        if !names::is_internal(&topic.name) && !registry_topic::is_named(self.settings, &topic.name) {
             self.budget.memory.take(&partitions)?;
         }
         if adopted_id.is_some() {

@@ -15,7 +15,7 @@ use broker::types::limits::UNSENT_BYTES_PER_CONNECTION_MAX;
 use broker::types::memory::Pool;
 use broker::{ConnId, Frame};
 use bytes::Bytes;
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -23,6 +23,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 use tokio::net::TcpStream;
+use tokio::sync::OwnedSemaphorePermit;
 
 /// A larger request of an unauthenticated client is refused while memory is short.
 const UNAUTHENTICATED_SMALL_BYTES: usize = 16 << 10;
@@ -30,6 +31,10 @@ const UNAUTHENTICATED_SMALL_BYTES: usize = 16 << 10;
 const STATE_BYTES: [usize; 2] = [2 << 10, 8 << 10];
 /// The range of what the kernel may hold of a client's responses before it has sent them. Above it, the kernel decides.
 const KERNEL_UNSENT_BYTES: std::ops::Range<usize> = 64 << 10..2 << 20;
+/// Requests of this size can make the kernel grow a receive buffer to megabytes.
+const UPLOAD_BYTES: usize = 16 << 10;
+/// Kafka's default `socket.receive.buffer.bytes`.
+const FIXED_RECEIVE_BYTES: usize = 100 << 10;
 /// A socket is measured after it was given this much to send.
 const UNMEASURED_BYTES_MAX: u64 = 16 << 10;
 
@@ -51,6 +56,8 @@ pub struct Connection {
     measured_position: Cell<u64>,
     /// The shard measures it again soon.
     is_watched: Cell<bool>,
+    /// Set at its first large request: the permit for the kernel to grow its receive buffer, if there was one.
+    tuning: OnceCell<Option<OwnedSemaphorePermit>>,
     /// Of receiving and of sending, while memory is short.
     progress: RefCell<[Option<Progress>; 2]>,
     waker: TaskWaker,
@@ -83,18 +90,19 @@ enum Turn {
 }
 
 impl Connection {
+    /// `connections` is about how many the process has.
     pub fn new(
         (id, peer): (ConnId, SocketAddr),
         stream: TcpStream,
         established: Option<Established>,
         permit: Permit,
-        memory: &Arc<NetworkMemory>,
+        (memory, connections): (&Arc<NetworkMemory>, usize),
     ) -> Rc<Connection> {
         let early = established.as_ref().map_or(&[][..], |established| &established.early);
         let account = Account::of_client(memory);
         let state = Charge::new(memory, Pool::Connections, STATE_BYTES[usize::from(established.is_some())]);
         // Socket buffers count against a container's memory limit, and each could otherwise grow to megabytes.
-        let kernel_bytes = memory.budget().bytes() / 32 / (memory.used(Pool::Connections) / STATE_BYTES[0]).max(1);
+        let kernel_bytes = memory.budget().bytes() / 32 / connections.max(1);
         if kernel_bytes < KERNEL_UNSENT_BYTES.end {
             platform::limit_unsent_bytes(&stream, Some(kernel_bytes.max(KERNEL_UNSENT_BYTES.start)));
         }
@@ -111,6 +119,7 @@ impl Connection {
             socket: RefCell::new(Charge::new(memory, Pool::Connections, 0)),
             measured_position: Cell::new(0),
             is_watched: Cell::new(false),
+            tuning: OnceCell::new(),
             progress: RefCell::default(),
             waker: TaskWaker::default(),
             paused: Cell::new(false),
@@ -218,6 +227,16 @@ impl Connection {
         if !outgoing.is_empty() || self.closing.get() {
             self.wake();
         }
+    }
+
+    /// Large buffers fill faster than they can be measured, so only a limited number of connections may have one.
+    fn choose_receive_buffer(&self, driver: &ShardDriver) -> Option<OwnedSemaphorePermit> {
+        let permit = driver.tuned_sockets().try_acquire_owned().ok();
+        if permit.is_none() {
+            // If this fails, the kernel keeps tuning it.
+            let _ = rustix::net::sockopt::set_socket_recv_buffer_size(&self.stream, FIXED_RECEIVE_BYTES);
+        }
+        permit
     }
 
     fn watch(&self, driver: &ShardDriver) {
@@ -448,6 +467,9 @@ impl FrameSink for RequestSink<'_> {
                 {
                     let reason = "large unauthenticated request while memory is low (queued.max.request.bytes)";
                     return Err(End(Some(reason.to_owned())));
+                }
+                if length >= UPLOAD_BYTES {
+                    self.connection.tuning.get_or_init(|| self.connection.choose_receive_buffer(self.driver));
                 }
                 Ok(length)
             }

@@ -38,7 +38,7 @@ impl Pools {
 }
 
 /// The pools that closing clients' connections relieves.
-pub const CLIENT_POOLS: [Pool; 3] = [Pool::Connections, Pool::Requests, Pool::Responses];
+const CLIENT_POOLS: [Pool; 3] = [Pool::Connections, Pool::Requests, Pool::Responses];
 
 /// Shared by all shards.
 #[derive(Debug)]
@@ -78,8 +78,7 @@ impl NetworkMemory {
 
     /// The bytes of all requests and unsent responses.
     pub fn held(&self) -> usize {
-        let pools = [Pool::Requests, Pool::Responses, Pool::Replication];
-        pools.into_iter().map(|pool| self.budget.used(pool)).sum()
+        self.budget.used_by(&[Pool::Requests, Pool::Responses, Pool::Replication])
     }
 
     /// The limit of a pool, which `queued.max.request.bytes` lowers for those of clients' frames.
@@ -91,6 +90,12 @@ impl NetworkMemory {
     /// Without the overdraft, which must not keep other requests out.
     pub fn used(&self, pool: Pool) -> usize {
         self.budget.used(pool).saturating_sub(if pool == Pool::Requests { self.overdraft.load(Relaxed) } else { 0 })
+    }
+
+    /// How much closing connections must free.
+    pub fn excess(&self, pool: Pool) -> usize {
+        let of_queue = if pool == Pool::Responses { self.used(pool).saturating_sub(self.queued_bytes_max) } else { 0 };
+        self.budget.excess(pool).max(of_queue)
     }
 
     /// Whether more than so many quarters of the pool are in use.

@@ -2,7 +2,7 @@
 //!
 //! Nothing is measured while memory suffices. During a shortage, each shard samples its connections ten times a second.
 
-use crate::network::memory::{CLIENT_POOLS, NetworkMemory, Pools};
+use crate::network::memory::{NetworkMemory, Pools};
 use broker::types::memory::Pool;
 use std::cmp::Reverse;
 use std::time::{Duration, Instant};
@@ -96,10 +96,11 @@ pub fn victims<C>(mut holdings: Vec<(C, Holding)>, short: Pools, memory: &Networ
     holdings.retain(|(_, holding)| short.has(holding.pool));
     holdings
         .sort_by_key(|(_, it)| (it.cause == Cause::Open, Reverse(it.bytes as u128 * it.stalled.as_millis().max(1))));
-    let mut excess = CLIENT_POOLS.map(|pool| {
+    // Requests are bounded by their admission.
+    let mut excess = [Pool::Connections, Pool::Responses].map(|pool| {
         let own: usize = holdings.iter().filter(|(_, it)| it.pool == pool).map(|(_, it)| it.bytes).sum();
         let used = memory.used(pool).max(1);
-        (pool, (used.saturating_sub(memory.max(pool)) as u128 * own as u128).div_ceil(used as u128))
+        (pool, (memory.excess(pool) as u128 * own as u128).div_ceil(used as u128))
     });
     holdings.retain(|(_, holding)| {
         let has_stalled = holding.cause.grace().is_some_and(|grace| holding.stalled >= grace);
@@ -131,7 +132,7 @@ mod tests {
 
     #[test]
     fn a_request_that_progresses_is_never_closed() {
-        assert_eq!(closed(Cause::IncompleteRequest, Pool::Requests, &[(450, 999), (100, 1_000), (450, 2_000)]), [2, 1]);
+        assert_eq!(closed(Cause::IncompleteRequest, Pool::Requests, &[(900, 999), (100, 1_000), (900, 2_000)]), [2, 1]);
     }
 
     #[test]

@@ -36,7 +36,7 @@ pub async fn return_freed_memory(budget_bytes: usize) {
 
 pub fn health_issue(budget: &Budget) -> Option<HealthIssue> {
     let resident = platform::resident_bytes().filter(|bytes| *bytes > budget.bytes() / 100 * REPORTED_PERCENT)?;
-    let pooled: usize = Pool::ALL.into_iter().map(|pool| budget.used(pool)).sum();
+    let pooled = budget.used_by(&Pool::ALL);
     let text = format!(
         "the process uses {} MiB of its memory budget of {} MiB: {} MiB in the pools (see vltava_memory_used_bytes), and the \
          rest mostly for segments and threads. Raise the container's memory limit or {SETTING}, or add brokers",

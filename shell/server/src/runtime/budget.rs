@@ -4,9 +4,12 @@ use crate::platform::{self, MemoryLimit};
 use broker::Settings;
 use broker::types::memory::{BUDGET_BYTES_MIN, Budget, EMBEDDED_BUDGET_BYTES, SETTING};
 use std::sync::Arc;
+use tokio::sync::Semaphore;
 
 /// A batch is held whole by a request, by the response from each leader and by compaction, whatever their pools allow.
 const BATCHES_PER_BUDGET: usize = 16;
+/// Linux usually grows a receive buffer to at most 6 MiB.
+const BUDGET_PER_TUNED_SOCKET: usize = 32 << 20;
 
 pub(super) fn create(settings: &Settings) -> Result<Arc<Budget>, String> {
     let (bytes, source) = choose(broker::configured_budget_bytes(settings), platform::memory_limit())?;
@@ -20,6 +23,12 @@ pub(super) fn create(settings: &Settings) -> Result<Arc<Budget>, String> {
         );
     }
     Ok(Budget::new(bytes))
+}
+
+/// How many connections may keep the receive buffer that their listener gives them: all, if its size is configured.
+pub(super) fn tuned_sockets(budget: &Budget, configured_bytes: Option<u32>) -> Arc<Semaphore> {
+    let automatic = budget.bytes() / BUDGET_PER_TUNED_SOCKET;
+    Arc::new(Semaphore::new(configured_bytes.map_or(automatic, |_| Semaphore::MAX_PERMITS)))
 }
 
 /// The size, and where it comes from.

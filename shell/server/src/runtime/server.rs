@@ -120,6 +120,7 @@ impl Server {
             mirror: watchdog.mirror.clone(),
             zookeeper: None,
             clock,
+            tuned_sockets: super::budget::tuned_sockets(memory.budget(), config.sockets.receive_buffer_bytes),
             memory,
             request_bytes_max: config.request_bytes_max,
             idle_max: config.idle_max,

@@ -6,7 +6,7 @@ use crate::interface::metrics::HealthIssue;
 use crate::interface::operation::Outcome;
 use coordinator::holdings::{Growth, Holdings};
 use types::fair_share::{self, Application};
-use types::memory::SETTING;
+use types::memory::{Budget, Pool, SETTING};
 use types::{ErrorCode, PartitionIndex, TopicPartition};
 
 /// What a new group or transactional id is expected to take.
@@ -15,6 +15,9 @@ const NAME_BYTES: usize = 2048;
 const LIFETIME_MS: u64 = 7 * 24 * 3_600_000;
 /// The members of an existing group may always take this fraction of the pool.
 const MEMBERS_DIVISOR: usize = 64;
+/// Coordinators stop loading when stored state takes this much of the budget, and resume below the second percentage.
+const UNLOADED_PERCENT: usize = 80;
+const RELOADED_PERCENT: usize = 70;
 /// The most families of each coordinator among which the health check looks for the largest.
 const COMPARED_FAMILIES_MAX: usize = 256;
 
@@ -71,8 +74,7 @@ impl<M: HostedCoordinator> Host<M> {
     /// its memory, so the others finish, and an operator can delete their state.
     pub(super) fn unload_if_too_large(&mut self, context: &Context, partition: TopicPartition) -> bool {
         self.hosted.get_mut(&partition.partition).into_iter().for_each(Hosted::charge);
-        let budget = &context.node.memory;
-        let is_too_large = budget.used(M::POOL) > budget.bytes() / 4 * 3;
+        let is_too_large = fills_budget(&context.node.memory, M::POOL, UNLOADED_PERCENT);
         if is_too_large {
             self.hosted.remove(&partition.partition);
             self.unloaded.insert(partition.partition, partition);
@@ -80,11 +82,11 @@ impl<M: HostedCoordinator> Host<M> {
         is_too_large
     }
 
-    /// Renews the reserve, and returns the coordinators to load again because there is room now.
-    pub(crate) fn review_memory(&mut self, context: &Context) -> Vec<TopicPartition> {
+    /// Renews the reserve, and returns a coordinator to load again if there is room now.
+    pub(crate) fn review_memory(&mut self, context: &Context) -> Option<TopicPartition> {
         self.reserve.renew(&context.node.memory, M::POOL, context.now.at, LIFETIME_MS);
-        let has_room = context.node.memory.used(M::POOL) < context.node.memory.bytes() / 2;
-        self.unloaded.extract_if(.., |_, _| has_room).map(|(_, partition)| partition).collect()
+        let has_room = !fills_budget(&context.node.memory, M::POOL, RELOADED_PERCENT);
+        has_room.then(|| self.unloaded.pop_first())?.map(|(_, partition)| partition)
     }
 
     /// Warns that the pool is nearly full. Only the shards that hold a substantial part report, usually with the same text.
@@ -112,4 +114,10 @@ impl<M: HostedCoordinator> Host<M> {
     fn holdings(&self) -> impl Iterator<Item = &Holdings> {
         self.machines().filter_map(M::holdings)
     }
+}
+
+/// Whether all stored state exceeds a percentage of the budget, and the pool has at least a quarter of that.
+fn fills_budget(budget: &Budget, pool: Pool, percent: usize) -> bool {
+    let stored = budget.used_by(&[Pool::Partitions, Pool::Producers, Pool::Groups, Pool::Transactions, Pool::Registry]);
+    stored.min(budget.used(pool).saturating_mul(4)) > budget.bytes() / 100 * percent
 }

@@ -48,7 +48,8 @@ impl ShardDriver {
         let AcceptedConnection { id, peer, local, permit, door } = arrival;
         let uses_tls = established.is_some();
         let certified = established.as_ref().and_then(|established| established.certified.clone());
-        let connection = Connection::new((id, peer), stream, established, permit, &self.memory);
+        let connections = self.connections.borrow().len() * self.resources.shards.len().saturating_sub(1).max(1);
+        let connection = Connection::new((id, peer), stream, established, permit, (&self.memory, connections));
         self.connections.borrow_mut().insert(connection.id, Rc::clone(&connection));
         let is_stranger = door.tls.is_some() && !uses_tls;
         let gate = door.gate.filter(|_| !is_stranger);
@@ -67,6 +68,10 @@ impl ShardDriver {
 
     pub fn is_from_node(&self, connection: ConnId) -> bool {
         self.unauthenticated_bytes_max(connection).is_none() && self.core().shard.is_from_node(connection)
+    }
+
+    pub fn tuned_sockets(&self) -> Arc<tokio::sync::Semaphore> {
+        self.resources.tuned_sockets.clone()
     }
 
     pub fn count_incomplete_request(&self, connection: ConnId, start: &[u8], new_bytes: usize) {

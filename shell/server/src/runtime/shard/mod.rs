@@ -67,6 +67,8 @@ pub struct ZooKeeperHandle {
 pub struct Resources {
     pub clock: Clock,
     pub memory: Arc<NetworkMemory>,
+    /// A permit for each connection whose receive buffer the kernel may grow.
+    pub tuned_sockets: Arc<tokio::sync::Semaphore>,
     pub request_bytes_max: usize,
     /// `connections.max.idle.ms`, or None if idle connections are never closed.
     pub idle_max: Option<Duration>,
