@@ -7,12 +7,25 @@ mod fallback;
 mod tests;
 
 use crate::conditions::{Conditions, DEGRADED};
-use crate::error::OperationError;
+use crate::error::{OperationError, is_denial};
 use crate::health::is_silent;
 use crate::session::{AdminSession, all};
 use serde_json::{Value, json};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 use vltava_client::{Error, NodeId, StopReason};
+
+const RELAY_TIMEOUT: Duration = Duration::from_secs(3);
+/// The health issues for which a broker objects to its own stop, and `stuck`, which hides them.
+const UNFINISHED: [&str; 7] = [
+    "starting",
+    "stopping",
+    "damaged_replicas",
+    "remote_catch_up",
+    "remote_upload_failing",
+    "remote_upload_lag",
+    "stuck",
+];
 
 /// Why a node should not stop.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -125,20 +138,44 @@ pub async fn reasons(
     let live = if sound.is_empty() { live } else { &sound };
     let (brokers, mut others): (Vec<NodeId>, Vec<NodeId>) = nodes.into_iter().partition(|node| live.contains(node));
     let responses = all(brokers.iter().map(|node| request(session, vec![*node], *node))).await;
-    let mut found = Vec::new();
+    let (mut found, mut unreachable) = (Vec::new(), BTreeMap::new());
     for (node, response) in brokers.into_iter().zip(responses) {
         match response? {
             Response::Reasons(reasons) => found.extend(reasons),
             Response::Unsupported => others.push(node),
-            Response::Unreachable(error) => {
-                found.push(Reason::temporary(node, "unreachable", format!("it does not respond: {error}")));
-            }
+            Response::Unreachable(error) => drop(unreachable.insert(node, error)),
         }
     }
+    let relayed = all(unreachable.keys().map(|node| relayed_reasons(session, *node))).await;
+    for ((node, error), relayed) in unreachable.iter().zip(relayed) {
+        others.extend(relayed.is_ok().then_some(*node));
+        found.extend(relayed.unwrap_or_else(|why| {
+            let message = format!("it does not respond: {error}; asking through another broker failed too: {why}");
+            vec![Reason::temporary(*node, "unreachable", message)]
+        }));
+    }
     if !others.is_empty() {
-        found.extend(request_from_any(session, others, live).await?);
+        found.extend(request_from_any(session, others, &(live - &unreachable.into_keys().collect())).await?);
     }
     Ok(found)
+}
+
+/// The unfinished work of a broker that this host cannot reach, from the `/health` that another broker relays.
+async fn relayed_reasons(session: &dyn AdminSession, node: NodeId) -> Result<Vec<Reason>, String> {
+    let relayed = tokio::time::timeout(RELAY_TIMEOUT, session.client().diagnostics(Some(node))).await;
+    match relayed.map_err(|_| "timed out")? {
+        Ok(it) if it.node == node => unfinished(node, &it.health).ok_or_else(|| "it withheld its health".to_owned()),
+        Ok(it) => Err(format!("node {} responds at its address", it.node)),
+        Err(error) if error.code().is_some_and(is_denial) => Err("that needs Alter on the cluster".to_owned()),
+        Err(error) => Err(error.to_string()),
+    }
+}
+
+/// `None` unless the text is a health page.
+fn unfinished(node: NodeId, page: &str) -> Option<Vec<Reason>> {
+    let is_page = ["healthy", "ready", "alive"].iter().any(|title| page.starts_with(title));
+    let issues = page.lines().filter_map(|line| line.split_once(": ")).filter(|(kind, _)| UNFINISHED.contains(kind));
+    is_page.then(|| issues.map(|(kind, text)| Reason::temporary(node, kind, text)).collect())
 }
 
 async fn request_from_any(

@@ -90,3 +90,15 @@ fn a_voter_must_catch_up_during_the_check() {
     assert_eq!(caught_up_since(&earlier, &quorum(1, [Some(1500), None, Some(1000)])), ids("13"));
     assert_eq!(caught_up_since(&earlier, &quorum(2, [Some(1500); 3])), ids("1"));
 }
+
+#[test]
+fn a_relayed_health_page_keeps_the_objections_of_its_broker() {
+    let kinds =
+        |page| Some(Vec::from_iter(super::unfinished(NodeId(1), page)?.into_iter().map(|it| it.kind)).join(" "));
+    assert_eq!(kinds("healthy\n").as_deref(), Some(""));
+    assert_eq!(
+        kinds("ready, with warnings:\ndamaged_replicas: a-0\nslow_disk: /d\n").as_deref(),
+        Some("damaged_replicas")
+    );
+    assert_eq!([kinds(""), kinds("# unavailable: timed out\n")], [None, None]);
+}
