@@ -39,10 +39,12 @@ export function failures(world) {
       "Broker 3 is down",
       /partitions? offline/,
       "under min.insync.replicas",
-      "Voter 3 is missing",
+      "quorum has 2 of 3 voters",
       "2 of 3",
       "Remedy: Start it",
     );
+    await until("one banner", async () => (await admin.page.locator(".findings .bad").count()) === 1);
+    assert.doesNotMatch(await admin.page.locator(".findings").innerText(), /remove-voter|unregister/);
     await admin.page.getByRole("img", { name: "on broker 3: out-of-sync" }).first().waitFor();
     await admin.review("overview-broker-down");
   });
@@ -164,6 +166,17 @@ export function failures(world) {
     await admin.sees(/still has \d+ replicas?: .*start broker 3 and drain it again/);
     const [{ replicas }] = (await cluster.json("topic describe strict")).partitions;
     assert.deepEqual(replicas.toSorted(), [1, 2]);
+  });
+
+  it("names a lost quorum, and calls no list empty while a coordinator is down", async () => {
+    const { admin, cluster } = world;
+    await stop(cluster.nodes[1], "SIGKILL");
+    for (const path of ["groups?search=nobody", "transactions"]) {
+      await admin.go(path);
+      await admin.sees("The list is incomplete", "of broker 2 are missing");
+    }
+    await admin.go("overview");
+    await admin.sees("The controller is unavailable", "no majority of the metadata quorum");
   });
 
   it("keeps the last data on the page when its own broker stops", async () => {

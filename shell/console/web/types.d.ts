@@ -7,7 +7,7 @@ type Attributes = Record<string, string | number | boolean | null | undefined | 
 type Query = Record<string, string | number | boolean | null | undefined>;
 type Tone = "good" | "warn" | "bad" | "info" | "plain";
 type Column<Row> = [title: string, cell: (row: Row) => Child, style?: string];
-type Paged = { total: number };
+type Paged = { total: number; warnings?: string[] };
 
 interface Session {
   access: "anonymous" | "sign-in" | "key";
@@ -85,7 +85,7 @@ interface Overview {
   may_describe_cluster: boolean;
   topics: number;
   partitions: { total: number; under_replicated: number; under_min_isr: number; offline: number };
-  findings: { severity: "problem" | "warning"; title: string; cause: string; remedy: string }[];
+  findings: { severity: "problem" | "warning"; title: string; cause: string; effects: string[]; remedy: string }[];
   brokers: Broker[];
   quorum: {
     epoch: number;

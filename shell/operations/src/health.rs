@@ -4,8 +4,10 @@ use crate::error::OperationError;
 use crate::session::AdminSession;
 use crate::text::name;
 use serde_json::{Value, json};
-use std::collections::{BTreeMap, BTreeSet};
-use vltava_client::{ErrorCode, NodeId, Overview, PartitionIndex, Quorum, QuorumReplica, Text, TopicPartition};
+use std::collections::BTreeMap;
+use vltava_client::{
+    ErrorCode, Overview, Partition, PartitionIndex, Quorum, QuorumReplica, Reassignment, Text, Topic, TopicPartition,
+};
 
 const MIN_ISR: &str = "min.insync.replicas";
 /// A disk is nearly full below 1/20 free space, or below `FREE_MIN_BYTES` if that is less. Retention may then be too
@@ -49,6 +51,24 @@ pub(crate) async fn min_isr(
     (found, failure)
 }
 
+pub type Moves = BTreeMap<TopicPartition, Reassignment>;
+
+/// The ongoing reassignments. Empty if they cannot be listed, so that every replica outside an ISR counts as missing.
+pub async fn moves(session: &dyn AdminSession) -> Moves {
+    session.with_short_timeout(session.client().reassignments()).await.unwrap_or_default()
+}
+
+/// A move ends when its new replicas are in sync, so other topics need no request to the controller.
+pub fn may_be_moving(topic: &Topic) -> bool {
+    topic.partitions.iter().any(|partition| partition.isr.len() < partition.replicas.len())
+}
+
+/// Without the replicas that a reassignment is adding. A smaller ISR is under-replicated (KIP-352).
+pub fn replication_factor(topic: &Text, partition: &Partition, moves: &Moves) -> usize {
+    let moving = moves.get(&(topic.clone(), partition.index));
+    partition.replicas.iter().filter(|node| moving.is_none_or(|moving| !moving.adding.contains(node))).count()
+}
+
 pub fn is_nearly_full(free_bytes: u64, total_bytes: u64) -> bool {
     free_bytes < (total_bytes / FREE_MIN_SHARE).min(FREE_MIN_BYTES)
 }
@@ -62,6 +82,8 @@ pub struct Health {
     pub under_min_isr: Vec<TopicPartition>,
     /// Offline partitions.
     pub leaderless: Vec<TopicPartition>,
+    /// The reassignments that `under_replicated` allows for.
+    pub moves: Moves,
 }
 
 impl Health {
@@ -107,14 +129,15 @@ impl Health {
         Self::best_effort(session, overview).await
     }
 
-    /// Drops the under-replication that is only due to these nodes, whose absence is planned.
-    pub fn excuse(&mut self, overview: &Overview, planned: &BTreeSet<NodeId>) {
+    /// Drops the under-replication that is only due to these reassignments.
+    #[must_use]
+    pub fn during(mut self, moves: Moves, overview: &Overview) -> Health {
         let partitions = overview.topics.iter().flat_map(|topic| topic.partitions.iter().map(move |it| (topic, it)));
-        let unplanned: BTreeSet<TopicPartition> = partitions
-            .filter(|(_, it)| it.replicas.iter().any(|node| !it.isr.contains(node) && !planned.contains(node)))
+        self.under_replicated = partitions
+            .filter(|(topic, it)| topic.error.is_ok() && it.isr.len() < replication_factor(&topic.name, it, &moves))
             .map(|(topic, it)| (topic.name.clone(), it.index))
             .collect();
-        self.under_replicated.retain(|partition| unplanned.contains(partition));
+        Health { moves, ..self }
     }
 
     pub fn json(&self) -> Value {

@@ -4,9 +4,11 @@
 pub mod acl;
 pub mod cluster_snapshot;
 pub mod conditions;
+pub mod coordinators;
 pub mod cordon;
 pub mod dead_letters;
 pub mod decommission;
+pub mod diagnosis;
 pub mod error;
 pub mod group_offsets;
 pub mod health;

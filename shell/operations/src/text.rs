@@ -42,6 +42,23 @@ pub fn size(bytes: u64) -> String {
     }
 }
 
+pub fn duration(seconds: u64) -> String {
+    match seconds {
+        0..=119 => format!("{seconds} s"),
+        120..=7199 => format!("{} min", seconds.div_ceil(60)),
+        _ => format!("{} h {} min", seconds / 3600, seconds % 3600 / 60),
+    }
+}
+
+/// Formats a duration that may be unknown.
+pub fn seconds(ms: Option<u64>) -> String {
+    match ms {
+        None => "unknown".to_owned(),
+        Some(ms @ ..10_000) => format!("{}.{} s", ms / 1000, ms % 1000 / 100),
+        Some(ms) => duration(ms / 1000),
+    }
+}
+
 /// As `topic-3`.
 pub fn name(partition: &TopicPartition) -> String {
     format!("{}-{}", partition.0, partition.1)

@@ -6,6 +6,7 @@ use crate::reassign::Outcome;
 use crate::throttle::{Rate, Temporary, rate};
 use clap::Args;
 use operations::reassignment_plan::{DEFAULT_RATE, Plan};
+use operations::text::duration;
 use serde_json::{Value, json};
 use terminal::error::CliError;
 use terminal::output::write_out;
@@ -117,12 +118,4 @@ fn done(outcome: &Outcome) -> String {
         number => format!(", and {} completed", count(number, "earlier reassignment")),
     };
     format!("{text}done: {} moved{awaited}\n", count(outcome.moved, "partition"))
-}
-
-pub fn duration(seconds: u64) -> String {
-    match seconds {
-        0..=119 => format!("{seconds} s"),
-        120..=7199 => format!("{} min", seconds.div_ceil(60)),
-        _ => format!("{} h {} min", seconds / 3600, seconds % 3600 / 60),
-    }
 }

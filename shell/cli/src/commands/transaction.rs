@@ -123,6 +123,7 @@ impl List {
         let states = if self.all { Vec::new() } else { OPEN.map(Text::from_static).to_vec() };
         let request = session.client.transactions(states, self.longer_than);
         let listed = session.request("listing transactions", request).await?;
+        operations::coordinators::check(session, operations::names::TRANSACTION_STATE, &listed).await?;
         let columns = "transactional_id, state, >producer=PRODUCER, -age_ms, +AGE, client, +PARTITIONS, -partitions";
         let mut table = Table::new(columns);
         for ListedTransaction { id, producer_id, state } in listed {
@@ -307,6 +308,8 @@ pub async fn hanging_among(
     let ids: BTreeSet<i64> = open.iter().map(|(_, producer)| producer.id).collect();
     let states = OPEN.map(Text::from_static).to_vec();
     let listed = session.request("listing transactions", session.client.transactions(states, None)).await?;
+    // A transaction whose coordinator is offline is not listed, but may yet commit.
+    operations::coordinators::require_all(session, operations::names::TRANSACTION_STATE).await?;
     let mut ended_later: BTreeMap<i64, BTreeSet<(Text, PartitionIndex)>> = BTreeMap::new();
     for one in listed.iter().filter(|one| ids.contains(&one.producer_id)) {
         let partitions = known(session, &one.id).await?.map(|known| known.partitions).unwrap_or_default();

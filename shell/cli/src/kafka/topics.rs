@@ -153,10 +153,7 @@ async fn describe(
     let min_isr = min_isr.and_then(|config| config.value.as_ref()?.parse().ok()).unwrap_or(1);
     configs.retain(|config| config.source != ConfigSource::Default);
     let reassignment = |partition: &Partition| moving.get(&(name.clone(), partition.index));
-    let factor = |partition: &Partition| match reassignment(partition) {
-        Some(moving) => moving.replicas.len().saturating_sub(moving.adding.len()),
-        None => partition.replicas.len(),
-    };
+    let factor = |partition: &Partition| operations::health::replication_factor(name, partition, moving);
     let matches = |partition: &Partition, filter| match filter {
         "under-replicated-partitions" => partition.isr.len() < factor(partition),
         "unavailable-partitions" => partition.leader.is_none(),

@@ -57,6 +57,7 @@ async fn list(given: &Arguments, session: &Session) -> Result<(), CliError> {
     let mut listed =
         session.request("listing transactions", session.client.transactions(Vec::new(), longer_than_ms)).await?;
     listed.retain(|one| pattern.as_ref().is_none_or(|pattern| pattern.is_match(&one.id)));
+    operations::coordinators::check(session, operations::names::TRANSACTION_STATE, &listed).await?;
     let mut rows = Vec::new();
     for one in listed {
         let node = coordinator(session, &one.id).await?;

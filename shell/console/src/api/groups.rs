@@ -5,6 +5,7 @@ use crate::call::Call;
 use crate::error::{ApiError, Doing};
 use crate::reply::{Outcome, Reply};
 use operations::group_offsets::{GroupOffsets, Position, Positions, assignments_of, positions_of};
+use operations::names::CONSUMER_OFFSETS;
 use operations::session::all;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -49,8 +50,8 @@ pub async fn of_topic(call: &Call) -> Outcome {
 }
 
 async fn listed(call: &Call) -> Result<Vec<Listed>, ApiError> {
-    let brokers = lookup::brokers(call).await?;
-    let mut groups = lookup::from_each(call, &brokers, "groups", |node| call.client().groups_on(node)).await?;
+    let mut groups =
+        lookup::from_each(call, ("groups", CONSUMER_OFFSETS), |node| call.client().groups_on(node)).await?;
     groups.retain(|(_, group)| !operations::mirror::is_checkpoint_group(&group.id));
     Ok(groups)
 }

@@ -5,6 +5,7 @@ use crate::call::Call;
 use crate::error::{ApiError, Doing};
 use crate::sessions::Denial;
 use operations::error::is_denial;
+use operations::health::{Moves, may_be_moving};
 use operations::session::all;
 use std::collections::BTreeMap;
 use vltava_client::{Broker, Error, ErrorCode, LogDir, NodeId, OffsetAt, Overview, Topic, TopicPartition};
@@ -91,6 +92,14 @@ pub async fn on_cluster<T>(call: &Call, request: impl Future<Output = Result<T, 
     result
 }
 
+/// The reassignments, if any of these topics may have one and the user may list them.
+pub async fn moves<'a>(call: &Call, topics: impl IntoIterator<Item = &'a Topic>) -> Moves {
+    if !topics.into_iter().any(may_be_moving) {
+        return Moves::new();
+    }
+    on_cluster(call, call.client().reassignments()).await.unwrap_or_default()
+}
+
 /// The log directories of the brokers that report them, with these partitions or all.
 pub async fn log_dirs(
     call: &Call,
@@ -122,13 +131,13 @@ pub async fn sizes(
     sizes
 }
 
-/// Collects a list from each broker, with a warning for each that fails. Fails if all do.
+/// Collects a list from the coordinators of an internal topic, with a warning for each gap. Fails if all brokers do.
 pub async fn from_each<T, F: Future<Output = Result<Vec<T>, Error>>>(
     call: &Call,
-    brokers: &[Broker],
-    what: &str,
+    (what, topic): (&str, &str),
     request: impl Fn(NodeId) -> F,
 ) -> Result<Vec<(NodeId, T)>, ApiError> {
+    let brokers = brokers(call).await?;
     let results = all(brokers.iter().map(|broker| call.with_short_timeout(request(broker.node)))).await;
     if let Some(Err(error)) = results.first().filter(|_| results.iter().all(Result::is_err)) {
         return Err(ApiError::of(&format!("listing {what}"), error));
@@ -140,6 +149,7 @@ pub async fn from_each<T, F: Future<Output = Result<Vec<T>, Error>>>(
             Err(error) => call.warn(&format!("the {what} of broker {} are missing: {error}", broker.node)),
         }
     }
+    operations::coordinators::gap(call, topic).await?.inspect(|gap| call.warn(gap));
     Ok(items)
 }
 

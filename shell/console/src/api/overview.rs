@@ -1,13 +1,14 @@
 //! The overview: brokers, disks, the quorum, the placement of replicas, and the state of an upgrade or migration.
 
-use super::findings::{self, Evidence};
+use super::findings;
 use super::lookup::{self, on_cluster};
 use crate::call::Call;
 use crate::error::Doing;
 use crate::reply::{Outcome, Reply};
 use crate::sessions::Denial;
 use operations::conditions::Conditions;
-use operations::health::Health;
+use operations::diagnosis::{self, Cluster};
+use operations::health::{Health, Moves};
 use operations::session::all;
 use operations::upgrade::{Status, is_vltava};
 use serde_json::{Value, json};
@@ -20,14 +21,14 @@ const PLACED_PARTITIONS_MAX: usize = 32;
 
 /// What is known of a broker that is registered or holds replicas.
 #[derive(Default)]
-pub struct Node<'a> {
-    pub broker: Option<&'a Broker>,
-    pub is_fenced: bool,
+struct Node<'a> {
+    broker: Option<&'a Broker>,
+    is_fenced: bool,
     /// `Vltava` or `Kafka`, if it responded.
-    pub software: Option<&'static str>,
-    pub replicas: usize,
-    pub leaders: usize,
-    pub out_of_sync: usize,
+    software: Option<&'static str>,
+    replicas: usize,
+    leaders: usize,
+    out_of_sync: usize,
 }
 
 pub async fn describe(call: &Call) -> Outcome {
@@ -35,25 +36,27 @@ pub async fn describe(call: &Call) -> Outcome {
     let roster = client.describe_cluster().await.doing("describing the cluster")?;
     let live: Vec<Broker> =
         roster.brokers.iter().filter(|known| !known.is_fenced).map(|known| known.broker.clone()).collect();
-    let (metadata, quorum, dirs, software) = tokio::join!(
-        lookup::metadata(call),
-        on_cluster(call, client.quorum()),
-        lookup::log_dirs(call, &live, None),
-        software(call, &live)
-    );
+    let (metadata, dirs, software) =
+        tokio::join!(lookup::metadata(call), lookup::log_dirs(call, &live, None), software(call, &live));
     let metadata = metadata?;
-    let nodes = nodes(&roster, &metadata, &software);
-    let (health, _) = Health::best_effort(call, &metadata).await;
-    // A broker lists its directories only for those who may describe the cluster, as it does the conditions.
-    let conditions = Conditions::read(call, &dirs.keys().copied().collect()).await;
-    let evidence = Evidence {
-        metadata: &metadata,
-        conditions: &conditions,
-        nodes: &nodes,
-        health: &health,
-        quorum: &quorum,
-        dirs: &dirs,
+    // A broker lists its directories only for those who may describe the cluster, as it does its health.
+    let states = roster.brokers.iter().map(async |node| {
+        let id = &node.broker.node;
+        let issues = if dirs.contains_key(id) { findings::issues(call, *id).await } else { None };
+        let (responds, dirs) = (software.contains_key(id), dirs.get(id).cloned().unwrap_or_default());
+        (*id, diagnosis::Node { is_fenced: node.is_fenced, responds, issues, dirs, configs: Vec::new() })
+    });
+    let sources = dirs.keys().copied().collect();
+    let (states, conditions, (health, _)) =
+        tokio::join!(all(states), Conditions::read(call, &sources), Health::best_effort(call, &metadata));
+    let states = BTreeMap::from_iter(states);
+    // A request for a controller that does not exist would hold up the connection, and make its broker seem to hang.
+    let (quorum, moves) = match diagnosis::Node::any_has_controller(&states) {
+        Some(false) => (Err(vltava_client::Error::TimedOut { problem: None }), BTreeMap::new()),
+        Some(true) | None => tokio::join!(on_cluster(call, client.quorum()), lookup::moves(call, &metadata.topics)),
     };
+    let health = health.during(moves, &metadata);
+    let nodes = nodes(&roster, &metadata, &software, &health.moves);
     let running = |name| software.values().filter(|software| **software == name).count();
     let (vltava, kafka) = (running("Vltava"), running("Kafka"));
     let is_complete = software.len() == live.len();
@@ -63,20 +66,23 @@ pub async fn describe(call: &Call) -> Outcome {
         Err(vltava_client::Error::Unsupported) => metadata.controller,
         Err(_) => None,
     };
-    Ok(Reply::Json(json!({
+    let may_describe = !call.connection.denials.contains(&Denial::DescribeCluster);
+    let mut json = json!({
         "cluster": roster.cluster_id.as_str(),
         "controller": controller.map(|node| node.0),
         "local_broker": call.console.options.node.as_ref().map(|node| node.id()),
-        "may_describe_cluster": !call.connection.denials.contains(&Denial::DescribeCluster),
+        "may_describe_cluster": may_describe,
         "topics": metadata.topics.iter().filter(|topic| !topic.is_internal).count(),
         "partitions": { "total": health.partitions, "under_replicated": health.under_replicated.len(), "under_min_isr": health.under_min_isr.len(), "offline": health.leaderless.len() },
-        "findings": findings::collect(call, &evidence).await,
         "brokers": nodes.iter().map(|(id, node)| broker(*id, node, dirs.get(id), &conditions)).collect::<Value>(),
         "quorum": quorum.as_ref().ok().map(quorum_json),
         "placement": placement(&metadata),
         "upgrade": if kafka == 0 && is_complete { upgrade(call).await } else { None },
         "migration": (vltava > 0 && kafka > 0).then(|| json!({ "vltava": vltava, "kafka": kafka })),
-    })))
+    });
+    let quorum = may_describe.then_some(quorum);
+    json["findings"] = findings::json(Cluster { metadata, nodes: states, conditions, quorum, health });
+    Ok(Reply::Json(json))
 }
 
 async fn software(call: &Call, brokers: &[Broker]) -> BTreeMap<NodeId, &'static str> {
@@ -96,6 +102,7 @@ fn nodes<'a>(
     roster: &'a ClusterDescription,
     metadata: &Overview,
     software: &BTreeMap<NodeId, &'static str>,
+    moves: &Moves,
 ) -> BTreeMap<NodeId, Node<'a>> {
     let mut nodes = BTreeMap::new();
     for registered in &roster.brokers {
@@ -105,12 +112,13 @@ fn nodes<'a>(
             Node { broker: Some(broker), is_fenced, software: software.get(&broker.node).copied(), ..Node::default() },
         );
     }
-    for partition in metadata.topics.iter().flat_map(|topic| &topic.partitions) {
+    for (topic, partition) in metadata.topics.iter().flat_map(|it| std::iter::repeat(&it.name).zip(&it.partitions)) {
+        let added = moves.get(&(topic.clone(), partition.index)).map_or(&[][..], |moving| &moving.adding);
         for id in &partition.replicas {
             let node = nodes.entry(*id).or_insert_with(|| Node { is_fenced: true, ..Node::default() });
             node.replicas += 1;
             node.leaders += usize::from(partition.leader == Some(*id));
-            node.out_of_sync += usize::from(!partition.isr.contains(id));
+            node.out_of_sync += usize::from(!partition.isr.contains(id) && !added.contains(id));
         }
     }
     nodes

@@ -5,6 +5,7 @@ use super::{lookup, tiering};
 use crate::call::Call;
 use crate::error::Doing;
 use crate::reply::{Outcome, Reply};
+use operations::health::{Moves, replication_factor};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use vltava_client::{Broker, ConfigSource, OffsetAt, Partition, Resource, Topic, TopicPartition};
@@ -17,6 +18,7 @@ struct Logs {
     starts: BTreeMap<TopicPartition, i64>,
     ends: BTreeMap<TopicPartition, i64>,
     sizes: BTreeMap<TopicPartition, u64>,
+    moves: Moves,
 }
 
 pub async fn list(call: &Call) -> Outcome {
@@ -112,7 +114,7 @@ impl Logs {
             list(OffsetAt::Latest),
             lookup::sizes(call, brokers, Some(topic_partitions))
         );
-        Logs { starts, ends, sizes }
+        Logs { starts, ends, sizes, moves: lookup::moves(call, topics.iter().copied()).await }
     }
 
     /// A total is null unless it is known for every partition.
@@ -123,12 +125,14 @@ impl Logs {
         let records: Option<Vec<u64>> = records.collect();
         let sizes: Option<Vec<u64>> =
             lookup::partitions(topic).map(|topic_partition| self.sizes.get(&topic_partition).copied()).collect();
-        let count = |test: fn(&Partition) -> bool| topic.partitions.iter().filter(|partition| test(partition)).count();
+        let factor = |partition: &Partition| replication_factor(&topic.name, partition, &self.moves);
+        let count =
+            |test: &dyn Fn(&Partition) -> bool| topic.partitions.iter().filter(|partition| test(partition)).count();
         json!({
             "topic": topic.name.as_str(), "internal": topic.is_internal, "partition_count": topic.partitions.len(),
-            "replication_factor": topic.partitions.iter().map(|partition| partition.replicas.len()).min(),
-            "under_replicated": count(|partition| partition.isr.len() < partition.replicas.len()),
-            "offline": count(|partition| partition.leader.is_none()),
+            "replication_factor": topic.partitions.iter().map(factor).min(),
+            "under_replicated": count(&|partition| partition.isr.len() < factor(partition)),
+            "offline": count(&|partition| partition.leader.is_none()),
             "records": records.as_deref().map(total), "size_bytes": sizes.as_deref().map(total),
             "skew": sizes.as_ref().or(records.as_ref()).and_then(|values| skew(values)),
         })

@@ -4,7 +4,7 @@ use super::lookup;
 use crate::call::Call;
 use crate::error::{ApiError, Doing};
 use crate::reply::{Outcome, Reply};
-use operations::names::OPEN_TRANSACTION_STATES as OPEN;
+use operations::names::{OPEN_TRANSACTION_STATES as OPEN, TRANSACTION_STATE};
 use operations::session::all;
 use operations::text::name;
 use serde_json::{Value, json};
@@ -13,10 +13,11 @@ use vltava_client::Text;
 const PARTITIONS_SHOWN_MAX: usize = 20;
 
 pub async fn list(call: &Call) -> Outcome {
-    let (brokers, states) = (lookup::brokers(call).await?, OPEN.map(Text::from_static));
-    let mut open =
-        lookup::from_each(call, &brokers, "transactions", |node| call.client().transactions_on(node, states.to_vec()))
-            .await?;
+    let states = OPEN.map(Text::from_static);
+    let mut open = lookup::from_each(call, ("transactions", TRANSACTION_STATE), |node| {
+        call.client().transactions_on(node, states.to_vec())
+    })
+    .await?;
     open.sort_by(|(_, one), (_, other)| one.cmp(other));
     let page = call.params.page(&open)?;
     let details =

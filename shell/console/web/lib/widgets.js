@@ -83,6 +83,14 @@ export function empty(title, ...body) {
   return h("div", { class: "empty" }, h("strong", {}, title), h("p", {}, body));
 }
 
+/**
+ * Replaces the message of an empty list if a part of the list could not be read.
+ * @param {Paged} data
+ */
+export function incomplete({ total, warnings }) {
+  return total === 0 && warnings?.length ? empty("The list is incomplete", "The warning above has the cause.") : null;
+}
+
 export function loading() {
   return h(
     "div",

@@ -3,12 +3,25 @@
 import { h } from "../lib/dom.js";
 import { number, sentence } from "../lib/format.js";
 import { list } from "../lib/view.js";
-import { badge, bar, card, empty, groupLink, header, muted, select, table, topicLink } from "../lib/widgets.js";
+import {
+  badge,
+  bar,
+  card,
+  empty,
+  groupLink,
+  header,
+  incomplete,
+  muted,
+  select,
+  table,
+  topicLink,
+} from "../lib/widgets.js";
 
 /** @param {Page} page */
 export function groups(page) {
   /** @param {Paged & {groups: GroupSummary[]}} data @param {Child} pages */
   const render = (data, pages) =>
+    incomplete(data) ??
     card(null, [
       data.total
         ? groupTable(data.groups, true)

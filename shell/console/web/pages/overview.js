@@ -55,11 +55,12 @@ function health({ findings, may_describe_cluster: isComplete }) {
       ),
       limited,
     ];
-  const items = findings.map(({ severity, title, cause, remedy }) =>
+  const items = findings.map(({ severity, title, cause, effects, remedy }) =>
     notice(
       severity === "problem" ? "bad" : "warn",
       title,
       h("p", {}, prose(sentence(cause))),
+      effects.length > 0 && h("ul", {}, ...effects.map((effect) => h("li", {}, prose(sentence(effect))))),
       h("p", {}, h("b", {}, "Remedy: "), prose(remedy)),
     ),
   );

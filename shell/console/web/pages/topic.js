@@ -6,7 +6,21 @@ import { formDialog } from "../lib/dialog.js";
 import { fill, h } from "../lib/dom.js";
 import { bytes, number } from "../lib/format.js";
 import { list, live, pager } from "../lib/view.js";
-import { action, badge, bar, card, checkbox, empty, field, header, href, input, stats, table } from "../lib/widgets.js";
+import {
+  action,
+  badge,
+  bar,
+  card,
+  checkbox,
+  empty,
+  field,
+  header,
+  href,
+  incomplete,
+  input,
+  stats,
+  table,
+} from "../lib/widgets.js";
 import { groupTable } from "./groups.js";
 import { replica, replicaLegend } from "./overview.js";
 import { records } from "./records.js";
@@ -111,6 +125,7 @@ function partitions({ partitions, tiered }, pages) {
 function groups(page) {
   /** @param {Paged & {groups: GroupSummary[]}} data @param {Child} pages */
   const render = (data, pages) =>
+    incomplete(data) ??
     card(null, [
       data.total
         ? groupTable(data.groups, false)

@@ -4,7 +4,7 @@ import { post } from "../lib/api.js";
 import { formDialog } from "../lib/dialog.js";
 import { duration, UNKNOWN } from "../lib/format.js";
 import { list } from "../lib/view.js";
-import { action, badge, card, empty, header, muted, table } from "../lib/widgets.js";
+import { action, badge, card, empty, header, incomplete, muted, table } from "../lib/widgets.js";
 
 /** @param {number | null} ms */
 const span = (ms) => duration(ms === null ? null : ms / 1000);
@@ -13,6 +13,7 @@ const span = (ms) => duration(ms === null ? null : ms / 1000);
 export function transactions(page) {
   /** @param {Paged & {transactions: Transaction[]}} data @param {Child} pages */
   const render = (data, pages) =>
+    incomplete(data) ??
     card(null, [
       data.total === 0
         ? empty("No open transactions", "A transaction is listed from its first write until it commits or aborts.")

@@ -27,7 +27,7 @@ pub struct Describe;
 impl Describe {
     pub async fn run(&self, session: &Session) -> Result<(), CliError> {
         let snapshot = ClusterSnapshot::take(session).await?;
-        let health = Health::of(session, &snapshot.overview).await?;
+        let health = Health::of(session, &snapshot.overview).await?.during(snapshot.moving.clone(), &snapshot.overview);
         let quorum = match session.with_short_timeout(session.client.quorum()).await {
             Err(Error::Unsupported) => Ok(None),
             Err(Error::TimedOut { .. }) => Err(QuorumTimeout),
@@ -131,8 +131,9 @@ impl View<'_> {
         text
     }
 
+    /// Without a controller, a replica that fails stays in its ISR.
     fn is_healthy(&self) -> bool {
-        self.problems().next().is_none()
+        self.controller().is_some() && self.problems().next().is_none()
     }
 
     fn problems(&self) -> impl Iterator<Item = (&'static str, &Vec<TopicPartition>)> {

@@ -82,7 +82,7 @@ impl Moves {
         let remaining = operations::move_progress::measure(session, &Vec::from_iter(&moving)).await;
         for (((topic, partition), known), left) in moving.iter().zip(remaining) {
             let (target, adding, removing) = (ids(&known.target()), ids(&known.adding), ids(&known.removing));
-            let time = left.seconds.map(reassignment::duration);
+            let time = left.seconds.map(operations::text::duration);
             table.row(json!([topic.as_str(), partition.0, target, adding, removing, left.bytes, left.seconds, time]));
         }
         session.show(&table, "no reassignments in progress")

@@ -1,7 +1,7 @@
 //! `vltava cluster plan`: what the controller moves by itself, or advises to move.
 
-use crate::commands::reassignment::duration;
 use clap::Args;
+use operations::text::duration;
 use serde_json::json;
 use terminal::error::CliError;
 use terminal::output::name;

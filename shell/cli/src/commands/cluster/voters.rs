@@ -155,6 +155,13 @@ impl RemoveVoter {
                 "cannot remove node {node}, the only voter: add another voter first"
             )));
         }
+        let left = quorum.voters.len().saturating_sub(1);
+        if left > 0 && left.is_multiple_of(2) {
+            session.warn(&format!(
+                "this leaves {left} voters, which tolerate one failure fewer than {}: add another with `vltava cluster add-voter`",
+                left + 1
+            ));
+        }
         if !self.mode.dry_run {
             let removed = session.client.remove_voter(node, directory).await;
             let doing = format!("removing voter {node}");

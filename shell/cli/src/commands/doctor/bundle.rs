@@ -4,6 +4,7 @@
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use operations::diagnosis::{Cluster, Evidence};
 use serde_json::{Value, json};
 use server::diagnostics::without_url_secrets;
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,15 +29,6 @@ pub struct Bundle {
     is_complete: bool,
 }
 
-/// What is known of the cluster before its nodes are asked.
-#[derive(Default)]
-pub struct Targets {
-    pub cluster_id: Option<String>,
-    /// With the broker that registered each, if one did.
-    pub addresses: BTreeMap<(String, u16), Option<NodeId>>,
-    pub voters: BTreeSet<NodeId>,
-}
-
 #[derive(Default)]
 pub struct Contents {
     nodes: BTreeMap<NodeId, NodeDiagnostics>,
@@ -48,17 +40,19 @@ pub struct Contents {
 
 impl Contents {
     /// Asks each address, and then one of those nodes for the nodes that did not respond or have no address for clients.
-    pub async fn gather(connection: &Connection, mut targets: Targets, connect_max: Duration) -> Contents {
+    pub async fn gather(connection: &Connection, evidence: &Evidence, connect_max: Duration) -> Contents {
+        let bootstrap = evidence.bootstrap.iter().map(|probe| ((probe.host.clone(), probe.port), None));
+        let brokers = evidence.brokers.iter().map(|(node, probe)| ((probe.host.clone(), probe.port), Some(*node)));
+        let addresses = BTreeMap::from_iter(bootstrap.chain(brokers));
+        let mut cluster_id = super::report::cluster_id(evidence).map(str::to_owned);
         let (mut contents, mut relay) = (Contents::default(), None);
         let mut failures: BTreeMap<NodeId, String> = BTreeMap::new();
-        let responses = all(targets.addresses.keys().map(|address| request(connection, address, connect_max))).await;
-        for (((host, port), node), (features, response)) in targets.addresses.iter().zip(responses) {
+        let responses = all(addresses.keys().map(|address| request(connection, address, connect_max))).await;
+        for (((host, port), node), (features, response)) in addresses.iter().zip(responses) {
             let address = format!("{host}:{port}");
             contents.features.extend(features.map(|features| (address.clone(), features)));
             let why = match response {
-                Ok((client, it))
-                    if *targets.cluster_id.get_or_insert_with(|| it.cluster_id.clone()) == it.cluster_id =>
-                {
+                Ok((client, it)) if *cluster_id.get_or_insert_with(|| it.cluster_id.clone()) == it.cluster_id => {
                     relay.get_or_insert(client);
                     contents.nodes.insert(it.node, it);
                     continue;
@@ -71,14 +65,15 @@ impl Contents {
                 None => contents.missing.push(format!("{address}: {why}")),
             }
         }
-        let mut others = targets.voters;
-        others.extend(targets.addresses.into_values().flatten());
+        let voters = evidence.cluster.iter().filter_map(Cluster::quorum).flat_map(|quorum| &quorum.voters);
+        let mut others = BTreeSet::from_iter(voters.map(|voter| voter.node));
+        others.extend(addresses.into_values().flatten());
         others.extend(contents.nodes.values().flat_map(|it| &it.known_nodes));
         others.retain(|node| !contents.nodes.contains_key(node));
         for node in others {
             let why = match &relay {
                 Some(relay) => match relay.diagnostics(Some(node)).await {
-                    Ok(it) if it.node == node && targets.cluster_id.as_ref() == Some(&it.cluster_id) => {
+                    Ok(it) if it.node == node && cluster_id.as_ref() == Some(&it.cluster_id) => {
                         contents.nodes.insert(node, it);
                         continue;
                     }
@@ -89,7 +84,7 @@ impl Contents {
             };
             contents.missing.push(format!("node {node}: {}", failures.remove(&node).unwrap_or(why)));
         }
-        contents
+        Contents { missing: contents.missing.iter().map(|line| printable(line)).collect(), ..contents }
     }
 
     pub fn is_empty(&self) -> bool {
@@ -98,10 +93,10 @@ impl Contents {
 
     fn summary(&self, now: jiff::Timestamp) -> String {
         let mut text = format!("written at {now:.0} by vltava {}\n\n", crate::VERSION);
-        text.extend(self.nodes.iter().map(|(node, it)| format!("node {node}: {}\n", it.version)));
+        text.extend(self.nodes.iter().map(|(node, it)| format!("node {node}: {}\n", printable(&it.version))));
         text.extend(self.missing.iter().map(|line| format!("missing: {line}\n")));
         for (address, Features { features, .. }) in &self.features {
-            text += &format!("\nfeatures at {address}:\n");
+            text += &format!("\nfeatures at {}:\n", printable(address));
             for (name, feature) in features {
                 let (min, max) = feature.supported;
                 text += &format!("  {name}: level {}, supports {min} to {max}\n", feature.level);
@@ -135,7 +130,7 @@ fn reason(error: &Error) -> String {
     match error.code() {
         _ if *error == Error::Unsupported => "it runs Apache Kafka or an older release".to_owned(),
         Some(code) if operations::error::is_denial(code) => format!("this needs Alter on the cluster ({code})"),
-        Some(_) | None => printable(&error.to_string()),
+        Some(_) | None => error.to_string(),
     }
 }
 

@@ -114,6 +114,7 @@ pub async fn groups(session: &Session, states: &[String], kinds: &[String]) -> R
         |given: &[String], is: &str| given.is_empty() || given.iter().any(|one| one.eq_ignore_ascii_case(is));
     let mut groups = session.request("listing groups", session.client.groups()).await?;
     groups.retain(|group| is_among(states, &group.state) && is_among(kinds, type_name(group)));
+    operations::coordinators::check(session, operations::names::CONSUMER_OFFSETS, &groups).await?;
     Ok(groups)
 }
 

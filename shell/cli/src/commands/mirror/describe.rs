@@ -2,9 +2,9 @@
 
 use super::settings::options;
 use super::{fields, lines};
-use crate::commands::reassignment::duration;
 use clap::Args;
 use operations::mirror::{self, LinkStatus, Summary};
+use operations::text::seconds;
 use serde_json::{Value, json};
 use terminal::error::CliError;
 use terminal::session::Session;
@@ -64,15 +64,6 @@ impl Describe {
             heading(&summary) + &messages + &tables.map(|table| format!("\n{table}")).collect::<String>()
         };
         session.print(json, text)
-    }
-}
-
-/// Formats a duration that may be unknown.
-pub fn seconds(ms: Option<u64>) -> String {
-    match ms {
-        None => "unknown".to_owned(),
-        Some(ms @ ..10_000) => format!("{}.{} s", ms / 1000, ms % 1000 / 100),
-        Some(ms) => duration(ms / 1000),
     }
 }
 

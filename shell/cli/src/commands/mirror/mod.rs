@@ -8,8 +8,6 @@ mod set_aside;
 mod settings;
 mod verify;
 
-pub use describe::seconds;
-
 use clap::Args;
 use operations::mirror;
 use serde_json::json;

@@ -1,8 +1,9 @@
 //! `vltava topic describe`: shows partitions, offsets, sizes and configuration.
 
-use super::{known_offsets, replication_factor, topic_partition};
+use super::{known_offsets, topic_partition};
 use crate::commands::config::{shown, source};
 use clap::Args;
+use operations::health::{Moves, may_be_moving, moves, replication_factor};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -57,7 +58,9 @@ impl Describe {
             replica_sizes(session, &topic),
             mirror_link(session, name, &configs),
         );
-        let detail = Detail { topic: &topic, configs: &configs, starts, ends, sizes: &sizes, link };
+        let moves = if may_be_moving(&topic) { moves(session).await } else { Moves::new() };
+        let factor = topic.partitions.first().map_or(0, |first| replication_factor(&topic.name, first, &moves));
+        let detail = Detail { topic: &topic, factor, configs: &configs, starts, ends, sizes: &sizes, link };
         session.print(|| detail.json(), || detail.text(self.all_configs))
     }
 }
@@ -85,6 +88,7 @@ async fn replica_sizes(session: &Session, topic: &Known) -> Vec<(NodeId, Replica
 /// Everything that is shown about a topic.
 struct Detail<'a> {
     topic: &'a Known,
+    factor: usize,
     configs: &'a [Config],
     starts: BTreeMap<TopicPartition, Option<Offset>>,
     ends: BTreeMap<TopicPartition, Option<Offset>>,
@@ -125,7 +129,7 @@ impl Detail<'_> {
             "topic": self.topic.name.as_str(),
             "id": self.topic.id.to_string(),
             "internal": self.topic.is_internal,
-            "replication_factor": replication_factor(self.topic),
+            "replication_factor": self.factor,
             "configs": self.configs.iter().map(config).collect::<Value>(),
             "partitions": self.partitions().json(),
         });
@@ -139,7 +143,7 @@ impl Detail<'_> {
             "topic     {}\nid        {}\nreplicas  {}\nsize      {}\n",
             self.topic.name,
             self.topic.id,
-            replication_factor(self.topic),
+            self.factor,
             size(total)
         );
         text.extend(self.link.iter().map(|link| format!("mirror    read-only until `vltava mirror promote {link}`\n")));

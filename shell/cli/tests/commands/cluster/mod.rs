@@ -1,6 +1,7 @@
 //! Tests of `vltava cluster`, `broker` and `doctor`, on healthy and misconfigured clusters.
 
 mod cordons;
+mod diagnosis;
 mod maintenance;
 mod upgrade;
 

@@ -296,13 +296,13 @@ fn doctor_checks_share_state_and_streams_groups() {
     let findings = report.rsplit_once(" ok\n").map_or(report.as_str(), |(_, findings)| findings);
     expect![[r#"
 
-        note  broker 1: did not check for slow disks or expiring certificates: vltava.http.listen names no port for /health
         PROBLEM  topic __share_group_state: it has retention.ms=604800000, so the broker deletes share group state still in use
                  fix: run `vltava topic alter __share_group_state --config retention.ms=-1`
-        note  group app: it assigns no tasks, because its topics are missing or have mismatched partition counts
-              fix: create its source topics; the application's log names the cause
         PROBLEM  group workers: 2 records were deleted before the group consumed them, in jobs-0
                  fix: reduce the consumer lag, or increase the topic's retention.ms and retention.bytes
+        note  broker 1: did not check for slow disks or expiring certificates: vltava.http.listen names no port for /health
+        note  group app: it assigns no tasks, because its topics are missing or have mismatched partition counts
+              fix: create its source topics; the application's log names the cause
         vltava: 2 problems were found
         exit 1
     "#]].assert_eq(findings);

@@ -4,7 +4,6 @@ mod listing;
 mod redrive;
 
 use clap::Args;
-pub use operations::dead_letters::POSITION_GROUP_PREFIX;
 use operations::dead_letters::Queue;
 use terminal::error::CliError;
 use terminal::session::Session;

@@ -1,0 +1,64 @@
+//! Rules for the health issues that brokers report. The broker's message has the details and the remedy.
+
+use super::nodes::Causes;
+use super::{Cluster, Evidence, Finding, Issue};
+use crate::text::some;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// One broker's part of what other rules report for the whole cluster.
+const COVERED: &str = "degraded maintenance catching_up brokers_away leaderless under_min_isr under_replicated";
+const COVERED_BY_WORKLOAD: &str = "retention_paused mirror_failing mirror_link mirror_stopped";
+/// Symptoms of a node that is not a full member of the cluster.
+const MEMBERSHIP: &str = "no_controller outdated_metadata fenced starting stopping quorum_degraded";
+/// Warnings that leave a broker ready, but need an operator or mean that a partition is unavailable.
+const SEVERE: &str = "clock_skew damaged_replicas election_waiting foreign_cluster mirror_worker moves_blocked \
+    refused_client remote_catch_up remote_conflict remote_object_damaged remote_upload_failing";
+
+/// Adds to the causes what belongs to them, and returns the rest, once for all brokers that report it.
+pub(super) fn findings(
+    evidence: &Evidence,
+    cluster: &Cluster,
+    causes: &mut Causes,
+    lacks_quorum: bool,
+) -> Vec<Finding> {
+    let mut reporters = BTreeMap::<&Issue, Vec<String>>::new();
+    for (id, node) in &cluster.nodes {
+        let led = cluster.quorum().filter(|quorum| quorum.leader == Some(*id));
+        let misses_voter = led.is_some_and(|it| it.voters.iter().any(|voter| crate::health::is_silent(it, voter)));
+        for issue in BTreeSet::from_iter(node.issues.iter().flatten()) {
+            let is_covered = match (issue.kind.as_str(), &evidence.workload) {
+                ("quorum_degraded", _) if misses_voter => true,
+                ("failed_directory", _) => node.dirs.iter().any(|dir| !dir.error.is_ok()),
+                ("open_transactions", Some(workload)) => !workload.old_transactions.is_empty(),
+                (_, Some(_)) if issue.is(COVERED_BY_WORKLOAD) => true,
+                _ => issue.is(COVERED) || lacks_quorum && issue.is(MEMBERSHIP),
+            };
+            let is_awaited = |other| issue.text.replace(',', " ").contains(&format!("broker {other} "));
+            let awaited = causes.keys().copied().find(|other| issue.is("slow_replication") && is_awaited(*other));
+            match awaited.or(issue.is(MEMBERSHIP).then_some(*id)).and_then(|owner| causes.get_mut(&owner)) {
+                _ if is_covered => {}
+                Some(cause) => cause.effects.push(format!("broker {id} reports: {}", issue.text)),
+                None if issue.is(MEMBERSHIP) && issue.is_failure => {
+                    causes.insert(*id, issue.finding(format!("broker {id}")));
+                }
+                None => reporters.entry(issue).or_default().push(format!("broker {id}")),
+            }
+        }
+    }
+    reporters.into_iter().map(|(issue, brokers)| issue.finding(some(brokers.into_iter()))).collect()
+}
+
+impl Issue {
+    /// Whether its kind is one of these words.
+    pub fn is(&self, kinds: &str) -> bool {
+        kinds.split(' ').any(|kind| kind == self.kind)
+    }
+
+    fn finding(&self, about: String) -> Finding {
+        let finding = Finding::new(self.is_failure || self.is(SEVERE), about, &self.text);
+        finding.state(format!("({})", self.kind.replace('_', " "))).fix(match self.kind.starts_with("remote_") {
+            true => "see the warnings in docs/tiered-storage.md".to_owned(),
+            false => format!("see `{}` in docs/health-checks.md", self.kind),
+        })
+    }
+}
