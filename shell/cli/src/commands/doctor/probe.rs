@@ -84,6 +84,9 @@ impl Prober<'_> {
         let connected = async { Client::direct(self.config(probe)?).await };
         let (client, versions) = connected.await.map_err(|error| failure(error, Fault::Silent))?;
         probe.took[2] = Some(started.elapsed());
+        // Unlike a request, which is retried, this fails at once if the listener disconnects a client without SASL.
+        let bootstrapped = async { Client::new(self.config(probe)?).await };
+        bootstrapped.await.map_err(|error| failure(error, Fault::NoMetadata))?;
         probe.cluster_id = client.overview_of(vec![]).await.map_err(|it| failure(it, Fault::NoMetadata))?.cluster_id;
         if let Some(node) = expected
             // The node id cannot be verified if the principal may not describe configs.
