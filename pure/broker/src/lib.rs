@@ -37,7 +37,8 @@ pub use wire::ApiKey;
 pub use {log, quorum, remote, sasl, types, zookeeper_log};
 
 pub use boot::{
-    BootError, Start, between_brokers, configured_budget_bytes, controller_listener, is_new, origin, stored_settings,
+    BootError, Start, between_brokers, configured_budget_bytes, controller_listener, is_new, origin, stored_metadata,
+    stored_settings,
 };
 #[doc(hidden)]
 pub use compat::*;

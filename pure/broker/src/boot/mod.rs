@@ -182,6 +182,9 @@ pub(crate) fn boot(
     let mut lifecycle = (!start.is_controller_alone).then(lifecycle);
     let mut messages = Vec::new();
     let alone = controller_host.start_single_voter(now, &settings, &mut messages).map_err(metadata)?;
+    if alone && let Some(validator) = &start.security.validator {
+        validator.validate_recovered(controller_host.image()).map_err(BootError)?;
+    }
     let is_restored = controller_host.image().is_newly_restored();
     if is_restored {
         takeover::check_restored(&node.cluster_id, bucket).map_err(BootError)?;
@@ -290,9 +293,13 @@ fn registration(node: &Node, directories: &[Directory], rng: &mut Rng) -> Broker
 /// that cannot be read is left to `boot`, which recovers or reports it.
 #[must_use]
 pub fn stored_settings<D: Disk>(disks: &[D], given: &Settings) -> Option<Settings> {
-    let disks = &DynDisk::all(disks);
-    let metadata_dir = disks.iter().find(|disk| has_metadata_log(disk))?;
-    Some(given.with_dynamic(&stored_image(metadata_dir)?))
+    Some(given.with_dynamic(&stored_metadata(disks)?))
+}
+
+/// The metadata in a stopped node's log. `None` if it has no log, or one that cannot be read.
+#[must_use]
+pub fn stored_metadata<D: Disk>(disks: &[D]) -> Option<Image> {
+    stored_image(DynDisk::all(disks).iter().find(|disk| has_metadata_log(disk))?)
 }
 
 fn stored_image(metadata_dir: &DynDisk) -> Option<Image> {

@@ -2,17 +2,20 @@
 //! checks live with the state that they inspect.
 
 mod advertised_address_check;
+mod configuration;
 mod foreign_cluster;
 mod refused_clients;
 mod registry_memory;
 mod unauthenticated_clients;
 
+pub(crate) use configuration::ignored_voters;
 pub(crate) use registry_memory::registry_memory;
 
 use crate::context::{Context, Deadline};
 use crate::interface::Level;
 use crate::interface::metrics::HealthIssue;
 use advertised_address_check::AdvertisedAddressCheck;
+use configuration::Configuration;
 use foreign_cluster::ForeignCluster;
 use metadata::config::RETENTION_PAUSED;
 use refused_clients::RefusedClients;
@@ -32,6 +35,7 @@ const LOGGED_KINDS: &[(&str, &str)] = &[
     ("degraded", "no broker is degraded any more"),
     ("slow_replication", "replication no longer waits for a broker or a disk"),
     ("quorum_degraded", "the metadata quorum has its full fault tolerance again"),
+    ("ignored_voters", "another node has joined this cluster"),
     ("zookeeper_behind", "ZooKeeper has the complete metadata log again"),
     ("duplicate_node_id", "this broker is registered in ZooKeeper"),
     ("zookeeper_mirror", "all metadata is mirrored to ZooKeeper again"),
@@ -68,6 +72,7 @@ pub(crate) struct Health {
     seen: BTreeSet<&'static str>,
     logged: BTreeSet<&'static str>,
     pub advertised_address: AdvertisedAddressCheck,
+    pub configuration: Configuration,
     pub foreign_cluster: ForeignCluster,
     pub refused: RefusedClients,
     pub unauthenticated: UnauthenticatedClients,
@@ -98,16 +103,4 @@ pub(crate) fn paused_retention(context: &Context) -> Option<HealthIssue> {
     };
     let text = format!("retention and compaction are paused, so disk usage only grows. To resume them, {resume}");
     context.settings.values.pauses_retention().then(|| HealthIssue::note("retention_paused", text))
-}
-
-/// Explains why setting it only in one node's configuration has no effect.
-pub(crate) fn warn_of_ignored_min_isr(context: &mut Context) {
-    let name = "min.insync.replicas";
-    if let Some((given, counts)) = context.settings.values.overruled(name) {
-        let text = format!(
-            "ignoring {name}={given} in this node's configuration: the cluster-wide value is \
-                 {counts}. To change it, run `vltava config alter --broker default {name}={given}`"
-        );
-        context.log(Level::Warn, text);
-    }
 }

@@ -53,6 +53,11 @@ pub struct AccessState {
 /// Checks that the listeners could be built from changed settings, for example that a new key store can be read.
 pub trait ListenerValidator: Send + Sync {
     fn validate(&self, settings: &Settings) -> Result<(), String>;
+
+    /// Checks the listeners against the metadata that a sole voter has recovered, before it replaces its registration.
+    fn validate_recovered(&self, _image: &Image) -> Result<(), String> {
+        Ok(())
+    }
 }
 
 /// The SASL configuration of a listener, or its restriction to controller APIs.

@@ -175,8 +175,9 @@ fn properties(scan: &Scan, owner: &Owner, rng: &mut Rng) -> Result<MetaPropertie
     let (node, ours) = (stored.node_id().ok_or_else(|| lacks("node.id"))?, owner.node_id);
     if node != ours {
         return Err(Refusal::Foreign(format!(
-            "{path} belongs to node {node}, but this node's id is {ours}: start with --node-id {node}, or with another \
-             --data-dir"
+            "{path} belongs to node {node}, but this node's id is {ours}. To run node {node}, set node.id or \
+             --node-id {node}. To run node {ours}, give it its own directory in log.dirs or --data-dir; a new node needs an \
+             empty one, so move this one aside if it is left from a trial"
         )));
     }
     let (cluster, ours) = (stored.cluster_id().ok_or_else(|| lacks("cluster.id"))?, &owner.cluster_id);

@@ -33,6 +33,8 @@ impl Shard {
             all.extend(self.conditions.probes.health_issues(&self.context));
             all.extend(self.backups.health_issues(&self.context));
             all.extend(health::paused_retention(&self.context));
+            all.extend(self.health.configuration.health_issues());
+            all.extend(health::ignored_voters(&self.context, &self.membership.voter_ids()));
             all.extend(health::registry_memory(&self.context));
             all.extend(self.clock_check.health_issue(&self.context));
         }

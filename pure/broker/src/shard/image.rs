@@ -1,6 +1,5 @@
 //! Passes a new metadata image to the shard's modules, in order.
 
-use crate::health;
 use crate::interface::node::EffectiveSettings;
 use crate::interface::operation::Outcome;
 use crate::interface::rpc::RpcChannel;
@@ -18,7 +17,7 @@ impl Shard {
         self.checkpoints.choose_format(&self.context);
         if self.context.me == ShardId(0) {
             self.backups.check_url(&mut self.context);
-            health::warn_of_ignored_min_isr(&mut self.context);
+            self.health.configuration.compare(&mut self.context);
         }
         self.context.opened_at = self.context.now.at;
         self.replicas.schemas.load(&self.context.image);
@@ -124,6 +123,9 @@ impl Shard {
         self.context.settings = EffectiveSettings::new(self.context.given.with_dynamic(&self.context.image));
         self.groups.configure(&self.context);
         self.transactions.configure(&self.context);
+        if self.context.me == ShardId(0) {
+            self.health.configuration.compare(&mut self.context);
+        }
         self.publish_settings();
     }
 

@@ -74,6 +74,11 @@ impl<D: Disk> Shard<D> {
         self.inner.replicas.schemas.validator = Some(validator);
     }
 
+    /// Warnings about the node's configuration files, which the first shard lists with its health issues.
+    pub fn set_configuration_warnings(&mut self, warnings: Vec<crate::HealthIssue>) {
+        self.inner.health.configuration.of_files = warnings;
+    }
+
     /// Handles one input, and appends its outputs to `out` in order.
     pub fn handle(&mut self, now: Now, input: Input<D>, out: &mut Outbox<D>) {
         self.inner.handle(now, input.erase(), &mut self.out);
