@@ -51,7 +51,7 @@ enum Command {
     Completion(commands::completion::Completion),
     /// Check the node that the environment configures.
     #[command(hide = true)]
-    HealthCheck,
+    HealthCheck(commands::health_check::HealthCheck),
     /// Print the version.
     #[command(hide = true)]
     Version,
@@ -113,7 +113,7 @@ fn run(command: Command) -> Result<(), error::CliError> {
         Command::Config(config) => config.run(),
         Command::Completion(completion) => completion.run(&mut Arguments::command()),
         Command::Version => output::write_out(format!("vltava {VERSION}\n")),
-        Command::HealthCheck => commands::health_check::run(|flags| {
+        Command::HealthCheck(check) => check.run(|flags| {
             run(Arguments::parse_from(["vltava", "topic", "list", "--timeout", "4"].iter().chain(flags)).command)
         }),
     }

@@ -50,6 +50,7 @@ pub mod restore;
 pub mod schema;
 pub mod secure;
 pub mod serve;
+mod systemd;
 pub mod takeover;
 pub mod top;
 pub mod topic;

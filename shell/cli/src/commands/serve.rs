@@ -24,6 +24,9 @@ pub struct Serve {
     file: Option<PathBuf>,
     #[command(flatten)]
     node: NodeFlags,
+    /// Start without TLS and authentication although the node last ran with them, which exposes its data; needed once
+    #[arg(long, env = "VLTAVA_REMOVE_SECURITY")]
+    remove_security: bool,
     /// Print what a start would do with the log directories, and exit
     #[arg(long)]
     dry_run: bool,
@@ -82,6 +85,7 @@ impl NodeFlags {
 impl Serve {
     pub fn run(self) -> Result<(), CliError> {
         let mut config = read_config(&self.options()?)?;
+        config.removes_security = self.remove_security;
         if self.dry_run {
             return write_out(server::describe_startup(&config).map_err(CliError::failed)?.join("\n") + "\n");
         }
@@ -98,7 +102,9 @@ impl Serve {
             log_container_only_ports(&config);
         }
         let (server, announcements) = services::start(config, env!("CARGO_PKG_VERSION")).map_err(CliError::failed)?;
+        let notify_systemd = super::systemd::report_startup(&server);
         let ready = |server: &Server| {
+            notify_systemd();
             print_ready(server, announcements.console);
             if is_image {
                 print_kafka_ready(id);

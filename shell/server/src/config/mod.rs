@@ -16,9 +16,11 @@ mod listeners;
 mod quorum;
 pub mod review;
 mod schema_registry;
+mod secret_files;
 mod security;
 mod sources;
 mod storage;
+mod unused;
 mod zookeeper;
 
 pub use address::Address;
@@ -37,11 +39,10 @@ pub(crate) use zookeeper::{JAAS, KEYSTORE, Login, TRUSTSTORE, Tls};
 use crate::network::connection_limits::ConnectionLimits;
 use crate::network::listener::{SocketOptions, primary_address};
 use crate::observability::logging::Format;
-use crate::platform;
 use crate::security::tls;
 use broker::config::Settings;
 use broker::types::SecurityProtocol;
-use broker::{PeerListener, Security};
+use broker::{HealthIssue, PeerListener, Security};
 use directories::data_dirs;
 use security::OutboundSecurity;
 use std::collections::BTreeMap;
@@ -116,6 +117,10 @@ pub struct Config {
     pub log_format: Format,
     /// Warnings about settings that are ignored or probably mistaken.
     pub notes: Vec<String>,
+    /// The notes that are also health warnings.
+    pub warnings: Vec<HealthIssue>,
+    /// Whether a node that was secured may start without TLS and authentication.
+    pub removes_security: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -162,19 +167,25 @@ impl Config {
 
     /// Reads and validates all sources. Each error names the setting or its source.
     pub fn read(options: &Options, environment: &[(String, String)]) -> Result<Config, Vec<String>> {
+        let is_container =
+            environment.iter().any(|(name, _)| name == "VLTAVA_KAFKA_ENV" || name == "VLTAVA_IMAGE_DATA_DIR");
         let image = image::translate(options, environment).map_err(|problem| vec![problem])?;
         let environment = image.environment.as_slice();
-        let sources::Gathered { settings: mut given, of_listeners, providers, foreign, zookeeper } =
+        let sources::Gathered { settings: mut given, of_listeners, providers, foreign, zookeeper, file } =
             sources::gather(options, image.settings, environment)?;
         let displaced = directories::displace_defaults(&mut given, environment);
         image::drop_outdated_defaults(&mut given);
+        let replaced = unused::replaced_from_outside(&file, &given);
         let settings = settings(given, environment, zookeeper.is_some())?;
         let settings = settings.with_listener_values(of_listeners.values());
         let problems = listeners::problems(&settings);
         if !problems.is_empty() {
             return Err(problems);
         }
-        let mut notes: Vec<String> = ignored_settings(&settings, &foreign).into_iter().collect();
+        let mut notes: Vec<String> =
+            unused::inactive(&settings, &foreign, |_| true).into_iter().chain(replaced).collect();
+        let is_in_file = |name: &str| file.iter().any(|line| line.name == name || line.place == name);
+        let mut unused_in_file = Vec::from_iter(unused::inactive(&settings, &foreign, is_in_file));
         notes.extend(image.warnings);
         notes.extend(quorum::role_warning(&settings));
         let (mut listeners, mut controllers) = listeners(&settings).map_err(|problem| vec![problem])?;
@@ -206,7 +217,9 @@ impl Config {
         }
         let all: Vec<&Listener> = listeners.iter().chain(&peer).collect();
         for name in of_listeners.values().keys() {
-            notes.extend(enforcement::check_prefix(&settings, &all, name).map_err(|problem| vec![problem])?);
+            let note = enforcement::check_prefix(&settings, &all, name).map_err(|problem| vec![problem])?;
+            unused_in_file.extend(note.clone().filter(|_| is_in_file(name)));
+            notes.extend(note);
         }
         let outward = security::secure(&settings, &of_listeners, &mut listeners, peer.as_mut())?;
         let OutboundSecurity { security, link_tls, join_security, .. } = outward.clone();
@@ -235,7 +248,7 @@ impl Config {
         notes.extend(quorum::misplaced(&settings, &voters, listeners.iter().chain(&peer)));
         let (data_dirs, metadata_apart) = data_dirs(&settings, environment).map_err(|problem| vec![problem])?;
         directories::refuse_abandoning(&displaced, &data_dirs).map_err(|problem| vec![problem])?;
-        Ok(Config {
+        let mut config = Config {
             listeners,
             peer,
             voters,
@@ -262,8 +275,23 @@ impl Config {
             awaits_zookeeper: false,
             log_format: log_format(&settings).map_err(|problem| vec![problem])?,
             notes,
+            warnings: unused_in_file.into_iter().map(unused::warning).collect(),
+            removes_security: false,
             settings,
-        })
+        };
+        config.warn(unused::repeated(&file));
+        // A container has no other users, and Kubernetes mounts secrets with mode 0644.
+        if let Some(path) = options.config.as_ref().filter(|_| !is_container) {
+            config.warn(secret_files::readable(path, &file));
+        }
+        Ok(config)
+    }
+
+    pub(crate) fn warn(&mut self, warnings: impl IntoIterator<Item = HealthIssue>) {
+        for warning in warnings {
+            self.notes.push(warning.text.clone());
+            self.warnings.push(warning);
+        }
     }
 
     /// Also removes the warning about the former list.
@@ -311,37 +339,10 @@ fn settings(
     read(&given)
 }
 
-/// Why the authorizer's settings have no effect.
-const NO_AUTHORIZER: &str = "authorizer.class.name is not set";
-
-/// Why kernel TLS is unavailable.
-const NO_TLS_IN_KERNEL: &str = "the kernel does not support TLS 1.3, or needs `modprobe tls`";
-
-/// One warning for all settings that have no effect, grouped by reason: a typical Kafka file has a dozen.
-fn ignored_settings(settings: &Settings, foreign: &[sources::Foreign]) -> Option<String> {
-    let mut reasons: Vec<(&str, Vec<&str>)> = Vec::new();
-    let mut inactive: Vec<(&str, &str)> = settings.inactive().collect();
-    if !has_authorizer(settings) {
-        // With a secured listener, super.users also names nodes.
-        let super_users = (!enforcement::has_secured_listener(settings)).then_some("super.users");
-        let of_authorizers = ["allow.everyone.if.no.acl.found"].into_iter().chain(super_users);
-        inactive.extend(of_authorizers.filter(|name| settings.is_set(name)).map(|name| (name, NO_AUTHORIZER)));
-    }
-    if settings.boolean(tls::IN_KERNEL) && !platform::has_tls() {
-        inactive.push((tls::IN_KERNEL, NO_TLS_IN_KERNEL));
-    }
-    for (name, why) in inactive.into_iter().chain(foreign.iter().map(|(name, why)| (name.as_str(), *why))) {
-        match reasons.iter_mut().find(|(known, _)| *known == why) {
-            Some((_, names)) => names.push(name),
-            None => reasons.push((why, vec![name])),
-        }
-    }
-    let shown = reasons.iter().map(|(why, names)| {
-        let why = why.strip_prefix("Not active: ").unwrap_or(why).trim_end_matches('.');
-        format!("{} ({why})", names.join(", "))
-    });
-    let shown: Vec<String> = shown.collect();
-    (!shown.is_empty()).then(|| format!("these settings have no effect: {}", shown.join("; ")))
+/// Only `vltava.http.password`, for a probe that lacks the node's flags.
+pub fn http_password(options: &Options, environment: &[(String, String)]) -> Result<Option<Secret>, Vec<String>> {
+    let mut gathered = sources::gather_only(|name| name == "vltava.http.password", options, Vec::new(), environment)?;
+    Ok(gathered.settings.pop().map(|given| Secret(given.value.trim().to_owned())))
 }
 
 /// The listeners for clients, and those of `controller.listener.names`.

@@ -47,6 +47,8 @@ pub type Foreign = (String, &'static str);
 pub struct Gathered {
     /// In order of increasing precedence.
     pub settings: Vec<RawSetting>,
+    /// The lines of the properties file, with their placeholders.
+    pub file: Vec<RawSetting>,
     pub of_listeners: ListenerOverrides,
     pub providers: Providers,
     pub foreign: Vec<Foreign>,
@@ -75,6 +77,7 @@ pub fn gather_only(
         problems.push(problem);
         Vec::new()
     });
+    let file = given.clone();
     given.extend(of_image);
     // A variable that a placeholder refers to is a value, not a setting.
     let values =
@@ -132,7 +135,7 @@ pub fn gather_only(
     given.extend(overrides);
     problems.extend(given.iter().filter_map(validation_error));
     if problems.is_empty() {
-        Ok(Gathered { settings: given, of_listeners, providers, foreign, zookeeper })
+        Ok(Gathered { settings: given, file, of_listeners, providers, foreign, zookeeper })
     } else {
         Err(problems)
     }
@@ -216,6 +219,7 @@ fn is_foreign(variable: &str, value: &str) -> bool {
     is_service_link(variable, value)
         || ["LOG", "BOOTSTRAP", "SCHEMA_REGISTRY", "PORT", "KAFKA_ENV", "IMAGE_DATA_DIR"].contains(&name)
         || name.starts_with("SERVICE_")
+        || name == "REMOVE_SECURITY"
 }
 
 /// Whether Kubernetes or Docker has injected the variable for a service.

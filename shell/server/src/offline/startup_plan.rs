@@ -2,6 +2,7 @@
 
 use crate::config::Config;
 use crate::runtime::clock::Clock;
+use crate::security::downgrade::DowngradeGuard;
 use crate::storage::disk::{LocalDisk, Unclaimed};
 use broker::log::{DynDisk, MemoryDisk};
 use broker::types::NodeId;
@@ -28,6 +29,10 @@ pub fn describe_startup(config: &Config) -> Result<Vec<String>, String> {
         in_zookeeper: config.zookeeper.is_some().then_some(broker::zookeeper_log::NODE_BYTES_MAX),
         security: Default::default(),
     };
+    let present: Vec<DynDisk> = start.disks.iter().flatten().cloned().collect();
+    if let Some(image) = broker::stored_metadata(&present) {
+        DowngradeGuard::new(config).check(&image)?;
+    }
     broker::describe_startup(start).map_err(|error| error.0)
 }
 

@@ -13,6 +13,7 @@ use crate::remote::{self, Location, ObjectBucket};
 use crate::runtime::budget;
 use crate::runtime::clock::Clock;
 use crate::runtime::restored::Restored;
+use crate::security::downgrade::{DowngradeGuard, unenforced_acls};
 use crate::storage::disk::{DirectoryLock, LOCK, LocalDisk, Root, Unclaimed};
 use crate::storage::write_back;
 use crate::zookeeper::metadata_store;
@@ -118,13 +119,15 @@ pub(super) fn prepare(config: &mut Config) -> Result<Prepared, String> {
         in_zookeeper: config.zookeeper.is_some().then_some(broker::zookeeper_log::NODE_BYTES_MAX),
         security: broker::Security {
             secret: secret()?,
-            validator: Some(config.doors.clone()),
+            validator: Some(Arc::new(DowngradeGuard::new(config))),
             ..config.doors.current().outward.security.clone()
         },
     };
     let layout = broker::remote::Layout::within(budget.portion(broker::types::memory::Pool::Bucket));
     let storage = bucket.clone().map(|bucket| broker::remote::Storage::new(bucket, layout));
-    let booted = broker::boot_with_budget(start, storage, Arc::clone(&budget)).map_err(|error| error.to_string())?;
+    let mut booted =
+        broker::boot_with_budget(start, storage, Arc::clone(&budget)).map_err(|error| error.to_string())?;
+    booted.shards[0].set_configuration_warnings(config.warnings.clone());
     let exposed =
         config.listeners.iter().zip(&addresses).filter_map(|(listener, at)| unauthenticated_warning(listener, *at));
     for note in config.notes.iter().cloned().chain(exposed) {
@@ -256,11 +259,13 @@ fn limit_dirty_bytes(config: &Config, disks: &[LocalDisk]) {
 }
 
 /// The first connections, also those to other nodes, already need the dynamic key and trust stores.
-fn apply_stored_security(config: &Config, disks: &[LocalDisk]) -> Result<(), String> {
-    if config.listeners.iter().any(|listener| listener.door.policy.is_some())
-        && let Some(settings) = broker::stored_settings(disks, &config.settings)
-    {
-        config.doors.submit(settings);
+fn apply_stored_security(config: &mut Config, disks: &[LocalDisk]) -> Result<(), String> {
+    if let Some(image) = broker::stored_metadata(disks) {
+        DowngradeGuard::new(config).check(&image)?;
+        config.warn(unenforced_acls(config, &image));
+        if config.listeners.iter().any(|listener| listener.door.policy.is_some()) {
+            config.doors.submit(config.settings.with_dynamic(&image));
+        }
     }
     config.doors.apply().map_err(|why| {
         format!(

@@ -164,7 +164,7 @@ impl Secure {
         let copy = match written == installed {
             true => String::new(),
             false => format!(
-                "Copy {SERVER}, {CERTIFICATE} and {CA} to {0} on the node.\n\
+                "Copy {SERVER}, {CERTIFICATE} and {CA} to {0} on the node, readable only by the broker's user.\n\
                  Copy {CA} to {0} on this machine too, where {JAVA_CLIENT} expects it.\n",
                 installed.display()
             ),

@@ -9,6 +9,7 @@ macro_rules! message {
 
 mod audit;
 mod bundle;
+mod configuration;
 mod connection;
 mod console;
 mod enforcement;

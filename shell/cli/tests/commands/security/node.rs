@@ -54,7 +54,11 @@ impl Node {
     }
 
     pub fn start(&mut self, settings: &[&str]) {
-        self.write("server.properties", &(BASE.to_owned() + &settings.concat()));
+        let settings = settings.concat();
+        // A repeated setting would cause a health warning.
+        let is_set = |base: &str| settings.lines().any(|line| line.split('=').next() == base.split('=').next());
+        let base: String = BASE.split_inclusive('\n').filter(|line| !is_set(line)).collect();
+        self.write("server.properties", &(base + &settings));
         self.serve("vltava serve --config server.properties");
     }
 

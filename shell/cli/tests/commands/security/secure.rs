@@ -40,6 +40,32 @@ fn the_nodes_user_cannot_be_changed_by_a_client() {
 }
 
 #[test]
+fn a_secured_node_starts_without_security_only_on_purpose() {
+    const BARE: &str = "vltava serve --config server.properties";
+    let mut node = secured();
+    node.serve(SERVE);
+    node.run(&format!("vltava acl allow alice --produce pay {AS_ADMIN}; vltava topic create pay {AS_ADMIN}"));
+    node.kill();
+    for flags in ["", "--dry-run"] {
+        node.refuse(&format!("timeout 60 {BARE} {flags}"), "--remove-security");
+    }
+    node.serve(&format!("env VLTAVA_REMOVE_SECURITY=true {BARE}"));
+    node.serve(BARE);
+    node.run("vltava topic describe pay");
+    assert!(node.read("log").contains("does not enforce them"), "{}", node.read("log"));
+}
+
+#[test]
+fn a_torn_metadata_log_does_not_hide_that_a_node_was_secured() {
+    let mut node = secured();
+    node.serve(SERVE);
+    node.run(&format!("vltava topic create pay {AS_ADMIN}"));
+    node.kill();
+    node.run("for log in data/__cluster_metadata-0/*.log; do truncate -s -4 $log; printf torn >> $log; done");
+    node.refuse("timeout 60 vltava serve --config server.properties", "--remove-security");
+}
+
+#[test]
 fn the_host_is_advertised() {
     let mut node = secured();
     node.serve(SERVE);

@@ -8,8 +8,16 @@ use std::net::{Ipv4Addr, TcpStream};
 use std::time::{Duration, Instant};
 use vltava_process::HTTP_OFFSET;
 
-/// Health warnings that the test machine, the load or a restore causes.
-const TOLERATED: [&str; 4] = ["slow_disk:", "congested_disk:", "stranger:", "retention_paused:"];
+/// Health warnings that the test machine, the load, a restore or the drills' settings cause.
+const TOLERATED: [&str; 7] = [
+    "overridden_setting:",
+    "unused_setting:",
+    "readable_secret:",
+    "slow_disk:",
+    "congested_disk:",
+    "stranger:",
+    "retention_paused:",
+];
 
 impl Cluster {
     /// Retries `check` until it succeeds. Fails at the deadline, or as soon as a node exits.
