@@ -28,7 +28,7 @@ def containers(deployment):
 
 
 def load(source):
-    """Inline YAML, a YAML file, or the first example in docs/containers.md or docs/kubernetes.md."""
+    """Inline YAML, a YAML file, or the first example on a page such as docs/containers.md or docs/kubernetes.md."""
     if not isinstance(source, str):
         return source
     text = (REPOSITORY / source).read_text()
@@ -98,7 +98,24 @@ def from_chart(values):
     properties = objects["ConfigMap", "kafka"]["data"]["server.properties"]
     for wait_ms in re.findall(r"maintenance\.wait\.ms=(\d+)", properties):
         assert int(wait_ms) < template["terminationGracePeriodSeconds"] * 1000
+    names = re.findall(r"^([\w.-]+)=", properties, re.MULTILINE)
+    assert len(names) == len(set(names)), "a node warns of a repeated setting"
+    for item in [*objects.values(), spec["template"]]:
+        assert values.get("commonLabels", {}).items() <= item["metadata"]["labels"].items()
+    for constraint in values.get("topologySpreadConstraints", []):
+        assert constraint | {"labelSelector": spec["selector"]} in template["topologySpreadConstraints"]
+    if monitor := objects.get(("ServiceMonitor", "kafka")):
+        check_monitor(monitor["spec"]["endpoints"][0], values["serviceMonitor"], template["containers"][0])
     return [pod(index, spec, objects) for index in range(spec["replicas"])]
+
+
+def check_monitor(endpoint, values, container):
+    assert all(endpoint.get(key) == values.get(key) for key in ["relabelings", "metricRelabelings"])
+    assert endpoint.get("authorization", {}).get("credentials") == values.get("passwordSecret")
+    # The Prometheus Operator labels a target with the container that declares its port.
+    assert endpoint["port"] in [port["name"] for port in container["ports"]]
+    alert = next(rule for rule in load("docs/monitoring.md") if rule["alert"] == "BrokerDown")
+    assert f'up{{container="{container["name"]}"}} == 0' in alert["expr"]
 
 
 def pod(index, spec, objects):

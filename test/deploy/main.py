@@ -22,6 +22,10 @@ HERE = Path(__file__).resolve().parent
 RECORDED = HERE / "kafka.json"
 ISOLATED = ["unshare", "--map-root-user", "--net", "--pid", "--kill-child", "--mount-proc"]
 INVALID_VALUES = [
+    ({"commonLabels": {"app.kubernetes.io/name": "a"}}, "remove it from commonLabels"),
+    ({"config": {"vltava.http.listen": "https://:19092"}}, "the probes use plain HTTP"),
+    ({"extraEnv": [{"name": "VLTAVA_HTTP_PASSWORD"}], "serviceMonitor": {"enabled": True}}, "Prometheus needs"),
+    ({"extraEnv": [{"name": "VLTAVA_SUPER_USERS", "value": "User:a"}], "auth": {"existingSecret": "a"}}, "would drop"),
     ({"replicas": 1}, "replicas must be at least"),
     ({"tls": {"clientAuth": "required"}}, "needs tls.existingSecret"),
     ({"auth": {"existingsecret": "kafka-auth"}}, "existingsecret"),

@@ -37,14 +37,14 @@ class Pod(Container):
                     environment[variable["name"]] = expand(variable.get("value", ""))
         ports = {port["name"]: port["containerPort"] for port in container.get("ports", [])}
         kinds = [kind for kind in ["startupProbe", "livenessProbe", "readinessProbe"] if kind in container]
-        probes = [container[kind]["httpGet"] for kind in kinds]
+        probes = [container[kind].get("exec") or container[kind]["httpGet"] for kind in kinds]
         return {
             "names": self.names,
             "image": "minimal",
             "entrypoint": [expand(word) for word in container.get("command", [])],
             "command": [expand(word) for word in container.get("args", [])],
             "environment": environment,
-            "probes": [(ports[probe["port"]], probe["path"]) for probe in probes],
+            "probes": [probe.get("command") or (ports[probe["port"]], probe["path"]) for probe in probes],
             "writable": [],
         }
 

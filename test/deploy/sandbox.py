@@ -4,6 +4,7 @@ The caller is already in private user, mount, PID and network namespaces, so no 
 """
 
 import contextlib
+import http.client
 import json
 import os
 import shlex
@@ -126,6 +127,16 @@ class Container:
 
     def execute(self, command, **options):
         return run(*self.wrap(command, self.environment), **options)
+
+    def probe(self, probe):
+        """The HTTP status of a port and a path. A command, which is a list, gives 200 or 503."""
+        if isinstance(probe, list):
+            result = subprocess.run(self.wrap(probe, self.environment), capture_output=True, timeout=30, check=False)
+            return 503 if result.returncode else 200
+        port, path = probe
+        connection = http.client.HTTPConnection(self.names[0], port, timeout=20)
+        connection.request("GET", path)
+        return connection.getresponse().status
 
     def log(self):
         return self.log_file.read_text(errors="replace")

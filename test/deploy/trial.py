@@ -1,6 +1,5 @@
 """Runs one deployment inside its namespaces. Reads the request from standard input and prints the observations."""
 
-import http.client
 import json
 import shutil
 import signal
@@ -40,12 +39,7 @@ def observe(containers, deployment):
 
 def probe(container):
     """The statuses of the startup, liveness and readiness probes."""
-    statuses = []
-    for port, path in container.probes:
-        connection = http.client.HTTPConnection(container.names[0], port, timeout=20)
-        connection.request("GET", path)
-        statuses.append(connection.getresponse().status)
-    return statuses
+    return [container.probe(probe) for probe in container.probes]
 
 
 def check_health(containers):

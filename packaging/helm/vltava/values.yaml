@@ -2,6 +2,8 @@
 # after the installation.
 nameOverride: ""
 fullnameOverride: ""
+# For all objects and pods, except the volume claims.
+commonLabels: {}
 
 image:
   repository: vltava
@@ -89,6 +91,10 @@ serviceMonitor:
   enabled: false
   labels: {}
   interval: ""
+  relabelings: []
+  metricRelabelings: []
+  # Where Prometheus finds vltava.http.password, if that is set: {name: my-secret, key: http-password}.
+  passwordSecret: {}
 
 rack:
   # Spreads the pods over zones and uses each pod's zone as its broker.rack. Needs Kubernetes 1.35.
@@ -143,3 +149,5 @@ nodeSelector: {}
 tolerations: []
 # Replaces the default, which prefers a different machine for each pod.
 affinity: {}
+# labelSelector defaults to the brokers. A constraint on zones replaces that of rack.fromZone.
+topologySpreadConstraints: []

@@ -95,8 +95,8 @@ class Kubelet:
             # A volume keeps its content after the object is deleted.
             with contextlib.suppress(AssertionError):
                 pod.refresh()
-            has_started = has_started or bool(pod.probes) and passes(pod, *pod.probes[0])
-            is_ready = has_started and passes(pod, *pod.probes[-1])
+            has_started = has_started or bool(pod.probes) and passes(pod, pod.probes[0])
+            is_ready = has_started and passes(pod, pod.probes[-1])
             if is_ready != was_ready:
                 report(path, "Running", is_ready)
             was_ready = is_ready
@@ -119,11 +119,9 @@ def account_files(account):
     return {"token": token, "namespace": "default", "ca.crt": api.CERTIFICATE.read_text()}
 
 
-def passes(pod, port, path):
+def passes(pod, probe):
     with contextlib.suppress(OSError, http.client.HTTPException):
-        connection = http.client.HTTPConnection(pod.names[0], port, timeout=20)
-        connection.request("GET", path)
-        return connection.getresponse().status == 200
+        return pod.probe(probe) == 200
     return False
 
 

@@ -110,3 +110,26 @@ helm-one-controller:
     client admin: writes
     brokers: 0@kafka-0.kafka-nodes.default.svc.cluster.local:9092 1@kafka-1.kafka-nodes.default.svc.cluster.local:9092
     data: /var/lib/vltava/data
+
+helm-own-settings:
+  helm:
+    auth: {existingSecret: kafka-auth}
+    config: {super.users: "User:ops", vltava.http.password: "${env:ADMIN_PASSWORD}", default.replication.factor: 2}
+    commonLabels: {team: events}
+    rack: {fromZone: true}
+    topologySpreadConstraints: [{maxSkew: 1, topologyKey: kubernetes.io/hostname, whenUnsatisfiable: DoNotSchedule}]
+    serviceMonitor:
+      enabled: true
+      passwordSecret: {name: kafka-auth, key: admin-password}
+      relabelings: [{targetLabel: env, replacement: production}]
+      metricRelabelings: [{action: labeldrop, regex: client_id}]
+  clients: {admin: {at: "kafka:9092", sasl: SCRAM-SHA-512 admin admin-s3cret}}
+  observe: [super.users]
+  steps: [stop: 2, stop: 1, {probe: 0, expect: [503, 200, 503]}]
+  expect:
+    start: started
+    client admin: writes
+    brokers: 0@kafka-0.kafka-nodes.default.svc.cluster.local:9092/zone-0 1@kafka-1.kafka-nodes.default.svc.cluster.local:9092/zone-1
+      2@kafka-2.kafka-nodes.default.svc.cluster.local:9092/zone-2
+    super.users: User:admin;User:vltava-node;User:ops
+    data: /var/lib/vltava/data

@@ -19,6 +19,13 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
 
 {{- define "vltava.labels" -}}
+{{ include "vltava.ownLabels" . }}
+{{- with .Values.commonLabels }}
+{{ toYaml . }}
+{{- end }}
+{{- end }}
+
+{{- define "vltava.ownLabels" -}}
 {{ include "vltava.selector" . }}
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
@@ -35,6 +42,11 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- $variable := print "VLTAVA_" (last . | upper | replace "." "_") }}
 {{- if hasKey ($values.config | default dict) (last .) }}true{{ end }}
 {{- range $values.extraEnv }}{{ if eq .name $variable }}true{{ end }}{{ end }}
+{{- end }}
+
+{{/* Its variable may omit the second VLTAVA_. */}}
+{{- define "vltava.hasHttpPassword" -}}
+{{ include "vltava.sets" (list . "vltava.http.password") }}{{ include "vltava.sets" (list . "http.password") }}
 {{- end }}
 
 {{- define "vltava.image" -}}

@@ -15,7 +15,7 @@ Without the selector's labels, so that the Services and the disruption budget ig
 service mesh, which would keep the Job from completing.
 */}}
 {{- define "vltava.jobMetadata" -}}
-labels: {{ merge (dict "vltava/job-of" (include "vltava.fullname" .) "sidecar.istio.io/inject" "false") (.Values.podLabels | default dict) | toJson }}
+labels: {{ merge (dict "vltava/job-of" (include "vltava.fullname" .) "sidecar.istio.io/inject" "false") (.Values.podLabels | default dict) (.Values.commonLabels | default dict) | toJson }}
 annotations: {linkerd.io/inject: disabled}
 {{- end }}
 
@@ -47,4 +47,13 @@ terminationMessagePolicy: FallbackToLogsOnError
   volumeMounts:
     - {name: tls, mountPath: /etc/vltava/tls, readOnly: true}
     - {name: keystore, mountPath: /etc/vltava/keystore}
+{{- end }}
+
+{{/* Takes the context and a path. An HTTP probe cannot take its password from a Secret. */}}
+{{- define "vltava.probe" -}}
+{{- if include "vltava.hasHttpPassword" (first .) -}}
+exec: {command: [vltava, health-check, --config=/etc/vltava/config/server.properties, "--path={{ last . }}"]}
+{{- else -}}
+httpGet: {path: {{ last . | quote }}, port: http}
+{{- end }}
 {{- end }}

@@ -1,5 +1,24 @@
-{{/* The server.properties that all pods share. */}}
+{{/* The server.properties that all pods share. A node warns of a setting that is in it twice. */}}
 {{- define "vltava.properties" -}}
+{{- $text := include "vltava.defaultProperties" . }}
+{{- range $name, $value := .Values.config }}
+{{- if and (eq $name "super.users") $.Values.auth.existingSecret }}
+{{- /* A list with the nodes' user is complete, and may omit admin on purpose. */}}
+{{- if not (has "User:vltava-node" (toString $value | nospace | splitList ";")) }}
+{{- $value = list "User:admin;User:vltava-node" $value | compact | join ";" }}
+{{- end }}
+{{- end }}
+{{- /* The checks of an upgrade read the chart's own values of these. */}}
+{{- if not (has $name (list "controller.quorum.voters" "listener.security.protocol.map")) }}
+{{- $text = regexReplaceAll (printf `(?m)\n?^%s=(.*\\\n)*.*` (regexQuoteMeta $name)) $text "" | trim }}
+{{- end }}
+{{- /* toJson keeps large numbers out of exponent notation, and its escapes are those of properties files. */}}
+{{- $text = printf "%s\n%s=%s" $text $name (toRawJson $value | trimPrefix "\"" | trimSuffix "\"") }}
+{{- end }}
+{{- $text }}
+{{- end }}
+
+{{- define "vltava.defaultProperties" -}}
 {{- $domain := include "vltava.domain" . }}
 {{- $protocol := include "vltava.protocol" . }}
 {{- $voters := list }}
@@ -45,10 +64,6 @@ sasl.mechanism.inter.broker.protocol=SCRAM-SHA-512
 listener.name.{{ . }}.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required \
   username="vltava-node" password="${env:NODE_PASSWORD}";
 {{- end }}
-{{- end }}
-{{- range $name, $value := .Values.config }}
-{{- /* toJson keeps large numbers out of exponent notation, and its escapes are those of properties files. */}}
-{{ $name }}={{ toRawJson $value | trimPrefix "\"" | trimSuffix "\"" }}
 {{- end }}
 {{- end }}
 

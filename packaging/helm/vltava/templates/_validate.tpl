@@ -64,10 +64,23 @@
 {{- if and (or .Values.networkPolicyFrom.clients .Values.networkPolicyFrom.metrics) (not .Values.networkPolicy) }}
 {{- fail "networkPolicyFrom needs networkPolicy" }}
 {{- end }}
-{{- range $label, $_ := include "vltava.labels" . | fromYaml }}
-{{- if hasKey ($.Values.podLabels | default dict) $label }}
-{{- fail (print "the chart sets " $label "; remove it from podLabels") }}
+{{- range $label, $_ := include "vltava.ownLabels" . | fromYaml }}
+{{- range $key, $labels := pick $.Values "podLabels" "commonLabels" }}
+{{- if hasKey ($labels | default dict) $label }}
+{{- fail (print "the chart sets " $label "; remove it from " $key) }}
 {{- end }}
+{{- end }}
+{{- end }}
+{{- range .Values.extraEnv }}
+{{- if and $.Values.auth.existingSecret (eq .name "VLTAVA_SUPER_USERS") .value (not (contains "User:vltava-node" .value)) }}
+{{- fail "VLTAVA_SUPER_USERS would drop the nodes' own user; add User:vltava-node, or set super.users in config" }}
+{{- end }}
+{{- end }}
+{{- if hasPrefix "https://" (get (.Values.config | default dict) "vltava.http.listen" | toString) }}
+{{- fail "the probes use plain HTTP; remove vltava.http.listen from config" }}
+{{- end }}
+{{- if and .Values.serviceMonitor.enabled (include "vltava.hasHttpPassword" .) (not .Values.serviceMonitor.passwordSecret) }}
+{{- fail "with vltava.http.password, Prometheus needs serviceMonitor.passwordSecret" }}
 {{- end }}
 {{- $installed := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "vltava.fullname" .) }}
 {{- range list (dig "metadata" "annotations" "vltava/storage-size" 0 $installed) (include "vltava.initialSize" .) }}
@@ -110,7 +123,7 @@
 {{- $confirmation := printf "%s@%d" $after (dig "metadata" "generation" 0 $pods | int) }}
 {{- $onlyEncryptsOneNode := and (eq $after (replace "PLAINTEXT" "SSL" $before)) (le (dig "spec" "replicas" 0 $pods | int) 1) }}
 {{- if and (not $onlyEncryptsOneNode) (ne $confirmation (dig "annotations" "vltava/protocol" "" $installed.metadata)) }}
-{{- fail (printf "this would switch the listeners from %s to %s; pass the tls and auth values of the installation. A switch needs all pods restarted together, and does not create the user admin. To switch anyway, confirm with: kubectl annotate --overwrite --namespace %s configmap %s vltava/protocol=%s" $before $after $.Release.Namespace $name $confirmation) }}
+{{- fail (printf "this would switch the listeners from %s to %s; pass the tls and auth values of the installation. A switch needs all pods restarted together, and does not create the user admin. One to PLAINTEXT also needs VLTAVA_REMOVE_SECURITY=true in extraEnv. To switch anyway, confirm with: kubectl annotate --overwrite --namespace %s configmap %s vltava/protocol=%s" $before $after $.Release.Namespace $name $confirmation) }}
 {{- end }}
 {{- end }}
 {{- end }}

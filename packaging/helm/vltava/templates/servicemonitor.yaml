@@ -14,6 +14,14 @@ spec:
     # Only the headless Service has this port, so each pod is scraped once.
     - port: http
       path: /metrics
+      {{- with .Values.serviceMonitor.passwordSecret }}
+      authorization: {credentials: {{ toJson . }}}
+      {{- end }}
+      {{- range $key, $rules := pick .Values.serviceMonitor "relabelings" "metricRelabelings" }}
+      {{- with $rules }}
+      {{ $key }}: {{ toJson . }}
+      {{- end }}
+      {{- end }}
       {{- with .Values.serviceMonitor.interval }}
       interval: {{ quote . }}
       {{- end }}

@@ -31,10 +31,7 @@ spec:
     matchLabels: {{- include "vltava.selector" . | nindent 6 }}
   template:
     metadata:
-      labels: {{- include "vltava.labels" . | nindent 8 }}
-        {{- with .Values.podLabels }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
+      labels: {{ mergeOverwrite (include "vltava.labels" . | fromYaml) (.Values.podLabels | default dict) | toJson }}
       annotations:
         kubectl.kubernetes.io/default-container: vltava
         {{- if .Values.external.enabled }}
@@ -63,13 +60,18 @@ spec:
                 labelSelector:
                   matchLabels: {{- include "vltava.selector" . | nindent 20 }}
         {{- end }}
-      {{- if .Values.rack.fromZone }}
+      {{- $spread := .Values.topologySpreadConstraints | default list }}
+      {{- $zone := "topology.kubernetes.io/zone" }}
+      {{- $needsZone := .Values.rack.fromZone }}
+      {{- range $spread }}{{ if eq .topologyKey $zone }}{{ $needsZone = false }}{{ end }}{{ end }}
+      {{- if $needsZone }}
+      {{- $spread = append $spread (dict "maxSkew" 1 "topologyKey" $zone "whenUnsatisfiable" "DoNotSchedule") }}
+      {{- end }}
+      {{- with $spread }}
       topologySpreadConstraints:
-        - maxSkew: 1
-          topologyKey: topology.kubernetes.io/zone
-          whenUnsatisfiable: DoNotSchedule
-          labelSelector:
-            matchLabels: {{- include "vltava.selector" . | nindent 14 }}
+        {{- range . }}
+        - {{ set (deepCopy .) "labelSelector" (.labelSelector | default (dict "matchLabels" (include "vltava.selector" $ | fromYaml))) | toJson }}
+        {{- end }}
       {{- end }}
       {{- if $reloads }}
       initContainers: {{- include "vltava.keystoreContainer" (list . "once") | nindent 8 }}
@@ -139,23 +141,23 @@ spec:
             {{- if .Values.waitUntilSafe }}
             # Until this passes the pod is not ready, which holds back updates and evictions. As the readiness probe, it would make
             # all pods unready when one breaks, and the disruption budget would then protect the broken one.
-            httpGet: {path: "/health/can-stop?allow-downtime", port: http}
+            {{ include "vltava.probe" (list . "/health/can-stop?allow-downtime") }}
             periodSeconds: 5
             timeoutSeconds: 20
             # Catching up may take any time, and a restart would not shorten it.
             failureThreshold: 1000000
             {{- else }}
-            httpGet: {path: /health/live, port: http}
+            {{ include "vltava.probe" (list . "/health/live") }}
             periodSeconds: 2
             timeoutSeconds: 5
             failureThreshold: 300
             {{- end }}
           livenessProbe:
-            httpGet: {path: /health/live, port: http}
+            {{ include "vltava.probe" (list . "/health/live") }}
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
-            httpGet: {path: /health, port: http}
+            {{ include "vltava.probe" (list . "/health") }}
             periodSeconds: 5
             timeoutSeconds: 5
           resources: {{ toJson .Values.resources }}
