@@ -125,6 +125,7 @@ const LONG: Tier = Tier {
         "cargo xtask compare legacy --seeds 20",
         "test/conform/old_clients/run target/release/vltava",
         "test/conform/mirror/run target/release/vltava",
+        "test/deploy/systemd/run target/release/vltava",
         "cargo xtask takeover",
         "cargo xtask ensemble",
         "cargo xtask applications --bin target/release/vltava --count 2000",

@@ -194,7 +194,11 @@ mod tests {
         let covered: BTreeSet<_> = crate::drills::all().flat_map(|drill| drill.covers).collect();
         let mut uncovered = Vec::new();
         for page in pages()? {
-            for section in sections(&page)? {
+            // test/deploy/systemd runs these.
+            let is_recipe = |heading: &str| {
+                page == "production.md" && (heading.starts_with(char::is_numeric) || heading == "Start over")
+            };
+            for section in sections(&page)?.into_iter().filter(|section| !is_recipe(&section.heading)) {
                 let has_commands = PROCEDURE_PAGES.contains(&page.as_str()) && !section.commands.is_empty();
                 if (section.has_steps || has_commands) && !covered.contains(&(page.as_str(), section.heading.as_str()))
                 {

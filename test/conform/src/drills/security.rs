@@ -11,7 +11,12 @@ const STAGED: (&str, &str) = ("rotation.md", "Node credential or CA");
 const SERVE: &str = "vltava serve --config secure/server.properties";
 
 pub const DRILLS: &[Drill] = &[
-    Drill { name: "secure-new", covers: &[("security.md", "Secure a new cluster")], is_quick: true, run: secure_new },
+    Drill {
+        name: "secure-new",
+        covers: &[("production.md", "3. Generate each node's files")],
+        is_quick: true,
+        run: secure_new,
+    },
     Drill { name: "secure", covers: &[("security.md", "Secure a running cluster")], is_quick: false, run: secure },
     Drill {
         name: "rotate-admin-password",
@@ -73,14 +78,17 @@ fn use_admin(cluster: &mut Cluster) {
 }
 
 fn secure_new(cluster: &mut Cluster) -> Outcome {
-    let serve = cluster.documented("vltava serve")?.replace("/etc/vltava/", "");
-    configure(cluster, &serve)?;
+    configure(cluster, SERVE)?;
     for id in 1..=3 {
-        generate(cluster, id, &cluster.documented(&format!("--to secure-{id}"))?)?;
+        // On one machine, the nodes cannot share their ports.
+        let command = cluster.documented(&format!("--to secure-{id}"))?;
+        let command = command.replace("cluster.properties", &format!("kafka-{id}.properties"));
+        generate(cluster, id, &command.replace("/etc/vltava", "/etc/vltava/secure"))?;
     }
     use_admin(cluster);
     cluster.start_all()?;
-    ensure(cluster.step("cluster describe")?.matches("alive").count() == 3, "three brokers should be alive")?;
+    let described = cluster.run("vltava cluster describe --command-config secure-1/client.properties")?;
+    ensure(described.matches("alive").count() == 3, "three brokers should be alive")?;
     // Mistake: a command without credentials.
     cluster.refuse("vltava cluster describe --timeout 1", "--command-config")?;
     // The other drills here restart a secured cluster.
