@@ -93,6 +93,30 @@ def single_broker():
     workstation.run("sudo systemctl enable --now vltava; curl -sf localhost:19092/health/live")
 
 
+def wrong_cluster():
+    """The workstation's broker is the development cluster."""
+    workstation.run("echo bootstrap.servers=localhost:9092 >dev.properties")
+    for options in ["-X bootstrap.servers=localhost:9092", "--command-config dev.properties"]:
+        workstation.run("vltava topic create pay")
+        workstation.run(f"VLTAVA_BOOTSTRAP=kafka-1.example.com:9092 vltava topic delete pay {options}")
+        assert "pay" not in workstation.run("vltava topic list")
+    check_records()
+
+
+def protected_topics():
+    # The first schema creates the registry's topic.
+    password = workstation.run("sed -n s/^sasl.password=//p secure-1/client.conf")
+    request = f"""--user admin:{password} --json '{{"schema": "\\"string\\""}}'"""
+    url = "https://localhost:18081/subjects/pay-value/versions"
+    first.expect(f"sudo curl -sS --cacert /etc/vltava/authority.pem {request} {url}", '"id"')
+    for topic in ["_schemas", "__consumer_offsets"]:
+        workstation.refuse(f"vltava topic delete {topic} {ADMIN}", "vltava.internal.topics.deletion.protection")
+        workstation.run(f"vltava topic describe {topic} {ADMIN}")
+    workstation.run(f"vltava config alter --topic pay vltava.deletion.protection=true {ADMIN}")
+    workstation.refuse(f"vltava topic delete pay {ADMIN}", "vltava.deletion.protection")
+    check_records()
+
+
 def start_without_security():
     first.run("sudo systemctl stop vltava")
     first.refuse("sudo -u vltava timeout 60 vltava serve --data-dir /var/lib/vltava", "--remove-security")
@@ -135,7 +159,9 @@ STEPS = [
     busy_port,
     reinstallation,
     single_broker,
+    wrong_cluster,
     start_without_security,
+    protected_topics,
     readable_passwords,
     start_before_configuring,
 ]
