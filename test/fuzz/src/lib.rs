@@ -9,6 +9,7 @@ mod conditions;
 mod console;
 mod consumer_groups;
 mod coordinator_records;
+mod csv;
 mod damage;
 mod legacy_messages;
 mod local_copy;
@@ -61,6 +62,7 @@ impl Tally {
             console::run(&mut Rng::new(case));
             consumer_groups::run(&mut Rng::new(case));
             coordinator_records::run(&mut Rng::new(case));
+            csv::run(&mut Rng::new(case));
             stores::run(case);
             local_copy::run(case);
             metadata_salvage::run(case);

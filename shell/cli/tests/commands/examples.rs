@@ -49,7 +49,7 @@ fn shell(world: &World, line: &str) -> Command {
     vltava_process::without_settings(&mut shell);
     shell.args(["-c", line]).current_dir(world.file("")).env("PATH", path).env("VLTAVA_BOOTSTRAP", world.bootstrap());
     // The broker has port 0, so its registry is not at the default distance.
-    shell.env("VLTAVA_SCHEMA_REGISTRY", world.registry());
+    shell.env("VLTAVA_SCHEMA_REGISTRY", world.registry()).env("XDG_CONFIG_HOME", world.file("config"));
     shell.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     shell
 }
@@ -63,6 +63,7 @@ fn every_example_works() {
     let world = World::with_rules();
     for (name, text) in [
         ("rivers.tsv", "a\t1\nb\t2\n"),
+        ("rivers.csv", "name,km\nVltava,430\n"),
         ("events.jsonl", "{\"id\":1}\n"),
         ("moldau.png", "\0"),
         ("secret.txt", "of alice\n"),

@@ -3,6 +3,7 @@
 //! Text files are normalized, because editors add byte-order marks and line endings that are not data. Piped input is
 //! unchanged, because it may be the output of `vltava consume`.
 
+use super::csv::{CsvOptions, JsonLines};
 use memchr::memmem::FinderRev;
 use std::fs::File;
 use std::io::{Cursor, ErrorKind, IsTerminal, Read, Seek};
@@ -58,6 +59,7 @@ impl Input {
         file: Option<&Path>,
         delimiter: Option<&str>,
         normalization: Option<Normalization>,
+        csv: &CsvOptions,
     ) -> Result<Input, CliError> {
         let mut input = match file {
             None => File::from(std::io::stdin().as_fd().try_clone_to_owned()?),
@@ -85,8 +87,14 @@ impl Input {
             Normalization::Exact => Box::new(input),
             Normalization::TextFile | Normalization::Kafka => {
                 let (text, is_other) = plain_text(input)?;
-                total = total.filter(|_| !is_other);
-                if source == Source::File && delimiter == Some("\n") { with_line_feeds(text)? } else { text }
+                total = total.filter(|_| !is_other && !csv.from_csv);
+                if csv.from_csv {
+                    Box::new(JsonLines::new(text, csv.clone()))
+                } else if source == Source::File && delimiter == Some("\n") {
+                    with_line_feeds(text)?
+                } else {
+                    text
+                }
             }
         };
         let (sender, blocks) = mpsc::channel(BLOCKS_MAX);

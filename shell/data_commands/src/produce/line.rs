@@ -1,6 +1,7 @@
 //! Parses an input line into a record whose fields are slices of the input buffer.
 
 use super::input::Normalization;
+use super::key_field::KeyField;
 use clap::ValueEnum;
 use memchr::memmem::Finder;
 use operations::record_json::{from_json, syntax_error};
@@ -24,6 +25,7 @@ pub struct LineParser {
     pub headers_end: Option<Finder<'static>>,
     pub null_marker: Option<Bytes>,
     pub json: Option<Json>,
+    pub key_field: Option<KeyField>,
     pub normalization: Normalization,
     /// Whether the first line, and so the file, has CRLF line endings.
     pub is_crlf: Option<bool>,
@@ -57,6 +59,9 @@ impl LineParser {
             }
             Some(Json::Value) => {
                 serde_json::from_slice::<serde::de::IgnoredAny>(&line).map_err(|error| syntax_error(&error))?;
+                if let Some(field) = &self.key_field {
+                    record.key = Some(field.key(&line)?);
+                }
                 record.value = Some(line);
                 return Ok(record);
             }

@@ -1,15 +1,19 @@
 //! `vltava produce`: sends the lines of a file or of standard input to a topic.
 
+pub mod csv;
 mod encode;
 mod import;
 mod input;
+mod key_field;
 mod line;
 mod sender;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, ValueEnum};
+use csv::CsvOptions;
 use encode::EncodeOptions;
 use input::{Input, Normalization, Source};
+use key_field::KeyField;
 use line::{Json, LineParser};
 use memchr::memmem::Finder;
 use sender::{DeliveryReport, Failure, LineSender};
@@ -48,6 +52,7 @@ Examples:
   vltava produce rivers --file rivers.tsv --key-separator '\\t' \\
     --compression zstd
   vltava produce rivers --file events.jsonl --from-json=value
+  vltava produce rivers --file rivers.csv --from-csv --key-field name
   vltava produce maps --whole --key moldau --file moldau.png
   vltava produce rivers --partition 3 --header source=gauge --acks 1
   vltava consume rivers --from-beginning --exit-at-end --read-committed --json \\
@@ -65,6 +70,9 @@ pub struct Produce {
     /// The key of every record
     #[arg(long, short, value_name = "TEXT", conflicts_with = "key_separator")]
     key: Option<String>,
+    /// Take the key from this CSV column, or this field of JSON lines, such as customer.id
+    #[arg(long, value_name = "FIELD", conflicts_with_all = ["key", "key_separator", "headers_separator", "null_marker"])]
+    key_field: Option<String>,
     /// The record delimiter (\n is a newline, \0 a NUL byte)
     #[arg(long, short = 'D', value_name = "TEXT", default_value = "\\n", value_parser = escaped)]
     delimiter: String,
@@ -110,6 +118,8 @@ pub struct Produce {
     #[arg(long, short, conflicts_with = "json")]
     quiet: bool,
     #[command(flatten)]
+    csv: CsvOptions,
+    #[command(flatten)]
     encoding: EncodeOptions,
     #[command(flatten)]
     connection: Connection,
@@ -143,7 +153,11 @@ pub fn codec() -> impl TypedValueParser<Value = Codec> {
 }
 
 impl Produce {
-    pub fn run(self) -> Result<(), CliError> {
+    pub fn run(mut self) -> Result<(), CliError> {
+        if (self.csv.from_csv || self.key_field.is_some()) && *self.from_json.get_or_insert(Json::Value) == Json::Record
+        {
+            return Err(CliError::usage("--key-field needs lines that are values: use --from-json=value"));
+        }
         self.connection.clone().run_as(PRODUCER, async |session| self.produce(session).await)
     }
 
@@ -156,7 +170,10 @@ impl Produce {
                 PartitionSelector { topic: self.topic.clone(), partitions }.within(&found?)?;
             }
         }
-        let has_keys = self.key.is_some() || self.key_separator.is_some() || self.from_json == Some(Json::Record);
+        let has_keys = self.key.is_some()
+            || self.key_field.is_some()
+            || self.key_separator.is_some()
+            || self.from_json == Some(Json::Record);
         if self.encoding.encodes_keys() && !has_keys {
             return Err(CliError::usage("there are no keys to encode: add --key, --key-separator or --from-json"));
         }
@@ -164,10 +181,10 @@ impl Produce {
         let normalization = match (self.exact || self.whole, self.as_kafka) {
             (true, _) => Some(Normalization::Exact),
             (false, true) => Some(Normalization::Kafka),
-            (false, false) => None,
+            (false, false) => self.csv.from_csv.then_some(Normalization::TextFile),
         };
         let delimiter = (!self.whole).then_some(self.delimiter.as_str());
-        let mut input = Input::open(self.file.as_deref(), delimiter, normalization)?;
+        let mut input = Input::open(self.file.as_deref(), delimiter, normalization, &self.csv)?;
         let mut options = options(session, &self.topic, self.acks, self.compression).await?;
         let mut target = import::Target::default();
         if self.from_json == Some(Json::Record) {
@@ -284,6 +301,7 @@ impl Produce {
             headers_end: finder(&self.headers_separator),
             null_marker: self.null_marker.clone().map(Into::into),
             json: self.from_json,
+            key_field: self.key_field.clone().map(|path| KeyField { path, is_encoded: self.encoding.encodes_keys() }),
             normalization,
             is_crlf: None,
             template,

@@ -256,6 +256,9 @@ impl Failure {
             Failure::Encode { number, problem } => {
                 CliError { message: format!("line {number}: {}", problem.message), ..problem }
             }
+            Failure::Read(error) if error.kind() == std::io::ErrorKind::InvalidData => {
+                CliError::usage(format!("line {next_line}: {error}"))
+            }
             Failure::Read(error) => CliError::failed(format!("line {next_line}: {error}")),
             Failure::Send { number, error } => {
                 let problem = doing(error);

@@ -1,6 +1,7 @@
 //! Tests of the input formats of `vltava produce`, and of resuming after a failure.
 
 mod copy;
+mod csv;
 
 use crate::check;
 use crate::world::{World, signal};
