@@ -11,7 +11,7 @@ use terminal::output::{grouped, name};
 use terminal::schema_registry::{self, URL_HELP};
 use terminal::session::Session;
 use terminal::table::printable;
-use vltava_client::{ConsumedRecord, TopicPartition};
+use vltava_client::{ConsumedRecord, Offset, TopicPartition};
 
 /// Further undecodable records are only counted.
 const WARNINGS_MAX: u64 = 10;
@@ -94,11 +94,7 @@ impl Decoder<'_> {
                     let json = std::mem::take(&mut decoded.json);
                     *part.select(&mut readable.record.key, &mut readable.record.value) = Some(json.into());
                 }
-                Err(error) => {
-                    let (part_name, offset) = (part.name(), record.offset);
-                    let doing = format!("cannot decode the {part_name} at offset {offset} of {}", name(partition));
-                    self.tolerate(part, error, &doing)?;
-                }
+                Err(error) => self.tolerate(part, error, partition, record.offset)?,
             }
             readable.outcomes.push((part, outcome));
         }
@@ -108,9 +104,31 @@ impl Decoder<'_> {
         Ok((is_unknown || self.options.field.iter().all(matches)).then_some(readable))
     }
 
-    fn tolerate(&mut self, part: Part, error: &Error, doing: &str) -> Result<(), CliError> {
+    /// The key alone, if it has a schema and keys are to be decoded.
+    pub async fn key(
+        &mut self,
+        partition: &TopicPartition,
+        record: &ConsumedRecord,
+    ) -> Result<Option<Value>, CliError> {
+        if !self.parts.contains(&Part::Key) {
+            return Ok(None);
+        }
+        match self.codec.decode(&partition.0, Part::Key, record).await {
+            Ok(decoded) => Ok(decoded.and_then(|decoded| serde_json::from_slice(decoded.json.as_ref()).ok())),
+            Err(error) => self.tolerate(Part::Key, &error, partition, record.offset).map(|()| None),
+        }
+    }
+
+    fn tolerate(
+        &mut self,
+        part: Part,
+        error: &Error,
+        partition: &TopicPartition,
+        offset: Offset,
+    ) -> Result<(), CliError> {
+        let doing = format!("cannot decode the {} at offset {offset} of {}", part.name(), name(partition));
         if !error.concerns_record() {
-            return Err(error.during(doing));
+            return Err(error.during(&doing));
         }
         if !self.options.keep_undecodable {
             let other = part.select(", and --decode=value leaves keys alone", "");

@@ -2,6 +2,7 @@
 
 mod decode;
 mod export;
+mod search;
 mod share;
 
 use super::produce::escaped;
@@ -11,11 +12,12 @@ use decode::{DecodeOptions, Decoder};
 use indicatif::ProgressBar;
 use operations::record_json;
 use regex_lite::Regex;
+use search::{EPOCH_MS, Search, SearchOptions};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{ErrorKind, IsTerminal};
 use std::time::{Duration, Instant};
 use terminal::error::CliError;
-use terminal::output::write_through;
+use terminal::output::{name, write_through};
 use terminal::progress::Unit;
 use terminal::selectors::{PartitionSelector, moment};
 use terminal::session::{Connection, Session};
@@ -23,7 +25,7 @@ use terminal::signal::stopped;
 use terminal::table::count;
 use vltava_client::{
     CONSUMER, Consumed, ConsumedRecord, Consumer, ConsumerConfig, ConsumerOptions, ConsumerRecords, Error,
-    GroupOptions, Offset, OffsetAt, Reset, Text, Topic, TopicPartition,
+    GroupOptions, Offset, OffsetAt, Reset, Text, Timestamp, Topic, TopicPartition,
 };
 
 /// How long a poll waits before the end offsets and signals are checked again.
@@ -58,6 +60,8 @@ Examples:
   vltava consume rivers --partition 3 --offset 1000 --max-messages 10 \\
     --format '%o %k=%v'
   vltava consume rivers --offset -10m --exit-at-end
+  vltava consume rivers --since -2h --until -1h
+  vltava consume maps --key moldau --latest
   vltava consume rivers --group readers --from-beginning --json
   vltava consume rivers --share-group workers --format '%d %v' \\
     --idle-ms 500 --tally
@@ -122,6 +126,8 @@ pub struct Consume {
     #[arg(long)]
     tally: bool,
     #[command(flatten)]
+    selection: SearchOptions,
+    #[command(flatten)]
     decoding: DecodeOptions,
     #[command(flatten)]
     connection: Connection,
@@ -166,14 +172,36 @@ pub fn given(session: &Session, group: Option<&str>) -> Result<ConsumerOptions, 
 }
 
 impl Consume {
-    pub fn run(self) -> Result<(), CliError> {
+    pub fn run(mut self) -> Result<(), CliError> {
         if let Some(group) = &self.share_group {
             return share::run(&self, group);
         }
         if self.format.has_delivery_count() {
             return Err(CliError::usage("--format: only share groups have a delivery count (%d): add --share-group"));
         }
+        self.apply_search_defaults()?;
         self.connection.clone().run_as(CONSUMER, async |session| self.consume(session).await)
+    }
+
+    fn apply_search_defaults(&mut self) -> Result<(), CliError> {
+        let SearchOptions { since, until, latest, .. } = self.selection;
+        if since.zip(until).is_some_and(|(since, until)| since >= until) {
+            return Err(CliError::usage("--since must be earlier than --until"));
+        }
+        if latest && self.topics.len() > 1 {
+            return Err(CliError::usage("--latest takes one topic"));
+        }
+        self.offset = since.map(|since| Start::Place(OffsetAt::Time(since))).or(self.offset);
+        self.read_committed |= self.selection.key().is_some();
+        if self.is_key_lookup() || until.is_some() {
+            (self.from_beginning, self.exit_at_end) = (self.offset.is_none(), true);
+        }
+        Ok(())
+    }
+
+    /// Whether the command searches the existing records for a key.
+    fn is_key_lookup(&self) -> bool {
+        self.selection.key().is_some() && !self.from_end
     }
 
     async fn consume(&self, session: &Session) -> Result<(), CliError> {
@@ -182,6 +210,7 @@ impl Consume {
             command: self,
             session,
             decoder: self.decoding.decoder(session).await?,
+            search: self.selection.search(),
             consumer: session.client.consumer(self.options(session)?),
             format: self.template(),
             out: Vec::new(),
@@ -263,6 +292,10 @@ impl Consume {
     ) -> Result<Offsets, CliError> {
         let first = if self.from_beginning { OffsetAt::Earliest } else { OffsetAt::Latest };
         let place = match self.offset.unwrap_or(Start::Place(first)) {
+            // No partition has such an offset, so the number is a time.
+            Start::At(Offset(ms)) if EPOCH_MS.contains(&ms) && ends.values().all(|end| end.0 < EPOCH_MS.start) => {
+                OffsetAt::Time(Timestamp(ms))
+            }
             Start::At(offset) => {
                 return match ends.iter().find(|(_, end)| **end < offset) {
                     None => Ok(partitions.into_iter().map(|topic_partition| (topic_partition, offset)).collect()),
@@ -297,6 +330,7 @@ struct ConsumeLoop<'a> {
     command: &'a Consume,
     session: &'a Session,
     decoder: Option<Decoder<'a>>,
+    search: Option<Search<'a>>,
     consumer: Consumer,
     format: Template,
     out: Vec<u8>,
@@ -334,7 +368,7 @@ impl ConsumeLoop<'_> {
                 );
             }
             self.ends = self.end(topic_partitions.clone()).await?;
-            if self.command.is_export() {
+            if self.command.is_export() && !self.command.is_key_lookup() {
                 export::warn_of_transactions(self.session, &self.ends, self.command.read_committed).await;
             }
             let starts = self.command.starts(self.session, topic_partitions, &self.ends).await?;
@@ -350,7 +384,11 @@ impl ConsumeLoop<'_> {
             self.bar = self.session.bar(self.command.max_messages.or(total), Unit::Items);
         }
         let (mut stop, mut last_record_at) = (std::pin::pin!(stopped()), Instant::now());
+        let mut progress = (Offsets::new(), Instant::now());
         while !self.is_at_end().await? {
+            if self.command.is_key_lookup() {
+                self.check_progress(&mut progress).await?;
+            }
             let polled = tokio::select! {
                 polled = self.consumer.poll(POLL_WAIT) => self.polled(polled)?,
                 () = &mut stop => return self.interrupted(),
@@ -370,12 +408,54 @@ impl ConsumeLoop<'_> {
             }
             self.assigned = assigned;
         }
+        self.bar.finish_and_clear();
+        self.conclude().await
+    }
+
+    /// Fails if the positions have not advanced for the stall limit, since the key may be in the unread records.
+    async fn check_progress(&self, (known, since): &mut (Offsets, Instant)) -> Result<(), CliError> {
+        let positions = self.consumer.positions().await.map_err(self.session.context("consuming"))?;
+        let is_unfinished =
+            |(partition, at): &(TopicPartition, Offset)| self.ends.get(partition).is_some_and(|end| at < end);
+        let unfinished: Offsets = positions.into_iter().filter(is_unfinished).collect();
+        if unfinished != *known {
+            (*known, *since) = (unfinished, Instant::now());
+        }
+        let stalled = known.first_key_value().filter(|_| since.elapsed() > self.session.stall_limit());
+        let Some((partition, offset)) = stalled else { return Ok(()) };
+        let cause = self.consumer.last_error();
+        let cause = cause.as_deref().unwrap_or("`vltava transaction list` shows whether a transaction is open there");
+        Err(CliError::unknown(format!(
+            "the search is incomplete: cannot read {} from offset {offset}; {cause}",
+            name(partition)
+        )))
+    }
+
+    /// At the end offsets: prints the latest value of a key, or explains an empty output.
+    async fn conclude(&mut self) -> Result<(), CliError> {
+        let command = self.command;
+        match self.search.take() {
+            Some(search) if command.selection.latest => {
+                let (partition, record) = search.latest()?;
+                self.append_selected(partition, record).await?;
+                return Ok(write_through(&self.out)?);
+            }
+            Some(search) if command.is_key_lookup() && self.records == 0 => return Err(search.not_found()),
+            Some(_) | None => {}
+        }
+        let has_start =
+            command.from_beginning || command.from_end || command.offset.is_some() || command.group.is_some();
+        if self.records == 0 && !has_start && self.ends.values().any(|end| end.0 > 0) {
+            eprintln!(
+                "warning: printed no records, because consuming starts at the end by default: add --from-beginning"
+            );
+        }
         Ok(())
     }
 
-    /// A signal is the normal end of reading, but a truncated export must not look complete.
+    /// A signal is the normal end of reading, but a truncated export or search must not look complete.
     fn interrupted(&self) -> Result<(), CliError> {
-        if self.command.is_export() {
+        if self.command.is_export() || self.command.is_key_lookup() {
             return Err(CliError::failed(format!(
                 "interrupted after {}: the output is incomplete",
                 count(self.records, "record")
@@ -386,6 +466,10 @@ impl ConsumeLoop<'_> {
 
     /// The current end offsets: the last stable offsets with --read-committed.
     async fn end(&self, partitions: Vec<TopicPartition>) -> Result<Offsets, CliError> {
+        if self.command.is_key_lookup() {
+            // Committed records can follow an open transaction, so a lookup waits for it to end.
+            return offsets(self.session, partitions, OffsetAt::Latest).await;
+        }
         self.session.request("listing offsets", self.consumer.end_offsets(partitions)).await
     }
 
@@ -448,9 +532,9 @@ impl ConsumeLoop<'_> {
     async fn print_of(&mut self, consumed: &Consumed) -> (Option<Offset>, Result<bool, Stop>) {
         let mut printed = consumed.records.first().map(|record| record.offset);
         for (at, record) in (1..).zip(&consumed.records) {
-            if self.decoder.is_none() {
+            if self.decoder.is_none() && self.search.is_none() {
                 self.append(&consumed.spot, record);
-            } else if let Err(problem) = self.append_decoded(&consumed.spot, record).await {
+            } else if let Err(problem) = self.append_selected(&consumed.spot, record).await {
                 return match self.flush() {
                     Ok(()) => (Some(record.offset), Err(Stop::Undecodable(problem))),
                     Err(stop) => (printed, Err(stop)),
@@ -480,8 +564,19 @@ impl ConsumeLoop<'_> {
         self.bar.inc(1);
     }
 
-    async fn append_decoded(&mut self, partition: &TopicPartition, record: &ConsumedRecord) -> Result<(), CliError> {
-        let Some(decoder) = &mut self.decoder else { return Ok(()) };
+    async fn append_selected(&mut self, partition: &TopicPartition, record: &ConsumedRecord) -> Result<(), CliError> {
+        // Without --max-messages, the bar's total counts all records.
+        let skipped_step = self.command.max_messages.is_none().into();
+        if let Some(search) = &mut self.search
+            && !search.selects(partition, record, self.decoder.as_mut()).await?
+        {
+            self.bar.inc(skipped_step);
+            return Ok(());
+        }
+        let Some(decoder) = &mut self.decoder else {
+            self.append(partition, record);
+            return Ok(());
+        };
         match decoder.decode(partition, record).await? {
             Some(readable) if self.session.connection.json => {
                 readable.json_line(partition, None, &mut self.out);
@@ -489,8 +584,7 @@ impl ConsumeLoop<'_> {
                 self.bar.inc(1);
             }
             Some(readable) => self.append(partition, &readable.record),
-            // Without --max-messages, the bar's total counts all records.
-            None => self.bar.inc(self.command.max_messages.is_none().into()),
+            None => self.bar.inc(skipped_step),
         }
         Ok(())
     }

@@ -215,3 +215,16 @@ fn a_record_that_cannot_be_decoded_is_neither_skipped_nor_committed() {
         "#]],
     );
 }
+
+#[test]
+fn csv_is_encoded_and_found_by_its_decoded_key() {
+    let node = with_gauges();
+    node.write("key.avsc", r#""string""#);
+    node.write("gauges.csv", "river,cm\nElbe,1\nElbe,2\nOder,3\n");
+    node.run(
+        "vltava schema register gauges-key key.avsc; vltava produce gauges -f gauges.csv --from-csv --csv-numbers cm \
+         --key-field river --key-subject gauges-key --value-subject gauges-value",
+    );
+    node.refuse("vltava consume gauges --key Elbe", "--decode");
+    assert_eq!(node.run("vltava consume gauges --key Elbe --latest --decode"), "{\"river\":\"Elbe\",\"cm\":2}\n");
+}
