@@ -1,6 +1,7 @@
 //! The `vltava` binary: parses the arguments, runs a subcommand or Kafka tool, and reports its error.
 
 mod commands;
+mod effects;
 mod kafka;
 mod migration;
 mod offsets_csv;
@@ -31,6 +32,7 @@ enum Command {
     Mirror(commands::mirror::Mirror),
     Restore(commands::restore::Restore),
     Bucket(commands::bucket::Bucket),
+    Profile(commands::profile::Profiles),
     Topic(commands::topic::Topic),
     Produce(Box<data_commands::produce::Produce>),
     Consume(Box<data_commands::consume::Consume>),
@@ -66,8 +68,8 @@ Exit codes:
   1  The operation failed, or succeeded only in part
   2  Invalid arguments or input
   3  No broker or schema registry is reachable, or a request timed out
-  4  The topic, partition, group, broker, subject or setting does not exist
-  5  `migrate`, `mirror verify` or `broker verify-replica` is inconclusive",
+  4  The topic, partition, group, broker, subject, setting or key does not exist
+  5  `migrate`, a verification or a search by key is inconclusive",
         kafka::tool_list()
     )
 }
@@ -76,7 +78,12 @@ fn main() -> ExitCode {
     java_options::export_krb5_config();
     vltava_client::sources::SystemProperties::of_process().use_for_tls();
     let words: Vec<String> = std::env::args_os().map(|word| word.to_string_lossy().into_owned()).collect();
-    let parse = || usage::parse::<Arguments>(std::env::args_os().collect()).unwrap_or_else(|error| error.exit());
+    let parse = || {
+        let (arguments, matches) =
+            usage::parse::<Arguments>(std::env::args_os().collect()).unwrap_or_else(|error| error.exit());
+        effects::declare_command(&matches);
+        arguments
+    };
     match kafka::run(&words).unwrap_or_else(|| run(parse().command)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(problem) => {
@@ -94,6 +101,7 @@ fn run(command: Command) -> Result<(), error::CliError> {
         Command::Mirror(mirror) => mirror.with_default_timeout().run(),
         Command::Restore(restore) => restore.run(),
         Command::Bucket(bucket) => bucket.run(),
+        Command::Profile(profiles) => profiles.run(),
         Command::Topic(topic) => topic.with_default_timeout().run(),
         Command::Produce(produce) => produce.run(),
         Command::Consume(consume) => consume.run(),

@@ -1,7 +1,8 @@
 //! Parses the command line, and recognizes the habits that users bring from Kafka's tools, kcat and other CLIs.
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
-use clap::{Command, Error, Parser};
+use clap::parser::ValueSource;
+use clap::{ArgMatches, Command, Error, Parser};
 use std::ffi::OsString;
 
 /// Words that are not commands of `vltava`, and what to use instead.
@@ -14,6 +15,7 @@ const COMMANDS: &[(&str, &str)] = &[
     ("read tail cat subscribe sub console-consumer", "use `vltava consume TOPIC`"),
     ("consumer-group consumer-groups lag", "use `vltava group list` or `vltava group describe GROUP`"),
     ("registry schema-registry subjects", "`vltava serve` runs the registry, and `vltava schema` manages it"),
+    ("context contexts use-context", "use `vltava profile list` or `vltava profile use NAME`"),
     ("ui web dashboard", "use `vltava console`"),
     ("bench benchmark", "use `vltava perf`"),
     ("reassign reassign-partitions rebalance", "use `vltava cluster balance` or `vltava topic set-replicas`"),
@@ -61,10 +63,13 @@ const TOOLS: &[(&str, &str)] = &[
 ];
 
 /// Only a command line that clap rejects is reinterpreted, so a valid one never changes its meaning.
-pub fn parse<T: Parser>(mut words: Vec<OsString>) -> Result<T, Error> {
+pub fn parse<T: Parser>(mut words: Vec<OsString>) -> Result<(T, ArgMatches), Error> {
     loop {
-        let error = match T::try_parse_from(&words) {
-            Ok(parsed) => return Ok(parsed),
+        let error = match T::command().try_get_matches_from(&words) {
+            Ok(matches) if has_empty_bootstrap(&matches) => {
+                return Err(T::command().error(ErrorKind::InvalidValue, terminal::target::EMPTY_BOOTSTRAP));
+            }
+            Ok(matches) => return Ok((T::from_arg_matches(&matches)?, matches)),
             Err(error) => error,
         };
         let root = T::command();
@@ -74,6 +79,12 @@ pub fn parse<T: Parser>(mut words: Vec<OsString>) -> Result<T, Error> {
             None => return Err(mistake.explain(error)),
         }
     }
+}
+
+fn has_empty_bootstrap(matches: &ArgMatches) -> bool {
+    let is_empty = matches.try_get_one::<String>("bootstrap").is_ok_and(|given| given.is_some_and(String::is_empty));
+    is_empty && matches.value_source("bootstrap") == Some(ValueSource::CommandLine)
+        || matches.subcommand().is_some_and(|(_, inner)| has_empty_bootstrap(inner))
 }
 
 /// A word that clap did not recognize.
@@ -230,7 +241,9 @@ mod tests {
 
     fn parsed(line: &str) -> Result<String, String> {
         let words = ["vltava"].into_iter().chain(line.split(' ')).map(OsString::from).collect();
-        parse::<crate::Arguments>(words).map(|arguments| format!("{arguments:?}")).map_err(|error| error.to_string())
+        parse::<crate::Arguments>(words)
+            .map(|(arguments, _)| format!("{arguments:?}"))
+            .map_err(|error| error.to_string())
     }
 
     #[test]

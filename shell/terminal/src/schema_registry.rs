@@ -2,25 +2,38 @@
 
 use crate::error::CliError;
 use crate::session::{Connection, Session};
+use crate::target::{BOOTSTRAP_VARIABLE, variable};
 use operations::schemas::{
-    Codec, Guid, HttpTransport, RegistryClient, SchemaId, Settings, configured_addresses, discover_or,
+    Codec, Guid, HttpTransport, RegistryClient, SchemaId, Settings, URL_PROPERTY, configured_addresses, discover_or,
 };
 
 const VARIABLE: &str = "VLTAVA_SCHEMA_REGISTRY";
 pub const URL_HELP: &str =
-    "The schema registry [default: VLTAVA_SCHEMA_REGISTRY, schema.registry.url, or the cluster's own]";
+    "The schema registry [default: schema.registry.url, VLTAVA_SCHEMA_REGISTRY, or the cluster's own]";
 
-/// The registry of the flag `url`, the environment or the properties. Call `Connection::gather` first.
+/// The registry of the flag `url`, the properties or the environment. Call `Connection::gather` first.
 pub fn named(url: Option<&str>, connection: &Connection) -> Result<Option<RegistryClient>, CliError> {
     Ok(settings(url, connection)?.map(|settings| RegistryClient::new(HttpTransport::new(settings))))
 }
 
 /// As `named`, for a client that is made on another thread.
 pub fn settings(url: Option<&str>, connection: &Connection) -> Result<Option<Settings>, CliError> {
+    let mut options = connection.options.clone();
+    if let Some(profile) = connection.chosen_profile() {
+        let own = profile.property(URL_PROPERTY);
+        // The profile's credentials are not for a registry that the command line names.
+        if url.map_or(own.is_none() && connection.given(URL_PROPERTY), |url| own != Some(url)) {
+            options.retain(|(name, _)| profile.property(name).is_none());
+        }
+    }
     // Not left to clap, for which the variable would be a flag that requires others.
-    let variable = std::env::var(VARIABLE).ok().filter(|url| !url.is_empty());
-    let settings = Settings::new(url.or(variable.as_deref()), &connection.options, connection.request_timeout());
-    settings.map_err(CliError::usage)
+    let mut inherited = variable(VARIABLE).filter(|_| url.is_none() && !connection.given(URL_PROPERTY));
+    if inherited.take_if(|_| !connection.is_cluster_of_environment()).is_some() {
+        crate::notice!(
+            "warning: ignoring {VARIABLE}, which applies only to the cluster of {BOOTSTRAP_VARIABLE}: use --schema-registry"
+        );
+    }
+    Settings::new(url.or(inherited.as_deref()), &options, connection.request_timeout()).map_err(CliError::usage)
 }
 
 pub async fn of_cluster(session: &Session) -> Result<RegistryClient, CliError> {

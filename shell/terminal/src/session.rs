@@ -2,8 +2,10 @@
 
 use crate::error::{CliError, Kind, nearest};
 use crate::output::{some, write_out};
+use crate::profile::Access;
 use crate::progress::{self, Unit};
 use crate::table::{Table, printable};
+use crate::target::Source;
 use clap::Args;
 use indicatif::ProgressBar;
 use operations::schemas::is_registry_property;
@@ -16,7 +18,7 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::net::TcpStream;
-use vltava_client::{ADMIN, AdminConfig, Client, Error, ErrorCode, Topic, definitions, read_properties};
+use vltava_client::{ADMIN, AdminConfig, CONSUMER, Client, Error, ErrorCode, Topic, definitions};
 
 /// The default request timeout. It leaves time to diagnose a failure within ten seconds.
 const REQUEST_TIMEOUT_SECONDS: u64 = 7;
@@ -25,17 +27,16 @@ const REQUEST_TIMEOUT_SECONDS: u64 = 7;
 #[derive(Clone, Debug, Default, Args)]
 #[command(next_help_heading = "Common options")]
 pub struct Connection {
-    /// Comma-separated bootstrap servers [default: bootstrap.servers, or 127.0.0.1:9092]
-    #[arg(
-        long,
-        short,
-        value_name = "HOST:PORT",
-        env = "VLTAVA_BOOTSTRAP",
-        default_value = "",
-        hide_default_value = true
-    )]
+    /// Comma-separated bootstrap servers [default: bootstrap.servers, VLTAVA_BOOTSTRAP, the profile's, or 127.0.0.1:9092]
+    #[arg(long, short, value_name = "HOST:PORT", default_value = "", hide_default_value = true)]
     #[arg(global = true, alias = "bootstrap-server")]
     pub bootstrap: String,
+    /// Use this profile's cluster [default: VLTAVA_PROFILE, or that of `vltava profile use`]
+    #[arg(long, value_name = "NAME", global = true)]
+    pub profile: Option<String>,
+    /// Confirm a destructive command; fails unless this profile is in use
+    #[arg(long, value_name = "PROFILE", global = true)]
+    pub confirm: Option<String>,
     /// A Kafka client property, such as security.protocol=SSL; may be repeated
     #[arg(short = 'X', value_name = "NAME=VALUE", value_parser = pair, global = true)]
     pub options: Vec<(String, String)>,
@@ -51,6 +52,9 @@ pub struct Connection {
     /// The bootstrap servers are controller listeners.
     #[arg(skip)]
     pub to_controllers: bool,
+    /// Set by `gather`.
+    #[arg(skip)]
+    pub source: Option<Source>,
 }
 
 /// The `--dry-run` option.
@@ -93,6 +97,11 @@ impl Connection {
 
     pub fn run_boxed(mut self, clients: u8, command: BoxedCommand<'_>) -> Result<(), CliError> {
         self.gather()?;
+        if clients & CONSUMER != 0 && self.access() == Access::ReadOnly {
+            const AUTO_CREATE: &str = "allow.auto.create.topics";
+            self.options.retain(|(name, _)| name != AUTO_CREATE);
+            self.options.push((AUTO_CREATE.to_owned(), "false".to_owned()));
+        }
         let is_other = |name: &str| {
             let is_of = |clients| definitions(clients).any(|known| known.name == name);
             is_of(clients) && !is_of(ADMIN)
@@ -114,21 +123,6 @@ impl Connection {
                 done => done,
             }
         })
-    }
-
-    /// Merges the properties file, arguments and defaults.
-    pub fn gather(&mut self) -> Result<(), CliError> {
-        if let Some(file) = self.command_config.take() {
-            let options = read_properties(file).map_err(|error| CliError::usage(error.to_string()))?;
-            self.options.splice(..0, options);
-        }
-        vltava_client::sources::resolve_all(&mut self.options).map_err(CliError::usage)?;
-        crate::java_options::add_jaas_file(&mut self.options);
-        let servers = self.options.extract_if(.., |(name, _)| name == "bootstrap.servers").last();
-        if self.bootstrap.is_empty() {
-            self.bootstrap = servers.map_or("127.0.0.1:9092".to_owned(), |(_, servers)| servers);
-        }
-        Ok(())
     }
 
     /// The configuration of further admin clients. Call `gather` first.

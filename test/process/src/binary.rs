@@ -32,9 +32,10 @@ pub fn vltava() -> Command {
 }
 
 /// Removes the inherited `VLTAVA_*` variables. They configure the tests, but a node would read them as settings.
+/// Also hides the user's profiles, which may name real clusters.
 pub fn without_settings(command: &mut Command) -> &mut Command {
     for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("VLTAVA_")) {
         command.env_remove(name);
     }
-    command
+    command.env("XDG_CONFIG_HOME", "/dev/null")
 }

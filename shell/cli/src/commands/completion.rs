@@ -9,12 +9,14 @@ use terminal::session::{Connection, Session};
 
 /// Print a shell completion script.
 #[derive(Debug, Args)]
-#[command(after_help = "Topic and group names come from the broker at VLTAVA_BOOTSTRAP. To enable completion in bash:
+#[command(
+    after_help = "Topic and group names come from VLTAVA_BOOTSTRAP or the current profile. To enable completion in bash:
   source <(vltava completion bash)
 
 Examples:
   vltava completion bash
-  vltava completion zsh")]
+  vltava completion zsh"
+)]
 pub struct Completion {
     /// The shell to generate the script for
     #[arg(required_unless_present = "names")]
@@ -59,8 +61,7 @@ impl Completion {
     pub fn run(self, command: &mut clap::Command) -> Result<(), CliError> {
         if let Some(kind) = self.names {
             // Completion must not print errors.
-            let bootstrap = std::env::var("VLTAVA_BOOTSTRAP").unwrap_or_default();
-            let quick = Connection { bootstrap, timeout: Some(1), ..Connection::default() };
+            let quick = Connection { timeout: Some(1), ..Connection::default() };
             return quick.run(async |session| names(session, kind).await).or(Ok(()));
         }
         let Some(shell) = self.shell else { return Ok(()) };

@@ -262,6 +262,7 @@ pub async fn alter_settings(
             return Err(no_setting(kind, deleted, &known));
         }
     }
+    super::topic::internal::confirm_settings(session, resource, &changes, is_dry_run).await?;
     let names: Vec<Text> = changes.iter().map(|(name, _)| name.clone()).collect();
     let altered = session.client.alter_configs(resource.clone(), changes, is_dry_run);
     session.request(format!("altering {kind} `{name}`"), altered).await?;

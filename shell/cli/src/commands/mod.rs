@@ -44,6 +44,7 @@ pub mod group;
 pub mod health_check;
 pub mod migrate;
 pub mod mirror;
+pub mod profile;
 pub mod quota;
 mod reassignment;
 pub mod restore;

@@ -85,7 +85,7 @@ pub fn age_ms(since: Timestamp) -> i64 {
 }
 
 /// Formats a duration, such as `4m 10s` or `700ms`.
-fn format_duration(ms: i64) -> String {
+pub fn format_duration(ms: i64) -> String {
     let seconds = ms / 1000;
     let (days, hours, minutes) = (seconds / 86_400, seconds / 3600 % 24, seconds / 60 % 60);
     match seconds {

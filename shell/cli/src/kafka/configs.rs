@@ -72,7 +72,9 @@ async fn run(given: &Arguments, session: &Session) -> Result<(), CliError> {
                 return describe(given, session, kind, *name).await;
             }
             let name = name.ok_or_else(|| given.usage("--alter requires --entity-name or --entity-default"))?;
-            let request = session.client.alter_configs(kind.2(Text::from(name)), changes(given)?, false);
+            let (resource, changes) = (kind.2(Text::from(name)), changes(given)?);
+            crate::commands::topic::internal::confirm_settings(session, &resource, &changes, false).await?;
+            let request = session.client.alter_configs(resource, changes, false);
             session.request(format!("altering the configuration of {} `{name}`", kind.1), request).await?;
         }
         (None, Some(about)) if given.has("describe") => return clients::describe(&about, session).await,

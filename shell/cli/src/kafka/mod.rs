@@ -25,7 +25,7 @@ use terminal::error::{CliError, nearest};
 use terminal::kafka::arguments::{Arguments, Tool};
 use terminal::output::write_out;
 
-const TOOLS: [&Tool; 23] = [
+pub const TOOLS: [&Tool; 23] = [
     &acls::TOOL,
     &cluster::API_VERSIONS,
     &cluster::TOOL,
@@ -108,5 +108,6 @@ fn run_tool(tool: &'static Tool, words: &[String]) -> Result<(), CliError> {
         return write_out(tool.help());
     }
     given.check()?;
+    crate::effects::declare_tool(tool, &given);
     (tool.run)(&given)
 }

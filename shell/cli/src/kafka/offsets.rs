@@ -1,6 +1,7 @@
 //! `kafka-get-offsets` and `kafka-delete-records`: lists offsets and advances log start offsets.
 
 use super::json_input::{field, partitions};
+use crate::commands::topic::internal::confirm_loss;
 use regex_lite::Regex;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -120,6 +121,7 @@ async fn delete_records(given: &Arguments, session: &Session) -> Result<(), CliE
         topics.iter().any(|topic| topic.name == partition.0 && topic.partition(partition.1).is_some())
     };
     let (before, unknown): (BTreeMap<_, _>, _) = before.into_iter().partition(|(partition, _)| exists(partition));
+    confirm_loss(session, before.keys().map(|(topic, _)| topic.as_str()).collect(), "truncating it", false).await?;
     say("Executing records delete operation")?;
     let mut results = session.request("deleting records", session.client.delete_records(before)).await?;
     let refused = Refused { code: ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, message: None };

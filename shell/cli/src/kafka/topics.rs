@@ -1,6 +1,6 @@
 //! `kafka-topics`: creates, lists, describes, alters and deletes topics.
 
-use crate::commands::topic::assignment;
+use crate::commands::topic::{assignment, internal::confirm_loss};
 use std::collections::BTreeMap;
 use terminal::error::CliError;
 use terminal::kafka::arguments::Rule::*;
@@ -61,6 +61,9 @@ async fn run(given: &Arguments, session: &Session) -> Result<(), CliError> {
             write_out(describe(given, session, topic, &moving).await?)?;
         }
         return Ok(());
+    }
+    if action == "delete" {
+        confirm_loss(session, topics.iter().map(|topic| topic.name.as_str()).collect(), "deleting it", false).await?;
     }
     // A failure for one topic does not stop the others, as in Kafka's single request.
     let mut result = Ok(());

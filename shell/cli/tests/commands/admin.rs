@@ -197,10 +197,10 @@ fn offsets_of_groups() {
             members      0
             lag          3
 
-            TOPIC   PARTITION  COMMITTED  END  LAG  MEMBER
-            lakes           0          0    0    0  -
-            rivers          0          3    4    1  -
-            rivers          1          0    2    2  -
+            TOPIC   PARTITION  COMMITTED  END  LAG  MEMBER  LAG AGE
+            lakes           0          0    0    0  -       -
+            rivers          0          3    4    1  -       AGE
+            rivers          1          0    2    2  -       AGE
             $ group list --state empty --type classic
             GROUP    STATE  PROTOCOL  LAG
             readers  Empty  classic     3
@@ -226,8 +226,8 @@ fn offsets_of_groups() {
             members      0
             lag          1
 
-            TOPIC   PARTITION  COMMITTED  END  LAG  MEMBER
-            rivers          0          3    4    1  -
+            TOPIC   PARTITION  COMMITTED  END  LAG  MEMBER  LAG AGE
+            rivers          0          3    4    1  -       AGE
         "#]],
     );
     world.run(&format!("group reset-offsets readers rivers --to-latest --backup {file} --execute"));
@@ -326,7 +326,7 @@ fn records_and_directories() {
             error: the following required arguments were not provided:
               <TOPIC[:PARTITIONS]>...
 
-            Usage: vltava cluster elect-leaders --unclean --bootstrap <HOST:PORT> <TOPIC[:PARTITIONS]>...
+            Usage: vltava cluster elect-leaders --unclean <TOPIC[:PARTITIONS]>...
 
             For more information, try '--help'.
             exit 2

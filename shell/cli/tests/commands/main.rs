@@ -16,9 +16,11 @@ mod mirror_schemas;
 mod misconfiguration;
 mod old_clients;
 mod produce;
+mod profiles;
 mod quorum;
 mod schema_validation;
 mod schemas;
+mod search;
 mod secure;
 mod security;
 mod streams_member;
@@ -221,7 +223,7 @@ fn records() {
             $ consume rivers --from-beginning --offset 1
             error: the argument '--from-beginning' cannot be used with '--offset <START>'
 
-            Usage: vltava consume --from-beginning --bootstrap <HOST:PORT> <TOPIC>...
+            Usage: vltava consume --from-beginning <TOPIC>...
 
             For more information, try '--help'.
             exit 2
@@ -493,10 +495,10 @@ fn groups() {
             members      0
             lag          1
 
-            TOPIC   PARTITION  COMMITTED  END  LAG  MEMBER
-            rivers          0          3    4    1  -
+            TOPIC   PARTITION  COMMITTED  END  LAG  MEMBER  LAG AGE
+            rivers          0          3    4    1  -       AGE
             $ group describe readers --json
-            {"assignor":"","coordinator":1,"group":"readers","group_type":"classic","lag":1,"members":[],"partitions":[{"committed":3,"end_offset":4,"lag":1,"member":null,"partition":0,"topic":"rivers"}],"state":"Empty","type":"consumer"}
+            {"assignor":"","coordinator":1,"group":"readers","group_type":"classic","lag":1,"members":[],"partitions":[{"committed":3,"end_offset":4,"lag":1,"lag_age_ms":AGE,"member":null,"partition":0,"topic":"rivers"}],"state":"Empty","type":"consumer"}
             $ consume rivers --group readers --exit-at-end
             4
             $ group describe readers
@@ -508,8 +510,8 @@ fn groups() {
             members      0
             lag          0
 
-            TOPIC   PARTITION  COMMITTED  END  LAG  MEMBER
-            rivers          0          4    4    0  -
+            TOPIC   PARTITION  COMMITTED  END  LAG  MEMBER  LAG AGE
+            rivers          0          4    4    0  -       -
             $ group describe reader
             vltava: group `reader` does not exist: did you mean `readers`?
             exit 4
@@ -540,8 +542,8 @@ fn groups() {
             members      1
             lag          0
 
-            TOPIC   PARTITION  COMMITTED  END  LAG  MEMBER
-            rivers          0          5    5    0  MEMBER
+            TOPIC   PARTITION  COMMITTED  END  LAG  MEMBER                                           LAG AGE
+            rivers          0          5    5    0  MEMBER  -
 
             MEMBER                                           CLIENT      HOST        PARTITIONS
             MEMBER  vltava-cli  /127.0.0.1  1
@@ -567,8 +569,8 @@ fn groups() {
             members      0
             lag          0
 
-            TOPIC   PARTITION  COMMITTED  END  LAG  MEMBER
-            rivers          0          5    5    0  -
+            TOPIC   PARTITION  COMMITTED  END  LAG  MEMBER  LAG AGE
+            rivers          0          5    5    0  -       -
             $ group delete readers
             deleted group readers
             $ group delete readers
@@ -688,7 +690,7 @@ fn an_unreachable_broker_is_reported() {
             error: the following required arguments were not provided:
               <TOPIC>...
 
-            Usage: vltava topic create --bootstrap <HOST:PORT> <TOPIC>...
+            Usage: vltava topic create <TOPIC>...
 
             For more information, try '--help'.
             exit 2
@@ -696,7 +698,7 @@ fn an_unreachable_broker_is_reported() {
             error: the following required arguments were not provided:
               <TOPIC>
 
-            Usage: vltava produce --bootstrap <HOST:PORT> <TOPIC>
+            Usage: vltava produce <TOPIC>
 
             For more information, try '--help'.
             exit 2
@@ -815,7 +817,7 @@ fn shells_complete_names() {
             format!("COMP_WORDS=({words}); COMP_CWORD={place}; _vltava_or_names vltava; echo \"${{COMPREPLY[@]}}\"");
         let path = format!("{}:{}", binary.display(), std::env::var("PATH").unwrap_or_default());
         let mut shell = std::process::Command::new("bash");
-        shell
+        vltava_process::without_settings(&mut shell)
             .args(["-c", &format!("source {script}; {tail}")])
             .env("PATH", path)
             .env("VLTAVA_BOOTSTRAP", world.bootstrap());

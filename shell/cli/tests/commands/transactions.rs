@@ -169,7 +169,7 @@ fn a_transaction_is_aborted_in_a_single_partition() {
             error: the following required arguments were not provided:
               --producer <PRODUCER_ID>
 
-            Usage: vltava transaction abort --partition <TOPIC:PARTITION> --producer <PRODUCER_ID> --bootstrap <HOST:PORT> [TRANSACTIONAL_ID]
+            Usage: vltava transaction abort --partition <TOPIC:PARTITION> --producer <PRODUCER_ID> [TRANSACTIONAL_ID]
 
             For more information, try '--help'.
             exit 2

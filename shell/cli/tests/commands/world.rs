@@ -1,8 +1,10 @@
 //! The test fixture: starts brokers in temporary directories, and runs commands against them.
 
+use regex_lite::Regex;
 use std::io::Write;
 use std::path::PathBuf;
 use std::process::{Child, Command, Output, Stdio};
+use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 use vltava_process::{Process, READY, binary, free_address, free_port, is_listening, poll, vltava, without_settings};
@@ -191,6 +193,9 @@ impl World {
 
     /// Masks the values that differ between runs.
     pub fn plain(&self, text: &str) -> String {
+        static LAG_AGE: LazyLock<Regex> =
+            LazyLock::new(|| Regex::new(r"(?m)^(\S+( +\d+){4}  \S+  +)(\d+m )?\d+m?s$").expect("the pattern is valid"));
+        let text = LAG_AGE.replace_all(text, "${1}AGE");
         let mut plain = String::new();
         for line in text.replace(&self.bootstrap, "BROKER").lines() {
             let line = between(line, "\"id\":\"", "\"", "ID");
@@ -200,6 +205,7 @@ impl World {
             let line = between(&line, "\"size_bytes\":", ",", "SIZE");
             let line = between(&line, "\"port\":", ",", "PORT");
             let line = between(&line, "\"age_ms\":", ",", "AGE");
+            let line = between(&line, "\"lag_age_ms\":", ",", "AGE");
             let line = between(&line, "(os error ", ")", "NUMBER");
             let line = if line.starts_with("id        ") { "id        ID".to_owned() } else { line };
             let line = if line.starts_with("open for ") { "open for     AGE".to_owned() } else { line };

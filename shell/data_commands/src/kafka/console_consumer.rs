@@ -4,6 +4,7 @@ use super::formatter::Formatter;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 use terminal::error::CliError;
+use terminal::guard::Effect;
 use terminal::kafka::arguments::Rule::*;
 use terminal::kafka::arguments::{Arguments, Syntax, Tool, whole_match};
 use terminal::kafka::connection::Connector;
@@ -54,7 +55,11 @@ fn run(given: &Arguments) -> Result<(), CliError> {
         connector.set("group.id", &random_group("console-consumer")?);
         connector.set_default("enable.auto.commit", "false");
     }
+    let commits = !is_anonymous || !connector.properties["enable.auto.commit"].trim().eq_ignore_ascii_case("false");
     connector.run(async |session| {
+        if commits {
+            session.connection.admit("consuming in a group", Effect::Destructive)?;
+        }
         let mut source = Source::open(given, session, is_anonymous).await?;
         let result = printer.run(&mut source, idle_max).await;
         source.consumer.close().await;

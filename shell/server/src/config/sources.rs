@@ -217,7 +217,7 @@ pub(super) fn from_environment(environment: &[(String, String)]) -> Vec<RawSetti
 fn is_foreign(variable: &str, value: &str) -> bool {
     let name = &variable[PREFIX.len()..];
     is_service_link(variable, value)
-        || ["LOG", "BOOTSTRAP", "SCHEMA_REGISTRY", "PORT", "KAFKA_ENV", "IMAGE_DATA_DIR"].contains(&name)
+        || ["LOG", "BOOTSTRAP", "PROFILE", "SCHEMA_REGISTRY", "PORT", "KAFKA_ENV", "IMAGE_DATA_DIR"].contains(&name)
         || name.starts_with("SERVICE_")
         || name == "REMOVE_SECURITY"
 }

@@ -7,6 +7,8 @@ use std::str::FromStr;
 
 /// Every tool has these, unless it defines them itself or never connects.
 const SHARED: &str = "bootstrap-server= bootstrap-controller= command-config= help|h version";
+/// Kafka's tools lack these, so they must not make an abbreviation ambiguous.
+const OF_PROFILES: [&str; 2] = ["profile=", "confirm="];
 const MARKS: [char; 4] = ['=', '?', '*', '+'];
 
 pub type Properties = BTreeMap<String, String>;
@@ -55,7 +57,10 @@ impl Tool {
     fn definitions(&self) -> impl Iterator<Item = &'static str> + use<> {
         let own = self.actions.split_whitespace().chain(self.options.split_whitespace());
         let names: Vec<&str> = own.clone().map(canonical).collect();
-        let shared = SHARED.split(' ').filter(|shared| self.name != "kafka-storage" || !shared.ends_with('='));
+        let shared = SHARED
+            .split(' ')
+            .chain(OF_PROFILES)
+            .filter(|shared| self.name != "kafka-storage" || !shared.ends_with('='));
         own.chain(shared.filter(|shared| !names.contains(&canonical(shared))).collect::<Vec<_>>())
     }
 
@@ -67,7 +72,9 @@ impl Tool {
         if let Some(found) = self.definitions().find(|definition| spellings(definition).any(|known| known == name)) {
             return Ok(found);
         }
-        let mut longer = self.definitions().filter(|known| known.starts_with(name) && !self.is_subcommand(known));
+        let mut longer = self
+            .definitions()
+            .filter(|known| known.starts_with(name) && !self.is_subcommand(known) && !OF_PROFILES.contains(known));
         if let (Syntax::Argparse, Some(found), None) = (self.syntax, longer.next(), longer.next()) {
             return Ok(found);
         }
@@ -98,6 +105,8 @@ impl Tool {
                 text.push_str("\nOptions (as in Kafka's tool):\n");
             } else if index == 0 {
                 text.push_str("\nActions (exactly one):\n");
+            } else if definition == OF_PROFILES[0] {
+                text.push_str("\nProfiles (see `vltava profile`):\n");
             }
             let value = match definition.chars().last() {
                 Some('=') => " VALUE",

@@ -2,10 +2,13 @@
 
 use super::arguments::{Arguments, Properties};
 use crate::error::{CliError, Kind};
+use crate::profile::BOOTSTRAP;
 use crate::session::{BoxedCommand, Connection, Session, boxed};
+use crate::target::EMPTY_BOOTSTRAP;
 use std::time::{Duration, Instant};
 use vltava_client::{ADMIN, definitions};
 
+const API_TIMEOUT: &str = "default.api.timeout.ms";
 /// Kafka's defaults.
 const API_TIMEOUT_MS: u64 = 60_000;
 const REQUEST_TIMEOUT_MS: u64 = 30_000;
@@ -40,7 +43,8 @@ const JVM_TUNING: [&str; 9] = [
 const ESSENTIAL: [&str; 2] = ["interceptor.classes", "transaction.two.phase.commit.enable"];
 
 pub struct Connector {
-    bootstrap: String,
+    /// The options that name the cluster.
+    target: Connection,
     /// Whether to find the controllers behind the bootstrap servers, instead of the brokers.
     pub to_controllers: bool,
     clients: u8,
@@ -85,8 +89,21 @@ impl Connector {
         // Kafka's tools replace these with the classes for byte arrays.
         properties.retain(|name, _| !name.ends_with("serializer"));
         let named = given.one("bootstrap-server").or(given.one("bootstrap-controller")).map(ToOwned::to_owned);
-        let bootstrap = named.or_else(|| std::env::var("VLTAVA_BOOTSTRAP").ok()).unwrap_or_default();
-        Ok(Connector { bootstrap, to_controllers: given.has("bootstrap-controller"), clients, properties, wait: None })
+        if named.as_deref() == Some("") {
+            return Err(given.usage(EMPTY_BOOTSTRAP));
+        }
+        let mut names = unused.into_iter().chain(given.properties("command-property").into_keys());
+        if named.is_none()
+            && !properties.contains_key(BOOTSTRAP)
+            && let Some(name) = names.find(|name| is_address(name, clients))
+        {
+            return Err(
+                given.usage(format!("{name} does not select the cluster: use {BOOTSTRAP} or --bootstrap-server"))
+            );
+        }
+        let [profile, confirm] = ["profile", "confirm"].map(|name| given.one(name).map(ToOwned::to_owned));
+        let target = Connection { bootstrap: named.unwrap_or_default(), profile, confirm, ..Connection::default() };
+        Ok(Connector { target, to_controllers: given.has("bootstrap-controller"), clients, properties, wait: None })
     }
 
     /// Sets each property whose option was given.
@@ -107,7 +124,7 @@ impl Connector {
     }
 
     pub fn duration(&self, name: &str) -> Option<Duration> {
-        self.properties.get(name)?.trim().parse().ok().map(Duration::from_millis)
+        milliseconds(self.properties.get(name)?)
     }
 
     /// Connects and runs the command once. Init scripts rely on the tools to block until the broker is up.
@@ -115,14 +132,17 @@ impl Connector {
         self.run_boxed(boxed(command))
     }
 
-    fn run_boxed(mut self, command: BoxedCommand<'_>) -> Result<(), CliError> {
-        self.set_default("default.api.timeout.ms", &API_TIMEOUT_MS.to_string());
-        self.set_default("request.timeout.ms", &REQUEST_TIMEOUT_MS.to_string());
-        let wait = self.wait.or(self.duration("default.api.timeout.ms")).unwrap_or_default();
+    fn run_boxed(self, command: BoxedCommand<'_>) -> Result<(), CliError> {
         let options = self.properties.into_iter().collect();
-        let (bootstrap, to_controllers) = (self.bootstrap, self.to_controllers);
-        let mut connection = Connection { bootstrap, to_controllers, options, ..Connection::default() };
+        let mut connection = Connection { to_controllers: self.to_controllers, options, ..self.target };
         connection.gather()?;
+        for (name, ms) in [(API_TIMEOUT, API_TIMEOUT_MS), ("request.timeout.ms", REQUEST_TIMEOUT_MS)] {
+            if !connection.given(name) {
+                connection.options.push((name.to_owned(), ms.to_string()));
+            }
+        }
+        let timeout = connection.options.iter().find(|(name, _)| name == API_TIMEOUT);
+        let wait = self.wait.or_else(|| milliseconds(&timeout?.1)).unwrap_or_default();
         connection.bootstrap = without_listener_names(&connection.bootstrap);
         let (started, mut command, mut has_warned) = (Instant::now(), Some(command), false);
         loop {
@@ -141,11 +161,21 @@ impl Connector {
     }
 }
 
+fn milliseconds(text: &str) -> Option<Duration> {
+    text.trim().parse().ok().map(Duration::from_millis)
+}
+
 /// Whether a property is passed to the client. An unknown or misspelled security property is, so that it is refused.
 fn applies(name: &str, clients: u8) -> bool {
     definitions(clients | ADMIN).any(|known| known.name == name)
         || is_security(name)
         || misspelling_of(name, clients).is_some_and(is_security)
+}
+
+/// Whether a property was meant to name the cluster, so that ignoring it would select another.
+fn is_address(name: &str, clients: u8) -> bool {
+    ["bootstrap.controllers", "metadata.broker.list"].contains(&name)
+        || misspelling_of(name, clients) == Some(BOOTSTRAP)
 }
 
 fn is_security(name: &str) -> bool {

@@ -25,6 +25,9 @@ pub struct Deleted {
     /// The same, with this file of Kafka client properties
     #[arg(long, value_name = "FILE")]
     command_config: Option<PathBuf>,
+    /// The same, with the cluster of this profile
+    #[arg(long, value_name = "NAME")]
+    profile: Option<String>,
     /// Print JSON
     #[arg(long)]
     json: bool,
@@ -44,9 +47,10 @@ impl Deleted {
 
     /// The variable alone does not make the command connect: it must work while the cluster is down.
     fn connection(&self) -> Option<Connection> {
-        (self.bootstrap.is_some() || self.command_config.is_some()).then(|| Connection {
-            bootstrap: self.bootstrap.clone().or_else(|| std::env::var("VLTAVA_BOOTSTRAP").ok()).unwrap_or_default(),
+        (self.bootstrap.is_some() || self.command_config.is_some() || self.profile.is_some()).then(|| Connection {
+            bootstrap: self.bootstrap.clone().unwrap_or_default(),
             command_config: self.command_config.clone(),
+            profile: self.profile.clone(),
             ..Connection::default()
         })
     }

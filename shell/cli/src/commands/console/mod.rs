@@ -46,7 +46,7 @@ pub struct Console {
     /// The time after which a sign-in expires
     #[arg(long, value_name = "SPAN", default_value = "8h", value_parser = span)]
     session: i64,
-    /// The schema registry, for all users [default: VLTAVA_SCHEMA_REGISTRY or schema.registry.url]
+    /// The schema registry, for all users [default: schema.registry.url or VLTAVA_SCHEMA_REGISTRY]
     #[arg(long, value_name = "URL")]
     schema_registry: Option<String>,
     #[command(flatten)]
@@ -63,6 +63,10 @@ impl Console {
             return Err(CliError::usage("--session must be between 1s and 30d"));
         }
         self.connection.gather()?;
+        if !self.read_only && !self.connection.is_unrestricted() {
+            eprintln!("the console is read-only, because the profile's access is {}", self.connection.access().name());
+            self.read_only = true;
+        }
         let registry = schema_registry::settings(self.schema_registry.as_deref(), &self.connection)?;
         let has_authorization = registry.as_ref().is_some_and(Settings::has_authorization);
         let registry = registry.map(|settings| Registry::External(Box::new(settings)));

@@ -1,6 +1,7 @@
 //! `vltava group`: lists, describes and deletes groups of all types, their members and their offsets.
 
 pub mod dead_letters;
+mod lag_age;
 pub mod progress;
 pub mod reset;
 
@@ -48,7 +49,8 @@ struct List {
 #[command(
     after_help = "COMMITTED is the offset at which the group resumes, END is the partition's end offset, and LAG \
 is the difference, without deleted records. A share group has START instead: all earlier records are complete, and LAG \
-counts the later ones that are not. Tasks of a streams group are written SUBTOPOLOGY_PARTITION.
+counts the later ones that are not. LAG AGE is the age of the first unread record; it needs Read on the topic. \
+Tasks of a streams group are written SUBTOPOLOGY_PARTITION.
 
 Examples:
   vltava group describe readers
@@ -172,7 +174,7 @@ impl Describe {
             names = groups(session, &[], &[]).await?.into_iter().map(|group| group.id).collect();
         }
         for (index, name) in names.iter().enumerate() {
-            let progress = Progress::of(session, group(session, name).await?).await?;
+            let progress = Progress::of(session, group(session, name).await?).await?.with_ages(session).await;
             let gap = if index > 0 { "\n" } else { "" };
             session.print(|| progress.json(), || format!("{gap}{}", progress.text()))?;
         }

@@ -1,6 +1,8 @@
 //! Computes the lag of a group, and formats its description as text or JSON.
 
+use super::lag_age::{self, Ages};
 use super::offsets::{GroupOffsets, Positions};
+use crate::commands::transaction::format_duration;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use terminal::error::CliError;
@@ -17,6 +19,7 @@ pub struct Progress {
     positions: Positions,
     starts: BTreeMap<TopicPartition, Option<Offset>>,
     ends: BTreeMap<TopicPartition, Option<Offset>>,
+    ages: Ages,
 }
 
 impl Progress {
@@ -36,7 +39,18 @@ impl Progress {
         let mut ends = session.client.list_offsets(led, OffsetAt::Latest).await.map_err(doing())?;
         ends.extend(other.into_iter().map(|partition| (partition, None)));
         let coordinator = session.client.coordinator(group.id.as_str()).await.map_err(doing())?;
-        Ok(Progress { group, coordinator, positions, starts, ends })
+        Ok(Progress { group, coordinator, positions, starts, ends, ages: Ages::new() })
+    }
+
+    /// Adds the age of the lag, which takes a fetch from each partition that has any.
+    pub async fn with_ages(self, session: &Session) -> Progress {
+        let lagging = self.rows().filter(|(_, [_, _, lag], _)| lag.is_some_and(|lag| lag > 0));
+        let unread = lagging.filter_map(|(partition, [offset, end, _], _)| {
+            let start = self.starts.get(partition).copied().flatten()?;
+            Some((partition.clone(), start.max(Offset(offset?))..Offset(end?)))
+        });
+        let ages = lag_age::of(session, &unread.collect::<Vec<_>>()).await;
+        Progress { ages, ..self }
     }
 
     /// For each partition: the group's offset, the end offset and the lag, and the members that it is assigned to.
@@ -69,14 +83,18 @@ impl Progress {
 
     fn partitions(&self) -> Table {
         let mut table = Table::new(match self.is(GroupType::Share) {
-            true => "topic, >partition, >start_offset=START, >end_offset=END, >lag, +MEMBERS, -members",
-            false => "topic, >partition, >committed, >end_offset=END, >lag, member",
+            true => {
+                "topic, >partition, >start_offset=START, >end_offset=END, >lag, +MEMBERS, -members, +LAG AGE, -lag_age_ms"
+            }
+            false => "topic, >partition, >committed, >end_offset=END, >lag, member, +LAG AGE, -lag_age_ms",
         });
-        for ((topic, partition), [offset, end, lag], owners) in self.rows() {
+        for (key @ (topic, partition), [offset, end, lag], owners) in self.rows() {
+            let age_ms = if lag == Some(0) { Some(0) } else { self.ages.get(key).copied() };
+            let age = lag.filter(|lag| *lag > 0).map(|_| age_ms.map_or("unknown".to_owned(), format_duration));
             let (topic, ids) = (topic.as_str(), Vec::from_iter(owners.iter().map(|member| &member.id)));
             table.row(match self.is(GroupType::Share) {
-                true => json!([topic, partition.0, offset, end, lag, ids.len(), ids]),
-                false => json!([topic, partition.0, offset, end, lag, ids.first()]),
+                true => json!([topic, partition.0, offset, end, lag, ids.len(), ids, age, age_ms]),
+                false => json!([topic, partition.0, offset, end, lag, ids.first(), age, age_ms]),
             });
         }
         table

@@ -28,7 +28,7 @@ pub enum Rotate {
         #[arg(long)]
         in_cluster: bool,
         /// Bootstrap servers for --in-cluster [default: those of client.properties]
-        #[arg(long, short, value_name = "HOST:PORT", env = "VLTAVA_BOOTSTRAP")]
+        #[arg(long, short, value_name = "HOST:PORT")]
         bootstrap: Option<String>,
         /// The generated directories to update
         #[arg(value_name = "DIR", required = true)]

@@ -1,6 +1,7 @@
 //! `vltava topic`: creates, lists, alters and deletes topics.
 
 mod describe;
+pub mod internal;
 mod partitions;
 mod recall;
 mod replicas;
@@ -8,7 +9,6 @@ mod replication_factor;
 
 use super::config::alter_settings;
 use clap::Args;
-use operations::names::{CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE};
 use serde_json::json;
 use std::collections::BTreeMap;
 use terminal::error::CliError;
@@ -223,7 +223,7 @@ impl Alter {
                 session.warn(&format!(
                     "topic `{}` is internal: adding partitions changes the coordinators, which loses {}",
                     topic.name,
-                    internal_state(&topic.name)
+                    internal::state(&topic.name)
                 ));
             }
             session.client.create_partitions(topic.name.clone(), total, is_dry_run).await.map_err(doing())?;
@@ -239,11 +239,9 @@ impl Alter {
 
 impl Delete {
     async fn run(&self, session: &Session) -> Result<(), CliError> {
+        let names = self.topics.iter().map(String::as_str).collect();
+        internal::confirm_loss(session, names, "deleting it", self.mode.dry_run).await?;
         for name in &self.topics {
-            if name.starts_with("__") && session.client.topic(name.as_str()).await.is_ok_and(|topic| topic.is_internal)
-            {
-                session.warn(&format!("topic `{name}` is internal: deleting it loses {}", internal_state(name)));
-            }
             let done = match self.mode.dry_run {
                 true => session.client.topic(name.as_str()).await.map(drop),
                 false => session.client.delete_topic(name.as_str()).await,
@@ -270,16 +268,6 @@ impl Delete {
             }
         }
         Ok(())
-    }
-}
-
-/// What an internal topic stores.
-fn internal_state(topic: &str) -> &'static str {
-    match topic {
-        CONSUMER_OFFSETS => "the groups and their committed offsets",
-        TRANSACTION_STATE => "the state of transactions",
-        SHARE_GROUP_STATE => "the progress of share groups",
-        _ => "the state that the brokers store in it",
     }
 }
 

@@ -94,6 +94,8 @@ impl DeleteRecords {
             };
             after = starts.iter().map(left).collect();
         }
+        let topics = self.scopes.iter().map(|scope| scope.topic.as_str()).collect();
+        super::internal::confirm_loss(session, topics, "truncating it", self.mode.dry_run).await?;
         if !self.mode.dry_run {
             // Explicit offsets make the request safe to repeat.
             let before =

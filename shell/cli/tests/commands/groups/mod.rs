@@ -73,14 +73,14 @@ fn consumer_groups() {
             members      1
             lag          0
 
-            TOPIC  PARTITION  COMMITTED  END  LAG  MEMBER
-            jobs           0          3    3    0  <generated member id >
-            jobs           1          0    0    0  <generated member id >
+            TOPIC  PARTITION  COMMITTED  END  LAG  MEMBER                  LAG AGE
+            jobs           0          3    3    0  <generated member id >  -
+            jobs           1          0    0    0  <generated member id >  -
 
             MEMBER                  CLIENT      HOST        PROTOCOL  EPOCH  PARTITIONS  ASSIGNMENT  TARGET
             <generated member id >  vltava-cli  /127.0.0.1  consumer      2  2           jobs:0,1    jobs:0,1
             $ group describe readers --json
-            {"assignment_epoch":2,"assignor":"uniform","coordinator":1,"epoch":2,"group":"readers","group_type":"consumer","lag":0,"members":[{"assignment":[{"partition":0,"topic":"jobs"},{"partition":1,"topic":"jobs"}],"client":"vltava-cli","epoch":2,"host":"/127.0.0.1","instance":null,"member":"<generated member id >","protocol":"consumer","rack":null,"regex":null,"target_assignment":[{"partition":0,"topic":"jobs"},{"partition":1,"topic":"jobs"}],"topics":["jobs"]}],"partitions":[{"committed":3,"end_offset":3,"lag":0,"member":"<generated member id >","partition":0,"topic":"jobs"},{"committed":0,"end_offset":0,"lag":0,"member":"<generated member id >","partition":1,"topic":"jobs"}],"state":"Stable","type":"consumer"}
+            {"assignment_epoch":2,"assignor":"uniform","coordinator":1,"epoch":2,"group":"readers","group_type":"consumer","lag":0,"members":[{"assignment":[{"partition":0,"topic":"jobs"},{"partition":1,"topic":"jobs"}],"client":"vltava-cli","epoch":2,"host":"/127.0.0.1","instance":null,"member":"<generated member id >","protocol":"consumer","rack":null,"regex":null,"target_assignment":[{"partition":0,"topic":"jobs"},{"partition":1,"topic":"jobs"}],"topics":["jobs"]}],"partitions":[{"committed":3,"end_offset":3,"lag":0,"lag_age_ms":AGE,"member":"<generated member id >","partition":0,"topic":"jobs"},{"committed":0,"end_offset":0,"lag":0,"lag_age_ms":AGE,"member":"<generated member id >","partition":1,"topic":"jobs"}],"state":"Stable","type":"consumer"}
             $ group reset-offsets readers jobs --to-earliest --execute
             vltava: group `readers` has 1 member: stop its consumers first, or run `vltava group remove-members readers --all`
             exit 1
@@ -176,14 +176,14 @@ fn share_groups() {
             members      1
             lag          0
 
-            TOPIC  PARTITION  START  END  LAG  MEMBERS
-            jobs           0      3    3    0  1
-            jobs           1      0    0    0  1
+            TOPIC  PARTITION  START  END  LAG  MEMBERS  LAG AGE
+            jobs           0      3    3    0  1        -
+            jobs           1      0    0    0  1        -
 
             MEMBER                  CLIENT                  HOST        EPOCH  PARTITIONS  ASSIGNMENT
             <generated member id >  console-share-consumer  /127.0.0.1      4  2           jobs:0,1
             $ group describe workers --json
-            {"assignment_epoch":4,"assignor":"simple","coordinator":1,"epoch":4,"group":"workers","group_type":"share","lag":0,"members":[{"assignment":[{"partition":0,"topic":"jobs"},{"partition":1,"topic":"jobs"}],"client":"console-share-consumer","epoch":4,"host":"/127.0.0.1","instance":null,"member":"<generated member id >","rack":null,"regex":null,"target_assignment":null,"topics":["jobs"]}],"partitions":[{"end_offset":3,"lag":0,"members":["<generated member id >"],"partition":0,"start_offset":3,"topic":"jobs"},{"end_offset":0,"lag":0,"members":["<generated member id >"],"partition":1,"start_offset":0,"topic":"jobs"}],"state":"Stable","type":"share"}
+            {"assignment_epoch":4,"assignor":"simple","coordinator":1,"epoch":4,"group":"workers","group_type":"share","lag":0,"members":[{"assignment":[{"partition":0,"topic":"jobs"},{"partition":1,"topic":"jobs"}],"client":"console-share-consumer","epoch":4,"host":"/127.0.0.1","instance":null,"member":"<generated member id >","rack":null,"regex":null,"target_assignment":null,"topics":["jobs"]}],"partitions":[{"end_offset":3,"lag":0,"lag_age_ms":AGE,"members":["<generated member id >"],"partition":0,"start_offset":3,"topic":"jobs"},{"end_offset":0,"lag":0,"lag_age_ms":AGE,"members":["<generated member id >"],"partition":1,"start_offset":0,"topic":"jobs"}],"state":"Stable","type":"share"}
             $ group reset-offsets workers --all-topics --to-earliest --execute
             vltava: group `workers` has 1 member: stop its consumers first
             exit 1
@@ -229,35 +229,35 @@ fn streams_groups() {
         &world,
         "group describe app\ngroup describe app --json\ngroup delete app --dry-run",
         expect![[r#"
-        $ group describe app
-        group        app
-        type         streams
-        state        Stable
-        epoch        3 (target assignment: 3)
-        topology     epoch 0
-        assignor     -
-        coordinator  1
-        members      1
-        lag          at least 0
+            $ group describe app
+            group        app
+            type         streams
+            state        Stable
+            epoch        3 (target assignment: 3)
+            topology     epoch 0
+            assignor     -
+            coordinator  1
+            members      1
+            lag          at least 0
 
-        TOPIC                   PARTITION  COMMITTED  END  LAG  MEMBER
-        app-by-key-repartition          0          -    0    -  thread-1
-        app-by-key-repartition          1          -    0    -  thread-1
-        jobs                            0          -    3    -  thread-1
-        jobs                            1          -    0    -  thread-1
+            TOPIC                   PARTITION  COMMITTED  END  LAG  MEMBER    LAG AGE
+            app-by-key-repartition          0          -    0    -  thread-1  -
+            app-by-key-repartition          1          -    0    -  thread-1  -
+            jobs                            0          -    3    -  thread-1  -
+            jobs                            1          -    0    -  thread-1  -
 
-        MEMBER    CLIENT  HOST        PROCESS    EPOCH  ACTIVE           STANDBY  TARGET ACTIVE
-        thread-1  app     /127.0.0.1  process-1      3  0_0,0_1,1_0,1_1  -        0_0,0_1,1_0,1_1
+            MEMBER    CLIENT  HOST        PROCESS    EPOCH  ACTIVE           STANDBY  TARGET ACTIVE
+            thread-1  app     /127.0.0.1  process-1      3  0_0,0_1,1_0,1_1  -        0_0,0_1,1_0,1_1
 
-        SUBTOPOLOGY  SOURCE TOPICS  REPARTITION TOPICS      CHANGELOG TOPICS
-        0            jobs           -                       -
-        1            -              app-by-key-repartition  app-counts-changelog
-        $ group describe app --json
-        {"assignment_epoch":3,"assignor":"","coordinator":1,"epoch":3,"group":"app","group_type":"streams","lag":0,"members":[{"assignment":[{"partition":0,"topic":"app-by-key-repartition"},{"partition":1,"topic":"app-by-key-repartition"},{"partition":0,"topic":"jobs"},{"partition":1,"topic":"jobs"}],"client":"app","epoch":3,"host":"/127.0.0.1","instance":null,"member":"thread-1","process":"process-1","rack":null,"regex":null,"target_assignment":[{"partition":0,"topic":"app-by-key-repartition"},{"partition":1,"topic":"app-by-key-repartition"},{"partition":0,"topic":"jobs"},{"partition":1,"topic":"jobs"}],"target_tasks":{"active":["0_0","0_1","1_0","1_1"],"standby":[],"warmup":[]},"tasks":{"active":["0_0","0_1","1_0","1_1"],"standby":[],"warmup":[]},"topics":[]}],"partitions":[{"committed":null,"end_offset":0,"lag":null,"member":"thread-1","partition":0,"topic":"app-by-key-repartition"},{"committed":null,"end_offset":0,"lag":null,"member":"thread-1","partition":1,"topic":"app-by-key-repartition"},{"committed":null,"end_offset":3,"lag":null,"member":"thread-1","partition":0,"topic":"jobs"},{"committed":null,"end_offset":0,"lag":null,"member":"thread-1","partition":1,"topic":"jobs"}],"state":"Stable","topology":{"epoch":0,"subtopologies":[{"changelog_topics":[],"repartition_topics":[],"source_topics":["jobs"],"subtopology":"0"},{"changelog_topics":["app-counts-changelog"],"repartition_topics":["app-by-key-repartition"],"source_topics":[],"subtopology":"1"}]},"type":"streams"}
-        $ group delete app --dry-run
-        vltava: group `app` has 1 member: stop its consumers first
-        exit 1
-    "#]],
+            SUBTOPOLOGY  SOURCE TOPICS  REPARTITION TOPICS      CHANGELOG TOPICS
+            0            jobs           -                       -
+            1            -              app-by-key-repartition  app-counts-changelog
+            $ group describe app --json
+            {"assignment_epoch":3,"assignor":"","coordinator":1,"epoch":3,"group":"app","group_type":"streams","lag":0,"members":[{"assignment":[{"partition":0,"topic":"app-by-key-repartition"},{"partition":1,"topic":"app-by-key-repartition"},{"partition":0,"topic":"jobs"},{"partition":1,"topic":"jobs"}],"client":"app","epoch":3,"host":"/127.0.0.1","instance":null,"member":"thread-1","process":"process-1","rack":null,"regex":null,"target_assignment":[{"partition":0,"topic":"app-by-key-repartition"},{"partition":1,"topic":"app-by-key-repartition"},{"partition":0,"topic":"jobs"},{"partition":1,"topic":"jobs"}],"target_tasks":{"active":["0_0","0_1","1_0","1_1"],"standby":[],"warmup":[]},"tasks":{"active":["0_0","0_1","1_0","1_1"],"standby":[],"warmup":[]},"topics":[]}],"partitions":[{"committed":null,"end_offset":0,"lag":null,"lag_age_ms":AGE,"member":"thread-1","partition":0,"topic":"app-by-key-repartition"},{"committed":null,"end_offset":0,"lag":null,"lag_age_ms":AGE,"member":"thread-1","partition":1,"topic":"app-by-key-repartition"},{"committed":null,"end_offset":3,"lag":null,"lag_age_ms":AGE,"member":"thread-1","partition":0,"topic":"jobs"},{"committed":null,"end_offset":0,"lag":null,"lag_age_ms":AGE,"member":"thread-1","partition":1,"topic":"jobs"}],"state":"Stable","topology":{"epoch":0,"subtopologies":[{"changelog_topics":[],"repartition_topics":[],"source_topics":["jobs"],"subtopology":"0"},{"changelog_topics":["app-counts-changelog"],"repartition_topics":["app-by-key-repartition"],"source_topics":[],"subtopology":"1"}]},"type":"streams"}
+            $ group delete app --dry-run
+            vltava: group `app` has 1 member: stop its consumers first
+            exit 1
+        "#]],
     );
     drop(member);
     check(

@@ -141,6 +141,7 @@ impl Outcome {
 /// Starts the binary under test, or the one that `TOOLS_BINARY` names.
 pub fn spawn_ours(words: &[String]) -> Child {
     let mut command = Command::new(std::env::var_os("TOOLS_BINARY").map_or_else(binary, Into::into));
+    vltava_process::without_settings(&mut command);
     without_settings(&mut command);
     command.args(words).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     command.spawn().expect("the binary exists")

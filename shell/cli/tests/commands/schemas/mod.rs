@@ -21,7 +21,7 @@ fn with_gauges() -> Node {
 }
 
 /// `HOST:PORT` of the node's registry.
-fn registry_address(node: &Node) -> String {
+pub fn registry_address(node: &Node) -> String {
     let (host, port) = node.address.split_once(':').expect("HOST:PORT");
     format!("{host}:{}", port.parse::<u16>().expect("a port") + REGISTRY_OFFSET)
 }

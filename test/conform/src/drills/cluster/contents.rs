@@ -32,7 +32,8 @@ impl Cluster {
     /// Runs a command that is not part of the procedure, with the clients' credentials and a generous timeout.
     pub fn admin(&self, line: &str) -> Outcome<String> {
         let config = self.client_config.as_ref().map(|path| format!(" --command-config '{}'", path.display()));
-        self.run(&format!("{line} --timeout 120{}", config.unwrap_or_default()))
+        // The file names only one node, which may be down.
+        self.run(&format!("{line} --timeout 120 -X bootstrap.servers=$VLTAVA_BOOTSTRAP{}", config.unwrap_or_default()))
     }
 
     /// Proves that the controller works, with changes that must survive from now on.

@@ -43,3 +43,15 @@ fn it_does_not_start_without_a_cluster_or_with_invalid_options() {
     node.refuse(&format!("{command} 127.0.0.1:0 --session 0s"), "--session");
     node.refuse(&format!("{command} 127.0.0.1:0 -X security.protocol=SASL_SSL -X sasl.mechanism=OTHER"), "OTHER");
 }
+
+#[test]
+fn a_restricted_profile_makes_it_read_only() {
+    let broker = Node::started(&["listeners=PLAINTEXT://ADDRESS\n"]);
+    for (access, options, status) in [("read-only", "", 403), ("confirm", "", 403), ("confirm", "--confirm p", 200)] {
+        let mut node = Node::new();
+        node.run(&format!("vltava profile create p -b {} --access {access}", broker.address));
+        node.spawn(&format!("vltava console --listen 127.0.0.1:0 --profile p {options}"));
+        let response = Browser::at(&super::printed_url(&node)).post("topic/create", json!({ "topic": "rivers" }));
+        assert_eq!(response.status, status, "{access} {options}");
+    }
+}
