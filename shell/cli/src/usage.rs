@@ -1,7 +1,6 @@
 //! Parses the command line, and recognizes the habits that users bring from Kafka's tools, kcat and other CLIs.
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
-use clap::parser::ValueSource;
 use clap::{ArgMatches, Command, Error, Parser};
 use std::ffi::OsString;
 
@@ -66,9 +65,6 @@ const TOOLS: &[(&str, &str)] = &[
 pub fn parse<T: Parser>(mut words: Vec<OsString>) -> Result<(T, ArgMatches), Error> {
     loop {
         let error = match T::command().try_get_matches_from(&words) {
-            Ok(matches) if has_empty_bootstrap(&matches) => {
-                return Err(T::command().error(ErrorKind::InvalidValue, terminal::target::EMPTY_BOOTSTRAP));
-            }
             Ok(matches) => return Ok((T::from_arg_matches(&matches)?, matches)),
             Err(error) => error,
         };
@@ -79,12 +75,6 @@ pub fn parse<T: Parser>(mut words: Vec<OsString>) -> Result<(T, ArgMatches), Err
             None => return Err(mistake.explain(error)),
         }
     }
-}
-
-fn has_empty_bootstrap(matches: &ArgMatches) -> bool {
-    let is_empty = matches.try_get_one::<String>("bootstrap").is_ok_and(|given| given.is_some_and(String::is_empty));
-    is_empty && matches.value_source("bootstrap") == Some(ValueSource::CommandLine)
-        || matches.subcommand().is_some_and(|(_, inner)| has_empty_bootstrap(inner))
 }
 
 /// A word that clap did not recognize.

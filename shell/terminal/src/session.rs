@@ -28,8 +28,11 @@ const REQUEST_TIMEOUT_SECONDS: u64 = 7;
 #[command(next_help_heading = "Common options")]
 pub struct Connection {
     /// Comma-separated bootstrap servers [default: bootstrap.servers, VLTAVA_BOOTSTRAP, the profile's, or 127.0.0.1:9092]
-    #[arg(long, short, value_name = "HOST:PORT", default_value = "", hide_default_value = true)]
+    #[arg(id = "bootstrap", long = "bootstrap", short = 'b', value_name = "HOST:PORT")]
     #[arg(global = true, alias = "bootstrap-server")]
+    pub bootstrap_flag: Option<String>,
+    /// The bootstrap servers, which `gather` chooses unless they are set.
+    #[arg(skip)]
     pub bootstrap: String,
     /// Use this profile's cluster [default: VLTAVA_PROFILE, or that of `vltava profile use`]
     #[arg(long, value_name = "NAME", global = true)]

@@ -8,8 +8,6 @@ use vltava_client::sources::resolve_all;
 
 pub const BOOTSTRAP_VARIABLE: &str = "VLTAVA_BOOTSTRAP";
 pub const PROFILE_VARIABLE: &str = "VLTAVA_PROFILE";
-/// An unset shell variable in `--bootstrap "$DEV"` must not select the cluster of the environment.
-pub const EMPTY_BOOTSTRAP: &str = "the bootstrap address is empty: expected HOST:PORT";
 const DEFAULT_BOOTSTRAP: &str = "127.0.0.1:9092";
 
 /// What named the cluster.
@@ -69,6 +67,11 @@ impl Connection {
     }
 
     fn choose(&mut self) -> Result<Source, CliError> {
+        if let Some(flag) = &self.bootstrap_flag {
+            // Even an empty one, as from an unset shell variable, rules out the cluster of the environment.
+            let is_default = flag.is_empty() && !self.given(BOOTSTRAP);
+            self.bootstrap = if is_default { DEFAULT_BOOTSTRAP.to_owned() } else { flag.clone() };
+        }
         if !self.bootstrap.is_empty() || self.given(BOOTSTRAP) {
             if self.profile.is_some() {
                 return Err(CliError::usage("--profile and the bootstrap servers both name a cluster: remove one"));

@@ -220,6 +220,7 @@ fn records() {
             vltava: offset 9 is out of range for partition 1 of topic `rivers`, whose end offset is 1: use a lower --offset or another --partition
             exit 1
             $ consume rivers --exit-at-end
+            warning: printed no records, because consuming starts at the end by default: add --from-beginning
             $ consume rivers --from-beginning --offset 1
             error: the argument '--from-beginning' cannot be used with '--offset <START>'
 

@@ -37,8 +37,9 @@ fn the_cluster_of_the_command_line_wins() {
         ("VLTAVA_PROFILE=prod vltava topic list", "both VLTAVA_PROFILE and VLTAVA_BOOTSTRAP"),
         ("VLTAVA_BOOTSTRAP= vltava topic list -X sasl.password=dev", "names no cluster"),
         ("vltava topic list --profile prod -X sasl.password=wrong", "credentials"),
-        ("vltava topic -b '' delete pay", "address is empty"),
-        ("vltava kafka-topics --list --bootstrap-server ''", "address is empty"),
+        // The mismatch of --confirm shows the choice without connecting.
+        ("vltava topic -b '' list --confirm x", "cluster 127.0.0.1:9092"),
+        ("vltava kafka-topics --list --bootstrap-server '' --confirm x", "cluster 127.0.0.1:9092"),
         ("vltava kafka-topics --list --command-config <(echo bootstrap.server=ADDRESS)", "does not select"),
         ("vltava topic list --profile prd", "did you mean `prod`?"),
         ("vltava topic delete pay --confirm prod", "does not match"),

@@ -4,7 +4,6 @@ use super::arguments::{Arguments, Properties};
 use crate::error::{CliError, Kind};
 use crate::profile::BOOTSTRAP;
 use crate::session::{BoxedCommand, Connection, Session, boxed};
-use crate::target::EMPTY_BOOTSTRAP;
 use std::time::{Duration, Instant};
 use vltava_client::{ADMIN, definitions};
 
@@ -89,9 +88,6 @@ impl Connector {
         // Kafka's tools replace these with the classes for byte arrays.
         properties.retain(|name, _| !name.ends_with("serializer"));
         let named = given.one("bootstrap-server").or(given.one("bootstrap-controller")).map(ToOwned::to_owned);
-        if named.as_deref() == Some("") {
-            return Err(given.usage(EMPTY_BOOTSTRAP));
-        }
         let mut names = unused.into_iter().chain(given.properties("command-property").into_keys());
         if named.is_none()
             && !properties.contains_key(BOOTSTRAP)
@@ -102,7 +98,7 @@ impl Connector {
             );
         }
         let [profile, confirm] = ["profile", "confirm"].map(|name| given.one(name).map(ToOwned::to_owned));
-        let target = Connection { bootstrap: named.unwrap_or_default(), profile, confirm, ..Connection::default() };
+        let target = Connection { bootstrap_flag: named, profile, confirm, ..Connection::default() };
         Ok(Connector { target, to_controllers: given.has("bootstrap-controller"), clients, properties, wait: None })
     }
 

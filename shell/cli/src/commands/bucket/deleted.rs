@@ -48,7 +48,7 @@ impl Deleted {
     /// The variable alone does not make the command connect: it must work while the cluster is down.
     fn connection(&self) -> Option<Connection> {
         (self.bootstrap.is_some() || self.command_config.is_some() || self.profile.is_some()).then(|| Connection {
-            bootstrap: self.bootstrap.clone().unwrap_or_default(),
+            bootstrap_flag: self.bootstrap.clone(),
             command_config: self.command_config.clone(),
             profile: self.profile.clone(),
             ..Connection::default()

@@ -27,7 +27,8 @@ impl Columns {
         }
         for (wanted, kind) in [(&options.numbers, Type::Number), (&options.booleans, Type::Boolean)] {
             for name in wanted {
-                let missing = || format!("there is no column `{name}` among [{}]", some(names.iter().cloned()));
+                let missing =
+                    || format!("there is no column `{name}` among [{}]; {HEADER_HINT}", some(names.iter().cloned()));
                 columns.iter_mut().find(|(known, _)| known == name).ok_or_else(missing)?.1 = kind;
             }
         }
