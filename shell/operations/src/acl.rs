@@ -44,7 +44,7 @@ pub async fn explain(session: &dyn AdminSession, access: &Access<'_>) -> Result<
         listed => listed.map_err(session.context("listing ACLs"))?,
     };
     let (authorizer, has_super_users) = authorizer(session).await?;
-    let rules: AclIndex = (0_u128..).zip(&listed).map(|(number, rule)| known(number, rule)).collect();
+    let rules = index(&listed);
     let principal = principal(access.user);
     let host = access.host.unwrap_or("an address that no rule names");
     let request = AccessRequest { principal: &principal, host, operation, resource, name: access.name };
@@ -99,12 +99,17 @@ async fn authorizer(session: &dyn AdminSession) -> Result<(Authorizer, bool), Op
         let broker = Resource::Broker(Text::from(first.node.to_string()));
         known = session.client().configs(broker).await.unwrap_or_default();
     }
+    Ok(authorizer_of(&known))
+}
+
+/// The authorizer of a broker with these settings, and whether they include `super.users`.
+pub fn authorizer_of(known: &[Config]) -> (Authorizer, bool) {
     let value = |name: &str| known.iter().find(|known| known.name == name)?.value.clone();
     let has_super_users = value("super.users").is_some();
     let users = value("super.users").unwrap_or_default();
     let super_users = users.split(';').map(str::trim).filter(|user| !user.is_empty()).map(Text::from).collect();
     let allows_unnamed = value("allow.everyone.if.no.acl.found").is_some_and(|value| value == "true");
-    Ok((Authorizer { super_users, allows_unnamed }, has_super_users))
+    (Authorizer { super_users, allows_unnamed }, has_super_users)
 }
 
 fn rule_of(verdict: Verdict) -> Option<Uuid> {
@@ -112,6 +117,11 @@ fn rule_of(verdict: Verdict) -> Option<Uuid> {
         Verdict::Allowed(id) | Verdict::Denied(id) => Some(id),
         Verdict::SuperUser | Verdict::NotAllowed | Verdict::Unnamed { .. } => None,
     }
+}
+
+/// The ACLs in the form that the authorizer evaluates.
+pub fn index<'a>(rules: impl IntoIterator<Item = &'a Rule>) -> AclIndex {
+    (0_u128..).zip(rules).map(|(number, rule)| known(number, rule)).collect()
 }
 
 /// Converts an ACL to the broker's type, with its index in the list as its id.
@@ -150,6 +160,14 @@ pub fn host_or_range(text: &str) -> Result<Text, String> {
 pub fn operation(text: &str) -> Result<AclOperation, String> {
     let names: Vec<&str> = AclOperation::EACH.iter().map(|known| known.name()).collect();
     AclOperation::named(text).ok_or_else(|| format!("unknown operation `{text}`: expected one of {}", names.join(", ")))
+}
+
+/// A trailing `*`, as in `orders.*`, makes a prefixed pattern.
+pub fn pattern(name: &str) -> (AclPattern, Text) {
+    match name.strip_suffix('*').filter(|prefix| !prefix.is_empty()) {
+        Some(prefix) => (AclPattern::Prefixed, Text::from(prefix)),
+        None => (AclPattern::Literal, Text::from(name)),
+    }
 }
 
 /// `alice` is `User:alice`.

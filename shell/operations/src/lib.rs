@@ -28,6 +28,7 @@ pub mod session;
 pub mod stop_check;
 pub mod stranded;
 pub mod text;
+pub mod text_file;
 pub mod throttle;
 pub mod upgrade;
 pub mod usage;

@@ -83,6 +83,18 @@ impl RegistryClient {
         self.call(Method::POST, path, Some(definition.body())).await.map(|Registered { id }| id)
     }
 
+    /// Registers a schema with a given id and version. The subject must be in the mode IMPORT.
+    pub async fn import(&self, subject: &str, definition: &Definition, (id, version): (i32, i32)) -> Result<(), Error> {
+        let mut body = definition.body();
+        (body["id"], body["version"]) = (id.into(), version.into());
+        self.exchange(Method::POST, format!("/subjects/{}/versions", segment(subject)?), Some(body)).await.map(drop)
+    }
+
+    /// A version with all its fields, including metadata and rules.
+    pub async fn version_json(&self, subject: &str, version: Version) -> Result<Value, Error> {
+        self.get(format!("/subjects/{}/versions/{version}", segment(subject)?)).await
+    }
+
     /// The version of the subject that has this schema.
     pub async fn lookup(
         &self,

@@ -4,7 +4,7 @@ mod why;
 
 use clap::Args;
 pub use operations::acl::operation;
-use operations::acl::{host, host_or_range, principal, resource_label};
+use operations::acl::{host, host_or_range, pattern, principal, resource_label};
 use registry::front::SUBJECT_PREFIX;
 use serde_json::json;
 use server::acl;
@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 use terminal::error::CliError;
 use terminal::session::{DryRun, Session};
 use terminal::table::{Table, count};
-use vltava_client::{Acl as Rule, AclFilter, AclOperation, AclPattern, AclPermission, AclResource, Text};
+use vltava_client::{Acl as Rule, AclFilter, AclOperation, AclPermission, AclResource, Text};
 
 actions! {
     /// Manage ACLs and explain authorization decisions.
@@ -107,14 +107,6 @@ struct Remove {
     operations: Operations,
     #[command(flatten)]
     mode: DryRun,
-}
-
-/// A trailing `*`, as in `orders.*`, makes a prefixed pattern.
-fn pattern(name: &str) -> (AclPattern, Text) {
-    match name.strip_suffix('*').filter(|prefix| !prefix.is_empty()) {
-        Some(prefix) => (AclPattern::Prefixed, Text::from(prefix)),
-        None => (AclPattern::Literal, Text::from(name)),
-    }
 }
 
 impl Operations {
@@ -281,6 +273,7 @@ fn subject(text: &str) -> Result<String, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use vltava_client::AclPattern;
 
     #[test]
     fn host_is_one_address_in_javas_format() {
