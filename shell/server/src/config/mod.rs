@@ -114,6 +114,7 @@ pub struct Config {
     pub signals: bool,
     /// Whether startup waits for ZooKeeper to listen.
     pub awaits_zookeeper: bool,
+    pub startup_task: crate::StartupTask,
     pub log_format: Format,
     /// Warnings about settings that are ignored or probably mistaken.
     pub notes: Vec<String>,
@@ -273,6 +274,7 @@ impl Config {
             shards: u16::try_from(settings.i64("vltava.shards")).ok().filter(|shards| *shards > 0),
             signals: false,
             awaits_zookeeper: false,
+            startup_task: crate::StartupTask::default(),
             log_format: log_format(&settings).map_err(|problem| vec![problem])?,
             notes,
             warnings: unused_in_file.into_iter().map(unused::warning).collect(),

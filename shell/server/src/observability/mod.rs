@@ -10,4 +10,5 @@ pub mod logging;
 pub(crate) mod metrics;
 mod metrics_page;
 mod recent_log;
+pub mod startup_task;
 pub(crate) mod watchdog;

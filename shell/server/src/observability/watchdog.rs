@@ -1,6 +1,7 @@
 //! Health checks that need the operating system: slow disks, short memory, unreachable advertised addresses and expiring
 //! certificates. They run on the background thread, which continues when a disk blocks the shards.
 
+use crate::StartupTask;
 use crate::network::dns::resolve;
 use crate::network::memory::NetworkMemory;
 use crate::remote::ObjectBucket;
@@ -29,12 +30,17 @@ pub struct Watchdog {
     bucket: Option<Arc<ObjectBucket>>,
     memory: Option<Arc<NetworkMemory>>,
     pub(crate) mirror: Arc<mirroring::Port>,
+    pub(crate) startup_task: StartupTask,
 }
 
 impl Watchdog {
     pub fn new(latencies: Vec<Arc<DiskLatency>>, advertised: Vec<(String, u16)>) -> Watchdog {
-        let (unreachable, mirror) = Default::default();
-        Watchdog { latencies, advertised, unreachable, bucket: None, memory: None, mirror }
+        let (unreachable, mirror, startup_task) = Default::default();
+        Watchdog { latencies, advertised, unreachable, bucket: None, memory: None, mirror, startup_task }
+    }
+
+    pub(crate) fn with_startup_task(self, startup_task: StartupTask) -> Watchdog {
+        Watchdog { startup_task, ..self }
     }
 
     pub(crate) fn with_bucket(self, bucket: Option<Arc<ObjectBucket>>) -> Watchdog {
@@ -53,7 +59,7 @@ impl Watchdog {
         &self.latencies
     }
 
-    /// The current warnings.
+    /// The current warnings, and the startup task if it is pending.
     pub fn warnings(&self) -> Vec<HealthIssue> {
         let now = Instant::now();
         let disks =
@@ -69,8 +75,8 @@ impl Watchdog {
         let certificates = tls::expiry_warnings().into_iter().map(|text| HealthIssue::note("certificate", text));
         let shortages = self.memory.iter().flat_map(|memory| memory.health_issues(now));
         let excess = self.memory.iter().filter_map(|memory| allocator::health_issue(memory.budget()));
-        let links = self.mirror.warnings(now);
-        disks.chain(addresses).chain(certificates).chain(shortages).chain(excess).chain(links).collect()
+        let services = self.mirror.warnings(now).into_iter().chain(self.startup_task.issue());
+        disks.chain(addresses).chain(certificates).chain(shortages).chain(excess).chain(services).collect()
     }
 
     /// Checks periodically, and logs each condition once when it starts and once when it clears.

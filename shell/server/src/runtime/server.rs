@@ -103,7 +103,7 @@ impl Server {
         let (mailboxes, mails): (Vec<_>, Vec<_>) = shards.iter().map(|_| mpsc::unbounded_channel()).unzip();
         let (zookeeper_task, mut zookeeper) = config.zookeeper.map(ZooKeeperTask::new).unzip();
         let memory = NetworkMemory::new(budget.clone(), config.queued_bytes_max);
-        let watchdog = Arc::new(watchdog.with_memory(memory.clone()));
+        let watchdog = Arc::new(watchdog.with_memory(memory.clone()).with_startup_task(config.startup_task));
         let view = NodeView {
             shards: mailboxes.clone(),
             watchdog: watchdog.clone(),
@@ -212,7 +212,7 @@ impl Server {
         self.run(|_| ())
     }
 
-    /// As `wait`. `ready` is called once the node knows a controller and, if it is a broker, is unfenced.
+    /// As `wait`. `ready` is called once the startup task has finished, and the node knows a controller and, if it is a broker, is unfenced.
     pub fn run(self, ready: impl FnOnce(&Server)) -> Result<(), String> {
         let mut pause = READY_POLL_MIN;
         let event = loop {
@@ -242,7 +242,8 @@ impl Server {
         let (reply, observed) = tokio::sync::oneshot::channel();
         let prevents_readiness =
             |issue: &broker::HealthIssue| matches!(issue.kind, "no_controller" | "fenced" | "stopping");
-        self.shards[0].send(Mail::Observe { reply, with_metrics: false }).is_ok()
+        self.view.watchdog.startup_task.issue().is_none_or(|issue| !issue.hinders)
+            && self.shards[0].send(Mail::Observe { reply, with_metrics: false }).is_ok()
             && observed.blocking_recv().is_ok_and(|observed| !observed.ailments.iter().any(prevents_readiness))
     }
 
