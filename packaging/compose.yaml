@@ -7,6 +7,7 @@ x-node: &node
   command: [serve]
   restart: unless-stopped
   stop_grace_period: 30s
+  configs: [{source: manifest, target: /manifest.yaml}]
 
 x-settings: &settings
   VLTAVA_CONTROLLER_QUORUM_VOTERS: 1@vltava-1:9093,2@vltava-2:9093,3@vltava-3:9093
@@ -16,6 +17,7 @@ x-settings: &settings
   VLTAVA_LISTENER_SECURITY_PROTOCOL_MAP: INTERNAL:PLAINTEXT,CONTROLLER:PLAINTEXT,HOST:PLAINTEXT
   VLTAVA_DEFAULT_REPLICATION_FACTOR: 3
   VLTAVA_MIN_INSYNC_REPLICAS: 2
+  VLTAVA_APPLY: /manifest.yaml
 
 services:
   vltava-1:
@@ -47,3 +49,9 @@ volumes:
   data-1:
   data-2:
   data-3:
+
+# The nodes create these resources before they become healthy, for example `topics: {orders: {partitions: 6}}`.
+configs:
+  manifest:
+    content: |
+      topics: {}

@@ -45,6 +45,9 @@ enum Command {
     Acl(commands::acl::Acl),
     User(commands::user::User),
     Quota(commands::quota::Quota),
+    Apply(commands::manifest::Apply),
+    Diff(commands::manifest::Diff),
+    Export(commands::manifest::Export),
     Broker(commands::broker::Broker),
     Cluster(commands::cluster::Cluster),
     Console(commands::console::Console),
@@ -69,7 +72,9 @@ Exit codes:
   2  Invalid arguments or input
   3  No broker or schema registry is reachable, or a request timed out
   4  The topic, partition, group, broker, subject, setting or key does not exist
-  5  `migrate`, a verification or a search by key is inconclusive",
+  5  `migrate`, a verification or a search by key is inconclusive
+  6  `diff` found changes
+  7  `diff` found changes that `apply` would refuse",
         kafka::tool_list()
     )
 }
@@ -113,6 +118,9 @@ fn run(command: Command) -> Result<(), error::CliError> {
         Command::Acl(acl) => acl.run(),
         Command::User(user) => user.run(),
         Command::Quota(quota) => quota.run(),
+        Command::Apply(apply) => apply.run(),
+        Command::Diff(diff) => diff.run(),
+        Command::Export(export) => export.run(),
         Command::Broker(broker) => broker.run(),
         Command::Cluster(cluster) => cluster.run(),
         Command::Console(console) => console.run(),

@@ -15,6 +15,7 @@ mod legacy_messages;
 mod local_copy;
 mod log_directory;
 mod metadata_salvage;
+mod manifests;
 mod mirror_specs;
 mod placeholders;
 mod progress_reports;
@@ -56,6 +57,7 @@ impl Tally {
             scram_users::run(&mut Rng::new(case));
             legacy_messages::run(&mut Rng::new(case));
             unread::run(&mut Rng::new(case));
+            manifests::run(&mut Rng::new(case));
             cidr::run(&mut Rng::new(case));
             conditions::run(&mut Rng::new(case));
             client_metrics::run(&mut Rng::new(case));

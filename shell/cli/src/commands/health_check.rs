@@ -1,7 +1,7 @@
 //! `vltava health-check`: the default image's health check, which has the node's variables but no credentials.
 //! With `--path` it is the chart's probe, because Kubernetes cannot take a header of an HTTP probe from a Secret.
 
-use super::serve::read_config;
+use super::serve::{manifest_variable, read_config};
 use base64ct::{Base64, Encoding};
 use clap::Args;
 use server::config::{Address, Config, Options, http_password};
@@ -10,8 +10,10 @@ use std::net::{IpAddr, TcpStream};
 use std::path::PathBuf;
 use std::time::Duration;
 use terminal::error::CliError;
+use vltava_client::stores::Secret;
 
 const TIMEOUT: Duration = Duration::from_secs(4);
+const PAGE_BYTES_MAX: u64 = 1 << 20;
 /// Longer than `/health/can-stop` takes. The kubelet applies each probe's own timeout.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -35,21 +37,22 @@ impl HealthCheck {
         let options = Options { config: self.config, ..Options::default() };
         let password = http_password(&options, &vltava_client::sources::environment())
             .map_err(|problems| CliError::failed(problems.join("; ")))?;
-        let credentials = password.map(|password| Base64::encode_string(format!(":{}", password.0).as_bytes()));
-        let headers = credentials.map(|it| format!("Authorization: Basic {it}\r\n")).unwrap_or_default();
-        connect(&format!("localhost:{}", self.port), PROBE_TIMEOUT)
-            .and_then(|stream| get(stream, &path, &headers))
+        get(&format!("localhost:{}", self.port), &path, password.as_ref(), PROBE_TIMEOUT)
+            .and_then(|response| require_success(&response, &path))
             .map_err(|error| CliError::failed(format!("the probe failed: {error}")))
     }
 }
 
 fn check_node(list_topics: impl FnOnce(&[&str]) -> Result<(), CliError>) -> Result<(), CliError> {
+    if manifest_variable().is_some() {
+        check_manifest(&read_config(&Options::default())?).map_err(not_ready)?;
+    }
     // The variables may be incomplete without the flags of the container's command.
     let config = read_config(&Options::default()).ok().filter(|_| std::env::var_os("VLTAVA_BOOTSTRAP").is_none());
     let Some(config) = config else { return list_topics(&[]) };
     match config.listeners.first().filter(|it| it.is_plaintext() && !config.is_controller_alone) {
         Some(plaintext) => list_topics(&["--bootstrap", &local(&plaintext.address)]),
-        None => check_secured(&config).map_err(|error| CliError::failed(format!("the node is not ready: {error}"))),
+        None => check_secured(&config).map_err(not_ready),
     }
 }
 
@@ -58,23 +61,39 @@ fn check_secured(config: &Config) -> io::Result<()> {
     let Some(http) = config.http.as_ref().filter(|http| http.tls.is_none() && http.password.is_none()) else {
         return config.listeners.iter().try_for_each(|it| TcpStream::connect(local(&it.address)).map(drop));
     };
-    get(connect(&local(&http.address), TIMEOUT)?, "/health", "")
+    require_success(&get(&local(&http.address), "/health", None, TIMEOUT)?, "/health")
 }
 
-fn connect(address: &str, read_timeout: Duration) -> io::Result<TcpStream> {
-    let stream = TcpStream::connect(address)?;
-    stream.set_read_timeout(Some(read_timeout))?;
-    Ok(stream)
-}
-
-fn get(mut stream: TcpStream, path: &str, headers: &str) -> io::Result<()> {
-    stream.write_all(format!("GET {path} HTTP/1.0\r\n{headers}\r\n").as_bytes())?;
-    let mut status = [0; "HTTP/1.1 200".len()];
-    stream.read_exact(&mut status)?;
-    match status.ends_with(b" 200") {
-        true => Ok(()),
-        false => Err(io::Error::other(format!("{path} responded with {}", status.escape_ascii()))),
+fn require_success(response: &str, path: &str) -> io::Result<()> {
+    match response.split(' ').nth(1) {
+        Some("200") => Ok(()),
+        _ => Err(io::Error::other(format!("{path} responded with {}", response.lines().next().unwrap_or("nothing").escape_debug()))),
     }
+}
+
+/// The listeners serve requests before the manifest is applied, so only `/health` shows that.
+fn check_manifest(config: &Config) -> io::Result<()> {
+    let http = config.http.as_ref().filter(|http| http.tls.is_none());
+    let http = http.ok_or_else(|| io::Error::other("with VLTAVA_APPLY, this check needs /health without TLS"))?;
+    let page = get(&local(&http.address), "/health", http.password.as_ref(), TIMEOUT)?;
+    match page.lines().find(|line| line.starts_with(services::MANIFEST_PENDING)) {
+        None if page.split(' ').nth(1) == Some("200") || page.contains("alive, and not ready") => Ok(()),
+        line => Err(io::Error::other(line.unwrap_or("unexpected response from /health"))),
+    }
+}
+
+/// The whole response, with its status line.
+fn get(address: &str, path: &str, password: Option<&Secret>, timeout: Duration) -> io::Result<String> {
+    let credentials = password.map(|it| Base64::encode_string(format!(":{}", it.0).as_bytes()));
+    let header = credentials.map(|it| format!("Authorization: Basic {it}\r\n")).unwrap_or_default();
+    let mut stream = TcpStream::connect(address)?;
+    stream.set_read_timeout(Some(timeout))?;
+    stream.write_all(format!("GET {path} HTTP/1.0\r\n{header}\r\n").as_bytes())?;
+    io::read_to_string(stream.take(PAGE_BYTES_MAX))
+}
+
+fn not_ready(cause: impl std::fmt::Display) -> CliError {
+    CliError::failed(format!("the node is not ready: {cause}"))
 }
 
 fn local(address: &Address) -> String {

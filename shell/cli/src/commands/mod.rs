@@ -42,6 +42,7 @@ pub mod console;
 pub mod doctor;
 pub mod group;
 pub mod health_check;
+pub mod manifest;
 pub mod migrate;
 pub mod mirror;
 pub mod profile;

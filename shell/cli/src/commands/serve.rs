@@ -27,6 +27,9 @@ pub struct Serve {
     /// Start without TLS and authentication although the node last ran with them, which exposes its data; needed once
     #[arg(long, env = "VLTAVA_REMOVE_SECURITY")]
     remove_security: bool,
+    /// Apply this manifest file or directory before reporting ready; see `vltava apply` [default: VLTAVA_APPLY]
+    #[arg(long, value_name = "PATH")]
+    apply: Option<PathBuf>,
     /// Print what a start would do with the log directories, and exit
     #[arg(long)]
     dry_run: bool,
@@ -86,6 +89,7 @@ impl Serve {
     pub fn run(self) -> Result<(), CliError> {
         let mut config = read_config(&self.options()?)?;
         config.removes_security = self.remove_security;
+        let manifest = self.apply.clone().or_else(manifest_variable).map(|path| manifest::load(&[path])).transpose()?;
         if self.dry_run {
             return write_out(server::describe_startup(&config).map_err(CliError::failed)?.join("\n") + "\n");
         }
@@ -101,7 +105,8 @@ impl Serve {
         if std::env::var_os("VLTAVA_IMAGE_DATA_DIR").is_some() {
             log_container_only_ports(&config);
         }
-        let (server, announcements) = services::start(config, env!("CARGO_PKG_VERSION")).map_err(CliError::failed)?;
+        let (server, announcements) =
+            services::start(config, manifest, env!("CARGO_PKG_VERSION")).map_err(CliError::failed)?;
         let notify_systemd = super::systemd::report_startup(&server);
         let ready = |server: &Server| {
             notify_systemd();
@@ -124,6 +129,11 @@ impl Serve {
         }
         Ok(Options { config: self.file.clone().or_else(|| self.node.config.clone()), ..self.node.options() })
     }
+}
+
+/// An empty value counts as unset, as Compose files pass it.
+pub fn manifest_variable() -> Option<PathBuf> {
+    std::env::var_os("VLTAVA_APPLY").filter(|path| !path.is_empty()).map(PathBuf::from)
 }
 
 /// A published port does not arrive on loopback, and the node cannot see to whom it is published.

@@ -9,6 +9,7 @@ mod groups;
 mod help;
 mod kafka;
 mod log;
+mod manifest;
 mod migrate;
 mod mirror;
 mod mirror_host;

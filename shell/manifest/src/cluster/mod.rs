@@ -1,0 +1,64 @@
+//! Reads and changes a cluster, through Kafka's protocol and the registry's REST API only.
+
+mod batches;
+mod execution;
+mod export;
+mod inspection;
+mod registry;
+
+pub use export::Export;
+
+use crate::model::Manifest;
+use crate::plan::{Options, Plan};
+use crate::snapshot::Caller;
+use operations::error::OperationError;
+use operations::schemas::RegistryClient;
+use operations::text::some;
+use std::time::{Duration, Instant};
+use vltava_client::{Client, Error, NodeId};
+
+const VERIFY_INTERVAL: Duration = Duration::from_millis(200);
+
+type Result<T> = std::result::Result<T, OperationError>;
+
+pub struct Cluster {
+    pub client: Client,
+    /// For error messages.
+    pub bootstrap: String,
+    pub registry: Option<RegistryClient>,
+    pub caller: Caller,
+    /// The broker whose topics are read, or any.
+    pub node: Option<NodeId>,
+    /// For each request, and for the changes to become visible.
+    pub timeout: Duration,
+}
+
+impl Cluster {
+    /// Only reads.
+    pub async fn plan(&self, manifest: &Manifest, options: &Options) -> Result<Plan> {
+        options.check(manifest)?;
+        Ok(Plan::new(manifest, &self.snapshot(manifest, options).await?, options))
+    }
+
+    /// Waits until the cluster matches the manifest. Brokers learn of changes asynchronously, and another client may
+    /// have made different ones.
+    pub async fn verify(&self, manifest: &Manifest, options: &Options) -> Result<()> {
+        let (deadline, options) =
+            (Instant::now() + self.timeout, Options { resets_passwords: false, ..options.clone() });
+        loop {
+            let is_last = Instant::now() >= deadline;
+            let plan = self.plan(manifest, &options).await?;
+            if plan.is_empty() {
+                return Ok(());
+            }
+            if is_last {
+                return Err(OperationError::failed(format!("the cluster still differs: {}", some(plan.lines()))));
+            }
+            tokio::time::sleep(VERIFY_INTERVAL).await;
+        }
+    }
+
+    fn context<'a>(&'a self, doing: &'a str) -> impl Fn(Error) -> OperationError + 'a {
+        move |error| OperationError::of(doing, &self.bootstrap, &error)
+    }
+}

@@ -1,0 +1,122 @@
+//! Arguments of the form `KIND[:NAME]`, which select resources or accept a risk for them.
+
+use std::str::FromStr;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Section {
+    Defaults,
+    Topics,
+    /// The overrides of declared topics.
+    Config,
+    Users,
+    Acls,
+    Quotas,
+    Schemas,
+}
+
+impl Section {
+    pub(crate) const ALL: [Section; 7] =
+        [Self::Defaults, Self::Topics, Self::Config, Self::Users, Self::Acls, Self::Quotas, Self::Schemas];
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Section::Defaults => "defaults",
+            Section::Topics => "topics",
+            Section::Config => "config",
+            Section::Users => "users",
+            Section::Acls => "acls",
+            Section::Quotas => "quotas",
+            Section::Schemas => "schemas",
+        }
+    }
+}
+
+/// A consequence that the user must accept explicitly.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Risk {
+    Delete,
+    DataLoss,
+    Repartition,
+    Durability,
+    Unprotect,
+    Exposure,
+    Lockout,
+    Import,
+}
+
+impl Risk {
+    const ALL: [Risk; 8] = [
+        Self::Delete,
+        Self::DataLoss,
+        Self::Repartition,
+        Self::Durability,
+        Self::Unprotect,
+        Self::Exposure,
+        Self::Lockout,
+        Self::Import,
+    ];
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Risk::Delete => "delete",
+            Risk::DataLoss => "data-loss",
+            Risk::Repartition => "repartition",
+            Risk::Durability => "durability",
+            Risk::Unprotect => "unprotect",
+            Risk::Exposure => "exposure",
+            Risk::Lockout => "lockout",
+            Risk::Import => "import",
+        }
+    }
+}
+
+#[derive(Clone, Debug)]
+pub struct Scoped<K> {
+    pub kind: K,
+    /// A name, or a prefix followed by `*`.
+    pattern: String,
+}
+
+pub type Selector = Scoped<Section>;
+pub type Allowance = Scoped<Risk>;
+
+impl<K: Copy + PartialEq> Scoped<K> {
+    pub fn all(kind: K) -> Scoped<K> {
+        Scoped { kind, pattern: "*".to_owned() }
+    }
+
+    pub(crate) fn covers(&self, kind: K, name: &str) -> bool {
+        self.kind == kind && self.pattern.strip_suffix('*').map_or(self.pattern == name, |it| name.starts_with(it))
+    }
+
+    fn parse(text: &str, kinds: &[K], name: fn(K) -> &'static str) -> Result<Scoped<K>, String> {
+        let (kind, pattern) = text.split_once(':').unwrap_or((text, "*"));
+        let Some(&kind) = kinds.iter().find(|it| name(**it) == kind) else {
+            return Err(format!("expected one of {}", Vec::from_iter(kinds.iter().copied().map(name)).join(", ")));
+        };
+        if pattern.is_empty() {
+            return Err("expected a name after the colon".to_owned());
+        }
+        Ok(Scoped { kind, pattern: pattern.to_owned() })
+    }
+}
+
+impl FromStr for Selector {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Selector, String> {
+        Scoped::parse(text, &Section::ALL, Section::name)
+    }
+}
+
+impl FromStr for Allowance {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Allowance, String> {
+        // Left in a pipeline, it would turn a lost file into lost topics.
+        if text == Risk::Delete.name() {
+            return Err("name what may be deleted, as in delete:orders or 'delete:test.*'".to_owned());
+        }
+        Scoped::parse(text, &Risk::ALL, Risk::name)
+    }
+}
