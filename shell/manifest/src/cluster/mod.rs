@@ -29,7 +29,7 @@ pub struct Cluster {
     pub caller: Caller,
     /// The broker whose topics are read, or any.
     pub node: Option<NodeId>,
-    /// For each request, and for the changes to become visible.
+    /// For each request, and for the next change to become visible.
     pub timeout: Duration,
 }
 
@@ -43,18 +43,21 @@ impl Cluster {
     /// Waits until the cluster matches the manifest. Brokers learn of changes asynchronously, and another client may
     /// have made different ones.
     pub async fn verify(&self, manifest: &Manifest, options: &Options) -> Result<()> {
-        let (deadline, options) =
-            (Instant::now() + self.timeout, Options { resets_passwords: false, ..options.clone() });
+        let options = Options { resets_passwords: false, ..options.clone() };
+        let (mut deadline, mut fewest) = (Instant::now() + self.timeout, usize::MAX);
         loop {
-            let is_last = Instant::now() >= deadline;
+            let started = Instant::now();
             let plan = self.plan(manifest, &options).await?;
             if plan.is_empty() {
                 return Ok(());
             }
-            if is_last {
+            // Kafka lists a batch of topics only after it has created the logs of the previous ones.
+            if plan.len() < fewest {
+                (deadline, fewest) = (Instant::now() + self.timeout, plan.len());
+            } else if started >= deadline {
                 return Err(OperationError::failed(format!("the cluster still differs: {}", some(plan.lines()))));
             }
-            tokio::time::sleep(VERIFY_INTERVAL).await;
+            tokio::time::sleep(VERIFY_INTERVAL.max(started.elapsed())).await;
         }
     }
 
