@@ -13,6 +13,12 @@ pub const TOPIC_SETTING: &str = "vltava.deletion.protection";
 /// Covers the topics of the coordinators and of the schema registry.
 pub const BROKER_SETTING: &str = "vltava.internal.topics.deletion.protection";
 
+/// Whether the topic is that of a coordinator or of the schema registry.
+#[must_use]
+pub fn is_internal(settings: &Settings, topic: &str) -> bool {
+    names::is_internal(topic) || registry_topic::is_named(settings, topic)
+}
+
 /// Fails if either setting protects the topic.
 pub fn check(image: &Image, settings: &Settings, topic: &Text) -> Result<(), Refused> {
     check_internal(settings, topic)?;
@@ -29,8 +35,7 @@ pub fn check(image: &Image, settings: &Settings, topic: &Text) -> Result<(), Ref
 
 /// Fails if this node's settings protect the topic.
 pub fn check_internal(settings: &Settings, topic: &str) -> Result<(), Refused> {
-    let is_internal = names::is_internal(topic) || registry_topic::is_named(settings, topic);
-    if !is_internal || !settings.protects_internal_topics() {
+    if !is_internal(settings, topic) || !settings.protects_internal_topics() {
         return Ok(());
     }
     let (node, source) = (settings.node_id(), settings.source(BROKER_SETTING));

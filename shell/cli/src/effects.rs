@@ -18,6 +18,9 @@ const RULES: &[(Effect, &str, &str)] = &[
     (Destructive, "mirror create", "reverse"),
     (Change, "cluster moves", "cancel"),
     (Read, "consume, perf consume, top, doctor, completion, health-check, migrate check, migrate status", ""),
+    // It asks for confirmation itself, after it has shown its plan.
+    (Change, "apply", ""),
+    (Read, "diff, export", ""),
     // It becomes read-only itself.
     (Read, "console", ""),
     (Read, "topic list, topic describe, topic offsets, topic producers, bucket deleted", ""),

@@ -4,9 +4,10 @@ use crate::error::OperationError;
 use crate::session::AdminSession;
 use crate::text::name;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use vltava_client::{
-    ErrorCode, Overview, Partition, PartitionIndex, Quorum, QuorumReplica, Reassignment, Text, Topic, TopicPartition,
+    ErrorCode, NodeId, Overview, Partition, PartitionIndex, Quorum, QuorumReplica, Reassignment, Text, Topic,
+    TopicPartition,
 };
 
 const MIN_ISR: &str = "min.insync.replicas";
@@ -138,6 +139,17 @@ impl Health {
             .map(|(topic, it)| (topic.name.clone(), it.index))
             .collect();
         Health { moves, ..self }
+    }
+
+    /// Drops the under-replication that is only due to these nodes, whose absence is planned.
+    #[deprecated(note = "`diagnosis::diagnose` accounts for maintenance")]
+    pub fn excuse(&mut self, overview: &Overview, planned: &BTreeSet<NodeId>) {
+        let partitions = overview.topics.iter().flat_map(|topic| topic.partitions.iter().map(move |it| (topic, it)));
+        let unplanned: BTreeSet<TopicPartition> = partitions
+            .filter(|(_, it)| it.replicas.iter().any(|node| !it.isr.contains(node) && !planned.contains(node)))
+            .map(|(topic, it)| (topic.name.clone(), it.index))
+            .collect();
+        self.under_replicated.retain(|partition| unplanned.contains(partition));
     }
 
     pub fn json(&self) -> Value {

@@ -90,15 +90,6 @@ impl Connection {
 }
 
 impl Session {
-    /// Names the cluster, and asks if the profile demands it. For a command that learns only from the cluster that it
-    /// is destructive. `action` is a phrase such as "deleting 3 topics".
-    pub async fn confirm_destructive(&self, action: &str) -> Result<(), CliError> {
-        let described = self.with_short_timeout(self.client.describe_cluster()).await;
-        let id = described.map(|cluster| format!(", id {}", cluster.cluster_id)).unwrap_or_default();
-        notice!("{}", printable(&format!("{action} on cluster {}{id}", self.connection.cluster_name())));
-        self.connection.enforce(action, Effect::Destructive)
-    }
-
     /// After a warning: asks a user on a terminal whether to continue. A script continues.
     pub fn confirm_warning(&self) -> Result<(), CliError> {
         if !std::io::stdin().is_terminal() {

@@ -28,7 +28,9 @@ pub fn settings(url: Option<&str>, connection: &Connection) -> Result<Option<Set
     }
     // Not left to clap, for which the variable would be a flag that requires others.
     let mut inherited = variable(VARIABLE).filter(|_| url.is_none() && !connection.given(URL_PROPERTY));
-    if inherited.take_if(|_| !connection.is_cluster_of_environment()).is_some() {
+    // A script may name its cluster on the command line, and only the registry in the environment.
+    let has_other_owner = variable(BOOTSTRAP_VARIABLE).is_some() || connection.chosen_profile().is_some();
+    if inherited.take_if(|_| has_other_owner && !connection.is_cluster_of_environment()).is_some() {
         crate::notice!(
             "warning: ignoring {VARIABLE}, which applies only to the cluster of {BOOTSTRAP_VARIABLE}: use --schema-registry"
         );

@@ -3,6 +3,7 @@
 
 mod advertised_address_check;
 mod configuration;
+mod deleted_topics;
 mod foreign_cluster;
 mod refused_clients;
 mod registry_memory;
@@ -73,6 +74,7 @@ pub(crate) struct Health {
     logged: BTreeSet<&'static str>,
     pub advertised_address: AdvertisedAddressCheck,
     pub configuration: Configuration,
+    pub deleted_topics: deleted_topics::DeletedTopics,
     pub foreign_cluster: ForeignCluster,
     pub refused: RefusedClients,
     pub unauthenticated: UnauthenticatedClients,

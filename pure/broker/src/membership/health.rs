@@ -79,8 +79,7 @@ impl Membership {
         let fenced_ids: Vec<String> = fenced_ids.map(|broker| broker.id.to_string()).collect();
         if !fenced_ids.is_empty() {
             let text = format!(
-                "fenced brokers: {}. Start them, or check their connection to the controller; remove one \
-                 that is gone for good with `vltava broker decommission`",
+                "fenced brokers: {}. Start them, or check their connection to the controller",
                 fenced_ids.join(", ")
             );
             found.push(HealthIssue::note("brokers_away", text));

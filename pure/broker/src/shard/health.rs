@@ -32,6 +32,7 @@ impl Shard {
             all.extend(crate::conditions::health_issues(&self.context));
             all.extend(self.conditions.probes.health_issues(&self.context));
             all.extend(self.backups.health_issues(&self.context));
+            all.extend(self.health.deleted_topics.health_issue(&self.context));
             all.extend(health::paused_retention(&self.context));
             all.extend(self.health.configuration.health_issues());
             all.extend(health::ignored_voters(&self.context, &self.membership.voter_ids()));

@@ -51,6 +51,7 @@ impl Shard {
         }
         if delta.topics.values().any(|change| matches!(change, TopicChange::Deleted(_))) {
             self.backups.topics_deleted();
+            self.health.deleted_topics.note(&self.context, delta);
             self.context.done.extend(self.fetch_sessions.note_topic_deletion().map(|fetch| (fetch, Outcome::Changed)));
         }
         self.checkpoints.choose_format(&self.context);

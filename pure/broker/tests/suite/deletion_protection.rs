@@ -98,3 +98,15 @@ fn a_replacement_of_all_configs_lifts_a_protection_only_by_name() {
         assert_eq!(delete(brokers, 5, &["own"]), [""; 0]);
     }
 }
+
+#[test]
+fn the_deletion_of_an_internal_topic_is_reported_although_it_is_created_again() {
+    let brokers = &mut start(&[], &[]);
+    for name in ["t", INTERNAL[0]] {
+        create(brokers, name);
+        assert!(delete(brokers, 5, &[name]).is_empty());
+        create(brokers, name);
+    }
+    let issues = brokers.health_issues(2);
+    assert!(issues.iter().any(|issue| issue.text.contains("in them: __consumer_offsets. Set")), "{issues:?}");
+}

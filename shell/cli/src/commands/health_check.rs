@@ -67,7 +67,10 @@ fn check_secured(config: &Config) -> io::Result<()> {
 fn require_success(response: &str, path: &str) -> io::Result<()> {
     match response.split(' ').nth(1) {
         Some("200") => Ok(()),
-        _ => Err(io::Error::other(format!("{path} responded with {}", response.lines().next().unwrap_or("nothing").escape_debug()))),
+        _ => Err(io::Error::other(format!(
+            "{path} responded with {}",
+            response.lines().next().unwrap_or("nothing").escape_debug()
+        ))),
     }
 }
 

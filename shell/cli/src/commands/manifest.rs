@@ -5,6 +5,7 @@ use manifest::{Allowance, Caller, Cluster, Manifest, Options, Plan, Risk, Sectio
 use serde_json::json;
 use std::path::{Path, PathBuf};
 use terminal::error::CliError;
+use terminal::guard::Effect;
 use terminal::output::{some, write_out};
 use terminal::schema_registry::{self, URL_HELP};
 use terminal::session::{Connection, DryRun, Session};
@@ -104,7 +105,7 @@ impl Apply {
                 // A reader that exits early must not end the command with success before it has changed anything.
                 terminal::output::write_through(plan.to_string().as_bytes())?;
             }
-            let result = self.execute(&cluster, &plan, (&manifest, &options)).await;
+            let result = self.execute((session, &cluster), &plan, (&manifest, &options)).await;
             let mut json = plan.json();
             json["applied"] = (result.is_ok() && !self.mode.dry_run).into();
             let verb = if self.mode.dry_run { "would apply" } else { "applied" };
@@ -115,7 +116,7 @@ impl Apply {
 
     async fn execute(
         &self,
-        cluster: &Cluster,
+        (session, cluster): (&Session, &Cluster),
         plan: &Plan,
         (manifest, options): (&Manifest, &Options),
     ) -> Result<(), CliError> {
@@ -126,6 +127,7 @@ impl Apply {
         if self.mode.dry_run || plan.is_empty() {
             return Ok(());
         }
+        session.connection.admit("`apply`", Effect::Destructive)?;
         cluster.execute(plan).await.map_err(with("the plan may be partly applied, and the next run continues it"))?;
         // The caller may no longer be able to read the result.
         if plan.has_risk(Risk::Lockout) {

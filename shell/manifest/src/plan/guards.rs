@@ -2,7 +2,7 @@
 
 use crate::selection::Risk;
 
-pub const PROTECTION: &str = "vltava.deletion.protection";
+pub const PROTECTION: &str = metadata::deletion_protection::TOPIC_SETTING;
 pub const POLICY: &str = "cleanup.policy";
 pub const MIN_ISR: &str = "min.insync.replicas";
 

@@ -133,11 +133,6 @@ impl Plan {
         self.changes.is_empty()
     }
 
-    /// Whether it deletes a resource or has a risk, even an allowed one.
-    pub fn is_destructive(&self) -> bool {
-        self.changes.iter().any(|it| !it.hazards.is_empty() || it.verb() == report::Verb::Delete)
-    }
-
     pub fn has_risk(&self, risk: Risk) -> bool {
         self.changes.iter().flat_map(|it| &it.hazards).any(|it| it.risk == risk)
     }

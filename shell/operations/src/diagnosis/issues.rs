@@ -12,7 +12,7 @@ const COVERED_BY_WORKLOAD: &str = "retention_paused mirror_failing mirror_link m
 const MEMBERSHIP: &str = "no_controller outdated_metadata fenced starting stopping quorum_degraded";
 /// Warnings that leave a broker ready, but need an operator or mean that a partition is unavailable.
 const SEVERE: &str = "clock_skew damaged_replicas election_waiting foreign_cluster mirror_worker moves_blocked \
-    refused_client remote_catch_up remote_conflict remote_object_damaged remote_upload_failing";
+    refused_client remote_catch_up remote_conflict remote_object_damaged remote_upload_failing ignored_voters unenforced_acls";
 
 /// Adds to the causes what belongs to them, and returns the rest, once for all brokers that report it.
 pub(super) fn findings(

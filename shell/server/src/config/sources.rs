@@ -217,7 +217,18 @@ pub(super) fn from_environment(environment: &[(String, String)]) -> Vec<RawSetti
 fn is_foreign(variable: &str, value: &str) -> bool {
     let name = &variable[PREFIX.len()..];
     is_service_link(variable, value)
-        || ["LOG", "APPLY", "REMOVE_SECURITY", "BOOTSTRAP", "PROFILE", "SCHEMA_REGISTRY", "PORT", "KAFKA_ENV", "IMAGE_DATA_DIR"].contains(&name)
+        || [
+            "LOG",
+            "APPLY",
+            "REMOVE_SECURITY",
+            "BOOTSTRAP",
+            "PROFILE",
+            "SCHEMA_REGISTRY",
+            "PORT",
+            "KAFKA_ENV",
+            "IMAGE_DATA_DIR",
+        ]
+        .contains(&name)
         || name.starts_with("SERVICE_")
 }
 

@@ -18,7 +18,8 @@ const SETTING: &str = "vltava.http.listen";
 const PORT_STEP: u16 = 10_000;
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
 /// The health issues that the server finds outside its shards.
-const HTTP_ONLY: &str = "mirror_worker slow_disk memory_pressure certificate advertised_address stuck";
+const HTTP_ONLY: &str =
+    "mirror_worker slow_disk memory_pressure certificate advertised_address stuck manifest_pending manifest_skipped";
 
 /// Fills in `node`. The error says what was left unchecked.
 pub async fn read(session: &Session, broker: &Broker, node: &mut Node, time_limit: Duration) -> Result<(), String> {

@@ -54,7 +54,9 @@ fn records_are_decoded_only_on_request_and_viewing_them_creates_nothing() {
         r"vltava topic create rivers --partitions 1; printf '{LABE}\n\0\0\0\0\1\10La\ntext\n' | vltava produce rivers"
     ));
     let paths = ["records?topic=rivers", "record?topic=rivers&partition=0&offset=0", "records/export?topic=rivers"];
-    let released = || paths.map(|path| browser.get(path).body);
+    // The number of progress events depends on timing.
+    let without_progress = |body: String| String::from_iter(body.lines().filter(|line| !line.contains("\"progress\"")));
+    let released = || paths.map(|path| without_progress(browser.get(path).body));
     let before = released();
     assert_undecoded(search(&browser, "text=1094"), "schema 1");
     assert_eq!(browser.get("subjects").json()["total"], 0);
