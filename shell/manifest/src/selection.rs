@@ -85,6 +85,10 @@ impl<K: Copy + PartialEq> Scoped<K> {
         Scoped { kind, pattern: "*".to_owned() }
     }
 
+    pub(crate) fn exact_name(&self) -> Option<&str> {
+        Some(self.pattern.as_str()).filter(|it| !it.ends_with('*'))
+    }
+
     pub(crate) fn covers(&self, kind: K, name: &str) -> bool {
         self.kind == kind && self.pattern.strip_suffix('*').map_or(self.pattern == name, |it| name.starts_with(it))
     }
@@ -105,7 +109,16 @@ impl FromStr for Selector {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Selector, String> {
-        Scoped::parse(text, &Section::ALL, Section::name)
+        let Scoped { kind, pattern } = Scoped::parse(text, &Section::ALL, Section::name)?;
+        match kind {
+            Section::Acls if pattern != "*" => {
+                Ok(Scoped { kind, pattern: operations::acl::principal(&pattern).to_string() })
+            }
+            Section::Quotas if pattern != "*" && !pattern.contains('=') => {
+                Err(format!("name the entity's type, as in quotas:user={pattern}"))
+            }
+            _ => Ok(Scoped { kind, pattern }),
+        }
     }
 }
 

@@ -30,6 +30,8 @@ pub struct Snapshot {
     pub users: BTreeMap<Text, BTreeMap<Text, i32>>,
     pub acls: BTreeSet<Acl>,
     pub authorizer: Authorizer,
+    /// `super.users` is set, but Kafka does not report its value.
+    pub hides_super_users: bool,
     pub quotas: BTreeMap<Entity, Limits>,
     pub compatibility: Option<String>,
     pub subjects: BTreeMap<Text, SubjectState>,

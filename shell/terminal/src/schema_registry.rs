@@ -34,6 +34,11 @@ pub fn settings(url: Option<&str>, connection: &Connection) -> Result<Option<Set
         crate::notice!(
             "warning: ignoring {VARIABLE}, which applies only to the cluster of {BOOTSTRAP_VARIABLE}: use --schema-registry"
         );
+    } else if inherited.is_some() && !connection.is_cluster_of_environment() {
+        crate::notice!(
+            "warning: using the registry of {VARIABLE}, which may not be that of cluster {}",
+            connection.bootstrap
+        );
     }
     Settings::new(url.or(inherited.as_deref()), &options, connection.request_timeout()).map_err(CliError::usage)
 }

@@ -119,7 +119,7 @@ fn the_manual_works_and_an_export_recreates_the_cluster() {
             $ echo 'schemas: {money: {versions: [{format: avro, schema: "[]"}]}}' | vltava apply - 2>&1 | grep -c 'incompatible.*nothing was changed'
             1
             $ echo 'schemas: {b: {versions: [{format: avro, schema: "[]", id: 1, version: 1}]}}' | vltava apply - >/dev/null
-            vltava: subject b: id 1 belongs to another schema, of money: remove `id` and `version` to get a new one; nothing was changed
+            vltava: refused: subject b: id 1 belongs to another schema, of money: remove `id` and `version` to get a new one; nothing was changed
             exit 1
             $ vltava apply none.yaml --prune={defaults,topics,config,users,acls,quotas,schemas} --allow={delete:*,data-loss,exposure} | tail -1
             applied 14 changes to the cluster at BROKER

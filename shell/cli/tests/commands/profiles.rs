@@ -159,10 +159,11 @@ fn losing_an_internal_topic_asks_on_a_terminal_and_warns_in_a_script() {
 #[test]
 fn apply_obeys_the_profile() {
     let node = Node::started(&[LISTENER]);
-    node.write("m.yaml", "topics: {pay: {partitions: 1}}\n");
+    node.write("m.yaml", "topics: {pay: {config: {vltava.deletion.protection: true}}}\n");
     node.run("vltava profile create ro -b ADDRESS --access read-only; vltava profile create prod -b ADDRESS --access confirm");
     node.refuse("vltava apply m.yaml --profile ro", "is read-only");
     node.refuse("vltava apply m.yaml --profile prod", "--confirm prod");
     node.refuse("vltava diff m.yaml --profile ro", "planned 1 change");
     node.run("vltava apply m.yaml --profile prod --confirm prod; vltava diff m.yaml --profile ro");
+    node.refuse("vltava topic delete pay --dry-run", "cannot be deleted");
 }

@@ -158,6 +158,7 @@ impl Produce {
         {
             return Err(CliError::usage("--key-field needs lines that are values: use --from-json=value"));
         }
+        self.csv.from_line = self.from_line;
         self.connection.clone().run_as(PRODUCER, async |session| self.produce(session).await)
     }
 

@@ -27,8 +27,7 @@ impl Cluster {
             password(name, &user.password)?;
         }
         self.change_topics(plan, true).await?;
-        self.change_quotas(plan, true).await?;
-        self.validate_subjects(plan).await
+        self.change_quotas(plan, true).await
     }
 
     /// Stops at the first failure, because later changes may depend on that one.

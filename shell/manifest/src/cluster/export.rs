@@ -45,6 +45,10 @@ impl Cluster {
                     .insert(name.clone(), Topic { partitions, replication_factor, config: state.overrides.clone() });
             }
         }
+        let mut named = only.iter().filter(|it| it.kind == Section::Topics).filter_map(Selector::exact_name);
+        if let Some(name) = named.find(|name| !manifest.topics.contains_key(*name)) {
+            omitted.push(format!("topic {name}, which was not found"));
+        }
         if has(Section::Defaults) {
             self.read_defaults(node, &mut snapshot).await?;
             manifest

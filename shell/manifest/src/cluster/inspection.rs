@@ -71,7 +71,17 @@ impl Cluster {
         authorizer.allows_unnamed |=
             configs.is_empty() || find("allow.everyone.if.no.acl.found").is_some_and(|it| it.value.is_none());
         let registry_topic = find("vltava.schema.registry.topic").and_then(|it| it.value.clone());
-        Ok((node, Snapshot { caller: self.caller.clone(), authorizer, registry_topic, ..Snapshot::default() }))
+        let hides_super_users = find("super.users").is_some_and(|it| it.value.is_none() && it.sensitive);
+        Ok((
+            node,
+            Snapshot {
+                caller: self.caller.clone(),
+                authorizer,
+                hides_super_users,
+                registry_topic,
+                ..Snapshot::default()
+            },
+        ))
     }
 
     /// Returns the topics whose settings the caller may not describe.

@@ -37,7 +37,9 @@ impl Cluster {
     /// Only reads.
     pub async fn plan(&self, manifest: &Manifest, options: &Options) -> Result<Plan> {
         options.check(manifest)?;
-        Ok(Plan::new(manifest, &self.snapshot(manifest, options).await?, options))
+        let mut plan = Plan::new(manifest, &self.snapshot(manifest, options).await?, options);
+        self.check_subjects(&mut plan).await?;
+        Ok(plan)
     }
 
     /// Waits until the cluster matches the manifest. Brokers learn of changes asynchronously, and another client may

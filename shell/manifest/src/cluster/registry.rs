@@ -39,15 +39,21 @@ impl Cluster {
         Ok(())
     }
 
-    pub(super) async fn validate_subjects(&self, plan: &Plan) -> Result<()> {
-        for change in &plan.changes {
+    /// Turns the registrations that the registry would reject into conflicts. It only reads.
+    pub(super) async fn check_subjects(&self, plan: &mut Plan) -> Result<()> {
+        for change in &mut plan.changes {
             let Action::Register { version, is_checkable } = &change.action else { continue };
             let checked = match version.pinned {
                 Some(pinned) => check_id(self.registry()?, &change.name, pinned.id, &version.definition).await,
                 None if *is_checkable => check_compatibility(self.registry()?, &change.name, &version.definition).await,
                 None => Ok(()),
             };
-            checked.map_err(|error| error.during(&change.label()))?;
+            match checked {
+                Err(Error::Invalid(why) | Error::Refused { code: INVALID_SCHEMA, message: why, .. }) => {
+                    change.action = Action::Conflict(why);
+                }
+                other => other.map_err(|error| error.during(&change.label()))?,
+            }
         }
         Ok(())
     }

@@ -131,3 +131,14 @@ impl<'a> Rules<'a> {
         is_allowed(&self.before) && !is_allowed(&self.after)
     }
 }
+
+/// A mistyped grant shows at once, but a mistyped denial leaves its data exposed.
+pub(super) fn why_denial_is_void(acl: &Acl) -> Option<&'static str> {
+    let (kind, user) = acl.principal.split_once(':').filter(|_| acl.permission == AclPermission::Deny)?;
+    if kind != "User" && kind.eq_ignore_ascii_case("user") || user.starts_with(' ') || user.contains("User:") {
+        return Some("write one principal, as `User:NAME`");
+    }
+    let is_no_name = acl.name != "*" && acl.name.contains([',', ' ', '*']);
+    (acl.resource == AclResource::Topic && is_no_name || acl.name.contains(", "))
+        .then_some("write a list as `[a, b]`, and a prefix as `a*`")
+}

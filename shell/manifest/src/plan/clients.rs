@@ -55,6 +55,8 @@ fn check_lockout(change: &mut Change, actual: &Snapshot) {
         change.risk(Risk::Lockout, "it is a super user, whose credentials the nodes may use");
     } else if actual.caller == Caller::Principal(principal) {
         change.risk(Risk::Lockout, "this command authenticates as that user");
+    } else if actual.hides_super_users {
+        change.risk(Risk::Lockout, "the cluster hides super.users, so the nodes may use these credentials");
     }
 }
 

@@ -45,6 +45,7 @@ pub const GUARDS: &[Guard] = &[
     guard("flush.messages", "log.flush.interval.messages", Rule::Lower, Risk::Durability),
     guard("flush.ms", "log.flush.interval.ms", Rule::Lower, Risk::Durability),
     guard(PROTECTION, "", Rule::Switch(true), Risk::Unprotect),
+    guard("", metadata::deletion_protection::BROKER_SETTING, Rule::Switch(true), Risk::Unprotect),
 ];
 
 impl Guard {

@@ -118,6 +118,11 @@ impl Plan {
             add(&mut plan, inputs);
         }
         for change in &mut plan.changes {
+            if let Action::CreateAcl(acl) = &change.action
+                && let Some(why) = acls::why_denial_is_void(acl)
+            {
+                change.action = Action::Conflict(format!("the denial would match nothing: {why}"));
+            }
             for hazard in &mut change.hazards {
                 hazard.is_allowed = options.allow.iter().any(|it| it.covers(hazard.risk, &change.name));
             }
@@ -147,10 +152,7 @@ impl Plan {
         let skips_defaults = skipped.iter().any(|it| matches!(it.action, Action::AlterTopic(_)));
         let skips_schemas = skipped.iter().any(|it| it.section == Section::Schemas);
         skipped.extend(self.changes.extract_if(.., |it| skips_defaults && it.section == Section::Defaults));
-        // A new topic would inherit another retention or cleanup policy than the manifest intends.
-        if skipped.iter().any(|it| it.section == Section::Defaults) {
-            self.changes.retain(|it| !matches!(it.action, Action::CreateTopic(_)));
-        }
+        skipped.iter().for_each(|change| topics::give_to_new_topics(self, change));
         self.changes.retain(|it| !(skips_schemas && it.section == Section::Schemas));
         refusals
     }

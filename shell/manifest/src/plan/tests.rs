@@ -1,6 +1,6 @@
 //! Plans between two manifests, of which the first stands for the cluster.
 
-use super::{Options, Plan};
+use super::{Action, Options, Plan};
 use crate::model::{Manifest, SchemaVersion};
 use crate::snapshot::{Caller, Snapshot, SubjectState, TopicState};
 use expect_test::{Expect, expect};
@@ -147,7 +147,27 @@ fn a_default_is_judged_by_the_topics_that_inherit_it() {
     let mut plan =
         plan(actual, "defaults: {log.retention.ms: 1d}, topics: {a: {config: {retention.ms: 6d}}, n: {}}", "");
     assert_eq!(plan.skip_refused().len(), 1);
-    assert!(plan.is_empty(), "{plan}");
+    let has_override = |it: &Action| matches!(it, Action::CreateTopic(it) if it.config["retention.ms"] == "86400000");
+    assert!(plan.len() == 1 && has_override(&plan.changes[0].action), "{plan}");
+}
+
+#[test]
+fn slips_are_refused_in_a_cluster_without_topics() {
+    let actual = "defaults: {min.insync.replicas: 2, vltava.internal.topics.deletion.protection: true},
+        acls: [{principal: eve, deny: read, topic: a}]";
+    for (desired, words, reason) in [
+        ("defaults: {min.insync.replicas: 1}", "", "--allow durability"),
+        ("defaults: {}", "defaults", "--allow unprotect"),
+        ("acls: []", "acls:eve", "it lifts a denial"),
+        ("acls: [{principal: 'user:bob', deny: read, topic: a}]", "", "would match nothing"),
+        ("acls: [{principal: 'User: bob', deny: read, topic: a}]", "", "would match nothing"),
+        ("acls: [{principal: 'User:a, User:b', deny: read, topic: a}]", "", "would match nothing"),
+        ("acls: [{principal: bob, deny: read, topic: '*pay*'}]", "", "would match nothing"),
+        ("acls: [{principal: bob, deny: read, group: 'a, b'}]", "", "would match nothing"),
+    ] {
+        let refusals = plan(actual, desired, words).refusals().concat();
+        assert!(refusals.contains(reason), "{desired}: {refusals}");
+    }
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Plans topics and the cluster defaults that they inherit.
 
 use super::guards::{GUARDS, Guard, MIN_ISR, POLICY, PROTECTION};
-use super::{Action, Inputs, Plan, transition};
+use super::{Action, Change, Inputs, Plan, transition};
 use crate::model::{Settings, Topic};
 use crate::selection::{Risk, Section};
 use crate::settings;
@@ -19,9 +19,13 @@ pub(super) fn defaults(plan: &mut Plan, inputs: Inputs<'_>) {
         let change = plan.add(Section::Defaults, name, Action::SetDefault(config_change(after)));
         change.detail(transition("value", values.map(|it| Some(settings::show(ResourceKind::Broker, name, it?)))));
         let Some(guard) = GUARDS.iter().find(|guard| *name == guard.default) else { continue };
-        let affected = weakened_topics(inputs, guard, values);
+        let affected = if guard.risk == Risk::Unprotect { Vec::new() } else { weakened_topics(inputs, guard, values) };
+        // These also concern topics that do not exist yet, as in a new cluster.
+        let outlasts_topics = guard.risk == Risk::Unprotect || guard.risk == Risk::Durability && values[0].is_some();
         if !affected.is_empty() {
             change.risk(guard.risk, format!("the change {} of {}", guard.consequence(), some(affected.into_iter())));
+        } else if outlasts_topics && guard.is_weakened(values, None) {
+            change.risk(guard.risk, format!("the change {}", guard.consequence()));
         }
     }
 }
@@ -87,6 +91,19 @@ pub(super) fn topics(plan: &mut Plan, inputs: Inputs<'_>) {
     }
     if actual.is_partial && options.prunes_any(Section::Topics) {
         plan.notes.push("topics that this principal may not describe are not pruned".to_owned());
+    }
+}
+
+/// Turns a skipped default into an override of the new topics, which would otherwise get another retention or cleanup policy than
+/// the manifest intends. A refused weakening of durability is not passed on.
+pub(super) fn give_to_new_topics(plan: &mut Plan, skipped: &Change) {
+    let Action::SetDefault(ConfigChange::Set(value)) = &skipped.action else { return };
+    let guard = GUARDS.iter().find(|guard| skipped.name == guard.default && !guard.topic.is_empty());
+    let Some(guard) = guard.filter(|guard| guard.risk == Risk::DataLoss || skipped.hazards.is_empty()) else { return };
+    for change in &mut plan.changes {
+        if let Action::CreateTopic(topic) = &mut change.action {
+            topic.config.entry(guard.topic.into()).or_insert_with(|| value.clone());
+        }
     }
 }
 

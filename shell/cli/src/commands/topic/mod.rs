@@ -237,6 +237,14 @@ impl Alter {
     }
 }
 
+const PROTECTION: &str = "vltava.deletion.protection";
+
+/// DeleteTopics has no dry run. A caller who may not read the setting learns of it only from the deletion.
+async fn is_protected(session: &Session, topic: &str) -> bool {
+    let configs = session.client.configs(Resource::Topic(topic.into())).await.unwrap_or_default();
+    configs.iter().any(|it| it.name == PROTECTION && it.value.as_deref() == Some("true"))
+}
+
 impl Delete {
     async fn run(&self, session: &Session) -> Result<(), CliError> {
         let names = self.topics.iter().map(String::as_str).collect();
@@ -254,6 +262,9 @@ impl Delete {
             }
             if !is_missing {
                 done.map_err(session.context(format!("deleting topic `{name}`")))?;
+            }
+            if self.mode.dry_run && is_protected(session, name).await {
+                return Err(CliError::failed(format!("topic `{name}` cannot be deleted while {PROTECTION} is true")));
             }
             if is_missing {
                 let text = || format!("topic {name} does not exist\n");

@@ -17,6 +17,7 @@ fn every_dialect_gives_the_same_records() {
         ("--csv-totals skip", "id; name\n007; Ohře, Eger\nTotal; 1\n".as_bytes()),
         ("--csv-header-line 3", "\"Rivers, 2026\r\n\r\nid|name\r\n007|Ohře, Eger\r\n".as_bytes()),
         ("--csv-columns id,name --csv-separator :", "007:Ohře, Eger\n".as_bytes()),
+        ("--from-line 3", "id;name\n1;2;3\n007;Ohře, Eger\n".as_bytes()),
         ("--from-line 4", "id;name\n1;\"two\nlines\"\n007;Ohře, Eger\n".as_bytes()),
     ];
     for (options, input) in inputs {
@@ -45,6 +46,8 @@ fn ambiguous_input_is_refused_with_its_line() {
         ("", b"a,b\n1,Oh\xf8e\n", "line 2: the text is not UTF-8"),
         ("--csv-numbers b", b"a;b\nx;1,5\n", "expected a number"),
         ("--csv-numbers b", b"a;b\nx;1.094\n", "may group thousands"),
+        ("--csv-numbers b", b"a\tb\nx\t1.094\n", "may group thousands"),
+        ("--key-field a", b"a,b\n1.23457E+15,x\n", "has rounded it"),
         ("--csv-booleans c", b"a,b\n", "no column `c`"),
         ("--key-field a", b"a,b\n,1\n", "line 2: --key-field a: the field is null or empty"),
     ] {

@@ -44,6 +44,11 @@ impl Columns {
             json.push(b':');
             let problem = |why| format!("column `{name}` has `{cell:.40}`: {why}");
             match (kind, cell.trim()) {
+                (Type::Text, text) if is_rounded(text) => {
+                    return Err(problem(
+                        "a spreadsheet has rounded it: format the column as text there, or use --csv-numbers",
+                    ));
+                }
                 (Type::Text, _) => quote(cell, &mut json),
                 (Type::Number | Type::Boolean, "") => json.extend(b"null"),
                 (Type::Number, text) => json.extend(number(text, separator).map_err(problem)?.bytes()),
@@ -75,15 +80,22 @@ impl Columns {
     }
 }
 
+/// As Excel saves an id of twelve or more digits: `1.23457E+15`.
+fn is_rounded(text: &str) -> bool {
+    text.split_once("E+").is_some_and(|(digits, exponent)| {
+        exponent.parse::<u8>().is_ok_and(|it| it >= 11) && digits.replace(',', ".").parse::<f64>().is_ok()
+    })
+}
+
 fn quote(text: &str, json: &mut Vec<u8>) {
     serde_json::to_writer(json, text).expect("a string can be written to a vector");
 }
 
 fn number(text: &str, separator: Option<u8>) -> Result<&str, &'static str> {
     text.parse::<Number>().map_err(|_| "expected a number such as -1234.5, without grouping or units")?;
-    // Spreadsheets separate cells with semicolons in the locales that group thousands with a point.
+    // Spreadsheets separate cells with semicolons in the locales that group thousands with a point, and with tabs in any.
     let is_grouped = |(whole, fraction): (&str, &str)| whole != "0" && whole.len() <= 3 && fraction.len() == 3;
-    if separator == Some(b';') && text.trim_start_matches('-').split_once('.').is_some_and(is_grouped) {
+    if matches!(separator, Some(b';' | b'\t')) && text.trim_start_matches('-').split_once('.').is_some_and(is_grouped) {
         return Err("the point may group thousands: remove it, or save the file with commas between the cells");
     }
     Ok(text)

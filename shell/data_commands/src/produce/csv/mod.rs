@@ -37,6 +37,9 @@ pub struct CsvOptions {
     /// What to do with a row that starts with a label such as Total [default: stop]
     #[arg(long = "csv-totals", value_name = "ACTION", requires = "from_csv")]
     totals: Option<Totals>,
+    /// Rows that end before this line are not converted, so that `--from-line` can skip a bad one.
+    #[arg(skip)]
+    pub from_line: u64,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -100,8 +103,11 @@ impl<R: Read> JsonLines<R> {
         }
         if let Some(columns) = &self.columns {
             match (is_total(cells), self.options.totals) {
+                _ if self.rows.lines < self.options.from_line => {}
                 (true, None) => return Err("the row looks like a total: add --csv-totals skip, or send".to_owned()),
-                (true, Some(Totals::Skip)) => {}
+                (true, Some(Totals::Skip)) => {
+                    terminal::notice!("skipped line {}, which looks like a total", self.rows.lines)
+                }
                 (true, Some(Totals::Send)) | (false, _) => self.out.extend(columns.object(cells, self.rows.separator)?),
             }
             return Ok(());
