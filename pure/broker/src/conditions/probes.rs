@@ -14,7 +14,7 @@ use crate::interface::metrics::HealthIssue;
 use crate::interface::rpc::Address;
 use crate::interface::security::PeerListener;
 use metadata::Broker;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use types::{Instant, NodeId, Text};
 
 const NEIGHBORS: usize = 2;
@@ -40,7 +40,6 @@ struct Listener {
     /// Whether it must respond.
     counts: bool,
     is_in_flight: bool,
-    /// `None` while its broker is not probed.
     last: Option<Attempt>,
 }
 
@@ -56,9 +55,13 @@ struct Attempt {
 impl Probes {
     /// The listeners to probe now, with the epochs of their brokers. `finish` must follow for each.
     pub fn begin(&mut self, context: &Context) -> Vec<(Target, i64)> {
-        let (image, probed) = (&context.image, probed_brokers(context));
+        let failing = BTreeSet::from_iter(self.failing(context).map(|((node, _), ..)| *node));
+        let (image, probed) = (&context.image, probed_brokers(context, &failing));
         self.listeners.retain(|(node, address), listener| {
-            listener.last.take_if(|last| !probed.iter().any(|broker| (broker.id, broker.epoch) == (*node, last.epoch)));
+            let is_probed =
+                |last: &Attempt| probed.iter().any(|broker| (broker.id, broker.epoch) == (*node, last.epoch));
+            // A restart does not open a firewall, so only a response ends a failure.
+            listener.last.take_if(|last| !is_probed(last) && last.failures < FAILURES_MIN);
             image.broker(*node).is_some_and(|broker| addresses(context, broker).any(|(_, it)| it == *address))
         });
         let mut due = Vec::new();
@@ -99,8 +102,8 @@ impl Probes {
     fn failing(&self, context: &Context) -> impl Iterator<Item = (&Target, &Listener, Instant)> {
         self.listeners.iter().filter_map(|(target, listener)| {
             let last = listener.last.filter(|last| listener.counts && last.failures >= FAILURES_MIN)?;
-            context.image.broker(target.0).filter(|broker| broker.epoch == last.epoch && broker.is_alive())?;
-            Some((target, listener, last.since))
+            let is_alive = |node| context.image.broker(node).is_some_and(Broker::is_alive);
+            (is_alive(target.0) && is_alive(context.node.id)).then_some((target, listener, last.since))
         })
     }
 
@@ -134,13 +137,16 @@ impl Listener {
     }
 }
 
-fn probed_brokers(context: &Context) -> Vec<&Broker> {
+fn probed_brokers<'a>(context: &'a Context, failing: &BTreeSet<NodeId>) -> Vec<&'a Broker> {
     let (image, me) = (&context.image, context.node.id);
     if !image.broker(me).is_some_and(Broker::is_alive) {
         return Vec::new();
     }
     let ring = image.alive_brokers().filter(|it| it.id > me).chain(image.alive_brokers().filter(|it| it.id < me));
-    ring.enumerate().filter(|(at, broker)| *at < NEIGHBORS || image.lags(broker.id)).map(|(_, it)| it).collect()
+    ring.enumerate()
+        .filter(|(at, broker)| *at < NEIGHBORS || image.lags(broker.id) || failing.contains(&broker.id))
+        .map(|(_, it)| it)
+        .collect()
 }
 
 fn addresses<'a>(context: &'a Context, broker: &'a Broker) -> impl Iterator<Item = (&'a Text, Address)> {

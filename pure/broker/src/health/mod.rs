@@ -54,7 +54,7 @@ const LOGGED_KINDS: &[(&str, &str)] = &[
     ("dead_letters", "share groups can write their dead letters again"),
     ("share_state", "share groups can load and store their state again"),
     ("client_state", "the state of clients is below its memory limits again"),
-    ("memory_pressure", "all replicas fit into the memory budget again"),
+    ("unopened_replicas", "all replicas fit into the memory budget again"),
     ("share_memory", "share partitions are below their memory limit again"),
     ("retention_paused", "retention and compaction have resumed"),
     ("remote_unreachable", "the manifests in the bucket can be read again"),

@@ -54,7 +54,7 @@ impl PartitionMemory {
                 context.image.replica_count(context.node.id),
                 needed_bytes(context) >> 20
             );
-            HealthIssue::note("memory_pressure", text)
+            HealthIssue::note("unopened_replicas", text)
         })
     }
 }

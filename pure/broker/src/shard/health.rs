@@ -30,7 +30,10 @@ impl Shard {
         all.extend(self.conditions.sampler.health_issues(&self.context));
         if self.context.me == ShardId(0) {
             all.extend(crate::conditions::health_issues(&self.context));
-            all.extend(self.conditions.probes.health_issues(&self.context));
+            // Without a controller, nobody fences a broker that has stopped.
+            if self.membership.controller().is_some() && self.context.staleness.is_none() {
+                all.extend(self.conditions.probes.health_issues(&self.context));
+            }
             all.extend(self.backups.health_issues(&self.context));
             all.extend(self.health.deleted_topics.health_issue(&self.context));
             all.extend(health::paused_retention(&self.context));

@@ -77,6 +77,13 @@ impl Shard {
         let mut issues = self.health_issues();
         issues.retain(|issue| UNFINISHED.contains(&issue.kind));
         issues.extend(self.membership.awaits_vote(&self.context).then(awaits_vote));
+        // Until it is demoted, such a broker counts as an in-sync replica and a working voter.
+        let unreached =
+            self.conditions.probes.stalls(&self.context).filter(|_| !self.context.image.lags(self.context.node.id));
+        issues.extend(
+            unreached
+                .map(|it| HealthIssue::hinders("advertised_address", format!("broker {} does not respond", it.node))),
+        );
         issues
     }
 

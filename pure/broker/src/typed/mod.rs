@@ -75,7 +75,7 @@ impl<D: Disk> Shard<D> {
     }
 
     /// Warnings about the node's configuration files, which the first shard lists with its health issues.
-    pub fn set_configuration_warnings(&mut self, warnings: Vec<crate::HealthIssue>) {
+    pub fn set_configuration_warnings(&mut self, warnings: Vec<crate::interface::metrics::HealthIssue>) {
         self.inner.health.configuration.of_files = warnings;
     }
 

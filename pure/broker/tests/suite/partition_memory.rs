@@ -44,7 +44,7 @@ fn a_broker_with_too_many_partitions_serves_its_records_until_some_are_deleted()
     brokers.sleep_ms(1000);
     let hosted = |brokers: &mut Brokers| brokers.observe(1).iter().map(|shard| shard.partitions.len()).sum::<usize>();
     assert!(hosted(&mut brokers) < 700);
-    assert!(brokers.health_issues(1).iter().any(|issue| issue.kind == "memory_pressure" && !issue.hinders));
+    assert!(brokers.health_issues(1).iter().any(|issue| issue.kind == "unopened_replicas" && !issue.hinders));
     assert_eq!(
         [produce(&mut brokers, 1, "mistake", 3999, "v"), produce(&mut brokers, 1, "small", 0, "v")],
         [ErrorCode::NONE; 2]

@@ -12,7 +12,8 @@ const COVERED_BY_WORKLOAD: &str = "retention_paused mirror_failing mirror_link m
 const MEMBERSHIP: &str = "no_controller outdated_metadata fenced starting stopping quorum_degraded";
 /// Warnings that leave a broker ready, but need an operator or mean that a partition is unavailable.
 const SEVERE: &str = "clock_skew damaged_replicas election_waiting foreign_cluster mirror_worker moves_blocked \
-    refused_client remote_catch_up remote_conflict remote_object_damaged remote_upload_failing ignored_voters unenforced_acls";
+    refused_client remote_catch_up remote_conflict remote_object_damaged remote_upload_failing ignored_voters unenforced_acls \
+    unopened_replicas";
 
 /// Adds to the causes what belongs to them, and returns the rest, once for all brokers that report it.
 pub(super) fn findings(
@@ -33,8 +34,11 @@ pub(super) fn findings(
                 (_, Some(_)) if issue.is(COVERED_BY_WORKLOAD) => true,
                 _ => issue.is(COVERED) || lacks_quorum && issue.is(MEMBERSHIP),
             };
-            let is_awaited = |other| issue.text.replace(',', " ").contains(&format!("broker {other} "));
-            let awaited = causes.keys().copied().find(|other| issue.is("slow_replication") && is_awaited(*other));
+            let is_awaited = |other| {
+                issue.is("slow_replication") && issue.text.replace(',', " ").contains(&format!("broker {other} "))
+                    || issue.is("advertised_address") && issue.text.starts_with(&format!("broker {other} "))
+            };
+            let awaited = causes.keys().copied().find(|other| is_awaited(*other));
             match awaited.or(issue.is(MEMBERSHIP).then_some(*id)).and_then(|owner| causes.get_mut(&owner)) {
                 _ if is_covered => {}
                 Some(cause) => cause.effects.push(format!("broker {id} reports: {}", issue.text)),

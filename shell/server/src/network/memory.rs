@@ -81,10 +81,18 @@ impl NetworkMemory {
         self.budget.used_by(&[Pool::Requests, Pool::Responses, Pool::Replication])
     }
 
-    /// The limit of a pool, which `queued.max.request.bytes` lowers for those of clients' frames.
     pub fn max(&self, pool: Pool) -> usize {
-        let is_queue = [Pool::Requests, Pool::Responses].contains(&pool);
-        self.budget.max(pool).min(if is_queue { self.queued_bytes_max } else { usize::MAX })
+        self.budget.max(pool).min(self.ceiling(pool))
+    }
+
+    /// A limit besides that of the budget.
+    fn ceiling(&self, pool: Pool) -> usize {
+        match pool {
+            Pool::Requests | Pool::Responses => self.queued_bytes_max,
+            // Socket buffers are charged only after they have filled, so they need room to overshoot.
+            Pool::Connections => self.budget.bytes() / 4,
+            _ => usize::MAX,
+        }
     }
 
     /// Without the overdraft, which must not keep other requests out.
@@ -94,8 +102,7 @@ impl NetworkMemory {
 
     /// How much closing connections must free.
     pub fn excess(&self, pool: Pool) -> usize {
-        let of_queue = if pool == Pool::Responses { self.used(pool).saturating_sub(self.queued_bytes_max) } else { 0 };
-        self.budget.excess(pool).max(of_queue)
+        self.budget.excess(pool).max(self.used(pool).saturating_sub(self.ceiling(pool)))
     }
 
     /// Whether more than so many quarters of the pool are in use.
@@ -145,7 +152,11 @@ impl NetworkMemory {
         let recent = troubles.iter().filter(|(_, (at, _))| now.saturating_duration_since(*at) < REPORTED_FOR);
         let issue = |(pool, (_, what)): (&Pool, &(Instant, String))| {
             let max = self.max(*pool);
-            let setting = if max < self.budget.max(*pool) { "queued.max.request.bytes" } else { memory::SETTING };
+            let setting = if *pool != Pool::Connections && max == self.queued_bytes_max {
+                "queued.max.request.bytes"
+            } else {
+                memory::SETTING
+            };
             let holders = self.holders.lock().unwrap_or_else(PoisonError::into_inner);
             let holder =
                 holders.get(pool).map(|(_, _, client)| format!("; {client} held the most")).unwrap_or_default();

@@ -46,7 +46,7 @@ impl<'a> Disclosure<'a> {
             | "fenced"
             | "foreign_cluster"
             | "maintenance"
-            | "memory_pressure"
+            | "unopened_replicas"
             | "no_controller"
             | "outdated_metadata"
             | "quorum_degraded"

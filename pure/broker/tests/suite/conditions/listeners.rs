@@ -1,6 +1,6 @@
 //! A broker whose own requests work, but which others cannot reach.
 
-use super::{health, layout, logged, start};
+use super::{health, layout, logged, start, stop_reasons};
 use crate::brokers::Brokers;
 
 #[test]
@@ -10,6 +10,11 @@ fn a_demoted_broker_returns_only_once_it_responds() {
     brokers.sleep_ms(60_000);
     assert_eq!((logged(&brokers, "demoting broker 3"), logged(&brokers, "no longer demoted")), (1, 0));
     assert_eq!(layout(&mut brokers, 1), "1:12 2:12 1:12");
+    brokers.restart(3, &[0]);
+    for _ in 0..8 {
+        assert!(!stop_reasons(&mut brokers, 2, 2).is_empty() && !health(&mut brokers, 1).is_empty(), "after a restart");
+    }
+    assert_eq!(logged(&brokers, "demoting broker 3"), 2);
     brokers.blocked_port = None;
     brokers.sleep_ms(30_000);
     assert_eq!((layout(&mut brokers, 1), health(&mut brokers, 1)), ("1:123 2:123 3:123".to_owned(), Vec::new()));

@@ -62,6 +62,7 @@ fn a_torn_metadata_log_does_not_hide_that_a_node_was_secured() {
     node.run(&format!("vltava topic create pay {AS_ADMIN}"));
     node.kill();
     node.run("for log in data/__cluster_metadata-0/*.log; do truncate -s -4 $log; printf torn >> $log; done");
+    node.run("rm data/__cluster_metadata-0/.vltava_committed");
     node.refuse("timeout 60 vltava serve --config server.properties", "--remove-security");
 }
 
