@@ -359,7 +359,9 @@ fn a_large_page_of_metrics_is_streamed() {
 fn the_budget_and_the_number_of_shards_can_be_set() {
     let broker = Broker::start(&["vltava.memory.bytes=200000000", "vltava.shards=5"]);
     assert_eq!(broker.metric("vltava_memory_budget_bytes"), 200_000_000);
-    assert_eq!(broker.metric("vltava_memory_limit_bytes{pool=\"requests\"}"), 104_843_750);
+    // The scrape itself borrows from the remainder.
+    let limit = broker.metric("vltava_memory_limit_bytes{pool=\"requests\"}");
+    assert!((100_000_000..=104_843_750).contains(&limit), "{limit}");
     #[cfg(target_os = "linux")]
     {
         let name = |task: std::fs::DirEntry| std::fs::read_to_string(task.path().join("comm")).ok();

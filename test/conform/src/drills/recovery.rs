@@ -7,6 +7,7 @@ use std::rc::Rc;
 
 const PAGE: &str = "disaster-recovery.md";
 const BACKUP: (&str, &str) = (PAGE, "Back up a cluster");
+pub const REPAIR: (&str, &str) = (PAGE, "Repair the metadata log");
 
 pub const DRILLS: &[Drill] = &[
     Drill {
@@ -72,6 +73,20 @@ fn quorum(cluster: &mut Cluster) -> Outcome {
         cluster.verify()?;
     }
     Ok(())
+}
+
+/// Flips one bit in the metadata log of a single node, and repairs it.
+pub fn repair_metadata_log(cluster: &mut Cluster) -> Outcome {
+    cluster.stop_all()?;
+    cluster.run("LC_ALL=C sed -i 0,/lakes/s//lakeS/ data/1/__cluster_metadata-0/00000000000000000000.log")?;
+    let serve = cluster.node(1)?.command.clone();
+    for flag in ["", "--apply"] {
+        cluster.refuse(&serve, "cluster recover")?;
+        cluster.run(&format!("vltava cluster recover --data-dir data/1 {flag}"))?;
+    }
+    cluster.start_all()?;
+    cluster.progress()?;
+    cluster.verify()
 }
 
 /// Takes a backup, then lets the cluster move past it.

@@ -2,12 +2,12 @@
 
 use super::cluster::Cluster;
 use super::manual::{port, swap_nodes};
-use super::{Drill, Outcome, ensure};
+use super::{Drill, Outcome, ensure, recovery};
 
 const PAGE: &str = "scaling.md";
 
 pub const DRILLS: &[Drill] = &[
-    Drill { name: "grow", covers: &[(PAGE, "Grow a cluster")], is_quick: true, run: grow },
+    Drill { name: "grow", covers: &[(PAGE, "Grow a cluster"), recovery::REPAIR], is_quick: true, run: grow },
     Drill {
         name: "replication-factor",
         covers: &[(PAGE, "Change the replication factor")],
@@ -27,6 +27,7 @@ fn grow(cluster: &mut Cluster) -> Outcome {
     cluster.serve(1, &cluster.documented("data/1")?)?;
     cluster.wait_healthy()?;
     cluster.populate()?;
+    recovery::repair_metadata_log(cluster)?;
     let raise = cluster.documented("set-replication-factor")?;
     // Mistake: more replicas than brokers.
     cluster.refuse(&raise, "broker")?;
