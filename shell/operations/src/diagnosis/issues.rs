@@ -35,7 +35,8 @@ pub(super) fn findings(
                 _ => issue.is(COVERED) || lacks_quorum && issue.is(MEMBERSHIP),
             };
             let is_awaited = |other| {
-                issue.is("slow_replication") && issue.text.replace(',', " ").contains(&format!("broker {other} "))
+                issue.is("slow_replication election_waiting")
+                    && issue.text.replace(',', " ").contains(&format!("broker {other} "))
                     || issue.is("advertised_address") && issue.text.starts_with(&format!("broker {other} "))
             };
             let awaited = causes.keys().copied().find(|other| is_awaited(*other));

@@ -31,11 +31,11 @@ fn start(layout: Layout) -> Brokers {
     brokers.own.clear();
     if layout == Layout::SnapshotAndLaterLog {
         brokers.disks[0][0].rot(SEGMENT, 100, 1);
-        assert!(repair(&brokers.disks[0][0]).unwrap());
+        assert!(repair(&brokers.disks[0][0]).expect("it is repairable"));
     }
     brokers.restart(1, &[0]);
     brokers.sleep_ms(1000);
-    alter_configs(&mut brokers, 1, (ResourceKind::Topic, "t"), &[("retention.ms", "-1")]).unwrap();
+    alter_configs(&mut brokers, 1, (ResourceKind::Topic, "t"), &[("retention.ms", "-1")]).expect("the config is valid");
     brokers
 }
 
@@ -52,9 +52,14 @@ fn files(disk: &MemoryDisk) -> Vec<(String, Vec<u8>)> {
 }
 
 fn image(disk: &MemoryDisk) -> Image {
-    let records = Vec::from_iter(quorum::read_at_rest(disk).unwrap().into_iter().map(|it| Record::decode(it).unwrap()));
+    let records = Vec::from_iter(
+        quorum::read_at_rest(disk)
+            .expect("the log is intact")
+            .into_iter()
+            .map(|it| Record::decode(it).expect("the log is intact")),
+    );
     let mut image = Image::default();
-    image.apply_all(&records).unwrap();
+    image.apply_all(&records).expect("the log is intact");
     image
 }
 

@@ -13,10 +13,14 @@ fn start(settings: [&str; 3]) -> World {
     let roles = ["broker,controller", "broker", "broker"];
     let nodes = [0, 1, 2].map(|id| node(id, roles[id], "0@127.0.0.1:PORT0", settings[id]));
     let world = World::of_files(&nodes.each_ref().map(String::as_str));
-    while brokers(&world).iter().filter(|broker| broker["state"] == "alive").count() < 3 {
+    await_alive(&world, 3);
+    world
+}
+
+pub(super) fn await_alive(world: &World, count: usize) {
+    while brokers(world).iter().filter(|broker| broker["state"] == "alive").count() < count {
         assert!(world.is_within_timeout(), "{}", world.run("broker list"));
     }
-    world
 }
 
 pub(super) fn brokers(world: &World) -> Vec<Value> {

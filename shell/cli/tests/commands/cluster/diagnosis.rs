@@ -1,6 +1,6 @@
 //! What `doctor` and the listings conclude from a cluster that they see only in part.
 
-use super::cordons::three_brokers;
+use super::cordons::{await_alive, three_brokers};
 use super::upgrade::{assert_output, await_output, node};
 use crate::world::World;
 
@@ -15,6 +15,8 @@ fn only_problem(world: &World, wanted: &str) -> String {
             return report;
         }
         assert!(world.is_within_timeout(), "expected one problem with `{wanted}`: {report}");
+        // Faster polling would be reported as connection churn.
+        std::thread::sleep(std::time::Duration::from_secs(1));
     }
 }
 
@@ -22,11 +24,12 @@ fn only_problem(world: &World, wanted: &str) -> String {
 fn a_stopped_node_is_one_problem_and_so_is_a_lost_quorum() {
     let nodes = [0, 1, 2].map(|id| node(id, "broker,controller", VOTERS, ""));
     let mut world = World::of_files(&nodes.each_ref().map(String::as_str));
+    await_alive(&world, 3);
     await_output(&world, "topic create a --replication-factor 3", "created");
     world.signal_node(2, "KILL");
+    only_problem(&world, "PROBLEM  broker 2: it is down");
     only_problem(&world, "- 1 partition under-replicated: a-0");
-    let report = only_problem(&world, "- the metadata quorum has 2 of 3 voters");
-    assert!(report.contains("PROBLEM  broker 2: it is down"), "{report}");
+    only_problem(&world, "- the metadata quorum has 2 of 3 voters");
     assert_output(&world, "cluster remove-voter 2 --dry-run", "warning: this leaves 2 voters");
     world.signal_node(1, "KILL");
     only_problem(&world, "(1 of 3): they reach no majority of the metadata quorum");
@@ -55,6 +58,7 @@ fn lists_are_not_empty_while_a_coordinator_is_offline() {
     let nodes =
         [(0, "broker,controller"), (1, "broker")].map(|(id, roles)| node(id, roles, "0@127.0.0.1:PORT0", settings));
     let mut world = World::of_files(&nodes.each_ref().map(String::as_str));
+    await_alive(&world, 2);
     await_output(&world, "topic create t --replication-factor 2", "created");
     for group in ["a", "b"] {
         world.run(&format!("group reset-offsets {group} t --to-earliest --execute"));

@@ -88,7 +88,10 @@ mod tests {
     fn deleted_records_are_not_lag() {
         let mut shard = at(1000, 10);
         shard.partitions[0].log_start_offset = Offset(990);
-        assert_eq!(Watermarks::default().lags(&[shard], &Found::new(), Timestamp(0))[0].unwrap().records, 10);
+        assert_eq!(
+            Watermarks::default().lags(&[shard], &Found::new(), Timestamp(0))[0].expect("it has a lag").records,
+            10
+        );
     }
 
     #[tokio::test]
@@ -107,7 +110,10 @@ mod tests {
         for (committed, seconds) in [(2, 0), (0, 14 * 60), (1, 100)] {
             let shards = [at(2, committed)];
             unread.refresh(&shards, vec![log_dir.clone()]).await;
-            assert_eq!(watermarks.lags(&shards, &unread.found(), Timestamp(1_000_000))[0].unwrap().seconds, seconds);
+            assert_eq!(
+                watermarks.lags(&shards, &unread.found(), Timestamp(1_000_000))[0].expect("it has a lag").seconds,
+                seconds
+            );
         }
         assert_eq!(unread.found().len(), 1, "it forgets the earlier positions");
         std::fs::remove_dir_all(log_dir).expect("it exists");
@@ -118,7 +124,7 @@ mod tests {
         let mut history = Watermarks::default();
         let mut lag = |seconds: i64, end, committed| {
             let lags = history.lags(&[at(end, committed)], &Found::new(), Timestamp(seconds * 1000));
-            (lags[0].unwrap().records, lags[0].unwrap().seconds)
+            (lags[0].expect("it has a lag").records, lags[0].expect("it has a lag").seconds)
         };
         assert_eq!(lag(100, 10, 10), (0, 0));
         assert_eq!(lag(160, 20, 10), (10, 0));
