@@ -116,7 +116,7 @@ impl Probes {
     pub fn health_issues(&self, context: &Context) -> Vec<HealthIssue> {
         let issue = |((node, address), listener, _): (&Target, &Listener, Instant)| {
             let text = format!(
-                "broker {node} is not fenced, but its listener {} at {address} does not respond to broker {}, so clients may not reach it \
+                "broker {node} offers a listener {} at {address} that does not respond to broker {}, so clients may not reach it \
                  either. Check its firewall and network; `vltava broker maintenance start {node}` moves its leaderships away",
                 listener.name, context.node.id
             );

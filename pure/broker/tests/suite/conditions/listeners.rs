@@ -35,8 +35,7 @@ fn a_client_listener_that_stops_accepting_is_reported_unless_brokers_never_reach
     };
     assert_eq!(warnings(None, 200_000), "");
     assert!(
-        warnings(Some(9102), 20_000)
-            .starts_with("broker 2 is not fenced, but its listener OUTER at localhost:9102 does not")
+        warnings(Some(9102), 20_000).starts_with("broker 2 offers a listener OUTER at localhost:9102 that does not")
     );
     assert_eq!(warnings(None, 5_000), "");
 }
