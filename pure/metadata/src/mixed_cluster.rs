@@ -1,4 +1,20 @@
-//! Identifies the nodes that run Apache Kafka from their registrations, and the configs that are unsafe beside them.
+//! Identifies the nodes that run Apache Kafka from their registrations, and what is unsafe beside them.
+//!
+//! A live migration replaces the nodes of a running Kafka cluster one at a time, on their own disks, and any of them
+//! may go back to Kafka. Both kinds of node use the same RPCs and records, and either may be the active controller. So
+//! while a Kafka node is left, Vltava must write nothing that this node would fail on or drop, and must not count on it
+//! for anything that only Vltava does.
+//!
+//! There is no migration mode to switch on or off. Vltava registers its brokers and controllers with the feature
+//! `vltava.version`, any other registration is Kafka's, and each restriction follows from the registrations in the
+//! image. A stopped Kafka broker still counts, because it may return.
+//!
+//! # Example
+//!
+//! Of the Kafka brokers 1 to 4, the first three now run Vltava, as does the active controller, and `vltava.version` is
+//! at least 4. A partition on brokers 1 and 2 compares its logs in an election. One on 3 and 4 elects by Kafka's rules,
+//! because broker 4 would never report its log. Topic settings that only Vltava has are refused, and the balancer moves
+//! nothing. These restrictions end when node 4 registers as Vltava, and apply again if any node goes back.
 
 use crate::api_error::refuse;
 use crate::config::{METADATA_HOME, Overrides, Resource, ResourceKind, is_extension};

@@ -1,4 +1,46 @@
-//! Leader election: requesting and granting pre-votes and votes (KIP-595, KIP-996).
+//! Elects the leader of the metadata quorum, which becomes the active controller (KIP-595, KIP-996). The leaders of
+//! partitions are not elected by votes: the controller chooses them, in `metadata::controller::partition_change`.
+//!
+//! When the leader fails, the other voters must agree on a successor that has every committed record, although none of
+//! them knows for certain which records those are. Two rules achieve that:
+//!
+//! - A voter casts one vote per epoch, and persists it before it responds. A candidate needs a majority, and any two
+//!   majorities share a voter, so an epoch has at most one leader.
+//! - A voter votes only for a log that is at least as recent as its own: the epoch of the last record is compared
+//!   first, and then the end offset. A committed record is on a majority, so a candidate that lacks it cannot win.
+//!
+//! # The steps
+//!
+//! 1. A follower suspects its leader when the fetch timeout passes without a response, or when a fetch fails or its
+//!    connection closes. A leader that resigns tells the voters, and names the order in which they should stand.
+//! 2. The voter becomes *prospective*, and requests pre-votes. They raise no epoch and bind nobody, and a voter that is
+//!    in contact with a leader rejects them. A node that was merely cut off therefore deposes nobody.
+//! 3. With a majority of pre-votes it becomes a *candidate*: it starts the next epoch, votes for itself, and requests
+//!    votes. A ballot that is lost or times out leads back to step 2, after a random delay.
+//! 4. With a majority of votes it is the leader, and `leader` takes over.
+//!
+//! # Example
+//!
+//! Voters 1, 2 and 3 are in epoch 5, and their leader 1 is killed. The log of 2 ends at offset 100, and that of 3
+//! at 98. Voter 3 requests pre-votes first, and 2 rejects it for its shorter log, so the epoch stays 5. Then 2 requests
+//! pre-votes and gets that of 3. It starts epoch 6, gets the vote of 3, and leads. Offsets 98 and 99, which 1 and 2 may
+//! have committed, survive.
+//!
+//! # Disks that have lost data
+//!
+//! Both rules assume that a disk keeps what was synced. These cases cover disks that did not:
+//!
+//! - A voter on a new disk has another directory id, and one with a damaged log is repairing it (`damage`). Neither
+//!   votes or stands for election.
+//! - A voter that has returned to a VM snapshot counts only if no voter is absent (`older_copy`). That is not always
+//!   recognized, so a node that has just started also gives way, up to three times, to any voter that rejects its
+//!   pre-vote.
+//! - A node with an empty log becomes a candidate only if no reachable voter objects.
+//!
+//! # Kafka's voters
+//!
+//! They keep naming a leader that has resigned or died, so a candidate ignores that name in a granted pre-vote, and
+//! after a resignation. Kafka 3.9 has no pre-votes: a fetch that finds such a voter without a leader counts as one.
 
 use crate::interface::{Output, Peer};
 use crate::message::{

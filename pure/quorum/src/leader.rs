@@ -1,4 +1,27 @@
-//! The leader role: starts the epoch, serves fetches, advances the high watermark and resigns without a majority.
+//! The leader role: replicates the metadata log, and decides when a record is committed.
+//!
+//! A committed record must survive the loss of any minority of the voters, and every later leader must have it. The
+//! followers pull the log. A follower fetches from an offset only once everything below it is fsynced, so its fetch is
+//! also its acknowledgement. The high watermark, below which records are committed, is the highest offset that a
+//! majority of the voters has synced.
+//!
+//! A majority is not enough for a record of an earlier epoch, because a voter whose log ends in a later epoch could
+//! still win an election and replace it. So a new leader first appends a `LeaderChange` record, and moves the high
+//! watermark only when a majority has that too. Only then does it emit `BecameLeader` and accept appends.
+//!
+//! A leader that a majority has not fetched from for one and a half fetch timeouts resigns, because the others may have
+//! elected a new one.
+//!
+//! # Example
+//!
+//! Voter 2 of three wins epoch 6 with a log that ends at offset 100, and appends its `LeaderChange` there.
+//!
+//! | Fetch | Result |
+//! |---|---|
+//! | Voter 3 at 98, last epoch 5 | It gets the records from 98 on. |
+//! | Voter 3 at 100, last epoch 5 | A majority has offset 99, but that is of epoch 5, so nothing is committed yet. |
+//! | Voter 3 at 101, last epoch 6 | The high watermark becomes 101, once the leader's own fsync has finished. |
+//! | Voter 1 at 103, last epoch 5 | Epoch 5 ends at 100 here. The fetch counts for nothing, and 1 truncates to 100. |
 
 use crate::control::{self, Control};
 use crate::interface::{AppendError, Output, Peer};

@@ -1,4 +1,31 @@
 //! The follower role: the fetch position, appending fetched batches and truncating a diverging tail.
+//!
+//! After an election, a follower may have uncommitted records that the new leader lacks, at offsets that the leader has
+//! used for others. Offsets cannot reveal that, but leader epochs can. Each batch carries the epoch in which it was
+//! written, and an epoch has one leader, so two logs with the same epoch at an offset are equal up to there.
+//!
+//! Each fetch therefore names the epoch of the follower's last record. If the leader's log does not have that epoch up
+//! to the fetch offset, it sends no records, and the fetch acknowledges nothing. It returns its latest epoch that is
+//! not newer, and where that ends. The follower truncates to the end of that epoch in either log, whichever comes
+//! first, and fetches again.
+//!
+//! # Example
+//!
+//! ```text
+//! offsets     0..8       8..10      10..12     12..15
+//! leader      epoch 3    epoch 3    epoch 5    epoch 5
+//! follower    epoch 3    epoch 4    epoch 4
+//! ```
+//!
+//! The follower fetches at offset 12 with epoch 4. The leader has no epoch 4, and responds that epoch 3 ends at 10. In
+//! the follower's log it ends at 8, so the follower truncates to 8. Its next fetch, at 8 with epoch 3, matches.
+//!
+//! # Committed records
+//!
+//! A follower removes committed records only after an unclean election. If its high watermark had been 9 in the
+//! example, it would have kept its log, and sent that high watermark with its next fetch. The leader can then tell
+//! whether compaction has only removed those offsets from its own log. If it reports the divergence again, it has lost
+//! data, and the follower goes offline to preserve what may be the only copy.
 
 use crate::role::Role;
 use crate::{Completeness, Failure, Following, Replica};

@@ -1,4 +1,30 @@
-//! The leader role: tracks follower progress and advances the high watermark.
+//! The leader role: tracks the followers' progress, and advances the high watermark.
+//!
+//! Records below the high watermark are *committed*: consumers may read them, and `acks=all` acknowledges them. The
+//! controller may elect any in-sync replica (ISR) at any moment, so every replica that it could elect must have every
+//! committed record. The high watermark is therefore the lowest log end offset in the ISR, and it never decreases. A
+//! follower reports its log end offset by fetching from there.
+//!
+//! The leader only proposes changes of the ISR (`isr_shrink_expand`), and learns late what the controller has decided.
+//! Meanwhile it waits for the members of both the old and the new ISR, which is safe with either outcome. It commits
+//! nothing while the ISR is smaller than `min.insync.replicas` or the controller lists eligible replicas outside it,
+//! because those may be elected too.
+//!
+//! A follower leaves the ISR when it has not been caught up for `replica.lag.time.max.ms`. One that is at the log end
+//! counts as caught up until the next append, because fetch sessions do not read idle partitions. It leaves at that
+//! append if its session has been silent for too long. Without an append, only the controller removes it.
+//!
+//! # Example
+//!
+//! Replica 1 leads, with `min.insync.replicas=2`.
+//!
+//! | Event | Log ends of 1, 2, 3 | ISR | High watermark |
+//! |---|---|---|---|
+//! | Replica 3 stops fetching | 10, 10, 7 | 1, 2, 3 | 7 |
+//! | After 30 s, the leader proposes to remove 3 | 10, 10, 7 | 1, 2, 3 | 7, because 3 can still be elected |
+//! | The metadata shows the removal | 10, 10, 7 | 1, 2 | 10 |
+//! | Replica 3 catches up, and the leader proposes to add it | 10, 10, 10 | 1, 2 | 10 |
+//! | Replica 2 copies two new records | 12, 12, 10 | 1, 2 | 10, because 3 may be a member by now |
 
 use crate::append::SEQUENCE_GRACE_MS;
 use crate::isr_shrink_expand::Proposal;

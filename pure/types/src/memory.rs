@@ -1,5 +1,9 @@
 //! The memory budget of a process.
 //!
+//! Clients decide how many connections, requests, groups and producers a broker holds, so without a bound any one of
+//! them could get the process killed. Fixed limits for each kind would leave most of the memory unused. Instead, all
+//! kinds share one budget, and none can take the memory that another needs to make progress.
+//!
 //! Memory is counted by *pool*, the kind of work that uses it. Every pool has the same small minimum, which no other can take.
 //! Beyond that it borrows from a shared remainder: up to seven eighths of what the other pools have left. So a pool that is busy
 //! alone gets half of the budget, and a second one still finds room. With 512 MiB, the minimum is 8 MiB and the remainder 298:
@@ -14,6 +18,11 @@
 //!
 //! All shards and jobs of a process share one [`Budget`]. The counters are atomic, and a simulation runs in one thread,
 //! so a seed still gives the same run.
+//!
+//! Nothing here allocates. A user of memory holds a [`Lease`] for it, and dropping the lease returns the bytes. Work
+//! that can wait or be refused calls [`Budget::try_lease`]: in the second row above, with 170 MiB of requests, it fails
+//! for 20 MiB more. State that already exists, such as groups that are loaded from a log, calls [`Budget::charge`],
+//! which always succeeds. A pool can therefore exceed its limit, and then admits nothing new.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicIsize, AtomicU64, AtomicUsize, Ordering::Relaxed};

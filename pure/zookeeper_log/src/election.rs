@@ -1,4 +1,20 @@
 //! Controller election through `/controller`, and the epoch that fences each write.
+//!
+//! ZooKeeper stores and replicates the records, but the log must have one writer, and a controller that was paused or
+//! cut off does not know that it has been replaced. So a candidate creates `/controller` and raises `/controller_epoch`
+//! in one ZooKeeper transaction, so only one wins. Every write to the log is a transaction that also checks the version
+//! of `/controller_epoch`. From the moment of an election, no earlier controller can therefore add to the log. The
+//! winner reads the log to its end, and only then becomes the active controller. Deposing a controller that still runs
+//! is thus safe, and costs only an election.
+//!
+//! # Example
+//!
+//! Broker 1 is the controller of epoch 7, and `/controller_epoch` has version 12. It sends the batch at offset 500, and
+//! is then paused. Broker 2 deletes `/controller` and wins epoch 8, which makes the version 13.
+//!
+//! - If the batch reached ZooKeeper before that election, it is committed. Broker 2 reads it, and appends behind it.
+//! - If it arrives later, its check for version 12 fails. Broker 2 writes its own batch at 500, and broker 1 resigns
+//!   when it sees the failure or the new `/controller`.
 
 use crate::interface::Output;
 use crate::purpose::Purpose;

@@ -1,5 +1,17 @@
-//! Transaction verification for Produce (KIP-890). The leader appends a transaction's first batch only once the
-//! coordinator has added the partition, which prevents hanging transactions.
+//! Transaction verification for Produce (KIP-890).
+//!
+//! A batch that arrives after its transaction has ended would open a new one in the partition. The coordinator would
+//! not know of it and never send a marker, so consumers with `read_committed` would be stuck there for ever. A leader
+//! therefore appends a transaction's first batch only after the coordinator has confirmed that the partition belongs to
+//! the open transaction. From Produce 12 on, that request also adds the partition. The producer's later batches queue
+//! behind it (`replicas::txn_verification`), and need no check of their own.
+//!
+//! The transaction can still end between the confirmation and the append. So the log hands out a *guard*, a number that
+//! the producer's next marker invalidates, and the append must present it.
+//!
+//! For example, a batch of producer 7 gets guard 41, and the coordinator confirms the partition. Before the
+//! confirmation arrives, the transaction times out and its abort marker is appended. Guard 41 is then gone, and the
+//! batch is refused.
 
 use super::transactions::{Joining, join};
 use super::{Outcome, PartitionOp, Request, Shard, ShardOp, Step};

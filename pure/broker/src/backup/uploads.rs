@@ -1,4 +1,25 @@
-//! Collects the leaders' reports on the active controller, and derives the inventory of the next backup.
+//! Collects the leaders' reports on the active controller, and derives the inventory and the restore point of the next
+//! backup.
+//!
+//! Each partition uploads at its own pace. If the cluster is lost, the bucket may have a transaction's commit marker in
+//! one partition and lack its records in another, or have a group's offset without the output that preceded it. The
+//! *restore point* is a time up to which nothing is missing: every record written by then is uploaded, and so are the
+//! markers of the transactions decided by then.
+//!
+//! Each leader reports up to when that holds for its partitions (`remote::progress`), and the restore point is the
+//! earliest of those times. All markers of a transaction carry the time of the coordinator's decision, so every
+//! partition agrees on whether it came before the point. Any broker may have been that coordinator, so the point is
+//! expressed by the slowest clock. A restore turns the later commits into aborts, and returns groups to their positions
+//! at the point (`coordinator::restore`).
+//!
+//! The reports go into the backup, and not into the metadata log, where every node would have to replay every upload.
+//!
+//! # Example
+//!
+//! At 12:00:00, partition A ends at offset 100 and has an open transaction. By the time that it is decided, the log
+//! ends at 130. So A is complete until 12:00:00 once its uploads reach 130. Partition B is complete until 12:00:30. If
+//! one broker's clock is 2 s slow, the restore point is just before 11:59:58. A transaction that was committed at
+//! 12:00:20 is restored as aborted in both partitions, although B has its commit marker.
 
 use super::clocks::Clocks;
 use crate::interface::backup::UploadReport;

@@ -1,5 +1,9 @@
 //! Finds sick brokers, so that the controller can demote them. `metadata::condition` has what follows from that.
 //!
+//! A broker with a hung disk or a bad network link may still send heartbeats, so it is not fenced. Yet every commit
+//! waits for it, until it leaves the ISRs after `replica.lag.time.max.ms`. A *demotion* moves its leaderships, and
+//! takes it out of the ISRs much sooner.
+//!
 //! | Step | Where | Module |
 //! |---|---|---|
 //! | Sample who is being waited for | Every shard | `sampler` |
@@ -8,7 +12,22 @@
 //! | Compare the brokers | The active controller | `judgement` |
 //! | Demote a broker, and let it return | The active controller | `supervisor` |
 //!
-//! The samples come from the replication that runs anyway, so a sound cluster sends no reports.
+//! The samples come from the replication that runs anyway, so a sound cluster sends no reports. The controller also
+//! sees from the heartbeats who does not apply the metadata log.
+//!
+//! The judgement can be wrong, so a demotion never costs a partition its leader or a copy that it needs. Only an
+//! in-sync replica takes over, and the demoted one stays in an ISR that would otherwise have fewer than two members, or
+//! fewer than `min.insync.replicas`. A broker must also stand out from the others, so an overload of the whole cluster
+//! demotes nobody.
+//!
+//! # Example
+//!
+//! Broker 3 of three hangs. Brokers 1 and 2 report that they are waiting for it, and not for each other. When a wait
+//! reaches the default timeout of 1.5 s, the controller demotes 3. A partition with the ISR {3, 1, 2} continues with
+//! {1, 2}. One with {3, 1} gets 1 as its leader, but keeps waiting for 3.
+//!
+//! The demotion ends when 3 restarts, or when it has caused no delay and has responded to the others' probes for
+//! `vltava.demotion.quiet.ms`. If it is soon demoted again, that period doubles, up to 64 times the setting.
 
 mod health;
 mod judgement;

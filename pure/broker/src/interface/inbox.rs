@@ -1,7 +1,19 @@
 //! The queue of a shard's messages from other shards.
 //!
-//! It keeps their order, with one exception: fetches, outcomes and pings may overtake other calls, such as writes. Fetch
-//! sessions span shards, so the backlog of one hot partition would otherwise delay the whole broker, and get it demoted.
+//! Fetch sessions span shards. If fetches queued behind the writes to one hot partition, that backlog would delay the
+//! whole broker, and get it demoted. But most messages rely on their order, so each has one of three classes:
+//!
+//! | Class | Messages | Rule |
+//! |---|---|---|
+//! | `Overtakes` | The operations of fetches, outcomes, notifications, pings | Passes the waiting messages that yield |
+//! | `Yields` | Other calls, such as writes, and their cancellations | Passes nothing |
+//! | `Strict` | All others, and calls with operations of both classes | Passes nothing, and nothing passes it |
+//!
+//! Messages of the same class always keep their order. Every eighth `pop` protects the oldest yielding call from later
+//! arrivals, so that fetches cannot starve writes.
+//!
+//! For example, write 1, write 2, fetch 1, a metadata image and fetch 2 arrive in this order. The shard handles fetch
+//! 1, write 1, write 2, the image and fetch 2.
 
 use super::Message;
 use super::operation::{PartitionOp, ShardOp};

@@ -33,7 +33,8 @@ pub(crate) struct Schedule {
     /// `exceeds_check_limit` when the current round began.
     round_does_checks: bool,
     deadlines: BTreeSet<(Instant, TopicPartition)>,
-    /// The least offset of the wall clock at which any of the deadlines was computed.
+    /// Wall-clock time minus monotonic time, at its lowest among the moments when the deadlines were planned. If the
+    /// difference is much larger now, the wall clock was set forward, and some deadlines are too late.
     clock_offset_ms: Option<i64>,
     change: Change,
 }

@@ -1,7 +1,25 @@
 //! The producer's state machine: accumulates records into batches, sends them and reports their delivery.
 //!
-//! Preserves the order within a partition and, with idempotence, stores each record once. After a retriable error, a
-//! batch is resent before any that follows it.
+//! For throughput, up to five batches of a partition are in flight, and any of them may fail or go without a response.
+//! The producer must still preserve their order and, with idempotence, store each record once. At its first send, a
+//! batch gets a *stamp*: the producer id, the epoch and a sequence number. A broker stores stamps only in sequence, and
+//! recognizes one that it has already stored. Three rules follow:
+//!
+//! - A batch that may be stored keeps its stamp, so that a retry cannot duplicate it.
+//! - After a retriable error, a batch is resent before any that follows it, and retries go one at a time.
+//! - A batch that fails for good leaves a gap in the sequence, which only a new epoch closes. That epoch begins once no
+//!   batch has an unknown outcome. In a transaction, the batches behind the gap fail instead.
+//!
+//! A broker accepts any sequence from a producer that it does not know, so a partition's first batch goes alone.
+//!
+//! # Example
+//!
+//! The sequences 0 to 9 are stored, and the batches B (10 to 19) and C (20 to 29) are in flight. B fails with
+//! `NOT_ENOUGH_REPLICAS`, and C therefore with `OUT_OF_ORDER_SEQUENCE_NUMBER`. B explains that gap, so both are resent
+//! with their stamps: first B, and after its response C.
+//!
+//! If B is refused for good instead, the application gets its error. C's response then proves that C is not stored, so
+//! C loses its stamp, and is sent again as the sequences 0 to 9 of the next epoch.
 
 mod accumulator;
 mod barriers;

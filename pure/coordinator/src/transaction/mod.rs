@@ -1,10 +1,23 @@
-//! The transaction coordinator for one partition of `__transaction_state`.
+//! The transaction coordinator for one partition of `__transaction_state`. It tracks the producer, partitions and
+//! outcome of each transactional id, and `machine.rs` describes how the broker drives it.
 //!
-//! Tracks the producer, partitions and outcome of each transactional id. Independent of API versions, connections and
-//! partition leaders; `machine.rs` describes how the broker drives it.
+//! A transaction writes to several partitions, and must commit in all of them or in none, even if its producer or this
+//! coordinator fails halfway. Each partition learns the outcome from a *marker* in its log, which cannot be undone. So
+//! the outcome is first committed to the coordinator's own log, and only then are the markers written. Whichever
+//! coordinator replays that record writes the same markers, until every partition has one.
 //!
-//! Markers cannot be undone, so they are written only after the outcome is committed. The next request for the
-//! transactional id waits until all of them are written.
+//! # Example
+//!
+//! | Event | Record | Once it is committed |
+//! |---|---|---|
+//! | The producer adds `a-0` and `b-0` | `Ongoing` | Their leaders accept the producer's records. |
+//! | It requests the commit | `PrepareCommit` | It gets its response, and the markers are sent. |
+//! | The coordinator fails after the marker of `a-0` | | Its successor sends both markers again. |
+//! | Both markers are written | `CompleteCommit` | The next transaction may begin. |
+//!
+//! Between the last two records, a request for the same transactional id waits for up to five seconds or fails with
+//! `CONCURRENT_TRANSACTIONS`. Otherwise a late marker could end the next transaction. A transaction that times out, or
+//! whose id a new producer initializes, is aborted in the same way, with a higher epoch that fences the old producer.
 //!
 //! A deposed coordinator may have stale state, and producers act on being told that they committed or are fenced. So
 //! each such reply waits until a record is committed, even one that changes nothing.

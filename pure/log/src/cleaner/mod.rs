@@ -1,6 +1,32 @@
-//! The log cleaner job, which retains the latest record of each key. The first pass maps the keys of the dirty range to
-//! their latest offsets, within a memory limit. The second rewrites the segments up to that point without superseded
-//! records. If the keys do not fit, another compaction continues from there.
+//! The log cleaner job, which retains the latest record of each key.
+//!
+//! Compaction must shrink a log without changing what a reader of the whole log ends up with, and with less memory than
+//! all keys would take. It works on closed segments, and records keep their offsets and their order. The first pass
+//! maps each key of the *dirty* range, which was not compacted yet, to its latest offset. The second rewrites the
+//! segments from the log's start, without the records that the map supersedes and those of aborted transactions. If the
+//! keys do not fit, the map ends early and another compaction continues from there. The output is synced and read back
+//! before it replaces its input.
+//!
+//! Some things stay although they hold no current value:
+//!
+//! - A tombstone stays for `delete.retention.ms` after its first compaction, so that a reader which has seen the old
+//!   value also sees the deletion. So does a transaction marker, from when no record of its transaction is left.
+//! - Both also stay while an out-of-sync replica or the bucket may lack them.
+//! - A batch stays, without records, if it is needed to rebuild the producer state, ends a segment, or borders on the
+//!   start of a leader epoch in an uploaded log.
+//!
+//! # Example
+//!
+//! ```text
+//! offset     0      1      2      3        4 (active segment)
+//! before     a=1    b=1    a=2    b=null   a=3
+//! after                    a=2    b=null   a=3
+//! ```
+//!
+//! The map is `{a: 2, b: 3}`. Offset 2 stays, because the active segment is not mapped. A compaction after
+//! `delete.retention.ms` removes offset 3 too, and raises the log's *purged offset* to 4. A leader sends that offset to
+//! its followers. One whose log ends below it, and that did not know it, may still have `b=1` and would never see the
+//! tombstone, so it copies the log again.
 
 mod key_map;
 mod memory;

@@ -1,5 +1,28 @@
 //! The state of idempotent and transactional producers: epochs, the last five batches, open transactions and
-//! verification guards. Detects duplicates, out-of-order sequences and fenced producers.
+//! verification guards.
+//!
+//! A producer that gets no response cannot know whether its batch was stored, so it sends the batch again, possibly to
+//! a new leader. To store it only once and in order, the producer numbers its records in each partition, and the log
+//! accepts from a known producer only the next sequence number. A producer has at most five batches in flight, so
+//! remembering five is enough to recognize every retry. A higher producer epoch starts again at sequence 0, and fences
+//! the lower ones.
+//!
+//! Apart from pending verifications and refusals, the state follows from the batches in the log. Followers therefore
+//! have it too, and recovery rebuilds it from a snapshot and the batches after that. A producer is forgotten after
+//! `producer.id.expiration.ms` without a write, and an unknown producer may begin at any sequence.
+//!
+//! # Example
+//!
+//! Producer 7 has stored the sequences 0 to 4 at offset 100, and 5 to 9 at offset 105, in epoch 0.
+//!
+//! | Next batch | Result |
+//! |---|---|
+//! | Epoch 0, sequences 0 to 4 | A duplicate. Nothing is written, and the response has offset 100. |
+//! | Epoch 0, from sequence 15 | `OUT_OF_ORDER_SEQUENCE_NUMBER`, because 10 to 14 are missing. |
+//! | Epoch 1, from sequence 0 | It is appended. From now on, epoch 0 gets `INVALID_PRODUCER_EPOCH`. |
+//!
+//! If that last batch begins a transaction at offset 110, and the marker that ends it gets offset 120, the last stable
+//! offset stays at 110 until the high watermark has passed 120. Consumers with `read_committed` read no further.
 
 pub(crate) mod producer_snapshot;
 pub(crate) mod producer_table;

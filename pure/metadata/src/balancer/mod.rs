@@ -1,7 +1,27 @@
 //! Decides which replicas the controller moves by itself: to decommission brokers, to heal and to balance.
 //!
-//! A plan follows from the image and the brokers' load reports alone, so a new controller continues where the last one stopped.
+//! Moves restore lost copies and even out the load, but each one copies a whole replica. A balancer that reacts to
+//! every change would copy for ever, or make an outage worse. These rules prevent that:
+//!
+//! - A move is an ordinary reassignment of one replica, so the old copy stays until the new one is in sync.
+//! - A plan follows from the image and the brokers' load reports alone, so a new controller continues where the last
+//!   one stopped. The broker's `balancer` module times the absences and starts the moves, a few at a time.
+//! - Moves are planned in the order of [`Reason`]. The load is evened out only while all brokers are sound, nothing
+//!   else is moving, and the reports are from well after the last move or restart.
+//! - Every move makes progress by a measure that no other undoes (`planner`), so under constant load the moves end.
+//!
 //! [`Assignment`] plans by the same rules when an operator requests a drain or a balance.
+//!
+//! # Example
+//!
+//! Three brokers hold 400 GB each, and an empty fourth one joins. The mean is 300 GB, and a deviation of more than a
+//! tenth of that, 30 GB, counts as an imbalance. Once racks and the replica counts of each topic are even, replicas
+//! move from brokers above the mean to brokers below it, until the deviations are within 15 GB or no move would help.
+//! The gap between 15 and 30 keeps a small change of the load from starting more moves.
+//!
+//! If one of the four then stays down for `vltava.healing.delay.ms`, its replicas are restored on the others, beginning
+//! with the partitions that have the fewest copies left. If two are down, that is more than 40 % of the brokers. It
+//! suggests an outage that will end, so nothing is healed.
 
 mod directories;
 mod layout;

@@ -19,6 +19,22 @@
 //! | 9 | No | An empty replica's disk may only be unmounted | Wait |
 //! | 10 | No | A replica had committed records beyond the best log | Wait |
 //! | 11 | No | Otherwise | Elect |
+//!
+//! On *Wait*, the partition stays leaderless until a report changes or an unclean election is allowed. *Delay* also
+//! holds back the automatic unclean election. A partition without a leader takes no appends, so the reports stay true
+//! while the controller collects them. Unless the election is unclean, the winner has every record that an intact
+//! replica reports as committed.
+//!
+//! # Example
+//!
+//! Replica 3 is the only member of the ELR, and has restarted with a log that ends at offset 900. Replica 2 has lost
+//! power and ends at 750, and replica 1 is down. The disk of 3 may have lost records unnoticed, so the controller gives
+//! 1 five seconds to report (row 6), and then elects 3 (row 5). If 2 had the same 900 records and 50 more, it would win
+//! instead. If 3 had lost power too, no replica would be complete, and the partition would wait for 1 (row 8).
+//!
+//! The newest epoch does not always win. Suppose that replica 1 wrote offsets 10 and 11 in epoch 4, which nobody
+//! copied. Replica 2 then led epoch 5, and committed its records of epoch 3 up to offset 15 without writing any.
+//! Replica 1 ends in the higher epoch, but lacks what 2 reports as committed, so 2 wins.
 
 use super::log_reports::{LogCondition, LogReport};
 use crate::image::Partition;

@@ -1,14 +1,44 @@
-//! Computes a partition's new leader, ISR and eligible leader replicas (KIP-966).
+//! Computes a partition's new leader, ISR and eligible leader replicas (KIP-966). Every partition change goes through
+//! here.
 //!
-//! Every partition change goes through here, which maintains these invariants: the leader is in the ISR; the ISR is a
-//! subset of the replicas; a replica stays eligible if the ISR falls below `min.insync.replicas` when it leaves,
-//! because nothing more is committed; and any other replica needs an unclean election.
+//! A new leader must have every committed record, but the controller does not see the logs. It therefore tracks two
+//! sets of replicas that are known to have them all:
 //!
-//! Where logs are compared, only an in-sync replica that has run all along succeeds a leader. Any other election leaves the
-//! partition leaderless, until `log_comparison` has a winner.
+//! - The *in-sync replicas* (ISR), because the leader commits a record only when all of them have it.
+//! - The *eligible leader replicas* (ELR). A leader commits nothing while its ISR is smaller than
+//!   `min.insync.replicas`, so a replica that leaves such an ISR misses nothing. It stays eligible until the ISR is
+//!   large enough again.
 //!
-//! Every change also applies the nodes' conditions: the fittest in-sync replica leads, and those that lag leave an ISR that can
-//! spare them.
+//! The leader is always in the ISR, and the ISR is a subset of the replicas. A replica that may have lost records, as
+//! after a power loss, leaves both sets. A killed process loses nothing, and a clean shutdown has synced all records,
+//! so their replicas stay eligible.
+//!
+//! # Elections
+//!
+//! If the leader fails and another in-sync replica is running, that one succeeds it in the same record. Otherwise the
+//! partition becomes leaderless. The sets do not show what a disk has kept during a restart, so the brokers then report
+//! their logs, and `log_comparison` chooses the winner.
+//!
+//! Logs are compared from `vltava.version` 4, if there are several replicas and none is on a Kafka broker. Elsewhere
+//! the first running member of the ISR leads, or else of the ELR. If both sets are empty, the last known leader does.
+//!
+//! An *unclean* election chooses a replica that may lack committed records. The image keeps the epoch of the last one,
+//! which allows replicas that return later to truncate them.
+//!
+//! Every change also applies the nodes' conditions: the fittest in-sync replica leads, and those that lag leave an ISR
+//! that can spare them.
+//!
+//! # Example
+//!
+//! The replicas are 1, 2 and 3, and `min.insync.replicas` is 2.
+//!
+//! | Event | Leader | ISR | ELR | Explanation |
+//! |---|---|---|---|---|
+//! | Broker 1 is fenced | 2 | 2, 3 | | Commits continue, so 1 falls behind. |
+//! | Broker 3 is killed | 2 | 2 | 3 | Commits stop, so 3 has them all. |
+//! | Broker 2 loses power | None | | 2, 3 | The controller does not know the cause yet. |
+//! | Broker 2 registers again | None | | 3 | It may lack records, so it must not lead on its own. |
+//! | Broker 3 registers again | None | | 3 | Both report their logs, and the best one leads. |
 
 use crate::config::{Overrides, Resource, Settings, TopicConfig};
 use crate::generated::{PartitionChangeRecord, Record};

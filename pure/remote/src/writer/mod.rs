@@ -1,8 +1,29 @@
 //! The leader's side: claims the partition's objects, uploads segments, and commits manifests.
 //!
-//! A leader writes its claim and then reads the manifest. After each manifest that it writes, it lists the claims. So either a
-//! deposed leader sees its successor and stops, or the successor sees its manifest. Only a manifest that is confirmed in this way
-//! allows anything to be deleted, locally or in the bucket.
+//! A *manifest* lists the segments that the bucket holds for a partition, and replicas delete their local copies on its
+//! word. But a deposed leader may still be uploading, and a bucket offers no lock. If its successor built on an older
+//! manifest, records that are already deleted locally would be lost. So both sides write first and read second:
+//!
+//! 1. A new leader writes a *claim*, an empty object named by its `Term`. Then it reads the newest manifest, checks
+//!    that against its log, and commits it again under its own term.
+//! 2. After each manifest that it writes, a leader lists the claims. If its own is still the highest, the manifest is
+//!    *confirmed*. Otherwise the leader is fenced, and stops.
+//!
+//! So either a deposed leader sees its successor, or the successor sees its manifest. Every later leader therefore
+//! builds on a confirmed manifest, and only such a manifest allows anything to be deleted, locally or in the bucket.
+//! Reading expected names would be cheaper than a listing, but would miss a claim that was copied into the bucket.
+//!
+//! Only synced records below the last stable offset are uploaded, so an uploaded record is final.
+//!
+//! # Example
+//!
+//! Leader A of epoch 4 has confirmed a manifest up to offset 100, and writes another up to 200. Meanwhile B is elected
+//! in epoch 5.
+//!
+//! - If A's listing lacks B's claim, the new manifest was there before that claim. B will read it and continue at 200,
+//!   so the local segments below 200 may go.
+//! - If the listing has B's claim, A deletes nothing. B may have read either manifest. If it was the older one, B
+//!   uploads from 100 again under its own names, and its sweep deletes what A has left.
 
 mod commit;
 mod garbage;

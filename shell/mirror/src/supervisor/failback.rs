@@ -1,8 +1,30 @@
-//! Finds and removes the records that only this cluster has, so that a reversed link can continue its topics after a failover.
+//! Finds and removes the records that only this cluster has, so that a reversed link can continue its topics after a
+//! failover.
 //!
-//! For example, the source had copied offsets 0 to 99 when it took over, and has written its own records from 100 on. This cluster
-//! has other records at 100 to 104. The link adopts the topic, which makes it read-only, but leaves it stopped. A client saves those
-//! five records, and then requests their removal. The replicas truncate their logs to 100, and the link copies from there.
+//! This cluster was the original, and the link's source is its former mirror. That mirror took over with an incomplete
+//! copy, and has used the next offsets for new records. A mirror must have its source's records at the same offsets, so
+//! this cluster has to give up its own, although they are committed. They are removed only after a client has saved
+//! them, and only if they are still the ones that it saved.
+//!
+//! # Example
+//!
+//! The source had copied offsets 0 to 99 when it took over, and has written its own records from 100 on. This cluster
+//! has other records at 100 to 104.
+//!
+//! 1. The link adopts the topic, which makes it read-only, but leaves it stopped.
+//! 2. `plan_set_aside` finds the *cut*, up to which both logs are shown to be equal: here 100.
+//! 3. A client saves the five records, and calls `set_aside`, which plans again and compares.
+//! 4. The groups here are rewound, because their output may be among those records.
+//! 5. The controller stores the cut, and elects the partition's leader again, uncleanly. Every replica whose last epoch
+//!    is older than that election truncates itself to 100, even if it is down now and returns later.
+//! 6. The link copies from 100 on.
+//!
+//! If a transaction began at 98 and had its marker at 102, the cut reopens it. The client then saves the records from
+//! 98 on, and a manifest in the bucket gives up its extents from there. The rest of that transaction is copied under
+//! its original producer id, so that the source's marker ends it.
+//!
+//! Where a cut would not leave equal logs, as in a compacted topic, the whole topic is copied again instead
+//! (`obstacle_to_cut`).
 
 use super::{Supervisor, reversal, title};
 use crate::copier::batches::is_same_batch;

@@ -1,8 +1,39 @@
 //! Safe points: snapshots of the source's group offsets that are committed here once the copy has all that they imply.
 //!
-//! An application reads offset 7 of its input, writes offset 40 of its output, and commits 8. If the 8 were copied before the
-//! 40, a failover would lose that output for good. So the high watermarks are read after the group offsets, and the offsets are
-//! committed once every partition's last stable offset here has reached its watermark.
+//! A committed offset says that a group has processed its input up to there, and has written the resulting output. But
+//! partitions are copied independently of each other. If an offset arrived here before that output and the source were
+//! then lost, the application would resume behind input whose output exists nowhere.
+//!
+//! So a group's offset is committed here only after every record that the source had committed before it, in all of the
+//! link's partitions. After a failover, an application may repeat the work since the last safe point, but it skips
+//! none. The link does not know which output belongs to which group, and does not need to:
+//!
+//! 1. It reads the source's group offsets, and *then* the high watermarks of all partitions (`snapshot`). Whatever was
+//!    written before those commits is below these watermarks. The snapshot becomes the [`Candidate`].
+//! 2. It waits until each partition's *last stable offset* here has reached its watermark. The log end offset would not
+//!    do, because a failover aborts the transactions that are still open here. The copy must also have been compared
+//!    with the source in the snapshot's leader epoch or a later one.
+//! 3. It commits the candidate's offsets here, each limited to the offsets of its log (`group_copy`). The snapshot is
+//!    now a safe point, and the next round takes a new candidate.
+//!
+//! # Example
+//!
+//! An application reads offset 7 of `in`, writes offset 40 of `out` in a transaction, and commits 8. The snapshot has
+//! that 8, and the watermarks 10 for `in` and 41 for `out`, whose marker is yet to be written.
+//!
+//! | Copy of `in` | Copy of `out` | The group's offset here |
+//! |---|---|---|
+//! | Ends at 10 | Ends at 35 | That of the previous safe point |
+//! | Ends at 12 | Ends at 41, and the last stable offset is 40 | The same, because a failover would abort offset 40 |
+//! | Ends at 12 | Has the marker, and the last stable offset is 42 | 8, even if the source has moved on to 12 |
+//!
+//! # Candidates that are not reached
+//!
+//! A round begins every five seconds, but keeps a waiting candidate: a copy that always lags would never reach the
+//! newest snapshot. A candidate is dropped only if the source no longer has what it waits for, or if the copy has
+//! skipped records that the source deleted after the snapshot. One partition that is stuck therefore holds back the
+//! offsets of all groups. Meanwhile, a group without any position here gets the start of the log, so that it skips
+//! nothing whatever its `auto.offset.reset` is.
 
 use super::group_copy::Mode;
 use super::snapshot::Snapshot;

@@ -1,8 +1,29 @@
-//! Fetch sessions. Every fetch has one, and reads only its stale partitions: those requested anew, changed, or not returned in full.
+//! Fetch sessions, which make the cost of a fetch independent of its idle partitions.
 //!
-//! In an incremental session (KIP-227), a client lists its partitions once, and later requests and responses carry only changes.
-//! It lives on the shard that created it, which its id encodes. On another shard it is not found, and the client starts a new one.
-//! Its request to close the old one is forwarded. Any other fetch uses the [implicit] session of its connection.
+//! A fetch may cover thousands of partitions on all shards, of which few have changed. Reading them all would take
+//! messages to every shard each time. So every fetch has a session on the shard of its connection, and reads only the
+//! session's *stale* partitions: those that are newly requested, have changed, or were not returned in full.
+//!
+//! Each partition of a session is either stale or subscribed to, so no change is missed. A read subscribes the session
+//! on the partition's own shard (`replicas::subscriptions`), in the same step, so no append can come in between. The
+//! next change sends a notification, which makes the partition stale and wakes a waiting fetch. A notification may
+//! still be on its way when a fetch starts, so a fetch that will not wait first polls the session's shards.
+//!
+//! # Example
+//!
+//! A consumer on shard 1 fetches 100 idle partitions. Its first fetch reads all of them, finds nothing, and waits. Then
+//! a record is committed in partition 42, on shard 3, which notifies shard 1. The fetch reads the stale partitions
+//! again, and responds. The next fetch differs only in the offset of partition 42, so it reads that one and sends no
+//! message about the other 99.
+//!
+//! # Kinds of sessions
+//!
+//! In an incremental session (KIP-227), a client lists its partitions once, and later requests and responses carry only
+//! changes. It lives on the shard that created it, which its id encodes. On another shard it is not found, and the
+//! client starts a new one. Its request to close the old one is forwarded.
+//!
+//! Any other fetch, such as librdkafka's, uses the [implicit] session of its connection. Its response lists every
+//! partition, and takes the offsets of the unchanged ones from the session.
 
 mod implicit;
 mod session;

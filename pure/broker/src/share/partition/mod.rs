@@ -1,7 +1,26 @@
 //! The delivery state of one share partition (KIP-932): a state machine without I/O.
 //!
-//! Changes apply at once and reach the share coordinator with the next write. The start offset moves only when a write
-//! has succeeded, so nothing before it can be delivered again, and unwritten state is bounded by the record lock limit.
+//! The members of a share group read the same partition and finish its records in any order, so one committed offset
+//! cannot describe their progress. Instead, all records below the *start offset* are finished, and each later one has a
+//! state and a delivery count. Neighbors with equal values are kept as one range.
+//!
+//! ```text
+//! Available --fetch--> Acquired --accept--> Acknowledged
+//!     ^                 |    |
+//!     +--release or ----+    +--reject, or last delivery--> Archiving --dead letter committed--> Archived
+//!        lock expiry                                        (skipped without a dead-letter topic)
+//! ```
+//!
+//! A record is locked by one member at a time. Changes apply at once, and reach the share coordinator with the next
+//! write. An acknowledgement is confirmed, and the start offset moves, only when that write has succeeded. So nothing
+//! before the start offset can be delivered again, and unwritten state is bounded by the record lock limit. Locks are
+//! not stored, and a deposed leader can deliver an accepted record from stale state, so delivery is at least once.
+//!
+//! # Example
+//!
+//! Member A acquires offsets 0 to 4, and B acquires 5 to 9. B accepts its records first. That is stored, but the start
+//! offset stays 0. A accepts 0 to 2 and then hangs, so the start offset becomes 3. When A's locks expire, B acquires 3
+//! and 4 with a delivery count of 2. Once it has accepted them, the start offset jumps to 10.
 
 mod acknowledgement;
 mod acquisition;

@@ -1,7 +1,24 @@
 //! Moves one member towards its target assignment.
 //!
-//! A member first revokes what it must give up, and only then enters the target epoch. It receives a partition once no
-//! other member owns it.
+//! When a group changes, the coordinator computes a new target for all members at once. But it reaches each member only
+//! through that member's heartbeats, and a partition must never have two owners. So a member first revokes what it must
+//! give up, and only then enters the target's epoch. It receives a partition once no other member owns it or is still
+//! revoking it. Partitions that do not move are consumed throughout. Streams groups hand over their tasks in the same
+//! way.
+//!
+//! # Example
+//!
+//! Member A owns partitions 0 and 1 in epoch 5. B joins, and the target of epoch 6 gives it partition 1.
+//!
+//! | Heartbeat | Epoch | State | Assignment in the response |
+//! |---|---|---|---|
+//! | B joins | 6 | `UnreleasedPartitions` | None, because A owns 1 |
+//! | A reports 0 and 1 | 5 | `UnrevokedPartitions` | 0 |
+//! | A reports only 0 | 6 | `Stable` | 0 |
+//! | B again | 6 | `Stable` | 1 |
+//!
+//! If A does not give up partition 1 within its rebalance timeout, it is removed from the group, which also frees the
+//! partition.
 
 use super::member::{Assigned, Current, Member, MemberState, flatten};
 use super::{Group, TopicPartitions};
