@@ -1,5 +1,9 @@
 //! The format of a broker's local copy of the log: checksummed frames, of which the first holds a snapshot and each
 //! later one the records committed since. Performs no I/O.
+//!
+//! The copy is `.vltava_zookeeper_metadata` in the first log directory. A rollback to Kafka renames it to `.old`, and
+//! `move-metadata --final` removes it. Appends are not synced: if all brokers lose power when ZooKeeper loses its data,
+//! the last changes can be missing.
 
 use crate::position::{Position, checksum};
 use crate::znodes::after;

@@ -1,4 +1,9 @@
 //! A node whose metadata log came from ZooKeeper, where Kafka may have run again since.
+//!
+//! After an import, ZooKeeper receives no further changes, so a Kafka that starts on it lacks newer topics, can lose
+//! records and cannot replicate. There are two guards. If any topic has several replicas, `serve` raises
+//! `meta.properties` to version 1, which Kafka in ZooKeeper mode refuses. If Kafka has run again, `serve` refuses the
+//! outdated import, provided that ZooKeeper responds within 2 s.
 
 use super::{LastUser, last_user, read_image, read_properties};
 use crate::log_dir::{self, MetaProperties, Overview, Step, has_metadata_log, offline, replica_dirs};

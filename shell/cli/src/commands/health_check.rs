@@ -1,5 +1,9 @@
 //! `vltava health-check`: the default image's health check, which has the node's variables but no credentials.
 //! With `--path` it is the chart's probe, because Kubernetes cannot take a header of an HTTP probe from a Secret.
+//!
+//! The check lists the topics on the first listener. If that has TLS or SASL, it requests `/health` instead, and if
+//! that is off or secured too, it only connects to the listeners. With `VLTAVA_APPLY`, it also fails until the manifest
+//! is applied, and needs `/health` without TLS. It does not see the node's flags or configuration file.
 
 use super::serve::{manifest_variable, read_config};
 use base64ct::{Base64, Encoding};

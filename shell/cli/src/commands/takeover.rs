@@ -21,6 +21,27 @@ const ROLLING: &str = "\nThe other nodes can keep running, unless they run a Kaf
     vltava migrate status --wait 300\n";
 
 /// Check a stopped node for migration from Kafka, or for rollback.
+///
+/// It names the settings that would behave differently, and what you must change first. Like `serve`, it refuses a
+/// cluster with an unknown feature or feature level, a metadata.version outside 3.3-IV3 to 4.4-IV2, an unfinished
+/// migration from ZooKeeper to KRaft, tiered topics, or records from before Kafka 0.11.
+///
+/// With --back, it names the oldest Kafka release that supports the cluster's feature levels: 3.9 at least, 4.3 after
+/// an import from ZooKeeper, and 4.4 with share.version=2. It refuses during a move between disks, because Kafka could
+/// replace a replica with its incomplete copy. It also refuses a dynamic broker config that Kafka would reject, such as
+/// a value that conflicts with a static one, or a thread count above twice or below half the static one. It lists
+/// dynamic metric reporters and key stores, which only Kafka can check.
+///
+/// With ZooKeeper, --back reports what Kafka's znodes lack. A znode above 1 MiB, such as that of a topic with about
+/// 8,000 ACLs, keeps its last value, and --back --apply fails until you reduce it or raise jute.maxbuffer on ZooKeeper
+/// and Kafka. ACLs for a name that is not a valid znode name, such as `a/b`, must be replaced, for example with
+/// prefixed ones. Dynamic broker passwords that were set through Vltava must go into the configuration file.
+///
+/// If Kafka has run on ZooKeeper after an import, repeat --apply on every node. That loses the metadata changes made
+/// under Vltava, and keeps the earlier metadata log in a directory whose name ends in `-stray`. It needs --force if it
+/// would drop a topic, or if Vltava has served and Kafka was not the last to stop cleanly. A partition that both wrote
+/// to can have leader epochs out of order. It is served, but a new replica refuses to copy it, so copy its records into
+/// a new topic.
 #[derive(Debug, Args)]
 #[command(after_help = "Reads the configured log directories. Nothing is changed without --apply.
 With KRaft, the other nodes can keep running: see `vltava migrate`.

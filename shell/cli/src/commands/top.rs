@@ -24,6 +24,20 @@ const REFUSED_MAX: usize = 5;
 /// Show which clients and topics use the brokers most.
 ///
 /// On a terminal it refreshes until you press Ctrl-C. Otherwise it prints one sample.
+///
+/// For a client, IN/S and OUT/S are the bytes of requests and responses. ERR/S counts responses with an error and
+/// connections that were closed because of one, except errors in Metadata and in forwarded requests. THROTTLED is the
+/// time for which quotas muted its connections. CONNS and NEW/S are open and new connections, EVICTED those that were
+/// closed because they held memory without progress, and PIDS/S new producer ids.
+///
+/// For a topic, IN/S and OUT/S are the bytes of records that were appended, and fetched by consumers. REQ/S counts
+/// writes to a partition and reads that returned records, ERR/S rejected batches, and PIDS/S producer ids that began to
+/// write to a partition.
+///
+/// `(nodes)` is the traffic between nodes. `(other)` sums the remaining names, and the topics that you may not
+/// describe. A broker keeps the 1,024 heaviest names of each kind, cut after 200 bytes. Totals are exact, but the row
+/// of a light name may lack some of its usage. Brokers that run Apache Kafka or do not respond are left out with a
+/// warning.
 #[derive(Debug, Args)]
 #[command(after_help = "It needs Describe on the cluster, and on each topic that it names.
 

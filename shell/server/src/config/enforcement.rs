@@ -1,4 +1,23 @@
 //! Refuses security settings that would not be enforced, and decides which principals count as nodes on each listener.
+//!
+//! These stop the start:
+//!
+//! - A controller listener that is missing from `listener.security.protocol.map` while another listener is secured.
+//! - A `listener.name.NAME.` prefix for an unknown listener, or its `ssl.client.auth=required` without TLS.
+//! - A Java plugin as the principal builder, SSL engine factory, trust manager or a SASL callback handler, other than
+//!   Kafka's own.
+//! - A custom JAAS login module, or `security.providers` on a node with a TLS or SASL listener.
+//!
+//! Heartbeats, reads of the metadata log and the other APIs for nodes need `ClusterAction`. Without an authorizer, the
+//! listener decides who may use them, once the node has loaded the metadata:
+//!
+//! - On a controller listener, everyone who may connect, as in Kafka. A PLAINTEXT one beside secured listeners serves
+//!   only the controller's APIs, and no records.
+//! - On the inter-broker listener, likewise, if it has no SASL and the quorum uses it or both are PLAINTEXT.
+//! - On any other, the SASL user that this node authenticates as and `super.users`, but never with a delegation token.
+//!
+//! That does not stop a hostile user, who can change SCRAM credentials or listener settings and so obtain a node's
+//! principal. Those requests cannot be reserved for nodes, because operators use them to rotate the nodes' secrets.
 
 use super::Listener;
 use super::address::parse_listener;

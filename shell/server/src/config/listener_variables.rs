@@ -1,4 +1,7 @@
 //! Finds the listener and the SASL mechanism in the name of a variable, where `_` may stand for `.`, `_` or `-`.
+//!
+//! For a listener named `HOST_SASL`, `LISTENER_NAME_HOST_SASL_SCRAM_SHA_512_SASL_JAAS_CONFIG` is
+//! `listener.name.host_sasl.scram-sha-512.sasl.jaas.config`.
 
 use super::sources::RawSetting;
 use broker::config::{LISTENER_PREFIX, ResourceKind, find};

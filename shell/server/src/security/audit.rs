@@ -2,6 +2,24 @@
 //!
 //! One thread writes for all shards. They block when its queue is full, because a log with gaps cannot show that
 //! something did not happen.
+//!
+//! Every line has `time_ms`, `principal`, `host`, `client` and one of these as `event`:
+//!
+//! - `request`: an authorized change when it starts, with `changes` and `dry_run`; every denied change; the first of
+//!   other identical denials; and, with `access`, a principal's first read or write of a resource.
+//! - `result`: the response to a change, with the same `correlation_id`. `results` has Kafka's `error` for each entry,
+//!   and the ACLs that a filter deleted. A topic that is created automatically has none, and a change to one's own
+//!   delegation tokens has nothing else.
+//! - `login`: a SASL authentication or, with the `mechanism` `SSL`, a client certificate or a failed handshake. The
+//!   schema registry's have the `client` `vltava-schema-registry`.
+//! - `console`: a change, sign-in, denial or read of records in the web console, with the browser's address as `host`,
+//!   the API call as `request`, and its HTTP `status`. A stream that fails has a second one. The call also causes the
+//!   usual events, with the console's address.
+//! - `schema-registry`: a change or denial there, with the subject as `name`, the method and path as `request`, and its
+//!   HTTP `status`.
+//!
+//! The active controller records changes to the metadata. The node that receives a request records its log levels, and
+//! the broker configs that it rejects.
 
 use crate::observability::logging::escape_controls;
 use crate::storage::disk::modes;

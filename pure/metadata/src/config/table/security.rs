@@ -54,15 +54,19 @@ pub const TABLE: &[Definition] = &[
         .per_broker()
         .doc("Minimum milliseconds between renewals of this node's Kerberos ticket, unless it would expire first."),
     list("sasl.kerberos.principal.to.local.rules", "DEFAULT").per_broker().doc(
-        "Rules that map Kerberos principals to user names. DEFAULT takes the first component of principals \
-         in the default realm.",
+        "Rules that map Kerberos principals to user names. DEFAULT takes the first component of principals in the \
+         default realm. The first rule that matches applies. Authentication fails if none does, or if the result \
+         contains / or @. `RULE:[N:FORMAT](PATTERN)s/FROM/TO/` applies to principals with N components, and builds a \
+         string from the realm (`$0`) and the components (`$1`, `$2`). The optional PATTERN must match all of it. \
+         The optional substitution replaces the first match, or all with `g`. `/L` and `/U` change the case. \
+         Lookaround and backreferences are refused.",
     ),
     string("sasl.kerberos.service.name", NULL)
         .per_broker()
         .doc("The first component of the other nodes' Kerberos principals, usually kafka."),
     double("sasl.kerberos.ticket.renew.jitter", "0.05")
         .per_broker()
-        .doc("The largest random amount that is added to the renewal window factor."),
+        .doc("The largest random amount that is added to the renewal window factor. The sum is capped at 0.95."),
     double("sasl.kerberos.ticket.renew.window.factor", "0.8")
         .per_broker()
         .doc("The fraction of its lifetime after which this node's Kerberos ticket is renewed."),
@@ -103,8 +107,10 @@ pub const TABLE: &[Definition] = &[
     list("sasl.oauthbearer.expected.audience", "")
         .doc("Accepted audiences. A token's `aud` claim must contain one of them."),
     string("sasl.oauthbearer.expected.issuer", NULL).doc("Required value of a token's `iss` claim."),
-    long("sasl.oauthbearer.jwks.endpoint.refresh.ms", "3600000")
-        .doc("Interval at which the token signing keys (JWKS) are reloaded."),
+    long("sasl.oauthbearer.jwks.endpoint.refresh.ms", "3600000").doc(
+        "Interval at which the token signing keys (JWKS) are reloaded. They are also loaded at startup, and at most \
+         every 10 s when a token names an unknown key.",
+    ),
     long("sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms", "10000").inactive(OAUTH_VALIDATOR),
     long("sasl.oauthbearer.jwks.endpoint.retry.backoff.ms", "100").inactive(OAUTH_VALIDATOR),
     string("sasl.oauthbearer.jwks.endpoint.url", NULL)
@@ -130,27 +136,34 @@ pub const TABLE: &[Definition] = &[
         .doc("Allows a dynamic key store change to alter the certificate's distinguished name."),
     boolean("ssl.allow.san.changes", "false")
         .doc("Allows a dynamic key store change to drop subject alternative names."),
-    list("ssl.cipher.suites", "")
-        .per_broker()
-        .doc("Enabled cipher suites; all supported ones if empty. Unsupported ones are skipped with a warning."),
-    string("ssl.client.auth", "none")
-        .valid(Valid::OneOf(&["required", "requested", "none"]))
-        .per_broker()
-        .doc("Client certificate authentication (mTLS): required, requested or none."),
-    list("ssl.enabled.protocols", "TLSv1.2,TLSv1.3")
-        .per_broker()
-        .doc("Enabled TLS versions. Those before TLSv1.2 are skipped with a warning."),
+    list("ssl.cipher.suites", "").per_broker().doc(
+        "Enabled cipher suites; all supported ones if empty. Unsupported ones are skipped with a warning. ECDHE with \
+         AES-GCM or ChaCha20-Poly1305 is supported. A misspelled entry, or a list with no supported entry, is an \
+         error.",
+    ),
+    string("ssl.client.auth", "none").valid(Valid::OneOf(&["required", "requested", "none"])).per_broker().doc(
+        "Client certificate authentication (mTLS): required, requested or none. A SASL_SSL listener uses only the \
+         value with its own listener.name.NAME. prefix.",
+    ),
+    list("ssl.enabled.protocols", "TLSv1.2,TLSv1.3").per_broker().doc(
+        "Enabled TLS versions. Those before TLSv1.2 are skipped with a warning. A misspelled entry, or a list with \
+         no supported entry, is an error.",
+    ),
     string("ssl.endpoint.identification.algorithm", "https")
         .per_broker()
         .doc("`https` verifies the host names in other nodes' certificates. An empty value disables the check."),
     class("ssl.engine.factory.class", NULL).per_broker().inactive(SECURITY_PLUGIN),
-    password("ssl.key.password", NULL).per_broker().doc("Password of the private key."),
+    password("ssl.key.password", NULL).per_broker().doc(
+        "Password of the private key. For JKS it defaults to the store's password. In PKCS #12, the store's password \
+         also decrypts the keys. A PEM key may be encrypted as PKCS #8 with PBES2, PBE-SHA1-3DES or PBE-SHA1-RC2-40.",
+    ),
     string("ssl.keymanager.algorithm", "SunX509").per_broker().inactive(TLS_PROVIDER),
     password("ssl.keystore.certificate.chain", NULL).per_broker().doc("The broker's certificate chain, in PEM format."),
     password("ssl.keystore.key", NULL).per_broker().doc("The broker's private key, in PEM format."),
-    string("ssl.keystore.location", NULL)
-        .per_broker()
-        .doc("Path of the key store with the broker's private key and certificate chain: JKS, PKCS #12 or PEM."),
+    string("ssl.keystore.location", NULL).per_broker().doc(
+        "Path of the key store with the broker's private key and certificate chain: JKS, PKCS #12 or PEM. Of several \
+         keys, each handshake uses one that the peer supports, chosen as in Java 17.",
+    ),
     password("ssl.keystore.password", NULL).per_broker().doc("Password of the key store."),
     string("ssl.keystore.type", "JKS")
         .per_broker()
@@ -164,10 +177,14 @@ pub const TABLE: &[Definition] = &[
     string("ssl.secure.random.implementation", NULL).per_broker().inactive(TLS_PROVIDER),
     string("ssl.trustmanager.algorithm", "PKIX").per_broker().inactive(TLS_PROVIDER),
     password("ssl.truststore.certificates", NULL).per_broker().doc("Trusted CA certificates, in PEM format."),
-    string("ssl.truststore.location", NULL)
+    string("ssl.truststore.location", NULL).per_broker().doc(
+        "Path of the trust store with the trusted CA certificates: JKS, PKCS #12 or PEM. If unset, outgoing \
+         connections, including those to an identity provider, trust javax.net.ssl.trustStore in KAFKA_OPTS, or else \
+         the system's CAs.",
+    ),
+    password("ssl.truststore.password", NULL)
         .per_broker()
-        .doc("Path of the trust store with the trusted CA certificates: JKS, PKCS #12 or PEM."),
-    password("ssl.truststore.password", NULL).per_broker().doc("Password of the trust store."),
+        .doc("Password of the trust store. Without it, a JKS store is read but its integrity is not checked."),
     string("ssl.truststore.type", "JKS")
         .per_broker()
         .doc("JKS, PKCS12 or PEM. JKS and PKCS12 files are recognized by their content."),
@@ -183,8 +200,8 @@ pub const TABLE: &[Definition] = &[
          `none`.",
     ),
     string("vltava.sasl.jaas.file", NULL).doc(
-        "A JAAS file with KafkaServer and Client sections. Overrides java.security.auth.login.config in \
-         KAFKA_OPTS.",
+        "A JAAS file with KafkaServer and Client sections. Overrides java.security.auth.login.config in KAFKA_OPTS. \
+         An empty value ignores that property. The file is read once, at startup.",
     ),
     boolean("vltava.sasl.oauthbearer.jwks.allow.http", "false")
         .doc("Allows an http:// JWKS URL. Anyone who can alter that traffic can then forge tokens."),
@@ -194,7 +211,7 @@ pub const TABLE: &[Definition] = &[
     ),
     password("vltava.security.initial.admin", NULL).doc(
         "A SCRAM user that is created once, also in an existing cluster. The format is that of \
-         vltava.initial.scram.users.",
+         vltava.initial.scram.users. If you change or remove the user, a restart does not bring it back.",
     ),
     password("vltava.security.node.alternate", NULL)
         .doc("A second SCRAM credential of the nodes, as USER:PASSWORD, that is accepted during a rotation."),
@@ -203,7 +220,10 @@ pub const TABLE: &[Definition] = &[
          only while enabling security on a running cluster.",
     ),
     boolean("vltava.ssl.in.kernel", "false").doc(
-        "Uses kernel TLS (kTLS) to encrypt fetched records directly from the page cache. Requires TLS 1.3 \
-         and the Linux `tls` module.",
+        "Uses kernel TLS (kTLS) to encrypt fetched records directly from the page cache. Requires TLS 1.3 and the \
+         Linux `tls` module. It applies to high-volume connections with AES-GCM, from Linux 5.1, and \
+         /proc/net/tls_stat counts them. Load the module with `modprobe tls`, and list it in /etc/modules-load.d. \
+         The broker closes such a connection after about 250 GB or eight million responses, and the client \
+         reconnects.",
     ),
 ];

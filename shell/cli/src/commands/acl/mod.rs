@@ -28,19 +28,19 @@ actions! {
 /// The operations and resources that a command selects.
 #[derive(Debug, Args)]
 struct Operations {
-    /// Write to this topic; `orders.*` is a prefix and `*` is any topic
+    /// WRITE on this topic; `orders.*` is a prefix and `*` is any topic
     #[arg(long, value_name = "TOPIC")]
     produce: Vec<String>,
-    /// Read from this topic
+    /// READ on this topic
     #[arg(long, value_name = "TOPIC")]
     consume: Vec<String>,
-    /// Consume in this group
+    /// READ on this group: consume in it, commit offsets and acknowledge records
     #[arg(long, value_name = "GROUP")]
     group: Vec<String>,
-    /// Produce with this transactional id
+    /// WRITE on this transactional id
     #[arg(long, value_name = "ID")]
     transaction: Vec<String>,
-    /// Create, alter and delete this topic
+    /// CREATE, ALTER, ALTER_CONFIGS and DELETE on this topic
     #[arg(long, value_name = "TOPIC")]
     manage: Vec<String>,
     /// Read this subject's schemas; `orders.*` is a prefix and `*` is any subject
@@ -55,7 +55,7 @@ struct Operations {
     /// All operations on topics, groups, transactional ids and the cluster, including changing ACLs
     #[arg(long)]
     everything: bool,
-    /// Only for connections from this IP address or CIDR range
+    /// Only for connections from this IP address, or from metadata.version 4.4-IV1 this CIDR range
     #[arg(long, value_name = "ADDRESS", value_parser = host_or_range)]
     host: Option<Text>,
 }

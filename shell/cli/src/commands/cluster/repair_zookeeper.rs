@@ -11,6 +11,30 @@ use terminal::output::write_out;
 use terminal::session::Connection;
 
 /// Bring a ZooKeeper that was restored from a backup up to date, from this broker's copy of the metadata.
+///
+/// It restores the newest metadata, so a backup of ZooKeeper cannot undo a change. It advances leader epochs and
+/// producer ids, so that none is issued twice. In the following cases it prints RISK, and repairs nothing without
+/// --force.
+///
+/// Brokers have not reported their offsets: start them, or use --force if they are lost. If ZooKeeper is empty, --apply
+/// creates the parent znodes and waits for reports, for at most the session timeout plus 10 s. Stopped brokers cannot
+/// start then, so do the dry run on each, and use --force on the one with the highest offset.
+///
+/// Topics will be removed: use --force if they were deleted after the backup.
+///
+/// ZooKeeper holds Kafka's metadata: use --force only if the backup predates the takeover and Kafka has not run since.
+/// If it has, move each broker's .vltava_zookeeper_metadata away and use `vltava takeover`.
+///
+/// A controller has changed the restored metadata: there are two versions. To keep the one from before the restore,
+/// stop the brokers that run on the backup and use --force, which discards their changes. To keep ZooKeeper's, stop the
+/// other brokers and move their .vltava_zookeeper_metadata away, which loses what only they knew.
+///
+/// The log has a gap: --force rebuilds it from the znodes in Kafka's layout. If release 0.1 or 0.2 has overwritten
+/// those, only topics that were created after the restore are recovered. To keep a lost topic, first create two znodes
+/// with zkCli.sh. /brokers/topics/NAME holds `{"topic_id":"ID","partitions":{"0":[BROKER]}}`, with the id from a
+/// partition.metadata file and the broker that has the longest log. /config/topics/NAME holds
+/// `{"version":1,"config":{"retention.ms":"-1"}}`. Rename the topic's `-stray` directories back, and after the repair
+/// set its configuration and replication factor again.
 #[derive(Debug, Args)]
 #[command(
     after_help = "Run it on one broker's machine; the brokers may keep running. Without --apply this is a dry run.

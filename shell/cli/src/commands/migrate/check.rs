@@ -13,6 +13,18 @@ const NOT_VISIBLE: &str = "Segments, key stores and JAAS files were not inspecte
     Kafka's clients were not inspected: those set to a version before 0.11.0, as Burrow is by default, will be refused.";
 
 /// List what blocks a live migration, and what to do about it.
+///
+/// The blockers are an unsupported Kafka release or feature level, ZooKeeper or an unfinished migration from it,
+/// security plugins and other settings that Vltava rejects, tiered topics, message formats from before Kafka 0.11, and
+/// a min.insync.replicas that differs between brokers or equals a topic's replication factor.
+///
+/// It warns of plugins and settings that would have no effect, partitions with one replica, fewer than three voters, an
+/// untested Kafka release, clients that a migrated node has refused, and dynamic broker configs that Kafka would
+/// discard.
+///
+/// With --json it prints one object. `result` is ready, blocked or unknown. Each of the `nodes` has `id`, `roles`,
+/// `software` (kafka, vltava or unknown) and Kafka's `release`. Each of the `findings` has `severity`, `code`,
+/// `message` and `fix`.
 #[derive(Debug, Args)]
 #[command(after_help = "Exit codes:
   0  Ready; there may be warnings

@@ -19,6 +19,15 @@ use vltava_client::NodeId;
 const POLL: Duration = Duration::from_secs(1);
 
 /// Show what each node runs, and whether it is safe to stop it now.
+///
+/// It applies the check of `vltava broker can-stop`, and requires more: the metadata is in KRaft, all brokers respond,
+/// no other broker is fenced, and for a voter, a majority of the voters responds without it. Partitions with one
+/// replica cause only a warning. So do the node's own out-of-sync replicas, so that you can roll back a node that does
+/// not catch up.
+///
+/// With --json it prints one object. `result` is safe, unsafe or unknown, and `active_controller` is a node id or null.
+/// The `nodes` are those of `migrate check`, with `stop` (like `result`), `reasons` and `warnings`. `rollback` has
+/// `possible` (null if unknown), `kafka_releases` and `notes`.
 #[derive(Debug, Args)]
 #[command(after_help = "The result holds for stopping one node. Run the command again before the next.
 

@@ -21,6 +21,14 @@ use terminal::output::{shell_words, write_out};
 /// Generate a CA, certificates, credentials and a configuration that requires TLS and authentication.
 ///
 /// Give it the flags that the node is started with. They become part of the generated configuration.
+///
+/// It configures two super users. The nodes authenticate as `vltava-nodes-1`, which exists only in their configuration
+/// files. You authenticate as `admin`, an ordinary SCRAM user that the controller creates once. If the cluster already
+/// has a user `admin`, it keeps its password.
+///
+/// The first --host is advertised on every listener with a wildcard address. If no listener advertises it yet, it is
+/// also advertised on the first listener besides the inter-broker one. The HTTP port is bound to loopback, unless
+/// vltava.http.listen is set.
 #[derive(Debug, Args)]
 #[command(
     args_conflicts_with_subcommands = true,

@@ -1,4 +1,8 @@
 //! JAAS files: their sections, and how Kafka combines several login modules of one section.
+//!
+//! If a section lists a module twice, the first value of each option wins. Outgoing PLAIN and SCRAM connections use the
+//! `username` and `password` of their own module, or else of the first module that has them. Modules after a
+//! `sufficient` one do not count for this. Kafka picks arbitrarily if modules have different credentials.
 
 use super::parser::{Entry, Parser, Syntax};
 use super::{Jaas, SystemProperties, simple_name};

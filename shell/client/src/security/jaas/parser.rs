@@ -1,5 +1,10 @@
 //! The JAAS grammar. Errors give a position and never quote the input: after a misplaced quote, any token may be part of a
 //! password.
+//!
+//! Comments are `//` and `/* */`. A value with other characters than letters, digits and `$_-*.` is quoted, on one
+//! line. The escapes are `\"`, `\\`, `\n`, `\r`, `\t`, `\a`, `\b`, `\f`, `\v` and octal ones such as `\101`. In a file,
+//! `${NAME}` is a `-DNAME=VALUE` option, or `user.home`, `user.name`, `user.dir` or `/`. An unset name is an error, and
+//! config providers do not apply.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,6 @@
 //! The Java system properties that Kafka's scripts would pass to the JVM.
+//!
+//! The broker and the CLI read them, but an application's client does not. The JVM's `java.security` file is not read.
 
 use std::collections::BTreeMap;
 use std::sync::OnceLock;

@@ -2,6 +2,10 @@
 //!
 //! The library blocks while it waits for a KDC. Such calls run on their own threads, at most one for each broker host, and not
 //! on the runtime's blocking pool, where they would hold up disk work and shutdown.
+//!
+//! The TGT is renewed by a new login if there is a keytab, and otherwise like `kinit -R`. A service ticket is requested
+//! for `SERVICE/HOST`. If the KDC does not know that name, the host is canonicalized as `krb5.conf` says; for an IP
+//! address the order is reversed. The broker must prove its identity to the client.
 
 use super::gss::{Credential, Name};
 use super::krb5::{Krb5, MemoryCache};

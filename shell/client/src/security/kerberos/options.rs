@@ -1,4 +1,9 @@
 //! The options of `Krb5LoginModule`, and the `sasl.kerberos.*` settings for ticket renewal.
+//!
+//! `principal` is required with a keytab and on nodes, and a cached ticket must belong to it. A listener requires a
+//! keytab. If a keytab and a ticket cache are both enabled, the cache is tried first. `isInitiator=false` is allowed on
+//! a listener that nodes do not connect to. The behavior is always that of `renewTGT`, `storeKey`, `doNotPrompt` and
+//! `refreshKrb5Config` set to true.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

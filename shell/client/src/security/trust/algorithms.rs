@@ -1,4 +1,7 @@
 //! The supported key types and signature algorithms. ring has no P-521; the feature `p521` takes it from AWS-LC.
+//!
+//! Keys can be RSA of 2048 to 8192 bits, ECDSA (P-256, P-384, P-521) or Ed25519. DSA, Ed448 and RSASSA-PSS keys are
+//! refused. A client's own RSA key above 4096 bits needs `p521` too.
 
 use crate::security::certificate::Certificate;
 #[cfg(feature = "p521")]

@@ -1,4 +1,20 @@
 //! Validates a peer's certificate chain: webpki builds and checks the path, and Java's rules for key usage are added.
+//!
+//! As in Java, a peer's certificate may be X.509 v1, have `CA:TRUE` or `anyExtendedKeyUsage`, or be in the trust store
+//! itself. Its key usage, if any, must include `digitalSignature`. Every issuer must be a CA, including the one in the
+//! trust store. A broker's common name counts as its host name if it has no DNS alternative name. An empty subject
+//! needs a critical alternative name.
+//!
+//! Java accepts these, which are refused here:
+//!
+//! - A SHA-1 signature below the root.
+//! - An intermediate CA whose extended key usage excludes the peer's role.
+//! - An issuer name that differs from the CA's subject in case or string type. It is reported as an unknown CA.
+//! - A certificate that violates its root's name constraints, or that is in the trust store and has expired.
+//! - Name constraints on directory, URI or email alternative names, and critical policy extensions. Putting the peer's
+//!   own certificate into the trust store avoids both.
+//!
+//! Revocation is not checked, so a critical CRL distribution point is refused.
 
 use super::leaf::{Leaf, OverOriginal};
 use super::{Trust, algorithms, constraints, policies};

@@ -1,4 +1,11 @@
 //! The conventions of `apache/kafka` and `confluentinc/cp-kafka`, which differ only in their defaults and paths.
+//!
+//! - `KAFKA_NAME` is a setting, in which `_` is a dot, `__` an underscore and `___` a hyphen.
+//! - `KAFKA_ADVERTISED_LISTENERS` also gives `listeners`, on all addresses, if that is not set.
+//! - `CLUSTER_ID` is `vltava.cluster.id`.
+//! - `KAFKA_SSL_{KEYSTORE,TRUSTSTORE}_FILENAME` names a store in `/etc/kafka/secrets`, and
+//!   `KAFKA_SSL_{KEY,KEYSTORE,TRUSTSTORE}_CREDENTIALS` a file there that holds its password.
+//! - `apache` also reads `/mnt/shared/config/server.properties`, which the variables override.
 
 use super::{SINGLE_NODE, Translation, read_secret};
 use crate::config::address::parse_listener;

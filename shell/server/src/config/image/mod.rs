@@ -1,4 +1,15 @@
 //! Translates the environment of Kafka's container images into settings, if `VLTAVA_KAFKA_ENV` names one of them.
+//!
+//! Each of these overrides the ones before it: the image's defaults, the configuration file, `KAFKA_*` variables,
+//! `VLTAVA_*` variables and flags. `KAFKA_LOG_DIR` does not replace the default directory of the `confluent` and
+//! `bitnami` images, whereas `VLTAVA_LOG_DIR` overrides `log.dirs` in a file. As in the original images, a backslash in
+//! a value is a properties escape.
+//!
+//! Without `VLTAVA_KAFKA_ENV`, `KAFKA_*` variables are only named in a warning. If they ask for SASL or TLS and no
+//! other source sets the listeners, the node refuses to start.
+//!
+//! With `zookeeper.connect`, the broker waits up to a minute for ZooKeeper to listen. No broker ids are generated:
+//! without `broker.id`, a broker keeps the id in its data directory, and a new one is broker 1.
 
 mod apache;
 mod bitnami;

@@ -1,6 +1,11 @@
 //! Applies variables that do not escape the `_` or `-` in the name of a listener or mechanism.
 //!
 //! Kafka ignores them, so one is applied only if it is known to admit no client that Kafka refuses.
+//!
+//! That holds if it sets a connection limit, the key store, the trust store's type or password, or
+//! `ssl.client.auth=required`; if it repeats the value in effect or narrows `sasl.enabled.mechanisms`; or if it gives
+//! mechanisms or users to a listener that has no JAAS configuration otherwise. Any other such variable stops the start,
+//! as does one that contradicts the listener's own setting. With the prefix `VLTAVA_`, it is applied.
 
 use super::{SELECTOR, Translation, bitnami};
 use crate::config::listener_variables::{ListenerNames, Resolved};

@@ -1,4 +1,8 @@
 //! The Kerberos settings of a listener, for accepting tickets and for connecting to other nodes.
+//!
+//! The service name and the renewal settings apply to the connections that a node opens, so only the inter-broker and
+//! controller listeners use them. A dynamic change of the login module, service name or user name with which the node
+//! itself authenticates is refused, because it could cut the node off from the controller.
 
 use super::acceptor::{self, RULES};
 use super::{JAAS, ListenerSettings, OutboundSecurity};

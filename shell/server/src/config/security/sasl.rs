@@ -1,4 +1,9 @@
 //! The SASL configuration of a listener: its mechanisms, login modules and inter-node credentials.
+//!
+//! The login modules come from the first of these that exists: `listener.name.NAME.MECHANISM.sasl.jaas.config`, the
+//! JAAS sections `NAME.KafkaServer` and `KafkaServer`, and `sasl.jaas.config` without a mechanism prefix, which Kafka
+//! ignores. A section without `ScramLoginModule` does not override a `sasl.jaas.config` that has it, such as the one
+//! from `vltava secure`. A JAAS file needs the modules' full class names; a setting may omit the package.
 
 use super::{ENABLED, JAAS, ListenerSettings};
 use crate::config::enforcement;

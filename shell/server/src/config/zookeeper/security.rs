@@ -1,4 +1,7 @@
 //! Parses the TLS, SASL and ACL settings for ZooKeeper connections. Reads no files.
+//!
+//! The login comes from `vltava.zookeeper.sasl.jaas.config`, or else the JAAS section `Client`.
+//! `-Dzookeeper.sasl.clientconfig=NAME` selects another section, and `-Dzookeeper.sasl.client=false` selects none.
 
 use crate::config::security::JaasSource;
 use std::collections::BTreeMap;

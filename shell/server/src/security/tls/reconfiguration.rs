@@ -1,4 +1,9 @@
 //! Kafka's checks of a dynamic TLS change, which keep it from cutting off clients or other brokers.
+//!
+//! The certificate must keep its subject and alternative names, unless `ssl.allow.dn.changes` or
+//! `ssl.allow.san.changes` is set. On the inter-broker listener, the current and the new settings must complete a
+//! handshake in both directions. Unlike Kafka, this is skipped if the current settings already fail, so that an expired
+//! certificate can be replaced.
 
 use super::self_test::handshake;
 use super::{Client, Server};

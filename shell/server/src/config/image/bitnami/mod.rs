@@ -1,4 +1,12 @@
 //! The conventions of `bitnami/kafka`: `KAFKA_CFG_*` variables, their aliases, and the cluster's identity.
+//!
+//! - `KAFKA_CFG_NAME` is a setting, in which `_` is a dot, except in `SASL_SSL` and `SASL_PLAINTEXT`.
+//! - `KAFKA_CLUSTER_ID`, `KAFKA_KRAFT_CLUSTER_ID` and `KAFKA_INITIAL_CONTROLLERS` give the id and voters of a new
+//!   cluster.
+//! - `VARIABLE_FILE` reads a variable from a file, and `KAFKA_{NODE_ID,BROKER_ID,CONTROLLER_QUORUM_VOTERS}_COMMAND`
+//!   takes it from a shell command.
+//! - A `server.properties` or `kafka_jaas.conf` replaces the settings or the login modules from the variables. Files
+//!   are looked up in `/bitnami/kafka/config`, then in `/opt/bitnami/kafka/config`.
 
 mod security;
 

@@ -1,4 +1,14 @@
 //! The TLS and SASL settings that `bitnami/kafka` derives from its own variables. `KAFKA_CFG_*` overrides each of them.
+//!
+//! - `KAFKA_CLIENT_USERS` and `KAFKA_CLIENT_PASSWORDS` are the PLAIN users, and the SCRAM users of a new cluster. Those
+//!   come from the controllers' variables, and a dedicated controller without SASL creates only the ones whose password
+//!   is set.
+//! - `KAFKA_{INTER_BROKER,CONTROLLER}_{USER,PASSWORD}` are the nodes' credentials. As in the original image, a password
+//!   that is not set is `bitnami`, and the broker warns about it.
+//! - `KAFKA_TLS_TYPE` and `KAFKA_CERTIFICATE_PASSWORD` describe `certs/kafka.keystore.*` and
+//!   `certs/kafka.truststore.*`. `KAFKA_TLS_TRUSTSTORE_FILE` names another trust store.
+//! - `KAFKA_TLS_CLIENT_AUTH` is `ssl.client.auth`, by default `required`, and `KAFKA_TLS_LISTENER_CLIENT_AUTH` is that
+//!   of one listener.
 
 use super::{Translation, mounted_file, read_secret};
 use crate::config::bootstrap::SCRAM_USERS;
