@@ -28,11 +28,14 @@ def containers(deployment):
 
 
 def load(source):
-    """Inline YAML, a YAML file, or the first example on a page such as docs/containers.md or docs/kubernetes.md."""
+    """Inline YAML, a YAML file, or the first example on a page such as docs/containers.md, or after its #HEADING."""
     if not isinstance(source, str):
         return source
-    text = (REPOSITORY / source).read_text()
-    if source.endswith(".md"):
+    path, _, heading = source.partition("#")
+    text = (REPOSITORY / path).read_text()
+    if heading:
+        _, text = text.split(f"# {heading}\n")
+    if path.endswith(".md"):
         text, *_ = re.findall(r"```yaml\n(.*?)```", text, re.DOTALL)
     return yaml.safe_load(text)
 

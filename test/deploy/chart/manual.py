@@ -1,4 +1,4 @@
-"""The examples of docs/kubernetes.md."""
+"""The examples of docs/containers.md."""
 
 import re
 
@@ -8,7 +8,7 @@ from sandbox import REPOSITORY
 
 
 def blocks(heading, language):
-    section = (REPOSITORY / "docs/kubernetes.md").read_text().split(f"# {heading}\n")[1].split("\n#")[0]
+    section = (REPOSITORY / "docs/containers.md").read_text().split(f"# {heading}\n")[1].split("\n#")[0]
     return "".join(text for kind, text in re.findall(r"```(\w*)\n(.*?)```", section, re.DOTALL) if kind == language)
 
 

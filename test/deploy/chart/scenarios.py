@@ -42,10 +42,10 @@ def renewal(release):
 
     for name, content in credentials.tls_secret("kafka").items():
         Path(name).write_text(content)
-    release.values |= manual.values("Install")
-    assert (output := release.follow("Install")) == manual.output("Install"), output
+    release.values |= manual.values("Install the chart")
+    assert (output := release.follow("Install the chart")) == manual.output("Install the chart"), output
     release.fill("rivers", 3)
-    processes, reloaded = release.processes(), manual.output("TLS, authentication and racks")
+    processes, reloaded = release.processes(), manual.output("Certificates")
     both = {"ca.crt": credentials.read("ca.crt") + credentials.read("other-ca.crt")}
     update(both, reloaded)
     update({"tls.key": credentials.read("alice.key")}, "keeps the previous ones")
@@ -323,7 +323,7 @@ def features(release):
     api.put_secret("bucket", {"access-key-id": "user", "secret-access-key": "bucket-s3cret"})
     api.put_secret("extra", {"note": "mounted"})
     release.shell("kubectl create priorityclass brokers --value 1000")
-    release.values |= SINGLE | SECURED | manual.values("TLS, authentication and racks")
+    release.values |= SINGLE | SECURED | manual.values("Certificates")
     release.values |= manual.values("Connect from outside Kubernetes")
     release.values |= manual.values("Add the schema registry, a bucket and monitoring")
     release.values["bucket"] |= {"endpoint": f"http://{GATEWAY}:9000", "existingSecret": "bucket"}

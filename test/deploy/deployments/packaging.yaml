@@ -81,7 +81,7 @@ helm-four-nodes:
     data: /var/lib/vltava/data
 
 helm-manual:
-  helm: docs/kubernetes.md
+  helm: docs/containers.md#Install the chart
   values: {rack: {fromZone: true}}
   clients:
     admin: {at: "kafka:9092", tls: true, sasl: SCRAM-SHA-512 admin admin-s3cret}

@@ -7,7 +7,7 @@ use crate::foreign;
 
 pub const DRILLS: &[Drill] = &[Drill {
     name: "takeover-kraft",
-    covers: &[("from-kafka.md", "Taking a cluster over")],
+    covers: &[("from-kafka.md", "Offline migration")],
     is_quick: false,
     run: takeover,
 }];

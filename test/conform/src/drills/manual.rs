@@ -139,7 +139,6 @@ mod tests {
         "consumer-groups.md",
         "rack-awareness.md",
         "monitoring.md",
-        "networking.md",
         "production.md",
         "troubleshooting.md",
         "restarts.md",

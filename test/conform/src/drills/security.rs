@@ -6,8 +6,8 @@ use super::cluster::{Cluster, SETTINGS, VOTERS};
 use super::manual::port;
 use super::{Drill, Outcome, ensure, releases};
 
-const ADMIN_PASSWORD: (&str, &str) = ("rotation.md", "Admin password");
-const STAGED: (&str, &str) = ("rotation.md", "Node credential or CA");
+const ADMIN_PASSWORD: (&str, &str) = ("security.md", "Admin password");
+const STAGED: (&str, &str) = ("security.md", "Node credential or CA");
 const SERVE: &str = "vltava serve --config secure/server.properties";
 
 pub const DRILLS: &[Drill] = &[
@@ -27,7 +27,7 @@ pub const DRILLS: &[Drill] = &[
     Drill { name: "rotate-node-credential", covers: &[STAGED], is_quick: false, run: node_credential },
     Drill {
         name: "rotate-certificate",
-        covers: &[("rotation.md", "Node certificate")],
+        covers: &[("security.md", "Node certificate")],
         is_quick: false,
         run: certificate,
     },
@@ -37,12 +37,7 @@ pub const DRILLS: &[Drill] = &[
         is_quick: false,
         run: |cluster| start_secured(cluster).and_then(|()| ca(cluster)),
     },
-    Drill {
-        name: "rotate-from-9a06232",
-        covers: &[("rotation.md", "Clusters secured by release 0.2"), STAGED, ADMIN_PASSWORD],
-        is_quick: false,
-        run: from_release,
-    },
+    Drill { name: "rotate-from-9a06232", covers: &[STAGED, ADMIN_PASSWORD], is_quick: false, run: from_release },
 ];
 
 fn on(id: u16, command: &str) -> String {

@@ -2,6 +2,7 @@
 
 mod clients;
 mod programs;
+mod readme;
 mod security;
 mod share_consumer;
 

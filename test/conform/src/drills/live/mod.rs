@@ -22,9 +22,8 @@ use layout::{BROKERS, Layout, Variant};
 use roles::Roles;
 use std::ops::Range;
 
-const PAGE: &str = "live-migration.md";
-const ROLL: [(&str, &str); 3] =
-    [(PAGE, "Check the cluster"), (PAGE, "Migrate or roll back a node"), ("../README.md", "Migrating from Kafka")];
+const PAGE: &str = "from-kafka.md";
+const ROLL: [(&str, &str); 2] = [(PAGE, "Check the cluster"), (PAGE, "Migrate or roll back a node")];
 const ALL_GROUP_TYPES: &[&str] = &["classic", "consumer", "share", "streams"];
 const NEW_BROKER: u16 = 4;
 
@@ -55,7 +54,7 @@ pub const DRILLS: &[Drill] = &[
     },
     Drill {
         name: "live-4.4",
-        covers: &[ROLL[0], ROLL[1], ROLL[2], (PAGE, "Add an empty Vltava broker")],
+        covers: &[ROLL[0], ROLL[1], (PAGE, "Add an empty Vltava broker")],
         is_quick: false,
         run: |cluster| {
             let variants = &[Variant::DynamicQuorum, Variant::SnapshotTransfer, Variant::NewBroker];

@@ -45,7 +45,7 @@ controller.KafkaServer {
 pub fn site(name: &str) -> Site {
     let mut site = Site::new(name);
     site.kafka_opts += " -Dsecret=X";
-    site.write("jaas.conf", &(example("jaas.md", 0) + MORE_SECTIONS));
+    site.write("jaas.conf", &(example("authentication.md", "external.KafkaServer") + MORE_SECTIONS));
     site
 }
 
@@ -94,7 +94,7 @@ fn a_setting_overrides_kafka_opts() {
     let site = Site::new("setting");
     drop(site.start("plaintext", "listeners=PLAINTEXT://localhost:9097"));
     assert!(site.refusal("node", NODE).contains("cannot read JAAS file"));
-    site.write("named.conf", &example("jaas.md", 0));
+    site.write("named.conf", &example("authentication.md", "external.KafkaServer"));
     let _node = site.start("node", &format!("{NODE}vltava.sasl.jaas.file=/etc/kafka/named.conf"));
     assert_fails(site.run(CLIENT, "topic list"), "cannot read JAAS file");
     site.run(CLIENT, "topic list -X sasl.jaas.file=named.conf").expect("the named file is used");

@@ -13,17 +13,17 @@ const SERVICE: &str = "sasl.kerberos.service.name=kafka\n";
 
 pub fn realm(name: &str) -> (Site, Process) {
     let site = Site::new(name);
-    site.write("jaas.conf", &example("kerberos.md", 1));
+    site.write("jaas.conf", &example("authentication.md", "kafka.keytab"));
     let kdc = kdc::start(&site);
     (site, kdc)
 }
 
 pub fn node() -> String {
-    example("kerberos.md", 0)
+    example("authentication.md", "process.roles=")
 }
 
 pub fn client(user: &str) -> String {
-    example("kerberos.md", 2).replace("alice", user)
+    example("authentication.md", "alice.keytab").replace("alice", user)
 }
 
 pub fn client_with(options: &str) -> String {
@@ -114,7 +114,7 @@ fn an_incomplete_configuration_stops_the_start() {
         ("/krb5.conf", "/krb5.conf -Djava.security.krb5.kdc=localhost", "is not supported"),
     ] {
         site.kafka_opts = options.replace(from, to);
-        site.write("jaas.conf", &example("kerberos.md", 1).replace(from, to));
+        site.write("jaas.conf", &example("authentication.md", "kafka.keytab").replace(from, to));
         let error = site.refusal("node", &node().replace(from, to));
         assert!(error.contains(expected), "{to}: {error}");
     }

@@ -12,11 +12,11 @@ pub struct Site {
     pub kafka_opts: String,
 }
 
-/// The fenced block with this index in a page of the manual.
-pub fn example(page: &str, index: usize) -> String {
+/// The first fenced block with `fragment` in a page of the manual.
+pub fn example(page: &str, fragment: &str) -> String {
     let text = fs::read_to_string(conform_suite::home().join("../../docs").join(page)).expect("the page exists");
-    let block = text.split("```").nth(2 * index + 1).and_then(|block| block.split_once('\n'));
-    block.expect("the example exists").1.to_owned()
+    let block = text.split("```").skip(1).step_by(2).find(|block| block.contains(fragment));
+    block.and_then(|block| block.split_once('\n')).expect("the example exists").1.to_owned()
 }
 
 #[track_caller]

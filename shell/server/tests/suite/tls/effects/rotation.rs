@@ -1,4 +1,4 @@
-//! What docs/tls.md tells an operator to do, and the checks that keep a change from cutting off other brokers.
+//! What docs/security.md tells an operator to do, and the checks that keep a change from cutting off other brokers.
 
 use super::cases::{INTER_BROKER, MUTUAL, TLS};
 use super::node::{Node, SET};
@@ -6,7 +6,7 @@ use super::probes::{broker_trusted_by, eventually, third_connection, trusted_cli
 use crate::tls::enforcement::exchange;
 use vltava_client::{AdminConfig, Client};
 
-const MANUAL: &str = include_str!("../../../../../../docs/tls.md");
+const MANUAL: &str = include_str!("../../../../../../docs/security.md");
 
 #[test]
 fn the_ca_of_the_inter_broker_listener_changes_only_in_the_manuals_order() {
@@ -53,6 +53,7 @@ fn a_full_client_listener_does_not_block_other_brokers() {
 #[test]
 fn the_manuals_broker_and_client_connect() {
     let examples = MANUAL.split("```properties\n").skip(1).filter_map(|rest| rest.split("```").next());
+    let examples = examples.filter(|example| example.contains(".keystore.jks"));
     let with_fixture = |line: &str| match line.split_once("=/etc/kafka/") {
         Some((name, _)) => format!("{name}={}/tests/suite/tls/stores/localhost.jks\n", env!("CARGO_MANIFEST_DIR")),
         None => format!("{}\n", line.replace("kafka.example.com:9093", "127.0.0.1:0")),
