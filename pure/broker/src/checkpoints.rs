@@ -2,6 +2,9 @@
 //!
 //! A round gathers the rows of all shards and starts one job per directory. Rounds are numbered, so that an operation can wait for
 //! one that began after it. A round costs as much as there are replicas, so those that clients can cause are paced.
+//!
+//! Each file is fsynced, and one that has not changed is skipped. A clean shutdown fsyncs every log, then writes the
+//! final checkpoints, and only then the marker that vouches for both.
 
 use crate::context::{Context, Deadline};
 use crate::interface::Level;

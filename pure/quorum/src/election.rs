@@ -168,7 +168,8 @@ impl<D: Disk> Quorum<D> {
         }
     }
 
-    /// The followers of a hung leader time out together, and often split the vote. They must not then wait for that leader's.
+    /// The voters that did not respond to the pre-vote, which count as unreachable in the vote. The followers of a hung
+    /// leader time out together and often split the vote, and must not then wait for that leader to break the tie.
     fn silent_in_pre_vote(&self) -> BTreeSet<NodeId> {
         let Role::Prospective(ballot) = &self.role else { return BTreeSet::new() };
         let is_silent =
@@ -288,7 +289,8 @@ impl<D: Disk> Quorum<D> {
 
     /// A majority is no longer possible, so the node retries with exponential backoff.
     fn lost(&mut self, now: Now) {
-        // Its log may be behind. Each quick retry would start an epoch, and postpone the election of a voter that can win.
+        // A pre-vote by fetch compares no logs, so this node's may be behind. Each quick retry would start an epoch,
+        // and postpone the election of a voter that can win.
         if self.has_unchecked_pre_vote && matches!(self.role, Role::Candidate(_)) {
             return;
         }

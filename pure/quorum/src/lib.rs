@@ -4,6 +4,17 @@
 //! `Quorum` is the state machine of one node: `handle` takes events and `take_outputs` returns actions. It owns the log
 //! `__cluster_metadata-0`, the file `quorum-state` and the disk space reserved for them. It does not interpret the
 //! controller's records or encode wire messages.
+//!
+//! `election` and `leader` explain the protocol. Besides Kafka's files, the quorum keeps these:
+//!
+//! | File | Content | Module |
+//! |---|---|---|
+//! | `.vltava_committed` | The log's committed and synced offsets | `committed` |
+//! | `.vltava_acknowledged` | How far each node has synced the committed log | `acknowledged` |
+//! | `.vltava_peers` | The addresses of the other voters | `peers` |
+//! | `vltava_repairing/`, `before-repair-OFFSET/` | A damaged log, during and after its repair | `damage` |
+//! | `../.vltava_catching_up` | Empty. The node has joined on an empty disk, and may not vote yet | `quorum` |
+//! | `../.vltava_reserve` | 512 KiB that are released when the disk is full | `reserved_space` |
 
 mod acknowledged;
 mod committed;

@@ -1,6 +1,11 @@
 //! The objects of a whole cluster: the backups of its metadata, and the deletion of topics. Every function blocks.
 //!
 //! A backup is a committed prefix of the metadata log, named by its offset. The highest one wins, so controllers need no fencing.
+//!
+//! A backup has the line `taken OFFSET TIME`, a line `record BASE64` for each record of a KRaft snapshot, and the lines
+//! of its `inventory`. `WRITER` in its name is the time at which the controller became active
+//! (`metadata::backup_history`). Older backups stay as restore points, and so do those that a recovery or restore has
+//! passed over. The backup of a deleted topic has only that topic, and the grace period counts from its time.
 
 use crate::bucket::delete_where;
 use crate::document::{self, Writer};

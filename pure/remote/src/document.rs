@@ -1,5 +1,9 @@
-//! The text format of manifests, pages, indexes and metadata backups: a header with the kind, version and checksum, then one entry
-//! per line, each a name and its fields.
+//! The text format of manifests, pages, indexes and metadata backups.
+//!
+//! The first line is `vltava-KIND VERSION CRC`. The kind is the object's suffix, and `CRC` is the CRC-32C of all later
+//! lines, in hexadecimal. Every other line is a name and its fields, separated by spaces. A reader ignores unknown
+//! names and extra fields, and refuses another version. Times are milliseconds since 1970, and an end is the offset
+//! after the last record. `manifest`, `index`, `cluster` and `inventory` list the lines of each kind.
 
 use crate::{Bucket, Error, Result};
 use base64ct::{Base64, Encoding};

@@ -1,4 +1,11 @@
 //! The index of a remote segment: where its chunks are, their checksums, its aborted transactions and its producers.
+//!
+//! | Line | Meaning |
+//! |---|---|
+//! | `chunk PART POSITION BYTES END MAX_TIMESTAMP CRC` | A range of whole batches, with its CRC-32C in decimal |
+//! | `aborted PRODUCER_ID FIRST LAST` | An aborted transaction that overlaps the segment; its marker is at `LAST` |
+//! | `marker TIME` | The largest timestamp of a transaction marker, or -1 |
+//! | `producers BASE64` | Kafka's producer snapshot at the segment's end |
 
 use crate::document::{self, Decoded, Writer, ensure};
 use crate::{Bucket, Error, ErrorKind, Extent, ObjectId, PartitionKeys, Result, trailer};

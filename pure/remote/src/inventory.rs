@@ -1,4 +1,12 @@
 //! What the bucket must hold, as recorded in each metadata backup. Without it, a missing partition would look like an empty one.
+//!
+//! | Line | Meaning |
+//! |---|---|
+//! | `uploaded TOPIC_ID PARTITION MANIFEST_ID START END` | The bucket must have this manifest or a later one. |
+//! | `excluded TOPIC_ID` | The topic's uploads are disabled. |
+//! | `pending TOPIC_ID PARTITION` | No report shows that it has caught up. Without `complete`, it may lack anything. |
+//! | `backlog TOPIC_ID PARTITION HIGH_WATERMARK OPEN` | See [`Backlog`]. `OPEN` is `true` or `false`. |
+//! | `complete TIME` | The restore point |
 
 use crate::document::{Decoded, Fields, Writer, ensure};
 use crate::{ManifestId, View};

@@ -1,4 +1,30 @@
-//! The names of objects.
+//! The names of objects. All are below `PREFIX/CLUSTER_ID`, apart from the server's `PREFIX/access-checks/RANDOM`.
+//!
+//! ```text
+//! metadata/OFFSET-TIME-WRITER.metadata
+//! deleted/TOPIC_ID/OFFSET-TIME.metadata
+//! topics/TOPIC_ID/PARTITION/manifests/ID.{claim,manifest,conflict,purge,rebuild}
+//! topics/TOPIC_ID/PARTITION/segments/BASE_OFFSET-ID.{PART.log,index,page}
+//! ```
+//!
+//! `ID` is `EPOCH_GENERATION_METADATA_NUMBER`, compared numerically in that order. Its first three fields are the
+//! writer's [`Term`]. In an undeleted copy, `METADATA` is 2^63 - 1. In `CLUSTER_ID`, each byte other than a letter, a
+//! digit, `-` and `_` is written as `=` and two hexadecimal digits.
+//!
+//! | Suffix | Contents |
+//! |---|---|
+//! | `.log` | Whole batches, byte for byte as in Kafka's segment. A `trailer` may follow. |
+//! | `.index` | The chunks, aborted transactions and producers of a segment that has no trailer |
+//! | `.manifest` | The partition's segments. The highest id since the last restore is current. |
+//! | `.page` | 128 older segments of a manifest |
+//! | `.claim` | Empty. A leader writes it before anything else, and it fences lower terms. |
+//! | `.conflict` | Empty. A leader's log contradicted this manifest, so later ones must prove that theirs agree. |
+//! | `.purge` | Empty. This manifest's `retired` entries were erased. Without it, their absence is damage. |
+//! | `.rebuild` | Empty. A purge found superseded values in this manifest, so the log is uploaded again. |
+//! | `.metadata` | A backup of the cluster's metadata, or of one deleted topic's; see `cluster` |
+//!
+//! A segment's parts are numbered from 0. Each has at most 16 MiB, unless a batch is larger than 4 MiB. In the batches
+//! of an undeleted copy, producer ids have bit 62 set.
 
 use crate::Extent;
 use std::fmt::{self, Write};

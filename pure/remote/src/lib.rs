@@ -1,7 +1,12 @@
-//! Remote storage: what is uploaded to a bucket, how it is described there, and how it is read back, over `trait Bucket`.
+//! Remote storage: what is uploaded to a bucket, how it is described there, and how it is read back, over
+//! `trait Bucket`.
 //!
-//! Objects are immutable and never share a name, so a bucket needs no conditional writes. Every request runs in a `Job`.
-//! docs/bucket-format.md describes the objects, and docs/internals.md why the protocol is safe.
+//! Objects are immutable and never share a name, so a bucket needs no conditional writes. Every request runs in a
+//! `Job`. `writer` explains why the protocol is safe, `keys` lists the objects, and `document` has the format of the
+//! text ones.
+//!
+//! Memory does not grow with the history: manifests list old segments in pages, and each shard keeps pages and indexes
+//! in a cache of 4 MiB.
 
 mod audit;
 mod backoff;

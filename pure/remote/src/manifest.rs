@@ -1,6 +1,28 @@
 //! A partition's manifest: which offsets the bucket holds, and in which objects.
 //!
 //! Older segments are listed in pages, which the manifest only summarizes, so that its size hardly depends on the history.
+//!
+//! These are its lines, with the fields of [`Manifest`] that explain them. A page has only `segment` lines.
+//!
+//! | Line | Field |
+//! |---|---|
+//! | `topic NAME` | `topic` |
+//! | `offsets START END HIGH_WATERMARK` | `start`, `end`, `high_watermark` |
+//! | `uploaded TIME` | `uploaded_at` |
+//! | `last CRC` | `fingerprint`. A leader with another batch there is in conflict. |
+//! | `retention MS BYTES DELETE COMPACT` | `retention`: two limits or -1, and `true` or `false` for each policy |
+//! | `applied MANIFEST_ID MS BYTES DELETE COMPACT` | `retention_history` |
+//! | `compacted true` | `is_compacted` |
+//! | `epoch EPOCH OFFSET` | `epochs` |
+//! | `segment ID BASE END BYTES MAX_TIMESTAMP PARTS`, `page ID BASE END BYTES MAX_TIMESTAMP` | `extents` |
+//! | `cleaned OFFSET`, `was-cleaned MANIFEST_ID OFFSET` | `cleaned_offset`, `cleaned_history` |
+//! | `copied ID START END` | `copied` |
+//! | `retired TIME MANIFEST_ID ENTRY` | `retired`. After a repair, the entry ends where its replacement begins. |
+//! | `purged TIME OFFSET` | `purges`, in a repartition topic |
+//! | `deleted TIME`, `deleted-from TIME OFFSET` | `deleted_at`, `deletions` |
+//! | `skipped START END` | `skipped` |
+//! | `kept FIRST_ID LAST_ID` | `kept` |
+//! | `origin ID` | `origin` |
 
 use crate::document::{self, Decoded, Fields, Writer, ensure};
 use crate::{Bucket, ObjectId, PartitionKeys, Result, Uploaded};

@@ -1,4 +1,7 @@
 //! Finds a partition's current manifest, and keeps a replica's view of it up to date.
+//!
+//! The manifest with the highest id is current. A restore gives every partition a new one, and those from before it
+//! never count again.
 
 use crate::audit::or_damage;
 use crate::backoff::Backoff;

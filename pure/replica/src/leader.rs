@@ -97,7 +97,7 @@ pub(crate) struct Progress {
     pub eligible: bool,
     /// It is about to join the ISR. The high watermark waits for it, or it might never catch up.
     pub joining: bool,
-    /// When it last began to join. The time that it was away before delayed nobody.
+    /// When `joining` last became true. The high watermark did not wait for it before, so earlier lag is no delay.
     pub joining_since: Instant,
 }
 

@@ -3,6 +3,10 @@
 //!
 //! A command changes the engine immediately, and wakes the task only if work is due before its next timer. The driver
 //! is the same for every engine.
+//!
+//! An application may drop a future, or stop polling it, at any await point. So a pending future holds nothing that
+//! another call needs: each wake-up of a poll is a whole poll of the engine, a listener's callback belongs to the
+//! consumer (`consumer::rebalance`), and a waiting send has only a place in a queue (`producer::waiting`).
 
 use crate::clock::Clock;
 use crate::connection::{Connection, SocketEvent};

@@ -1,5 +1,9 @@
 //! Mirror links: copies topics from any Kafka cluster with their offsets, and promotes them.
 //!
+//! A link keeps its state in three places. Its settings and each topic's phase are in the metadata
+//! (`metadata::mirror`). The position of the copy is the log end offset. What it knows about the source is in
+//! `checkpoints`.
+//!
 //! Each broker runs a [`Worker`]. Its `copier` fetches the partitions that the broker leads. One broker also runs each link's
 //! `supervisor`, which follows the source's topics, copies group offsets at safe points and carries out promotions.
 //!

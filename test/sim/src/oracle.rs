@@ -26,7 +26,7 @@ pub struct Nature {
     pub fleeting: bool,
 }
 
-/// The guarantees that hold in this scenario. F1 and so on refer to "Fault model" in docs/storage-internals.md.
+/// The guarantees that hold in this scenario. F1 and so on refer to pure/log/FAULT_MODEL.md.
 #[derive(Clone, Copy, Debug)]
 pub struct Promise {
     /// Records acknowledged with `acks=1` survive too, because a crash loses only the process (F2).

@@ -2,6 +2,9 @@
 //! the response.
 //!
 //! Generated wire types stop here. Only `SERVED` is advertised.
+//!
+//! The keys from 10000 on are Vltava's own. ApiVersions lists only those from 10011 on, and only on request
+//! (`wire::own_apis`).
 
 mod acls;
 mod add_offsets_to_txn;

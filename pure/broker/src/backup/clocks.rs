@@ -1,4 +1,4 @@
-//! Follows the brokers' wall clocks, to find a time before all that they have shown since an instant.
+//! Follows the brokers' wall clocks, to find the earliest time that any of them may have shown since a given instant.
 
 use std::collections::BTreeMap;
 use types::{Instant, NodeId, Now, Timestamp};

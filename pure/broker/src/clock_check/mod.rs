@@ -2,6 +2,10 @@
 //!
 //! Each node decides for itself, so a wrong or absent controller changes nothing. The monotonic clock carries a result
 //! forward and reveals steps of the system clock, so comparisons are rare while the clocks agree.
+//!
+//! The readings travel in a tagged field of ApiVersions, which every listener serves without a controller. If no
+//! majority agrees, logs and coordinators get a `clock_uncertainty_ms`, and let their contents expire that much later.
+//! A starting broker asks to stay fenced until its first comparison has ended, for at most two seconds.
 
 mod vote;
 

@@ -2,6 +2,33 @@
 //!
 //! Every change to a stopped node's directories has three phases: a read-only [`Scan`], a pure plan of [`Step`]s, and
 //! [`apply`]. A running node changes them only through [`Checkpoint`] jobs and [`mark_stopped`].
+//!
+//! # The files
+//!
+//! Kafka ignores the files with `vltava` in their name, and leaves them in place. So `last_run` detects that Kafka has
+//! used the directory, and the state is then rebuilt from Kafka's checkpoints. Those are otherwise read only without a
+//! state file, or below `vltava.version` 4.
+//!
+//! | File | Content |
+//! |---|---|
+//! | `meta.properties` | The cluster, node and directory ids |
+//! | `.vltava_state` | The directory's identity, the boot id, and each replica's topic id, offsets and segment list |
+//! | `*-offset-checkpoint` | The high watermarks, recovery points, log start offsets and cleaner offsets, for Kafka |
+//! | `.kafka_cleanshutdown` | The broker epoch, between a clean shutdown and the next start |
+//! | `.vltava_{topics,boot,directories,takeover,newcomer,replacing_voter}` | The state below `vltava.version` 4 |
+//! | `TOPIC-PARTITION/` | A replica; `log::names` lists its files |
+//! | `TOPIC-PARTITION.ID-{future,delete,stray}/` | The copy of a move, a deleted replica and a stray one |
+//!
+//! In the metadata directory, which is the first one or `metadata.log.dir`, the state file also has the ids of all
+//! directories and the node's progress in joining the quorum. These entries belong to other modules:
+//!
+//! | File | Content |
+//! |---|---|
+//! | `.lock` | Locked while a node uses the directory |
+//! | `__cluster_metadata-0/`, `.vltava_catching_up`, `.vltava_reserve` | See the `quorum` crate |
+//! | `bootstrap.checkpoint`, `.vltava_bootstrap.properties` | The initial metadata, from `kafka-storage format` |
+//! | `.vltava_joined.properties` | The addresses through which the node joined a restored cluster |
+//! | `.vltava_zookeeper_metadata`, also with `.old` | A copy of the metadata that reveals a restored ZooKeeper |
 
 mod checkpoint;
 mod entry;

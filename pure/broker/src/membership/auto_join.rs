@@ -1,5 +1,8 @@
 //! Becoming a voter of the metadata quorum without an operator's help.
 //!
+//! A new node gets the cluster id from a member, follows the metadata log as an observer, and registers. A static
+//! quorum from Kafka stays static until the operator raises `kraft.version`.
+//!
 //! New nodes add themselves until three vote, two at a time because two voters are worse than one. A voter that was removed stays
 //! removed. A voter that returns on an empty disk is another replica (KIP-853): once it has caught up, it removes its former
 //! directory from the voter set and adds the new one. Swapping them in one step would be unsafe if the old disk came back.

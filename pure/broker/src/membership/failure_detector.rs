@@ -6,6 +6,9 @@
 //!
 //! Kafka's brokers are left to their sessions. A JVM can pause for longer than a probe takes, and a controller that was
 //! configured for Kafka may have no access to the brokers' listeners.
+//!
+//! The signal can be late: a killed process closes its connections only once none of its threads is blocked on disk
+//! I/O, which can take seconds under heavy writes.
 
 use crate::context::Context;
 use crate::interface::rpc::{Address, Rpc, RpcChannel, RpcError};

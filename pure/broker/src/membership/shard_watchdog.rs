@@ -1,6 +1,9 @@
 //! Fences this broker while one of its data shards is stuck.
 //!
 //! Heartbeats come from the control shard, so they would otherwise keep a broker unfenced that serves no partition.
+//!
+//! Requests may be waiting for a shard that lags, through no fault of their senders. So leaders then tolerate more lag
+//! of their followers, and a controller without a listener of its own lets no session expire.
 
 use crate::context::{Context, Deadline};
 use crate::interface::{Level, Message};

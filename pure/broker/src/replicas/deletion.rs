@@ -1,4 +1,7 @@
 //! Removes the directories of replicas that were deleted, reassigned or moved.
+//!
+//! A topic that is deleted and created again may be on two shards, one of which sees the deletion late. So a directory
+//! is removed only if it has the deleted topic's id and no job uses it, and the new partition waits until then.
 
 use crate::context::Context;
 use crate::interface::Level;

@@ -2,6 +2,10 @@
 //!
 //! The first directory holds the metadata log, and the node cannot run without it. Directory indexes are the same on
 //! all shards; each shard keeps its own set of failed ones.
+//!
+//! When another directory fails, its replicas go offline, and the next heartbeat moves their leadership. A single
+//! replica that fails is reported as being in no directory, with the same effect. While a directory is missing at
+//! startup, no replica that might be in it is created again.
 
 use crate::interface::metrics::{DirectoryMetrics, HealthIssue};
 use crate::log_dir::{CheckpointRow, Directory, replica_dirs};

@@ -2,8 +2,8 @@
 //! caught up.
 //!
 //! The current replica keeps serving. Operations are parked only during the final renames, so both directories hold the
-//! same data whichever one a restart finds. Compaction pauses meanwhile: it could remove the tombstone or abort marker of a
-//! record that is already copied.
+//! same data whichever one a restart finds. The controller learns the new directory before that. Compaction pauses
+//! meanwhile: it could remove the tombstone or abort marker of a record that is already copied.
 
 use crate::context::{Context, Deadline};
 use crate::interface::job::{Job, JobFor};

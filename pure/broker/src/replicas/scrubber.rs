@@ -1,4 +1,12 @@
 //! Scrubs this shard's logs, one piece at a time: on request at full speed, and otherwise in throttled background passes.
+//!
+//! These are the main reasons for a request:
+//!
+//! - The operator runs `vltava broker scrub`.
+//! - A follower rejects a batch of its leader, or a coordinator or a move between disks finds a damaged one.
+//! - A reassignment is about to remove replicas, which may have the only intact copy. An added replica, or else a
+//!   remaining one, must pass first. Cancelling during that scrub keeps the replica.
+//! - A cancelled reassignment is about to remove an in-sync replica, and all original replicas are in sync.
 
 use crate::context::{Context, Deadline};
 use crate::interface::job::{Job, JobFor};

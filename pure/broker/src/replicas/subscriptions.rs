@@ -2,6 +2,9 @@
 //!
 //! A session reads only those partitions again, so a fetch costs the same with any number of idle partitions, shards and other
 //! sessions. Each read subscribes, and the change that wakes the session ends the subscription.
+//!
+//! A commit wakes a follower's fetch only if consumers read the partition from that follower, which says so in a tagged
+//! field. Other followers learn the high watermark with their next response.
 
 use crate::interface::operation::{PartitionChange, SessionId};
 use replica::Replica;

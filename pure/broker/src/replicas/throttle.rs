@@ -3,6 +3,9 @@
 //!
 //! A shard's share of the rate equals its share of the throttled out-of-sync replicas. That follows from the image, so
 //! shards need not coordinate.
+//!
+//! When a rate or a share changes, the samples are scaled with it, so that it does not apply to bytes that are already
+//! copied.
 
 use crate::context::Context;
 use metadata::Partition;

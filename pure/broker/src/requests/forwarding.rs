@@ -1,5 +1,8 @@
 //! Decides which requests go to the active controller, and queues them while there is none. An election is normally
 //! shorter than a client's timeout.
+//!
+//! A request travels in an Envelope, with its client's principal, and is sent to the successor if the controller
+//! changes.
 
 use crate::context::{Context, Deadline};
 use crate::requests::{Request, SlotId};

@@ -1,4 +1,7 @@
 //! Finds the topics and records that the bucket keeps after their deletion, copies them to a new topic id, or purges them.
+//!
+//! The caller then creates the topic with the pseudo config `vltava.remote.topic.id`. Its partitions start as after an
+//! unclean election, so their leaders adopt the copied records.
 
 use super::{Damage, Restore};
 use crate::takeover::image_of;

@@ -3,6 +3,10 @@
 //! A share partition is loaded from the share coordinator at its first fetch and evicted when no session uses it and
 //! its back-offs have passed; with a delivery delay, the times of its records stay. Every event ends in `advance`, which
 //! starts whatever the partition needs next. Work that involves other modules leaves as an [`Event`].
+//!
+//! Two other modules hold the durable state. `coordinator::group::share` keeps the members, their assignments and which
+//! partitions have state in `__consumer_offsets`. `coordinator::share_state` keeps each partition's start offset and
+//! delivery states in `__share_group_state`.
 
 mod dead_letter_batch;
 mod dead_letters;

@@ -1,7 +1,8 @@
 //! Applies the records of `__consumer_offsets` to the groups.
 //!
 //! Releases without modern groups ignored their records, so a log can hold a classic group after a modern one with the
-//! same id that was never deleted. The later one wins, and the records of the other are deleted after loading.
+//! same id that was never deleted. The later one wins, and the records of the other are deleted after loading, in an
+//! order that Kafka can replay.
 
 use super::modern::RecordType;
 use super::records::{self, Key};

@@ -2,6 +2,8 @@
 //!
 //! It stores whole keys, so that no collision can make a record look superseded. It has no allocation per key, so its size is
 //! exact and it leaves no fragments behind.
+//!
+//! A full map takes about 19 bytes for each key, besides the key itself.
 
 use std::hash::{DefaultHasher, Hasher};
 use types::Offset;

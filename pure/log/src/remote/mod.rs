@@ -2,6 +2,10 @@
 //!
 //! The log knows nothing of buckets. Its owner sets the uploaded offset, and supplies the chunks from which remote offsets
 //! are served.
+//!
+//! The log start offset can therefore be below the first segment, which a `.vltava_remote` file records before any
+//! segment is deleted. A follower that has to restart its log never raises that offset, because as the leader it would
+//! delete the history. It restarts at the end of a remote segment, with that segment's producer snapshot.
 
 pub(crate) mod chunk;
 pub(crate) mod export;

@@ -1,5 +1,9 @@
 //! The segment list: what each segment of a log holds. The log's owner stores it beside the [`Summary`](crate::Summary), outside
 //! the partition directory, so that whatever replaces the segments does not replace their description too.
+//!
+//! A roll therefore needs no further write or fsync. The list is exact after a clean shutdown, and after a crash as old
+//! as the last checkpoint. Kafka does not maintain it, so it is dropped once Kafka has used the directory. The next
+//! start then takes the sizes from the files, and the next scrub adds the digests.
 
 use super::Segment;
 use super::fingerprints::{Fingerprint, Head};

@@ -164,7 +164,7 @@ impl LogReports {
             if !rules.compares_logs(partition) || partition.directory(broker) == Some(GIVEN_UP) {
                 continue;
             }
-            // It makes the leader forget how far the replica had fetched.
+            // A new leader epoch makes the leader forget how far the damaged replica had fetched.
             let new_epoch = report.condition == LogCondition::Damaged && partition.leader.is_some();
             types::mark!("damaged-follower-outside-isr", new_epoch && !partition.counts_on(broker));
             if report.condition.has_lost_records() && partition.counts_on(broker) || new_epoch {

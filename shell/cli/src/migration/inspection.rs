@@ -1,4 +1,8 @@
 //! Builds the inventory of a running cluster. Sends only read-only requests, and connects to every node.
+//!
+//! The metadata alone would not do, because a failed broker stays in the ISRs until it is fenced. A voter counts only
+//! if the leader sees it catch up during the inspection. Topics that ACLs hide from Metadata are found through
+//! DescribeLogDirs, and Kafka's settings are checked by the rules of a Vltava startup.
 
 use super::{BrokerState, Inventory, MIN_ISR, Node, Quorum, Report, Settings, Topic, VLTAVA_VERSION, ZooKeeperUse};
 use mirror::Phase;

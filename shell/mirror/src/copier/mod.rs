@@ -1,7 +1,16 @@
 //! Copies the partitions of one link that this broker leads.
 //!
-//! The `router` assigns a partition to a `lane`. After any failure it returns to the router, and its log is compared with the
-//! source's again before anything is appended.
+//! The copier is an ordinary consumer of the source, with `read_uncommitted`. Its own broker appends the batches only
+//! if they begin at the log end offset and have the current leader epoch, which fences retries and former leaders. They
+//! get this cluster's epoch, because elections and repair assume one writer per epoch.
+//!
+//! The `router` assigns a partition to a `lane`. Fetches carry the source's leader epoch, so any election there fails
+//! them. After any failure the partition returns to the router, and its log is compared with the source's before
+//! anything is appended: the copier asks where the epoch of its last batch ends, fetches that batch again, and compares
+//! it.
+//!
+//! Offsets are skipped only on evidence: the batch after the gap, the source's log start offset, or the proof in
+//! `peer::cleaned_tail`. An empty response is none.
 
 pub(crate) mod batches;
 mod halt;

@@ -1,7 +1,8 @@
 //! The part of a link that runs on one broker: it follows the source's topics and ACLs, makes safe points, and promotes.
 //!
-//! A supervisor acts for one epoch of its link, and the cluster refuses its changes afterwards. The metadata has each topic's
-//! phase and every step can be repeated, so any broker can take over at any time.
+//! A supervisor acts for one epoch of its link, and the cluster refuses its changes afterwards. Each change of a
+//! topic's phase raises that epoch. The metadata has each topic's phase and every step can be repeated, so any broker
+//! can take over at any time.
 
 pub(crate) mod acls;
 mod closing;
@@ -152,7 +153,7 @@ impl Supervisor {
             let finished = self.finish().await;
             return self.report_result(Subject::SafePoint, finished);
         }
-        // They have the age of the safe point, also while the source is down.
+        // Loading the checkpoints lets the status show the age of the last safe point, even while the source is down.
         is_ok &= self.checkpoints().await.is_ok();
         let is_open = self.host.image().is_link_open(&self.link.name);
         if is_open && !self.link.is_paused {

@@ -13,8 +13,8 @@
 //! 2. It waits until each partition's *last stable offset* here has reached its watermark. The log end offset would not
 //!    do, because a failover aborts the transactions that are still open here. The copy must also have been compared
 //!    with the source in the snapshot's leader epoch or a later one.
-//! 3. It commits the candidate's offsets here, each limited to the offsets of its log (`group_copy`). The snapshot is
-//!    now a safe point, and the next round takes a new candidate.
+//! 3. It commits the candidate's offsets here, each limited to the offsets of its log, unless the group is in use here
+//!    (`group_copy`). The snapshot is now a safe point, and the next round takes a new candidate.
 //!
 //! # Example
 //!
@@ -30,10 +30,10 @@
 //! # Candidates that are not reached
 //!
 //! A round begins every five seconds, but keeps a waiting candidate: a copy that always lags would never reach the
-//! newest snapshot. A candidate is dropped only if the source no longer has what it waits for, or if the copy has
-//! skipped records that the source deleted after the snapshot. One partition that is stuck therefore holds back the
-//! offsets of all groups. Meanwhile, a group without any position here gets the start of the log, so that it skips
-//! nothing whatever its `auto.offset.reset` is.
+//! newest snapshot. A candidate is dropped if the source no longer has what it waits for, or if the copy has skipped
+//! records that the source deleted after the snapshot. One partition that is stuck therefore holds back the offsets of
+//! all groups. Meanwhile, a group without any position here gets the start of the log, so that it skips nothing
+//! whatever its `auto.offset.reset` is.
 
 use super::group_copy::Mode;
 use super::snapshot::Snapshot;
@@ -57,7 +57,8 @@ const DELETE_TIMEOUT_MS: i32 = 4_000;
 pub(super) struct Candidate {
     pub snapshot: Rc<Snapshot>,
     awaited: BTreeSet<Name>,
-    /// The source's log start offsets from before the group offsets, so that no group needs the records below.
+    /// The source's log start offsets in the previous snapshot. They were read before these group offsets, so no group
+    /// needs the records below them, which are deleted here once the candidate is reached.
     starts: BTreeMap<Name, Offset>,
 }
 
@@ -106,8 +107,8 @@ impl Candidate {
         Some(format!("{}: {}", title(first), obstacle(first)?))
     }
 
-    /// A partition whose copy has skipped records that the source deleted after the snapshot. They were processed, but nothing waits
-    /// for their output.
+    /// A partition whose copy has skipped records that the source deleted after the snapshot. A group can no longer
+    /// read them here, and the output that it made of them in the source may lie beyond the snapshot's watermarks.
     fn overtaken(&self, statuses: &Statuses) -> Option<&Name> {
         let skipped_to = |name| statuses.get(name)?.evidence.skipped_to;
         let mut partitions = self.snapshot.partitions.iter();

@@ -3,6 +3,12 @@
 //! All nodes share one producer id. A node reads the topic, decides, and appends a batch with the sequence that follows
 //! the last one it has read. The leader appends each sequence once, so the batch is stored only if no other node has written
 //! since. Otherwise the node reads and decides again. A batch that loses never enters the log, where other registries would apply it.
+//!
+//! A node finds its own batch in the log by the nonce in the batch's last record, a checkpoint. Transactions would
+//! fence writers too, but Confluent's registry reads aborted records.
+//!
+//! If the leader has forgotten the producer (`producer.id.expiration.ms`), a NOOP starts a random sequence. A batch
+//! that is delayed for that long after its node read the topic is not fenced.
 
 use super::topic::Leader;
 use super::{Connection, Failure, OWN_HEADER, REQUEST_TIMEOUT_MS, RETRY_TIME, Snapshot, Store};

@@ -1,4 +1,7 @@
 //! Applies the dynamic broker settings that the server enforces: listener security and connection limits.
+//!
+//! A change is validated by building the security of all listeners from it. Once committed, it applies to new
+//! connections as a whole.
 
 use super::security::{ListenerAccess, ListenerOverrides, OutboundSecurity, secure};
 use super::{Listener, bytes, enforcement};

@@ -1,4 +1,7 @@
 //! The send queue of one connection. Batches frames into vectored writes and sends file ranges with zero-copy I/O.
+//!
+//! A disk error during `sendfile` cannot be reported in the response. The file is then marked as in doubt, so that the
+//! next fetch reads it, fails, and takes the replica offline.
 
 use crate::network::frame_reader::is_peer_gone;
 use crate::network::recent_reads;

@@ -1,4 +1,8 @@
 //! Returns freed memory to the system, and compares the process's resident memory with its budget.
+//!
+//! The broker uses the system's allocator, because mimalloc took more CPU and more memory than glibc's. glibc keeps
+//! freed memory in the arena of its thread until `malloc_trim` is called. That cannot shrink the end of a thread's
+//! arena, so large blocks are mapped separately.
 
 use crate::platform;
 use broker::HealthIssue;

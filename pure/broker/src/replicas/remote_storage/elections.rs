@@ -1,7 +1,8 @@
 //! Decides whether an elected replica must catch up from the bucket before it leads.
 //!
-//! An uploaded record is final. A leader that lacks it would give its offset to another record, so it adopts the bucket's records
-//! first. This is also how a restored cluster gets its records. A clean election never waits for the bucket.
+//! An uploaded record is final. A leader that lacks it would give its offset to another record, so it adopts the
+//! bucket's records first, and ends the transactions whose markers were lost. This is also how a restored cluster gets
+//! its records. A clean election never waits for the bucket.
 
 use crate::context::Context;
 use crate::replicas::Replicas;

@@ -18,11 +18,11 @@ pub(crate) struct Session {
     wakeup: Wakeup,
     /// The shards that have had a partition of the session.
     shards: BTreeSet<ShardId>,
-    /// Of a follower.
+    /// When the follower last fetched, which the shards of its partitions watch. `None` for a consumer.
     activity: Option<FollowerActivity>,
     /// When all of `shards` were last given `activity`.
     shared_at: Option<Instant>,
-    /// That of the last read. A read by any other covers every partition.
+    /// The reader of the last read. If the next one differs, every partition is read again.
     reader: Option<Reader>,
     /// The next incremental response begins after this partition, so that each partition is first in turn.
     cursor: Option<PartKey>,

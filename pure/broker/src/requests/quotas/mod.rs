@@ -1,5 +1,8 @@
 //! Client quotas: measures usage and computes throttle times.
 //!
+//! A client over its quota gets an immediate response with the throttle time, and its connection is muted for that
+//! long.
+//!
 //! A quota applies to the whole broker, while a client's connections are spread over shards. All shards therefore share
 //! counters attached to the image's quotas, which are atomic so that no shard waits for another.
 //!

@@ -70,7 +70,7 @@ impl Plan {
             directories: if rng.one_in(4) { 2 } else { 1 },
             min_isr: if rng.one_in(2) || is_outage { 2 } else { 1 },
             has_pair: rng.one_in(3) || trial == Trial::Restarts(History::RebootInTurn),
-            // Both replicas of a pair may lose power, which only an fsync survives (F1 in docs/storage-internals.md).
+            // Both replicas of a pair may lose power, which only an fsync survives (F1 in pure/log/FAULT_MODEL.md).
             flushes: rng.one_in(4),
             has_prelude: rng.one_in(5),
             is_visited: rng.below(3) > 0,
